@@ -13,6 +13,7 @@ import type { LeaseHistory } from '../node/lease-history.ts';
 import type { LeaseQueryBatch } from '../node/requests/lease-query.ts';
 import type { ClientLeaseResponse } from '../node/requests/response.ts';
 import type { RecentLine } from '../ops/log/recent-lines.ts';
+import type { Scheduler } from '../platform/scheduler.ts';
 import type { MemberId } from '../raft/entry.ts';
 import type { StateMachine } from '../state/state-machine.ts';
 import type { WatchHub } from '../state/watch/hub.ts';
@@ -192,4 +193,5 @@ export interface Member {
   recentLines(): readonly RecentLine[];
   readonly options: MemberOptions;
   readonly clock: HostClock;
+  readonly scheduler: Scheduler;
 }

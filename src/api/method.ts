@@ -6,15 +6,13 @@
 import type { Metrics } from '../ops/metrics/metrics.ts';
 import type { Command } from '../store/commands/command.ts';
 import type { Result } from '../store/commands/outcome.ts';
-import { readScheduler } from '../transport/rpc/read-scheduler.ts';
 import type { Method, Outgoing, UnaryResponse } from '../transport/rpc/service.ts';
-import { type MaybePromise, settle } from '../transport/rpc/waiter.ts';
+import { settle } from '../transport/rpc/waiter.ts';
 import type { Admission } from './admission/admission.ts';
 import type { CallContext } from './call-context.ts';
 import type { ResponseHeaders } from './header.ts';
 import type { Member } from './member.ts';
 import type { Sparse, WireType } from './wire/codec.ts';
-import { type LargeResponse, measureResponse } from './wire/encode/large-response.ts';
 import { rejectionError, rpcError, toRpcError } from './wire/errors.ts';
 import { type Message, type RpcName, wire } from './wire/messages.ts';
 
@@ -43,13 +41,11 @@ export function unary<Name extends RpcName>(name: Name, handler: NoInfer<UnaryHa
   const request = wire[`${name}Request`] as WireType<unknown>;
   const response = wire[`${name}Response`] as WireType<unknown>;
   return encodedUnary(request, async (message, ctx, requestBytes) => {
-    const encoded = response.encode(await handler(message as Message<`${Name}Request`>, ctx, requestBytes));
-    readScheduler.charge(encoded.length);
-    return encoded;
+    return response.encode(await handler(message as Message<`${Name}Request`>, ctx, requestBytes));
   });
 }
 
-/** Like `unary`, for a handler that encodes its own response. It must pass a potentially large response through `accountResponse`. */
+/** Like `unary`, for a handler that encodes its own response. */
 export function encodedUnary<Request>(
   request: WireType<Request>,
   handler: (message: Request, ctx: CallContext, requestBytes: number) => Promise<UnaryResponse>,
@@ -76,16 +72,6 @@ export function serverStream(
         (error: unknown) => outgoing.fail(toRpcError(error, onBug)),
       ),
   };
-}
-
-/** Charges a response to the byte limit per event loop iteration (`ReadScheduler`). A `LargeResponse` is measured first. */
-export function accountResponse(response: Uint8Array | LargeResponse, ctx: CallContext): MaybePromise<UnaryResponse> {
-  if (!(response instanceof Uint8Array))
-    return measureResponse(response, ctx.peer).then((sized) =>
-      sized instanceof Uint8Array ? accountResponse(sized, ctx) : sized,
-    );
-  readScheduler.charge(response.length);
-  return response;
 }
 
 export interface ResultAtRevision<T> {

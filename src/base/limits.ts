@@ -220,8 +220,6 @@ export const keepAlivesPerStreamMax = 10_000;
 export const leasesPerKeepAliveMax = 1_000;
 /** Approximate event bytes read for one watcher at a time. A stream serves its unsynced watchers round-robin in batches of this size. */
 export const watchPullBytesMax = 256 * 1024;
-/** Batches of events read for watchers, across all streams, per event loop iteration. */
-export const watchPullsPerIterationMax = 64;
 /** Default and minimum interval of watch progress notifications. */
 export const watchProgressMsDefault = 600_000;
 export const watchProgressMsMin = 100;
@@ -284,10 +282,10 @@ export const waitingMessageBytes = 256;
 export const responseStallMsMax = 60_000;
 /** Bytes of a large response encoded at a time. */
 export const responsePartBytes = 64 * 1024;
-/** Bytes of unary responses encoded per event loop iteration. A single response may be larger. */
-export const responseBytesPerIterationMax = 128 * 1024;
-/** Reads executed per event loop iteration. A byte limit is not enough, because a response's size is unknown until it is built. */
-export const readsPerIterationMax = 64;
+/** After a smaller chunk, a socket is never paused in favor of other work. */
+export const largeChunkBytesMin = 16 * 1024;
+/** Bytes read from one peer connection per event loop iteration. Node would read up to 2 MiB. */
+export const peerReadBytesPerIterationMax = 512 * 1024;
 /**
  * Size of the keys and values in the response to a write, and to a read, including the overhead per key that the storage quota charges. The
  * quota alone does not bound it, because a txn can request the same range many times.

@@ -55,10 +55,10 @@ export class FrameWriter {
     this.length = 0;
   }
 
-  /** Returns the written bytes from `from` on as a copy, and starts again in the same buffer. */
-  take(from = 0): Buffer {
-    const copy = Buffer.allocUnsafe(this.length - from);
-    this.#buffer.copy(copy, 0, from, this.length);
+  /** Returns the written bytes as a copy, and starts again in the same buffer. */
+  take(): Buffer {
+    const copy = Buffer.allocUnsafe(this.length);
+    this.#buffer.copy(copy, 0, 0, this.length);
     this.length = 0;
     return copy;
   }

@@ -1,4 +1,5 @@
 /** Implements `Member`, the API services' view of the node. Turns their requests into node input and delivers the results. */
+
 import { randomBytes } from 'node:crypto';
 import { CatchUp } from '../api/catch-up.ts';
 import { type HostClock, hostClock } from '../api/host-clock.ts';
@@ -29,6 +30,7 @@ import type {
   UnavailableReason,
 } from '../node/requests/response.ts';
 import { TcpAckProbe } from '../ops/tcp-ack-probe.ts';
+import type { Scheduler } from '../platform/scheduler.ts';
 import { decodeMembership } from '../raft/confchange/membership.ts';
 import { type MemberId, NO_MEMBER } from '../raft/entry.ts';
 import type { WatchHub } from '../state/watch/hub.ts';
@@ -49,6 +51,7 @@ export interface LocalMemberOptions extends Omit<MemberOptions, 'newLeaseId' | '
   /** Returns this member's most recent log messages. The default returns none. */
   readonly recentLines?: Member['recentLines'];
   readonly clock?: HostClock;
+  readonly scheduler: Scheduler;
   /** Initial 48-bit counter for generated lease IDs. Random by default. */
   readonly firstLeaseNumber?: bigint;
   /** Called for each proposal that ended without an outcome. */
@@ -62,6 +65,7 @@ export class LocalMember implements Member {
   readonly options: MemberOptions;
   readonly hub: WatchHub;
   readonly clock: HostClock;
+  readonly scheduler: Scheduler;
   readonly fetchReport: Member['fetchReport'];
   readonly recentLines: Member['recentLines'];
   readonly leaseHistory: LeaseHistory;
@@ -85,6 +89,7 @@ export class LocalMember implements Member {
       for (const listener of this.#suspendListeners) listener();
     };
     this.clock = options.clock ?? hostClock;
+    this.scheduler = options.scheduler;
     this.#largeWrites = new LargeWriteThrottle(node, this.clock);
     this.leaseHistory = node.leaseHistory;
     const ackProbe = new TcpAckProbe();

@@ -3,6 +3,7 @@
  * This folder connects the deterministic `Node` (`src/node/node.ts`) to real disks, sockets and timers. Ids such as S4 refer to
  * docs/internals/invariants.md.
  */
+
 import { setImmediate as nextIteration } from 'node:timers/promises';
 import { loadTypes } from '../api/wire/codec.ts';
 import type { MemberConfig } from '../ops/config/config.ts';
@@ -10,6 +11,7 @@ import { exitImmediately } from '../ops/exit.ts';
 import type { Logger } from '../ops/log/logger.ts';
 import { RecentLines } from '../ops/log/recent-lines.ts';
 import { setMemoryFlags } from '../ops/v8-flags.ts';
+import { Scheduler } from '../platform/scheduler.ts';
 import { emptyLog, initialLog } from '../raft/confchange/bootstrap.ts';
 import { encodeMembership } from '../raft/confchange/membership.ts';
 import { bootMember } from '../storage/boot.ts';
@@ -53,8 +55,9 @@ export async function runMember(
   const recentLines = new RecentLines();
   const log = recentLines.wrap(baseLog);
   try {
-    const credentials = await loadCredentials(config, log.child('tls'));
-    const options = { config, log, recentLines, ready, credentials };
+    const scheduler = new Scheduler();
+    const credentials = await loadCredentials(config, log.child('tls'), scheduler);
+    const options = { config, log, recentLines, ready, credentials, scheduler };
     return await startAndServe(options, stop).finally(() => credentials.close());
   } catch (error) {
     if (stop.aborted && error === stop.reason) {

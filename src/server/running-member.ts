@@ -10,6 +10,7 @@ import { setImmediate as nextIteration } from 'node:timers/promises';
 import { Logins } from '../api/auth/logins.ts';
 import { encodeLocalReport } from '../api/cluster/look.ts';
 import type { ClientPortOptions } from '../api/gateway/client-port.ts';
+import { registerRpcSeries } from '../api/interceptors/metrics.ts';
 import { coldSteps } from '../base/steps.ts';
 import { readMembership } from '../node/join.ts';
 import { Node } from '../node/node.ts';
@@ -21,6 +22,7 @@ import type { RecentLines } from '../ops/log/recent-lines.ts';
 import { SlowRequestLog } from '../ops/log/slow-requests.ts';
 import { effectiveQuota } from '../ops/memory.ts';
 import { Metrics } from '../ops/metrics/metrics.ts';
+import type { Scheduler } from '../platform/scheduler.ts';
 import { decodeMembership, membershipVersion } from '../raft/confchange/membership.ts';
 import { type Entry, NO_MEMBER } from '../raft/entry.ts';
 import type { BootResources, BootState } from '../storage/boot.ts';
@@ -29,12 +31,10 @@ import { disownMember } from '../storage/datadir/member.ts';
 import { dataPaths } from '../storage/datadir/paths.ts';
 import type { AppliedCommand } from '../store/commands/outcome.ts';
 import { steadyClockMs } from '../transport/peer/steady-clock.ts';
-import { readScheduler } from '../transport/rpc/read-scheduler.ts';
 import { waitUntilAdded } from './bootstrap/join.ts';
 import { publishedNames } from './bootstrap/membership.ts';
 import { publish } from './bootstrap/publish.ts';
 import { bumpRevision } from './bootstrap/revision-bump.ts';
-import { CatchUpThrottle } from './catch-up-throttle.ts';
 import { createHostPorts } from './host-ports.ts';
 import { LocalMember } from './local-member.ts';
 import { createAutoCompactor } from './maintenance/auto-compaction.ts';
@@ -49,12 +49,7 @@ import { createLostLeaseLog } from './monitoring/lost-lease-log.ts';
 import { NodeMetrics } from './monitoring/node-metrics.ts';
 import { SpaceMonitor } from './monitoring/space-monitor.ts';
 import { TurnMonitor } from './monitoring/turn-monitor.ts';
-import {
-  type ConfiguredListener,
-  createListeners,
-  openListeners,
-  prepareListeners,
-} from './network/client-listeners.ts';
+import { type ConfiguredListener, createListeners, openListeners } from './network/client-listeners.ts';
 import type { ServerCredentials } from './network/credentials.ts';
 import type { PeerPort, PeerPortHost } from './network/peer-port.ts';
 import { ShutdownDeadline } from './shutdown-deadline.ts';
@@ -78,6 +73,7 @@ export interface RunningMemberDeps {
   readonly peerPort: PeerPort;
   readonly credentials: ServerCredentials;
   readonly log: Logger;
+  readonly scheduler: Scheduler;
   readonly recentLines: RecentLines;
   /** Called once, when the member has published its name and client URLs, and serves clients. */
   readonly ready: () => void;
@@ -107,12 +103,9 @@ export class RunningMember {
     const slowRequestLog = new SlowRequestLog(config.slowRequestMs, log.child('grpc'));
     const metrics = new Metrics({ processMetrics: true, slowRequestLog });
     const options = buildNodeOptions(config, booted, metrics);
-    const throttle = new CatchUpThrottle();
     const turnMonitor = new TurnMonitor(config, log.child('pace'));
-    this.#loop = new TurnLoop(options.tickMs, this.#fatal, (node, startMs) => {
+    this.#loop = new TurnLoop(options.tickMs, deps.scheduler, this.#fatal, (node, startMs) => {
       turnMonitor.recordTurn(node.raft.role === 'leader', startMs);
-      readScheduler.priority.afterTurn();
-      return throttle.recordTurn(node, startMs);
     });
     const { storage, hardState, base, needsSnapshot, divergence } = booted;
     if (divergence !== undefined) logDivergedHistory(log.child('peer'), { reason: divergence });
@@ -164,6 +157,7 @@ export class RunningMember {
       maxRequestBytes: config.requestBytesMax,
       electionTimeoutMs: config.electionMs,
       requestTimeoutMs: config.requestTimeoutMs,
+      scheduler: deps.scheduler,
       diskDamage: () => this.#integrity.selfRepair.status,
       maintenance: new BackendMaintenance(this.#node, maintenanceDeps),
       onUnavailable: () => this.#nodeMetrics.proposalsFailed++,
@@ -172,7 +166,6 @@ export class RunningMember {
     });
     monitorCatchUp(this.#member.catchUp, metrics.registry, log);
     this.#nodeMetrics = new NodeMetrics(metrics.registry, this.#node, this.#member, turnMonitor, this.space);
-    readScheduler.priority.hasPendingRequests = () => this.#node.hasPendingRequests;
     this.#loop.every(lostLeasePollMs, createLostLeaseLog(this.#member, log.child('lease')));
     this.#logins = new Logins(this.#member, {
       ...config,
@@ -190,10 +183,10 @@ export class RunningMember {
       progressIntervalMs: config.watchProgressMs,
       logins: this.#logins,
     };
-    peerPort.start(booted, publishedNames({ machine }), this.#peerPortHost(metrics, throttle));
+    peerPort.start(booted, publishedNames({ machine }), this.#peerPortHost(metrics));
   }
 
-  #peerPortHost(metrics: Metrics, throttle: CatchUpThrottle): PeerPortHost {
+  #peerPortHost(metrics: Metrics): PeerPortHost {
     const { config, booted, log } = this.#deps;
     return {
       fresh: () => this.#node.options.isNew === true && this.#node.raft.commit <= 1,
@@ -213,10 +206,7 @@ export class RunningMember {
         this.#member.isRemoved = true;
         this.#beginStop();
       },
-      enqueue: (input) => {
-        throttle.observe(input);
-        this.#node.enqueue(input);
-      },
+      enqueue: (input) => this.#node.enqueue(input),
       fatal: this.#fatal,
     };
   }
@@ -239,7 +229,8 @@ export class RunningMember {
       const { config, log, peerPort, booted, credentials } = this.#deps;
       // The node is already running, so yield to it between these slow steps. Their code is not optimized yet, and `space.measure` may
       // trigger a full garbage collection.
-      await prepareListeners(this.#portOptions);
+      await this.#deps.scheduler.runSteps('background', registerRpcSeries(this.#portOptions.metrics));
+      await nextIteration();
       this.#listeners.push(...createListeners(config, this.#portOptions, credentials.clientAcceptor));
       await nextIteration();
       await this.space.measure();

@@ -8,10 +8,11 @@
  *
  * There is one timer for ticks and one for the next deadline, never one per lease.
  */
+
 import { turnGatherMsMax, turnPollsMax } from '../base/limits.ts';
 import { stepsMsMax } from '../base/steps.ts';
 import type { Node } from '../node/node.ts';
-import { recordTurn } from '../transport/socket/long-turn.ts';
+import type { Scheduler } from '../platform/scheduler.ts';
 
 /** With only one client, an extra poll only adds latency. After this many turns without a useful one, a single input no longer waits. */
 export const emptyPollTurnsMax = 16;
@@ -20,8 +21,9 @@ export const probePeriodTurns = 16;
 
 export class TurnLoop {
   readonly #tickMs: number;
+  readonly #scheduler: Scheduler;
   readonly #fatal: (error: unknown) => void;
-  readonly #afterTurn: (node: Node, startMs: number) => number;
+  readonly #afterTurn: (node: Node, startMs: number) => void;
   #node: Node | undefined;
   #ticks = 0;
   readonly #periodicTasks: { readonly periodTicks: number; readonly task: () => void }[] = [];
@@ -33,21 +35,21 @@ export class TurnLoop {
   /** Turns since an extra poll (any but a turn's first) last brought input. */
   #emptyPollTurns = 0;
   #turnStartMs = 0;
-  /** Earliest time of the next turn. */
-  #pausedUntilMs = 0;
   #ticker: NodeJS.Timeout | undefined;
   #timer: NodeJS.Timeout | undefined;
   #timerAtMs = Number.POSITIVE_INFINITY;
   /** Wake-up time requested by the latest turn. Under load, a later turn usually replaces it before the timer fires. */
   #wakeAtMs = Number.POSITIVE_INFINITY;
 
-  /** `afterTurn` is called after each turn with its start time, and returns the milliseconds to pause before the next. */
+  /** `afterTurn` is called after each turn with its start time. */
   constructor(
     tickMs: number,
+    scheduler: Scheduler,
     fatal: (error: unknown) => void,
-    afterTurn: (node: Node, startMs: number) => number = () => 0,
+    afterTurn: (node: Node, startMs: number) => void = () => {},
   ) {
     this.#tickMs = tickMs;
+    this.#scheduler = scheduler;
     this.#fatal = fatal;
     this.#afterTurn = afterTurn;
   }
@@ -109,10 +111,6 @@ export class TurnLoop {
 
   readonly #turn = (): void => {
     const nowMs = performance.now();
-    if (nowMs < this.#pausedUntilMs) {
-      setTimeout(this.#turn, Math.ceil(this.#pausedUntilMs - nowMs));
-      return;
-    }
     if (this.#recordPoll(nowMs) === 'pollAgain') {
       setImmediate(this.#turn);
       return;
@@ -125,12 +123,10 @@ export class TurnLoop {
     if (node === undefined) return;
     this.#turnStartMs = nowMs;
     this.#wakeAtMs = Number.POSITIVE_INFINITY;
+    this.#scheduler.startBudget();
     try {
       node.turn(nowMs);
-      // If the turn was slow, this postpones bulk socket work.
-      recordTurn(nowMs);
-      const pauseMs = this.#afterTurn(node, nowMs);
-      if (pauseMs > 0) this.#pausedUntilMs = performance.now() + pauseMs;
+      this.#afterTurn(node, nowMs);
     } catch (error) {
       this.stop();
       this.#fatal(error);

@@ -16,6 +16,7 @@ import type { Acceptor, ConnectionEnd, DropListener } from './connection.ts';
 import { type DirectoryOwner, Disks } from './disks.ts';
 import type { Host } from './host.ts';
 import { ObservedNode } from './observed-node.ts';
+import { createCountingScheduler } from './scheduler.ts';
 import { type Caller, type CallHeader, ServerCall, type ServerContext } from './server-call.ts';
 
 /** The fixed properties of a member. */
@@ -149,6 +150,7 @@ export class TestMember implements Acceptor {
         every: (ms, callback) => host.every(ms, callback),
         random: () => host.random(),
       },
+      scheduler: createCountingScheduler(),
       firstLeaseNumber: nodePrng.uint64() & 0xffff_ffff_ffffn,
       onUnavailable: () => {},
     });

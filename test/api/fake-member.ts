@@ -31,6 +31,7 @@ import type { Caller } from '../../src/store/commands/caller.ts';
 import { encodeCommand, packCommands } from '../../src/store/commands/codec.ts';
 import type { Command, LeaseId } from '../../src/store/commands/command.ts';
 import type { Outcome } from '../../src/store/commands/outcome.ts';
+import { createCountingScheduler } from '../../src/testing/scheduler.ts';
 
 export const memberId = 0xddd6_7b31_2462_fd7bn;
 export const clusterId = 12_101_053_776_118_486_841n;
@@ -42,6 +43,7 @@ export class FakeMember implements Member {
   readonly hub: WatchHub;
   readonly options: MemberOptions;
   readonly clock = hostClock;
+  readonly scheduler = createCountingScheduler();
   readonly leaseHistory = new LeaseHistory();
   readonly leaseCallers = new LeaseCallers();
   readonly lostLeases = new LostLeases(this.leaseHistory, this.leaseCallers, this.clock, async () => undefined);

@@ -2,6 +2,7 @@
  * Tests server reflection, v1 and v1alpha. The descriptors must suffice to make a call, and match protoc's if it is installed (apt:
  * protobuf-compiler).
  */
+
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -13,6 +14,7 @@ import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { declaredMethods, loadTypes, type Sparse } from '../../src/api/wire/codec.ts';
 import { describeFiles } from '../../src/api/wire/file-descriptors.ts';
 import { type ReflectionRequest, wire } from '../../src/api/wire/messages.ts';
+import { Scheduler } from '../../src/platform/scheduler.ts';
 import { bytes, Fixture, TypedStream } from './wire-client.ts';
 
 const versions = ['v1', 'v1alpha'] as const;
@@ -129,7 +131,7 @@ test('stops responding to a client that never reads', { tags: ['slow'] }, async 
   for (let at = 0; at < requestCount; at++) stream.raw.write(query);
   const { metrics } = fixture;
   const sent = async (): Promise<number> => {
-    const line = (await metrics.page()).text
+    const line = (await metrics.page(new Scheduler())).text
       .split('\n')
       .find((each) =>
         each.startsWith(

@@ -1,9 +1,11 @@
 /** Tests that concurrent uploads on real sockets are slowed down instead of rejected (V6), with Node's HTTP clients. */
+
 import { once } from 'node:events';
 import { connect } from 'node:http2';
 import { text } from 'node:stream/consumers';
 import { expect, onTestFinished, test } from 'vitest';
 import { wire } from '../../src/api/wire/messages.ts';
+import { Scheduler } from '../../src/platform/scheduler.ts';
 import { HttpStream, httpRequest } from './gateway/http-client.ts';
 import { bytes, Fixture, type FixtureOptions, framed } from './wire-client.ts';
 
@@ -84,5 +86,7 @@ test('a stalled JSON body beyond the limit gets status 429, and is counted', asy
   onTestFinished(() => stalled.destroy());
   stalled.send(`{"key":"${'A'.repeat(100_000)}`);
   await expect.poll(() => stalled.received, { timeout: 20_000 }).toMatch(/^HTTP\/1.1 429.*too many requests/s);
-  expect((await fixture.metrics.page()).text).toContain('client_limit_refused_total{limit="json_bytes"} 1');
+  expect((await fixture.metrics.page(new Scheduler())).text).toContain(
+    'client_limit_refused_total{limit="json_bytes"} 1',
+  );
 });

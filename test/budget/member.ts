@@ -10,6 +10,7 @@ import type { MemberId } from '../../src/raft/entry.ts';
 import { LocalMember } from '../../src/server/local-member.ts';
 import { Disks } from '../../src/testing/disks.ts';
 import type { MemberPlan } from '../../src/testing/member.ts';
+import { createCountingScheduler } from '../../src/testing/scheduler.ts';
 import { FrameWriter, frameHeaderBytes } from '../../src/transport/peer/wire/frame.ts';
 import { decodePeerMessage, writePeerMessage } from '../../src/transport/peer/wire/message-codec.ts';
 import type { ServiceTable } from '../../src/transport/rpc/service.ts';
@@ -92,6 +93,7 @@ export class CountedMember {
       requestTimeoutMs: 7_000,
       maintenance: { defragment: unexpected, snapshot: unexpected },
       // The admission window must not depend on the speed of the machine.
+      scheduler: createCountingScheduler(),
       clock: { ...hostClock, nowMs: () => 0, busyMs: () => 0 },
       firstLeaseNumber: seed,
       onUnavailable: () => undefined,

@@ -7,9 +7,9 @@ import { buffer } from 'node:stream/consumers';
 import { afterEach, describe, expect, it } from 'vitest';
 import { until } from '../../cluster/launcher/poll.ts';
 import { transportErrors } from '../../src/api/wire/errors.ts';
+import { Scheduler } from '../../src/platform/scheduler.ts';
 import { GrpcServer } from '../../src/transport/grpc/server.ts';
 import type { Outgoing, ServiceTable, Unary } from '../../src/transport/rpc/service.ts';
-import { DirectSocket } from '../../src/transport/socket/direct-socket.ts';
 import { createUploadAccount } from '../support/upload-account.ts';
 
 const response = Buffer.alloc(40, 'a');
@@ -41,6 +41,7 @@ async function serve(
     receiveBytesMax: 1_000_000,
     streamsPerConnectionMax: 1_000,
     streamBufferBytesMax: 1_000_000,
+    scheduler: new Scheduler(),
     errors: transportErrors((error) => {
       throw error;
     }),
@@ -80,7 +81,6 @@ async function callUnary(connection: ClientHttp2Session, path: string): Promise<
   return [trailers['grpc-status'], body];
 }
 
-/** Intercepts both paths by which the server writes to a socket. */
 function count(socket: Socket, counts: WriteCounts): void {
   const write = socket.write.bind(socket) as (chunk: Uint8Array) => boolean;
   socket.write = ((chunk: Uint8Array) => {
@@ -88,16 +88,6 @@ function count(socket: Socket, counts: WriteCounts): void {
     counts.bytes += chunk.length;
     return write(chunk);
   }) as Socket['write'];
-  const { tryWrite } = DirectSocket.prototype;
-  DirectSocket.prototype.tryWrite = function (bytes, length) {
-    const taken = tryWrite.call(this, bytes, length);
-    counts.writes++;
-    counts.bytes += taken;
-    return taken;
-  };
-  closers.push(() => {
-    DirectSocket.prototype.tryWrite = tryWrite;
-  });
 }
 
 /** Holds responses back and then releases them all at once. */

@@ -1,8 +1,9 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { turnGatherMsMax, turnPollsMax } from '../../src/base/limits.ts';
+import { stepsMsMax } from '../../src/base/steps.ts';
 import type { Node } from '../../src/node/node.ts';
+import { Scheduler } from '../../src/platform/scheduler.ts';
 import { emptyPollTurnsMax, probePeriodTurns, TurnLoop } from '../../src/server/turn-loop.ts';
-import { longTurnMsMin, wasLastTurnSlow } from '../../src/transport/socket/long-turn.ts';
 
 const tickMs = 20;
 /** The delay that fake timers add between a wake-up and its turn. */
@@ -12,9 +13,12 @@ beforeEach(() => void vi.useFakeTimers());
 afterEach(() => void vi.useRealTimers());
 
 /** Starts a loop whose node records the time of each turn and is woken by ticks. `inTurn` runs in the first turn. */
-function startLoop(inTurn = (_loop: TurnLoop): void => {}): { readonly loop: TurnLoop; readonly turns: number[] } {
+function startLoop(
+  inTurn = (_loop: TurnLoop): void => {},
+  scheduler = new Scheduler(),
+): { readonly loop: TurnLoop; readonly turns: number[] } {
   const turns: number[] = [];
-  const loop: TurnLoop = new TurnLoop(tickMs, (error) => {
+  const loop: TurnLoop = new TurnLoop(tickMs, scheduler, (error) => {
     throw error;
   });
   const startMs = performance.now();
@@ -95,7 +99,7 @@ async function turnAt(
   let nowMs = 0;
   const clock = vi.spyOn(performance, 'now').mockImplementation(() => nowMs);
   const turns: { readonly polls: number; readonly inputs: number }[] = [];
-  const loop = new TurnLoop(tickMs, (error) => {
+  const loop = new TurnLoop(tickMs, new Scheduler(), (error) => {
     throw error;
   });
   const node = {
@@ -129,7 +133,7 @@ test('the delay is limited in polls and in time', async () => {
 });
 
 test('a single input rarely waits for a second poll while those are empty, and always once one brings input', async () => {
-  const loop = new TurnLoop(60_000, (error) => {
+  const loop = new TurnLoop(60_000, new Scheduler(), (error) => {
     throw error;
   });
   let [polls, second] = [0, 0];
@@ -159,41 +163,17 @@ test('a single input rarely waits for a second poll while those are empty, and a
   loop.stop();
 });
 
-test('the next turn waits until the pause is over', async () => {
-  const turns: number[] = [];
-  const pauses = [5, 0];
-  const fail = (error: Error): never => {
-    throw error;
-  };
-  const loop: TurnLoop = new TurnLoop(tickMs, fail, () => pauses.shift() ?? 0);
-  const startMs = performance.now();
-  // The node has more work, and wakes the loop during its turn.
-  const node = {
-    enqueue: () => {},
-    queued: 0,
-    turn: () => {
-      turns.push(performance.now() - startMs);
-      if (turns.length < 3) loop.wake();
-    },
-  };
-  loop.start(node as unknown as Node);
-  loop.wake();
-  await vi.advanceTimersByTimeAsync(tickMs);
-  loop.stop();
-  const [first = 0, second = 0, third = 0] = turns;
-  expect(second - first).toBe(5);
-  expect(third - second).toBeLessThanOrEqual(checkMs);
-});
-
 test.each([
-  [longTurnMsMin - 0.5, false],
-  [longTurnMsMin, true],
-])('after a %d ms turn, bulk work waits: %s', (tookMs, waits) => {
-  const { loop } = startLoop(() => void vi.spyOn(performance, 'now').mockReturnValueOnce(performance.now() + tookMs));
+  [stepsMsMax - 0.5, false],
+  [stepsMsMax, true],
+])('after a turn of %d ms, other work waits: %s', (tookMs, waits) => {
+  let nowMs = 0;
+  const scheduler = new Scheduler(() => nowMs);
+  const { loop } = startLoop(() => (nowMs += tookMs), scheduler);
   loop.wake();
   vi.advanceTimersByTime(0);
-  expect(wasLastTurnSlow()).toBe(waits);
+  expect(scheduler.isSpent()).toBe(waits);
   vi.advanceTimersByTime(checkMs);
-  expect(wasLastTurnSlow()).toBe(false);
+  expect(scheduler.isSpent()).toBe(false);
   loop.stop();
 });

@@ -9,7 +9,6 @@ import type { RecentLine } from '../../ops/log/recent-lines.ts';
 import type { Metrics } from '../../ops/metrics/metrics.ts';
 import { leaseholdVersion } from '../../ops/version.ts';
 import type { MemberId } from '../../raft/entry.ts';
-import { readScheduler } from '../../transport/rpc/read-scheduler.ts';
 import type { ServiceMethods } from '../access-levels.ts';
 import { statusErrors } from '../maintenance/service.ts';
 import type { Member } from '../member.ts';
@@ -65,7 +64,9 @@ export async function encodeLocalReport(
   extraErrors: readonly string[] = [],
 ): Promise<Uint8Array> {
   const hasManyLeases = member.status().isLeader && member.state.lessor.count > candidatesMax;
-  const soonest = hasManyLeases ? await readScheduler.runSteps(member.findNextToExpire(soonestMax), 'members') : [];
+  const soonest = hasManyLeases
+    ? await member.scheduler.runSteps('bulk', member.findNextToExpire(soonestMax), 'members')
+    : [];
   const report = buildReport(member, metrics);
   const errors = [...(report.errors ?? []), ...extraErrors];
   return wire.MemberReport.encode({ ...report, errors, soonest: soonest.map(toInt64), tokenActivity });

@@ -36,7 +36,7 @@ export interface ClientPortOptions extends ServicesOptions {
   /** How long a gRPC connection may stay open without an RPC. */
   readonly grpcIdleMs?: number;
   /** Limits and deadlines of connections, where they differ from base/limits.ts. */
-  readonly accept?: Omit<ListenerOptions, 'servers'>;
+  readonly accept?: Omit<ListenerOptions, 'servers' | 'scheduler'>;
   readonly http?: HttpTimeouts;
   /** Serves only this protocol; by default both. */
   readonly only?: 'grpc' | 'http';
@@ -61,6 +61,7 @@ export function createClientListener(options: ClientPortOptions): ClientListener
     unreadBytesMax: scale * unreadBytesMax,
     onRejected: countRejections(options),
     ...options.accept,
+    scheduler: options.member.scheduler,
     servers: createProtocolServers(options),
   });
 }
@@ -71,7 +72,7 @@ export function createProtocolServers(options: ClientPortOptions): ListenerOptio
   const messageBytesMax = member.options.maxRequestBytes + receiveSlackBytes;
   const streamBufferBytesMax = options.streamBufferBytes ?? watchStreamBufferBytesMax;
   const limits = { messageBytesMax, streamBufferBytesMax };
-  const api = gateway ? new JsonApi({ table, metrics, onBug, ...limits }) : undefined;
+  const api = gateway ? new JsonApi({ table, metrics, onBug, scheduler: member.scheduler, ...limits }) : undefined;
   const hasConsole = gateway && options.console !== false;
   const handler = createHttpHandler({ member, metrics, onBug, logins, guard, api, hasConsole });
   if (options.only === 'http') return createHttpServers(handler, options);
@@ -97,6 +98,7 @@ function http2Options(options: ClientPortOptions): Omit<GrpcServerOptions, 'rece
     ...(ping === undefined ? {} : { ping }),
     ...(grpcIdleMs === undefined ? {} : { idleMs: grpcIdleMs }),
     onStreamRefused: (host) => metrics.clients.rejected('streams', host),
+    scheduler: options.member.scheduler,
     errors: transportErrors(onBug),
   };
 }
@@ -126,6 +128,7 @@ export function createMetricsListener(
     onRejected: countRejections(options),
     connectionsMax: metricsConnectionLimit(),
     ...options.accept,
+    scheduler: options.member.scheduler,
     servers,
   });
 }

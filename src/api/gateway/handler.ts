@@ -2,10 +2,12 @@
  * Routes HTTP requests on the client port: /console, /health, /livez, /readyz, /version, /metrics, /debug/vars, /state (the applied index
  * and a hash of the state, for comparing members), and etcd's JSON gateway under /v3/ (`JsonApi`).
  */
+
 import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';
 import type { Metrics } from '../../ops/metrics/metrics.ts';
 import { etcdClusterVersion, etcdVersion, leaseholdVersion } from '../../ops/version.ts';
+import type { Scheduler } from '../../platform/scheduler.ts';
 import { RpcError } from '../../transport/rpc/status.ts';
 import { openFilesMax } from '../../transport/socket/open-files.ts';
 import type { Logins } from '../auth/logins.ts';
@@ -118,7 +120,7 @@ async function renderPage(request: HttpRequest, url: URL | undefined, options: G
     case 'state':
       return isRead ? statePage(request, member, logins) : notAllowed;
     case 'metrics':
-      return isRead ? metricsPage(metrics, acceptsGzip(request) ? 'gzip' : 'identity') : notAllowed;
+      return isRead ? metricsPage(metrics, member.scheduler, acceptsGzip(request) ? 'gzip' : 'identity') : notAllowed;
     case 'debug/vars':
       return isRead ? debugVarsPage(member) : notAllowed;
     default:
@@ -146,16 +148,16 @@ type Encoding = 'gzip' | 'identity';
 const metricsOfThisTick = new Map<Metrics, Partial<Record<Encoding, Promise<Page>>>>();
 
 /** Rendering takes milliseconds and one socket read may hold hundreds of requests, so the requests of one tick share the page. */
-function metricsPage(metrics: Metrics, encoding: Encoding): Promise<Page> {
+function metricsPage(metrics: Metrics, scheduler: Scheduler, encoding: Encoding): Promise<Page> {
   const pages = metricsOfThisTick.get(metrics) ?? {};
   metricsOfThisTick.set(metrics, pages);
   process.nextTick(() => metricsOfThisTick.delete(metrics));
-  pages[encoding] ??= renderMetrics(metrics, encoding);
+  pages[encoding] ??= renderMetrics(metrics, scheduler, encoding);
   return pages[encoding];
 }
 
-async function renderMetrics(metrics: Metrics, encoding: Encoding): Promise<Page> {
-  const { type, text } = await metrics.page();
+async function renderMetrics(metrics: Metrics, scheduler: Scheduler, encoding: Encoding): Promise<Page> {
+  const { type, text } = await metrics.page(scheduler);
   if (encoding === 'identity') return { status: 200, type, body: Buffer.from(text) };
   return { status: 200, type, body: await promisify(gzip)(text), encoding };
 }

@@ -2,8 +2,9 @@
  * Adapts an HTTP request and response to the call interfaces of the services. When the call completes, fails, times out or loses its
  * client, its signal aborts once and nothing more is written.
  */
+
 import type { OutgoingHttpHeaders } from 'node:http';
-import { readScheduler } from '../../transport/rpc/read-scheduler.ts';
+import type { Scheduler } from '../../platform/scheduler.ts';
 import type { Outgoing } from '../../transport/rpc/service.ts';
 import { callEnded, RpcError } from '../../transport/rpc/status.ts';
 import { remoteHost } from '../../transport/socket/remote-host.ts';
@@ -31,6 +32,7 @@ const timerMsMax = 2 ** 31 - 1;
 const unitMs: Readonly<Record<string, number>> = { H: 3_600_000, M: 60_000, S: 1_000, m: 1, u: 1e-3, n: 1e-6 };
 
 export interface HttpCallOptions {
+  readonly scheduler: Scheduler;
   /** Unsent bytes of a stream at which `write` returns false. */
   readonly bufferBytesMax: number;
   /** Length of one JSON value in the body. */
@@ -48,6 +50,7 @@ export class HttpCall implements CallContext, Outgoing {
   readonly metadata = { get: (name: string): string | undefined => this.#getMetadata(name) };
   readonly #response: HttpResponse;
   readonly #abort = new AbortController();
+  readonly #scheduler: Scheduler;
   readonly #bufferBytesMax: number;
   #timer: NodeJS.Timeout | undefined;
   #pendingBytes = 0;
@@ -62,9 +65,10 @@ export class HttpCall implements CallContext, Outgoing {
     request: HttpRequest,
     response: HttpResponse,
     connections: HttpConnections,
-    { bufferBytesMax, valueBytesMax, onUploadEvicted }: HttpCallOptions,
+    { scheduler, bufferBytesMax, valueBytesMax, onUploadEvicted }: HttpCallOptions,
   ) {
     this.route = route;
+    this.#scheduler = scheduler;
     this.request = request;
     this.#response = response;
     this.connections = connections;
@@ -145,14 +149,16 @@ export class HttpCall implements CallContext, Outgoing {
 
   async #writeParts(message: LargeResponse): Promise<void> {
     this.#isMidMessage = true;
-    for (const part of encodeJsonParts(this.route.response, message)) {
-      readScheduler.charge(part.length);
+    const parts = encodeJsonParts(this.route.response, message);
+    for (;;) {
+      const next = await this.#scheduler.run('bulk', () => parts.next(), this.peer);
+      if (this.#hasEnded) return;
+      if (next.done === true) break;
+      const part = next.value;
       // Parts are sent even beyond the limit on buffered output (`SendBudget` in transport/grpc/listener/send-budget.ts), or the response
       // might never finish.
       const withinBudget = this.connections.tryReserve(this.request, part.length);
       if (!this.#push(part) || !withinBudget) await this.whenWritable(withinBudget ? undefined : 0);
-      await readScheduler.acquireLowPriority(this.peer);
-      if (this.#hasEnded) return;
     }
     this.#isMidMessage = false;
   }

@@ -5,6 +5,7 @@
 
 import { assert } from '../../base/assert.ts';
 import { jsonBytesPerMessageByteMax, responsePartBytes } from '../../base/limits.ts';
+import type { Scheduler } from '../../platform/scheduler.ts';
 import { type BidiStream, callUnary, type Method, type ServiceTable, type Sink } from '../../transport/rpc/service.ts';
 import { type CodeName, RpcError } from '../../transport/rpc/status.ts';
 import type { Api } from '../method.ts';
@@ -17,6 +18,7 @@ import { JsonError, jsonToProtobuf } from './json/decode.ts';
 import { buildRoutes, type Route } from './routes.ts';
 
 export interface JsonApiOptions extends Pick<Api, 'metrics' | 'onBug'> {
+  readonly scheduler: Scheduler;
   readonly table: ServiceTable;
   /** Largest message passed to a service, as on gRPC. */
   readonly messageBytesMax: number;
@@ -39,6 +41,7 @@ export class JsonApi {
     this.#options = options;
     this.#routes = buildRoutes(options.table);
     this.#callOptions = {
+      scheduler: options.scheduler,
       bufferBytesMax: options.streamBufferBytesMax,
       valueBytesMax: options.messageBytesMax * jsonBytesPerMessageByteMax,
       onUploadEvicted: (host) => options.metrics.clients.rejected('json_bytes', host),

@@ -9,7 +9,6 @@ import { responseStallMsMax } from '../../base/limits.ts';
 import type { RangeResult } from '../../store/commands/outcome.ts';
 import type { KeyVersion } from '../../store/mvcc/memory/key-version.ts';
 import { createDetachedVersion } from '../../store/mvcc/memory/version-writer.ts';
-import { readScheduler } from '../../transport/rpc/read-scheduler.ts';
 import type { Outgoing } from '../../transport/rpc/service.ts';
 import type { CallContext } from '../call-context.ts';
 import { resolvesWithin } from '../host-clock.ts';
@@ -52,15 +51,13 @@ export async function streamRange(
     };
     const isLast = to === versions.length;
     const summary = isLast ? { header, more: result.more, count: result.count } : undefined;
-    const bytes = encodeRangeStreamResponse(found, summary);
-    readScheduler.charge(bytes.length);
+    const bytes = await member.scheduler.run('bulk', () => encodeRangeStreamResponse(found, summary), ctx.peer);
     if (!outgoing.write(bytes) && !(await resolvesWithin(member.clock, outgoing.whenWritable(), responseStallMsMax)))
       throw rpcError('responseStalled');
     if (isLast || ctx.signal.aborted) return;
     if (bytes.length < targetBytes / 2) keyCount *= 2;
     else if (bytes.length > targetBytes * 2) keyCount = Math.max(1, keyCount >> 1);
     from = to;
-    await readScheduler.acquireLowPriority(ctx.peer);
   }
 }
 

@@ -1,13 +1,12 @@
 /**
  * The read path. A read waits for a read barrier (etcd's ReadIndex wait), or a local one if serializable, and for its share of the
- * `ReadScheduler`. It then runs in steps (base/steps.ts), so that a range of a million keys does not block other requests. It sees the
+ * scheduler. It then runs in steps (base/steps.ts), so that a range of a million keys does not block other requests. It sees the
  * revision at which it began.
  */
 import type { Range } from '../../store/commands/command.ts';
 import type { RangeResult, TxnOpResult } from '../../store/commands/outcome.ts';
 import type { Rejection } from '../../store/mvcc/kv-store.ts';
 import type { OpenRead } from '../../store/mvcc/open-read.ts';
-import { readScheduler } from '../../transport/rpc/read-scheduler.ts';
 import type { MaybePromise } from '../../transport/rpc/waiter.ts';
 import type { CallContext } from '../call-context.ts';
 import type { Member, MemberState } from '../member.ts';
@@ -25,12 +24,13 @@ export async function whenReadable<T>(
   read: () => MaybePromise<T>,
 ): Promise<T> {
   await (serializable ? member.localBarrier() : member.barrier(ctx));
-  return readScheduler.submit(ctx.peer, () => {
+  const checkAndRead = (): MaybePromise<T> => {
     if (ctx.isBacklogged) throw rpcError('tooManyRequests');
     // The member may have stopped serving its state while this caller waited.
     if (member.suspendReason !== undefined) throw rpcError(member.suspendReason);
     return read();
-  });
+  };
+  return member.scheduler.run('request', checkAndRead, ctx.peer);
 }
 
 /** Checks the caller's permission and reads a range, both against the same state. */
@@ -52,6 +52,11 @@ export async function readInSteps<T extends TxnOpResult>(
     const { state } = member;
     const { revision } = state;
     const read = open(state);
+    const step = (): void => {
+      if (ctx.signal.aborted) throw rpcError('canceled');
+      if (member.suspendReason !== undefined) throw rpcError(member.suspendReason);
+      read.step();
+    };
     try {
       // Installing a snapshot replaces the state, which restarts the read.
       while (state === member.state) {
@@ -61,10 +66,7 @@ export async function readInSteps<T extends TxnOpResult>(
         if (++steps === smallReadStepsMax) queued = admission.admitLargeRead(ctx);
         // A read that must wait for admission also restarts, because an open read delays compaction.
         if (queued !== undefined) break;
-        await readScheduler.step(ctx.peer);
-        if (ctx.signal.aborted) throw rpcError('canceled');
-        if (member.suspendReason !== undefined) throw rpcError(member.suspendReason);
-        read.step();
+        await member.scheduler.run(steps < smallReadStepsMax ? 'request' : 'bulk', step, ctx.peer);
       }
     } finally {
       read.close();

@@ -21,25 +21,17 @@ import { toRangeResult } from '../../store/mvcc/reads.ts';
 import { isSmallResult } from '../../store/mvcc/results.ts';
 import { isReadOnly } from '../../store/mvcc/txn.ts';
 import { largeTxnBytes, precomputeGrowth } from '../../store/quota.ts';
-import { readScheduler } from '../../transport/rpc/read-scheduler.ts';
 import { hasCallEnded, type UnaryResponse } from '../../transport/rpc/service.ts';
 import type { MaybePromise } from '../../transport/rpc/waiter.ts';
 import type { ServiceMethods } from '../access-levels.ts';
 import type { CallContext } from '../call-context.ts';
 import { toLeaseCaller } from '../lease/callers.ts';
 import type { Member, MemberState } from '../member.ts';
-import {
-  type Api,
-  accountResponse,
-  encodedUnary,
-  type ResultAtRevision,
-  serverStream,
-  unary,
-  write,
-} from '../method.ts';
+import { type Api, encodedUnary, type ResultAtRevision, serverStream, unary, write } from '../method.ts';
 import { wireType } from '../wire/codec.ts';
 import { convertTxn, toDeleteRange, toFlatTxn, toPut, toRange } from '../wire/convert.ts';
 import { buildLargeResponse } from '../wire/encode/large-kv-responses.ts';
+import { measureResponse } from '../wire/encode/large-response.ts';
 import { encodeKvResponse } from '../wire/encode/responses.ts';
 import { encodeSingleKeyResponse } from '../wire/encode/version.ts';
 import { rejectionError, rpcError, throwIfDenied } from '../wire/errors.ts';
@@ -73,8 +65,9 @@ export function kvService(api: Api): ServiceMethods {
     ctx: CallContext,
   ): MaybePromise<UnaryResponse> => {
     const header = headers.field(revision).bytes;
-    const response = buildLargeResponse(header, result, revision) ?? encodeKvResponse(header, result, revision);
-    return accountResponse(response, ctx);
+    const large = buildLargeResponse(header, result, revision);
+    if (large === undefined) return encodeKvResponse(header, result, revision);
+    return measureResponse(large, member.scheduler, ctx.peer);
   };
   const runWrite = async (
     command: Put | DeleteRange | Txn,
@@ -83,7 +76,7 @@ export function kvService(api: Api): ServiceMethods {
   ): Promise<UnaryResponse> => {
     const written = await write(member, command, command.type, ctx, requestBytes);
     // A read is rejected if its client has many unread responses, but a command that took effect must get its response.
-    if (mayBeLarge(written.result)) return readScheduler.submit(ctx.peer, () => respond(written, ctx));
+    if (mayBeLarge(written.result)) return member.scheduler.run('request', () => respond(written, ctx), ctx.peer);
     return respond(written, ctx);
   };
   const readSingleKey = (range: Range, ctx: CallContext): MaybePromise<UnaryResponse> => {
@@ -94,11 +87,11 @@ export function kvService(api: Api): ServiceMethods {
     if (!isSmallResult(found.versions))
       return respond({ result: toRangeResult(range, found), revision: state.revision }, ctx);
     const header = headers.field(state.revision).bytes;
-    return accountResponse(encodeSingleKeyResponse(header, found.versions.at(0), !range.keysOnly, found.count), ctx);
+    return encodeSingleKeyResponse(header, found.versions.at(0), !range.keysOnly, found.count);
   };
   /** In a flat txn, the nested txns are still encoded. */
   const parseTxn = (flat: FlatTxnRequest, ctx: CallContext): MaybePromise<ParsedTxn> => {
-    if (!isSimpleTxn(flat)) return runRequestSteps(parseTxnInSteps(flat, member.options.maxTxnOps), ctx);
+    if (!isSimpleTxn(flat)) return runRequestSteps(member, parseTxnInSteps(flat, member.options.maxTxnOps), ctx);
     checkSimpleTxn(flat, member.options.maxTxnOps);
     return classifyTxn(toFlatTxn(flat), flat);
   };
@@ -123,7 +116,9 @@ export function kvService(api: Api): ServiceMethods {
     }
     const leasedTxn = leases.length === 0 ? txn : withLeases(txn, leases);
     const command =
-      requestBytes < largeTxnBytes ? leasedTxn : await runRequestSteps(prepareLargeTxn(leasedTxn, member.state), ctx);
+      requestBytes < largeTxnBytes
+        ? leasedTxn
+        : await runRequestSteps(member, prepareLargeTxn(leasedTxn, member.state), ctx);
     return runWrite(command, ctx, requestBytes);
   };
   return {
@@ -184,13 +179,19 @@ function isEquivalentToGrant({ state, options }: Member, leases: readonly NewLea
 }
 
 /** Runs the first step (base/steps.ts) at once, and the others interleaved with other requests. Rejects if the RPC ends meanwhile. */
-function runRequestSteps<T>(steps: Steps<T>, ctx: CallContext): MaybePromise<T> {
+function runRequestSteps<T>(member: Member, steps: Steps<T>, ctx: CallContext): MaybePromise<T> {
   const step = steps.next();
   if (step.done === true) return step.value;
-  return readScheduler.step(ctx.peer).then(() => {
+  return member.scheduler.runSteps('bulk', whileCallIsOpen(steps, ctx), ctx.peer);
+}
+
+function* whileCallIsOpen<T>(steps: Steps<T>, ctx: CallContext): Steps<T> {
+  for (;;) {
+    yield;
     if (hasCallEnded(ctx)) throw rpcError('canceled');
-    return runRequestSteps(steps, ctx);
-  });
+    const step = steps.next();
+    if (step.done === true) return step.value;
+  }
 }
 
 /** Validates and converts a txn in steps. The decoded message is dropped, because it takes several times as much memory. */

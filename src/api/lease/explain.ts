@@ -6,7 +6,6 @@
 import { emptyBytes, toBytes } from '../../base/bytes.ts';
 import type { Incident, RevocationRecord } from '../../node/lease-history.ts';
 import type { LeaseId } from '../../store/commands/command.ts';
-import { readScheduler } from '../../transport/rpc/read-scheduler.ts';
 import type { ServiceMethods } from '../access-levels.ts';
 import type { CallContext } from '../call-context.ts';
 import type { Member } from '../member.ts';
@@ -72,7 +71,8 @@ async function describeLiveLease(
   const { lessor, authorizer } = member.state;
   const slot = lessor.slotOf(id);
   if (ttl.type === 'gone' || slot < 0) return undefined;
-  if (authorizer.enabled) throwIfDenied(await readScheduler.runSteps(authorizer.checkLease(caller, id, 'read'), peer));
+  if (authorizer.enabled)
+    throwIfDenied(await member.scheduler.runSteps('bulk', authorizer.checkLease(caller, id, 'read'), peer));
   const [newest] = lessor.newestKeysOf(id, 1);
   return {
     ...(ttl.type === 'alive' ? { grantedMs: ttl.grantedMs, leftMs: Math.max(1, Math.floor(ttl.remainingMs)) } : {}),

@@ -10,7 +10,6 @@ import { keepAlivesPerStreamMax } from '../../base/limits.ts';
 import { ClientLeaseQuery, type QuerySource } from '../../node/requests/lease-query.ts';
 import type { ClientLeaseResponse, UnavailableReason } from '../../node/requests/response.ts';
 import type { Denial } from '../../store/commands/caller.ts';
-import { readScheduler } from '../../transport/rpc/read-scheduler.ts';
 import { type Incoming, type Method, type Outgoing, onCallEnd, type Sink } from '../../transport/rpc/service.ts';
 import { RpcError } from '../../transport/rpc/status.ts';
 import type { Client } from '../admission/client.ts';
@@ -212,7 +211,7 @@ class KeepAliveStream implements QuerySource, Sink, LeaseIdSink, Flushable, Task
     };
     const first = check.next();
     if (first.done === true) onChecked(first.value);
-    else void readScheduler.runSteps(check, this.#ctx.peer).then(onChecked);
+    else void this.#shared.member.scheduler.runSteps('request', check, this.#ctx.peer).then(onChecked);
   }
 
   /** Receives a result during a turn of the node. The responses are sent together after the turn. */

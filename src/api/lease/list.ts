@@ -9,11 +9,10 @@ import { ClientLeaseQuery } from '../../node/requests/lease-query.ts';
 import type { ClientLeaseResponse } from '../../node/requests/response.ts';
 import type { Authorizer } from '../../state/auth/authorizer.ts';
 import { toInterval } from '../../store/mvcc/key-index.ts';
-import { readScheduler } from '../../transport/rpc/read-scheduler.ts';
 import type { ServiceMethods } from '../access-levels.ts';
 import type { CallContext } from '../call-context.ts';
 import type { Member } from '../member.ts';
-import { type Api, accountResponse, encodedUnary } from '../method.ts';
+import { type Api, encodedUnary } from '../method.ts';
 import { encodeListResponse, type ListedLease } from '../wire/encode/lease-lists.ts';
 import { throwIfDenied, unavailableError } from '../wire/errors.ts';
 import { type Int, toBigInt, toNumber } from '../wire/int64.ts';
@@ -36,14 +35,14 @@ export function leaseListService(api: Api): ServiceMethods {
       await admission.admitLargeRead(ctx);
       await member.whenFullyApplied();
       const { authorizer } = member.state;
-      const { leases, next } = await readScheduler.runSteps(member.state.findLeases(search), ctx.peer);
+      const { leases, next } = await member.scheduler.runSteps('bulk', member.state.findLeases(search), ctx.peer);
       throwIfDenied(authorizer.checkCaller(ctx.caller));
-      const readable = await readScheduler.runSteps(filterReadable(authorizer, leases, ctx), ctx.peer);
+      const readable = await member.scheduler.runSteps('bulk', filterReadable(authorizer, leases, ctx), ctx.peer);
       const ttlBelowMs = toNumber(message.leftBelowMs);
       const listed = await addTtls(api, readable, ctx);
       const matching = ttlBelowMs > 0 ? listed.filter(({ leftMs }) => leftMs < ttlBelowMs) : listed;
       const encoding = encodeListResponse(headers.field().bytes, matching, next);
-      return accountResponse(await readScheduler.runSteps(encoding, ctx.peer), ctx);
+      return member.scheduler.runSteps('bulk', encoding, ctx.peer);
     }),
   };
 }

@@ -6,9 +6,8 @@
  */
 
 import { freezeMsMax } from '../../lessor/freeze.ts';
-import { readScheduler } from '../../transport/rpc/read-scheduler.ts';
 import type { ServiceMethods } from '../access-levels.ts';
-import { type Api, accountResponse, encodedUnary, unary, write } from '../method.ts';
+import { type Api, encodedUnary, unary, write } from '../method.ts';
 import { wholeSeconds } from '../wire/convert.ts';
 import { encodeLeasesResponse } from '../wire/encode/lease-lists.ts';
 import { rpcError, throwIfDenied } from '../wire/errors.ts';
@@ -51,11 +50,11 @@ export function leaseService(api: Api, keepAlivesPerStream?: number): ServiceMet
       await admission.admitLargeRead(ctx);
       await member.whenFullyApplied();
       const header = headers.field().bytes;
-      const ids = await readScheduler.runSteps(member.state.listLeasesInSteps(), ctx.peer);
+      const ids = await member.scheduler.runSteps('bulk', member.state.listLeasesInSteps(), ctx.peer);
       const { authorizer } = member.state;
       if (authorizer.enabled)
-        throwIfDenied(await readScheduler.runSteps(authorizer.checkLeases(ctx.caller, ids), ctx.peer));
-      return accountResponse(await readScheduler.runSteps(encodeLeasesResponse(header, ids), ctx.peer), ctx);
+        throwIfDenied(await member.scheduler.runSteps('bulk', authorizer.checkLeases(ctx.caller, ids), ctx.peer));
+      return member.scheduler.runSteps('bulk', encodeLeasesResponse(header, ids), ctx.peer);
     }),
     '/leasehold.v1.Lease/Grant': unary('Grant', async (message, ctx, bytes) => {
       const ttlMs = Math.max(toNumber(message.ttlMs), options.minTtlMs);

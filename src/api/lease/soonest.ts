@@ -1,7 +1,6 @@
 /** leasehold.v1.Lease/Soonest: returns the leases that expire first. The response is bounded regardless of the number of leases. */
 import { toBytes } from '../../base/bytes.ts';
 import type { LeaseId } from '../../store/commands/command.ts';
-import { readScheduler } from '../../transport/rpc/read-scheduler.ts';
 import type { ServiceMethods } from '../access-levels.ts';
 import type { CallContext } from '../call-context.ts';
 import { candidatesMax, fetchPeerReport, soonestMax } from '../cluster/look.ts';
@@ -29,7 +28,7 @@ export function soonestService({ member, headers, admission }: Api): ServiceMeth
       const { lessor, authorizer } = member.state;
       const ids = soonest.map(({ id }) => id);
       if (authorizer.enabled)
-        throwIfDenied(await readScheduler.runSteps(authorizer.checkLeases(ctx.caller, ids), ctx.peer));
+        throwIfDenied(await member.scheduler.runSteps('bulk', authorizer.checkLeases(ctx.caller, ids), ctx.peer));
       const leases = soonest.map(({ id, grantedMs, remainingMs }) => ({
         id: toInt64(id),
         ttlMs: Math.floor(remainingMs),
@@ -55,7 +54,11 @@ async function findCandidates(
   const hasFew = member.state.lessor.count <= candidatesMax;
   const leaderIds = isLeader || hasFew ? undefined : (await fetchPeerReport(member, leader))?.soonest;
   if (leaderIds !== undefined && leaderIds.length > 0) return { ids: leaderIds.map(toBigInt), exact: true };
-  const ids = await readScheduler.runSteps(member.findNextToExpire(isLeader ? soonestMax : candidatesMax), peer);
+  const ids = await member.scheduler.runSteps(
+    'bulk',
+    member.findNextToExpire(isLeader ? soonestMax : candidatesMax),
+    peer,
+  );
   return { ids, exact: isLeader || hasFew };
 }
 

@@ -6,12 +6,11 @@
 import { keysPerStep, type Steps } from '../../base/steps.ts';
 import type { ClientLeaseResponse } from '../../node/requests/response.ts';
 import type { LeaseId } from '../../store/commands/command.ts';
-import { readScheduler } from '../../transport/rpc/read-scheduler.ts';
 import type { Method, UnaryResponse } from '../../transport/rpc/service.ts';
 import type { MaybePromise } from '../../transport/rpc/waiter.ts';
 import type { CallContext } from '../call-context.ts';
 import type { Member } from '../member.ts';
-import { type Api, accountResponse, encodedUnary } from '../method.ts';
+import { type Api, encodedUnary } from '../method.ts';
 import { wholeSeconds } from '../wire/convert.ts';
 import { appendLeaseKeys } from '../wire/encode/lease-lists.ts';
 import { throwIfDenied, unavailableError } from '../wire/errors.ts';
@@ -41,9 +40,7 @@ export function timeToLiveMethod({ member, headers, admission }: Api): Method {
     // The lease may expire or be revoked during the wait, so the leader is queried again.
     if (queued !== undefined)
       return queued.then(async () => respondWithKeys(id, unwrapTtl(await member.timeToLive(id, ctx)), ctx));
-    return readScheduler
-      .runSteps(appendReadableKeys(encode(id, ttl), member, id, ctx), ctx.peer)
-      .then((all) => accountResponse(all, ctx));
+    return member.scheduler.runSteps('bulk', appendReadableKeys(encode(id, ttl), member, id, ctx), ctx.peer);
   };
   return encodedUnary(wire.LeaseTimeToLiveRequest, async ({ ID, keys }, ctx) => {
     const id = toBigInt(ID);

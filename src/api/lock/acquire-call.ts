@@ -23,7 +23,6 @@ import {
   rewriteCommand,
 } from '../../state/lock/queue.ts';
 import type { LeaseId, Txn } from '../../store/commands/command.ts';
-import { readScheduler } from '../../transport/rpc/read-scheduler.ts';
 import { hasCallEnded, onCallEnd } from '../../transport/rpc/service.ts';
 import type { Waiter } from '../../transport/rpc/waiter.ts';
 import type { CallContext } from '../call-context.ts';
@@ -139,10 +138,7 @@ export class AcquireCall {
    * passed since the key was found to be first.
    */
   #scheduleCheck(confirmed = false): void {
-    readScheduler
-      .step(this.#ctx.peer)
-      .then(() => this.#checkPosition(confirmed))
-      .catch(this.#fail);
+    this.#member.scheduler.runSoon('request', () => this.#checkPosition(confirmed), this.#ctx.peer).catch(this.#fail);
   }
 
   #checkPosition(confirmed: boolean): void {

@@ -3,11 +3,10 @@
  * fast as the client consumes them, so a stalled client costs one cursor and one bounded buffer (W12).
  * Invariants (docs/internals/invariants.md): F5 (former election leaders cannot proclaim), W12 (slow watchers use bounded memory).
  */
-import { watchPullBytesMax, watchPullsPerIterationMax } from '../../base/limits.ts';
+import { watchPullBytesMax } from '../../base/limits.ts';
 import { ElectionObserver } from '../../state/lock/election-observer.ts';
 import { oldestKeyRange } from '../../state/lock/queue.ts';
 import type { Range } from '../../store/commands/command.ts';
-import { readScheduler } from '../../transport/rpc/read-scheduler.ts';
 import { type Outgoing, onCallEnd } from '../../transport/rpc/service.ts';
 import type { RpcError } from '../../transport/rpc/status.ts';
 import type { CallContext } from '../call-context.ts';
@@ -31,7 +30,7 @@ export class ObserveStream {
     this.#outgoing = outgoing;
     this.#ctx = ctx;
     this.#range = oldestKeyRange(prefix);
-    this.#observer = new ElectionObserver(api.member.hub, prefix, () => this.#flushSoon(queueMicrotask));
+    this.#observer = new ElectionObserver(api.member.hub, prefix, () => this.#flushSoon());
     onCallEnd(ctx, () => this.#close());
     void this.#start();
   }
@@ -47,33 +46,27 @@ export class ObserveStream {
     this.#flush();
   }
 
-  #flushSoon(schedule: (step: () => void) => void): void {
-    if (this.#flushScheduled || this.#blocked || this.#closed) return;
+  #flushSoon(): void {
+    if (this.#flushScheduled) return;
     this.#flushScheduled = true;
-    schedule(() => {
-      this.#flushScheduled = false;
-      this.#flush();
-    });
+    void this.#api.member.scheduler.runSoon('watch', () => this.#flush(), this.#ctx.peer);
   }
 
-  /** Reads and sends updates until nothing is left, the caller is slow, or other work is due. */
+  /** Reads and sends one batch of updates. */
   #flush(): void {
-    for (let pulls = 0; pulls < watchPullsPerIterationMax && !this.#blocked && !this.#closed; pulls++) {
-      const { state } = this.#api.member;
-      const denial = state.authorizer.checkRead(this.#ctx.caller, this.#range);
-      if (denial !== undefined) {
-        this.#fail(denial === 'permissionDenied' ? unknownError(rpcError(denial)) : rpcError('usersChanged'));
-        return;
-      }
-      const pulled = this.#observer.pull(state, watchPullBytesMax);
-      for (const { kv, revision } of pulled.updates) {
-        const response = { header: this.#api.headers.at(revision), kv: keyValueMessage(kv) };
-        this.#write(wire.LeaderResponse.encode(response));
-      }
-      if (pulled.shouldYield) this.#flushSoon((step) => void readScheduler.step(this.#ctx.peer).then(step));
-      if (pulled.shouldYield || !pulled.more) return;
+    this.#flushScheduled = false;
+    if (this.#blocked || this.#closed) return;
+    const { state } = this.#api.member;
+    const denial = state.authorizer.checkRead(this.#ctx.caller, this.#range);
+    if (denial !== undefined) {
+      this.#fail(denial === 'permissionDenied' ? unknownError(rpcError(denial)) : rpcError('usersChanged'));
+      return;
     }
-    this.#flushSoon(setImmediate);
+    const pulled = this.#observer.pull(state, watchPullBytesMax);
+    for (const { kv, revision } of pulled.updates) {
+      this.#write(wire.LeaderResponse.encode({ header: this.#api.headers.at(revision), kv: keyValueMessage(kv) }));
+    }
+    if (pulled.more) this.#flushSoon();
   }
 
   #write(bytes: Uint8Array): void {
@@ -81,7 +74,7 @@ export class ObserveStream {
     this.#blocked = true;
     this.#outgoing.whenWritable().then(() => {
       this.#blocked = false;
-      this.#flushSoon(setImmediate);
+      this.#flushSoon();
     });
   }
 

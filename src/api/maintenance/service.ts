@@ -5,7 +5,6 @@
 
 import { etcdClusterVersion, etcdVersion } from '../../ops/version.ts';
 import { NO_MEMBER } from '../../raft/entry.ts';
-import { readScheduler } from '../../transport/rpc/read-scheduler.ts';
 import type { ServiceMethods } from '../access-levels.ts';
 import type { Member, MemberStatus } from '../member.ts';
 import { type Api, unary } from '../method.ts';
@@ -46,7 +45,7 @@ export function maintenanceService(api: Api): ServiceMethods {
     '/etcdserverpb.Maintenance/HashKV': unary('HashKV', async (message, ctx) => {
       await member.whenFullyApplied();
       const revision = Math.max(0, toNumber(message.revision));
-      const hashed = await readScheduler.runSteps(member.state.hashKv(revision), ctx.peer);
+      const hashed = await member.scheduler.runSteps('bulk', member.state.hashKv(revision), ctx.peer);
       if (hashed.type === 'rejected') throw rejectionError(hashed.reason);
       const { hash, compactRevision } = hashed;
       return { header: headers.now(), hash, compactRevision, hashRevision: hashed.revision };

@@ -5,7 +5,6 @@ import type { Method } from '../../transport/rpc/service.ts';
 import type { ServiceMethods } from '../access-levels.ts';
 import type { Api } from '../method.ts';
 import { EventCache } from '../wire/encode/watch-responses.ts';
-import { WatchScheduler, WatchTaskQueue } from './scheduler.ts';
 import { WatchStream } from './stream.ts';
 
 /** `progressIntervalMs` is etcd's --watch-progress-notify-interval. */
@@ -15,14 +14,13 @@ export function watchService(
   events = new EventCache(),
 ): ServiceMethods {
   const { member } = api;
-  const shared = { events, scheduler: new WatchScheduler(), tasks: new WatchTaskQueue(), ...api };
+  const shared = { events, ...api };
   const method = ({ withCauses }: { readonly withCauses: boolean }): Method => ({
     kind: 'bidi',
     call: (incoming, outgoing, ctx) => {
       // Keeps the streams from sending their progress notifications at the same time.
       const jitterMs = member.clock.random() * progressIntervalMs * 0.1;
-      const requests = shared.tasks.throttle(incoming);
-      new WatchStream(shared, requests, outgoing, ctx, progressIntervalMs + jitterMs, withCauses);
+      new WatchStream(shared, incoming, outgoing, ctx, progressIntervalMs + jitterMs, withCauses);
     },
   });
   return {

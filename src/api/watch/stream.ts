@@ -9,7 +9,7 @@
  */
 
 import { type Linked, LinkedQueue } from '../../base/collections/linked-queue.ts';
-import { receiveSlackBytes, watchersPerStreamMax, watchPullBytesMax } from '../../base/limits.ts';
+import { receiveSlackBytes, waitingMessageBytes, watchersPerStreamMax, watchPullBytesMax } from '../../base/limits.ts';
 import type { Steps } from '../../base/steps.ts';
 import { toKeyRange, type Watcher, type WatchSpec } from '../../state/watch/watcher.ts';
 import { type Incoming, type Outgoing, onCallEnd } from '../../transport/rpc/service.ts';
@@ -25,17 +25,14 @@ import { toWatchSpec } from '../wire/convert.ts';
 import type { LargeResponse } from '../wire/encode/large-response.ts';
 import { buildLargeWatchResponses, sendLargeResponses } from '../wire/encode/large-watch-responses.ts';
 import { type EventCache, type FieldBytes, WatchResponses, watchIdField } from '../wire/encode/watch-responses.ts';
-import { errorText, goErrorText, rpcError } from '../wire/errors.ts';
+import { errorText, goErrorText, rpcError, toRpcError } from '../wire/errors.ts';
 import { type Int, toBigInt, toInt64, toNumber } from '../wire/int64.ts';
 import { type WatchCreateRequest, type WatchResponse, wire } from '../wire/messages.ts';
 import { isLockWait, isNearCompaction, lockWaitCheckMs } from './lock-wait.ts';
-import type { Sender, WatchScheduler, WatchTaskQueue, WatchTasks } from './scheduler.ts';
 
 /** Shared by all watch streams of a member. */
 export interface SharedWatchState extends Api {
   readonly events: EventCache;
-  readonly scheduler: WatchScheduler;
-  readonly tasks: WatchTaskQueue;
 }
 
 interface StreamWatcher extends Linked<StreamWatcher> {
@@ -84,17 +81,14 @@ const noWatchId = -1;
 
 /** Responses are flushed at this size, to detect backpressure before more is pulled. */
 const flushBytesMin = 16 * 1024;
-
-/** For scheduling, encoding this many events counts as one extra pull. */
-const eventsPerPull = 16;
-/** The cost of a pull that scans history without finding an event or catching up, or returns a revision too large to encode at once. */
-const longPullCost = 32;
+/** No requests are read while this much waits for the scheduler. */
+const queuedBytesMax = 32 * waitingMessageBytes;
 
 function specWeight({ key, rangeEnd }: WatchSpec): number {
   return watcherWeight(key.length + rangeEnd.length);
 }
 
-export class WatchStream implements Sender {
+export class WatchStream {
   readonly #member: Member;
   /** Whether this is a `leasehold.v1.Watch` stream, which reports the causes of deletions. */
   readonly #withCauses: boolean;
@@ -112,6 +106,9 @@ export class WatchStream implements Sender {
   readonly #progressTimer: HostTimer;
   /** The watchers for which `isLockWait` holds, each with the last revision that it was told. It is created for the first. */
   #lockWaits: { readonly revisions: Map<StreamWatcher, number>; readonly timer: HostTimer } | undefined;
+  /** The size of the requests that wait for the scheduler. */
+  #queuedBytes = 0;
+  #isScheduled = false;
   #progressRequested = false;
   #isNotifyingProgress = false;
   /** The send buffer is full, or a large response is being sent. */
@@ -138,13 +135,33 @@ export class WatchStream implements Sender {
     this.#outgoing = outgoing;
     this.#ctx = ctx;
     this.#client = shared.admission.getClient(ctx);
-    this.#progressTimer = member.clock.every(progressIntervalMs, () => shared.tasks.add(this.#notifyProgress()));
+    this.#progressTimer = member.clock.every(progressIntervalMs, () => this.#runSteps(this.#notifyProgress()));
     onCallEnd(ctx, () => this.#close());
     // As in etcd, a half-close is ignored: events continue until the client cancels.
     incoming.listen({ message: (bytes) => this.#receive(bytes), end: () => {} });
   }
 
   #receive(bytes: Uint8Array): void {
+    const size = bytes.length + waitingMessageBytes;
+    this.#queuedBytes += size;
+    const handle = (): void => {
+      this.#queuedBytes -= size;
+      try {
+        this.#handle(bytes);
+      } catch (error) {
+        this.#outgoing.fail(toRpcError(error, this.#shared.onBug));
+      }
+      this.#resumeRequests();
+    };
+    void this.#member.scheduler.run('request', handle, this.#ctx.peer);
+    if (this.#queuedBytes >= queuedBytesMax) this.#incoming.pause();
+  }
+
+  #resumeRequests(): void {
+    if (this.#queuedBytes === 0 && !this.#blocked && !this.#closed) this.#incoming.resume();
+  }
+
+  #handle(bytes: Uint8Array): void {
     if (this.#closed || this.#endIfCredentialsAreStale()) return;
     this.#client.recordRequest(bytes.length, requestCostUs(bytes.length));
     const message = wire.WatchRequest.decode(bytes);
@@ -197,7 +214,7 @@ export class WatchStream implements Sender {
     if (isLockWait(spec, this.#ctx, this.#member)) this.#addLockWait(entry, start);
     if (hub.isSynced(result)) return;
     this.#lagging.add(entry);
-    this.#shared.scheduler.add(this);
+    this.#scheduleSend();
   }
 
   /** Returns the new watcher, the compacted revision if it would start before that, or a cancel reason. */
@@ -240,7 +257,7 @@ export class WatchStream implements Sender {
     else if (!this.#watchers.compacted.delete(id)) return;
     this.#send({ watchId, canceled: true });
     // A progress response may have waited only for this watcher.
-    this.#shared.scheduler.add(this);
+    this.#scheduleSend();
   }
 
   #remove(entry: StreamWatcher): void {
@@ -259,57 +276,59 @@ export class WatchStream implements Sender {
   /** Called while the node applies entries, so it only queues the watcher for sending. */
   #wake(entry: StreamWatcher | undefined): void {
     if (entry === undefined || this.#closed) return;
-    if (this.#lagging.isEmpty && !this.#blocked) this.#shared.scheduler.add(this);
+    if (this.#lagging.isEmpty && !this.#blocked) this.#scheduleSend();
     this.#lagging.add(entry);
   }
 
-  /** Pulls and sends for each watcher in turn, until none lags, the client is slow, or `pullsMax` is reached. */
-  send(pullsMax: number): number {
-    if (this.#endIfCredentialsAreStale()) return 0;
-    let pulls = 0;
-    // A watcher that still lags after its pull is added again, and so comes last in this loop.
-    while (!this.#lagging.isEmpty && pulls < pullsMax && !this.#blocked && !this.#closed) {
-      pulls += this.#pull(this.#lagging.take() as StreamWatcher);
-      if (this.#responses.bytes >= flushBytesMin) this.#flush();
-    }
-    this.#flush();
-    if (this.#blocked || this.#closed) return pulls;
-    if (!this.#lagging.isEmpty) this.#shared.scheduler.add(this);
-    else this.#sendRequestedProgress();
-    return pulls;
+  #scheduleSend(): void {
+    if (this.#isScheduled) return;
+    this.#isScheduled = true;
+    void this.#member.scheduler.runSoon('watch', () => this.#sendEvents(), this.#ctx.peer);
   }
 
-  /** Pulls one watcher's events. Returns the scheduling cost, which is at least 1. */
-  #pull(entry: StreamWatcher): number {
+  /** Pulls and sends for each watcher in turn, until none lags, the client is slow, or the time is up. */
+  #sendEvents(): void {
+    this.#isScheduled = false;
+    if (this.#closed || this.#endIfCredentialsAreStale()) return;
+    // A watcher that still lags after its pull is added again, and so comes last in this loop.
+    while (!this.#lagging.isEmpty && !this.#blocked && !this.#closed) {
+      this.#pull(this.#lagging.take() as StreamWatcher);
+      if (this.#responses.bytes >= flushBytesMin) this.#flush();
+      if (!this.#lagging.isEmpty && this.#member.scheduler.isSpent()) break;
+    }
+    this.#flush();
+    if (this.#blocked || this.#closed) return;
+    if (!this.#lagging.isEmpty) this.#scheduleSend();
+    else this.#sendRequestedProgress();
+  }
+
+  #pull(entry: StreamWatcher): void {
     const cancelReason = this.#checkPermission(entry.watcher.spec);
     if (cancelReason !== undefined) {
       this.#remove(entry);
       this.#send({ watchId: toInt64(entry.id), canceled: true, cancelReason });
-      return 1;
+      return;
     }
     const { hub } = this.#member;
     const pulled = hub.pull(entry.watcher, watchPullBytesMax);
     if (pulled.type === 'compacted') {
       this.#remove(entry);
       this.#cancelCompacted(entry.id, pulled.compacted);
-      return 1;
+      return;
     }
     if (!hub.isSynced(entry.watcher)) this.#lagging.add(entry);
-    if (pulled.type === 'events' && pulled.events.length === 0) return hub.isSynced(entry.watcher) ? 1 : longPullCost;
+    if (pulled.type === 'events' && pulled.events.length === 0) return;
     const header = this.#headers.field(pulled.revision).bytes;
     const frame = { header, watchId: entry.idField, withCauses: this.#withCauses };
     const bytesMax = entry.fragment ? this.#member.options.maxRequestBytes + receiveSlackBytes : undefined;
     if (pulled.type === 'large') {
       this.#sendLarge(entry, buildLargeWatchResponses(frame, pulled.steps, bytesMax));
-      return longPullCost;
+      return;
     }
     entry.quiet = false;
-    const { events } = this.#shared;
-    const before = events.encodedCount;
-    const encoded = events.encode(pulled.events);
+    const encoded = this.#shared.events.encode(pulled.events);
     if (bytesMax === undefined) this.#responses.add(frame, encoded);
     else this.#responses.addFragmented(frame, encoded, bytesMax);
-    return 1 + Math.floor((events.encodedCount - before) / eventsPerPull);
   }
 
   /** Sends a large revision in steps, interleaved with other requests. This stream is blocked meanwhile. */
@@ -319,12 +338,14 @@ export class WatchStream implements Sender {
     this.#deferred = deferred;
     this.#blocked = true;
     this.#incoming.pause();
-    sendLargeResponses(responses, this.#outgoing, this.#ctx.peer, () => this.#closed).then((sent) => {
-      if (sent > 0) entry.quiet = false;
-      this.#deferred = undefined;
-      for (const response of deferred) this.#outgoing.write(response);
-      this.#unblock();
-    });
+    sendLargeResponses(responses, this.#outgoing, this.#member.scheduler, this.#ctx.peer, () => this.#closed).then(
+      (sent) => {
+        if (sent > 0) entry.quiet = false;
+        this.#deferred = undefined;
+        for (const response of deferred) this.#outgoing.write(response);
+        this.#unblock();
+      },
+    );
   }
 
   /** Sends pulled events first, then this response. */
@@ -354,9 +375,8 @@ export class WatchStream implements Sender {
 
   #unblock(): void {
     this.#blocked = false;
-    if (this.#closed) return;
-    this.#incoming.resume();
-    this.#shared.scheduler.add(this);
+    this.#resumeRequests();
+    this.#scheduleSend();
   }
 
   /** Responds to a pending progress request. Call it only when no watcher lags. */
@@ -364,12 +384,12 @@ export class WatchStream implements Sender {
     if (!this.#progressRequested) return;
     // While the hub is still notifying watchers of new events, some may lag without being queued yet.
     this.#progressRequested = this.#member.hub.waking;
-    if (this.#progressRequested) this.#shared.scheduler.add(this);
+    if (this.#progressRequested) this.#scheduleSend();
     else this.#send({ watchId: noWatchId });
   }
 
   /** Sends the periodic progress notification to watchers that requested it, are synced, and received no event since the last one. */
-  *#notifyProgress(): WatchTasks {
+  *#notifyProgress(): Generator<void> {
     if (this.#isNotifyingProgress || this.#blocked) return;
     this.#isNotifyingProgress = true;
     const { hub } = this.#member;
@@ -384,12 +404,12 @@ export class WatchStream implements Sender {
   }
 
   #addLockWait(entry: StreamWatcher, revision: number): void {
-    const check = (): void => this.#shared.tasks.add(this.#notifyLockWaits());
+    const check = (): void => this.#runSteps(this.#notifyLockWaits());
     this.#lockWaits ??= { revisions: new Map(), timer: this.#member.clock.every(lockWaitCheckMs, check) };
     this.#lockWaits.revisions.set(entry, revision);
   }
 
-  *#notifyLockWaits(): WatchTasks {
+  *#notifyLockWaits(): Generator<void> {
     const { hub } = this.#member;
     for (const [entry, revision] of this.#lockWaits?.revisions ?? []) {
       if (this.#closed || this.#blocked) return;
@@ -399,15 +419,18 @@ export class WatchStream implements Sender {
     }
   }
 
+  #runSteps(steps: Generator<void>): void {
+    void this.#member.scheduler.runSteps('bulk', steps, this.#ctx.peer);
+  }
+
   #close(): void {
     this.#closed = true;
     this.#lockWaits?.timer.cancel();
     this.#progressTimer.cancel();
-    this.#shared.scheduler.remove(this);
-    this.#shared.tasks.add(this.#removeAll());
+    this.#runSteps(this.#removeAll());
   }
 
-  *#removeAll(): WatchTasks {
+  *#removeAll(): Generator<void> {
     for (const entry of this.#watchers.live.values()) yield this.#remove(entry);
   }
 }

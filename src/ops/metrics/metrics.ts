@@ -2,6 +2,7 @@
  * The member's metrics registry, and its counters and histograms for leases. It uses etcd's names where they exist, so that etcd's
  * dashboards and alerts work. `src/server/monitoring/node-metrics.ts` adds the gauges that read the member's state at each scrape.
  */
+import type { Scheduler } from '../../platform/scheduler.ts';
 import type { SlowRequestLog } from '../log/slow-requests.ts';
 import { etcdClusterVersion, etcdVersion } from '../version.ts';
 import { AccessMetrics } from './access.ts';
@@ -129,8 +130,8 @@ export class Metrics {
   }
 
   /** Renders the body of /metrics, with its content type. */
-  async page(): Promise<{ readonly type: string; readonly text: string }> {
-    return { type: this.registry.contentType, text: await renderMetrics(this.registry) };
+  async page(scheduler: Scheduler): Promise<{ readonly type: string; readonly text: string }> {
+    return { type: this.registry.contentType, text: await renderMetrics(this.registry, scheduler) };
   }
 
   #counter(name: string, help: string): CounterSeries {

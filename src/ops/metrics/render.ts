@@ -2,11 +2,12 @@
  * Renders the Prometheus text format as prom-client does, but in several event loop iterations (steps), because the whole page would block
  * for about 15 ms.
  */
+
 import type { Registry } from 'prom-client';
-import { stepsMsMax } from '../../base/steps.ts';
+import type { Scheduler } from '../../platform/scheduler.ts';
 import { CounterVec, HistogramVec, MetricRegistry } from './collectors.ts';
 
-/** Rendering yields after a metric of at least this many characters. The gauges of Raft and the store are shorter, so they share a step. */
+/** Rendering may yield after a metric of at least this many characters. The gauges of Raft and the store are shorter, so they share a step. */
 const longTextMin = 1_000;
 /** The RPC counters by method and status alone have over a thousand series. */
 export const seriesPerStepMax = 128;
@@ -18,18 +19,14 @@ const slowNames = /^nodejs_(?!eventloop_lag)/;
 /** `# HELP` and `# TYPE`. */
 const headerLines = /^[^\n]*\n[^\n]*/;
 
-export async function renderMetrics(registry: Registry): Promise<string> {
+export async function renderMetrics(registry: Registry, scheduler: Scheduler): Promise<string> {
   const texts: string[] = [];
-  let startMs = performance.now();
   for (const { name } of registry.getMetricsAsArray()) {
     let text = '';
     for (const stepRegistry of await splitMetric(registry, name)) {
       const chunk = await stepRegistry.getSingleMetricAsString(name);
       text += text === '' ? chunk : chunk.replace(headerLines, '');
-      const isLate = slowNames.test(name) && performance.now() - startMs > stepsMsMax;
-      if (chunk.length < longTextMin && !isLate) continue;
-      await new Promise(setImmediate);
-      startMs = performance.now();
+      if (chunk.length >= longTextMin || slowNames.test(name)) await scheduler.pause();
     }
     texts.push(text);
   }

@@ -2,11 +2,9 @@
 
 import { Admission } from '../../api/admission/admission.ts';
 import { type ClientPortOptions, createClientListener, createMetricsListener } from '../../api/gateway/client-port.ts';
-import { registerRpcSeries } from '../../api/interceptors/metrics.ts';
 import type { MemberConfig } from '../../ops/config/config.ts';
 import type { ListenUrl } from '../../ops/config/urls.ts';
 import type { Logger } from '../../ops/log/logger.ts';
-import { runInSlices, TimeSlice } from '../../storage/time-slice.ts';
 import type { ClientListener } from '../../transport/grpc/listener/client-listener.ts';
 import type { TlsAcceptor } from '../../transport/tls/acceptor.ts';
 import { groupByAddress, type Listener, listenAt } from './listen.ts';
@@ -17,14 +15,6 @@ export interface ConfiguredListener {
   readonly flag: string;
   readonly url: ListenUrl;
   readonly listener: ClientListener;
-}
-
-/** Creates the metric series of all RPC methods before `createListeners` needs them, without blocking the event loop for long. */
-export async function prepareListeners({ metrics }: ClientPortOptions): Promise<void> {
-  const slice = new TimeSlice();
-  await slice.next();
-  await runInSlices(registerRpcSeries(metrics), slice);
-  await slice.next();
 }
 
 /** Creates the listeners without opening them. An address listed with both http and https accepts both. */

@@ -3,6 +3,7 @@
 import type { JwtKeys } from '../../api/auth/jwt.ts';
 import type { MemberConfig } from '../../ops/config/config.ts';
 import type { Logger } from '../../ops/log/logger.ts';
+import type { Scheduler } from '../../platform/scheduler.ts';
 import { TlsAcceptor } from '../../transport/tls/acceptor.ts';
 import type { TlsSettings } from '../../transport/tls/settings.ts';
 import { loadTokenKeys } from './token-keys.ts';
@@ -25,11 +26,15 @@ function needsPeerTls({ listenPeerUrls, initialCluster, initialClusterState, dis
 }
 
 /** Throws a `TlsConfigError` or a `StartupError`. */
-export async function loadCredentials(config: MemberConfig, log: Logger): Promise<ServerCredentials> {
+export async function loadCredentials(
+  config: MemberConfig,
+  log: Logger,
+  scheduler: Scheduler,
+): Promise<ServerCredentials> {
   const { clientTls, peerTls, jwt } = config;
   const tokenKeys = jwt === undefined ? undefined : await loadTokenKeys(jwt);
   const open = async (settings: TlsSettings | undefined): Promise<TlsAcceptor | undefined> =>
-    settings === undefined ? undefined : await TlsAcceptor.open(settings, log, needsPeerTls(config));
+    settings === undefined ? undefined : await TlsAcceptor.open(settings, log, scheduler, needsPeerTls(config));
   const clientAcceptor = await open(clientTls);
   const peerAcceptor = await open(peerTls).catch((error: unknown) => {
     clientAcceptor?.close();

@@ -10,6 +10,7 @@ import { Upload, type UploadAccount, type UploadListener } from '../../base/uplo
 import { errorCodes } from '../../http2/protocol.ts';
 import type { RequestHeaders } from '../../http2/request-headers.ts';
 import type { Stream, StreamHandler } from '../../http2/stream.ts';
+import type { Scheduler } from '../../platform/scheduler.ts';
 import { deliver, totalLength } from '../rpc/framed-messages.ts';
 import type {
   ConnectionLiveness,
@@ -33,6 +34,7 @@ export interface CallOptions {
   readonly receiveBytesMax: number;
   /** `bufferedBytes` of one stream at which `write` returns false. */
   readonly streamBufferBytesMax: number;
+  readonly scheduler: Scheduler;
   readonly errors: TransportErrors;
   /** Called with the client's host when an incomplete request is rejected for lack of memory. */
   readonly onUploadEvicted?: (host: string) => void;

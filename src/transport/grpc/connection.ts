@@ -10,6 +10,7 @@ import { append } from '../../base/collections/append.ts';
 import {
   clientSocketBytesMax,
   grpcGoawayMsMax,
+  largeChunkBytesMin,
   statusTextCongestedBytesMax,
   waitingMessageBytes,
 } from '../../base/limits.ts';
@@ -20,7 +21,6 @@ import type { FrameWriter } from '../../http2/frame-writer.ts';
 import type { RequestHeaders } from '../../http2/request-headers.ts';
 import type { Stream } from '../../http2/stream.ts';
 import type { ConnectionHost } from '../../http2/streams.ts';
-import { DirectSocket, largeChunkBytesMin } from '../socket/direct-socket.ts';
 import { remoteHost } from '../socket/remote-host.ts';
 import type { Call, CallConnection, CallOptions } from './call.ts';
 import type { Deadlines } from './deadlines.ts';
@@ -42,9 +42,7 @@ export interface GrpcHost {
   readonly streamLimit: SharedLimit;
   /** Calls `send` at the end of this event loop iteration. A connection requests this at most once until then. */
   scheduleSend(connection: GrpcConnection): void;
-  recordRead(bytes: number, nowMs: number): void;
-  /** Whether connections that deliver large chunks should wait for the next event loop iteration. */
-  readonly isReadBudgetSpent: boolean;
+  recordRead(): void;
   onRequest(connection: GrpcConnection, stream: Stream, headers: RequestHeaders): void;
 }
 
@@ -63,7 +61,6 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
   readonly #host: GrpcHost;
   #lastRedirectMs = Number.NEGATIVE_INFINITY;
   readonly #socket: Socket;
-  readonly #direct: DirectSocket;
   #name: string | undefined;
   #liveness: LivenessTracker | undefined;
   /** Calls whose request arrived in the chunk being read. */
@@ -83,7 +80,6 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
     this.accepted = accepted;
     this.certificateName = host.options.certificatesNameUsers ? clientCommonName(accepted.socket) : undefined;
     this.#socket = accepted.socket;
-    this.#direct = new DirectSocket(accepted.socket);
     this.#host = host;
     this.options = host.options;
     this.deadlines = host.deadlines;
@@ -97,14 +93,12 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
   }
 
   listen(): void {
-    const onData = (chunk: Buffer): void => {
+    this.#socket.on('data', (chunk: Buffer) => {
       this.lastReadMs = performance.now();
-      this.#host.recordRead(chunk.length, this.lastReadMs);
+      this.#host.recordRead();
       const isComplete = this.#read(chunk);
-      if (isComplete && chunk.length >= largeChunkBytesMin && this.#host.isReadBudgetSpent) this.#deferReading();
-    };
-    this.#socket.on('data', onData);
-    this.#direct.readInto(onData);
+      if (isComplete && chunk.length >= largeChunkBytesMin && this.options.scheduler.isSpent()) this.#deferReading();
+    });
     this.#socket.on('drain', () => this.scheduleSend());
     this.#socket.resume();
   }
@@ -213,15 +207,9 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
     socket.destroySoon();
   }
 
-  /** Copies only what the kernel does not accept at once. With TLS, large output is passed by reference if the socket buffers nothing. */
+  /** Large output is passed by reference if the socket buffers nothing. */
   #write(writer: FrameWriter): void {
     const socket = this.#socket;
-    if (this.#direct.canWrite) {
-      const written = this.#direct.tryWrite(writer.buffer, writer.length);
-      if (written === writer.length) writer.clear();
-      else socket.write(writer.take(written));
-      return;
-    }
     if (writer.length < zeroCopyBytesMin || socket.writableLength > 0) {
       socket.write(writer.take());
       return;

@@ -6,7 +6,7 @@
 
 import { responsePartBytes, responseStallMsMax } from '../../base/limits.ts';
 import type { Stream } from '../../http2/stream.ts';
-import { readScheduler } from '../rpc/read-scheduler.ts';
+import type { Scheduler } from '../../platform/scheduler.ts';
 import { grpcPrefixBytes, type Outgoing, type UnaryResponse } from '../rpc/service.ts';
 import type { TransportFailure } from '../rpc/status.ts';
 import { canCompressSync, compress } from './compression.ts';
@@ -25,7 +25,7 @@ export interface ResponseTarget extends Outgoing {
   /** A message is only partly written. */
   isMidMessage: boolean;
   /** `tryReserve` charges `bytes` to the send budget (`listener/send-budget.ts`), and returns false if they do not fit. */
-  readonly connection: { tryReserve(bytes: number): boolean };
+  readonly connection: { readonly options: { readonly scheduler: Scheduler }; tryReserve(bytes: number): boolean };
   failWith(name: TransportFailure): void;
   /** Resolves when at most `bytes` are buffered. */
   whenWritable(bytes?: number): Promise<void>;
@@ -51,15 +51,15 @@ async function sendChunks(response: UnaryResponse, call: ResponseTarget, stream:
   stream.sendRaw(prefix);
   const chunks = response instanceof Uint8Array ? [response].values() : response.chunks();
   const queued: Uint8Array[] = [];
-  for (let next = chunks.next(); next.done !== true && !call.hasEnded; next = chunks.next()) {
-    // `readScheduler` shares encoding time between clients. A short chunk holds many small messages, and costs as much as a full one.
-    readScheduler.charge(Math.max(next.value.length, responsePartBytes));
+  const { scheduler } = call.connection.options;
+  for (;;) {
+    const next = await scheduler.run('bulk', () => chunks.next(), call.peer);
+    if (next.done === true || call.hasEnded) break;
     // Chunks are sent even over budget, or the response might never finish.
     const bytesMax = call.connection.tryReserve(next.value.length) ? bufferedBytesMax : 0;
     stream.sendRaw(next.value);
     queued.push(next.value);
     if (stream.bufferedBytes > bytesMax) await waitForDrain(call, stream, bytesMax / 2);
-    await readScheduler.acquireLowPriority(call.peer);
     // The stream copies chunks into frames in order, after which they can be reused.
     if (response instanceof Uint8Array) continue;
     while (queued.length > stream.unsentMessages) response.recycle(queued.shift() as Uint8Array);

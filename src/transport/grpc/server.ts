@@ -5,15 +5,12 @@
 
 import { grpcIdleMsMax, grpcPingAckMsMax, grpcPingMs, streamsMax } from '../../base/limits.ts';
 import { SharedLimit } from '../../base/shared-limit.ts';
-import { stepsMsMax } from '../../base/steps.ts';
 import { writerBytes } from '../../http2/connection.ts';
 import { FrameWriter } from '../../http2/frame-writer.ts';
 import type { RequestHeaders } from '../../http2/request-headers.ts';
 import type { Stream } from '../../http2/stream.ts';
 import { type Method, type RpcContext, type ServiceTable, splitMethodName } from '../rpc/service.ts';
 import { RpcError } from '../rpc/status.ts';
-import { readBytesPerIterationMax } from '../socket/direct-socket.ts';
-import { wasLastTurnSlow } from '../socket/long-turn.ts';
 import { Call, type CallOptions } from './call.ts';
 import { acceptedEncodings, encodingError } from './compression.ts';
 import { GrpcConnection, type GrpcHost } from './connection.ts';
@@ -55,8 +52,6 @@ export class GrpcServer implements ProtocolServer, GrpcHost {
   #pendingSends: GrpcConnection[] = [];
   /** Output waits until all sockets have been read. Batching reads and then writes keeps the TLS code in the CPU caches. */
   #isReading = false;
-  #readingSinceMs = 0;
-  #readBytes = 0;
   readonly #timer: NodeJS.Timeout;
 
   constructor(table: ServiceTable, options: GrpcServerOptions) {
@@ -106,23 +101,14 @@ export class GrpcServer implements ProtocolServer, GrpcHost {
     if (this.#pendingSends.push(connection) === 1 && !this.#isReading) process.nextTick(() => this.#send());
   }
 
-  recordRead(bytes: number, nowMs: number): void {
-    this.#readBytes += bytes;
+  recordRead(): void {
     if (this.#isReading) return;
     this.#isReading = true;
-    this.#readingSinceMs = nowMs;
+    this.options.scheduler.startBudget();
     setImmediate(() => {
       this.#isReading = false;
-      this.#readBytes = 0;
       this.#send();
     });
-  }
-
-  /** True if the Raft loop has just been slow, or if this event loop iteration has read too many bytes or for too long. */
-  get isReadBudgetSpent(): boolean {
-    if (wasLastTurnSlow() || this.#readBytes >= readBytesPerIterationMax) return true;
-    // Bytes alone do not bound the time, because code that V8 has not yet optimized is much slower.
-    return performance.now() - this.#readingSinceMs > stepsMsMax;
   }
 
   onRequest(connection: GrpcConnection, stream: Stream, headers: RequestHeaders): void {

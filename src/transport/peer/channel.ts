@@ -4,8 +4,12 @@
  */
 import type { Socket } from 'node:net';
 import { assert } from '../../base/assert.ts';
-import { peerFirstFrameBytesMax, peerFrameBytesMax } from '../../base/limits.ts';
-import { DirectSocket, largeChunkBytesMin, readBytesPerIterationMax } from '../socket/direct-socket.ts';
+import {
+  largeChunkBytesMin,
+  peerFirstFrameBytesMax,
+  peerFrameBytesMax,
+  peerReadBytesPerIterationMax,
+} from '../../base/limits.ts';
 import { remoteHost } from '../socket/remote-host.ts';
 import { SendWindow } from './send-window.ts';
 import type { PeerTimings } from './timings.ts';
@@ -29,7 +33,6 @@ export class Channel {
   readonly closed: Promise<void>;
 
   readonly #socket: Socket;
-  readonly #direct: DirectSocket;
   /** The writer's buffer is small, so that unauthenticated connections use little memory. */
   readonly #writer = new FrameWriter(1024);
   readonly #parser = new FrameParser(peerFirstFrameBytesMax);
@@ -49,7 +52,6 @@ export class Channel {
   /** Takes over a connected socket. */
   constructor(socket: Socket) {
     this.#socket = socket;
-    this.#direct = new DirectSocket(socket);
     this.host = remoteHost(socket) ?? '?';
     this.address = `${this.host}:${socket.remotePort ?? 0}`;
     socket.setNoDelay(true);
@@ -122,7 +124,6 @@ export class Channel {
   consume(consume: (frame: Frame) => void): void {
     assert(this.#reader === undefined && this.#consumer === undefined, 'channel: must have at most one reader');
     this.#consumer = consume;
-    this.#direct.readInto((chunk) => this.#onData(chunk));
     this.#deliverFrames();
   }
 
@@ -137,11 +138,6 @@ export class Channel {
     if (this.#closeReason !== undefined) return;
     const socket = this.#socket;
     for (const frame of frames) if (frame.isBulk === true) this.#window.recordSent(frame.bytes);
-    const [first] = frames;
-    if (frames.length === 1 && first?.pieces.length === 1 && !this.#window.needsPing) {
-      this.#sendPiece(first.pieces[0] as Buffer);
-      return;
-    }
     socket.cork();
     for (const frame of frames) {
       this.sentBytes += frame.bytes;
@@ -157,12 +153,6 @@ export class Channel {
     const nowMs = performance.now();
     this.#window.recordPing(nowMs);
     this.write('ping', (writer) => writer.f64(nowMs));
-  }
-
-  #sendPiece(piece: Buffer): void {
-    this.sentBytes += piece.length;
-    const written = this.#direct.tryWrite(piece);
-    if (written < piece.length) this.#socket.write(piece.subarray(written));
   }
 
   /** Resolves when the kernel has accepted all written data, or the connection has ended. */
@@ -216,7 +206,7 @@ export class Channel {
       });
     }
     this.#iterationBytes += bytes;
-    if (this.#iterationBytes >= readBytesPerIterationMax) this.#socket.pause();
+    if (this.#iterationBytes >= peerReadBytesPerIterationMax) this.#socket.pause();
   }
 
   /** Delivers buffered frames while there is a reader, and reads from the socket only if the reader wants more. */

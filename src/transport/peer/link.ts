@@ -10,7 +10,6 @@
  */
 import { peerConnectingBytesMax, peerQueueBytesMax, peerSocketBytesMax } from '../../base/limits.ts';
 import type { PeerMessage } from '../../node/peer-message.ts';
-import { wasLastTurnSlow } from '../socket/long-turn.ts';
 import { onAbort, sleep } from './abort.ts';
 import type { Channel } from './channel.ts';
 import { type DialRejection, type DialResult, dial, type PeerContext } from './dial.ts';
@@ -146,7 +145,7 @@ export class Link {
     await this.#running;
   }
 
-  /** Refills the socket a few times per event loop iteration, because a fast link would accept megabytes. A slow Raft loop defers it. */
+  /** Refills the socket a few times per event loop iteration, because a fast link would accept megabytes. */
   #onDrain(): void {
     if (this.#outbox.messages === 0) return;
     if (this.#drains++ === 0) {
@@ -155,7 +154,7 @@ export class Link {
         this.#flush();
       });
     }
-    if (this.#drains <= drainsPerIterationMax && !wasLastTurnSlow()) this.#flush();
+    if (this.#drains <= drainsPerIterationMax) this.#flush();
   }
 
   #flush(): void {

@@ -2,12 +2,14 @@
  * Performs the TLS handshakes of the client ports or the peer ports, including outgoing peer connections, and reloads their certificate
  * files.
  */
+
 import { isIP, type Socket } from 'node:net';
 import { connect, createServer, type Server, type TLSSocket } from 'node:tls';
 import { diagnosisProtocol, rejectionPrefix } from '../../client/transport/tls-diagnosis.ts';
+import type { Scheduler } from '../../platform/scheduler.ts';
 import { CertificatePolicy } from './certificate-policy.ts';
 import { setServerContext } from './context.ts';
-import { HandshakeScheduler } from './handshake-scheduler.ts';
+import { HandshakeQueue } from './handshake-queue.ts';
 import { materialLoader, revocationLoader, type TlsMaterial } from './material.ts';
 import { TlsConfigError, type TlsSettings } from './settings.ts';
 
@@ -36,7 +38,7 @@ export class TlsAcceptor {
   readonly #log: TlsLog;
   readonly #server: Server;
   readonly #policy: CertificatePolicy;
-  readonly #scheduler = new HandshakeScheduler();
+  readonly #queue: HandshakeQueue;
   /** Callbacks of the handshakes in progress, by `connectionKey`. */
   readonly #handshakes = new Map<string, (secure: TLSSocket) => void>();
   /** The certificates, keys and CAs, and the serial numbers of revoked certificates. */
@@ -51,19 +53,21 @@ export class TlsAcceptor {
   #reloading: Promise<void> = Promise.resolve();
 
   /** Reads the files. Rejects with a `TlsConfigError`; if `strict`, also for a peer certificate that no member can accept. */
-  static async open(settings: TlsSettings, log: TlsLog, strict = false): Promise<TlsAcceptor> {
+  static async open(settings: TlsSettings, log: TlsLog, scheduler: Scheduler, strict = false): Promise<TlsAcceptor> {
     const material = await loadFirst(materialLoader(settings, strict));
-    return new TlsAcceptor(settings, log, material, await loadFirst(revocationLoader(settings)));
+    return new TlsAcceptor(settings, log, scheduler, material, await loadFirst(revocationLoader(settings)));
   }
 
   private constructor(
     settings: TlsSettings,
     log: TlsLog,
+    scheduler: Scheduler,
     material: Reloadable<TlsMaterial>,
     revoked: Reloadable<ReadonlySet<bigint>>,
   ) {
     this.#settings = settings;
     this.#log = log;
+    this.#queue = new HandshakeQueue(scheduler);
     this.#material = material;
     this.#revoked = revoked;
     this.#policy = new CertificatePolicy(settings);
@@ -91,7 +95,7 @@ export class TlsAcceptor {
 
   /** Calls `callback` after the handshake, or destroys the socket. The caller enforces a timeout. */
   accept(socket: Socket, callback: (secure: TLSSocket) => void): void {
-    this.#scheduler.add(socket, (done) => {
+    this.#queue.add(socket, (done) => {
       const key = connectionKey(socket);
       this.#handshakes.set(key, (secure) => {
         done();

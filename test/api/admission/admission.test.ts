@@ -1,4 +1,5 @@
 /** Tests that the services queue or reject a heavy client, keep serving the others, and report it (V6). */
+
 import { setImmediate as nextIteration } from 'node:timers/promises';
 import { expect, test, vi } from 'vitest';
 import { Admission } from '../../../src/api/admission/admission.ts';
@@ -7,6 +8,7 @@ import { createServices } from '../../../src/api/services.ts';
 import { methodTypes, wireType } from '../../../src/api/wire/codec.ts';
 import { UnavailableError } from '../../../src/api/wire/errors.ts';
 import { Metrics } from '../../../src/ops/metrics/metrics.ts';
+import { Scheduler } from '../../../src/platform/scheduler.ts';
 import { defaultRange } from '../../../src/store/mvcc/range.ts';
 import { callUnary } from '../../../src/transport/rpc/service.ts';
 import { FakeMember } from '../fake-member.ts';
@@ -206,7 +208,7 @@ test('a connection that leaks watchers is rejected and reported, and others can 
   expect(other.responses).toMatchObject([{ created: true, canceled: false }]);
   expect(warnings).toEqual([{ limit: 'watchers', client: '127.0.0.1' }]);
   expect(sample()).toMatchObject([{ address: heavy, streams: 1, watchers: 80, refused: 5 }, { address: light }]);
-  const { text } = await metrics.page();
+  const { text } = await metrics.page(new Scheduler());
   expect(text).toContain('client_limit_refused_total{limit="watchers"} 5\n');
   expect(text).toContain('client_heaviest_watchers{host="127.0.0.1"} 81\n');
   const { members } = await invoke('/leasehold.v1.Cluster/Look', {}, light);

@@ -1,4 +1,5 @@
 /** Tests logins and the effect of auth changes on open streams. `permissions.test.ts` covers every method. */
+
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { Logins } from '../../../src/api/auth/logins.ts';
 import type { CallContext } from '../../../src/api/call-context.ts';
@@ -7,6 +8,7 @@ import { wireType } from '../../../src/api/wire/codec.ts';
 import { UnavailableError } from '../../../src/api/wire/errors.ts';
 import { type Int, toNumber } from '../../../src/api/wire/int64.ts';
 import { wire } from '../../../src/api/wire/messages.ts';
+import { Scheduler } from '../../../src/platform/scheduler.ts';
 import { authChange } from '../../../src/store/commands/auth-change.ts';
 import { internalCaller } from '../../../src/store/commands/caller.ts';
 import { put as putCommand } from '../../state/support/commands.ts';
@@ -247,7 +249,7 @@ describe('a login', () => {
 
 describe('the metrics', () => {
   const metricLines = async (name: string): Promise<readonly string[]> =>
-    (await fixture.metrics.page()).text.split('\n').filter((line) => line.startsWith(`${name}{`));
+    (await fixture.metrics.page(new Scheduler())).text.split('\n').filter((line) => line.startsWith(`${name}{`));
   const get = (key: string, headers: Record<string, string> = {}) =>
     client.raw('/etcdserverpb.KV/Range', wire.RangeRequest.encode({ key: bytes(key) }), headers);
 

@@ -2,6 +2,7 @@
  * The permission table: every RPC for every kind of caller, over gRPC and JSON (A1, A2). The expectations are written out here and use
  * nothing of the server's own table. An allowed call must get its response; a denied one must get the exact error and change nothing.
  */
+
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { hashSync } from 'bcryptjs';
@@ -9,6 +10,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { Logins } from '../../../src/api/auth/logins.ts';
 import { Tokens } from '../../../src/api/auth/tokens.ts';
 import { declaredMethods, httpPaths } from '../../../src/api/wire/codec.ts';
+import { Scheduler } from '../../../src/platform/scheduler.ts';
 import { authChange } from '../../../src/store/commands/auth-change.ts';
 import { internalCaller } from '../../../src/store/commands/caller.ts';
 import { TlsAcceptor } from '../../../src/transport/tls/acceptor.ts';
@@ -132,6 +134,7 @@ beforeAll(async () => {
       ...defaultTls,
     },
     { info: ignoreLog, warn: ignoreLog },
+    new Scheduler(),
   );
   const logins = new Logins(member, { tokenTtlMs: ttlMs, bcryptCost: 4 });
   fixture = await Fixture.start({

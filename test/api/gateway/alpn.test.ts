@@ -1,4 +1,5 @@
 /** A TLS client that offers both h2 and http/1.1, as proxies, curl and browsers do, on each kind of listener. */
+
 import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
 import { connect as connectHttp2 } from 'node:http2';
@@ -8,6 +9,7 @@ import { connect } from 'node:tls';
 import { expect, onTestFinished, test } from 'vitest';
 import { createClientListener, createMetricsListener } from '../../../src/api/gateway/client-port.ts';
 import { Metrics } from '../../../src/ops/metrics/metrics.ts';
+import { Scheduler } from '../../../src/platform/scheduler.ts';
 import { TlsAcceptor } from '../../../src/transport/tls/acceptor.ts';
 import { newAuthority, newCertificate } from '../../../src/transport/tls/authority.ts';
 import { tempDir } from '../../support/temp.ts';
@@ -25,6 +27,7 @@ async function connectTo(makeListener) {
   const acceptor = await TlsAcceptor.open(
     { ...defaultTls, ...files, requiresClientCert: false },
     { info() {}, warn() {} },
+    new Scheduler(),
   );
   const accept = { tls: { acceptor, only: true } };
   const listener = makeListener({

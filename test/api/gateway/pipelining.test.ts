@@ -1,6 +1,8 @@
 /** Tests pipelined HTTP/1.1 requests: the send budget, timeouts and shutdown. */
+
 import { connect, type Socket } from 'node:net';
 import { afterEach, expect, test } from 'vitest';
+import { Scheduler } from '../../../src/platform/scheduler.ts';
 import { Fixture, type FixtureOptions, until } from '../wire-client.ts';
 import { base64, httpRequest } from './http-client.ts';
 
@@ -132,7 +134,9 @@ test('a pipelined partial body releases its budget when the connection closes', 
   await until(() => member.hub.count === 0, 'no watcher is left');
   (await sendPartialPut()).write(put.slice(-1));
   await until(() => member.state.keyCount === 1, 'the second put is applied');
-  expect((await fixture.metrics.page()).text).toContain('client_limit_refused_total{limit="json_bytes"} 0');
+  expect((await fixture.metrics.page(new Scheduler())).text).toContain(
+    'client_limit_refused_total{limit="json_bytes"} 0',
+  );
 });
 
 test('a response queued behind a watch does not extend the half-close timeout', async () => {

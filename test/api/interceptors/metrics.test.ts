@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import type { CallContext } from '../../../src/api/call-context.ts';
 import { instrument } from '../../../src/api/interceptors/metrics.ts';
+import { Scheduler } from '../../../src/platform/scheduler.ts';
 import type { BidiStream, Incoming, Outgoing } from '../../../src/transport/rpc/service.ts';
 import { fakeApi } from '../fake-api.ts';
 
@@ -24,7 +25,7 @@ test.each([
   };
   method({} as Incoming, { trySend } as unknown as Outgoing, ctx);
   expect(taken).toEqual([count === 1]);
-  const { text } = await api.metrics.page();
+  const { text } = await api.metrics.page(new Scheduler());
   expect(text).toMatch(new RegExp(`^grpc_server_msg_sent_total\\{grpc_method="LeaseKeepAlive".* ${count}$`, 'm'));
   expect(text).toContain(`\netcd_network_client_grpc_sent_bytes_total ${7 * count}\n`);
 });

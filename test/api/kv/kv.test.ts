@@ -1,10 +1,11 @@
 /** Tests the KV service. Status codes and error texts match etcd 3.4.23. */
+
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { kvService } from '../../../src/api/kv/service.ts';
 import type { Sparse } from '../../../src/api/wire/codec.ts';
 import { toBigInt, toNumber } from '../../../src/api/wire/int64.ts';
 import { type RequestOp, type TxnRequest, wire } from '../../../src/api/wire/messages.ts';
-import { readsPerIterationMax } from '../../../src/base/limits.ts';
+import { tasksPerIterationMax } from '../../../src/testing/scheduler.ts';
 import { callUnary } from '../../../src/transport/rpc/service.ts';
 import { fakeApi } from '../fake-api.ts';
 import { clusterId, FakeMember, memberId } from '../fake-member.ts';
@@ -55,7 +56,7 @@ describe('valid requests', () => {
       perIteration.push(completed - before);
     }
     expect(completed).toBe(calls.length);
-    expect(Math.max(...perIteration)).toBeLessThanOrEqual(2 * readsPerIterationMax);
+    expect(Math.max(...perIteration)).toBeLessThanOrEqual(2 * tasksPerIterationMax);
     await Promise.all(calls);
   });
 

@@ -1,8 +1,10 @@
 /** Tests leasehold's batched keep-alive stream, with the same cases as for etcd's stream. */
+
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { toBigInt, toInt64, toNumber } from '../../../src/api/wire/int64.ts';
 import { type Message, wire } from '../../../src/api/wire/messages.ts';
 import { leasesPerKeepAliveMax } from '../../../src/base/limits.ts';
+import { Scheduler } from '../../../src/platform/scheduler.ts';
 import { FakeMember } from '../fake-member.ts';
 import { bytes, Fixture, type TypedStream, until, type WireClient } from '../wire-client.ts';
 
@@ -223,7 +225,7 @@ describe('stream termination', () => {
     const series = `grpc_server_handled_total{grpc_code="Canceled",${labels}} 1`;
     let page = '';
     for (let polls = 0; polls < 100 && !page.includes(series); polls++) {
-      ({ text: page } = await fixture.metrics.page());
+      ({ text: page } = await fixture.metrics.page(new Scheduler()));
       await roundTrips();
     }
     expect(page.split('\n')).toContain(series);
@@ -233,7 +235,9 @@ describe('stream termination', () => {
 test('renewals are counted per lease, not per message', async () => {
   grant(7n, 10_000);
   const renewals = async (): Promise<number> =>
-    Number(/^etcd_debugging_lease_renewed_total (\d+)/m.exec((await fixture.metrics.page()).text)?.[1] ?? 0);
+    Number(
+      /^etcd_debugging_lease_renewed_total (\d+)/m.exec((await fixture.metrics.page(new Scheduler())).text)?.[1] ?? 0,
+    );
   const before = await renewals();
   const stream = client.keepAliveBatches();
   stream.send({ ids: [7, 7, 9] });
@@ -270,7 +274,7 @@ test('reading pauses if the client does not read its responses', { tags: ['slow'
   const sent = 10_000;
   for (let at = 0; at < sent; at++) stream.raw.write(request);
   const received = async (): Promise<number> => {
-    const line = (await fixture.metrics.page()).text
+    const line = (await fixture.metrics.page(new Scheduler())).text
       .split('\n')
       .find((each) =>
         each.startsWith('grpc_server_msg_received_total{grpc_method="KeepAlive",grpc_service="leasehold.v1.Lease"'),

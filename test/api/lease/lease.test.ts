@@ -1,9 +1,11 @@
 /** Tests the Lease service (C1–C7, C10, C13, C30, C67). Error texts match etcd 3.4.23. */
+
 import { once } from 'node:events';
 import { connect } from 'node:http2';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { toBigInt, toInt64, toNumber } from '../../../src/api/wire/int64.ts';
 import { wire } from '../../../src/api/wire/messages.ts';
+import { Scheduler } from '../../../src/platform/scheduler.ts';
 import { bytes, Fixture, text, until, type WireClient } from '../wire-client.ts';
 
 let fixture: Fixture;
@@ -253,7 +255,7 @@ describe('keep-alive', () => {
     const [headers] = await once(stream, 'response');
     late.destroy();
     expect(headers['grpc-status']).toBe('4');
-    const { text: page } = await fixture.metrics.page();
+    const { text: page } = await fixture.metrics.page(new Scheduler());
     expect(page).toMatch(/grpc_server_handled_total\{[^}]*"DeadlineExceeded"[^}]*"LeaseKeepAlive"[^}]*\} 1/);
     expect(page).toMatch(/grpc_server_handled_total\{[^}]*"Canceled"[^}]*"LeaseKeepAlive"[^}]*\} 0/);
   });
@@ -271,7 +273,7 @@ describe('keep-alive', () => {
     const series = `grpc_server_handled_total{grpc_code="Canceled",${labels}} 1`;
     let page = '';
     for (let polls = 0; polls < 100 && !page.includes(series); polls++) {
-      ({ text: page } = await fixture.metrics.page());
+      ({ text: page } = await fixture.metrics.page(new Scheduler()));
       await timeToLive(1n);
     }
     expect(

@@ -8,7 +8,6 @@ import { leaveCommand } from '../../../src/state/lock/queue.ts';
 import type { Command } from '../../../src/store/commands/command.ts';
 import type { KeyValue, Outcome } from '../../../src/store/commands/outcome.ts';
 import { defaultRange } from '../../../src/store/mvcc/range.ts';
-import type { Waiter } from '../../../src/transport/rpc/waiter.ts';
 import { FakeMember } from '../fake-member.ts';
 import { plainCall } from '../plain-call.ts';
 import { bytes, Fixture, type Status, text, until, type WireClient } from '../wire-client.ts';
@@ -28,13 +27,8 @@ class ControlledMember extends FakeMember {
 
   readonly #holds = new Set<{ matches(command: Command): boolean; wait(): Promise<void> }>();
 
-  /** The context of the latest write of a client. */
+  /** The context of the latest write. */
   context: RequestContext | undefined;
-
-  override proposeFor(waiter: Waiter<Outcome>, command: Command, context: RequestContext): void {
-    this.context = context;
-    super.proposeFor(waiter, command, context);
-  }
 
   /** Delays the next command that matches until `release`. */
   hold(matches: (command: Command) => boolean) {
@@ -54,7 +48,8 @@ class ControlledMember extends FakeMember {
     };
   }
 
-  override async propose(command: Command): Promise<Outcome> {
+  override async propose(command: Command, context: RequestContext): Promise<Outcome> {
+    this.context = context;
     const hold = [...this.#holds].find(({ matches }) => matches(command));
     if (hold !== undefined) this.#holds.delete(hold);
     await hold?.wait();

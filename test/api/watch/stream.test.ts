@@ -1,13 +1,14 @@
 /** Tests watch streams without a socket: shared encoding, backpressure and scheduling (W6, W12). */
+
 import { afterEach, expect, test } from 'vitest';
 import type { CallContext } from '../../../src/api/call-context.ts';
-import { watchTasksPerIterationMax } from '../../../src/api/watch/scheduler.ts';
 import { watchService } from '../../../src/api/watch/service.ts';
 import { EventCache } from '../../../src/api/wire/encode/watch-responses.ts';
 import { toNumber } from '../../../src/api/wire/int64.ts';
 import { type WatchCreateRequest, type WatchResponse, wire } from '../../../src/api/wire/messages.ts';
-import { watchPullBytesMax, watchPullsPerIterationMax } from '../../../src/base/limits.ts';
+import { watchPullBytesMax } from '../../../src/base/limits.ts';
 import { scansPerStep } from '../../../src/state/watch/large-revision.ts';
+import { tasksPerIterationMax } from '../../../src/testing/scheduler.ts';
 import type { Incoming, Outgoing } from '../../../src/transport/rpc/service.ts';
 import { fakeApi } from '../fake-api.ts';
 import { FakeMember } from '../fake-member.ts';
@@ -116,6 +117,7 @@ test('an event for a thousand watchers is encoded once, and once more with prev_
     for (let at = 0; at < 100; at++) {
       client.create(at % 2 === 0 ? 'k' : 'a', { rangeEnd: bytes(at % 2 === 0 ? '' : 'z'), prevKv: stream === 9 });
     }
+    await iterations(10);
     client.takeResponses();
   }
   server.put('k', 'old');
@@ -142,14 +144,17 @@ test('W12: pulls are limited per event loop iteration, and streams are served ro
   const clients = [new FakeClient(server), new FakeClient(server)];
   for (const client of clients) {
     for (let at = 0; at < 200; at++) client.create('k');
+    await iterations(10);
     client.takeResponses();
   }
   server.put('k');
   // Run only microtasks, without yielding to the event loop.
   await undefined;
-  expect(clients.map(({ written }) => written.length)).toEqual([watchPullsPerIterationMax, 0]);
-  await iterations(1);
-  expect(clients.map(({ written }) => written.length)).toEqual([watchPullsPerIterationMax, watchPullsPerIterationMax]);
+  for (const client of clients) {
+    expect(client.written.length).toBeGreaterThan(tasksPerIterationMax / 2);
+    for (const { written } of clients) expect(written.length).toBeLessThanOrEqual(tasksPerIterationMax);
+    await iterations(1);
+  }
   await iterations(10);
   expect(clients.map(({ written }) => written.length)).toEqual([200, 200]);
 });
@@ -283,14 +288,15 @@ test('W12: creating and canceling a thousand watchers is spread over event loop 
   const server = new Server();
   const client = new FakeClient(server);
   const made = await createMany(client, 1_000);
-  expect(Math.max(...made)).toBeLessThanOrEqual(watchTasksPerIterationMax);
+  expect(Math.max(...made)).toBeLessThanOrEqual(tasksPerIterationMax);
   const { hub } = server.member;
+  await iterations(2);
   expect(hub.count).toBe(1_000);
-  await iterations(1);
+  client.takeResponses();
   client.disconnect();
-  expect(hub.count).toBe(1_000 - watchTasksPerIterationMax);
+  expect(hub.count).toBeGreaterThanOrEqual(1_000 - tasksPerIterationMax - 1);
   server.put('k999');
-  await iterations(Math.ceil(1_000 / watchTasksPerIterationMax));
+  await iterations(Math.ceil(1_000 / tasksPerIterationMax));
   expect([hub.count, client.takeResponses()]).toEqual([0, []]);
 });
 
@@ -301,7 +307,7 @@ test('W12: periodic progress is spread over iterations and reaches every watcher
   for (const endMs = Date.now() + 10_000; notified.size < 1_000 && Date.now() < endMs; await iterations(1)) {
     const progress = client.takeResponses();
     // One batch comes from the timer and one from the next iteration.
-    expect(progress.length).toBeLessThanOrEqual(2 * watchTasksPerIterationMax);
+    expect(progress.length).toBeLessThanOrEqual(2 * tasksPerIterationMax);
     for (const { watchId } of progress) notified.add(toNumber(watchId));
   }
   expect(notified.size).toBe(1_000);
@@ -328,4 +334,18 @@ test('a stream that closes while sending the created response leaks no watcher',
   };
   client.create('k');
   expect(server.member.hub.count).toBe(0);
+});
+
+test('requests that wait for the scheduler keep their order, and pause the stream', async () => {
+  const client = new FakeClient(new Server());
+  let count = 0;
+  for (; !client.paused && count < 1_000; count++) {
+    client.create('k', { watchId: 1 });
+    client.cancel(1);
+  }
+  expect(client.paused).toBe(true);
+  expect(client.written.length).toBeLessThan(2 * count);
+  await iterations(3);
+  const kinds = client.takeResponses().map(({ created, canceled }) => `${Number(created)}${Number(canceled)}`);
+  expect([kinds.join(''), client.paused]).toEqual(['1001'.repeat(count), false]);
 });

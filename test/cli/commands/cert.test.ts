@@ -1,9 +1,11 @@
 /** `leasectl cert`: the files of members and clients, and a real connection with them. */
+
 import { X509Certificate } from 'node:crypto';
 import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createSecureContext } from 'node:tls';
 import { expect, test } from 'vitest';
+import { Scheduler } from '../../../src/platform/scheduler.ts';
 import { TlsAcceptor } from '../../../src/transport/tls/acceptor.ts';
 import { newCertificate } from '../../../src/transport/tls/authority.ts';
 import { Fixture } from '../../api/wire-client.ts';
@@ -30,7 +32,7 @@ test('creates folders for members and a client, whose certificates allow a TLS c
     ...defaultTls,
   };
   const log = { info: () => undefined, warn: () => undefined };
-  const acceptor = await TlsAcceptor.open(settings, log);
+  const acceptor = await TlsAcceptor.open(settings, log, new Scheduler());
   const fixture = await Fixture.start({ accept: { tls: { acceptor, only: true } } });
   try {
     // The command that was printed, with the port of this test.

@@ -2,6 +2,7 @@
 
 import { Gauge } from 'prom-client';
 import { expect, onTestFinished, test } from 'vitest';
+import { Scheduler } from '../../../src/platform/scheduler.ts';
 import { TlsAcceptor } from '../../../src/transport/tls/acceptor.ts';
 import { Fixture } from '../../api/wire-client.ts';
 import { defaultTls } from '../../support/tls-settings.ts';
@@ -13,7 +14,11 @@ const [member, app] = [issue('member', root, loopback), issue('app', root)];
 
 test.each(['https://127.0.0.1', '127.0.0.1'])('check datascale reads the metrics of %s over TLS', async (host) => {
   const files = { certFile: save(member.cert), keyFile: save(member.key), caFile: save(root.cert) };
-  const acceptor = await TlsAcceptor.open({ ...defaultTls, ...files }, { info: () => {}, warn: () => {} });
+  const acceptor = await TlsAcceptor.open(
+    { ...defaultTls, ...files },
+    { info: () => {}, warn: () => {} },
+    new Scheduler(),
+  );
   const fixture = await Fixture.start({ accept: { tls: { acceptor, only: true } } });
   onTestFinished(async () => {
     await fixture.stop();

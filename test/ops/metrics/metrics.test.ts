@@ -4,6 +4,7 @@ import { Registry } from 'prom-client';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { Metrics } from '../../../src/ops/metrics/metrics.ts';
 import { seriesPerStepMax } from '../../../src/ops/metrics/render.ts';
+import { Scheduler } from '../../../src/platform/scheduler.ts';
 import { NodeMetrics } from '../../../src/server/monitoring/node-metrics.ts';
 
 /** Registers the metrics of a follower that has seen three leaders. */
@@ -43,7 +44,7 @@ vi.mock('node:v8', async (original) => ({
 test('each scrape reads the current statistics without accumulating them', async () => {
   const metrics = new Metrics();
   const node = observeNode(metrics);
-  const lines = async () => (await metrics.page()).text.split('\n');
+  const lines = async () => (await metrics.page(new Scheduler())).text.split('\n');
   for (const line of [
     'etcd_server_has_leader 1',
     'etcd_server_is_leader 0',
@@ -99,7 +100,7 @@ test('events update counters and histograms', async () => {
   metrics.peers.observe(0xdefn, () => [
     { member: 0xabcn, outgoing: { up: true, sentBytes: 70, droppedMessages: 3 }, incoming: { receivedBytes: 80 } },
   ]);
-  const lines = (await metrics.page()).text.split('\n');
+  const lines = (await metrics.page(new Scheduler())).text.split('\n');
   for (const line of [
     'etcd_debugging_lease_granted_total 1',
     'etcd_debugging_lease_ttl_total_bucket{le="32"} 0',
@@ -139,7 +140,7 @@ test('series per address are limited, and certificate expiry is exported', async
   const metrics = new Metrics();
   for (let i = 0; i < 150; i++) metrics.access.countAnonymous(`10.0.0.${i}`);
   metrics.access.observeCertificates(() => [['cert-file', 1_500]]);
-  const lines = (await metrics.page()).text.split('\n');
+  const lines = (await metrics.page(new Scheduler())).text.split('\n');
   expect(lines.filter((line) => line.startsWith('auth_calls_without_user_total'))).toHaveLength(101);
   expect(lines).toContain('auth_calls_without_user_total{address="others"} 50');
   expect(lines).toContain('tls_certificate_end_timestamp_seconds{flag="cert-file"} 1.5');
@@ -154,7 +155,7 @@ test('every metric that etcd’s alerts and dashboards use exists from the start
     { member: 1n, outgoing: { up: true, sentBytes: 0, droppedMessages: 0 }, incoming: { receivedBytes: 0 } },
   ]);
   metrics.rpc('etcdserverpb.Lease', 'LeaseKeepAlive', 'bidi_stream');
-  const { text } = await metrics.page();
+  const { text } = await metrics.page(new Scheduler());
   const named = new Set(text.split('\n').flatMap((line) => /^# TYPE (\S+)/.exec(line)?.[1] ?? []));
   for (const name of [
     'etcd_server_has_leader',
@@ -209,7 +210,9 @@ test('a long page is rendered in steps, and matches prom-client’s output', asy
     if (!isRendered) setImmediate(count);
   };
   setImmediate(count);
-  const { text } = await metrics.page();
+  // Each step uses up the budget.
+  let nowMs = 0;
+  const { text } = await metrics.page(new Scheduler(() => (nowMs += 10)));
   isRendered = true;
   write.mockRestore();
   expect(seriesByTurn.length).toBeGreaterThan(2_000 / seriesPerStepMax);
@@ -230,7 +233,8 @@ test.for(['process_open_fds', 'os_fd_used'])('%s counts the open files', async (
 
 test('the event loop lag excludes the sampling interval of 50 ms', async () => {
   const metrics = new Metrics({ processMetrics: true });
-  const minLag = async () => Number(/^nodejs_eventloop_lag_min_seconds (\S+)/m.exec((await metrics.page()).text)?.[1]);
+  const minLag = async () =>
+    Number(/^nodejs_eventloop_lag_min_seconds (\S+)/m.exec((await metrics.page(new Scheduler())).text)?.[1]);
   await expect.poll(minLag, { interval: 200, timeout: 10_000 }).toBeLessThan(0.025);
 });
 
@@ -243,7 +247,10 @@ test('the first of two concurrent scrapes reports an event loop stall', async ()
   let nowMs = 0;
   const clock = vi.spyOn(performance, 'now').mockImplementation(() => (nowMs += 10));
   onTestFinished(() => clock.mockRestore());
-  const [first] = await Promise.all([metrics.page(), new Promise(setImmediate).then(() => metrics.page())]);
+  const [first] = await Promise.all([
+    metrics.page(new Scheduler()),
+    new Promise(setImmediate).then(() => metrics.page(new Scheduler())),
+  ]);
   expect(Number(/^nodejs_eventloop_lag_max_seconds (\S+)/m.exec(first.text)?.[1])).toBeGreaterThan(0.25);
 });
 
@@ -251,7 +258,7 @@ test('the round trips of a removed peer are forgotten, and those of other peers 
   const metrics = new Metrics();
   for (const member of [0xabcn, 0xdefn]) metrics.peers.roundTrip(member, 0.3);
   metrics.peers.forget(0xabcn);
-  const { text } = await metrics.page();
+  const { text } = await metrics.page(new Scheduler());
   expect(text).not.toContain('"abc"');
   expect(text).toContain('etcd_network_peer_round_trip_time_seconds_count{To="def"} 1');
   expect([...metrics.peers.lastRoundTrips.keys()]).toEqual([0xdefn]);

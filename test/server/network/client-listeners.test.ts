@@ -1,4 +1,5 @@
 /** All client ports enforce the same TLS restrictions. */
+
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { connect } from 'node:tls';
@@ -6,6 +7,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { readConfig } from '../../../src/ops/config/config.ts';
 import type { Logger } from '../../../src/ops/log/logger.ts';
 import { Metrics } from '../../../src/ops/metrics/metrics.ts';
+import { Scheduler } from '../../../src/platform/scheduler.ts';
 import { createListeners } from '../../../src/server/network/client-listeners.ts';
 import { loadCredentials } from '../../../src/server/network/credentials.ts';
 import { type KeyPair, newAuthority, newCertificate } from '../../../src/transport/tls/authority.ts';
@@ -57,7 +59,7 @@ test('a revoked certificate is rejected on the gRPC, HTTP and metrics ports', as
   );
   if (read.type !== 'run') throw new Error(JSON.stringify(read));
   const quiet = { info: () => undefined, warn: () => undefined } as unknown as Logger;
-  const credentials = await loadCredentials(read.config, quiet);
+  const credentials = await loadCredentials(read.config, quiet, new Scheduler());
   onTestFinished(() => credentials.close());
   const onBug = (error: unknown): never => {
     throw error;

@@ -2,11 +2,9 @@
  * One run of the API simulation. Clients use etcd's RPCs on members with the real API layer, under random faults. Then the faults end, every
  * client must finish its work, and the history of what the clients saw is checked. The seed determines everything.
  */
-import { setImmediate } from 'node:timers/promises';
 import { Prng } from '../../../src/base/prng.ts';
 import { LeaseError } from '../../../src/client/errors.ts';
 import type { TestMember } from '../../../src/testing/member.ts';
-import { readScheduler } from '../../../src/transport/rpc/read-scheduler.ts';
 import { Violation } from '../violation.ts';
 import { checkHistory, commitMsMax } from './checks.ts';
 import { Cluster } from './cluster.ts';
@@ -35,24 +33,11 @@ const sampleMs = 100;
 
 /** Rejects with a `Violation` if a guarantee does not hold. */
 export async function runApiSimulation(seed: bigint, trace?: Trace): Promise<RunReport> {
-  await settleReadScheduler();
   const run = new Run(seed, trace);
-  // The read scheduler limits its work by this clock.
-  const realNow = performance.now;
-  performance.now = () => run.cluster.nowMs;
   try {
     return await run.run();
   } finally {
-    performance.now = realNow;
     run.cluster.stop();
-  }
-}
-
-/** The process has one read scheduler, which remembers the sizes of earlier responses and halves them in each iteration. */
-async function settleReadScheduler(): Promise<void> {
-  for (let iteration = 0; iteration < 64; iteration++) {
-    readScheduler.charge(0);
-    await setImmediate();
   }
 }
 

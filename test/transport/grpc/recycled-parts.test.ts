@@ -2,12 +2,14 @@
  * Checks that large responses reuse part buffers without corrupting each other.
  * @module-tag slow
  */
+
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, test, vi } from 'vitest';
 import { LargeResponse } from '../../../src/api/wire/encode/large-response.ts';
 import { responsePartBytes } from '../../../src/base/limits.ts';
 import { runToCompletion } from '../../../src/base/steps.ts';
 import type { Stream } from '../../../src/http2/stream.ts';
+import { Scheduler } from '../../../src/platform/scheduler.ts';
 import { type ResponseTarget, sendLargeResponse } from '../../../src/transport/grpc/large-response.ts';
 import { grpcPrefixBytes } from '../../../src/transport/rpc/service.ts';
 
@@ -29,7 +31,11 @@ async function arrivesIntact(first: number, lag: number): Promise<boolean> {
       if (unsent.push(piece) > lag) copies.push(Buffer.from(unsent.shift() as Uint8Array));
     },
   };
-  const receiver = { peer: `caller ${first}`, hasEnded: false, connection: { tryReserve: () => true } };
+  const receiver = {
+    peer: `caller ${first}`,
+    hasEnded: false,
+    connection: { options: { scheduler: new Scheduler() }, tryReserve: () => true },
+  };
   await sendLargeResponse(response, receiver as unknown as ResponseTarget, stream as unknown as Stream, false);
   await nextTurn();
   return Buffer.concat([...copies, ...unsent])

@@ -17,12 +17,11 @@ import {
   waitingMessageBytes,
 } from '../../../src/base/limits.ts';
 import { Prng } from '../../../src/base/prng.ts';
+import { Scheduler } from '../../../src/platform/scheduler.ts';
 import { ClientListener, type ListenerOptions } from '../../../src/transport/grpc/listener/client-listener.ts';
 import { GrpcServer, type GrpcServerOptions } from '../../../src/transport/grpc/server.ts';
 import type { ConnectionLiveness, ServiceTable } from '../../../src/transport/rpc/service.ts';
 import { RpcError } from '../../../src/transport/rpc/status.ts';
-import { readBytesPerIterationMax } from '../../../src/transport/socket/direct-socket.ts';
-import { longTurnMsMin, recordTurn } from '../../../src/transport/socket/long-turn.ts';
 import { bytes, framed, text, until } from '../../api/wire-client.ts';
 import { http2Preface } from '../../cluster/support/helpers.ts';
 import { data, headers, literals, ping, requestFields, reset } from '../../http2/client.ts';
@@ -136,11 +135,12 @@ const serve = async (
   const limits = { receiveBytesMax: 4_000_000, streamBufferBytesMax: 256 * 1024, streamsPerConnectionMax: 100 };
   const http2 = new GrpcServer(table, {
     ...limits,
+    scheduler: new Scheduler(),
     errors: transportErrors((error) => void bugs.push(error)),
     ...options,
   });
   const http1 = { serve: () => {}, drain: () => {}, close: () => {} };
-  const listener = new ClientListener({ ...accept, servers: { http1, http2 } });
+  const listener = new ClientListener({ scheduler: new Scheduler(), ...accept, servers: { http1, http2 } });
   const { port } = await listener.listen('127.0.0.1', 0);
   open.push({ close: () => listener.close(20) });
   return { port, listener };
@@ -379,7 +379,11 @@ function requestMuch(pieces: number): Buffer {
 /** Serves a socket without a listener or a send budget. */
 function serveSocket(socket: Socket, receiveBytesMax = 1_000, streamsPerConnectionMax = 1): void {
   const limits = { receiveBytesMax, streamBufferBytesMax: 1_000, streamsPerConnectionMax };
-  const server = new GrpcServer(table, { ...limits, errors: transportErrors((error) => void bugs.push(error)) });
+  const server = new GrpcServer(table, {
+    ...limits,
+    scheduler: new Scheduler(),
+    errors: transportErrors((error) => void bugs.push(error)),
+  });
   open.push(server);
   server.serve({
     socket,
@@ -513,12 +517,8 @@ test('pending output is sent when data and EOF arrive in one read, as with TLS',
   expect(written).toContain('lastword');
 });
 
-test.each([
-  [0, 0],
-  [2, 0],
-  [0, longTurnMsMin],
-])('large requests are spread over event loop iterations: %i ms each, %i ms for the node', async (eachMs, nodeMs) => {
-  const clock = vi.spyOn(performance, 'now').mockImplementation(() => seen.ran * eachMs);
+test('large requests that use up the time budget are spread over event loop iterations', async () => {
+  const clock = vi.spyOn(performance, 'now').mockImplementation(() => seen.ran * 2);
   onTestFinished(() => clock.mockRestore());
   const socket = new Duplex({ read() {}, write: (_chunk, _encoding, done) => done() }) as Socket;
   serveSocket(socket, 20_000, 1_000);
@@ -530,10 +530,8 @@ test.each([
   for (let id = 1; id < 2 * count; id += 4) socket.push(Buffer.concat([...call(id), ...call(id + 2)]));
   let iterations = 0;
   for (; seen.ran < count && iterations < 1_000; iterations++) {
-    recordTurn(performance.now() - nodeMs);
     await new Promise(setImmediate);
   }
   expect(seen.ran).toBe(count);
-  const turnBytes = eachMs + nodeMs === 0 ? readBytesPerIterationMax : 2 * request.length;
-  expect(iterations).toBeGreaterThanOrEqual(Math.floor((count * request.length) / turnBytes) - 1);
+  expect(iterations).toBeGreaterThanOrEqual(count / 2 - 1);
 });

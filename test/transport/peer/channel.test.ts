@@ -2,10 +2,10 @@ import { once } from 'node:events';
 import type { Socket } from 'node:net';
 import { PassThrough } from 'node:stream';
 import { expect, test } from 'vitest';
+import { peerReadBytesPerIterationMax } from '../../../src/base/limits.ts';
 import { Channel } from '../../../src/transport/peer/channel.ts';
 import { defaultTimings } from '../../../src/transport/peer/timings.ts';
 import { FrameWriter, seal } from '../../../src/transport/peer/wire/frame.ts';
-import { readBytesPerIterationMax } from '../../../src/transport/socket/direct-socket.ts';
 
 test('a burst of large frames arrives in order, spread over event loop iterations', async () => {
   const [count, bytes] = [64, 64 * 1024];
@@ -24,5 +24,5 @@ test('a burst of large frames arrives in order, spread over event loop iteration
   channel.destroy('done');
   await once(socket, 'close');
   expect(lastBytes).toEqual(Array.from({ length: count }, (_, n) => n));
-  expect(iterations).toBeGreaterThanOrEqual((count * bytes) / readBytesPerIterationMax - 1);
+  expect(iterations).toBeGreaterThanOrEqual((count * bytes) / peerReadBytesPerIterationMax - 1);
 });

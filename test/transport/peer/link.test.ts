@@ -7,7 +7,6 @@ import {
   peerSocketBytesMax,
 } from '../../../src/base/limits.ts';
 import type { PeerMessage } from '../../../src/node/peer-message.ts';
-import { longTurnMsMin, recordTurn } from '../../../src/transport/socket/long-turn.ts';
 import { startPair, TestMember, unreachableUrl, until } from './member.ts';
 
 function append(from: bigint, to: bigint, payload: Uint8Array): PeerMessage {
@@ -65,15 +64,14 @@ test('an append with a maximum-size entry arrives intact', async () => {
   expect(received.type === 'append' && Buffer.compare(received.entries[0]!.payload, payload)).toBe(0);
 });
 
-test('a long turn fills the socket once, and the rest follows', async () => {
+test('an event loop iteration fills the socket at most three times, and the rest follows', async () => {
   const { a, b } = await startPair();
   await new Promise(setImmediate);
   const payload = Buffer.alloc(peerSocketBytesMax);
-  recordTurn(performance.now() - longTurnMsMin);
   const queuedAtItsEnd = new Promise((resolve) => setImmediate(() => resolve(a.outgoing(2n).queuedBytes)));
-  for (let i = 0; i < 4; i++) a.peers.send(2n, append(1n, 2n, payload));
+  for (let i = 0; i < 6; i++) a.peers.send(2n, append(1n, 2n, payload));
   expect(await queuedAtItsEnd).toBeGreaterThan(3 * payload.length);
-  await until('all appends', () => b.messages.length === 4);
+  await until('all appends', () => b.messages.length === 6);
 });
 
 test('a heartbeat overtakes appends that wait', async () => {

@@ -5,6 +5,7 @@ import { writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
+import { Scheduler } from '../../../src/platform/scheduler.ts';
 import type { PeerAddress } from '../../../src/transport/peer/address.ts';
 import { connectTo } from '../../../src/transport/peer/connect.ts';
 import { TlsAcceptor } from '../../../src/transport/tls/acceptor.ts';
@@ -46,6 +47,7 @@ async function openAcceptor(name: string, pair: KeyPair, overrides: Partial<TlsS
   const tls = await TlsAcceptor.open(
     { prefix: 'peer-', ...files, ...clientFiles, ...rules, ...versions, ...overrides },
     { info: recordLog, warn: recordLog },
+    new Scheduler(),
   );
   onTestFinished(() => tls.close());
   return tls;

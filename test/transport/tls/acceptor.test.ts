@@ -1,4 +1,5 @@
 /** Tests TLS on the client port: client certificates, ALPN and file reloads. */
+
 import { once } from 'node:events';
 import { rmSync, writeFileSync } from 'node:fs';
 import { request } from 'node:https';
@@ -8,6 +9,7 @@ import { PassThrough } from 'node:stream';
 import { connect, type TLSSocket } from 'node:tls';
 import { afterEach, expect, test } from 'vitest';
 import { Client } from '../../../src/client/client.ts';
+import { Scheduler } from '../../../src/platform/scheduler.ts';
 import { TlsAcceptor } from '../../../src/transport/tls/acceptor.ts';
 import { type KeyPair, newAuthority, newCertificate, type Purpose } from '../../../src/transport/tls/authority.ts';
 import type { TlsSettings } from '../../../src/transport/tls/settings.ts';
@@ -46,7 +48,7 @@ const recordLog = (text: string, fields: object = {}): void => void logLines.pus
 
 async function start(changes: Partial<TlsSettings> = {}, only = true, accept: object = {}): Promise<void> {
   logLines.length = 0;
-  acceptor = await TlsAcceptor.open({ ...settings, ...changes }, { info: recordLog, warn: recordLog });
+  acceptor = await TlsAcceptor.open({ ...settings, ...changes }, { info: recordLog, warn: recordLog }, new Scheduler());
   fixture = await Fixture.start({ accept: { tls: { acceptor, only }, ...accept } });
 }
 
@@ -250,11 +252,15 @@ test('a failure to regenerate the auto-tls certificate keeps the old one', async
 test('the error for a missing or invalid file names its flag', async () => {
   await start();
   const log = { info: recordLog, warn: recordLog };
-  await expect(TlsAcceptor.open({ ...settings, keyFile: path('none') }, log)).rejects.toThrow(
+  await expect(TlsAcceptor.open({ ...settings, keyFile: path('none') }, log, new Scheduler())).rejects.toThrow(
     `--key-file: ${path('none')}: there is no such file`,
   );
-  await expect(TlsAcceptor.open({ ...settings, caFile: path('key.pem') }, log)).rejects.toThrow('--trusted-ca-file: ');
-  await expect(TlsAcceptor.open({ ...settings, crlFile: path('ca.pem') }, log)).rejects.toThrow('--client-crl-file: ');
+  await expect(TlsAcceptor.open({ ...settings, caFile: path('key.pem') }, log, new Scheduler())).rejects.toThrow(
+    '--trusted-ca-file: ',
+  );
+  await expect(TlsAcceptor.open({ ...settings, crlFile: path('ca.pem') }, log, new Scheduler())).rejects.toThrow(
+    '--client-crl-file: ',
+  );
 });
 
 test.each(['', 'peer-'] as const)('--%scert-file: renegotiation is refused, also after a reload', async (prefix) => {

@@ -1,8 +1,10 @@
 /** Tests which clients each TLS configuration admits, and which configurations are rejected at startup. */
+
 import { writeFileSync } from 'node:fs';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { readConfig } from '../../../src/ops/config/config.ts';
 import type { Logger } from '../../../src/ops/log/logger.ts';
+import { Scheduler } from '../../../src/platform/scheduler.ts';
 import { loadCredentials } from '../../../src/server/network/credentials.ts';
 import type { TlsAcceptor } from '../../../src/transport/tls/acceptor.ts';
 import type { KeyPair } from '../../../src/transport/tls/authority.ts';
@@ -22,7 +24,11 @@ function configure(argv: readonly string[]) {
 async function start(...argv: string[]) {
   const warnings: string[] = [];
   const warn = (text: string, fields = {}) => void warnings.push([text, ...Object.values(fields)].join(': '));
-  const acceptors = await loadCredentials(configure(argv), { info: () => {}, warn } as unknown as Logger);
+  const acceptors = await loadCredentials(
+    configure(argv),
+    { info: () => {}, warn } as unknown as Logger,
+    new Scheduler(),
+  );
   onTestFinished(() => acceptors.close());
   return { ...acceptors, warnings };
 }

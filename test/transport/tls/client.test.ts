@@ -1,4 +1,5 @@
 /** The library and leasectl with certificates that are unusual, unreadable or rejected. */
+
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { once } from 'node:events';
 import type { AddressInfo } from 'node:net';
@@ -9,6 +10,7 @@ import { leasectl } from '../../../src/cli/leasectl.ts';
 import { Client } from '../../../src/client/client.ts';
 import { grpcConnect, type TlsOptions } from '../../../src/client/transport/grpc-channel.ts';
 import { readCertificates } from '../../../src/client/transport/pem.ts';
+import { Scheduler } from '../../../src/platform/scheduler.ts';
 import { TlsAcceptor } from '../../../src/transport/tls/acceptor.ts';
 import type { TlsSettings } from '../../../src/transport/tls/settings.ts';
 import { Fixture } from '../../api/wire-client.ts';
@@ -26,7 +28,11 @@ const expired = issue('app', intermediate, { days: [-9, -1] });
 
 async function serve(pair = host, settings: Partial<TlsSettings> = {}) {
   const files = { certFile: save(pair.cert), keyFile: save(pair.key), caFile: save(ca) };
-  const acceptor = await TlsAcceptor.open({ ...defaultTls, ...files, ...settings }, { info: () => {}, warn: () => {} });
+  const acceptor = await TlsAcceptor.open(
+    { ...defaultTls, ...files, ...settings },
+    { info: () => {}, warn: () => {} },
+    new Scheduler(),
+  );
   const fixture = await Fixture.start({ accept: { tls: { acceptor, only: true } } });
   onTestFinished(async () => {
     await fixture.stop();

@@ -7,7 +7,6 @@ import type { KeyVersion } from '../../../store/mvcc/memory/key-version.ts';
 import { VersionFields } from '../../../store/mvcc/memory/version-fields.ts';
 import { putCopy, putInt64Field, putLength } from './fields.ts';
 import { putBytesPrefix, putRevisionFields, putVersion, versionSize } from './version.ts';
-import { putVersionFast } from './version-fast-path.ts';
 
 /** Limits the pieces per chunk, and so the time to encode it: 30,000 could fit otherwise. */
 export const piecesPerChunkMax = 1_024;
@@ -73,9 +72,7 @@ export class ChunkWriter {
 
   /** Writes a version if it fits. Returns whether it did. */
   tryWriteVersion(field: number, version: KeyVersion, withValue: boolean): boolean {
-    const end =
-      putVersionFast(this, field, version.block, version.at, withValue) ||
-      putVersion(this.buffer, this.view, this.offset, field, version, withValue);
+    const end = putVersion(this.buffer, this.view, this.offset, field, version, withValue);
     if (end >= 0) this.offset = end;
     return end >= 0;
   }

@@ -3,12 +3,13 @@
  * the length first, so the versions are traversed twice, both times in steps between which other requests run. A property test compares the
  * output with that of the encoders for small responses.
  */
+
 import { assert } from '../../../base/assert.ts';
 import { responsePartBytes } from '../../../base/limits.ts';
 import { PauseCounter, type Steps } from '../../../base/steps.ts';
+import type { Scheduler } from '../../../platform/scheduler.ts';
 import type { VersionRefs } from '../../../store/commands/outcome.ts';
 import type { KeyVersion } from '../../../store/mvcc/memory/key-version.ts';
-import { readScheduler } from '../../../transport/rpc/read-scheduler.ts';
 import type { ChunkedMessage } from '../../../transport/rpc/service.ts';
 import { ChunkWriter, piecesPerChunkMax, recycleChunk, versionOverheadBytesMax } from './chunk-writer.ts';
 import { lengthFieldSize, putCopy, putLength } from './fields.ts';
@@ -197,7 +198,11 @@ function buildMessage({ field, build }: LazyMessages, index: number): NestedMess
 }
 
 /** Computes the length of a response. Returns it encoded if it fits into one chunk. */
-export async function measureResponse(response: LargeResponse, client: string): Promise<Uint8Array | LargeResponse> {
-  await readScheduler.runSteps(response.measure(), client);
+export async function measureResponse(
+  response: LargeResponse,
+  scheduler: Scheduler,
+  client: string,
+): Promise<Uint8Array | LargeResponse> {
+  await scheduler.runSteps('bulk', response.measure(), client);
   return response.length <= responsePartBytes ? response.toBytes() : response;
 }

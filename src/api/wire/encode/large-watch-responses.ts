@@ -2,12 +2,13 @@
  * Builds the watch responses for a revision with many events, which are encoded while they are sent. A property test compares the output
  * with that of `WatchResponses`, which encodes all other revisions.
  */
+
 import { PauseCounter, type Steps } from '../../../base/steps.ts';
+import type { Scheduler } from '../../../platform/scheduler.ts';
 import type { DeleteInfo } from '../../../store/mvcc/delete-cause.ts';
 import type { LargeRevisionEvents } from '../../../store/mvcc/events.ts';
 import type { KeyVersion } from '../../../store/mvcc/memory/key-version.ts';
 import { sendLarge } from '../../../transport/rpc/framed-messages.ts';
-import { readScheduler } from '../../../transport/rpc/read-scheduler.ts';
 import type { Outgoing } from '../../../transport/rpc/service.ts';
 import { lengthFieldSize, numberField } from './fields.ts';
 import { LargeResponse, type Piece, piecesSize } from './large-response.ts';
@@ -55,12 +56,13 @@ export function* buildLargeWatchResponses(
 export async function sendLargeResponses(
   build: Steps<readonly LargeResponse[]>,
   outgoing: Outgoing,
+  scheduler: Scheduler,
   client: string,
   isClosed: () => boolean,
 ): Promise<number> {
-  const responses = await readScheduler.runSteps(runUntil(isClosed, build), client);
+  const responses = await scheduler.runSteps('bulk', runUntil(isClosed, build), client);
   for (const each of responses ?? []) {
-    await readScheduler.runSteps(runUntil(isClosed, each.measure()), client);
+    await scheduler.runSteps('bulk', runUntil(isClosed, each.measure()), client);
     if (isClosed()) break;
     await sendLarge(outgoing, each);
   }

@@ -15,15 +15,13 @@ import {
   putLength,
   putNumberField,
 } from './fields.ts';
-import { fastVersionSize, smallFieldSize } from './version-fast-path.ts';
 
 /** Scratch space for the version being measured or written. It must not be relied on across a yield. */
 const fields = new VersionFields();
 
 /** Size of the field that holds a version. */
 export function versionFieldSize(version: KeyVersion, withValue: boolean): number {
-  const size = fastVersionSize(version.block, version.at, withValue);
-  return size > 0 ? smallFieldSize(size) + size : lengthFieldSize(versionSize(fields.read(version), withValue));
+  return lengthFieldSize(versionSize(fields.read(version), withValue));
 }
 
 export function versionSize(source: VersionFields, withValue: boolean): number {

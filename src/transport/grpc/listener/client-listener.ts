@@ -18,11 +18,11 @@ import {
 } from '../../../base/limits.ts';
 import { SharedLimit } from '../../../base/shared-limit.ts';
 import { type UploadAccount, UploadBudget, type UploadLimits } from '../../../base/upload-budget.ts';
+import type { Scheduler } from '../../../platform/scheduler.ts';
 import { clientConnectionLimit } from '../../socket/open-files.ts';
 import { peek } from '../../socket/peek.ts';
 import { remoteHost } from '../../socket/remote-host.ts';
 import type { TlsAcceptor } from '../../tls/acceptor.ts';
-import { CloseQueue } from './close-queue.ts';
 import { ConnectionRejector } from './connection-rejector.ts';
 import { detectProtocol, type Protocol } from './detect-protocol.ts';
 import type { AcceptedConnection, ProtocolServer } from './protocol-server.ts';
@@ -30,6 +30,7 @@ import { type BudgetedConnection, SendBudget } from './send-budget.ts';
 
 export interface ListenerOptions {
   readonly servers: Readonly<Record<Protocol, ProtocolServer>>;
+  readonly scheduler: Scheduler;
   /** Enables TLS. With `only`, plaintext connections are rejected. */
   readonly tls?: { readonly acceptor: TlsAcceptor; readonly only: boolean };
   /** Defaults are in base/limits.ts; tests set small ones. */
@@ -124,7 +125,6 @@ export class ClientListener {
   readonly #sendBudget: SendBudget;
   readonly #uploadBudget: UploadBudget;
   readonly #timer: NodeJS.Timeout;
-  readonly #closeQueue = new CloseQueue();
   readonly #rejector = new ConnectionRejector();
 
   constructor(options: ListenerOptions) {
@@ -216,7 +216,8 @@ export class ClientListener {
     const { socket } = connection;
     const { tls, servers } = this.#options;
     socket.once('end', () => {
-      if (connection.protocol !== 'http1') this.#closeQueue.add(socket);
+      // Hundreds may close at once, as when a proxy restarts, and closing one with TLS takes 0.1 ms.
+      if (connection.protocol !== 'http1') void this.#options.scheduler.run('background', () => socket.end(), 'closes');
     });
     peek(socket, detectProtocol, (detected) => {
       if (detected === 'tls' && tls !== undefined && !isSecure)

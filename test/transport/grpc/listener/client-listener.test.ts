@@ -2,12 +2,14 @@
  * Tests protocol detection, resource limits and malformed input on the client port.
  * @module-tag slow
  */
+
 import { get } from 'node:http';
 import { connect as connectHttp2 } from 'node:http2';
 import { connect, type Socket } from 'node:net';
 import { afterEach, describe, expect, test } from 'vitest';
 import { wire } from '../../../../src/api/wire/messages.ts';
 import { Prng } from '../../../../src/base/prng.ts';
+import { Scheduler } from '../../../../src/platform/scheduler.ts';
 import { ClientListener } from '../../../../src/transport/grpc/listener/client-listener.ts';
 import type { AcceptedConnection, ProtocolServer } from '../../../../src/transport/grpc/listener/protocol-server.ts';
 import { FakeMember } from '../../../api/fake-member.ts';
@@ -130,7 +132,7 @@ describe('the ProtocolServer interface', () => {
     await start();
     const http1 = new Echo();
     const http2 = new Echo();
-    const listener = new ClientListener({ servers: { http1, http2 }, firstRequestMs: 200 });
+    const listener = new ClientListener({ scheduler: new Scheduler(), servers: { http1, http2 }, firstRequestMs: 200 });
     const { port } = await listener.listen('127.0.0.1', 0);
     const unlimited = await RawClient.connected(port);
     unlimited.send('GET ');

@@ -1,40 +1,34 @@
 /** Tests the pacing of simultaneous TLS handshakes. */
+
 import { Socket } from 'node:net';
 import { setImmediate } from 'node:timers/promises';
 import { expect, test } from 'vitest';
-import { HandshakeScheduler } from '../../../src/transport/tls/handshake-scheduler.ts';
+import { Scheduler } from '../../../src/platform/scheduler.ts';
+import { HandshakeQueue } from '../../../src/transport/tls/handshake-queue.ts';
 
 /** A fake socket with this remote address. */
 const socketFrom = (address: string): Socket =>
   Object.defineProperty(new Socket(), 'remoteAddress', { value: address });
 const ignore = (): void => undefined;
 
-test('starts a limited batch per event loop iteration, and fewer if handshakes are slow', async () => {
-  const scheduler = new HandshakeScheduler();
-  let started = 0;
-  for (let n = 0; n < 60; n++)
-    scheduler.add(socketFrom(`10.0.0.${n}`), () => {
-      started++;
-      for (const endMs = performance.now() + 10; n >= 40 && performance.now() < endMs; );
-    });
-  const batchSizes: number[] = [];
-  while (started < 60) {
-    const before = started;
-    await setImmediate();
-    batchSizes.push(started - before);
-    expect(batchSizes.length).toBeLessThan(100);
-  }
-  expect(Math.max(...batchSizes)).toBeLessThanOrEqual(8);
-  expect(batchSizes.slice(-10)).toEqual(batchSizes.slice(-10).map(() => 1));
+test('the time of a ClientHello, which Node processes in a later tick, counts against the budget', async () => {
+  let nowMs = 0;
+  const queue = new HandshakeQueue(new Scheduler(() => nowMs));
+  for (let n = 0; n < 60; n++) queue.add(socketFrom(`10.0.0.${n}`), () => process.nextTick(() => nowMs++));
+  await setImmediate();
+  const before = nowMs;
+  for (let n = 0; n < 10; n++) await setImmediate();
+  // The second handshake of 1 ms begins within the 1.5 ms.
+  expect(nowMs - before).toBe(20);
 });
 
 test('limits concurrent handshakes per address, and admits more as they finish or close', async () => {
-  const scheduler = new HandshakeScheduler();
+  const queue = new HandshakeQueue(new Scheduler());
   const doneCallbacks: (() => void)[] = [];
   const sockets = Array.from({ length: 100 }, () => socketFrom('10.0.0.1'));
-  for (const socket of sockets) scheduler.add(socket, (done) => doneCallbacks.push(done));
+  for (const socket of sockets) queue.add(socket, (done) => doneCallbacks.push(done));
   let other = false;
-  scheduler.add(socketFrom('10.0.0.2'), () => {
+  queue.add(socketFrom('10.0.0.2'), () => {
     other = true;
   });
   const settle = async (): Promise<void> => {

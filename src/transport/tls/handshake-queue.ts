@@ -2,11 +2,10 @@
  * Paces TLS handshakes so that they do not delay lease renewals. Hundreds of clients may connect at once, for example after a restart, and
  * a handshake takes from half a millisecond to several, depending on its curve and key.
  */
-import type { Socket } from 'node:net';
 
-/** Limits on the handshakes started in one event loop iteration: their number and their total time. */
-const batchSizeMax = 8;
-const batchMsMax = 2;
+import type { Socket } from 'node:net';
+import type { Scheduler } from '../../platform/scheduler.ts';
+
 /**
  * Concurrent handshakes per client address. Their second messages may all arrive together, and each costs as much to process as the
  * ClientHello.
@@ -19,10 +18,15 @@ interface AddressQueue {
   readonly waiting: { readonly socket: Socket; readonly begin: (done: () => void) => void }[];
 }
 
-export class HandshakeScheduler {
-  /** Each function begins one handshake. A batch is scheduled or running whenever there are any. */
-  readonly #admitted: (() => void)[] = [];
+export class HandshakeQueue {
+  readonly #scheduler: Scheduler;
   readonly #byAddress = new Map<string, AddressQueue>();
+  /** Resolves when all admitted handshakes have begun. */
+  #begun: Promise<unknown> = Promise.resolve();
+
+  constructor(scheduler: Scheduler) {
+    this.#scheduler = scheduler;
+  }
 
   /** Schedules `begin`, which is skipped if the socket closes first. The handshake counts until `done` is called or the socket closes. */
   add(socket: Socket, begin: (done: () => void) => void): void {
@@ -47,27 +51,12 @@ export class HandshakeScheduler {
       };
       socket.once('close', done);
       queue.activeCount++;
-      this.#admitted.push(() => {
-        if (!socket.destroyed) begin(done);
+      this.#begun = this.#begun.then(async () => {
+        await this.#scheduler.run('background', () => (socket.destroyed ? undefined : begin(done)));
+        // Node processes the ClientHello in a later tick. The next handshake waits for it, so that its time counts.
+        await new Promise((resolve) => process.nextTick(resolve));
       });
-      if (this.#admitted.length === 1) this.#scheduleBatch();
     }
     if (queue.activeCount === 0) this.#byAddress.delete(address);
-  }
-
-  #scheduleBatch(): void {
-    setImmediate(() => this.#runBatch(batchSizeMax, performance.now() + batchMsMax));
-  }
-
-  /** Starts at most `count` handshakes, and none after `untilMs`. */
-  #runBatch(count: number, untilMs: number): void {
-    this.#admitted[0]?.();
-    // Node processes the ClientHello in a tick that runs before this one, so the batch's time includes that work.
-    process.nextTick(() => {
-      this.#admitted.shift();
-      if (this.#admitted.length === 0) return;
-      if (count > 1 && performance.now() < untilMs) this.#runBatch(count - 1, untilMs);
-      else this.#scheduleBatch();
-    });
   }
 }

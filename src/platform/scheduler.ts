@@ -1,0 +1,121 @@
+/**
+ * Shares one time budget per event loop iteration among all work that must yield, so that such work cannot delay
+ * heartbeats and renewals for long. A member has one scheduler. See docs/internals/scheduling.md.
+ */
+import { type Linked, LinkedQueue } from '../base/collections/linked-queue.ts';
+import { stepsMsMax } from '../base/steps.ts';
+
+/** In the order in which they run. */
+const priorities = ['watch', 'request', 'bulk', 'background'] as const;
+export type Priority = (typeof priorities)[number];
+
+/** A client's tasks run in groups of up to this many, so that their responses share a socket write. */
+const groupSizeMax = 8;
+
+interface Task extends Linked<Task> {
+  run(): void;
+}
+
+/** Waiting tasks by client. The first client is next. */
+type Queue = Map<string, LinkedQueue<Task>>;
+
+export class Scheduler {
+  readonly #nowMs: () => number;
+  readonly #queues: Readonly<Record<Priority, Queue>> = {
+    watch: new Map(),
+    request: new Map(),
+    bulk: new Map(),
+    background: new Map(),
+  };
+  /** When the budget, or the running priority's share of it, ends. While it is undefined, no task is waiting. */
+  #endMs: number | undefined;
+
+  constructor(nowMs: () => number = () => performance.now()) {
+    this.#nowMs = nowMs;
+  }
+
+  /** Starts this iteration's budget, unless it has started. Call it before work that cannot wait, so that it counts. */
+  startBudget(): number {
+    if (this.#endMs === undefined) {
+      this.#endMs = this.#nowMs() + stepsMsMax;
+      setImmediate(this.#nextIteration);
+    }
+    return this.#endMs;
+  }
+
+  /** Whether work that can wait should wait for a later iteration. */
+  isSpent(): boolean {
+    return this.startBudget() <= this.#nowMs();
+  }
+
+  /**
+   * Runs `task` synchronously if the budget allows it and no task of its priority is waiting, and otherwise in a later
+   * iteration. Clients take turns, and the tasks of one client and priority run in order.
+   */
+  run<T>(priority: Priority, task: () => T | Promise<T>, client = ''): Promise<T> {
+    return new Promise((resolve, reject) => {
+      const run = (): void => {
+        try {
+          resolve(task());
+        } catch (error) {
+          reject(error);
+        }
+      };
+      const queue = this.#queues[priority];
+      if (queue.size === 0 && !this.isSpent()) return run();
+      const tasks = queue.get(client) ?? new LinkedQueue<Task>();
+      queue.set(client, tasks);
+      tasks.add({ run });
+    });
+  }
+
+  /** Like `run`, but never synchronously. Use it during a turn, in which a task must not read the state. */
+  async runSoon(priority: Priority, task: () => void, client?: string): Promise<void> {
+    await undefined;
+    await this.run(priority, task, client);
+  }
+
+  /** Runs the first step synchronously, on the state that the caller has seen, and the others as tasks. */
+  async runSteps<T>(priority: Priority, steps: Iterator<unknown, T>, client?: string): Promise<T> {
+    let step = steps.next();
+    const advance = (): void => {
+      do step = steps.next();
+      while (step.done !== true && !this.isSpent());
+    };
+    while (step.done !== true) await this.run(priority, advance, client);
+    return step.value;
+  }
+
+  /** Resolves when an async function that does background work may continue. */
+  pause(): Promise<void> {
+    return this.run('background', () => {});
+  }
+
+  /** Gives each priority that has tasks an equal share of the time that the earlier ones have left. */
+  readonly #nextIteration = (): void => {
+    this.#endMs = undefined;
+    const queues = priorities.map((priority) => this.#queues[priority]).filter(({ size }) => size > 0);
+    if (queues.length === 0) return;
+    const endMs = this.startBudget();
+    for (const [index, queue] of queues.entries()) {
+      const nowMs = this.#nowMs();
+      this.#endMs = nowMs + (endMs - nowMs) / (queues.length - index);
+      this.#runQueue(queue);
+    }
+  };
+
+  /** Runs at least one task, so that no priority starves. */
+  #runQueue(queue: Queue): void {
+    for (const [client, tasks] of queue) {
+      let hasTime = true;
+      for (let count = 0; hasTime && count < groupSizeMax && !tasks.isEmpty; count++) {
+        tasks.take()?.run();
+        hasTime = !this.isSpent();
+      }
+      // A client with more tasks goes behind all others, where this loop meets it again.
+      queue.delete(client);
+      if (!tasks.isEmpty) queue.set(client, tasks);
+      if (!hasTime) return;
+    }
+  }
+}
