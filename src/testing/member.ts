@@ -54,6 +54,8 @@ export function planMembers(count: number): readonly MemberPlan[] {
 
 export interface MemberEnvironment {
   readonly seed: bigint;
+  /** Lowers the scheduler's budget, so that requests wait for it even under a light load. */
+  readonly tasksPerIteration?: number;
   readonly peers: {
     send(from: TestMember, to: MemberId, message: PeerMessage): void;
     sendSnapshot(from: TestMember, to: MemberId, term: number): void;
@@ -150,7 +152,7 @@ export class TestMember implements Acceptor {
         every: (ms, callback) => host.every(ms, callback),
         random: () => host.random(),
       },
-      scheduler: createCountingScheduler(),
+      scheduler: createCountingScheduler(this.#environment.tasksPerIteration),
       firstLeaseNumber: nodePrng.uint64() & 0xffff_ffff_ffffn,
       onUnavailable: () => {},
     });

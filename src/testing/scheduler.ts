@@ -5,7 +5,7 @@ import { Scheduler } from '../platform/scheduler.ts';
 export const tasksPerIterationMax = 64;
 
 /** Its clock advances with each reading, so the same tasks wait in every run. */
-export function createCountingScheduler(): Scheduler {
+export function createCountingScheduler(tasksPerIteration = tasksPerIterationMax): Scheduler {
   let readings = 0;
-  return new Scheduler(() => (readings++ * stepsMsMax) / tasksPerIterationMax);
+  return new Scheduler(() => (readings++ * stepsMsMax) / tasksPerIteration);
 }

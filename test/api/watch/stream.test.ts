@@ -247,7 +247,7 @@ test('W4, W6: a large revision is sent whole or in fragments, and requests made 
   other.create('k', { ...range, prevKv: true });
   for (const each of [client, other]) each.takeResponses();
   server.member.apply({ type: 'deleteRange', key: bytes('k'), rangeEnd: bytes('l'), prevKv: false });
-  await iterations(1);
+  await undefined;
   expect(client.paused).toBe(true);
   client.requestProgress();
   client.cancel(3);

@@ -66,7 +66,7 @@ export class Cluster {
     };
     const onBug = (error: unknown): void => this.driver.fail(error);
     this.members = planMembers(size).map(
-      (plan) => new BusyMember(plan, this.#newHost(plan.name), { seed, peers, onBug }),
+      (plan) => new BusyMember(plan, this.#newHost(plan.name), { seed, peers, onBug, tasksPerIteration: 4 }),
     );
     for (const member of this.members) {
       this.#peers.add(member);

@@ -1,6 +1,8 @@
 /** Tests RPC cancellation and send budget accounting. */
+
 import { connect } from 'node:http2';
 import { expect, test, vi } from 'vitest';
+import { transportErrors } from '../../../src/api/wire/errors.ts';
 import { wire } from '../../../src/api/wire/messages.ts';
 import type { RequestHeaders } from '../../../src/http2/request-headers.ts';
 import type { Stream } from '../../../src/http2/stream.ts';
@@ -51,6 +53,7 @@ test.each([true, false])('trySend respects the send budget (admitted: %s)', (adm
   const [tryReserve, trySend] = [vi.fn(() => admits), vi.fn(() => true)];
   const connection = {
     tryReserve,
+    options: { errors: transportErrors(() => {}) },
     encodeStatusMessage: () => '',
   } as unknown as CallConnection;
   const call = new Call({ trySend, end: () => {} } as unknown as Stream, {} as RequestHeaders, connection);
