@@ -82,7 +82,7 @@ export class MemberProcess {
   start(faultEnv?: Readonly<Record<string, string>>): void {
     mkdirSync(dirname(this.logFile), { recursive: true });
     const log = openSync(this.logFile, 'a');
-    const node = faultEnv === undefined ? [] : preloadFlags(faultEnv);
+    const node = faultEnv === undefined ? [] : ['--import', faultInjectionUrl];
     const { command = [process.execPath, ...node, this.program], env, ownGroup = false } = this.#settings;
     const [file = '', ...args] = inNamespace(this.name, [...command, ...this.flags]);
     const child = spawn(file, args, {
@@ -142,12 +142,6 @@ export class MemberProcess {
     if (!existsSync(this.logFile)) return '';
     return readFileSync(this.logFile, 'utf8').trimEnd().split('\n').slice(-lines).join('\n');
   }
-}
-
-/** `--import` makes a member load its modules instead of its bundle, which is much slower. Only FAULT_CORRUPT_PUT patches a module. */
-function preloadFlags(faultEnv: Readonly<Record<string, string>>): string[] {
-  if ('FAULT_CORRUPT_PUT' in faultEnv) return ['--import', faultInjectionUrl];
-  return ['--eval', `import(${JSON.stringify(faultInjectionUrl)}).then(() => require(process.argv[1]))`];
 }
 
 /** Returns one value from /metrics, or undefined if the member does not respond. */

@@ -25,5 +25,5 @@ export async function compile(entry: string, outdir: string): Promise<void> {
   const { metafile } = await build({ ...options, entryPoints: [entry], write: false, metafile: true });
   rmSync(outdir, { recursive: true, force: true });
   await build({ ...options, entryPoints: Object.keys(metafile.inputs), outbase: root, outdir, plugins: [keepImports] });
-  for (const folder of ['proto', 'dist/console']) cpSync(join(root, folder), join(outdir, folder), { recursive: true });
+  cpSync(join(root, 'dist/console'), join(outdir, 'dist/console'), { recursive: true });
 }

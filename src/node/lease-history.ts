@@ -20,7 +20,7 @@ const causes: readonly Revocation['cause'][] = ['expired', 'revoked', 'emptied']
 export interface RevocationRecord extends Revocation {
   readonly id: LeaseId;
   readonly grantedMs: number;
-  /** When the revocation was applied, on the `LeaseHistory.nowMs` clock, or 0 if the entry was replayed from before this member started. */
+  /** When the revocation was applied, on the `LeaseHistory.hostMs` clock, or 0 if the entry was replayed from before this member started. */
   readonly atMs: number;
   /** The time from the lease's deadline to its revocation, or 0 unless this member expired the lease as the leader. */
   readonly lateMs: number;
@@ -40,7 +40,7 @@ export type Incident =
 
 export class LeaseHistory {
   /** `LessorClock.hostMs` at the last turn (iteration of the Raft loop). */
-  nowMs = 0;
+  hostMs = 0;
   /** The same instant on the monotonic clock that the API layer reads. Undefined before the first turn. */
   monoMs: number | undefined;
   /** Entries up to here may have been applied long ago, before this process started. */
@@ -59,7 +59,7 @@ export class LeaseHistory {
 
   /** Call it for each new state machine. Every call after the first records a snapshot installation. */
   onStateLoaded(lastIndex: Index): void {
-    if (this.#replayedTo !== undefined) this.#recordIncident({ type: 'installed', atMs: this.nowMs });
+    if (this.#replayedTo !== undefined) this.#recordIncident({ type: 'installed', atMs: this.hostMs });
     this.#replayedTo = lastIndex;
   }
 
@@ -68,21 +68,21 @@ export class LeaseHistory {
     leader: MemberId,
     clock: Pick<LessorClock, 'hostMs' | 'stalledMs'> & { readonly frozenForMs?: number },
   ): void {
-    const { hostMs: nowMs, stalledMs, frozenForMs = 0 } = clock;
-    this.nowMs = nowMs;
+    const { hostMs, stalledMs, frozenForMs = 0 } = clock;
+    this.hostMs = hostMs;
     const ms = stalledMs - this.#stalledMs;
     this.#stalledMs = stalledMs;
-    if (ms >= stallMsMin) this.#recordIncident({ type: 'stalled', ms, atMs: nowMs });
+    if (ms >= stallMsMin) this.#recordIncident({ type: 'stalled', ms, atMs: hostMs });
     if (frozenForMs > 0 && this.#frozenAtMs === undefined) {
-      this.#frozenAtMs = nowMs;
-      this.#recordIncident({ type: 'frozen', atMs: nowMs });
+      this.#frozenAtMs = hostMs;
+      this.#recordIncident({ type: 'frozen', atMs: hostMs });
     } else if (frozenForMs === 0 && this.#frozenAtMs !== undefined) {
-      this.#recordIncident({ type: 'thawed', ms: nowMs - this.#frozenAtMs, atMs: nowMs });
+      this.#recordIncident({ type: 'thawed', ms: hostMs - this.#frozenAtMs, atMs: hostMs });
       this.#frozenAtMs = undefined;
     }
     if (leader === this.#leader) return;
     this.#leader = leader;
-    this.#recordIncident({ type: 'leader', member: leader, atMs: nowMs });
+    this.#recordIncident({ type: 'leader', member: leader, atMs: hostMs });
   }
 
   /** Records that the entry at `index` removed a lease. */
@@ -98,7 +98,7 @@ export class LeaseHistory {
     this.#keyCounts.set(position, keyCount);
     this.#revisions.set(position, revision);
     this.#grantedMs.set(position, grantedMs);
-    this.#atMs.set(position, index <= (this.#replayedTo ?? 0) ? 0 : this.nowMs);
+    this.#atMs.set(position, index <= (this.#replayedTo ?? 0) ? 0 : this.hostMs);
     this.#lateMs.set(position, lateMs);
   }
 

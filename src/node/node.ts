@@ -179,14 +179,6 @@ export class Node {
     return this.queue.length;
   }
 
-  /**
-   * Whether client requests are pending, or inputs other than ticks are queued. Large reads pause for them. Peer messages count, because a
-   * client of another member may be waiting for our acknowledgement.
-   */
-  get hasPendingRequests(): boolean {
-    return this.#clients.hasPending || this.queue.hasMoreThanTicks;
-  }
-
   /** Whether a `localBarrier` input may soon lead to a newer state. That is not so during a long command. */
   get mayApplySoon(): boolean {
     if (this.#applier.busy) return false;

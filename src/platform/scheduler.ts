@@ -50,7 +50,8 @@ export class Scheduler {
 
   /**
    * Runs `task` synchronously if the budget allows it and no task of its priority is waiting, and otherwise in a later
-   * iteration. Clients take turns, and the tasks of one client and priority run in order.
+   * iteration. A `bulk` task always waits, because one large response would otherwise fill every iteration. Clients
+   * take turns, and the tasks of one client and priority run in order.
    */
   run<T>(priority: Priority, task: () => T | Promise<T>, client = ''): Promise<T> {
     return new Promise((resolve, reject) => {
@@ -62,7 +63,7 @@ export class Scheduler {
         }
       };
       const queue = this.#queues[priority];
-      if (queue.size === 0 && !this.isSpent()) return run();
+      if (!this.isSpent() && queue.size === 0 && priority !== 'bulk') return run();
       const tasks = queue.get(client) ?? new LinkedQueue<Task>();
       queue.set(client, tasks);
       tasks.add({ run });

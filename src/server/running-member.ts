@@ -10,7 +10,6 @@ import { setImmediate as nextIteration } from 'node:timers/promises';
 import { Logins } from '../api/auth/logins.ts';
 import { encodeLocalReport } from '../api/cluster/look.ts';
 import type { ClientPortOptions } from '../api/gateway/client-port.ts';
-import { registerRpcSeries } from '../api/interceptors/metrics.ts';
 import { coldSteps } from '../base/steps.ts';
 import { readMembership } from '../node/join.ts';
 import { Node } from '../node/node.ts';
@@ -191,7 +190,7 @@ export class RunningMember {
     return {
       fresh: () => this.#node.options.isNew === true && this.#node.raft.commit <= 1,
       membersForJoiner: () => new Promise((resolve) => readMembership(this.#node, config.electionMs, resolve)),
-      listNumber: () =>
+      membershipVersion: () =>
         Math.max(
           membershipVersion(decodeMembership(this.#node.machine.configuration)),
           membershipVersion(booted.membership),
@@ -229,8 +228,6 @@ export class RunningMember {
       const { config, log, peerPort, booted, credentials } = this.#deps;
       // The node is already running, so yield to it between these slow steps. Their code is not optimized yet, and `space.measure` may
       // trigger a full garbage collection.
-      await this.#deps.scheduler.runSteps('background', registerRpcSeries(this.#portOptions.metrics));
-      await nextIteration();
       this.#listeners.push(...createListeners(config, this.#portOptions, credentials.clientAcceptor));
       await nextIteration();
       await this.space.measure();

@@ -4,7 +4,6 @@ import type { Input } from '../../src/node/input.ts';
 import { InputQueue } from '../../src/node/input-queue.ts';
 import { ClientLeaseQuery, LeaseQueryBatch } from '../../src/node/requests/lease-query.ts';
 import { put } from '../state/support/commands.ts';
-import { NodeHarness } from './harness.ts';
 
 const tick: Input = { type: 'tick' };
 
@@ -33,27 +32,6 @@ test('each query in a batch counts towards the limit, and an oversized batch fil
   expect(queue.take()).toEqual([batches[2]]);
   queue.push(tick);
   expect(queue.take()).toEqual([batches[3], tick]);
-});
-
-test('a request is pending from its arrival to its response, and a tick is not a request', () => {
-  const harness = new NodeHarness().lead().ack();
-  const { node } = harness;
-  node.enqueue({ type: 'tick' });
-  expect(node.hasPendingRequests).toBe(false);
-  node.enqueue({ type: 'barrier', timeoutMs: 5_000, reply: () => {} });
-  expect([
-    node.hasPendingRequests,
-    harness.turn().node.hasPendingRequests,
-    harness.ackRound().node.hasPendingRequests,
-  ]).toEqual([true, true, false]);
-  expect([harness.propose(put('a', 'b')).node.hasPendingRequests, harness.ack().node.hasPendingRequests]).toEqual([
-    true,
-    false,
-  ]);
-  expect([harness.query('keepAlive', 7n).node.hasPendingRequests, harness.ackRound().node.hasPendingRequests]).toEqual([
-    true,
-    false,
-  ]);
 });
 
 test('ticks overtake the requests that a long command has left, and no others', () => {

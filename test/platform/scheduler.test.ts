@@ -117,3 +117,11 @@ test('an idle scheduler lets the event loop sleep', async () => {
   expect(immediate).not.toHaveBeenCalled();
   immediate.mockRestore();
 });
+
+test('a sequence of bulk tasks leaves time for requests', async () => {
+  const send = async () => {
+    for (let n = 0; n < 3; n++) await scheduler.run('bulk', () => work('b', 0.5));
+  };
+  void send();
+  expect(await iterations(3)).toEqual(['b', 'b', 'b']);
+});

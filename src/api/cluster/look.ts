@@ -123,7 +123,7 @@ function buildReport(member: Member, metrics: Metrics): Sparse<MemberReport> {
 }
 
 function longestPauseMs({ leaseHistory }: Member): number {
-  const recent = leaseHistory.incidents.filter(({ atMs }) => leaseHistory.nowMs - atMs <= pauseWindowMs);
+  const recent = leaseHistory.incidents.filter(({ atMs }) => leaseHistory.hostMs - atMs <= pauseWindowMs);
   // When the process pauses, only `lessorClockStepMsMax` of the pause counts against leases. The incident records the remainder.
   const pauses = recent.map((incident) => (incident.type === 'stalled' ? incident.ms + lessorClockStepMsMax : 0));
   return Math.round(Math.max(0, ...pauses));

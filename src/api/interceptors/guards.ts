@@ -174,7 +174,7 @@ export function guardLeader(member: Member): Interceptor {
  */
 function lostLeaderRecently({ leaseHistory, options }: Member): boolean {
   const change = leaseHistory.incidents.findLast(({ type }) => type === 'leader');
-  return change !== undefined && leaseHistory.nowMs - change.atMs < options.electionTimeoutMs;
+  return change !== undefined && leaseHistory.hostMs - change.atMs < options.electionTimeoutMs;
 }
 
 /**

@@ -3,7 +3,6 @@
  * an `RpcError`, so that no other error reaches a transport.
  */
 import type { AuthRejectionReason } from '../../ops/metrics/access.ts';
-import type { Metrics } from '../../ops/metrics/metrics.ts';
 import type { RpcMeter } from '../../ops/metrics/rpc.ts';
 import { deliver, sendFramed, sendLarge, totalLength } from '../../transport/rpc/framed-messages.ts';
 import {
@@ -51,14 +50,6 @@ export function instrument(table: ServiceTable, api: Api): ServiceTable {
     if (method !== undefined) counted[name] = instrumentMethod(method, meter);
   }
   return counted;
-}
-
-/** Creates the metric series ahead of time, yielding after each method. Otherwise `instrument` creates them all at once. */
-export function* registerRpcSeries(metrics: Metrics): Generator<undefined, void> {
-  for (const [name, type] of declaredMethods()) {
-    metrics.rpc(...splitMethodName(name), type);
-    yield;
-  }
 }
 
 function createMeter(name: string, type: string, { metrics, onBug }: Api): Meter {

@@ -55,7 +55,8 @@ export async function readInSteps<T extends TxnOpResult>(
     const step = (): void => {
       if (ctx.signal.aborted) throw rpcError('canceled');
       if (member.suspendReason !== undefined) throw rpcError(member.suspendReason);
-      read.step();
+      do read.step();
+      while (steps >= smallReadStepsMax && read.result === undefined && !member.scheduler.isSpent());
     };
     try {
       // Installing a snapshot replaces the state, which restarts the read.

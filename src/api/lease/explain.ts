@@ -45,13 +45,13 @@ export function explainService({ member, headers }: Api): ServiceMethods {
       return {
         header: headers.now(),
         // The history is kept in memory, so it reaches back as far as this member's uptime.
-        remembersMs: Math.floor(leaseHistory.nowMs),
+        remembersMs: Math.floor(leaseHistory.hostMs),
         life,
         end: revocation && describeRevocation(member, revocation, ctx),
         renewals: describeRenewals(member, id, revocation, ctx),
         incidents: leaseHistory.incidents.slice(-incidentsMax).map((incident) => ({
           kind: incidentKinds.indexOf(incident.type),
-          agoMs: Math.floor(leaseHistory.nowMs - incident.atMs),
+          agoMs: Math.floor(leaseHistory.hostMs - incident.atMs),
           member: incident.type === 'leader' ? toInt64(incident.member) : undefined,
           lastedMs: 'ms' in incident ? Math.round(incident.ms) : undefined,
         })),
@@ -95,7 +95,7 @@ function describeRevocation(
   const revoker = cause === 'revoked' ? member.leaseCallers.getRevoker(revocation.id) : undefined;
   return {
     cause: causes.indexOf(cause),
-    agoMs: Math.floor(member.leaseHistory.nowMs - revocation.atMs),
+    agoMs: Math.floor(member.leaseHistory.hostMs - revocation.atMs),
     grantedMs,
     lateMs: Math.round(revocation.lateMs),
     revision,

@@ -173,7 +173,7 @@ export class LostLeases {
   }
 }
 
-/** Converts the time of a revocation to the member's clock. The history has its own, on which `history.nowMs` is the member's `monoMs`. */
+/** Converts the time of a revocation to the member's clock. The history has its own, on which `history.hostMs` is the member's `monoMs`. */
 export function revocationTimeMs(history: LeaseHistory, { atMs }: RevocationRecord, nowMs: number): number {
-  return (history.monoMs ?? nowMs) - (history.nowMs - atMs);
+  return (history.monoMs ?? nowMs) - (history.hostMs - atMs);
 }

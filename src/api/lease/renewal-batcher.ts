@@ -3,7 +3,6 @@
  * one microtask. Most streams renew one lease at a time, and a batch and a microtask for each would cost more than the renewal. The node
  * treats a renewal as a lease *query*, because it normally needs no log entry.
  */
-import { append } from '../../base/collections/append.ts';
 import type { ClientLeaseQuery, LeaseQueryBatch } from '../../node/requests/lease-query.ts';
 import type { Member, RequestContext } from '../member.ts';
 
@@ -40,7 +39,7 @@ export class RenewalBatcher {
 
   /** Flushes the stream in a microtask. Safe to call from the Raft loop. */
   flushSoon(stream: Flushable): void {
-    if (append(this.#toFlush, stream) === 1) void resolved.then(this.#flushAll);
+    if (this.#toFlush.push(stream) === 1) void resolved.then(this.#flushAll);
   }
 
   readonly #flushAll = (): void => {

@@ -6,7 +6,6 @@
  */
 
 import { byteString } from '../../base/bytes.ts';
-import { ShardedMap } from '../../base/collections/sharded-map.ts';
 import { queueLeaveAttemptsMax } from '../../base/limits.ts';
 import { abandonCommand, candidateKey, queuePrefix } from '../../state/lock/queue.ts';
 import { internalCaller } from '../../store/commands/caller.ts';
@@ -50,7 +49,7 @@ interface KeyUsage {
 
 export class LockQueues {
   readonly #api: Api;
-  readonly #keyUsage = new ShardedMap<KeyUsage>();
+  readonly #keyUsage = new Map<string, KeyUsage>();
 
   constructor(api: Api) {
     this.#api = api;

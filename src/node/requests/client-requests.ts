@@ -43,11 +43,6 @@ export class ClientRequests {
     return this.#rejectReason;
   }
 
-  /** Whether any request waits for the log or for other members. */
-  get hasPending(): boolean {
-    return this.proposals.count + this.reads.count + this.leaseQueries.count > 0;
-  }
-
   /** Queues or rejects a request other than a command. */
   submit(input: NonCommandInput, nowMs: ActiveTime): void {
     if (input.type === 'leaseQueries') this.leaseQueries.submitBatch(input, this.#rejectReason, nowMs);

@@ -26,7 +26,7 @@ export interface PeerPortHost {
   /** The encoded member list, for a member that asks to join. */
   readonly membersForJoiner: () => Promise<Uint8Array | undefined>;
   /** The version of the member list, which rises with each change. */
-  readonly listNumber: () => number;
+  readonly membershipVersion: () => number;
   /** This member's encoded status, for a peer that requests it. */
   readonly report: () => Promise<Uint8Array>;
   /** Whether this member's history has diverged, so that it accepts no snapshot. */
@@ -64,10 +64,10 @@ export async function openPeerPort(
     member: self.memberId,
     peers: peerAddresses(config, self.memberId, self.membership?.members ?? []),
     tls: acceptor,
-    getAddresses: (members, listNumber) => {
+    getAddresses: (members, version) => {
       // A joining member applies old member lists first, which may lack the leader. Keep dialing the members known at startup until it has
       // caught up.
-      const isOlder = listNumber < membershipVersion(booted?.membership);
+      const isOlder = version < membershipVersion(booted?.membership);
       const ids = new Set(members.map(({ id }) => id));
       const missing = isOlder ? (booted?.membership.members ?? []).filter(({ id }) => !ids.has(id)) : [];
       return peerAddresses(config, self.memberId, [...members, ...missing], names);
@@ -77,7 +77,7 @@ export async function openPeerPort(
     dataFormat: () => sharedDataFormat(booted?.storage.identity.dataFormat ?? self.dataFormat),
     membersForJoiner: () => host?.membersForJoiner() ?? Promise.resolve(undefined),
     report: () => host?.report() ?? Promise.resolve(new Uint8Array()),
-    listNumber: () => host?.listNumber() ?? self.membership?.change?.number ?? 1,
+    membershipVersion: () => host?.membershipVersion() ?? self.membership?.change?.number ?? 1,
     // Before `start`, no boots are known and only the queries of members with empty data directories are served.
     knownBoots: {
       highestBoot: (member) => booted?.knownBoots.highestBoot(member) ?? 0,

@@ -2,8 +2,10 @@
  * Reads the state from a stopped member's data directory, or from a snapshot file of release 0.1.0 (docs/internals/formats.md). The source
  * is never modified: loading a member may repair its WAL and backend, so a copy is loaded.
  */
+
 import { cp } from 'node:fs/promises';
 import { basename, join } from 'node:path';
+import { defineLayout } from '../../base/binary/layout.ts';
 import {
   parseSnapshotHeader,
   snapshotBlockBytes,
@@ -25,7 +27,7 @@ import { checkFitsInMemory } from '../bootstrap/memory-estimate.ts';
 import { RestoreError } from './error.ts';
 
 /** Bytes before each record: the lengths of its key and value. */
-const frameBytes = 8;
+const frameLayout = defineLayout({ keyBytes: 4, valueBytes: 4 });
 
 export interface MemberState {
   readonly machine: StateMachine;
@@ -81,9 +83,10 @@ export function readSnapshotFile(file: OpenFile, onProgress: (bytes: number) => 
   if (!verifyHash(file, onProgress)) throw invalid('its SHA-256 does not match: it is damaged');
   const loader = new StateLoader();
   for (let offset = snapshotBlockBytes, end = offset + header.bytes; offset < end; ) {
-    const frame = file.read(offset, frameBytes);
-    const [keyBytes, valueBytes] = [frame.readUInt32BE(0), frame.readUInt32BE(4)];
-    offset += frameBytes + keyBytes + valueBytes;
+    const frame = file.read(offset, frameLayout.size);
+    const keyBytes = frame.readUInt32BE(frameLayout.keyBytes);
+    const valueBytes = frame.readUInt32BE(frameLayout.valueBytes);
+    offset += frameLayout.size + keyBytes + valueBytes;
     if (offset > end) throw invalid('a record reaches beyond its end');
     // Copy the record, because the loader compares its key with the next record's key.
     const record = Buffer.from(file.read(offset - keyBytes - valueBytes, keyBytes + valueBytes));

@@ -25,8 +25,6 @@ export interface ObserveResult {
   readonly updates: readonly LeaderUpdate[];
   /** If true, pull again. Otherwise wait for `wake`. */
   readonly more: boolean;
-  /** Set while the search for the leader among many candidates is unfinished. The caller should yield before the next pull. */
-  readonly shouldYield?: true;
 }
 
 /**
@@ -106,7 +104,7 @@ export class ElectionObserver {
   #findLeader(state: ElectionState): ObserveResult {
     const { revision, read } = this.#stepSearch(state);
     const found = read.result?.value;
-    if (found === undefined) return { updates: [], more: true, shouldYield: true };
+    if (found === undefined) return { updates: [], more: true };
     this.#search = undefined;
     if (found.type === 'rejected') return this.#restart();
     const [kv] = found.kvs;

@@ -6,7 +6,6 @@
  */
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
-import { append } from '../../base/collections/append.ts';
 import {
   clientSocketBytesMax,
   grpcGoawayMsMax,
@@ -232,7 +231,7 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
   }
 
   scheduleRun(call: Call): void {
-    append(this.#readyCalls, call);
+    this.#readyCalls.push(call);
   }
 
   // ConnectionHost

@@ -67,10 +67,10 @@ export interface AcceptorEvents {
   /** The member reports corrupt files on its disk. */
   onDiskDamage(member: MemberId): void;
   /**
-   * A member's message connection is open. `url` is its advertised peer URL, possibly empty, and `listNumber` the version of its member
+   * A member's message connection is open. `url` is its advertised peer URL, possibly empty, and `membershipVersion` the version of its member
    * list.
    */
-  onLinkUp(member: MemberId, url: string, listNumber: number): void;
+  onLinkUp(member: MemberId, url: string, membershipVersion: number): void;
   /** A connection was rejected. `member` is undefined if the dialer did not identify itself. */
   onRejected(address: string, member: MemberId | undefined, rejection: Rejection): void;
 }
@@ -305,7 +305,7 @@ export class Acceptor {
   }
 
   #receiveMessages(channel: Channel, hello: Hello): void {
-    const { member, boot, token, url, listNumber } = hello;
+    const { member, boot, token, url, membershipVersion } = hello;
     const previous = this.#incoming.get(member);
     const hasSecret = hello.challenge !== undefined;
     const incoming: IncomingConnection = { boot, token, channel, hasSecret, aliveAtMs: 0, duplicates: new Map() };
@@ -315,7 +315,7 @@ export class Acceptor {
     };
     previous?.channel.destroy('replaced by a newer connection');
     if (previous !== undefined && previous.boot < boot) this.#options.events.onLinkLost(member);
-    this.#events.onLinkUp(member, url, listNumber);
+    this.#events.onLinkUp(member, url, membershipVersion);
     void channel.stopped.then(() => {
       if (this.#context.local.isMember(member))
         this.#earlierBytes.set(member, (this.#earlierBytes.get(member) ?? 0) + channel.receivedBytes);

@@ -44,9 +44,9 @@ export interface PeersOptions extends AcceptorOptions {
   /** All other members. */
   readonly peers: readonly PeerAddress[];
   /** Version of the newest member list known to be committed; 1 by default. */
-  readonly listNumber?: () => number;
+  readonly membershipVersion?: () => number;
   /** Maps a new member list to the addresses to dial. */
-  readonly getAddresses?: (members: readonly MemberDescriptor[], listNumber: number) => readonly PeerAddress[];
+  readonly getAddresses?: (members: readonly MemberDescriptor[], membershipVersion: number) => readonly PeerAddress[];
   readonly knownBoots: KnownBoots;
   /** The secrets with which members authenticate each other; none by default. */
   readonly secrets?: () => PeerSecrets | undefined;
@@ -94,7 +94,7 @@ export class Peers implements PeersPort {
    * Members that have connected with a newer member list, and are missing from ours. They are dialed at their advertised URL, or this
    * member could never catch up from them.
    */
-  readonly #unlisted = new Map<MemberId, PeerAddress & { readonly listNumber: number }>();
+  readonly #unlisted = new Map<MemberId, PeerAddress & { readonly membershipVersion: number }>();
 
   constructor(options: PeersOptions) {
     this.#options = options;
@@ -118,7 +118,7 @@ export class Peers implements PeersPort {
         return options.dataFormat?.() ?? 1;
       },
       get info() {
-        return localPeerInfo(this.dataFormat, options.url ?? '', options.listNumber?.());
+        return localPeerInfo(this.dataFormat, options.url ?? '', options.membershipVersion?.());
       },
       isMember: (peer) => this.#endpoints.has(peer),
       highestBoot: (peer) => knownBoots.highestBoot(peer),
@@ -130,8 +130,8 @@ export class Peers implements PeersPort {
       onDiskDamage: (from) => this.onDiskDamage(from),
       getRemoteHello: (peer) => this.#links.get(peer)?.remoteHello,
       getHosts: (peer) => this.#endpoints.get(peer)?.hosts,
-      onLinkUp: (peer, url, listNumber) => {
-        if (!this.#endpoints.has(peer)) this.#addUnlisted(peer, url, listNumber);
+      onLinkUp: (peer, url, membershipVersion) => {
+        if (!this.#endpoints.has(peer)) this.#addUnlisted(peer, url, membershipVersion);
         this.#endpoints.get(peer)?.setAdvertisedUrl(url);
         this.#links.get(peer)?.retryNow();
       },
@@ -206,14 +206,15 @@ export class Peers implements PeersPort {
     return (this.#links.get(member)?.upMs ?? 0) >= (this.#options.steadyMs ?? 0);
   }
 
-  configure(members: readonly MemberDescriptor[], listNumber: number): void {
-    for (const [member, peer] of this.#unlisted) if (peer.listNumber <= listNumber) this.#unlisted.delete(member);
-    this.setPeers(this.#options.getAddresses?.(members, listNumber) ?? []);
+  configure(members: readonly MemberDescriptor[], membershipVersion: number): void {
+    for (const [member, peer] of this.#unlisted)
+      if (peer.membershipVersion <= membershipVersion) this.#unlisted.delete(member);
+    this.setPeers(this.#options.getAddresses?.(members, membershipVersion) ?? []);
   }
 
-  #addUnlisted(member: MemberId, url: string, listNumber: number): void {
+  #addUnlisted(member: MemberId, url: string, membershipVersion: number): void {
     if (this.#unlisted.size >= unlistedPeersMax || !isPeerUrl(url)) return;
-    this.#unlisted.set(member, { member, url, listNumber });
+    this.#unlisted.set(member, { member, url, membershipVersion });
     this.setPeers(this.#listed);
   }
 

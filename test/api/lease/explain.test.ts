@@ -30,7 +30,7 @@ const renew = async (id: number): Promise<void> => {
 };
 const expire = (member: FakeMember, id: bigint): void => {
   const { lessor } = member.state;
-  member.leaseHistory.observe(1n, { hostMs: member.leaseHistory.nowMs + 100, stalledMs: 0 });
+  member.leaseHistory.observe(1n, { hostMs: member.leaseHistory.hostMs + 100, stalledMs: 0 });
   const stamp = lessor.stampAt(lessor.slotOf(id));
   member.apply({
     type: 'expire',
@@ -65,7 +65,7 @@ test('reports the keys and client of a live lease, and whether a removed lease e
   expect(toNumber(renewals.backAgoMs)).toBe(0);
   await renew(5);
   // A minute has passed since the expiry.
-  member.leaseHistory.observe(1n, { hostMs: member.leaseHistory.nowMs + 60_000, stalledMs: 0 });
+  member.leaseHistory.observe(1n, { hostMs: member.leaseHistory.hostMs + 60_000, stalledMs: 0 });
   const late = (await explain(5)).renewals;
   expect([toNumber(late.backAgoMs) > 0, toNumber(late.lastAgoMs) > toNumber(late.backAgoMs)]).toEqual([true, true]);
   await client.call('/etcdserverpb.Lease/LeaseRevoke', wire.LeaseRevokeRequest, wire.LeaseRevokeResponse, { ID: 6 });

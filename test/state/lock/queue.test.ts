@@ -240,7 +240,7 @@ describe('F5: ElectionObserver', () => {
     join(2n, 'b');
     for (let n = 0; n < 2_000; n++) apply(put(`q/other ${n}`, 'v'));
     const observer = new ElectionObserver(hub, prefix, () => {});
-    const step = { updates: [], more: true, shouldYield: true };
+    const step = { updates: [], more: true };
     expect(observer.pull(replica.machine, 1)).toEqual(step);
     txn(proclaimCommand(first.key, first.createRevision, bytes('a2'), 1n));
     expect(observer.pull(replica.machine, 1)).toEqual(step);
@@ -253,7 +253,7 @@ describe('F5: ElectionObserver', () => {
     for (let n = 0; n < 2_000; n++) for (const each of [replica, later]) each.apply(put(`q/${n}`, 'v'));
     hub.advance();
     const observer = new ElectionObserver(hub, prefix, () => {});
-    expect(observer.pull(replica.machine, 1)).toMatchObject({ shouldYield: true });
+    expect(observer.pull(replica.machine, 1)).toEqual({ updates: [], more: true });
     later.apply(put('q/0', 'new'));
     hub.replaceHistory(later.machine.history);
     expect(pullAll(observer, later.machine)).toEqual(['q/0=new at 2002']);

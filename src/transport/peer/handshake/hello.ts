@@ -4,11 +4,11 @@
  *
  *     protocol 1   magic · protocol varint · clusterId u64 · member u64 · target u64 · boot varint · token u64 · purpose u8
  *     protocol 2   the above · oldestFormat, newestFormat, dataFormat varints · url text · release text
- *     optional     reassembledBytesMax varint · listNumber varint · challenge u64 · proof text · servesStatus bool
+ *     optional     reassembledBytesMax varint · membershipVersion varint · challenge u64 · proof text · servesStatus bool
  *                  · earlierTokens (count varint, each u64) · acceptsPacks, reportsHealth, acceptsDamageReports,
  *                  readsAppliedTerm bools · clockMs varint · readsDurableIndex bool
  *
- * A protocol 2 hello may end before any optional field. Missing fields are zero, empty or false, except that `listNumber` is 1. Readers
+ * A protocol 2 hello may end before any optional field. Missing fields are zero, empty or false, except that `membershipVersion` is 1. Readers
  * ignore unknown trailing fields, so adding one does not need a new protocol version.
  */
 import { newestDataFormat, oldestDataFormat, release } from '../../../base/data-format.ts';
@@ -51,7 +51,7 @@ export interface PeerInfo {
   /** The largest frame that it reassembles from fragments; 0 if it does not support them. */
   readonly reassembledBytesMax: number;
   /** The version of its member list, starting at 1. */
-  readonly listNumber: number;
+  readonly membershipVersion: number;
 }
 
 /** The values assumed for release 0.1, because protocol 1 does not carry them. */
@@ -62,7 +62,7 @@ export const release01: PeerInfo = {
   url: '',
   release: '0.1.0',
   reassembledBytesMax: 0,
-  listNumber: 1,
+  membershipVersion: 1,
 };
 
 export interface Hello extends PeerInfo {
@@ -101,7 +101,7 @@ export interface Hello extends PeerInfo {
 }
 
 /** Describes this member. An overlong URL is omitted. */
-export function localPeerInfo(dataFormat: number, url: string, listNumber = 1): PeerInfo {
+export function localPeerInfo(dataFormat: number, url: string, membershipVersion = 1): PeerInfo {
   const advertisedUrl = Buffer.byteLength(url) <= urlBytesMax ? url : '';
   return {
     oldestFormat: oldestDataFormat,
@@ -110,7 +110,7 @@ export function localPeerInfo(dataFormat: number, url: string, listNumber = 1): 
     url: advertisedUrl,
     release,
     reassembledBytesMax: peerReassembledBytesMax,
-    listNumber,
+    membershipVersion,
   };
 }
 
@@ -130,7 +130,7 @@ export function writeHello(writer: ByteWriter, hello: Hello): void {
   writer.text(hello.url);
   writer.text(hello.release);
   writer.varint(hello.reassembledBytesMax);
-  writer.varint(hello.listNumber);
+  writer.varint(hello.membershipVersion);
   writer.u64(hello.challenge ?? 0n);
   writer.text(hello.proof ?? '');
   writer.bool(hello.servesStatus === true);
@@ -178,7 +178,7 @@ function readProtocol2Fields(reader: ByteReader): PeerInfo & Partial<Hello> {
     url: reader.text(urlBytesMax),
     release: reader.text(releaseBytesMax),
     reassembledBytesMax: optional(() => reader.varint()) ?? 0,
-    listNumber: optional(() => reader.varint()) ?? 1,
+    membershipVersion: optional(() => reader.varint()) ?? 1,
     challenge: optional(() => reader.u64()) || undefined,
     proof: optional(() => reader.text(proofBytesMax)) || undefined,
     servesStatus: readFlag(),

@@ -87,10 +87,10 @@ function checkIdentity(hello: Hello, local: HandshakeContext): Rejection | undef
   return checkMember(hello, local) ?? checkFormat(hello, local);
 }
 
-/** The member list with the higher version (`listNumber`) decides, because the local list may lag behind the addition of a member. */
-function checkMember({ member, listNumber }: Hello, local: HandshakeContext): Rejection | undefined {
-  if (local.isMember(member) || listNumber > local.info.listNumber) return undefined;
-  if (listNumber === local.info.listNumber)
+/** The member list with the higher version (`membershipVersion`) decides, because the local list may lag behind the addition of a member. */
+function checkMember({ member, membershipVersion }: Hello, local: HandshakeContext): Rejection | undefined {
+  if (local.isMember(member) || membershipVersion > local.info.membershipVersion) return undefined;
+  if (membershipVersion === local.info.membershipVersion)
     return newRejection('unknownMember', `member ${hex(member)} is not in the cluster`);
   return newRejection('removed', `member ${hex(member)} was removed from cluster ${hex(local.clusterId)}`);
 }

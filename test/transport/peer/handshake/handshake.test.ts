@@ -479,10 +479,13 @@ test('dialer and acceptor apply the same validation', () => {
   expect(checkAcceptor(hello, dialerHello, local)).toBeUndefined();
   expect(checkAcceptor({ ...hello, boot: 3 }, dialerHello, local)?.reason).toBe('staleBoot');
   const raw = { ...hello, member: 9n };
-  const withListNumber = (listNumber: number) => ({ ...local, info: localPeerInfo(1, '', listNumber) });
-  expect(checkDialer({ ...raw, listNumber: 3 }, withListNumber(3))?.reason).toBe('unknownMember');
-  expect(checkDialer({ ...raw, listNumber: 2 }, withListNumber(3))?.reason).toBe('removed');
-  expect(checkDialer({ ...raw, listNumber: 4 }, withListNumber(3))).toBeUndefined();
+  const withMembershipVersion = (membershipVersion: number) => ({
+    ...local,
+    info: localPeerInfo(1, '', membershipVersion),
+  });
+  expect(checkDialer({ ...raw, membershipVersion: 3 }, withMembershipVersion(3))?.reason).toBe('unknownMember');
+  expect(checkDialer({ ...raw, membershipVersion: 2 }, withMembershipVersion(3))?.reason).toBe('removed');
+  expect(checkDialer({ ...raw, membershipVersion: 4 }, withMembershipVersion(3))).toBeUndefined();
   expect(isFatal('removed', 9)).toBe(true);
   expect([isFatal('staleBoot', 9), isFatal('emptyReturn', 1), isFatal('emptyReturn', 2)]).toEqual([true, true, false]);
   const others = ['clusterMismatch', 'wrongTarget', 'notAPeer', 'busy', 'unknownMember', 'dataFormat'] as const;

@@ -39,7 +39,7 @@ async function startMember2(urls: Readonly<Record<string, string>> = {}, overrid
   const boots = new MemoryBoots();
   boots.boots.set(1n, 3);
   const peers = [1n, 3n, 4n].map((member) => ({ member, url: urls[`${member}`] ?? unreachableUrl }));
-  const options = { secrets: () => secrets, listNumber: () => 2, ...overrides };
+  const options = { secrets: () => secrets, membershipVersion: () => 2, ...overrides };
   const member = await TestMember.listening(2n, peers, { boots, timings: { logIntervalMs: 0 }, overrides: options });
   member.peers.start(5, 5n);
   return { member, secrets, boots };
@@ -50,8 +50,8 @@ const impostors: readonly [string, Partial<Hello>, SecretMap | undefined][] = [
   ['a known member, in protocol 1', { member: 1n, protocol: 1 }, undefined],
   ['a known member, with a wrong secret', { member: 1n }, new Map([[1n, testSecret(9n)]])],
   ['a known member, with the secret of another member', { member: 1n }, secretsFor(3n)],
-  ['a member of a newer list, without secrets', { member: 9n, listNumber: 7 }, undefined],
-  ['a member of a newer list that shares no secret', { member: 9n, listNumber: 7 }, secretsFor(9n)],
+  ['a member of a newer list, without secrets', { member: 9n, membershipVersion: 7 }, undefined],
+  ['a member of a newer list that shares no secret', { member: 9n, membershipVersion: 7 }, secretsFor(9n)],
 ];
 test.each(impostors)('a dialer that claims to be %s changes nothing', async (_, overrides, presented) => {
   const { member, secrets, boots } = await startMember2();
@@ -70,7 +70,11 @@ test.each(impostors)('a dialer that claims to be %s changes nothing', async (_, 
 const members: readonly [string, Partial<Hello>, SecretMap][] = [
   ['a member with its secret', { member: 1n, boot: 4 }, secretsFor(1n)],
   ['a new member', { member: 4n }, secretsFor(4n)],
-  ['an unlisted member that shares a secret', { member: 9n, listNumber: 7, url: unreachableUrl }, secretsFor(9n, 3n)],
+  [
+    'an unlisted member that shares a secret',
+    { member: 9n, membershipVersion: 7, url: unreachableUrl },
+    secretsFor(9n, 3n),
+  ],
 ];
 test.each(members)('%s is accepted, and its secret is stored', async (_, overrides, presented) => {
   const { member, secrets } = await startMember2();
