@@ -27,8 +27,9 @@ export class CommandLine {
     this.#name = scriptName;
     const names = [...values, ...switches, 'help'];
     const options: ParseArgsConfig['options'] = {};
-    for (const name of names)
+    for (const name of names) {
       options[name] = { type: values.includes(name) ? 'string' : 'boolean', ...shortNames[name] };
+    }
     // The errors of strict mode suggest `--` for a mistyped flag.
     const { tokens, positionals } = parseArgs({ args, options, strict: false, tokens: true });
     for (const { name, rawName, value } of tokens.filter((token) => token.kind === 'option')) {

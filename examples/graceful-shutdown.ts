@@ -32,13 +32,14 @@ async function main(): Promise<void> {
   }
   const { name, ttl } = values;
   const stop = new AbortController();
-  for (const signal of ['SIGINT', 'SIGTERM'] as const)
+  for (const signal of ['SIGINT', 'SIGTERM'] as const) {
     process.once(signal, () => {
       console.log(`${name} is shutting down`);
       stop.abort();
       // Exit even if something hangs; the lease then expires after its TTL. This timer does not keep the process alive.
       setTimeout(() => process.exit(1), shutdownMsMax).unref();
     });
+  }
 
   await using client = new Client({ endpoints: values.endpoints.split(',') });
   // One lease covers everything. Disposal runs in reverse order: the lock, the registration, the session, the client.

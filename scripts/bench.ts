@@ -57,16 +57,20 @@ const commandLine: CommandLine = new CommandLine({
 const name = commandLine.args.join(' ');
 try {
   const benchmark = benchmarks.get(name);
-  if (name === '') process.stdout.write(help());
-  else if (benchmark === undefined) commandLine.fail(`unknown benchmark ${name}`);
-  else
+  if (name === '') {
+    process.stdout.write(help());
+  } else if (benchmark === undefined) {
+    commandLine.fail(`unknown benchmark ${name}`);
+  } else {
     process.stdout.write(
       `${await benchmark.run(parseOptions(commandLine.flags, benchmark.defaults))}\n${machineLine()}`,
     );
+  }
 } catch (error) {
   if (error instanceof UsageError) commandLine.fail(error.message);
-  if (!(error instanceof EtcdUnavailableError || error instanceof MissingPrerequisite || error instanceof LoadError))
+  if (!(error instanceof EtcdUnavailableError || error instanceof MissingPrerequisite || error instanceof LoadError)) {
     throw error;
+  }
   process.stderr.write(`bench: ${error.message}\n`);
   process.exitCode = 1;
 }

@@ -92,8 +92,9 @@ async function fuzz(jazzer: readonly string[], target: Target, seconds: number):
   const output = await run(target, 'fuzz.log', [...command, ...options, `-max_total_time=${seconds}`]);
   if (output === undefined) return false;
   const [, count] = /^#(\d+)\s+DONE\s+cov:/m.exec(output) ?? [];
-  if (count === undefined)
+  if (count === undefined) {
     throw new Error(`Jazzer.js stopped early or had no coverage feedback; see ${join(folder, 'fuzz.log')}`);
+  }
   // Source coverage slows the target down, so it is measured by replaying the corpus.
   const replay = [
     '--mode=regression',

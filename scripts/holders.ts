@@ -125,8 +125,9 @@ function printTotals(totals: Totals, seconds: number, about: string): void {
   printLine(`${totals.looks} checks right after a pause or clock jump, ${totals.looksLost} reported a loss`);
   printLine(`${totals.timedOut} holds had been ended by a timer before the next acquisition`);
   printLine(`${totals.turnedAway} late writes rejected by their fencing token`);
-  if (flags.has('naive'))
+  if (flags.has('naive')) {
     printLine(`${totals.overlaps} times a naive holder overlapped with the next; ${totals.stale} stale writes`);
+  }
   const perRound = totals.cpuMs / Math.max(1, totals.rounds);
   printLine(
     `${totals.rounds} rounds ${flags.has('naive') ? 'run' : 'clean'}: ${(totals.simulatedMs / 1_000).toFixed(0)} s simulated in ` +

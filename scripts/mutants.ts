@@ -104,8 +104,9 @@ function printVerdict(mutant: Mutant, verdict: MutantResult): void {
       what,
     ),
   );
-  if (!good || flags.has('verbose'))
+  if (!good || flags.has('verbose')) {
     printLine(`      ${crashes > 0 ? `${crashes} crashes without an invariant id; ` : ''}${line.slice(0, 200)}`);
+  }
 }
 
 function formatMarkdown(mutant: Mutant, { id, outcome, invariant, hunt, seeds, seconds, what }: MutantResult): string {

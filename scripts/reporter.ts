@@ -28,14 +28,17 @@ export default class LineReporter implements Reporter {
     for (const test of module.children.allTests()) {
       if (!isInRunningSuite(test)) continue;
       const result = test.result();
-      if (result.state === 'passed') passed++;
-      else if (result.state === 'failed')
+      if (result.state === 'passed') {
+        passed++;
+      } else if (result.state === 'failed') {
         failures.push(`${path} > ${test.fullName}\n${result.errors.map(errorText).join('\n')}`);
-      else if (failsOnSkip && !isPermittedSkip(path, skipReason(test)))
+      } else if (failsOnSkip && !isPermittedSkip(path, skipReason(test))) {
         failures.push(
           `${path} > ${test.fullName}\n       skipped, which scripts/skips.ts does not permit: ${skipReason(test)}`,
         );
-      else skips.push(`${path} > ${test.fullName}: ${skipReason(test)}`);
+      } else {
+        skips.push(`${path} > ${test.fullName}: ${skipReason(test)}`);
+      }
     }
     this.#passed += passed;
     this.#failed += failures.length;

@@ -59,8 +59,9 @@ async function installPackages() {
   const what = `packages of package-lock.json (${missing})`;
   const outOfSync = (output) => output.includes('EUSAGE');
   const clean = await step('install', what, npm.command, [...npm.args, 'ci', ...quiet], outOfSync);
-  if (!clean)
+  if (!clean) {
     await step('install', 'again, without npm ci', npm.command, [...npm.args, 'install', '--no-save', ...quiet]);
+  }
   const still = firstMissingPackage();
   if (still !== undefined) fail(`setup: npm ended, but ${still}; try by hand: npm ci --ignore-scripts`);
 }
@@ -106,8 +107,9 @@ async function build(force) {
   await step('build', 'src/ to dist/', process.execPath, [tsc, '-p', join(root, 'tsconfig.build.json')]);
   removeOrphans(dist, sources);
   await step('programs', 'each to one file', process.execPath, [join(root, 'scripts', 'programs.mjs')]);
-  for (const name of readdirSync(join(dist, 'bin')))
+  for (const name of readdirSync(join(dist, 'bin'))) {
     if (name.endsWith('.js')) chmodSync(join(dist, 'bin', name), 0o755);
+  }
   writeFileSync(stampPath, digest);
 }
 
@@ -131,11 +133,12 @@ function sourceFiles() {
 
 function digestOf(files) {
   const hash = createHash('sha256');
-  for (const file of files)
+  for (const file of files) {
     hash
       .update(`${file}\0`)
       .update(readFileSync(join(root, file)))
       .update('\0');
+  }
   return hash.digest('hex');
 }
 
@@ -173,9 +176,11 @@ function step(name, what, command, args, forgive = () => false) {
     const end = (why) => {
       clearInterval(timer);
       if (live) process.stderr.write('\r\x1b[K');
-      if (why === undefined) process.stderr.write(`${name}: done in ${seconds()}\n`);
-      else if (!forgive(output))
+      if (why === undefined) {
+        process.stderr.write(`${name}: done in ${seconds()}\n`);
+      } else if (!forgive(output)) {
         fail(`${output.trimEnd()}\nsetup: ${name} failed (${why}); ${remedies[name]}`.trimStart());
+      }
       resolve(why === undefined);
     };
     child.on('error', (error) => end(error.message));

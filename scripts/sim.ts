@@ -42,8 +42,9 @@ const commandLine: CommandLine = new CommandLine({
 const { flags } = commandLine;
 const json = flags.get('write-out') === 'json';
 const profile = flags.get('profile') ?? 'usual';
-if (profiles[profile] === undefined)
+if (profiles[profile] === undefined) {
   commandLine.fail(`--profile=${profile} is not one of ${Object.keys(profiles).join(', ')}`);
+}
 const shrinkSeconds = commandLine.count('shrink-seconds', 60, 0);
 const file = flags.get('schedule');
 process.exitCode = await main();

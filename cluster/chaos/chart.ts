@@ -46,7 +46,7 @@ export function renderChart(timeline: Timeline, width: number): string {
   const faults = [...new Set(timeline.strikes.map(({ fault }) => fault))].sort();
   for (const fault of faults) {
     parts.push(text(0, y + 14, fault));
-    for (const { fromMs, toMs, hurt, awayMs } of timeline.strikes.filter((event) => event.fault === fault))
+    for (const { fromMs, toMs, hurt, awayMs } of timeline.strikes.filter((event) => event.fault === fault)) {
       bar(
         y,
         'fault',
@@ -54,14 +54,16 @@ export function renderChart(timeline: Timeline, width: number): string {
         toMs,
         `${formatClock(fromMs)} ${fault} of ${hurt}; writes again after ${formatDuration(awayMs)}`,
       );
+    }
     y += rowHeight;
   }
 
   heading('Members');
   for (const { name, spans } of timeline.members) {
     parts.push(text(0, y + 14, name));
-    for (const { role, fromMs, toMs } of mergeSpans(spans, endMs / width))
+    for (const { role, fromMs, toMs } of mergeSpans(spans, endMs / width)) {
       bar(y, role, fromMs, toMs, `${formatClock(fromMs)}–${formatClock(toMs)} ${name} ${roleTexts[role]}`);
+    }
     y += rowHeight;
   }
 
@@ -74,7 +76,7 @@ export function renderChart(timeline: Timeline, width: number): string {
       parts.push(text(gutter - 8, toY(value) + 4, label, 'end'));
     }
     const points = downsample(samples);
-    for (const kind of ['most', 'median'] as const)
+    for (const kind of ['most', 'median'] as const) {
       parts.push(
         `<path class="${kind}" d="${linePath(
           points,
@@ -82,6 +84,7 @@ export function renderChart(timeline: Timeline, width: number): string {
           (sample) => toY(sample[kind]),
         )}"/>`,
       );
+    }
     y = bottom + 8;
   };
   plot('Puts: latency', timeline.puts, logarithmicAxis(timeline.puts));
@@ -97,10 +100,11 @@ export function renderChart(timeline: Timeline, width: number): string {
     backdrop.push(`<path class="rule" d="M${x(1_000 * second)} ${headingHeight}V${y}"/>`);
     parts.push(text(x(1_000 * second), y + 14, formatClock(1_000 * second), 'middle'));
   }
-  for (const { atMs, text: label } of timeline.violations.slice(0, 100))
+  for (const { atMs, text: label } of timeline.violations.slice(0, 100)) {
     parts.push(
       `<path class="violation" d="M${x(atMs)} ${headingHeight}V${y}"><title>${escapeHtml(`${formatClock(atMs)} ${label}`)}</title></path>`,
     );
+  }
   const box = `viewBox="0 0 ${width} ${y + 24}" width="${width}" height="${y + 24}"`;
   return `<svg xmlns="http://www.w3.org/2000/svg" ${box} role="img" aria-label="Timeline">\n${[...backdrop, ...parts].join('\n')}\n</svg>`;
 }
@@ -151,9 +155,11 @@ function mergeSpans(spans: readonly Span[], lengthMsMin: number): readonly Span[
     if (
       last !== undefined &&
       (last.role === span.role || (span.role !== 'leads' && span.toMs - span.fromMs < lengthMsMin))
-    )
+    ) {
       last.toMs = span.toMs;
-    else visible.push({ ...span });
+    } else {
+      visible.push({ ...span });
+    }
   }
   return visible;
 }

@@ -18,8 +18,9 @@ export function checkLeasedKeys(
   expiring: ExpiringLeases,
   violations: ViolationSink,
 ): void {
-  for (const key of renewed.keys)
+  for (const key of renewed.keys) {
     if (!keys.has(key)) violations.push(`S1/L1: ${key} was deleted although its lease was renewed`);
+  }
   for (const lease of expiring.live) {
     if (sentMs < lease.visibleMs) continue;
     if (keys.has(lease.key)) {
@@ -27,10 +28,11 @@ export function checkLeasedKeys(
       continue;
     }
     lease.expiredMs = receivedMs;
-    if (receivedMs < lease.earliestExpiryMs)
+    if (receivedMs < lease.earliestExpiryMs) {
       violations.push(
         `L1: ${lease.key} (TTL ${lease.ttlSeconds} s) expired ${(lease.earliestExpiryMs - receivedMs).toFixed(0)} ms early`,
       );
+    }
   }
 }
 
@@ -49,8 +51,9 @@ export async function checkStates(members: readonly MemberProcess[], violations:
     const indexes = new Set(states.map((state) => state?.index));
     if (indexes.size === 1 && !indexes.has(undefined)) {
       const digests = new Set(states.map((state) => state?.digest));
-      if (digests.size > 1)
+      if (digests.size > 1) {
         violations.push(`D1: digests differ at index ${[...indexes][0]}: ${[...digests].join(', ')}`);
+      }
       return;
     }
     if (nowMs() > endMs) {
@@ -65,10 +68,11 @@ export async function checkStates(members: readonly MemberProcess[], violations:
 
 /** Each election extends the leases' deadlines, so leadership that keeps changing would hide any late expiry. */
 export function checkElections({ faults, unplanned }: LeaderChanges, violations: ViolationSink): void {
-  if (unplanned.length > faults.length)
+  if (unplanned.length > faults.length) {
     violations.push(
       `V1: ${unplanned.length} elections besides those of ${faults.length} faults; leadership is unstable, or the machine overloaded`,
     );
+  }
 }
 
 /**
@@ -104,11 +108,12 @@ export function checkExpiries(
     if (lease.expiredMs === undefined) violations.push(`L4/L7: ${lease.key} (TTL ${lease.ttlSeconds} s) never expired`);
     else {
       worst = Math.max(worst, lease.expiredMs - (boundMs - 2_000));
-      if (lease.lastSeenMs > boundMs)
+      if (lease.lastSeenMs > boundMs) {
         violations.push(
           `L4/L7: ${lease.key} (TTL ${lease.ttlSeconds} s) expired ${(lease.lastSeenMs - boundMs).toFixed(0)} ms late; ` +
             describeHistory(lease, changes),
         );
+      }
     }
   }
   return worst;

@@ -31,8 +31,9 @@ export class LeaderChanges {
   addRead(term: number, sentMs: number, receivedMs: number): void {
     const last = this.#lastRead;
     if (last !== undefined && term < last.term) return;
-    if (last !== undefined && term > last.term)
+    if (last !== undefined && term > last.term) {
       this.#elections.push({ atMs: last.sentMs, leaderlessMs: receivedMs - last.sentMs, electionMs: this.#electionMs });
+    }
     this.#lastRead = { term, sentMs };
   }
 

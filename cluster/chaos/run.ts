@@ -245,7 +245,8 @@ export function saveLogs(
 ): void {
   if (logDirectory === undefined) return;
   mkdirSync(logDirectory, { recursive: true });
-  for (const { name, logFile } of members)
+  for (const { name, logFile } of members) {
     if (existsSync(logFile)) copyFileSync(logFile, join(logDirectory, `${name}.log`));
+  }
   log(`the members' logs are in ${logDirectory}`);
 }

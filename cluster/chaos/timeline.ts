@@ -68,8 +68,9 @@ export class TimeSeries {
 
   #flush(): void {
     const values = this.#values;
-    if (values.length > 0)
+    if (values.length > 0) {
       this.#samples.push({ atMs: this.#atMs, count: values.length, median: median(values), most: quantile(values, 1) });
+    }
     this.#values = [];
   }
 }
@@ -99,8 +100,9 @@ export function expiryLags(leases: readonly ExpiringLease[], startedMs: number):
       ? []
       : [{ endedMs: expiredMs, lagMs: expiredMs - renewedMs - 1_000 * ttlSeconds }],
   );
-  for (const { endedMs, lagMs } of expired.sort((a, b) => a.endedMs - b.endedMs))
+  for (const { endedMs, lagMs } of expired.sort((a, b) => a.endedMs - b.endedMs)) {
     lags.add(endedMs - startedMs, Math.max(0, lagMs));
+  }
   return lags.all();
 }
 

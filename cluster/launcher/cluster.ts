@@ -51,8 +51,9 @@ export class Cluster {
   }
 
   async #findLeader(): Promise<MemberProcess | undefined> {
-    for (const member of this.members)
+    for (const member of this.members) {
       if (member.running && (await metric(member, 'etcd_server_is_leader')) === 1) return member;
+    }
     return undefined;
   }
 

@@ -73,8 +73,9 @@ export class DynamicCluster {
   }
 
   async leader(timeoutMs = 30_000): Promise<MemberProcess> {
-    for (const endMs = performance.now() + timeoutMs; performance.now() < endMs; await pause(20))
+    for (const endMs = performance.now() + timeoutMs; performance.now() < endMs; await pause(20)) {
       for (const member of this.members) if (member.running && (await isLeader(member))) return member;
+    }
     throw new Error(`no leader after ${timeoutMs} ms`);
   }
 

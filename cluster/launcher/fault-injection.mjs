@@ -79,8 +79,9 @@ if (walDelay !== undefined) {
 if (fullPath !== undefined) {
   const { open } = fs;
   fs.open = (path, flags, ...rest) => {
-    if ((flags & fs.constants.O_CREAT) === 0 || !String(path).endsWith('.new') || !fs.existsSync(`${fullPath}.log`))
+    if ((flags & fs.constants.O_CREAT) === 0 || !String(path).endsWith('.new') || !fs.existsSync(`${fullPath}.log`)) {
       return open(path, flags, ...rest);
+    }
     const error = Object.assign(new Error('ENOSPC: no space left on device, open'), {
       code: 'ENOSPC',
       syscall: 'open',

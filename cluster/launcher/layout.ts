@@ -127,8 +127,9 @@ export async function checkPortsFree(specs: readonly MemberSpec[]): Promise<stri
       if (code === 'EADDRINUSE') {
         return `port ${port} (${kind} port of ${spec.name}) is in use; stop what listens there, or choose others with --base-port`;
       }
-      if (code !== undefined)
+      if (code !== undefined) {
         return `cannot listen on port ${port} (${kind} port of ${spec.name}): ${code}; choose others with --base-port`;
+      }
     }
   }
   return undefined;

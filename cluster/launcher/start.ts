@@ -140,8 +140,9 @@ async function run(
   }
   context.log('stopping …');
   const killed = (await cluster.shutDown(graceMs)).map(({ name }) => name);
-  if (killed.length > 0)
+  if (killed.length > 0) {
     context.logError(`leasehold: ${killed.join(', ')} did not stop in ${graceMs / 1000} s and had to be killed`);
+  }
   context.log(`stopped; data is kept in ${displayPath(dirname(specs[0]?.dataDir ?? ''))}`);
   return killed.length === 0 ? 0 : 1;
 }
@@ -172,8 +173,9 @@ function parseFlags(argv: readonly string[], command: string): StartOptions | st
   const [extra] = parsed.args;
   if (extra !== undefined) return `${JSON.stringify(extra)} is not a flag; see ${command} --help`;
   const members = parsed.flags.get('members');
-  if (members !== undefined && !/^[135]$/.test(members))
+  if (members !== undefined && !/^[135]$/.test(members)) {
     return `--members: ${JSON.stringify(members)} is not 1, 3 or ${membersMax}`;
+  }
   const base = parsed.flags.get('base-port');
   const highest = 65_535 - (membersMax - 1) * 10 - 1;
   if (base !== undefined && !(/^\d+$/.test(base) && Number(base) >= 1 && Number(base) <= highest)) {

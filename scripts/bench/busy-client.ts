@@ -31,7 +31,7 @@ export const busyClient: Benchmark = {
   async run({ target, millis, only }) {
     const rows: Row[] = [];
     const { targets } = prepareTargets(target);
-    for (const name of select(Object.keys(workloads) as WorkloadName[], only))
+    for (const name of select(Object.keys(workloads) as WorkloadName[], only)) {
       for (const each of targets) {
         progress(`${name}, ${each}`);
         const figures = await withFreshClusters([each], {}, ([cluster]) =>
@@ -39,6 +39,7 @@ export const busyClient: Benchmark = {
         );
         rows.push([name, each === 'etcd' ? 'etcd3 on etcd' : each, ...figures]);
       }
+    }
     return table(['Contention and hold time', 'Client', 'Locks/s', 'Hand-offs', 'p50 (ms)', 'p99 (ms)'], rows);
   },
 };

@@ -63,8 +63,9 @@ async function measure(
   progress(`creating ${leases} leases, ${keys} keys and ${watchers} watchers`);
   await runGoLoad({ kind: 'fill', endpoints: [leader.endpoint], connections: 1, leases, ttlSeconds, keys });
   const watching: Connection[] = [];
-  for (let first = 0; first < watchers; first += watchersPerConnection)
+  for (let first = 0; first < watchers; first += watchersPerConnection) {
     watching.push(await watch(leader.endpoint, first, Math.min(watchersPerConnection, watchers - first)));
+  }
   // Lets the members finish their backend writes.
   await sleep(idleMs);
   const pids = members.map(({ pid }) => pid);

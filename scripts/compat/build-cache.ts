@@ -71,9 +71,11 @@ export function runCommand(
     });
     child.on('error', () => reject(new MissingPrerequisite(`there is no ${command} on the PATH`)));
     child.on('close', (code) => {
-      if (code === 0) resolve(stdout);
-      else
+      if (code === 0) {
+        resolve(stdout);
+      } else {
         reject(new MissingPrerequisite(`\`${commandLine}\` failed: ${output.trim().split('\n').slice(-5).join('\n')}`));
+      }
     });
   });
 }

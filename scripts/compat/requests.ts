@@ -49,8 +49,9 @@ const reads = /\/(Range|HashKV|Hash|Status|MemberList|LeaseLeases|LeaseTimeToLiv
 /** Sends requests to both until the requested number is reached. */
 export async function compareRequests(options: CompareOptions): Promise<RequestsReport> {
   const report = { sent: 0, rejected: 0, kinds: new Map<string, number>(), differences: [] as Difference[] };
-  for (let round = 0; report.sent < options.count && report.differences.length <= options.differencesMax; round++)
+  for (let round = 0; report.sent < options.count && report.differences.length <= options.differencesMax; round++) {
     await runRound(options, options.seed + round, report);
+  }
   return report;
 }
 
@@ -126,8 +127,9 @@ function updateObservedState(
 ): void {
   seen.revision = Number(header?.revision ?? seen.revision);
   if (Number(count ?? 0) > 11) seen.hasManyKeys = true;
-  if ((step.type === 'unary' || step.type === 'bytes') && step.path.endsWith('/Compact'))
+  if ((step.type === 'unary' || step.type === 'bytes') && step.path.endsWith('/Compact')) {
     seen.compacted = toNumber(wire.CompactionRequest.decode(encodeRequest(server, step)).revision);
+  }
 }
 
 function encodeRequest(server: ComparedServer, step: Extract<Step, { type: 'unary' | 'bytes' }>): Uint8Array {
@@ -160,8 +162,9 @@ export async function runRequests(args: readonly string[]): Promise<number> {
   const print = (line: string): void => void process.stdout.write(`${line}\n`);
   print(`${flags.count} requests, seed ${flags.seed}, ${flags.members} member(s)`);
   const { sent, rejected, kinds, differences } = await compareRequests({ ...flags, differencesMax: 20, print });
-  for (const { request, etcd, ours } of differences)
+  for (const { request, etcd, ours } of differences) {
     print(`${request}\n  etcd ${JSON.stringify(etcd)}\n  ours ${JSON.stringify(ours)}`);
+  }
   for (const [kind, times] of [...kinds].sort(([, a], [, b]) => b - a)) print(`${String(times).padStart(8)} ${kind}`);
   print(`${sent} requests, ${rejected} rejected by both, ${differences.length} differences`);
   return differences.length === 0 ? 0 : 1;

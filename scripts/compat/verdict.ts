@@ -45,13 +45,16 @@ export function compareChecks(
     return [{ check: theirs.name, why, ...(known === undefined ? {} : { known }) }];
   });
   // Failures reported only on leasehold's side count too. So does a crash on both sides, which leaves the remaining checks undone.
-  for (const { name, failed } of ours)
-    if (failed !== undefined && (name === completionCheck || !etcd.some((theirs) => theirs.name === name)))
+  for (const { name, failed } of ours) {
+    if (failed !== undefined && (name === completionCheck || !etcd.some((theirs) => theirs.name === name))) {
       failures.push({ check: name, why: failed });
+    }
+  }
   const names = new Set([...ours, ...etcd].map(({ name }) => name));
   const passed = (checks: readonly Check[]): number => checks.filter(({ failed }) => failed === undefined).length;
-  if (failures.length === 0 && passed(ours) === 0)
+  if (failures.length === 0 && passed(ours) === 0) {
     failures.push({ check: completionCheck, why: 'no check passed on either server' });
+  }
   const differing = failures.filter(({ check }) => ours.some((one) => one.name === check && one.failed === undefined));
   return {
     ours: { passed: passed(ours) - differing.length, of: names.size },

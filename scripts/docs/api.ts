@@ -25,8 +25,9 @@ export function apiSections(): Sections {
 function readExtensions(): readonly protobuf.ReflectionObject[] {
   const folder = join(root, 'proto', 'leasehold', 'v1');
   const types = new protobuf.Root();
-  for (const file of readdirSync(folder).sort())
+  for (const file of readdirSync(folder).sort()) {
     protobuf.parse(readFileSync(join(folder, file), 'utf8'), types, { keepCase: true, alternateCommentMode: true });
+  }
   return types.define('leasehold.v1').nestedArray;
 }
 

@@ -38,8 +38,9 @@ export function builtEtcdPath(cache: string): string {
 /** `env` has `BENCH_ETCD` and the PATH to Go; `cache` is the parent of the build folder. */
 export function findEtcd(env: NodeJS.ProcessEnv, cache: string): Etcd {
   const override = env[variable];
-  if (override !== undefined && override !== '')
+  if (override !== undefined && override !== '') {
     return { program: resolve(override), version: readVersion(resolve(override)) };
+  }
   const program = builtEtcdPath(cache);
   const home = dirname(program);
   if (!Object.keys(modules).every((name) => existsSync(join(home, name)))) build(home, env);
@@ -51,8 +52,9 @@ function readVersion(program: string): string {
   if (basename(program) !== 'etcd') throw new EtcdUnavailableError(`${program}: the executable must be named etcd`);
   const { stdout, error } = spawnSync(program, ['--version'], { encoding: 'utf8' });
   const version = /^etcd Version: (\S+)/m.exec(stdout ?? '')?.[1];
-  if (version === undefined)
+  if (version === undefined) {
     throw new EtcdUnavailableError(`${program} did not report its version: ${error?.message ?? 'no etcd?'}`);
+  }
   return version;
 }
 
@@ -85,8 +87,9 @@ function build(home: string, env: NodeJS.ProcessEnv): void {
     for (const [name, module] of Object.entries(modules)) run('build', '-o', name, `go.etcd.io/etcd/${module}/v3`);
     if (!existsSync(home)) renameSync(buildDir, home);
     // An existing folder may lack a program that was added to the list later.
-    for (const name of Object.keys(modules))
+    for (const name of Object.keys(modules)) {
       if (!existsSync(join(home, name))) renameSync(join(buildDir, name), join(home, name));
+    }
   } finally {
     rmSync(buildDir, { recursive: true, force: true });
   }
@@ -97,13 +100,15 @@ function goVersion(env: NodeJS.ProcessEnv): string {
   const requirement = `etcd ${series} is built with Go ${goMin.major}.${goMin.minor} or newer`;
   const remedy = `install it (https://go.dev/dl), ${alternative}`;
   const { stdout, error } = spawnSync('go', ['version'], { env: { ...env, GOTOOLCHAIN: 'local' }, encoding: 'utf8' });
-  if (error !== undefined)
+  if (error !== undefined) {
     throw new EtcdUnavailableError(`${requirement}, and there is no \`go\` on the PATH: ${remedy}`);
+  }
   const [, version = '', major, minor] = /\bgo((\d+)\.(\d+)\S*)/.exec(stdout) ?? [];
   const isSupported = Number(major) > goMin.major || (Number(major) === goMin.major && Number(minor) >= goMin.minor);
-  if (!isSupported)
+  if (!isSupported) {
     throw new EtcdUnavailableError(
       `${requirement}, and the one on the PATH is ${version || 'of no known version'}: ${remedy}`,
     );
+  }
   return version;
 }

@@ -37,8 +37,9 @@ function installGlibc(folder: string): readonly string[] {
     const { status } = spawnSync('micromamba', ['create', '-yq', '-p', folder, ...packages], {
       stdio: ['ignore', 2, 2],
     });
-    if (status !== 0)
+    if (status !== 0) {
       throw new Error('Jazzer.js needs glibc 2.38; use Debian 13 or Ubuntu 24.04, or install micromamba');
+    }
   }
   return [loader, '--library-path', `${libraries}:${join(folder, 'lib')}`];
 }

@@ -24,10 +24,12 @@ type Packets = readonly [from: Member, to: Member, match?: string];
 /** Drops packets at the receiver, so that the sender's kernel reports no error. */
 export function drop(select: (target: Member, peer: Member) => readonly Packets[], peerCount = 2): Fault {
   return (target, peers) => {
-    for (const member of [target, ...peers])
+    for (const member of [target, ...peers]) {
       nft(member, 'add table ip matrix; add chain ip matrix input { type filter hook input priority 0; }');
-    for (const [from, to, match = ''] of peers.slice(0, peerCount).flatMap((peer) => select(target, peer)))
+    }
+    for (const [from, to, match = ''] of peers.slice(0, peerCount).flatMap((peer) => select(target, peer))) {
       nft(to, `add rule ip matrix input ip saddr ${memberAddress(from.name)} ${match} counter drop`);
+    }
     return () => {
       const counters = [target, ...peers].flatMap((member) => [
         ...nft(member, 'list ruleset').matchAll(/packets (\d+)/g),

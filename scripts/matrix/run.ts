@@ -48,6 +48,7 @@ export async function runRow(job: Job, logFolder: string): Promise<Outcome> {
 
 function copyLogs(from: string, to: string): void {
   mkdirSync(to, { recursive: true });
-  for (const path of readdirSync(from, { recursive: true, encoding: 'utf8' }))
+  for (const path of readdirSync(from, { recursive: true, encoding: 'utf8' })) {
     if (/\/(n\d|sessions|load)\.log$/.test(path)) copyFileSync(join(from, path), join(to, basename(path)));
+  }
 }

@@ -18,8 +18,9 @@ function checkText(source: Source): readonly Problem[] {
   const problems: Problem[] = [];
   source.text.split('\n').forEach((text, i) => {
     const add = (reason: string): void => void problems.push({ file: source.path, line: i + 1, reason });
-    if (text.length > columnsMax && !source.path.startsWith('test/'))
+    if (text.length > columnsMax && !source.path.startsWith('test/')) {
       add(`line of ${text.length} columns (at most ${columnsMax})`);
+    }
     const word = unfinished.exec(text)?.[1];
     if (word !== undefined) add(`${word}: finish the work before merging`);
   });
@@ -35,12 +36,14 @@ function checkShape(source: Source): readonly Problem[] {
     const star = ts.isExportDeclaration(statement) && statement.exportClause === undefined;
     if (star) add(lineOf(source, statement), 'export *: import from the defining module');
   }
-  if (reexports.length > 0 && reexports.length === source.tree.statements.length)
+  if (reexports.length > 0 && reexports.length === source.tree.statements.length) {
     add(1, 'barrel file: import from the defining module');
+  }
   if (/(^|\/)index\.ts$/.test(source.path)) add(1, 'index.ts: name the file after its contents');
   walk(source.tree, (node) => {
-    if (ts.isAccessor(node) && ts.isPrivateIdentifier(node.name))
+    if (ts.isAccessor(node) && ts.isPrivateIdentifier(node.name)) {
       add(lineOf(source, node), 'private accessor: V8 calls its runtime for each use, so make it a method');
+    }
   });
   return problems;
 }

@@ -32,8 +32,9 @@ export function checkInvariants(root: string, sources: readonly Source[]): reado
   for (const source of sources.filter((one) => one.path.startsWith('src/'))) {
     for (const use of findReferences(source)) {
       referenced.add(use.id);
-      if (!known.has(use.id))
+      if (!known.has(use.id)) {
         problems.push({ file: source.path, line: use.line, reason: `${use.id} is not in ${page}` });
+      }
     }
   }
   for (const { id, line } of rows) {

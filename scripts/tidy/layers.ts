@@ -164,13 +164,15 @@ export function checkCycles(sources: readonly Source[]): readonly Problem[] {
       const target = imported.target;
       if (target === undefined || !graph.has(target) || done.has(target)) continue;
       const at = trail.indexOf(target);
-      if (at >= 0)
+      if (at >= 0) {
         problems.push({
           file: path,
           line: imported.line,
           reason: `import cycle: ${[...trail.slice(at), target].join(' → ')}`,
         });
-      else visit(target);
+      } else {
+        visit(target);
+      }
     }
     trail.pop();
     done.add(path);

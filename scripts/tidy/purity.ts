@@ -37,16 +37,20 @@ function checkFile(source: Source): readonly Problem[] {
     problems.push({ file: source.path, line: lineOf(source, node), reason: `${reason}: not allowed in the pure core` });
   };
   walk(source.tree, (node) => {
-    if (node.kind === ts.SyntaxKind.AsyncKeyword) add(node, 'async');
-    else if (ts.isAwaitExpression(node) || node.kind === ts.SyntaxKind.AwaitKeyword) add(node, 'await');
-    else if (ts.isCallExpression(node) && node.expression.kind === ts.SyntaxKind.ImportKeyword) add(node, 'import()');
-    else if (ts.isPropertyAccessExpression(node) && node.getText(source.tree) === 'Math.random')
+    if (node.kind === ts.SyntaxKind.AsyncKeyword) {
+      add(node, 'async');
+    } else if (ts.isAwaitExpression(node) || node.kind === ts.SyntaxKind.AwaitKeyword) {
+      add(node, 'await');
+    } else if (ts.isCallExpression(node) && node.expression.kind === ts.SyntaxKind.ImportKeyword) {
+      add(node, 'import()');
+    } else if (ts.isPropertyAccessExpression(node) && node.getText(source.tree) === 'Math.random') {
       add(node, 'Math.random');
-    else if (ts.isIdentifier(node) && isFreeName(node)) {
+    } else if (ts.isIdentifier(node) && isFreeName(node)) {
       const why = bannedNames.get(node.text);
       if (why !== undefined) add(node, `${node.text} (${why})`);
-    } else if (ts.isPropertyDeclaration(node) && isMutableStatic(node))
+    } else if (ts.isPropertyDeclaration(node) && isMutableStatic(node)) {
       add(node, 'a static field that is not readonly');
+    }
   });
   for (const statement of source.tree.statements) {
     if (ts.isVariableStatement(statement)) checkTopLevel(source, statement, add);

@@ -84,7 +84,8 @@ export function createServices(member: Member, { metrics, onBug, ...options }: S
     (method, name) => (name in stateMethods ? stateGuard(method, name) : method),
   ];
   const table: Record<string, Method> = {};
-  for (const [name, method] of Object.entries({ ...methods, ...reflectionService(Object.keys(methods)) }))
+  for (const [name, method] of Object.entries({ ...methods, ...reflectionService(Object.keys(methods)) })) {
     table[name] = interceptors.reduceRight((inner, intercept) => intercept(inner, name), method);
+  }
   return instrument(table, api);
 }

@@ -74,8 +74,9 @@ function splitFlags(word: string, specs: readonly FlagSpec[], joinsShortFlags: b
     const [, dashes = '', flag = '', value] = /^(--?)([^=]*)(?:=(.*))?$/s.exec(rest) ?? [];
     const first = dashes === '-' ? specs.find(({ short }) => short === flag.charAt(0)) : undefined;
     const spec = dashes === '-' && flag.length === 1 ? first : specs.find(({ name }) => name === flag);
-    if (spec !== undefined || first === undefined || !joinsShortFlags)
+    if (spec !== undefined || first === undefined || !joinsShortFlags) {
       return [...tokens, { spec, dashes, flag, value }];
+    }
     tokens.push({ spec: first, dashes, flag, value: first.kind === 'switch' ? undefined : rest.slice(2) });
     if (first.kind !== 'switch') return tokens;
   }

@@ -95,8 +95,9 @@ export class SharedLimit {
   #ensureGroup(name: string): Group {
     const existing = this.#groups.get(name);
     if (existing !== undefined) return existing;
-    if (this.#groups.size > 2 * this.#activeGroups + unusedGroupsMax)
+    if (this.#groups.size > 2 * this.#activeGroups + unusedGroupsMax) {
       for (const [other, { used }] of this.#groups) if (used === 0) this.#groups.delete(other);
+    }
     const group = { used: 0, activeAccounts: 0 };
     this.#groups.set(name, group);
     return group;

@@ -55,8 +55,9 @@ export function parseSnapshotHeader(block: string): SnapshotFileHeader | string 
   const [title = '', ...lines] = text.split('\n');
   const format = /^leasehold snapshot format (\d{1,9})$/.exec(title)?.[1];
   if (format === undefined) return 'not a leasehold snapshot';
-  if (Number(format) !== snapshotFileFormat)
+  if (Number(format) !== snapshotFileFormat) {
     return `format ${format}, but this release supports only ${snapshotFileFormat}`;
+  }
   const fields = new Map(lines.map((line): [string, string] => [line.split(' ')[0] ?? '', line.split(' ')[1] ?? '']));
   const hex = (name: keyof typeof hexFields): string => {
     const value = fields.get(name) ?? '';

@@ -83,8 +83,9 @@ export function* sortInSteps<T>(
   const pauses = new PauseCounter(compares);
   let scratch = newList();
   for (let width = run; width < length; width *= 2) {
-    for (let from = 0; from < length; from += 2 * width)
+    for (let from = 0; from < length; from += 2 * width) {
       yield* mergeRuns(sorted, scratch, from, width, compare, pauses);
+    }
     [sorted, scratch] = [scratch, sorted];
   }
   return sorted;

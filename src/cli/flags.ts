@@ -49,10 +49,11 @@ export function parseCommandLine(argv: readonly string[], known: readonly Flag[]
 function rejectFlag({ flag: name, dashes, argsBefore }: UnknownFlag, known: readonly Flag[]): never {
   const flag = dashes + name;
   const [command, lockName, ...childArgv] = argsBefore;
-  if (command === 'lock' && childArgv.length > 0)
+  if (command === 'lock' && childArgv.length > 0) {
     throw generalError(
       `unknown flag: ${flag} (put -- before the command: lock ${lockName} -- ${childArgv.join(' ')} ${flag} ...)`,
     );
+  }
   const visibleNames = known.filter(({ summary }) => summary !== '').map((each) => each.name);
   const nearest = nearestName(name, visibleNames);
   throw generalError(`unknown flag: --${name}${nearest === undefined ? '' : ` (did you mean --${nearest}?)`}`);

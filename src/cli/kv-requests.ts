@@ -81,8 +81,9 @@ export function getRequest(args: readonly string[], values: FlagValues): Request
   if (!sortOrders.includes(order)) throw badFeature(`bad sort order ${values.text('order')}`);
   if (sortTarget < 0) throw badFeature(`bad sort target ${values.text('sort-by')}`);
   const serializable = isSerializable(values);
-  if (values.isOn('keys-only') && values.isOn('count-only'))
+  if (values.isOn('keys-only') && values.isOn('count-only')) {
     throw badArgs('`--keys-only` and `--count-only` cannot be set at the same time, choose one');
+  }
   for (const kind of ['create', 'mod']) {
     const [min, max] = [values.number(`min-${kind}-rev`), values.number(`max-${kind}-rev`)];
     if (max > 0n && min > max) throw badFeature(`--min-${kind}-rev ${min} is greater than --max-${kind}-rev ${max}`);
@@ -118,16 +119,18 @@ export const deleteFlags: readonly Flag[] = [
 
 export function deleteRequest(args: readonly string[], values: FlagValues): RequestOf<'deleteRange'> {
   const [key, rangeEnd] = args;
-  if (key === undefined || args.length > 2)
+  if (key === undefined || args.length > 2) {
     throw badArgs('del command needs one argument as key and an optional argument as range_end');
+  }
   return { ...parseRange(key, rangeEnd, values), prevKv: values.isOn('prev-kv') };
 }
 
 function parseRange(key: string, rangeEnd: string | undefined, values: FlagValues): WireRange {
   const [prefix, fromKey] = [values.isOn('prefix'), values.isOn('from-key')];
   if (prefix && fromKey) throw badArgs('`--prefix` and `--from-key` cannot be set at the same time, choose one');
-  if (rangeEnd !== undefined && (prefix || fromKey))
+  if (rangeEnd !== undefined && (prefix || fromKey)) {
     throw badArgs('too many arguments, only accept one argument when `--prefix` or `--from-key` is set');
+  }
   if (prefix || fromKey) return toWireRange(prefix ? { prefix: key } : { from: key });
   return { key: Buffer.from(key), rangeEnd: Buffer.from(rangeEnd ?? '') };
 }

@@ -152,8 +152,9 @@ function createContext({ command, flags, args, argsAfterDashes }: Invocation, ho
       (await openClient([endpoint])).core.calls.call(name, request, localRead),
     endpoints: async () => {
       configuredEndpoints ??= resolveEndpoints();
-      if (!command.flags?.some(({ name }) => name === 'cluster') || !values.isOn('cluster'))
+      if (!command.flags?.some(({ name }) => name === 'cluster') || !values.isOn('cluster')) {
         return await configuredEndpoints;
+      }
       const { members } = await context.call('memberList', {}, localRead);
       return members.flatMap(({ clientURLs }) => clientURLs);
     },

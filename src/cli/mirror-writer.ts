@@ -30,8 +30,9 @@ export class MirrorWriter {
   /** Applies puts and deletes of single keys atomically. If compares cannot be used, the transaction is not repeated. */
   async write(success: Operations): Promise<void> {
     try {
-      for (let attempt = 0; this.#canCompare && attempt < attemptsMax; attempt++)
+      for (let attempt = 0; this.#canCompare && attempt < attemptsMax; attempt++) {
         if (await this.#writeIfUnchanged(success)) return;
+      }
     } catch (error) {
       if (hasCode(error, 'permission_denied')) this.#canCompare = false;
       else if (!hasCode(error, 'request_too_large')) throw error;

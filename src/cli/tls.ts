@@ -23,8 +23,9 @@ export function loadTlsOptions(values: FlagValues, prefix = ''): NamedTlsOptions
     }
   };
   const [ca, cert, key] = [readFlagFile('cacert'), readFlagFile('cert'), readFlagFile('key')];
-  if ((cert === undefined) !== (key === undefined))
+  if ((cert === undefined) !== (key === undefined)) {
     throw badArgs(`--${prefix}cert and --${prefix}key must be given together`);
+  }
   const skipVerify = prefix === '' && values.isOn('insecure-skip-tls-verify');
   const isEnabled = ca !== undefined || cert !== undefined || skipVerify || !values.isOn(`${prefix}insecure-transport`);
   // SRV records can be forged, so the certificate must name the domain that the user gave.

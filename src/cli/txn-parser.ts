@@ -38,8 +38,9 @@ export function parseCompare(line: string): Sparse<Compare> {
     return { ...shared, target: CompareTarget.VALUE, value: unquote(value, line) };
   }
   const [targetValue, field, base] = targets.get(target) ?? [];
-  if (targetValue === undefined || field === undefined || base === undefined)
+  if (targetValue === undefined || field === undefined || base === undefined) {
     throw malformed(`unknown target ${target}`);
+  }
   const parsed = parseInt64(Buffer.from(unquote(value, line)).toString(), base);
   if (!parsed.ok) throw badInput(`invalid txn compare request: ${line}`);
   return { ...shared, target: targetValue, [field]: parsed.value };

@@ -48,14 +48,16 @@ function prepare(value: unknown, path: string, ancestors: readonly object[]): un
   if (types.isUint8Array(value) || types.isUint8ClampedArray(value)) return Buffer.from(value);
   if (ancestors.includes(value)) return refuse(path, 'a circular reference');
   const inner = [...ancestors, value];
-  if (Array.isArray(value) || types.isSet(value))
+  if (Array.isArray(value) || types.isSet(value)) {
     return Array.from(value, (each, index) => prepare(each, `${path}[${index}]`, inner));
+  }
   if (types.isMap(value)) return prepareEntries([...value], path, inner);
   if ('toJSON' in value && typeof value.toJSON === 'function') return prepare(value.toJSON(), path, inner);
   const type = Object.prototype.toString.call(value).slice('[object '.length, -1);
   // A class may name its own type. Built-in types keep their contents outside their properties.
-  if (type !== 'Object' && (type in globalThis || ArrayBuffer.isView(value) || Object.keys(value).length === 0))
+  if (type !== 'Object' && (type in globalThis || ArrayBuffer.isView(value) || Object.keys(value).length === 0)) {
     return refuse(path, `of type ${type}`);
+  }
   return prepareEntries(
     Object.entries(value).filter(([, each]) => each !== undefined),
     path,
@@ -65,10 +67,12 @@ function prepare(value: unknown, path: string, ancestors: readonly object[]): un
 
 function preparePrimitive(value: unknown, path: string): unknown {
   if (typeof value === 'function' || typeof value === 'symbol') return refuse(path, `a ${typeof value}`);
-  if (typeof value === 'string' && /\p{Surrogate}/u.test(value))
+  if (typeof value === 'string' && /\p{Surrogate}/u.test(value)) {
     return refuse(path, 'a string with half of a surrogate pair');
-  if (typeof value === 'bigint' && (value < -(2n ** 63n) || value >= 2n ** 64n))
+  }
+  if (typeof value === 'bigint' && (value < -(2n ** 63n) || value >= 2n ** 64n)) {
     return refuse(path, 'longer than 64 bits');
+  }
   // msgpackr writes numbers beyond 32 bits as floats, which typed languages do not read as integers.
   const isLong =
     typeof value === 'number' && Number.isSafeInteger(value) && (value > 0xffff_ffff || value < -0x8000_0000);

@@ -52,12 +52,14 @@ export function resolveOptions(options: ClientOptions) {
   const { endpoints, tls, auth, prefer = 'any' } = options;
   const pingMs = durationMs(options.ping ?? pingMsDefault, 'ping');
   const pingTimeoutMs = options.pingTimeout === undefined ? undefined : durationMs(options.pingTimeout, 'pingTimeout');
-  if (!Array.isArray(endpoints) || endpoints.length === 0)
+  if (!Array.isArray(endpoints) || endpoints.length === 0) {
     throw invalidArgument("endpoints is empty; specify at least one, such as ['127.0.0.1:2379']");
+  }
   for (const endpoint of endpoints) parseEndpoint(endpoint, tls !== undefined);
   if (auth !== undefined) checkCredentials(auth);
-  if (prefer !== 'any' && prefer !== 'leader')
+  if (prefer !== 'any' && prefer !== 'leader') {
     throw invalidArgument(`prefer is ${JSON.stringify(prefer)}; use 'any' or 'leader'`);
+  }
   return {
     endpoints: [...new Set(endpoints)],
     namespace: toBytes(options.namespace ?? ''),
@@ -75,9 +77,12 @@ export function resolveOptions(options: ClientOptions) {
 
 /** Missing fields are accepted: they often come from environment variables that are unset where authentication is disabled. */
 function checkCredentials({ user, password, token }: Credentials): void {
-  for (const [name, value] of Object.entries({ user, password, token }))
-    if (typeof (value ?? '') !== 'string')
+  for (const [name, value] of Object.entries({ user, password, token })) {
+    if (typeof (value ?? '') !== 'string') {
       throw invalidArgument(`auth.${name} must be a string; its type is ${typeof value}`);
-  if (user === '' && token === undefined)
+    }
+  }
+  if (user === '' && token === undefined) {
     throw invalidArgument('auth.user is empty; omit auth to connect without authentication');
+  }
 }

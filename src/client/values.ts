@@ -40,23 +40,27 @@ const int64Max = 2n ** 63n - 1n;
 
 /** Checks a revision, version or limit: at least 0, and within 63 bits. `name` is its name in errors. */
 export function checkNonNegativeInt64(value: bigint, name: string): bigint {
-  if (typeof value !== 'bigint')
+  if (typeof value !== 'bigint') {
     throw invalidArgument(`${name} ${String(value)} is a ${typeof value}; use a bigint (7n)`);
+  }
   if (value < 0n) throw invalidArgument(`${name} ${value} is negative`);
   if (value > int64Max) throw invalidArgument(`${name} ${value} does not fit into 64 bits`);
   return value;
 }
 
 export function parseLeaseId(id: LeaseIdLike): bigint {
-  if (typeof id === 'string' && !/^-?\d+$|^0x[0-9a-fA-F]{1,16}$/.test(id))
+  if (typeof id === 'string' && !/^-?\d+$|^0x[0-9a-fA-F]{1,16}$/.test(id)) {
     throw invalidArgument(`lease id ${JSON.stringify(id)} is neither decimal digits nor hexadecimal after 0x`);
-  if (typeof id !== 'string' && typeof id !== 'bigint')
+  }
+  if (typeof id !== 'string' && typeof id !== 'bigint') {
     throw invalidArgument(
       `lease id ${String(id)} is a ${typeof id}; ids exceed 2^53, so use a bigint (123n) or a string`,
     );
+  }
   const value = BigInt(id);
-  if (value < -int64Max - 1n || value > int64Max)
+  if (value < -int64Max - 1n || value > int64Max) {
     throw invalidArgument(`lease id ${String(id)} does not fit into 64 bits`);
+  }
   return value;
 }
 
@@ -119,8 +123,9 @@ export function wireRange(range: KeyRange, namespace: Uint8Array): WireRange {
   }
   if (typeof range !== 'object' || range === null) throw invalidArgument(`${String(range)} is not a key range`);
   const forms = ['all', 'prefix', 'from'].filter((form) => form in range);
-  if (forms.length !== 1)
+  if (forms.length !== 1) {
     throw invalidArgument(`a range needs exactly one of all, prefix and from; this one has ${forms.length}`);
+  }
   if ('to' in range && !('from' in range)) throw invalidArgument('a range with "to" also needs "from"');
   if ('all' in range) {
     if (range.all !== true) throw invalidArgument('"all" must be true; omit it to select specific keys');
@@ -138,8 +143,9 @@ export function wireRange(range: KeyRange, namespace: Uint8Array): WireRange {
  */
 function checkRangeEnd(to: KeyLike): Uint8Array {
   const end = toBytes(to);
-  if (end.length === 0 || (end.length === 1 && end[0] === 0))
+  if (end.length === 0 || (end.length === 1 && end[0] === 0)) {
     throw invalidArgument('no key is before "to"; omit it for an open-ended range');
+  }
   return end;
 }
 

@@ -91,20 +91,23 @@ function formatLine(
   const formatValue = (value: unknown): string => [value].flat().map(formatScalar).join(', ');
   const inTerm = term === undefined ? '' : `term ${formatValue(term)}`;
   const cause = why === undefined ? '' : `: ${formatValue(why)}`;
-  if (text === 'elected leader')
+  if (text === 'elected leader') {
     return {
       text: `${formatValue(leader)} became leader${after === undefined ? '' : ` after ${formatValue(after)}${cause}`}`,
       details: inTerm,
     };
+  }
   if (text === 'lost leader') {
     const leaderName = leader === undefined ? 'The leader' : formatValue(leader);
     return { text: `${leaderName} lost leadership${cause}`, details: inTerm };
   }
   // `boot` counts the starts of the member.
-  if (text === 'started')
+  if (text === 'started') {
     return { text: `${formatValue(rest['name'])} started`, details: `boot ${formatValue(rest['boot'])}` };
-  if (text === 'request stats')
+  }
+  if (text === 'request stats') {
     return { text: `Slow: ${formatValue(rest['response type'])}`, details: `took ${formatValue(rest['time spent'])}` };
+  }
   // Drop the member's own repeat count, because the page counts repeats itself.
   const details = Object.entries({ leader, term, after, why, ...rest })
     .filter(([name, value]) => name !== 'times' && value !== undefined)

@@ -126,8 +126,9 @@ function showSignIn(): void {
 function showFailover({ header, members }: ClusterStatus): void {
   errorBanner.hidden = currentOrigin() === '';
   const queried = members.find(({ id }) => id === header.member_id);
-  if (!errorBanner.hidden && queried !== undefined)
+  if (!errorBanner.hidden && queried !== undefined) {
     setText(errorBanner, `${ownName()} is not responding. Showing data from ${memberName(queried)}.`);
+  }
 }
 
 /** Updates the banner that is shown during a freeze, in which an operator has suspended lease expiry. */

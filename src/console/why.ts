@@ -159,12 +159,13 @@ async function replay(create_request: object, tracker: HolderTracker): Promise<b
     if (response.created === true) continue;
     // This is the progress response. A member sends it only after all pending events, so the history is complete.
     if (response.events === undefined) return 0n;
-    for (const [at, { type, kv }] of response.events.entries())
+    for (const [at, { type, kv }] of response.events.entries()) {
       tracker.apply({
         type: Number(type === 'DELETE'),
         kv: parseKeyValue(kv),
         cause: causes[response.causes?.[at] ?? ''],
       });
+    }
   }
   throw new Error('the member closed the stream; try again');
 }

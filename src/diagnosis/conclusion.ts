@@ -46,14 +46,16 @@ export function inferCause(timeline: LeaseTimeline, formatTime: TimeFormatter): 
     const client = `${isTtlShort ? `${tooShort}, ` : ''}knew only ${failedLeader.name}, or stopped with it`;
     return `${leaderFailure}. No renewal reached another member after that: the client ${client}`;
   }
-  if (isolation !== undefined && explainsExpiry(isolation))
+  if (isolation !== undefined && explainsExpiry(isolation)) {
     return (
       `${renewal.member}, which the client used, was cut off from the others ${formatInterval(isolation)}; ` +
       'another member would have renewed it'
     );
+  }
   const wasAbandoned = !renewal.isGrant && renewal.client === 'responsive';
-  if (failedLeader !== undefined && isTtlShort && couldBeCause(failedLeader.agoMs) && wasAbandoned)
+  if (failedLeader !== undefined && isTtlShort && couldBeCause(failedLeader.agoMs) && wasAbandoned) {
     return `${leaderFailure}. The client was reachable, but ${tooShort}`;
+  }
   return describeClient(renewal, timeline.reappearedAgoMs, formatTime);
 }
 
@@ -120,8 +122,9 @@ function findFailedLeader({ leaderChanges, missing }: LeaseTimeline): FailedLead
 
 /** Covers the case in which no responding member received the last renewal, and no leader failed. */
 function describeMissingRenewal({ missing: [first], end }: LeaseTimeline): string {
-  if (first === undefined)
+  if (first === undefined) {
     return `it was never renewed${end?.predatesRecords === true ? ', according to the remaining records' : ''}`;
+  }
   const { name, reason } = first;
   const advice = `If ${name} was running at that time, its log shows the state of the client; if not, the client found no other member`;
   return `${name} ${reason}, and no other member received a renewal. ${advice}`;

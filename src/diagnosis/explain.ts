@@ -44,8 +44,9 @@ type ExplainResult<R extends MemberReport> = { readonly rows: readonly Row[] } &
 export async function explain<R extends MemberReport>(name: string, sources: Sources<R>): Promise<ExplainResult<R>> {
   const digits = leaseIdPattern.exec(name)?.[1];
   const asLease = digits === undefined ? undefined : await explainLease(sources, BigInt(`0x${digits}`));
-  if (asLease !== undefined && (asLease.timeline.live ?? asLease.timeline.end) !== undefined)
+  if (asLease !== undefined && (asLease.timeline.live ?? asLease.timeline.end) !== undefined) {
     return { type: 'lease', explanation: asLease, rows: asLease.rows };
+  }
   const { past, pastCount, present, waiting, others } = await sources.readHolderHistory(name, pastMax);
   const holders = await Promise.all(
     [...past, ...present].map(async (holder, index) => {

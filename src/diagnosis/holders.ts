@@ -91,8 +91,9 @@ export class HolderTracker {
       previous.identity = identity;
       return;
     }
-    if (previous?.from !== undefined)
+    if (previous?.from !== undefined) {
       this.#recordRelease({ key, ...previous, from: previous.from, to: revision, cause: isPut ? 'replaced' : cause });
+    }
     // Changing a key's lease does not change its position in the queue.
     if (isPut) {
       this.#live.set(key, { lease, token, identity, from: previous?.from === undefined ? undefined : revision });

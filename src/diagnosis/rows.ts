@@ -34,9 +34,11 @@ export function timelineRows(
 ): readonly Row[] {
   const { live, end, renewal, leaderChanges, freezes, missing } = timeline;
   const rows: Row[] = [[`lease ${hex16(id)}`, formatState(timeline, formatTime)]];
-  if (renewal !== undefined)
+  if (renewal !== undefined) {
     rows.push([renewal.isGrant ? '  granted' : '  last renewed', formatRenewal(renewal, formatTime)]);
-  else if (live !== undefined) rows.push(['  last renewed', 'not through any responding member']);
+  } else if (live !== undefined) {
+    rows.push(['  last renewed', 'not through any responding member']);
+  }
   const formatChange = ({ leader, agoMs }: LeaderChange): string =>
     `${formatTime(agoMs)} ${leader === undefined ? 'no leader' : `${leader} elected`}`;
   if (leaderChanges.length > 1) rows.push(['  meanwhile', leaderChanges.slice(1).map(formatChange).join(', ')]);
@@ -48,8 +50,9 @@ export function timelineRows(
 
 function formatState({ live, end, recordedMs }: LeaseTimeline, formatTime: TimeFormatter): string {
   if (live?.leftMs === 0) return `active, remaining TTL unknown (no leader)${formatKeys(live)}`;
-  if (live)
+  if (live) {
     return `active: ${formatDuration(live.leftMs)} left of ${formatDuration(live.grantedMs)}${formatKeys(live)}`;
+  }
   if (end) return formatEnd(end, formatTime);
   if (recordedMs === 0) return 'unknown: no member provided records';
   return `unknown: the members' records cover the last ${formatDuration(recordedMs)}`;
@@ -74,22 +77,25 @@ function holdPeriodRows(
     return [[key, `holds it since ${formatRevision(from)}${noLeaseNote}`], ...indented];
   }
   const held = `held it from ${formatRevision(from)} to revision ${to}`;
-  if (identity?.lost === true)
+  if (identity?.lost === true) {
     return [
       [key, `${held}, but had lost it before: an outage, a partition or a pause kept it from renewing its lease`],
     ];
-  if (timeline?.end?.revision === to)
+  }
+  if (timeline?.end?.revision === to) {
     return [
       [key, `${held}, when its lease ended${isRevokedByHolder(timeline) ? ': the holder released it' : ''}`],
       ...indented,
     ];
+  }
   if (cause === 'expired' || cause === 'revoked') {
     const verb = cause === 'expired' ? 'expired' : 'was revoked';
     return [[key, `${held}, when its lease ${verb}; the members have restarted since and have no details`]];
   }
   // An election's leader, or an older client, deletes its key without recording that it was lost.
-  if (timeline?.end?.cause === 'expired')
+  if (timeline?.end?.cause === 'expired') {
     return [[key, `${held}, when a client deleted or replaced it; its lease expired later`], ...indented];
+  }
   const isKnown = cause !== undefined || lease === 0n || timeline?.live !== undefined;
   if (!isKnown) return [[key, `${held}, when it was deleted for an unknown reason`]];
   const isRelease = identity?.lost === false && cause !== 'replaced';

@@ -204,8 +204,9 @@ function findFreezes(reports: readonly SuccessfulReport[]): readonly Interval[] 
   const changes = incidents.filter(({ kind }) => kind === incidentKinds.frozen || kind === incidentKinds.thawed);
   return changes.flatMap(({ kind, agoMs, lastedMs }, index) => {
     // A finished freeze ends at least 1 ms ago, because 0 marks an active one.
-    if (kind === incidentKinds.thawed)
+    if (kind === incidentKinds.thawed) {
       return [{ fromAgoMs: Number(agoMs + lastedMs), toAgoMs: Math.max(1, Number(agoMs)) }];
+    }
     return index === changes.length - 1 ? [{ fromAgoMs: Number(agoMs), toAgoMs: 0 }] : [];
   });
 }

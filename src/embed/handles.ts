@@ -102,8 +102,9 @@ export class Cluster extends Server {
   constructor(members: readonly Member[]) {
     super(members.flatMap(({ endpoints }) => endpoints));
     this.members = members;
-    for (const member of members)
+    for (const member of members) {
       member.addEventListener('failed', ({ error }) => this.dispatchEvent(new MemberFailedEvent(member.name, error)));
+    }
   }
 
   protected async stop(): Promise<void> {

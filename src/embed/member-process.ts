@@ -57,8 +57,9 @@ export class MemberProcess {
       detached: true,
       windowsHide: true,
     });
-    for (const input of [this.#child.stdout, this.#child.stderr])
+    for (const input of [this.#child.stdout, this.#child.stderr]) {
       if (input) createInterface({ input }).on('line', (line) => this.#onLine(line, options.log));
+    }
     this.#exited = this.#waitForExit(tempDir, options.log);
     this.ready = new Promise((resolve) =>
       this.#child.once('message', ({ clientUrls }: ReadyMessage) => resolve(clientUrls)),

@@ -75,8 +75,9 @@ export function checkOptions(name: keyof typeof kindsByFunction, options: Server
   for (const [option, value] of Object.entries(options)) {
     const kind = known.get(option);
     if (kind === undefined) throw usageError(`there is no option ${option}`, usage);
-    if (value !== undefined && !kind.accepts(value, []))
+    if (value !== undefined && !kind.accepts(value, [])) {
       throw usageError(`the option ${option} must be ${kind.expected}`, usage);
+    }
   }
 }
 

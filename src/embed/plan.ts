@@ -34,11 +34,13 @@ export async function planMember({
 }: MemberOptions): Promise<MemberPlan> {
   const clientUrl = `http://${formatHost(host)}:${port || (await freePort())}`;
   const stored = await readPeerUrls(dataDir);
-  if (stored.size === 0 && (await readPeerUrls(dataDir && join(dataDir, 'n1'))).size > 0)
+  if (stored.size === 0 && (await readPeerUrls(dataDir && join(dataDir, 'n1'))).size > 0) {
     throw invalidArgument(`${dataDir} has the data of a whole cluster; use startCluster, or another dataDir`);
+  }
   if (peers === undefined) {
-    if (stored.size > 1)
+    if (stored.size > 1) {
       throw invalidArgument(`${dataDir} belongs to a cluster of ${stored.size} members; give its name and peers`);
+    }
     const self = await localPeer(name, stored.get(name));
     return await plan(self, [self], clientUrl, dataDir);
   }
@@ -48,31 +50,36 @@ export async function planMember({
     url: toPeerUrl(address),
   }));
   const self = all.find((peer) => peer.name === name);
-  if (self === undefined)
+  if (self === undefined) {
     throw invalidArgument(`name must be one of the peers (${Object.keys(peers).join(', ')}), but is ${name}`);
-  if (dataDir === undefined && all.length > 1)
+  }
+  if (dataDir === undefined && all.length > 1) {
     throw invalidArgument('a member with peers needs a dataDir, because it cannot rejoin without its data');
+  }
   // This member would stay in its old cluster while the others formed a new one, and each lock could have a holder in both.
   const storedUrls = [...stored.values()];
   const unknownPeers = all.filter((peer) => peer !== self && !stored.has(peer.name) && !storedUrls.includes(peer.url));
-  if (stored.size > 0 && unknownPeers.length > all.length / 2)
+  if (stored.size > 0 && unknownPeers.length > all.length / 2) {
     throw invalidArgument(
       `${dataDir} belongs to a cluster without ${unknownPeers.map((peer) => peer.name).join(' and ')}; ` +
         'start all peers with empty directories, or restore a backup into each (docs/BACKUPS.md)',
     );
+  }
   return await plan(self, all, clientUrl, dataDir);
 }
 
 /** The names and directories are those of `leasehold-cluster`. */
 export async function planCluster({ members, dataDir }: ClusterOptions): Promise<readonly MemberPlan[]> {
-  if ((await readPeerUrls(dataDir)).size > 0)
+  if ((await readPeerUrls(dataDir)).size > 0) {
     throw invalidArgument(`${dataDir} has the data of a single member; use startMember, or another dataDir`);
+  }
   const stored = await readPeerUrls(dataDir && join(dataDir, 'n1'));
   const length = stored.size || (members ?? 3);
-  if (length !== (members ?? length))
+  if (length !== (members ?? length)) {
     throw invalidArgument(
       `members is ${members}, but the cluster in ${dataDir} has ${length}; omit it, or use another dataDir`,
     );
+  }
   const all = await Promise.all(
     Array.from({ length }, (_, index) => localPeer(`n${index + 1}`, stored.get(`n${index + 1}`))),
   );

@@ -217,13 +217,15 @@ function writeHeaderChecksums(bytes: Buffer, start: number, chainAfter: number, 
 /** Decodes the group header at `start`, if its magic and CRC are valid for this segment and the group fits in the file. */
 export function decodeGroupHeader(file: Uint8Array, start: number, key: number): GroupHeader | undefined {
   const bytes = asBuffer(file);
-  if (start + SECTOR_BYTES > bytes.length || bytes.readUInt32LE(start + groupHeader.magic) !== GROUP_MAGIC)
+  if (start + SECTOR_BYTES > bytes.length || bytes.readUInt32LE(start + groupHeader.magic) !== GROUP_MAGIC) {
     return undefined;
+  }
   if (
     bytes.readUInt32LE(start + groupHeader.crc) !==
     crc32Range(bytes, start + groupHeader.crcStart, start + groupHeader.size, key)
-  )
+  ) {
     return undefined;
+  }
   const recordBytes = bytes.readUInt32LE(start + groupHeader.recordBytes);
   const flags = bytes.readUInt32LE(start + groupHeader.flags);
   const voteCopy = (flags & FLAG_VOTE_COPY) !== 0;
@@ -286,13 +288,15 @@ export function decodeEntries(file: Uint8Array, start: number, header: GroupHead
 /** Decodes the vote copy in the sector at `start`, if its magic and CRC are valid for this segment. */
 export function decodeVoteCopy(file: Uint8Array, start: number, key: number): VoteCopy | undefined {
   const bytes = asBuffer(file);
-  if (start + SECTOR_BYTES > bytes.length || bytes.readUInt32LE(start + voteRecord.magic) !== VOTE_MAGIC)
+  if (start + SECTOR_BYTES > bytes.length || bytes.readUInt32LE(start + voteRecord.magic) !== VOTE_MAGIC) {
     return undefined;
+  }
   if (
     bytes.readUInt32LE(start + voteRecord.crc) !==
     crc32Range(bytes, start + voteRecord.crcStart, start + voteRecord.size, key)
-  )
+  ) {
     return undefined;
+  }
   return {
     number: readUint53(bytes, start + voteRecord.number),
     chainBefore: bytes.readUInt32LE(start + voteRecord.chainBefore),

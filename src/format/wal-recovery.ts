@@ -291,8 +291,9 @@ export class WalRecovery {
   #checkSpare(name: string, number: number, file: Buffer, key: number): WalDamage | undefined {
     const current = this.#segments.at(-1)?.number ?? 0;
     const isBlank = findDataEnd(file, SECTOR_BYTES) === SECTOR_BYTES;
-    if (!isBlank && isInUse(file, key))
+    if (!isBlank && isInUse(file, key)) {
       return damageAt(segmentName(current), this.#end?.position ?? 0, `the log ends here, yet ${name} is in use`);
+    }
     if (isBlank && number === current + 1) this.#spare = { segment: number, sizeBytes: file.length };
     return undefined;
   }

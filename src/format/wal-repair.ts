@@ -92,8 +92,9 @@ export function lacksFillersOnly({ group }: LastWrite, segment: number, position
 
 /** Decodes the repairs in a journal, which must be applied before recovery. An incomplete journal means that no repair had begun. */
 export function decodeRepairJournal(file: Buffer): RepairStep[] {
-  if (file.length < journalHeader.size || !file.subarray(0, JOURNAL_MAGIC.length).equals(JOURNAL_MAGIC))
+  if (file.length < journalHeader.size || !file.subarray(0, JOURNAL_MAGIC.length).equals(JOURNAL_MAGIC)) {
     return [removeJournal];
+  }
   if (file.readUInt32LE(journalHeader.crc) !== crc32(file.subarray(journalHeader.crcStart))) return [removeJournal];
   const repairs: RepairStep[] = [];
   for (let position = journalHeader.size; position < file.length; ) {

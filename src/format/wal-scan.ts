@@ -80,8 +80,9 @@ export function isInUse(file: Buffer, key: number): boolean {
   if (findDataEnd(file.subarray(0, 2 * SECTOR_BYTES), SECTOR_BYTES) > SECTOR_BYTES) return true;
   const dirtyEnd = findDataEnd(file, SECTOR_BYTES);
   for (let offset = 2 * SECTOR_BYTES; offset < dirtyEnd; offset += SECTOR_BYTES) {
-    if (decodeGroupHeader(file, offset, key) !== undefined || decodeVoteCopy(file, offset, key) !== undefined)
+    if (decodeGroupHeader(file, offset, key) !== undefined || decodeVoteCopy(file, offset, key) !== undefined) {
       return true;
+    }
   }
   return false;
 }

@@ -191,8 +191,9 @@ const zeros = Buffer.alloc(64 * 1024);
 export function findDataEnd(bytes: Buffer, from: number): number {
   let end = bytes.length;
   // Skip zeros in large steps first, so that few bytes are examined individually.
-  for (const step of [zeros.length, SECTOR_BYTES])
+  for (const step of [zeros.length, SECTOR_BYTES]) {
     while (end - step >= from && bytes.compare(zeros, 0, step, end - step, end) === 0) end -= step;
+  }
   while (end > from && bytes[end - 1] === 0) end -= 1;
   return end;
 }

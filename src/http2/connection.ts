@@ -114,13 +114,15 @@ export class Connection implements FrameSink {
 
   onFrame(type: number, frameFlags: number, id: number, bytes: Uint8Array, from: number, to: number): void {
     if (!this.#settingsReceived) {
-      if (type !== frameTypes.settings || (frameFlags & flags.ack) !== 0)
+      if (type !== frameTypes.settings || (frameFlags & flags.ack) !== 0) {
         throw protocolError('the first frame must be SETTINGS');
+      }
       this.#settingsReceived = true;
     }
     const blockStreamId = this.#blocks.streamId;
-    if (blockStreamId !== 0 && (type !== frameTypes.continuation || id !== blockStreamId))
+    if (blockStreamId !== 0 && (type !== frameTypes.continuation || id !== blockStreamId)) {
       throw protocolError('expected CONTINUATION');
+    }
     switch (type) {
       case frameTypes.data:
         this.streams.onData(frameFlags, id, bytes, from, to);
@@ -169,11 +171,12 @@ export class Connection implements FrameSink {
       return;
     }
     this.#floodGuard.countSettings();
-    for (let offset = from; offset < to; offset += 6)
+    for (let offset = from; offset < to; offset += 6) {
       this.#applySetting(
         ((bytes[offset] as number) << 8) | (bytes[offset + 1] as number),
         readUint32(bytes, offset + 2),
       );
+    }
     this.streams.setInitialWindowSize(this.#initialWindowSize);
     this.#control.queueSettingsAck();
     this.#host.scheduleSend();

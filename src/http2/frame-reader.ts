@@ -53,8 +53,9 @@ export class FrameReader {
       offset = end;
       if (workLeft <= 0) return offset;
     }
-    if (offset < chunk.length && this.#partial === undefined && !this.#sink.ended)
+    if (offset < chunk.length && this.#partial === undefined && !this.#sink.ended) {
       this.#appendPartial(chunk, offset, chunk.length);
+    }
     return chunk.length;
   }
 

@@ -53,8 +53,9 @@ export class HeaderBlocks {
   onContinuation(frameFlags: number, bytes: Uint8Array, from: number, to: number): void {
     const partial = this.#partial;
     if (partial === undefined) throw protocolError('unexpected CONTINUATION');
-    if (++this.#continuationCount > continuationsMax || partial.length + to - from > headerBlockBytesMax)
+    if (++this.#continuationCount > continuationsMax || partial.length + to - from > headerBlockBytesMax) {
       throw new ConnectionError(errorCodes.enhanceYourCalm, 'header block too large');
+    }
     partial.reserve(to - from);
     partial.writeBytes(bytes, from, to);
     if ((frameFlags & flags.endHeaders) !== 0) this.#complete(partial.buffer, 0, partial.length);

@@ -85,13 +85,19 @@ export class Streams implements StreamOwner {
 
   onHeaders(headers: RequestHeaders, id: number, endStream: boolean): void {
     const stream = this.#open.get(id);
-    if (stream !== undefined) this.#onTrailers(stream, headers, endStream);
-    else if (id > this.#lastUsedId) this.#onRequest(headers, id, endStream);
-    else if (!endStream || headers.hasPseudoFields) throw protocolError('a stream id is used again');
-    else if (id > this.#highestResetId)
+    if (stream !== undefined) {
+      this.#onTrailers(stream, headers, endStream);
+    } else if (id > this.#lastUsedId) {
+      this.#onRequest(headers, id, endStream);
+    } else if (!endStream || headers.hasPseudoFields) {
+      throw protocolError('a stream id is used again');
+    } else if (id > this.#highestResetId) {
       throw new ConnectionError(errorCodes.streamClosed, 'HEADERS on a closed stream');
+    }
     // These are the trailers of a stream that the server has reset.
-    else this.#floodGuard.countIdleFrame();
+    else {
+      this.#floodGuard.countIdleFrame();
+    }
   }
 
   onData(frameFlags: number, id: number, chunk: Uint8Array, from: number, to: number): void {
@@ -167,8 +173,9 @@ export class Streams implements StreamOwner {
     if (increment === 0) return;
     this.#initialWindowSize = bytes;
     for (const stream of this.#open.values()) {
-      if (stream.sendWindow + increment > int31Max)
+      if (stream.sendWindow + increment > int31Max) {
         throw new ConnectionError(errorCodes.flowControl, 'window overflow');
+      }
       stream.sendWindow += increment;
       this.schedule(stream);
     }
@@ -219,8 +226,9 @@ export class Streams implements StreamOwner {
 
   trySend(stream: Stream, view: DataView, bytes: number): boolean {
     // Queued messages go first. Those of this stream must stay in order, and those of other streams may be waiting for the window.
-    if (this.bufferedBytes > 0 || bytes > this.sendWindow || !this.#control.tryQueueData(stream.id, view, bytes))
+    if (this.bufferedBytes > 0 || bytes > this.sendWindow || !this.#control.tryQueueData(stream.id, view, bytes)) {
       return false;
+    }
     this.sendWindow -= bytes;
     this.#host.scheduleSend();
     return true;
@@ -261,12 +269,13 @@ export class Streams implements StreamOwner {
     }
     this.lastProcessedId = id;
     const weight = Math.ceil(headers.listBytes / streamHeaderBytes);
-    if (headers.tooLarge) this.#reject(id, errorCodes.enhanceYourCalm);
-    else if (!headers.wellFormed || (endStream && (headers.contentLength ?? 0) > 0))
+    if (headers.tooLarge) {
+      this.#reject(id, errorCodes.enhanceYourCalm);
+    } else if (!headers.wellFormed || (endStream && (headers.contentLength ?? 0) > 0)) {
       this.#reject(id, errorCodes.protocol);
-    else if (this.#open.size >= this.#streamsMax || !this.#account.acquire(weight))
+    } else if (this.#open.size >= this.#streamsMax || !this.#account.acquire(weight)) {
       this.#reject(id, errorCodes.refusedStream);
-    else {
+    } else {
       const stream = new Stream(id, this, weight, this.#initialWindowSize);
       stream.remainingBodyBytes = headers.contentLength;
       this.#open.add(id, stream);
@@ -288,10 +297,13 @@ export class Streams implements StreamOwner {
   }
 
   #onTrailers(stream: Stream, headers: RequestHeaders, endStream: boolean): void {
-    if (stream.remoteEnded) this.#onStreamError(stream, errorCodes.streamClosed);
-    else if (!endStream || headers.hasPseudoFields || headers.malformed || (stream.remainingBodyBytes ?? 0) > 0)
+    if (stream.remoteEnded) {
+      this.#onStreamError(stream, errorCodes.streamClosed);
+    } else if (!endStream || headers.hasPseudoFields || headers.malformed || (stream.remainingBodyBytes ?? 0) > 0) {
       this.#onStreamError(stream, errorCodes.protocol);
-    else this.#endRemote(stream);
+    } else {
+      this.#endRemote(stream);
+    }
   }
 
   #endRemote(stream: Stream): void {

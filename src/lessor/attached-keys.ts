@@ -67,8 +67,9 @@ export class AttachedKeys {
   /** Returns up to `countMax` keys of a lease, the most recently attached first. */
   newestAt(leaseSlot: number, countMax: number): KeyVersion[] {
     const found: KeyVersion[] = [];
-    for (let key = this.#first.get(leaseSlot); key !== 0 && found.length < countMax; key = this.#next.get(key - 1))
+    for (let key = this.#first.get(leaseSlot); key !== 0 && found.length < countMax; key = this.#next.get(key - 1)) {
       found.push(this.#keys.newest(key - 1));
+    }
     return found;
   }
 

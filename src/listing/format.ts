@@ -9,8 +9,9 @@ export function lockRows(lock: LockInfo, formatDuration: (ms: number) => string)
   const name = escapeControls(lock.name);
   const kind = lock.limit === undefined ? lock.kind : `semaphore ${holders.length}/${lock.limit}`;
   const waiters = String(lock.waiters.length);
-  if (holders.length === 0)
+  if (holders.length === 0) {
     return [[name, kind, '-', '-', waiters, `none: blocked by the key ${escapeControls(blockedBy)}`]];
+  }
   return holders.map(({ remaining, ...holder }) => {
     const ttl = remaining === undefined ? '-' : formatDuration(remaining);
     return [name, kind, String(holder.token), ttl, waiters, formatParticipant(holder)];

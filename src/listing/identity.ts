@@ -24,8 +24,9 @@ export function decodeIdentity(value: Uint8Array): Identity {
   if (value.length === 0) return {};
   const text = utf8Decoder.decode(value);
   const { client: writer, host, pid, label, lost } = parseObject(text);
-  if (writer !== client || typeof host !== 'string' || typeof pid !== 'number')
+  if (writer !== client || typeof host !== 'string' || typeof pid !== 'number') {
     return { label: text.slice(0, labelLengthMax) };
+  }
   return {
     host: host.slice(0, labelLengthMax),
     pid,

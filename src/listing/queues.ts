@@ -71,8 +71,9 @@ export class QueueBuilder {
     while (shared < key.length && key[shared] === this.#lastKey[shared]) shared++;
     const ended = this.finish(shared);
     this.#lastKey = key;
-    for (let at = Math.max(shared, this.#prefixLength - 1); at < key.length; at++)
+    for (let at = Math.max(shared, this.#prefixLength - 1); at < key.length; at++) {
       if (key[at] === slash) this.#open.push({ length: at + 1, requests: [] });
+    }
     const name = this.#open.at(-1);
     if (name === undefined) return ended;
     name.oldest = older(name.oldest, stored);

@@ -83,7 +83,8 @@ export async function addRemaining(
 
 async function mapConcurrently<T, R>(items: readonly T[], convert: (item: T) => Promise<R>): Promise<readonly R[]> {
   const results: R[] = [];
-  for (let start = 0; start < items.length; start += concurrentRequestsMax)
+  for (let start = 0; start < items.length; start += concurrentRequestsMax) {
     results.push(...(await Promise.all(items.slice(start, start + concurrentRequestsMax).map(convert))));
+  }
   return results;
 }

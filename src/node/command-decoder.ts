@@ -90,8 +90,9 @@ export class CommandDecoder {
     if (commands.includes(undefined)) this.#onMalformed(message.from, 'an invalid forwarded command');
     for (let i = 0; i < commands.length; i++) {
       const each = commands[i];
-      if (each?.command.type === 'txn' && (message.commands[i] as Uint8Array).length >= largeTxnBytes)
+      if (each?.command.type === 'txn' && (message.commands[i] as Uint8Array).length >= largeTxnBytes) {
         commands[i] = { ...each, command: yield* precomputeGrowth(each.command, this.#valueBytes) };
+      }
     }
     return { message, commands };
   }

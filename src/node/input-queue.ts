@@ -55,8 +55,9 @@ export class InputQueue {
   #withLeaseInputs(others: readonly Input[]): readonly Input[] {
     const inputs = this.#leaseInputs;
     let end = 0;
-    for (let budget = this.#perTurnMax; end < inputs.length && budget > 0; end++)
+    for (let budget = this.#perTurnMax; end < inputs.length && budget > 0; end++) {
       budget -= estimateWork(inputs[end] as Input);
+    }
     return end === 0 ? others : inputs.splice(0, end).concat(others);
   }
 
@@ -99,8 +100,9 @@ function largeWriteBytes(input: Input): number {
 function estimateWork(input: Input): number {
   if (input.type === 'leaseQueries') return input.count;
   if (input.type === 'barrier' || input.type === 'localBarrier') return commandWork;
-  if (input.type === 'message' && input.message.type === 'forwardCommands')
+  if (input.type === 'message' && input.message.type === 'forwardCommands') {
     return commandWork * input.message.commands.length;
+  }
   if (input.type !== 'propose') return 1;
   const { command } = input;
   return command.type === 'txn'

@@ -257,8 +257,9 @@ export class Node {
       if (this.#leaderTasks.leaderTerm !== undefined) this.#leaderTasks.primary.confirmRound(upTo, index);
     }
     if (ready.committed.length > 0) this.#applier.add(ready.committed);
-    for (const member of ready.snapshotsWanted)
+    for (const member of ready.snapshotsWanted) {
       this.#backendWriter.sendSnapshot(member, this.corruptionChecker.maySendSnapshot(nowMs));
+    }
   }
 
   /** Applies one entry, possibly over several turns, then responds to its clients and wakes the watchers. */
@@ -434,8 +435,9 @@ export class Node {
       else if (!this.rejectsClients) {
         const { leaderTerm, hasLatestState } = this.#leaderTasks;
         const noSpace = (command: Command): boolean => !this.space.admit(command, hasLatestState);
-        for (const rejection of this.#proposer.forwards.accept(message, this.raft.id, leaderTerm, noSpace, commands))
+        for (const rejection of this.#proposer.forwards.accept(message, this.raft.id, leaderTerm, noSpace, commands)) {
           this.#ports.peers.send(message.from, rejection);
+        }
       }
     }
   }

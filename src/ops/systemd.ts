@@ -36,10 +36,11 @@ export function createNotifier(
       send(openSocket(), path, state, onError);
     } catch {
       spawn('systemd-notify', [state], { stdio: 'ignore', env }).on('error', onError);
-      if (process.getuid?.() !== 0)
+      if (process.getuid?.() !== 0) {
         warn(
           'systemd may ignore the readiness notification; install node-unix-socket, or set NotifyAccess=all in the unit',
         );
+      }
     }
   };
 }

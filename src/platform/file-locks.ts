@@ -26,8 +26,9 @@ async function findInLockTable(path: string, kind: LockKind, expectedPid?: strin
     .map((part) => part.toString(16).padStart(2, '0'))
     .join(':');
   const locks = readKernelFile('/proc/locks').matchAll(/^\d+: (\w+) .* (\d+) ([\da-f]+:[\da-f]+):(\d+) /gm);
-  for (const [, lockKind, pid, device, inode] of locks)
+  for (const [, lockKind, pid, device, inode] of locks) {
     if (lockKind === kind && inode === String(file.ino) && (device === fileDevice || pid === expectedPid)) return pid;
+  }
   return undefined;
 }
 

@@ -59,7 +59,8 @@ function availableIn({ directory, version, limitBytes }: Cgroup): number {
   let usedBytes = Number(readKernelFile(join(directory, usage)));
   // Version 1 does not say how much kernel memory is reclaimable. Without those caches, it is small.
   if (version === 1) usedBytes -= Number(readKernelFile(join(directory, 'memory.kmem.usage_in_bytes')));
-  for (const [, bytes] of readKernelFile(join(directory, 'memory.stat')).matchAll(cacheLines))
+  for (const [, bytes] of readKernelFile(join(directory, 'memory.stat')).matchAll(cacheLines)) {
     usedBytes -= Number(bytes);
+  }
   return Math.max(0, limitBytes - Math.max(0, usedBytes));
 }

@@ -63,13 +63,15 @@ export class UnixProcessTree implements ProcessTree {
   #update(table: readonly ProcessInfo[]): void {
     this.#owner ??= table.find(({ pid }) => pid === this.#id.owner);
     const previousSessions = [...this.#sessions];
-    for (const session of this.#droppedSessions)
+    for (const session of this.#droppedSessions) {
       if (!table.some(({ pid }) => pid === session)) this.#sessions.add(session);
+    }
     const candidates = table.toSorted((a, b) => a.started - b.started);
     const found = new Set(candidates.filter((each) => this.#isMember(each)));
     // The iteration includes the processes that it adds.
-    for (const { pid } of found)
+    for (const { pid } of found) {
       for (const each of candidates) if (each.parent === pid || each.session === pid) found.add(each);
+    }
     const members = candidates.filter((each) => found.has(each));
     const inOwnSession = members.filter(({ pid, session }) => pid === session || this.#sessions.has(session));
     this.#sessions = new Set(inOwnSession.map(({ session }) => session));

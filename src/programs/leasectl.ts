@@ -51,11 +51,13 @@ async function main(): Promise<void> {
     interrupted.then(() => sleep(interruptedFlushMs, false)),
   ]);
   // Only a signal ends a process whose write is blocked.
-  if (receivedSignal !== undefined && !isFlushed)
+  if (receivedSignal !== undefined && !isFlushed) {
     process.removeAllListeners(receivedSignal).kill(process.pid, receivedSignal);
+  }
   // Without a handler, the signal has its default effect.
-  if (receivedSignal !== undefined && code === exitCodes.interrupted && process.listenerCount(receivedSignal) === 0)
+  if (receivedSignal !== undefined && code === exitCodes.interrupted && process.listenerCount(receivedSignal) === 0) {
     process.kill(process.pid, receivedSignal);
+  }
   // An interrupted command may still wait for standard input, which would keep the process alive.
   if (receivedSignal !== undefined) process.exit();
   if (hasReadLines) process.stdin.destroy();

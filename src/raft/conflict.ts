@@ -31,8 +31,13 @@ export function findAppendConflict(core: Core, { prevIndex, prevTerm, entries }:
     const conflict = findTermConflict(core, index, term);
     if (conflict !== undefined) return conflict;
     // A voter that has forgotten its vote can elect a second leader in one term. Then only the contents of the entries differ.
-    if (index > log.base.index && log.term(index) === term && !isSameEntry(log.slice(index, index)[0] as Entry, entry))
+    if (
+      index > log.base.index &&
+      log.term(index) === term &&
+      !isSameEntry(log.slice(index, index)[0] as Entry, entry)
+    ) {
       return `the leader and this member have different entries of term ${term} at index ${index}`;
+    }
   }
   return undefined;
 }

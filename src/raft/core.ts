@@ -254,8 +254,9 @@ export class Core {
   dropInvalid(kind: InvalidKind, from: MemberId, reason: string): void {
     this.invalidMessages++;
     this.lastInvalidReason = reason;
-    if (!this.invalid.some((each) => each.kind === kind && each.from === from))
+    if (!this.invalid.some((each) => each.kind === kind && each.from === from)) {
       this.invalid.push({ kind, from, reason });
+    }
   }
 
   /** Queues a message. It is released once the current hard state and the log up to `requiredIndex` are durable (R6). */
@@ -346,8 +347,9 @@ export class Core {
   commitTo(index: Index): void {
     if (index <= this.commit) return;
     assert(index <= this.log.lastIndex, 'R7: the commit index must be within the log');
-    if (this.leadership !== undefined)
+    if (this.leadership !== undefined) {
       this.leadership.uncommittedBytes -= this.log.payloadBytes(this.commit + 1, index);
+    }
     this.commit = index;
   }
 

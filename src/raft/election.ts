@@ -153,8 +153,9 @@ function becomeCandidate(core: Core, campaign: 'election' | 'transfer'): void {
   core.resetElectionTimer();
   const { lastIndex, lastTerm } = core.log;
   const { id: from, term } = core;
-  for (const to of otherVoters(core))
+  for (const to of otherVoters(core)) {
     core.send({ type: 'vote', from, to, term, lastIndex, lastTerm, transfer }, lastIndex);
+  }
 }
 
 function tallyVotes(core: Core): void {

@@ -96,8 +96,9 @@ export function tickLeader(core: Core, leadership: Leadership): void {
     core.becomeFollower(core.term, NO_MEMBER);
     return;
   }
-  if (++leadership.ticks % core.electionTicks === 0)
+  if (++leadership.ticks % core.electionTicks === 0) {
     leadership.syncGoals = [leadership.syncGoals[1], core.log.lastIndex];
+  }
   tickTransfer(core, leadership);
   if (++leadership.heartbeatElapsed < core.heartbeatTicks) return;
   leadership.heartbeatElapsed = 0;

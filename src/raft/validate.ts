@@ -73,8 +73,9 @@ function validateAppend(message: Append): string | undefined {
     const entry = entries[i] as Entry;
     if (typeof entry !== 'object' || entry === null) return 'an entry is not an object';
     if (entry.index !== prevIndex + 1 + i) return 'a gap in the entries';
-    if (!isValidUint(entry.term) || entry.term < lastTerm || entry.term > term)
+    if (!isValidUint(entry.term) || entry.term < lastTerm || entry.term > term) {
       return 'entry terms decrease or exceed the term of the sender';
+    }
     if (!(entry.payload instanceof Uint8Array)) return 'an entry without payload';
     const payloadError = validatePayload(entry);
     if (payloadError !== undefined) return payloadError;
@@ -101,8 +102,9 @@ function validatePayload({ kind, payload }: Entry): string | undefined {
 function validateAppendReply(message: AppendReply): string | undefined {
   const { match, hintIndex, hintTerm, round, term } = message;
   if (![match, hintIndex, hintTerm, round].every(isValidUint)) return 'an append reply with an invalid number';
-  if (!isBoolean(message.accepted) || !isBoolean(message.needsSnapshot))
+  if (!isBoolean(message.accepted) || !isBoolean(message.needsSnapshot)) {
     return 'an append reply with an invalid boolean';
+  }
   if (message.accepted) return undefined;
   return hintIndex <= match && hintTerm <= term ? undefined : 'a hint beyond the rejected entry';
 }

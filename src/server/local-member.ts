@@ -220,8 +220,9 @@ export class LocalMember implements Member {
       if (response.type === 'reached') return;
       const shouldGiveUp =
         this.#node.machine.compaction.position === positionBefore || this.clock.nowMs() >= deadlineMs;
-      if (response.reason !== 'timedOut' || shouldGiveUp || context.signal.aborted)
+      if (response.reason !== 'timedOut' || shouldGiveUp || context.signal.aborted) {
         throw new UnavailableError(response.reason);
+      }
     }
   }
 

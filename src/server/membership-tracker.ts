@@ -45,7 +45,8 @@ export class MembershipTracker {
       else if (isPromoted) log('a member was promoted to voter', member);
       else if (known.peerUrls.join() !== member.peerUrls.join()) log('a member has new peer URLs', member);
     }
-    for (const member of before.members)
+    for (const member of before.members) {
       if (after.members.every(({ id }) => id !== member.id)) log('removed a member', member);
+    }
   }
 }

@@ -200,8 +200,9 @@ export class RunningMember {
       hasDiverged: () => this.#node.raft.isHalted,
       onSnapshotData: () => this.#member.catchUp.onSnapshotData(),
       onRemoved: () => {
-        if (!this.#isStopping)
+        if (!this.#isStopping) {
           log.warn(`this member was removed from its cluster; its data remains in ${config.dataDir}`);
+        }
         this.#member.isRemoved = true;
         this.#beginStop();
       },
@@ -328,8 +329,9 @@ export class RunningMember {
     await deadline.waitFor('client requests', drained);
     this.#listeners.length = 0;
     // The last requests and writes may have found damage.
-    if (booted.repair.damage !== undefined)
+    if (booted.repair.damage !== undefined) {
       await deadline.withoutDeadline(this.#integrity.waitUntilSafeToStop(this.#member));
+    }
     const integrityStopped = this.#integrity.stop();
     this.#loop.stop();
     await deadline.waitFor('peer connections to close', peerPort.peers.close());

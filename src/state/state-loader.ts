@@ -51,11 +51,13 @@ export class StateLoader {
     if (decoded instanceof BackendCorruption) return decoded;
     if (this.#inconsistency !== undefined) return undefined;
     if (decoded.type === 'meta') {
-      if (!this.#machine.restoreMeta(decoded.meta))
+      if (!this.#machine.restoreMeta(decoded.meta)) {
         this.#inconsistency = new BackendCorruption('the sweep position is invalid');
+      }
     } else if (decoded.type === 'lease') {
-      if (!this.#machine.lessor.restore(decoded))
+      if (!this.#machine.lessor.restore(decoded)) {
         return new BackendCorruption('a lease is out of bounds, or appears twice');
+      }
     } else if (decoded.type === 'version') {
       if (!this.#versions.add(decoded)) this.#inconsistency = inconsistentKeys;
     } else if (decoded.type === 'member') this.#machine.memberAttributes.restore(decoded);
@@ -78,8 +80,9 @@ export class StateLoader {
     if (meta instanceof BackendCorruption) return meta;
     const { sums } = this.#verifier;
     if (this.#inconsistency !== undefined) return this.#inconsistency;
-    if (!machine.lessor.finishRestore(meta.stamps, sums.lease))
+    if (!machine.lessor.finishRestore(meta.stamps, sums.lease)) {
       return new BackendCorruption('a lease has a stamp that was never issued');
+    }
     if (!(yield* machine.restoreKeys(this.#versions, sums.version))) return inconsistentKeys;
     assert(machine.digest() === meta.digest, 'D3: a restored state must match the stored digest');
     return machine;

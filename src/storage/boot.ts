@@ -124,8 +124,9 @@ async function openMember(paths: DataPaths, options: BootOptions, opened: OpenRe
   const lastAtLeast = found.type === 'intact' ? found.machine.appliedIndex : 0;
   let log = await walProvider.open(generation.log, { identity: previous, lastAtLeast });
   opened.push({ close: () => log.wal.close() });
-  if (log.droppedTornGroup)
+  if (log.droppedTornGroup) {
     notice(`${generation.log}: the last write was torn and is dropped; nothing in it was acknowledged`);
+  }
   const { base, entries } = log.loaded;
 
   // 4. Choose a backend that matches the WAL, find the membership, and check that a peer could send a snapshot if one is needed.

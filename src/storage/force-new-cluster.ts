@@ -65,20 +65,23 @@ async function leaveCluster(booted: BootResult, root: string): Promise<NewCluste
   const { identity, hardState, entries, storage } = booted;
   const cannotForce = (kind: DataDirErrorKind, reason: string): DataDirError =>
     new DataDirError(kind, root, `--force-new-cluster cannot use this member: ${reason}`);
-  if (booted.divergence !== undefined)
+  if (booted.divergence !== undefined) {
     throw cannotForce(
       'foreign',
       'its history has diverged; to keep that history, run leasehold restore on this directory',
     );
+  }
   const self = identity.memberId;
   const latest = latestMembership(booted);
   if (latest.members.length === 1 && latest.members[0]?.id === self) return undefined;
   const membership = soleMembership(latest, membershipVersion(booted.membership), self);
-  if (membership === undefined)
+  if (membership === undefined) {
     throw cannotForce('foreign', 'it is not in the member list; `leasehold restore` makes a new cluster from it');
+  }
   if (!booted.needsSnapshot) await writeCommitted(booted);
-  if (booted.machine.appliedIndex === 0)
+  if (booted.machine.appliedIndex === 0) {
     throw cannotForce('damaged', 'its state is incomplete; use another member, or `leasehold restore` with a snapshot');
+  }
 
   const clusterId = restoredClusterId(randomBytes(8).readBigUInt64BE(), identity.clusterId);
   storage.setNextClusterId(clusterId);
@@ -124,8 +127,9 @@ function soleMembership(latest: Membership, knownVersion: number, self: MemberId
 
 /** Applies all entries that are known to be committed, and writes them to the backend. */
 async function writeCommitted({ machine, entries, hardState, storage }: BootResult): Promise<void> {
-  for (const entry of entries)
+  for (const entry of entries) {
     if (entry.index > machine.appliedIndex && entry.index <= hardState.commit) machine.apply(entry);
+  }
   const batch = machine.takeBackendBatch();
   if (batch !== undefined) await promisify(storage.writeBackend).call(storage, batch);
 }

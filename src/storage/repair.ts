@@ -153,8 +153,9 @@ export class DiskRepair {
   async #requireSpace(bytes: number): Promise<void> {
     const { freeBytes, reserveBytes } = await measureSpace(this.#paths.root);
     const missingMiB = Math.ceil((bytes + (this.isIntact ? walSegmentBytes : reserveBytes) - freeBytes) / 2 ** 20);
-    if (missingMiB > 0)
+    if (missingMiB > 0) {
       throw new Error(`not enough disk space; free another ${missingMiB} MiB for ${this.#paths.root}`);
+    }
   }
 
   async #replaceGeneration(machine: StateMachine): Promise<void> {
@@ -177,8 +178,9 @@ export class DiskRepair {
     let snapshot: StateSnapshot | undefined;
     // `suffix.base` is the applied index of the last batch that was passed to the backend.
     const takeIfAligned = (): void => {
-      if (snapshot !== undefined || !machine.isBetweenEntries || machine.appliedIndex !== storage.current.suffix.base)
+      if (snapshot !== undefined || !machine.isBetweenEntries || machine.appliedIndex !== storage.current.suffix.base) {
         return;
+      }
       snapshot = machine.snapshot();
       void storage.backendWrites.close();
     };

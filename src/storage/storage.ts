@@ -241,10 +241,11 @@ export class MemberStorage {
   /** Reports a failed write that damage or a full disk may have caused. Returns whether the process can continue, pending a repair. */
   #tolerateAsDamage(error: Error): boolean {
     if (this.#ownership.detectTakeover()) return false;
-    if (isCausedByDamage(error) || this.smallFileDamage !== undefined)
+    if (isCausedByDamage(error) || this.smallFileDamage !== undefined) {
       this.#reportDamage(this.#current, classifyBackendError(error).text);
-    else if (isCausedByFullDisk(error))
+    } else if (isCausedByFullDisk(error)) {
       this.#reportDamage(this.#current, classifyBackendError(error).text, { isIntact: true });
+    }
     return this.#current.damage !== undefined;
   }
 

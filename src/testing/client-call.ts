@@ -123,11 +123,13 @@ export class ClientCall implements StreamCall, Caller {
 
   /** Runs an action on the server side, once the call has a connection. */
   #send(action: (server: ServerCall) => void): void {
-    if (this.#connection === undefined) this.#unsent.push(action);
-    else
+    if (this.#connection === undefined) {
+      this.#unsent.push(action);
+    } else {
       this.#connection.send(() => {
         if (this.#server !== undefined) action(this.#server);
       });
+    }
   }
 
   /** Ends the call on the client side only. */

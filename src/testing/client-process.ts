@@ -116,8 +116,9 @@ export class ClientProcess {
 
   /** Restores the links to one member, or to all. */
   heal(member?: number): void {
-    for (const index of member === undefined ? this.#environment.members.keys() : [member])
+    for (const index of member === undefined ? this.#environment.members.keys() : [member]) {
       for (const link of this.#links(index)) link.heal();
+    }
   }
 
   /** Breaks the connections to one member, or to all, at both ends. Messages in flight are lost. */

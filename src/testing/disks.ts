@@ -66,8 +66,9 @@ export class Disks {
       lastAtLeast: machine.appliedIndex,
       ...this.#walOptions,
     });
-    if (opened.type === 'damage')
+    if (opened.type === 'damage') {
       throw new Error(`the log of a member is damaged: ${opened.file}: ${opened.description}`);
+    }
     this.wal = opened.wal;
     const membership = decodeMembership(
       machine.configuration.length > 0 ? machine.configuration : this.#owner.membership,

@@ -125,8 +125,9 @@ export class Driver {
         return true;
       }
       this.#stepsThisInstant = nextMs === nowMs ? this.#stepsThisInstant + 1 : 0;
-      if (this.#stepsThisInstant > stepsPerInstantMax)
+      if (this.#stepsThisInstant > stepsPerInstantMax) {
         throw new Error('virtual time is not advancing: infinite loop detected');
+      }
       this.#hasNewRequest = false;
       const quiet = timeline.runNext();
       this.#afterStep();

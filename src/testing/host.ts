@@ -87,8 +87,9 @@ export class Host implements Clock {
         if (timer.callback === undefined) return;
         timer.callback = undefined;
         this.#cancelledCount++;
-        if (this.#cancelledCount > cancelledKeptMax && this.#cancelledCount > this.#timers.length / 2)
+        if (this.#cancelledCount > cancelledKeptMax && this.#cancelledCount > this.#timers.length / 2) {
           this.#removeCancelled();
+        }
       },
     };
   }

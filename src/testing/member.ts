@@ -203,8 +203,9 @@ export class TestMember implements Acceptor {
   status(): TestMemberStatus {
     const { node } = this;
     const { name, endpoint } = this.plan;
-    if (node === undefined)
+    if (node === undefined) {
       return { name, endpoint, up: false, leads: false, term: 0, revision: 0, appliedIndex: 0, digest: '' };
+    }
     const { raft, machine } = node;
     const { revision, appliedIndex } = machine;
     const { digest } = machine.digestAtIndex();

@@ -43,8 +43,9 @@ export class Peers {
   }
 
   add(member: TestMember): void {
-    for (const other of this.#members.values())
+    for (const other of this.#members.values()) {
       this.#pairs.push({ a: other, b: member, up: false, connectionNumber: 0 });
+    }
     this.#members.set(member.id, member);
   }
 
@@ -66,8 +67,9 @@ export class Peers {
 
   /** Breaks the connections of a killed member. Reachable peers detect that immediately. */
   onKilled(member: TestMember): void {
-    for (const pair of this.#pairsWith(member))
+    for (const pair of this.#pairsWith(member)) {
       this.#disconnect(pair, this.#isPairCut(pair) ? defaultTimings.idleTimeoutMs : immediateMs);
+    }
   }
 
   /** Called after a link is cut or a member is paused. Pairs that stay silent for too long lose their connection. */

@@ -91,8 +91,9 @@ export class TestCluster implements AsyncDisposable {
   /** Starts the members. Resolves when they have a leader and know each other's addresses. */
   static async start(options: TestClusterOptions = {}): Promise<TestCluster> {
     const { members = 3, seed = 1 } = options;
-    if (!Number.isInteger(members) || members < 1 || members > membersMax)
+    if (!Number.isInteger(members) || members < 1 || members > membersMax) {
       throw invalidArgument(`members is ${members}; a test cluster has 1 to ${membersMax}`);
+    }
     const cluster = new TestCluster(members, BigInt(seed), options);
     for (const index of cluster.#members.keys()) cluster.restart(index);
     await cluster.#advanceUntil(startMsMax, () => cluster.#isReady());
@@ -284,8 +285,9 @@ export class TestCluster implements AsyncDisposable {
     this.#assertRunning();
     const endMs = this.#timeline.nowMs + withinMs;
     while (!condition()) {
-      if (this.#timeline.nowMs >= endMs)
+      if (this.#timeline.nowMs >= endMs) {
         throw new LeaseError('timeout', `timed out after ${withinMs} ms of virtual time`);
+      }
       await this.#driver.advance(pollIntervalMs);
     }
   }

@@ -165,8 +165,9 @@ export class FakeMember implements Member {
   leaseQueries(): LeaseQueryBatch {
     const leaseQueries = new LeaseQueryBatch(5_000);
     queueMicrotask(() => {
-      for (const query of leaseQueries.take())
+      for (const query of leaseQueries.take()) {
         this[query.kind](query.id).then((response) => query.source.onResponse(query, response));
+      }
     });
     return leaseQueries;
   }

@@ -146,8 +146,9 @@ test('4,000 requests over gRPC all complete, and the member keeps serving', { ti
           );
           // As in etcd, an unknown action has code Unknown.
           const isUnknownAction = 'code' in response && response.text === errorText('unknownAction');
-          if ('code' in response && !waits && !isUnknownAction)
+          if ('code' in response && !waits && !isUnknownAction) {
             expect(response.code, `seed ${seed}: ${name}: ${response.text}`).not.toBe(2);
+          }
         }),
       );
     }

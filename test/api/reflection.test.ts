@@ -61,8 +61,9 @@ describe.each(versions)('%s', (version) => {
     const listed = response.listServicesResponse?.service.map(({ name }) => name) ?? [];
     const declared = new Set([...declaredMethods().keys()].map((name) => name.slice(1, name.lastIndexOf('/'))));
     for (const name of listed) expect(declared).toContain(name);
-    for (const name of ['etcdserverpb.KV', 'etcdserverpb.Lease', 'grpc.health.v1.Health', 'leasehold.v1.Lease'])
+    for (const name of ['etcdserverpb.KV', 'etcdserverpb.Lease', 'grpc.health.v1.Health', 'leasehold.v1.Lease']) {
       expect(listed).toContain(name);
+    }
     for (const each of versions) expect(listed).toContain(`grpc.reflection.${each}.ServerReflection`);
     expect(listed).toEqual([...listed].sort());
     stream.raw.end();

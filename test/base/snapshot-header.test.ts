@@ -39,8 +39,9 @@ test('reports a foreign file, an unsupported format and a corrupt header', () =>
     text.slice(0, -1),
     `${text}more 1\n`,
     text.replace('versions 999', 'versions 0999'),
-  ])
+  ]) {
     expect(parseSnapshotHeader(wrong)).toBe('its header is corrupt');
+  }
 });
 
 test('the header and records are padded to 512 bytes', () => {

@@ -67,8 +67,9 @@ export class CountedCluster {
     for (let round = 0, idle = 0; idle < idleRounds; round++) {
       if (round > roundsMax) throw new Error('the cluster did not become idle');
       await new Promise<void>((resolve) => setImmediate(resolve));
-      for (const sent of this.members.flatMap((member) => member.takeSent()))
+      for (const sent of this.members.flatMap((member) => member.takeSent())) {
         this.members[this.#ids.indexOf(sent.to)]?.receive(sent.bytes);
+      }
       const turns = this.members.map((member) => member.turn(this.#nowMs));
       idle = turns.includes(true) ? 0 : idle + 1;
     }

@@ -33,7 +33,8 @@ export async function countWork(
   }
   await cluster.flushBackends();
   const perOperation = zeroCounters();
-  for (const counter of Object.keys(perOperation) as Counter[])
+  for (const counter of Object.keys(perOperation) as Counter[]) {
     perOperation[counter] = cluster.counters[counter] / countedOperations(clients);
+  }
   return perOperation;
 }

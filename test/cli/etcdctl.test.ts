@@ -15,8 +15,9 @@ import { type CliResult, runLeasectl } from './run-leasectl.ts';
 
 const program = join(dirname(referenceEtcd ?? ''), 'etcdctl');
 const servers = referenceEtcd !== undefined && existsSync(program) ? ['etcd', 'leasehold'] : [];
-if (servers.length === 0)
+if (servers.length === 0) {
   it('is not compared: etcdctl 3.7 is not built here', () => expect(referenceEtcd).toBeUndefined());
+}
 
 /** Runs etcdctl and strips its retry warnings, which contain random IDs. */
 function etcdctl(endpoint: string, argv: readonly string[], input = ''): Promise<CliResult> {
@@ -87,8 +88,9 @@ describe.each(servers)('against %s', (server) => {
     ];
     await expectSame(lines.map((line) => `${line} -w ${format}`));
     if (format !== 'protobuf') await expectSame([`lease timetolive ${lease} --keys -w ${format}`]);
-    if (format === 'json' || format === 'fields')
+    if (format === 'json' || format === 'fields') {
       await expectSame([`endpoint status -w ${format}`, `endpoint hashkv -w ${format}`]);
+    }
   });
 
   it('health, renewals and server errors', { timeout: 60_000 }, async () => {
@@ -160,11 +162,14 @@ describe.each(servers)('against %s', (server) => {
       'ver("k1") != "1"\n\nget k1\n\nget "k2"\n\n',
       '\n\n\n',
     ];
-    for (const input of inputs)
-      for (const format of ['simple', 'json', 'fields', 'protobuf'])
+    for (const input of inputs) {
+      for (const format of ['simple', 'json', 'fields', 'protobuf']) {
         expect(await ours(`txn -w ${format}`, input), input).toEqual(await theirs(`txn -w ${format}`, input));
-    for (const input of ['', 'mod("k1" > "0"\n\n\n\n', 'what("k1") = "0"\n\n\n\n', '\nput\n\n\n'])
+      }
+    }
+    for (const input of ['', 'mod("k1" > "0"\n\n\n\n', 'what("k1") = "0"\n\n\n\n', '\nput\n\n\n']) {
       expect((await ours('txn', input)).code, input).toBe((await theirs('txn', input)).code);
+    }
   });
 
   it('invalid command lines have the same exit codes', { timeout: 60_000 }, async () => {

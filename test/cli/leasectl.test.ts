@@ -367,10 +367,11 @@ describe('errors', () => {
     ]);
     expect(only).toEqual({ code: 1, out: '', err: 'Error: etcdserver: no leader\n' });
     // Either endpoint may be tried first.
-    for (let i = 0; i < 5; i++)
+    for (let i = 0; i < 5; i++) {
       expect(
         (await runLeasectl([`--endpoints=${unavailableServer.endpoint},${server.endpoint}`, 'get', 'a'])).code,
       ).toBe(0);
+    }
     received.length = 0;
     const write = await runLeasectl([`--endpoints=${unavailableServer.endpoint}`, 'put', 'a', 'b']);
     expect([write.err, received]).toEqual(['Error: etcdserver: request timed out\n', ['put']]);
@@ -520,8 +521,9 @@ describe('help', () => {
     expect(family).not.toContain('endpoint');
     const one = (await runLeasectl(['get', '--help'])).out;
     expect((await runLeasectl(['help', 'get'])).out).toBe(one);
-    for (const text of ['leasectl get <key> [range_end] [flags]', '--sort-by TEXT', 'Examples'])
+    for (const text of ['leasectl get <key> [range_end] [flags]', '--sort-by TEXT', 'Examples']) {
       expect(one).toContain(text);
+    }
     expect((await runLeasectl(['options'])).out).toContain('--keepalive-time TIME');
   });
 

@@ -43,8 +43,9 @@ export class ScriptedServer {
     root.loadSync(['etcd/rpc.proto', 'etcd/auth_service.proto'], { keepCase: true });
     const server = new Server();
     const requests: RecordedRequest[] = [];
-    for (const name of ['KV', 'Lease', 'Cluster', 'Maintenance', 'Watch', 'Auth'])
+    for (const name of ['KV', 'Lease', 'Cluster', 'Maintenance', 'Watch', 'Auth']) {
       mount(server, root, name, script, requests);
+    }
     const port = await new Promise<number>((resolve, reject) =>
       server.bindAsync('127.0.0.1:0', ServerCredentials.createInsecure(), (error, bound) =>
         error === null ? resolve(bound) : reject(error),
@@ -104,8 +105,9 @@ function mount(server: Server, root: protobuf.Root, name: string, script: Script
   /** Streams the script's `messages` in order. With `stalls`, the stream never ends. */
   const serverStream = (method: string) => (call: ServerWritableStream<Record<string, unknown>, object>) => {
     const response = respond(method, call.request);
-    for (const message of 'messages' in response ? (response['messages'] as readonly object[]) : [])
+    for (const message of 'messages' in response ? (response['messages'] as readonly object[]) : []) {
       call.write(message);
+    }
     if (typeof response['code'] === 'number') call.emit('error', response);
     else if (!('stalls' in response)) call.end();
   };

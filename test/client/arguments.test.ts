@@ -82,8 +82,9 @@ test('unusual calls that the types allow keep working', () =>
     await client.put('a', null, { codec: json(), lease });
     await lease.put('b', 1, json(), controller);
     const request = { signal: controller.signal, session: { user: 'ann' }, id: 7, ttl: {} };
-    for (const options of [undefined, controller, lease, request])
+    for (const options of [undefined, controller, lease, request]) {
       expect((await client.get('a', options)).text).toBe('null');
+    }
     expect(await client.lock('job', null, work)).toBe('ran');
     const view = await client.view({ all: true }, undefined, {});
     expect(['a', 'c'].map(view.has, view)).toEqual([true, false]);

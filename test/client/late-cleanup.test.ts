@@ -38,7 +38,7 @@ describe('locks', () => {
     campaign,
   };
 
-  for (const [kind, acquire] of Object.entries(kinds))
+  for (const [kind, acquire] of Object.entries(kinds)) {
     scenario(`${kind}: a late release spares the next acquisition`, async ({ late, client, other }) => {
       const session = await client.session();
       const first = await acquire(client, session);
@@ -48,6 +48,7 @@ describe('locks', () => {
       await late.deliver();
       expect((await other.list({ prefix: 'a/' })).items).toMatchObject([{ createRevision: second?.token }]);
     });
+  }
 
   scenario('the cleanup after an unanswered request spares the retry', async ({ cluster, late, client }) => {
     const session = await client.session();
@@ -96,7 +97,7 @@ describe('registrations', () => {
     await expectKeyKept(scene, () => late.deliver());
   });
 
-  for (const next of ['registration', 'put'])
+  for (const next of ['registration', 'put']) {
     scenario(`under a session, a late or repeated delete spares the next ${next}`, async (scene) => {
       const { late, client } = scene;
       const session = await client.session();
@@ -107,6 +108,7 @@ describe('registrations', () => {
       late.heal();
       await expectKeyKept(scene, () => late.deliver());
     });
+  }
 
   scenario('under a session, closing a registration spares its successor', async (scene) => {
     const session = await scene.client.session();
@@ -175,7 +177,7 @@ describe('leases', () => {
     expect(await client.leases()).toEqual([]);
   });
 
-  for (const caller of ['client', 'lease'])
+  for (const caller of ['client', 'lease']) {
     scenario(
       `${caller}.revoke reports no success for a chosen ID while a request is pending`,
       async ({ late, client }) => {
@@ -188,6 +190,7 @@ describe('leases', () => {
         expect(await exists(client, 7n)).toBe(true);
       },
     );
+  }
 
   scenario(
     'after a lost response, no further revoke reaches the next owner of the ID',

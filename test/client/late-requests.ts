@@ -61,8 +61,9 @@ export class LateRequests implements AsyncDisposable {
       close: () => channel.close(),
       unary: async (path, request, options) => {
         const fault = this.#fault;
-        if (fault === undefined || !fault.matches(path, request) || fault.remaining-- <= 0)
+        if (fault === undefined || !fault.matches(path, request) || fault.remaining-- <= 0) {
           return await channel.unary(path, request, options);
+        }
         const send = () =>
           channel.unary(path, request, { metadata: options.metadata, timeoutMs: 5_000 }).catch(() => {});
         if (fault.kind === 'delay') this.#delayed.push(send);

@@ -213,10 +213,11 @@ async function main(): Promise<LeakReport> {
       while (n < (cycles * tenth) / 10) {
         const index = n++;
         await cycle(index, shared);
-        if (session !== undefined && index % 5 === 0)
+        if (session !== undefined && index % 5 === 0) {
           await recordOutcome('lock in the session', () =>
             (shared as Client).lock(`x${index}`, { session }, () => undefined),
           );
+        }
       }
     };
     await Promise.all(Array.from({ length: inFlight }, worker));

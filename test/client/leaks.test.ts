@@ -40,8 +40,9 @@ async function run(endpoints: readonly string[], cycleCount: number, ...extraArg
 function expectNoLeaks(report: LeakReport): void {
   expect(report.unhandled).toEqual([]);
   // Work that was pending at the start, such as the module loader's, may have finished since.
-  for (const [kind, count] of Object.entries(report.resourcesAfter))
+  for (const [kind, count] of Object.entries(report.resourcesAfter)) {
     expect(count, kind).toBeLessThanOrEqual(report.resourcesBefore[kind] ?? 0);
+  }
   expect(report.handlesAfter).toBeLessThanOrEqual(report.handlesBefore);
   expect(report.timersAfter).toBeLessThanOrEqual(report.timersBefore);
   expect(
@@ -63,8 +64,9 @@ test('leaks no handles, timers, listeners, memory or server resources', { timeou
       'watch read and closed',
       'election won and left',
       'view closed',
-    ])
+    ]) {
       expect(report.outcomes[`${name} ok`], JSON.stringify(report.outcomes)).toBeGreaterThan(0);
+    }
     const metrics = async (): Promise<string> => await (await fetch(`http://${target.endpoints[0]}/metrics`)).text();
     const sum = (text: string, name: string): number =>
       [...text.matchAll(new RegExp(`^${name}(?:{[^}]*})? (\\d+)`, 'gm'))].reduce(

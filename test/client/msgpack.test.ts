@@ -43,11 +43,13 @@ test('decodes 64-bit integers as numbers when that is exact', () => {
 
 test('throws a SyntaxError on invalid input', () => {
   const whole = encodeHex({ list: [1, 'text', 2.5], bytes: new Uint8Array(9) });
-  for (let length = 0; length < whole.length; length += 2)
+  for (let length = 0; length < whole.length; length += 2) {
     expect(() => decodeHex(whole.slice(0, length)), `${length / 2} bytes of it`).toThrow(SyntaxError);
+  }
   const others = ['{"a":1}', 'text'].map((text) => Buffer.from(text).toString('hex'));
-  for (const bytes of [...others, `${whole}00`, 'ddffffffff', `${'91'.repeat(100_000)}01`, 'd50102'])
+  for (const bytes of [...others, `${whole}00`, 'ddffffffff', `${'91'.repeat(100_000)}01`, 'd50102']) {
     expect(() => decodeHex(bytes)).toThrow(SyntaxError);
+  }
 });
 
 const circular = [];
@@ -70,8 +72,9 @@ test.each([
   [new Map().set(1, 1).set('1', 2), 'would not be decoded'],
   [circular, 'circular'],
 ])('refuses value %# wherever it is nested', (value, problem) => {
-  for (const outer of [value, [value], new Set([value]), new Map([['k', value]]), { toJSON: () => value }])
+  for (const outer of [value, [value], new Set([value]), new Map([['k', value]]), { toJSON: () => value }]) {
     expect(() => codec.encode(outer)).toThrow(problem);
+  }
   expect(() => codec.encode({ a: [0, value] })).toThrow('value.a[1]');
 });
 

@@ -23,9 +23,11 @@ function install() {
   const { version, packages } = JSON.parse(readFileSync(join(root, 'package-lock.json'), 'utf8'));
   execSync(`npm pack --ignore-scripts --silent --pack-destination "${home}"`, { cwd: root, stdio: 'pipe' });
   execFileSync('tar', ['-xzf', `../../../leasehold-${version}.tgz`, '--strip-components=1'], { cwd: installed });
-  for (const [path, { dev, optional, devOptional }] of Object.entries(packages))
-    if (path !== '' && !dev && !optional && !devOptional)
+  for (const [path, { dev, optional, devOptional }] of Object.entries(packages)) {
+    if (path !== '' && !dev && !optional && !devOptional) {
       cpSync(join(root, path), join(app, path), { recursive: true, dereference: true });
+    }
+  }
   write('package.json', '{ "name": "app" }');
 }
 

@@ -21,8 +21,9 @@ test('durations', () => {
   expect(['500ms', '10s', '1.5m', '2h', '1d', 7].map((each) => durationMs(each, 'ttl'))).toEqual([
     500, 10_000, 90_000, 7_200_000, 86_400_000, 7,
   ]);
-  for (const invalid of ['10', '10 s', '-1s', '', 's', Number.NaN, -1, Number.POSITIVE_INFINITY])
+  for (const invalid of ['10', '10 s', '-1s', '', 's', Number.NaN, -1, Number.POSITIVE_INFINITY]) {
     expect(() => durationMs(invalid, 'ttl')).toThrow(/^ttl .* is not a duration/);
+  }
   expect(['1ms', '1s', '1001ms'].map(ttlSeconds)).toEqual([1n, 1n, 2n]);
   expect(() => ttlSeconds(0)).toThrow(/not positive/);
 });
@@ -34,8 +35,9 @@ test('lease ids', () => {
     255n,
     -1n,
   ]);
-  for (const invalid of ['ff', '', '1.5', '0x', 2n ** 63n, `0x${'f'.repeat(16)}`])
+  for (const invalid of ['ff', '', '1.5', '0x', 2n ** 63n, `0x${'f'.repeat(16)}`]) {
     expect(() => parseLeaseId(invalid)).toThrow();
+  }
   expect(() => parseLeaseId(5 as unknown as bigint)).toThrow(/exceed 2\^53/);
 });
 
@@ -75,8 +77,9 @@ test('rejects ranges that would mean something else on the wire', () => {
     7,
     null,
   ];
-  for (const range of invalid)
+  for (const range of invalid) {
     expect(() => wireRange(range as KeyRange, none)).toThrow(expect.objectContaining({ code: 'invalid_argument' }));
+  }
 });
 
 test('hasPrefix', () => {
@@ -92,10 +95,11 @@ test('hasPrefix', () => {
 
 test('revisions and limits must be non-negative bigints that fit in an int64', () => {
   expect(checkNonNegativeInt64(2n ** 63n - 1n, 'from')).toBe(2n ** 63n - 1n);
-  for (const invalid of [-1n, 2n ** 63n, 5, 1.5, '5'])
+  for (const invalid of [-1n, 2n ** 63n, 5, 1.5, '5']) {
     expect(() => checkNonNegativeInt64(invalid as bigint, 'from')).toThrow(
       expect.objectContaining({ code: 'invalid_argument' }),
     );
+  }
 });
 
 test('a missing header reads as zeros, and JSON round-trips', () => {

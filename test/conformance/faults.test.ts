@@ -67,11 +67,12 @@ test('C14 a lease granted through a follower is immediately visible on all membe
     const [first, second] = scenario.followers as [SimMember, SimMember];
     second.diskStalledUntilMs = scenario.nowMs + 500;
     scenario.grant(7n, 10_000, first);
-    for (const member of [second, scenario.leader])
+    for (const member of [second, scenario.leader]) {
       for (const type of ['keepAlive', 'timeToLive'] as const) {
         const remainingMs = remainingTtlMs(scenario.call(member, { type, id: 7n }));
         expect(remainingMs).toBeGreaterThan(9_000);
       }
+    }
   }
 });
 
@@ -81,8 +82,9 @@ test('C15 keep-alives succeed while the leader’s disk stalls for 3 s', () => {
     scenario.grant(7n, 10_000);
     const { leader, sim } = scenario;
     leader.diskStalledUntilMs = scenario.nowMs + 3_000;
-    for (const member of sim.members)
+    for (const member of sim.members) {
       scenario.send(member, { type: 'command', command: putCommand('k'), serverId: false });
+    }
     const calls = sim.members.map((member) => scenario.send(member, { type: 'keepAlive', id: 7n }, 7_000));
     sim.run(7_500);
     for (const record of calls) expect(remainingTtlMs(record)).toBe(10_000);
@@ -176,8 +178,9 @@ test('C35 an expiry delayed by five partitions is applied once, soon after the n
     }
     scenario.until('the lease expires', () => !scenario.hasLease(7n), 2_000 + 5_000 + scenario.electionTimeoutMs);
     scenario.settle();
-    for (const { node } of sim.members)
+    for (const { node } of sim.members) {
       expect([node?.machine.revision, node?.machine.keyCount]).toEqual([before + 1, 0]);
+    }
   }
 });
 
@@ -203,8 +206,9 @@ test.each([3, 5])(
     stalled.diskStalledUntilMs = scenario.nowMs + 30_000;
     const others = scenario.followers;
     for (let step = 0; step < 45; step++) {
-      for (let id = 1n; id <= 10n; id++)
+      for (let id = 1n; id <= 10n; id++) {
         scenario.send(others[step % others.length] as SimMember, { type: 'keepAlive', id }, 4_000);
+      }
       scenario.sim.run(1_000);
     }
     expect(scenario.leader.node?.machine.lessor.count).toBe(10);
@@ -339,11 +343,13 @@ test('C42 an isolated leader stops renewing within 2 election timeouts; the majo
       if (
         primary !== undefined &&
         scenario.nowMs > electedMs + latestExpiryMs(5_000 + scenario.electionTimeoutMs) + 200
-      )
+      ) {
         expect(scenario.hasLease(2n, primary)).toBe(false);
+      }
     }
-    for (const record of minority.filter((each) => remainingTtlMs(each) !== undefined))
+    for (const record of minority.filter((each) => remainingTtlMs(each) !== undefined)) {
       expect((record.endedMs ?? 0) - cutMs).toBeLessThanOrEqual(2 * scenario.electionTimeoutMs);
+    }
     expect(electedMs).toBeGreaterThan(0);
   }
 });
@@ -358,8 +364,9 @@ test.each([
     const { leader, sim } = scenario;
     for (let step = 0; step < 40; step++) {
       if (step === 4) leader.pause(10_000, frozen, (seed % 3) as 0 | 1 | 2);
-      for (let id = 1n; id <= 20n; id++)
+      for (let id = 1n; id <= 20n; id++) {
         scenario.send(sim.members[(step + Number(id)) % 3] as SimMember, { type: 'keepAlive', id }, 2_000);
+      }
       sim.run(500);
     }
     scenario.waitForPrimary();
@@ -374,8 +381,9 @@ test('C43 after all members pause, the leader processes queued renewals before i
     const { sim } = scenario;
     for (let step = 0; step < 40; step++) {
       if (step === 4) for (const member of sim.members) member.pause(10_000, false, (seed % 3) as 0 | 1 | 2);
-      for (let id = 1n; id <= 20n; id++)
+      for (let id = 1n; id <= 20n; id++) {
         scenario.send(sim.members[(step + Number(id)) % 3] as SimMember, { type: 'keepAlive', id }, 12_000);
+      }
       sim.run(500);
     }
     scenario.waitForPrimary();
@@ -387,8 +395,9 @@ test('C45 a thousand leases expire on time while the leader is overloaded with w
   const scenario = new Scenario(45);
   const { leader, sim } = scenario;
   const ids = Array.from({ length: 1_000 }, (_, i) => BigInt(i + 1));
-  for (const id of ids)
+  for (const id of ids) {
     scenario.send(leader, { type: 'command', command: { type: 'grant', id, ttlMs: 5_000 }, serverId: false });
+  }
   sim.run(200);
   expect(leader.node?.machine.lessor.count).toBe(1_000);
   const grantedAtMs = scenario.nowMs;
@@ -396,13 +405,14 @@ test('C45 a thousand leases expire on time while the leader is overloaded with w
   const large = putCommand('large', 0n, 1_000_000);
   for (const member of sim.members) member.diskSlowMs = 40;
   sim.run(4_950);
-  for (let i = 0; i < 90; i++)
+  for (let i = 0; i < 90; i++) {
     leader.enqueue({
       type: 'propose',
       command: large,
       timeoutMs: 5_000,
       reply: (response) => responses.push(response),
     });
+  }
   const endedMs = scenario.until('all leases have expired', () => leader.node?.machine.lessor.count === 0, 5_000);
   expect(endedMs - grantedAtMs).toBeLessThan(latestExpiryMs(5_000) + 1_000);
   sim.run(2_000);
@@ -447,8 +457,9 @@ test('C62 across transfers and crashes, only a leader that has committed in its 
     scenario.grant(7n, 600_000);
     for (let step = 0; step < 3_000; step++) {
       const { leader } = sim;
-      if (step % 250 === 0 && leader !== undefined)
+      if (step % 250 === 0 && leader !== undefined) {
         leader.enqueue({ type: 'transfer', target: 0n, reply: () => undefined });
+      }
       if (step % 700 === 699 && leader !== undefined) leader.restart(200);
       sim.run(10);
       for (const { node } of sim.members) {
@@ -528,8 +539,9 @@ test.each(['its followers', 'all members'] as const)(
   (what) => {
     const scenario = new Scenario(79);
     const { leader, followers, sim } = scenario;
-    for (let id = 1n; id <= 500n; id++)
+    for (let id = 1n; id <= 500n; id++) {
       scenario.send(leader, { type: 'command', command: { type: 'grant', id, ttlMs: 8_000 }, serverId: false });
+    }
     // No checkpoint is committed before half of the TTL, so the next leader grants more than its grace period.
     sim.run(3_000);
     // The leader must step down before they are due, because an expiry that it has proposed may still commit.
@@ -561,8 +573,9 @@ test('C81 no lease expires early if a restarted voter elects a partitioned membe
     for (const [from, to] of [
       [a, c],
       [c, a],
-    ] as const)
+    ] as const) {
       sim.network.cut(from.index, to.index);
+    }
     sim.run(1_500);
     b.restart(50);
     for (let step = 0; step < 80; step++) {

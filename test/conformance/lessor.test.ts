@@ -30,8 +30,9 @@ test('C4 a lease with the maximum TTL is alive after an hour; a larger TTL is re
   const driver = new MachineDriver(machine);
   expect(driver.do({ type: 'grant', id: 1n, ttlMs: 9e12 })).toMatchObject({ ok: true });
   const before = machine.digest();
-  for (const ttlMs of [9e12 + 1_000, Number.MAX_SAFE_INTEGER])
+  for (const ttlMs of [9e12 + 1_000, Number.MAX_SAFE_INTEGER]) {
     expect(driver.do({ type: 'grant', id: 2n, ttlMs })).toMatchObject({ ok: false, reason: 'leaseTtlTooLarge' });
+  }
   expect([machine.digest(), machine.leases()]).toEqual([before, [1n]]);
   const harness = new PrimaryHarness().lead().grant(1n, 9e12).advance(3_600_000, 200);
   expect(expiredIds(harness)).toEqual([]);
@@ -175,8 +176,9 @@ test('C47 a new leader promotes a million leases in slices, so that heartbeats a
 }, () => {
   const harness = new PrimaryHarness();
   const noopObserver = { onGranted: () => {}, onRevoked: () => {}, onCheckpointed: () => {}, onCleared: () => {} };
-  for (let i = 1; i <= 1_000_000; i++)
+  for (let i = 1; i <= 1_000_000; i++) {
     harness.table.apply({ type: 'grant', id: BigInt(i), ttlMs: 60_000 }, 0, noopObserver);
+  }
   harness.lead(false);
   let slices = 0;
   for (let done = false; !done; slices++) done = harness.primary.continuePromotion(harness.nowMs);

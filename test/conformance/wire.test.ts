@@ -120,8 +120,9 @@ async function attachKeys(
       putOp(nameOf(128 * batch + i), { value, lease: toInt64(lease) }),
     ),
   );
-  for (let i = 0; i < batches.length; i += 8)
+  for (let i = 0; i < batches.length; i += 8) {
     await Promise.all(batches.slice(i, i + 8).map((success) => txn(caller, { success })));
+  }
 }
 
 // ── grant, revoke, time to live ──────────────────────────────────────────────────────────────────────────────────────
@@ -148,8 +149,9 @@ test('C2 id 0 gets a unique positive id on every member, without a new revision'
 test('C3 a duplicate id is rejected, and the existing lease is unchanged', async () => {
   await grant(firstCaller(), 40n, 73n);
   await firstCaller().put('c3/k', 'x', 73n);
-  for (const caller of callers)
+  for (const caller of callers) {
     await expect(grant(caller, 100n, 73n)).rejects.toEqual({ code: 9, text: 'etcdserver: lease already exists' });
+  }
   const { ttl, granted, keys } = await firstCaller().timeToLive(73n);
   expect([granted, keys]).toEqual([40, ['c3/k']]);
   expect(ttl).toBeLessThanOrEqual(40);
@@ -158,8 +160,9 @@ test('C3 a duplicate id is rejected, and the existing lease is unchanged', async
 
 test('C6 revoking an unknown or zero id returns NotFound and creates no revision', async () => {
   const before = await revision();
-  for (const caller of callers)
+  for (const caller of callers) {
     for (const id of [66_666n, 0n]) await expect(revoke(caller, id)).rejects.toEqual(notFound);
+  }
   expect(await revision()).toBe(before);
 });
 
@@ -225,8 +228,9 @@ test('C10 TimeToLive of an unknown, revoked or zero id returns TTL -1, granted T
   const { id } = await grant(firstCaller(), 60n);
   await firstCaller().put('c10/k', 'x', id);
   await firstCaller().revoke(id);
-  for (const gone of [id, 0n, 987_654n, int64Max])
+  for (const gone of [id, 0n, 987_654n, int64Max]) {
     for (const caller of callers) expect(await caller.timeToLive(gone)).toEqual({ ttl: -1, granted: 0, keys: [] });
+  }
 });
 
 test('C11 TimeToLive of a missing lease does not crash a follower', async () => {
@@ -274,11 +278,12 @@ test('C20 plain, keys-only, historical and serializable reads all return a key�
   const { id } = await grant(firstCaller(), 60n);
   const at = await put(firstCaller(), { key: bytes('c20/k'), value: bytes('x'), lease: toInt64(id) });
   const request = { key: bytes('c20/k') };
-  for (const caller of callers)
+  for (const caller of callers) {
     for (const more of [{}, { keysOnly: true }, { revision: at }, { serializable: true }]) {
       const { kvs } = await range(caller, { ...request, ...more });
       expect(kvs.map(({ lease }) => toBigInt(lease))).toEqual([id]);
     }
+  }
   const counted = await range(firstCaller(), { ...request, countOnly: true });
   expect([toNumber(counted.count), counted.kvs]).toEqual([1, []]);
   await firstCaller().revoke(id);
@@ -340,8 +345,9 @@ test('C26 a txn fails without effect if its chosen branch uses an unknown lease;
 
 test('C27 duplicate keys are rejected; lease compares treat missing keys as 0 and cover all keys of a range', async () => {
   const twice = { code: 3, text: 'etcdserver: duplicate key given in txn request' };
-  for (const caller of callers)
+  for (const caller of callers) {
     await expect(txn(caller, { success: [putOp('c27/x'), putOp('c27/x')] })).rejects.toEqual(twice);
+  }
   const { id } = await grant(firstCaller(), 60n, 2_727n);
   await firstCaller().put('c27/k', 'x', id);
   await firstCaller().put('c27/l', 'x', id);
@@ -374,8 +380,9 @@ test('C29 after a linearizable read, every member lists exactly the existing lea
   }
   const id = ids[0] as bigint;
   await Promise.all(['z', 'y', 'x'].map((name, i) => callerAt(i).put(`c29/${name}`, 'v', id)));
-  for (const caller of callers)
+  for (const caller of callers) {
     expect(new Set((await caller.timeToLive(id)).keys)).toEqual(new Set(['c29/x', 'c29/y', 'c29/z']));
+  }
   await Promise.all(ids.map((each) => firstCaller().revoke(each)));
 });
 
@@ -554,8 +561,9 @@ test('C70 Lock: key format, FIFO order, reentry, unlocking a missing key, lease 
   for (let i = 0; i < 4; i++) leases.push(await firstCaller().grant(60, 0x7000n + BigInt(i)));
   const keyOf = (lease: bigint): string => `c70/${lease.toString(16)}`;
   const [holder, ...others] = leases as [bigint, ...bigint[]];
-  for (const caller of callers)
+  for (const caller of callers) {
     expect(await call(caller, 'Lock', { name: 'c70', lease: Number(holder) })).toMatchObject({ key: keyOf(holder) });
+  }
   const order: string[] = [];
   const waiting: Promise<void>[] = [];
   for (const [i, lease] of others.entries()) {

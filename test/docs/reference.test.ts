@@ -12,18 +12,20 @@ import { tempDir } from '../support/temp.ts';
 const remedy = 'is out of date; run `npm run docs`';
 
 test('the generated sections are up to date', { timeout: 180_000 }, async () => {
-  for (const [path, text] of await generatePages())
+  for (const [path, text] of await generatePages()) {
     expect.soft(readFileSync(path, 'utf8'), `${path} ${remedy}`).toBe(text);
+  }
 });
 
 test('the client API pages are up to date', { timeout: 180_000 }, () => {
   const fresh = tempDir('leasehold-api-');
   generateClientApi(fresh);
   expect(readdirSync(clientApiFolder)).toEqual(readdirSync(fresh));
-  for (const name of readdirSync(fresh))
+  for (const name of readdirSync(fresh)) {
     expect(readFileSync(join(clientApiFolder, name), 'utf8'), `${name} ${remedy}`).toBe(
       readFileSync(join(fresh, name), 'utf8'),
     );
+  }
 });
 
 test('every leasehold.v1 method has an example, and all examples work', { timeout: 180_000 }, async () => {

@@ -29,10 +29,11 @@ function createFolder() {
 function openShell(cwd: string) {
   const child = spawn('bash', [], { cwd, detached: true });
   const shell = { output: '', type: (text: string) => child.stdin.write(text) };
-  for (const stream of [child.stdout, child.stderr])
+  for (const stream of [child.stdout, child.stderr]) {
     stream.on('data', (chunk) => {
       shell.output += chunk;
     });
+  }
   onTestFinished(async () => {
     process.kill(-child.pid, 'SIGKILL');
     await once(child, 'close');

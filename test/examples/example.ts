@@ -39,8 +39,9 @@ export class Example {
       const found = this.lines.slice(from).find((line) => pattern.test(line));
       if (found !== undefined) return found;
       const remainingMs = endMs - performance.now();
-      if (remainingMs <= 0 || this.#exited)
+      if (remainingMs <= 0 || this.#exited) {
         throw new Error(`${this.#name} did not print ${pattern}, but:\n${this.lines.join('\n')}`);
+      }
       await new Promise<void>((resolve) => {
         const timer = setTimeout(resolve, remainingMs);
         this.#waiting.add(() => {

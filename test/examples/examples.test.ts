@@ -216,8 +216,9 @@ test('sharded-workers: shards are rebalanced as workers join, leave and die, and
         const shares = {};
         for await (const {
           holders: [{ label }],
-        } of client.scanLocks({ prefix: 'shard/' }))
+        } of client.scanLocks({ prefix: 'shard/' })) {
           shares[label] = (shares[label] ?? 0) + 1;
+        }
         return shares;
       })
       .toEqual(expected);

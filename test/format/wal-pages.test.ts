@@ -97,8 +97,9 @@ describe('WAL pages', () => {
       wal.crash(prng);
       const allowed = [model, model.withVoteOf(torn), model.after(torn)].map((log) => log.text());
       const { files } = wal;
-      for (let crashes = prng.between(1, 4); crashes > 0; crashes--)
+      for (let crashes = prng.between(1, 4); crashes > 0; crashes--) {
         crashDuringRepair(files, { identity, segmentBytes }, prng);
+      }
       expect(allowed, `seed ${seed}`).toContain(openLog(files).text);
     }
   });

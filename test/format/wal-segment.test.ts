@@ -4,7 +4,7 @@ import { findDataEnd, SECTOR_BYTES } from '../../src/format/wal-segment.ts';
 
 test('the last byte is found on either side of each sector, unless it is before the start', () => {
   const bytes = Buffer.alloc(300 * SECTOR_BYTES);
-  for (let edge = SECTOR_BYTES; edge < bytes.length; edge += SECTOR_BYTES)
+  for (let edge = SECTOR_BYTES; edge < bytes.length; edge += SECTOR_BYTES) {
     for (const offset of [edge - 1, edge]) {
       bytes[offset] = 1;
       expect([0, offset, offset + 7].map((from) => findDataEnd(bytes, from))).toEqual([
@@ -15,4 +15,5 @@ test('the last byte is found on either side of each sector, unless it is before 
       bytes[offset] = 0;
       expect(findDataEnd(bytes, offset)).toBe(offset);
     }
+  }
 });

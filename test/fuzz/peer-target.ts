@@ -57,8 +57,9 @@ export function fuzz(input: Buffer): Promise<void> {
     if (mode % 2 === 0) channel.establish(defaultTimings);
     channel.consume((frame) => decoders[frame.type]?.(frame));
     const readBytes = mode >> 1 || bytes.length;
-    for (let offset = 0; offset < bytes.length; offset += readBytes)
+    for (let offset = 0; offset < bytes.length; offset += readBytes) {
       socket.push(bytes.subarray(offset, offset + readBytes));
+    }
     await nextTurn();
     channel.destroy('end of input');
   });

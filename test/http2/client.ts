@@ -191,10 +191,11 @@ export class Http2Client implements ConnectionHost {
         id: all.readUInt32BE(offset + 5),
         payload: Buffer.from(all.subarray(offset + 9, end)),
       };
-      if (frame.type === 1)
+      if (frame.type === 1) {
         this.#decoder.read(frame.payload, 0, frame.payload.length, {
           onField: ({ name, value }) => void this.fields.push(`${frame.id} ${name}: ${value}`),
         });
+      }
       this.received.push(frame);
       offset = end;
     }

@@ -272,8 +272,9 @@ describe('the connection window', () => {
     const upload = (count) => {
       for (let sent = 0; sent < count; sent++) {
         client.receive();
-        for (const frame of client.received.splice(0))
+        for (const frame of client.received.splice(0)) {
           if (frame.type === 8 && frame.id === 0) window += frame.payload.readUInt32BE(0);
+        }
         if (window < body.length) return sent;
         id += 2;
         client.send(headers(id), data(id, body));
@@ -553,8 +554,9 @@ describe('flow control', () => {
     for (let id = 1; id < 400; id += 2) {
       client.send(headers(id));
       lastCall(client).autoConsume = id % 4 === 1;
-      for (let left = 15; left > 0; left--)
+      for (let left = 15; left > 0; left--) {
         client.send(http2Frame(0, padded, id, Buffer.concat([Buffer.of(255), Buffer.alloc(16_383)])));
+      }
       client.send(reset(id), data(id, Buffer.alloc(1_000)));
       expect(client.connection.ended, `stream ${id}`).toBe(false);
     }
@@ -689,8 +691,9 @@ describe('limits', () => {
     const client = Http2Client.connect();
     let id = 1;
     const openAndReset = (calls: number): void => {
-      for (let left = calls; left > 0 && !client.connection.ended; left--, id += 2)
+      for (let left = calls; left > 0 && !client.connection.ended; left--, id += 2) {
         client.send(headers(id), data(id, Buffer.of(1)), reset(id));
+      }
       client.calls.length = 0;
     };
     openAndReset(cancelledCallsMax);
@@ -736,13 +739,14 @@ describe('limits', () => {
     for (let id = 1; id < 20_000; id += 2) client.connection.read(headers(id), client.nowMs);
     expect(client.connection.streams.count).toBe(10_000);
     let sendableReads = 0;
-    for (const { stream } of client.calls)
+    for (const { stream } of client.calls) {
       Object.defineProperty(stream, 'sendable', {
         get: () => {
           sendableReads++;
           return false;
         },
       });
+    }
     client.send(settings(...Array.from({ length: 2_000 }, (_, i) => [4, i] as const)));
     expect([client.connection.ended, sendableReads]).toEqual([false, 10_000]);
   });

@@ -186,8 +186,9 @@ describe('the table', () => {
             ({ size } = each);
             read(decoder, size < 31 ? Buffer.of(0x20 | size) : integer(0x3f, size - 31));
             trim();
-          } else if (each.lookup < model.length)
+          } else if (each.lookup < model.length) {
             expect(read(decoder, integer(0xff, 62 + each.lookup - 127))).toEqual([model[each.lookup]?.field]);
+          }
         }
       }),
     );

@@ -40,9 +40,11 @@ export class Uploader {
 
   receive({ type, flags, id, payload }: ReceivedFrame): void {
     if (type === 4 && flags === 0) this.#unacknowledgedSettings++;
-    if (type === 4)
-      for (let at = 0; at < payload.length; at += 6)
+    if (type === 4) {
+      for (let at = 0; at < payload.length; at += 6) {
         if (payload.readUInt16BE(at) === 4) this.#initialWindow = payload.readUInt32BE(at + 2);
+      }
+    }
     if (type !== 8) return;
     const transfer = this.#open.find((each) => each.id === id);
     if (id === 0) this.#connectionWindow += payload.readUInt32BE(0);

@@ -108,8 +108,9 @@ class Link {
       this.delivered.get(id)?.push(length + 5);
       this.#partialBytes.set(id, 0);
     };
-    if (this.transfers.get(id)?.isStream)
+    if (this.transfers.get(id)?.isStream) {
       return { kind: 'bidi', call: (incoming) => incoming.listen({ message, end: () => {} }) };
+    }
     return {
       kind: 'unary',
       call: (request, ctx, reply) => {
@@ -188,8 +189,9 @@ class Simulation {
   expectAllDelivered({ mayReject = false } = {}): void {
     for (const link of this.links) {
       if (!mayReject) expect([...link.rejected]).toEqual([]);
-      for (const { id, sizes, stop } of link.transfers.values())
+      for (const { id, sizes, stop } of link.transfers.values()) {
         if (!link.rejected.has(id)) expect(link.delivered.get(id), `stream ${id}`).toEqual(stop ? [] : sizes);
+      }
     }
   }
 
@@ -204,8 +206,9 @@ const seeds = Array.from({ length: Number(process.env['UPLOAD_SEEDS'] ?? 5) }, (
 test.each(seeds)('uploads finish without a timer in bounded memory, and do not stop renewals: seed %i', (seed) => {
   const simulation = new Simulation(seed, ['cancel']);
   simulation.run({ admits: false });
-  for (const { delivered, transfers } of simulation.links)
+  for (const { delivered, transfers } of simulation.links) {
     expect(delivered.get(renewalStreamId)).toEqual(transfers.get(renewalStreamId)?.sizes);
+  }
   simulation.run();
   simulation.expectAllDelivered();
   // A client may use its connection window of 4 MiB before it learns that it is throttled, and then a few KiB per stream.
@@ -227,8 +230,9 @@ test.each(seeds)('paused clients block no other, and resume without a burst: see
   const paused = others.length > 0 ? others : simulation.links;
   for (const link of paused) link.isPaused = true;
   simulation.runWithTicks();
-  if (others.length > 0)
+  if (others.length > 0) {
     for (const { id, sizes } of live.transfers.values()) expect(live.delivered.get(id)).toEqual(sizes);
+  }
   for (const link of paused) link.isPaused = false;
   simulation.run({ admits: false });
   simulation.run();

@@ -8,8 +8,9 @@ import { tempDir } from '../support/temp.ts';
 import { bounds, compile, findCompiler, guards, search } from './runs.ts';
 
 const compiler = findCompiler();
-if (compiler === undefined)
+if (compiler === undefined) {
   process.stderr.write('the lease model is not run: there is no g++ or clang++ on the PATH\n');
+}
 
 describe.skipIf(compiler === undefined)('the lease model', () => {
   const folder = tempDir('lease-model-');

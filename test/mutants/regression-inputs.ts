@@ -14,10 +14,12 @@ type Replay = () => unknown;
 /** Returns the inputs by name. A file is named without its extension. */
 export function regressionInputs(): ReadonlyMap<string, Replay> {
   const inputs = new Map<string, Replay>();
-  for (const [name, url] of listFiles('../sim/regress/'))
+  for (const [name, url] of listFiles('../sim/regress/')) {
     inputs.set(name, () => runSchedule(decodeSchedule(readFileSync(url, 'utf8'))));
-  for (const [name, url] of listFiles('../fuzz/regressions/'))
+  }
+  for (const [name, url] of listFiles('../fuzz/regressions/')) {
     inputs.set(name, () => replayFuzzInput(name, readFileSync(url)));
+  }
   for (const seed of regressionSeeds) inputs.set(`holders-${seed}`, () => runRound(generatePlan(seed)));
   return inputs;
 }

@@ -80,8 +80,9 @@ export class MutantRunner {
       const patchError = await this.#runUntilCaught(mutant, search, limits, secondsLeft, totals);
       if (patchError !== undefined) return makeResult({ outcome: 'misfit', line: patchError.message });
       const { violation, seeds, crashes, line } = totals;
-      if (violation !== undefined)
+      if (violation !== undefined) {
         return makeResult({ outcome: 'caught', invariant: violation.invariant, hunt: search, seeds, crashes, line });
+      }
     }
     const outcome = mutant.equivalent === undefined ? 'survived' : 'harmless';
     return makeResult({ outcome, seeds: totals.seeds, crashes: totals.crashes, line: totals.line });
@@ -160,12 +161,13 @@ export class MutantRunner {
           .filter((text) => text.startsWith('{'))
           .map((text) => JSON.parse(text) as SearchEvent);
         const ended = events.some(({ type }) => type === 'end');
-        if (!ended)
+        if (!ended) {
           events.push({
             type: 'crash',
             seeds: 0,
             message: Buffer.concat(errors).toString() || 'killed: a seed did not end',
           });
+        }
         resolve(events);
       });
     });

@@ -16,12 +16,15 @@ import { scenarios } from './scenarios.ts';
 /** Runs one seed, and rejects with the first failure. */
 export async function runSearch(name: SearchName, seed: number): Promise<void> {
   const members = [3, 3, 5, 3, 5][seed % 5] as number;
-  if (name === 'raft' || name === 'changes')
+  if (name === 'raft' || name === 'changes') {
     runRaftSimulation({ seed, members, faultsMs: 6_000, changes: name === 'changes' });
-  else if (name === 'primary') for (let part = 0; part < 20; part++) new PrimarySimulation(seed * 20 + part).run(250);
-  else if (name === 'holders') await runRound(generatePlan(BigInt(seed)));
-  else if (name === 'api') await runApiSimulation(BigInt(seed));
-  else if (name.startsWith('scenario:')) {
+  } else if (name === 'primary') {
+    for (let part = 0; part < 20; part++) new PrimarySimulation(seed * 20 + part).run(250);
+  } else if (name === 'holders') {
+    await runRound(generatePlan(BigInt(seed)));
+  } else if (name === 'api') {
+    await runApiSimulation(BigInt(seed));
+  } else if (name.startsWith('scenario:')) {
     const scenario = scenarios[name.slice('scenario:'.length)];
     if (scenario === undefined) throw new Error(`no scenario is called ${name}`);
     await scenario(seed);
@@ -29,7 +32,9 @@ export async function runSearch(name: SearchName, seed: number): Promise<void> {
     const replay = regressionInputs().get(name.slice('regression:'.length));
     if (replay === undefined) throw new Error(`no regression input is called ${name}`);
     await replay();
-  } else runSchedule(generateSchedule(BigInt(seed), name.slice('sim:'.length)));
+  } else {
+    runSchedule(generateSchedule(BigInt(seed), name.slice('sim:'.length)));
+  }
 }
 
 /** The default number of seeds for a search. */

@@ -133,8 +133,9 @@ test('L4: renewed leases do not delay an expiry after a long command, however ma
   for (let id = 1n; id <= 50n; id++) harness.propose({ type: 'grant', id, ttlMs: id < 50n ? 2_000 : 2_500 }).ack();
   const deletion = harness.propose(del('key/', 'key0')).node.raft.lastIndex;
   for (let ms = 0; ms < 6_000; ms += 100) {
-    for (let id = 1n; id < 50n && ms % 1_500 === 0; id++)
+    for (let id = 1n; id < 50n && ms % 1_500 === 0; id++) {
       node.enqueue({ type: 'leaseQuery', kind: 'keepAlive', id, timeoutMs: 60_000, reply: () => {} });
+    }
     turnAfter(harness, 100, deletion);
   }
   expect(node.machine.isBetweenEntries).toBe(false);

@@ -38,8 +38,9 @@ function setup(tail = 0) {
   };
   const backendWriter = new BackendWriter(raft as unknown as Raft, ports as unknown as Ports, 0);
   const apply = (count: number): void => {
-    for (let i = 0; i < count; i++)
+    for (let i = 0; i < count; i++) {
       machine.apply({ index: machine.appliedIndex + 1, term: 1, kind: 'empty', payload: new Uint8Array(0) });
+    }
   };
   return { backendWriter, machine, raft, written, dropped, apply };
 }

@@ -92,8 +92,9 @@ export class NodeHarness {
 
   /** Completes the backend write in flight, if any. */
   finishBackendWrite(): this {
-    if (this.#backendIndex !== undefined)
+    if (this.#backendIndex !== undefined) {
       this.node.enqueue({ type: 'backendWritten', appliedIndex: this.#backendIndex });
+    }
     this.#backendIndex = undefined;
     return this.turn();
   }

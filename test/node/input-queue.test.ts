@@ -52,18 +52,20 @@ test('ticks overtake the requests that a long command has left, and no others', 
 test('forwarded commands count like a member’s own', () => {
   const queue = new InputQueue(300);
   const commands = Array.from({ length: 25 }, () => new Uint8Array(1));
-  for (let batch = 1; batch <= 3; batch++)
+  for (let batch = 1; batch <= 3; batch++) {
     queue.push({
       type: 'message',
       message: { type: 'forwardCommands', from: 2n, to: 1n, term: 1, boot: 1, batch, commands },
     });
+  }
   expect([queue.take().length, queue.take().length]).toEqual([2, 1]);
 });
 
 test('L19: renewals overtake queued writes, also during a long command', () => {
   const queue = new InputQueue(10);
-  for (let n = 0; n < 50; n++)
+  for (let n = 0; n < 50; n++) {
     queue.push({ type: 'propose', command: put('a', 'v'), timeoutMs: 1_000, reply: () => {} });
+  }
   const batches = [leaseQueries(10), leaseQueries(11)];
   for (const batch of batches) queue.push(batch);
   expect(queue.takeStateless().map((input) => input === batches[0])).toEqual([true]);

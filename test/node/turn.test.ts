@@ -260,8 +260,9 @@ test('R11: after a snapshot, sent commands are unknown, watchers continue and ne
   for (const entry of initialState(3).entries) ahead.apply(entry);
   const flags = { prevKv: false, ignoreValue: false, ignoreLease: false };
   const put: Command = { type: 'put', key, value: key, lease: 0n, ...flags };
-  for (const entry of [empty(2, 2), commandEntry(3, 2, grant, 3n, 1), commandEntry(4, 2, put, 3n, 2)])
+  for (const entry of [empty(2, 2), commandEntry(3, 2, grant, 3n, 1), commandEntry(4, 2, put, 3n, 2)]) {
     ahead.apply(entry);
+  }
   const backend = new FakeBackend();
   backend.write(ahead.takeBackendBatch() as BackendBatch);
   const meta = { index: 4, term: 2, configuration: voters(3) };

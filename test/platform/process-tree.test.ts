@@ -81,8 +81,9 @@ test('a session that the command creates between scans belongs to the tree', () 
 });
 
 test('ps, as used on macOS, finds a detached process by its environment', async (ctx) => {
-  if (process.platform === 'win32' || !existsSync('/bin/ps') || realpathSync('/bin/ps').endsWith('busybox'))
+  if (process.platform === 'win32' || !existsSync('/bin/ps') || realpathSync('/bin/ps').endsWith('busybox')) {
     ctx.skip('needs the ps of macOS, BSD or procps');
+  }
   const name = randomUUID();
   const options = { detached: true, env: { ...process.env, TREE: name } };
   const child = spawn(process.execPath, ['-e', 'console.log(); process.stdin.resume()'], options);

@@ -224,8 +224,9 @@ describe('election', () => {
     member.receive({ type: 'preVoteReply', from: 2n, to: 1n, term: 9, granted: true });
     member.receive({ type: 'preVoteReply', from: 3n, to: 1n, term: 9, granted: true });
     expect(member.raft.role).toBe('preCandidate');
-    for (const from of [2n, 3n] as const)
+    for (const from of [2n, 3n] as const) {
       member.receive({ type: 'preVoteReply', from, to: 1n, term: 2, granted: true });
+    }
     expect(member.raft.role).toBe('candidate');
     member.receive({ type: 'voteReply', from: 2n, to: 1n, term: 2, granted: true });
     member.receive({ type: 'voteReply', from: 2n, to: 1n, term: 2, granted: true });

@@ -179,8 +179,9 @@ describe('validate', () => {
           for (const [index, term] of committed) {
             if (index > member.raft.base.index) expect(member.raft.termAt(index)).toBe(term);
           }
-          for (let i = member.raft.base.index + 1; i <= member.raft.commit; i++)
+          for (let i = member.raft.base.index + 1; i <= member.raft.commit; i++) {
             committed.set(i, member.raft.termAt(i));
+          }
         }
       }),
       { numRuns: Number(process.env['FUZZ_RUNS'] ?? 500) },

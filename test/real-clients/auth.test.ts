@@ -22,8 +22,9 @@ const commandLines = userLines
   .map(({ text }) => text.replace('etcdctl ', ''));
 
 beforeAll(async () => {
-  if (referenceEtcd !== undefined)
+  if (referenceEtcd !== undefined) {
     targets = await Promise.all([startLeasehold({ members: 1, flags: fastBcrypt }), startEtcd(fastBcrypt, 1)]);
+  }
 });
 afterAll(async () => {
   await Promise.all(targets.map((target) => target.stop()));
@@ -135,8 +136,9 @@ describe('random calls', { tags: ['etcd'] }, () => {
       const user = prng.pick(['root', 'root', 'u1', 'u2', 'u3']);
       const status = await both((client) => client.call(auth('AuthStatus'), {}), `${i} status`);
       // Log in each time, because token lifetimes differ: in leasehold, a token survives unrelated changes, but not a password change.
-      if ((status.body as { enabled?: boolean }).enabled === true)
+      if ((status.body as { enabled?: boolean }).enabled === true) {
         await both((client) => client.login(user, 'p'), `${i} ${user}`);
+      }
       const [path, message] = prng.pick(generators)();
       const reply = await both(
         (client) => client.call(path, message, user),

@@ -311,8 +311,9 @@ test('locks: holding, waiting and releasing', async () => {
     for (
       let tries = 0;
       (await runner.run('get mutex --prefix --keys-only')).out.trim().split('\n\n').length < 2 && tries < 100;
-    )
+    ) {
       tries++;
+    }
     const before = waiter.out;
     const held = await holder.interrupt();
     const { out, code } = await waiter.ended;

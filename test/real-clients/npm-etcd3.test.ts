@@ -133,8 +133,9 @@ const scenarios: Readonly<Record<string, { readonly run: Scenario; readonly expe
       await client.put('w/end').value('x');
       const replayed = await client.watch().prefix('w/').startRevision(first.header.revision).create();
       replayed.on('put', logTo('replayed')).on('delete', logTo('replayed'));
-      for (let tries = 0; tries < 200 && !(log['live']?.length === 4 && log['replayed']?.length === 5); tries++)
+      for (let tries = 0; tries < 200 && !(log['live']?.length === 4 && log['replayed']?.length === 5); tries++) {
         await pause(25);
+      }
       for (const [name, lines] of Object.entries(log)) record(`${name}: ${lines.join(', ')}`);
       await live.cancel();
       await client.put('w/late').value('x');
@@ -230,8 +231,9 @@ const scenarios: Readonly<Record<string, { readonly run: Scenario; readonly expe
         ['r/b', '1'],
         ['r/a', '3'],
         ['r/c', '2'],
-      ] as const)
+      ] as const) {
         await client.put(key).value(value);
+      }
       record((await client.getAll().prefix('r/').sort('Value', 'Descend').keys()).join(' '));
       record((await client.getAll().prefix('r/').sort('Mod', 'Ascend').limit(2).keys()).join(' '));
       record(`${await client.getAll().prefix('r/').count()}, ${await client.get('r/none').exists()}`);

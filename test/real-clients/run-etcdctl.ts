@@ -54,8 +54,9 @@ export class RunningCommand {
     const endMs = performance.now() + timeoutMs;
     const matches = (): boolean => (typeof text === 'string' ? this.out.includes(text) : text.test(this.out));
     while (!matches()) {
-      if (performance.now() > endMs)
+      if (performance.now() > endMs) {
         throw new Error(`timed out waiting for ${String(text)} in:\n${this.out}${this.#err}`);
+      }
       await new Promise((resolve) => setTimeout(resolve, 10));
     }
   }

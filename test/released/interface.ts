@@ -79,9 +79,11 @@ async function describeLeasectl(checkout: string) {
 
 function describeProtocol(checkout: string) {
   const root = new protobuf.Root();
-  for (const file of readdirSync(join(checkout, 'proto'), { recursive: true, encoding: 'utf8' }))
-    if (file.endsWith('.proto') && !file.startsWith('google'))
+  for (const file of readdirSync(join(checkout, 'proto'), { recursive: true, encoding: 'utf8' })) {
+    if (file.endsWith('.proto') && !file.startsWith('google')) {
       protobuf.parse(readFileSync(join(checkout, 'proto', file), 'utf8'), root, { keepCase: true });
+    }
+  }
   return describeNamespace(root);
 }
 

@@ -75,13 +75,15 @@ function checksOf(checker: ts.TypeChecker, name: string, symbol: ts.Symbol, prin
       const released = print(checker.getTypeOfSymbol(member));
       return [name.endsWith('Options') ? `Assignable<${released}, ${now}>` : `Assignable<${now}, ${released}>`, now];
     });
-  if (!(symbol.flags & ts.SymbolFlags.Type))
+  if (!(symbol.flags & ts.SymbolFlags.Type)) {
     return [[`Assignable<typeof ${name}, ${print(checker.getTypeOfSymbol(symbol))}>`, `typeof ${name}`]];
+  }
   const type = checker.getDeclaredTypeOfSymbol(symbol);
   const parameters = symbol.declarations?.[0].typeParameters;
   const self = parameters === undefined ? name : `${name}<${parameters.map(() => 'any')}>`;
-  if (symbol.flags & ts.SymbolFlags.TypeAlias)
+  if (symbol.flags & ts.SymbolFlags.TypeAlias) {
     return [[`Assignable<${print(type, ts.TypeFormatFlags.InTypeAlias)}, ${self}>`, self]];
+  }
   const statics =
     symbol.flags & ts.SymbolFlags.Class ? membersOf(`(typeof ${name})`, checker.getTypeOfSymbol(symbol)) : [];
   return [[self], ...membersOf(self, type), ...statics];

@@ -58,12 +58,13 @@ test.concurrent.each(['moved', 'killed', 'stopped'])(
   async (fault) => {
     const groups = await runScenario({ target: 'leasehold', fault, ttlSeconds: 2, renewedLeases: 20 });
     expect(groups).toHaveLength(fault === 'killed' ? 2 : 1);
-    for (const { lateSeconds, early, unexpired } of groups)
+    for (const { lateSeconds, early, unexpired } of groups) {
       expect({ count: lateSeconds.length, early, unexpired }).toEqual({
         count: 10,
         early: 0,
         unexpired: 0,
       });
+    }
   },
 );
 

@@ -71,10 +71,11 @@ describe('the reference etcd', () => {
     expect(errorFor({ PATH: join(folder, 'empty') })).toBe(
       `etcd 3.7 is built with Go 1.26 or newer, and there is no \`go\` on the PATH: ${remedy}`,
     );
-    for (const old of ['1.25.9', '0.99'])
+    for (const old of ['1.25.9', '0.99']) {
       expect(errorFor(withGo(old))).toBe(
         `etcd 3.7 is built with Go 1.26 or newer, and the one on the PATH is ${old}: ${remedy}`,
       );
+    }
     expect(existsSync(cache)).toBe(false);
   });
 

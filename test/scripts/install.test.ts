@@ -175,8 +175,9 @@ describe.skipIf(gitMissing !== undefined)('the quick start', () => {
 
   test('npm install from git produces a complete package', { timeout }, async (context) => {
     const { code, output } = await runShell(block('CLONE=', 'docs/develop/client.md'), clone);
-    if (code !== 0 && /E(?:NOTFOUND|AI_AGAIN|CONNREFUSED|TIMEDOUT)/.test(output))
+    if (code !== 0 && /E(?:NOTFOUND|AI_AGAIN|CONNREFUSED|TIMEDOUT)/.test(output)) {
       context.skip('the npm registry is unreachable');
+    }
     expect(code, output).toBe(0);
     expect(output.trimEnd().endsWith(versions), output).toBe(true);
     await expectWorkingPackage(join(home, 'my-service'));

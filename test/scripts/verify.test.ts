@@ -39,8 +39,9 @@ test('selects parts by name or group, and rejects other names', () => {
 
 test('the sample depends on the seed alone', () => {
   expect(sampleParts(1, 2)).toEqual(sampleParts(1, 2));
-  for (const name of ['mutants', 'matrix'])
+  for (const name of ['mutants', 'matrix']) {
     expect(selectParts(sampleParts(1, 2), [name])).not.toEqual(selectParts(sampleParts(2, 2), [name]));
+  }
 });
 
 test('every part runs a script that exists', () => {

@@ -50,8 +50,9 @@ it.each([
 describe('lanes', () => {
   it('isolates files that mock or measure their process, or start clusters', () => {
     expect(laneOf('test/storage/a.test.ts', 'await vi.waitFor(done);')).toBe('shared');
-    for (const text of ["vi.spyOn(space, 'measure')", 'process.memoryUsage()', "import './suspend.ts';"])
+    for (const text of ["vi.spyOn(space, 'measure')", 'process.memoryUsage()', "import './suspend.ts';"]) {
       expect(laneOf('test/storage/a.test.ts', text)).toBe('isolated');
+    }
     expect(laneOf('test/cluster/a.test.ts', '')).toBe('isolated');
     expect(laneOf('test/sim/a.test.ts', "process.env['SEED']")).toBe('deterministic');
   });

@@ -28,8 +28,9 @@ test('each change is logged once with the member’s URLs, and lists from before
     list(6, [1n, 3n]),
     list(7, [1n, 3n], [], 'k'),
     list(8, [3n], [], 'k'),
-  ])
+  ]) {
     tracker.applied(encodeMembership(next));
+  }
   expect(persisted).toHaveLength(6);
   expect(lines).toEqual([
     'added a member http://h3:1',

@@ -38,8 +38,9 @@ export function awaitLeader(sim: Simulation, core: readonly SimMember[]): void {
       ({ node }) => node?.raft.role === 'leader' && node.raft.term === term && node.raft.ownTermCommitted,
     );
   };
-  if (!sim.runUntil(hasLeader, electionTimeoutsMax * sim.electionTimeoutMs))
+  if (!sim.runUntil(hasLeader, electionTimeoutsMax * sim.electionTimeoutMs)) {
     throw new Violation('V1', `no leader of the core within ${electionTimeoutsMax} election timeouts`);
+  }
 }
 
 /** The members that must respond from `fromMs` on. `boots` maps each member's index to its boot. */
@@ -63,11 +64,12 @@ export function checkCallsServed({ clients, members }: Simulation, { fromMs, boo
     const member = members[index];
     if (sentMs < fromMs || receivedMs === undefined || member?.boot !== boots.get(index) || !member?.up) continue;
     const timedOut = result === undefined || (result.type === 'unavailable' && result.reason === 'timedOut');
-    if (outcome === 'unknown' && timedOut)
+    if (outcome === 'unknown' && timedOut) {
       throw new Violation(
         'V1',
         `${member.name}, although healthy, left call #${number} of ${sentMs}, a ${call.type}, unanswered`,
       );
+    }
   }
 }
 
@@ -92,9 +94,11 @@ export function awaitConvergence(sim: Simulation, core: readonly SimMember[]): v
  * than that.
  */
 export function checkCorruptionRepaired(core: readonly SimMember[]): void {
-  for (const { name, isMemoryCorrupt, isUnrecoverable } of core)
-    if (isMemoryCorrupt && !isUnrecoverable)
+  for (const { name, isMemoryCorrupt, isUnrecoverable } of core) {
+    if (isMemoryCorrupt && !isUnrecoverable) {
       throw new Violation('D6', `${name} still has a state that differs from the others'`);
+    }
+  }
 }
 
 /** W11: the maximum delay between applying an event and delivering it to a watcher. */
@@ -141,11 +145,12 @@ export function checkLogsTruncated(
     if (node === undefined || before === undefined) continue;
     const { backendIndex, raft } = node.status();
     const baseIndexMin = before - schedule.noise.logTailEntriesMax;
-    if (backendIndex > before && raft.base.index < baseIndexMin)
+    if (backendIndex > before && raft.base.index < baseIndexMin) {
       throw new Violation(
         'V6',
         `${name} keeps its log from ${raft.base.index} on, its backend was at ${before} long ago`,
       );
+    }
   }
 }
 
@@ -160,19 +165,24 @@ export function checkQuiescent(sim: Simulation, core: readonly SimMember[]): voi
     if (waits > 0) throw new Violation('V3', `${waits} clients wait in a queue at ${name} for ever`);
     if (pendingReplies > 0) throw new Violation('V3', `${name} never responded to ${pendingReplies} calls`);
     if (node.status().waiting > 0) throw new Violation('V6', `${name} still holds ${node.status().waiting} requests`);
-    if (node.watchHub.count > watching)
+    if (node.watchHub.count > watching) {
       throw new Violation('V6', `${name} keeps ${node.watchHub.count} of ${watching} watchers`);
+    }
     const { position } = node.machine.compaction;
-    if (position !== undefined)
+    if (position !== undefined) {
       throw new Violation('V6', `${name} retains compacted versions, from ${position.revision} on`);
+    }
     const { pendingMessages, invalidMessages, lastInvalidReason, uncommittedBytes } = node.raft.status();
     // A write and an expiry may still be in flight.
-    if (pendingMessages > 64 || uncommittedBytes > 64 * 1024)
+    if (pendingMessages > 64 || uncommittedBytes > 64 * 1024) {
       throw new Violation('V6', `${name} holds ${pendingMessages} messages`);
+    }
     // A member that lost an acknowledged group legitimately rejects messages that refer to it.
-    if (invalidMessages > 0 && !sim.faults.counts.has('walFlipLast'))
+    if (invalidMessages > 0 && !sim.faults.counts.has('walFlipLast')) {
       throw new Violation('R1', `${name} rejected an invalid peer message: ${lastInvalidReason}`);
-    if (disks.wal.sizeBytes > walBytesMax)
+    }
+    if (disks.wal.sizeBytes > walBytesMax) {
       throw new Violation('V6', `the log of ${name} has ${disks.wal.sizeBytes} bytes`);
+    }
   }
 }

@@ -214,12 +214,15 @@ export class Simulation {
     this.newestRevision = Math.max(this.newestRevision, member.node?.machine.revision ?? 0);
     if (entry.index > this.appliedIndex) {
       this.appliedIndex = entry.index;
-      for (const { command, outcome } of commands)
-        if (command.type === 'expire' && outcome.ok && outcome.result.type === 'done')
+      for (const { command, outcome } of commands) {
+        if (command.type === 'expire' && outcome.ok && outcome.result.type === 'done') {
           this.expiries += outcome.result.touched;
+        }
+      }
     }
-    if (this.trace !== undefined)
+    if (this.trace !== undefined) {
       this.trace(member.index, `applies ${entry.index}/${entry.term} ${commands.map(({ command }) => command.type)}`);
+    }
     this.observer.applied(entry, commands, member);
   }
 

@@ -59,16 +59,18 @@ describe('an active alarm', () => {
     const payload = packCommands([
       encodeCommand({ origin: { member: 1n, boot: 1, seq: 1 }, command: alarm('deactivate', 9n) }),
     ]);
-    for (const machine of [driver.machine, restored])
+    for (const machine of [driver.machine, restored]) {
       machine.apply({ index: machine.appliedIndex + 1, term: machine.appliedTerm, kind: 'commands', payload });
+    }
     expect(restored.digest()).toBe(driver.machine.digest());
   });
 
   it('NOSPACE on any member rejects growth before other checks, and allows everything else', () => {
     const driver = setUp();
     driver.do(alarm('activate', 9n));
-    for (const [command, noSpace] of writes)
+    for (const [command, noSpace] of writes) {
       expect(summarize(driver.do(command)), JSON.stringify(command.type)).toBe(noSpace);
+    }
     expect(driver.machine.leases()).toEqual([]);
     driver.do(alarm('deactivate', 9n));
     expect(summarize(driver.do(put('d', 'x')))).toBe('put');
@@ -102,8 +104,9 @@ describe('an active alarm', () => {
 
   it('is rejected beyond alarmsMax', () => {
     const driver = new MachineDriver(new StateMachine());
-    for (let member = 1n; member <= BigInt(alarmsMax); member++)
+    for (let member = 1n; member <= BigInt(alarmsMax); member++) {
       expect(summarize(driver.do(alarm('activate', member, 'corrupt')))).toBe('done');
+    }
     expect(summarize(driver.do(alarm('activate', 1_000n)))).toBe('tooManyAlarms');
     expect(summarize(driver.do(alarm('activate', 1n, 'corrupt')))).toBe('done');
     driver.do(alarm('deactivate', 1n, 'corrupt'));

@@ -168,10 +168,11 @@ describe('expire', () => {
       driver.do({ type: 'checkpoint', term: 1, leases: [{ ...stamped(1n), remainingMs: 5 }] });
       driver.term = 3;
       const before = machine.digest();
-      for (const term of [2, 4])
+      for (const term of [2, 4]) {
         expect(rejection(driver.do({ type, term, leases: [{ ...stamped(1n), remainingMs: 7 }] } as Command))).toBe(
           'wrongTerm',
         );
+      }
       expect(machine.digest()).toBe(before);
     },
   );

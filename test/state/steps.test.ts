@@ -47,8 +47,9 @@ class Store {
       return { type: 'compact', revision: prng.between(Math.max(2, compactRevision + 1), revision) };
     }
     if (prng.below(8) === 0) return { type: 'sweep', revision: this.machine.revision + 1, sub: 0 };
-    if (prng.below(5) === 0)
+    if (prng.below(5) === 0) {
       return { type: 'deleteRange', key, rangeEnd: bytes(`k${prng.below(30)}`), prevKv: prng.below(2) === 0 };
+    }
     const value = bytes(`v${prng.below(1_000)}`);
     const lease = prng.below(3) === 0 ? 7n : 0n;
     return { type: 'put', key, value, lease, prevKv: false, ignoreValue: false, ignoreLease: false };
@@ -155,7 +156,7 @@ test.each([
 
 test('K4: a partly applied command is invisible to reads', () => {
   const store = new Store(1n);
-  for (let i = 0; i < 20; i++)
+  for (let i = 0; i < 20; i++) {
     store.apply({
       type: 'put',
       key: bytes(`k${i}`),
@@ -165,6 +166,7 @@ test('K4: a partly applied command is invisible to reads', () => {
       ignoreValue: false,
       ignoreLease: false,
     });
+  }
   const { machine } = store;
   const all = defaultRange(bytes('k'), bytes('l'));
   for (const command of [
@@ -231,8 +233,9 @@ test('each join or leave costs one binary search, even if thousands join in one 
   const compare = vi.spyOn(machine.lessor.keys, 'compare');
   const count = 4_000;
   store.apply({ type: 'txn', compares: [], success: puts(100, count), failure: [] });
-  for (let at = count; at > 0; at--)
+  for (let at = count; at > 0; at--) {
     store.apply({ type: 'deleteRange', key: bytes(`q/${10_099 + at}`), rangeEnd: bytes(''), prevKv: false });
+  }
   expect(machine.range(first)).toMatchObject({ count: 100, kvs: [{ key: bytes('q/10000') }] });
   expect(compare.mock.calls.length).toBeLessThan(100 * count);
 });

@@ -129,8 +129,9 @@ describe('boot', () => {
   test('removes and logs other generations, and keeps unknown directories', async () => {
     const paths = await freshMember();
     await run(paths, { upTo: 5, backendEvery: 5 });
-    for (const name of ['gen-2', 'gen-7', 'gen-x', 'notes'])
+    for (const name of ['gen-2', 'gen-7', 'gen-x', 'notes']) {
       await mkdir(join(paths.member, name, 'image'), { recursive: true });
+    }
     const lines: string[] = [];
     const booted = await boot(paths, { notice: (line) => void lines.push(line) });
     expect((await readdir(paths.member)).sort()).toEqual([

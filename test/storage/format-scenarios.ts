@@ -39,8 +39,9 @@ export async function newerBackendIsPreserved(): Promise<void> {
       );
       const changed = JSON.stringify(await hashFiles(paths.member)) !== JSON.stringify(before);
       if (changed) throw new Error(`S7: start ${start} changed the data of a later program`);
-      if (!(rejection instanceof DataDirError && rejection.kind === 'format'))
+      if (!(rejection instanceof DataDirError && rejection.kind === 'format')) {
         throw new Error(`S7: start ${start} took a later format for something else: ${rejection}`);
+      }
     }
   });
 }
@@ -61,8 +62,9 @@ export async function formatIsRaisedFirst(): Promise<void> {
     await storage.close();
     const { dataFormat } = await readIdentity(memberPaths(paths.member).identity);
     const meta = await peekMeta(backend);
-    if (dataFormat === 1 && !(meta?.type === 'meta' && meta.format === 2))
+    if (dataFormat === 1 && !(meta?.type === 'meta' && meta.format === 2)) {
       throw new Error('D5: the backend was written in a format that IDENTITY does not name yet');
+    }
   });
 }
 

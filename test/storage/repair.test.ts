@@ -253,8 +253,9 @@ describe('a running member', { tags: ['slow', 'posix'] }, () => {
     const measure = vi.spyOn(space, 'measureSpace').mockResolvedValue({ freeBytes: 2 ** 26, reserveBytes: 2 ** 26 });
     onTestFinished(() => measure.mockRestore());
     await expect(member.repair.run()).rejects.toThrow('not enough disk space; free another 33 MiB');
-    for (let i = 0; i < 6; i++)
+    for (let i = 0; i < 6; i++) {
       await member.write().then(() => member.storage.dropLogUpTo(member.machine.appliedIndex));
+    }
     expect(readdirSync(memberGeneration(member.paths).log)).toContain('000000000003.wal');
     const source = await member.repair.openSnapshot();
     const records = [];

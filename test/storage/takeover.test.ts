@@ -56,8 +56,9 @@ test('late writes by a process on another host do not reach the WAL', async () =
   const theirs = await Promise.all((await segmentPaths(paths)).map((path) => open(path, 'r+')));
   expect(theirs).toHaveLength(2);
   const { storage } = await boot(paths);
-  for (let index = 2; index <= 20; index++)
+  for (let index = 2; index <= 20; index++) {
     await writeLog(storage, { hardState: undefined, entries: [entryAt(index)] });
+  }
   await storage.close();
   for (const file of theirs) {
     await file.write(Buffer.alloc(4096, 'late'), 0, 4096, 4096);
@@ -152,8 +153,9 @@ test('a write that fails on a file removed by the new owner reports the takeover
   const { storage, identity } = await boot(paths, { walProvider: fsWalProvider({ segmentBytes, calls }) });
   takeOver = () => writeIdentity(memberPaths(paths.member).identity, nextBoot(identity));
   const fill = async (): Promise<void> => {
-    for (let index = 2; index < 40; index++)
+    for (let index = 2; index < 40; index++) {
       await writeLog(storage, { hardState: undefined, entries: [entryAt(index)] });
+    }
   };
   await expect(fill()).rejects.toThrow('another process has taken');
   await storage.close();

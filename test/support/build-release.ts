@@ -79,8 +79,9 @@ function checkHistory(): string | undefined {
   for (const { release, commit } of oldReleases) {
     const result = spawnSync('git', ['cat-file', '-e', `${commit}^{commit}`], { cwd: root, encoding: 'utf8' });
     if (result.error !== undefined) return `git cannot be started (${result.error.message})`;
-    if (result.status !== 0)
+    if (result.status !== 0) {
       return `the history here does not have ${release} (${result.stderr.trim().split('\n')[0]})`;
+    }
   }
   return undefined;
 }

@@ -6,10 +6,12 @@ afterAll(removeTempDirs);
 
 // The user's settings must not reach the programs under test. Only npm keeps its proxy: gRPC clients would use it for loopback too.
 for (const [name, value] of Object.entries(process.env)) {
-  if (/^https?_proxy$/i.test(name))
+  if (/^https?_proxy$/i.test(name)) {
     process.env[/^https/i.test(name) ? 'npm_config_https_proxy' : 'npm_config_proxy'] ??= value;
-  if (/^(ETCD|ETCDCTL|LEASEHOLD|LEASECTL)_/.test(name) || /^(https?|grpc|all)_proxy$/i.test(name))
+  }
+  if (/^(ETCD|ETCDCTL|LEASEHOLD|LEASECTL)_/.test(name) || /^(https?|grpc|all)_proxy$/i.test(name)) {
     delete process.env[name];
+  }
 }
 
 /** A fast path for equal byte arrays, which vitest would compare property by property. Other values fall through to vitest. */

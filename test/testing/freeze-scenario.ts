@@ -39,10 +39,12 @@ async function checkLeaseDuringFreeze(cluster: TestCluster, beforeMs: number, re
   } else await cluster.killLeader();
   while ((await client.count('k')) > 0) await cluster.advance(50);
   const livedMs = nowMs() - frozenMs;
-  if (livedMs < freezeMs + remainingMs - 100)
+  if (livedMs < freezeMs + remainingMs - 100) {
     fail('L17', `a lease had ${remainingMs} ms left, and lived ${livedMs} ms from the freeze on`);
-  if (livedMs > freezeMs + remainingMs + leaderlessMs + (restartAll ? unrecordedMs : 0))
+  }
+  if (livedMs > freezeMs + remainingMs + leaderlessMs + (restartAll ? unrecordedMs : 0)) {
     fail('L17', `a freeze of ${freezeMs} ms kept a lease for ${livedMs} ms`);
+  }
 }
 
 function checkExpireAfterFreeze(): void {

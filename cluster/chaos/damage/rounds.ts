@@ -42,8 +42,9 @@ export async function runDamage(options: DamageOptions): Promise<DamageReport> {
     const run = new DamageRun(cluster, options);
     for (let round = 1; round <= options.rounds + options.kills; round++) await run.round(round);
     const { tableCrashes, damagedTables } = run.report;
-    if (tableCrashes > 1 + damagedTables / 4)
+    if (tableCrashes > 1 + damagedTables / 4) {
       throw new Error(`${tableCrashes} of ${damagedTables} damaged tables ended a member before a scrub found them`);
+    }
     return run.report;
   } finally {
     await cluster.stop();

@@ -56,8 +56,9 @@ export class Traffic {
     await withRetries(() => checkPuts(this.#client, batch, this.#violations));
     const missed = (): string[] => batch.acknowledged.filter((key) => !this.#watched.has(key));
     for (const endMs = nowMs() + 10_000; missed().length > 0 && nowMs() < endMs; ) await pause(50);
-    if (missed().length > 0)
+    if (missed().length > 0) {
       this.#violations.push(`W3: the watch missed ${missed().length} puts, such as ${missed()[0]}`);
+    }
     for (const key of batch.acknowledged) this.#watched.delete(key);
   }
 

@@ -50,8 +50,9 @@ export async function runSoak(options: SoakOptions): Promise<SoakReport> {
   let cluster: DynamicCluster | undefined;
   const clean = (): void => {
     for (const member of cluster?.allMembers ?? []) member.signal('SIGKILL');
-    for (const path of [directory, cluster?.initial.directory ?? directory])
+    for (const path of [directory, cluster?.initial.directory ?? directory]) {
       rmSync(path, { recursive: true, force: true, maxRetries: 3 });
+    }
   };
   process.once('exit', clean);
   try {

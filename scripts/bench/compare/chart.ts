@@ -52,8 +52,9 @@ export function renderChart(results: readonly Comparison[], idle: readonly IdleU
   for (const [index, { name, bars }] of rows.entries()) {
     const middle = top + index * rowHeight + barHeight;
     parts.push(text(labelWidth - 12, middle + 5, name, 'end'));
-    for (const [n, { ratio, colour }] of bars.entries())
+    for (const [n, { ratio, colour }] of bars.entries()) {
       parts.push(bar(middle + (n - bars.length / 2) * (barHeight + 2), ratio, colour, x));
+    }
   }
   const title = `<title>leasehold and ${etcd} side by side</title>`;
   const font = 'font-family="system-ui, sans-serif" font-size="13"';

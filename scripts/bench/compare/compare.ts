@@ -34,8 +34,9 @@ export async function compare({ workloads, prepare }: Suite, options: Options): 
     for (const cluster of clusters) await prepare(cluster);
     const idle = names.includes('idle') ? await Promise.all(clusters.map(measureIdle)) : [];
     const results: Comparison[] = [];
-    for (const [name, workload] of Object.entries(workloads))
+    for (const [name, workload] of Object.entries(workloads)) {
       if (names.includes(name)) results.push(await alternate(name, workload, clusters, workload.rounds ?? rounds));
+    }
     if (svg !== '') writeFileSync(svg, renderChart(results, idle, etcd));
     const tables = idle.length > 0 ? [idleTable(idle)] : [];
     if (results.length > 0) tables.push(comparisonTable(results, targets));

@@ -34,8 +34,9 @@ export const roundTrips: Benchmark = {
     const { targets } = prepareTargets(target);
     const rows = new Map<string, number[]>();
     await withFreshClusters(targets, { delayMs: delay }, async (clusters) => {
-      for (const cluster of clusters)
+      for (const cluster of clusters) {
         for (const [name, ms] of await measure(cluster, millis)) rows.set(name, [...(rows.get(name) ?? []), ms]);
+      }
     });
     return table(
       [`Round trip of ${2 * delay} ms`, ...targets.map((name) => `${name}, p50 ms`)],
@@ -50,9 +51,11 @@ async function measure(cluster: Cluster, durationMs: number): Promise<ReadonlyMa
   const follower = cluster.endpoints.find((endpoint) => endpoint !== leader) as string;
   await withConnection(leader, (connection) => connection.call('leaseGrant', { TTL: ttlSeconds, ID: leaseId }));
   const results = new Map<string, number>();
-  for (const [name, operation] of Object.entries(operations))
-    for (const [role, endpoint] of Object.entries({ leader, follower }))
+  for (const [name, operation] of Object.entries(operations)) {
+    for (const [role, endpoint] of Object.entries({ leader, follower })) {
       results.set(`${name}, ${role}`, await medianLatency(endpoint, operation, durationMs));
+    }
+  }
   for (const [role, endpoint] of Object.entries({ leader, follower })) {
     const reads = medianLatency(endpoint, read, durationMs);
     const [ms] = await Promise.all([reads, writeSteadily(follower, durationMs)]);

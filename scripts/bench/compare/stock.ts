@@ -61,8 +61,9 @@ export const stock: Benchmark = {
 
 /** Puts the key to read. With TLS, it also enables authentication. */
 async function prepare(cluster: Cluster): Promise<void> {
-  for (const command of [['put', 'foo', 'bar'], ...(cluster.certificate ? enableAuth : [])])
+  for (const command of [['put', 'foo', 'bar'], ...(cluster.certificate ? enableAuth : [])]) {
     await promisify(execFile)(process.execPath, [leasectl, ...connectionFlags(cluster), ...command]);
+  }
 }
 
 /** The latency runs from one holder's unlock to the next holder's lock. The rate includes a hold time of 5 ms. */

@@ -46,10 +46,12 @@ function secondsToPut(target: Target, busy: number): Promise<number> {
         .call('put', { key: Buffer.from(`${prefix}${puts++ % keys}`), value: Buffer.from('v') })
         .catch(() => false);
     try {
-      for (let n = 0; n < keys; n++)
+      for (let n = 0; n < keys; n++) {
         await until(() => put(connections[0] as Connection), 'a put', putMsMax, putEveryMs);
-      for (let n = 0; n < busy * availableParallelism(); n++)
+      }
+      for (let n = 0; n < busy * availableParallelism(); n++) {
         busyProcesses.push(spawn(process.execPath, ['-e', busyLoop], { stdio: 'ignore' }));
+      }
       await pause(settleMs);
       await Promise.all(members.map((member) => member.stop('SIGKILL')));
       const startMs = performance.now();
@@ -57,10 +59,11 @@ function secondsToPut(target: Target, busy: number): Promise<number> {
       for (const member of members) member.start();
       while (firstPutMs === 0) {
         if (performance.now() - startMs > putMsMax) throw new Error(`no put succeeded within ${putMsMax} ms`);
-        for (const connection of connections)
+        for (const connection of connections) {
           void put(connection).then((succeeded) => {
             if (succeeded && firstPutMs === 0) firstPutMs = performance.now();
           });
+        }
         await pause(putEveryMs);
       }
       return (firstPutMs - startMs) / 1_000;

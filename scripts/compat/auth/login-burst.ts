@@ -16,8 +16,9 @@ export interface LoginBurst {
 export async function loginBurst(admin: Admin, count: number): Promise<LoginBurst> {
   const token = await admin.login('root');
   const names = Array.from({ length: count }, (_, i) => `service-${i}`);
-  for (let i = 0; i < count; i += 8)
+  for (let i = 0; i < count; i += 8) {
     await Promise.all(names.slice(i, i + 8).map((name) => admin.post('auth/user/add', { name, password }, token)));
+  }
   const { ID } = await admin.post('lease/grant', { TTL: 60 }, token);
   const stream = new Probe('/etcdserverpb.Lease/LeaseKeepAlive', {
     transport: 'gRPC',

@@ -184,8 +184,9 @@ class PatroniServer {
     const { python, env, user } = this.#tools;
     const options = { env: { ...env, HOME: this.#folder }, cwd: this.#folder, ...user, stdio: 'pipe' } as const;
     const child = killOnExit(spawn(python, ['-m', 'patroni', 'patroni.yml'], options));
-    for (const stream of [child.stdout, child.stderr])
+    for (const stream of [child.stdout, child.stderr]) {
       stream.on('data', (chunk: Buffer) => log(`${this.name} ${chunk}`));
+    }
     child.on('error', (error) => log(`${this.name} ${error.message}\n`));
     this.#process = child;
   }

@@ -57,10 +57,11 @@ export async function checkProxy(url: string, cluster: Cluster, log: Log): Promi
       assert.rejects(output([...anonymous, `${url}/health`])),
     );
     await setup.checks.check('a value of 1.2 MB is stored and read', () => checkLargeValue(setup.connect()));
-    for (const version of ['--http1.1', '--http2'])
+    for (const version of ['--http1.1', '--http2']) {
       await setup.checks.check(`curl ${version}: a watch sees a leased key expire`, () =>
         checkJsonLease(setup, version),
       );
+    }
     await checkFailover(setup);
     return setup.checks.all;
   } catch (error) {

@@ -123,14 +123,16 @@ export class Admission {
   #sample(intervalMs: number): void {
     // The connections of one user are ranked together. Without a user, each connection is ranked alone.
     const groups: Client[][] = [];
-    for (const [user, userClients] of this.#clients)
+    for (const [user, userClients] of this.#clients) {
       if (user !== '') groups.push([...userClients.values()]);
       else for (const client of userClients.values()) groups.push([client]);
+    }
     this.#metrics.recordSample(heaviestClients(groups, intervalMs));
     for (const [user, userClients] of this.#clients) {
-      for (const [connection, client] of userClients)
+      for (const [connection, client] of userClients) {
         if (client.isIdle) userClients.delete(connection);
         else client.resetActivity();
+      }
       if (userClients.size === 0) this.#clients.delete(user);
     }
     if (groups.length > 0) this.#scheduleSample();

@@ -212,11 +212,12 @@ export class FairQueue {
     this.#iterationUs = 0;
     const nowMs = this.#options.clock.nowMs();
     this.#fillWindow(nowMs);
-    for (const flow of this.#drained.splice(0))
+    for (const flow of this.#drained.splice(0)) {
       while (flow.waiting.first !== undefined && this.#mayBypass(flow.waiting.first)) {
         const ticket = this.#dequeue(flow, nowMs);
         this.#start(ticket, nowMs - ticket.queuedAtMs);
       }
+    }
   }
 
   #fillWindow(nowMs: number): void {
@@ -248,8 +249,10 @@ export class FairQueue {
     this.#stalledMs = isApplying() ? 0 : this.#stalledMs + stallCheckMs;
     if (this.#stalledMs < stallTimeoutMs) return;
     const nowMs = clock.nowMs();
-    for (const flow of this.#backlogged.toArray())
-      while (nowMs - (flow.waiting.first?.queuedAtMs ?? nowMs) >= stallTimeoutMs)
+    for (const flow of this.#backlogged.toArray()) {
+      while (nowMs - (flow.waiting.first?.queuedAtMs ?? nowMs) >= stallTimeoutMs) {
         this.#dequeue(flow, nowMs).task.timedOut?.();
+      }
+    }
   }
 }

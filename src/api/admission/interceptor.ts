@@ -90,8 +90,9 @@ function holdRequest(client: Client, ctx: CallContext, bytes: number, methodName
   const isWatch = watchMethods.includes(methodName);
   const resource = isWatch ? 'watchers' : 'request_bytes';
   const weight = isWatch ? watcherWeight(bytes) : requestWeight(bytes);
-  if (!client.tryReserve(resource, weight))
+  if (!client.tryReserve(resource, weight)) {
     throw isWatch ? unknownError(rpcError('tooManyWatchers')) : rpcError('tooManyRequests');
+  }
   onCallEnd(ctx, () => client.release(resource, weight));
 }
 

@@ -94,8 +94,9 @@ export class Jwt {
 
   /** Identifies the key without revealing it. */
   #fingerprint(tokenKey: Uint8Array): string {
-    if (tokenKey !== this.#tokenKey)
+    if (tokenKey !== this.#tokenKey) {
       this.#keyFingerprint = createHmac('sha256', tokenKey).update('by').digest('base64url').slice(0, 11);
+    }
     this.#tokenKey = tokenKey;
     return this.#keyFingerprint;
   }
@@ -121,8 +122,9 @@ export async function createSignature({ signMethod, signing }: JwtKeys, text: st
 }
 
 function verifySignature({ signMethod, verifying: key }: JwtKeys, text: string, signature: Buffer): boolean {
-  if (!signMethod.startsWith('HS'))
+  if (!signMethod.startsWith('HS')) {
     return verify(hashAlgorithm(signMethod), Buffer.from(text), { key, ...signOptions(signMethod) }, signature);
+  }
   const expected = computeHmac(signMethod, key, text);
   return expected.length === signature.length && timingSafeEqual(expected, signature);
 }

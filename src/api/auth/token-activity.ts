@@ -56,10 +56,11 @@ export class TokenActivity {
   async merge(request: () => Promise<Uint8Array>): Promise<void> {
     const requestedMs = this.#nowMs();
     const bytes = asBuffer(await request());
-    for (let offset = 0; offset + recordBytes <= bytes.length; offset += recordBytes)
+    for (let offset = 0; offset + recordBytes <= bytes.length; offset += recordBytes) {
       this.record(
         bytes.toString('latin1', offset, offset + tokenIdBytes),
         requestedMs - bytes.readUIntBE(offset + tokenIdBytes, 6),
       );
+    }
   }
 }

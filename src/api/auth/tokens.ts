@@ -105,8 +105,9 @@ export class Tokens {
     const bytes = Buffer.from(token, 'base64url');
     if (bytes.length <= nameOffset) return undefined;
     const [header, name] = [bytes.subarray(0, headerBytes), bytes.subarray(nameOffset)];
-    if (!timingSafeEqual(bytes.subarray(headerBytes, nameOffset), this.#sign(this.#key, header, name)))
+    if (!timingSafeEqual(bytes.subarray(headerBytes, nameOffset), this.#sign(this.#key, header, name))) {
       return undefined;
+    }
     const tag = header.readUInt32BE(idOffset);
     const [, offsetMs = 0] = [...this.#issuers.clockOffsetsMs()].find(([member]) => issuerTag(member) === tag) ?? [];
     return {

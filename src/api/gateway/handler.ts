@@ -103,11 +103,13 @@ async function renderPage(request: HttpRequest, url: URL | undefined, options: G
   if (url === undefined || rest.length > 0) return notFound;
   const isGet = request.method === 'GET';
   const isRead = isGet || request.method === 'HEAD';
-  if (section === 'livez' || section === 'readyz')
+  if (section === 'livez' || section === 'readyz') {
     return isGet ? checkPage(member, section, subpath, url.searchParams) : notAllowed;
+  }
   // Other clients get etcd's response, which some probes expect.
-  if (url.pathname === '/' && isRead && hasConsole === true && request.headers.accept?.includes('text/html'))
+  if (url.pathname === '/' && isRead && hasConsole === true && request.headers.accept?.includes('text/html')) {
     return { status: 302, type: textType, body: '', headers: { Location: '/console' } };
+  }
   if (section === 'console' && hasConsole === true) {
     const urls = member.members().flatMap(({ clientUrls }) => clientUrls);
     return isRead ? ((await serveConsoleAsset(subpath, urls)) ?? notFound) : notAllowed;

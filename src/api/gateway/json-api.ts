@@ -98,13 +98,15 @@ export class JsonApi {
 
   #invoke(method: Exclude<Method, { kind: 'bidi' }> | undefined, call: HttpCall, message: Uint8Array | RpcError): void {
     const { messageBytesMax, onBug } = this.#options;
-    if (message instanceof RpcError) call.reject(message);
-    else if (method === undefined)
+    if (message instanceof RpcError) {
+      call.reject(message);
+    } else if (method === undefined) {
       call.reject(new RpcError('Unimplemented', `The server does not implement the method ${call.route.name}`));
-    else if (message.length > messageBytesMax)
+    } else if (message.length > messageBytesMax) {
       call.reject(new RpcError('ResourceExhausted', `${tooLargeText} (${message.length} vs. ${messageBytesMax})`));
-    else if (method.kind === 'serverStream') method.call(message, call, call);
-    else {
+    } else if (method.kind === 'serverStream') {
+      method.call(message, call, call);
+    } else {
       // A client that is gone must not get a lock.
       if (lockingMethods.test(call.route.name)) call.connections.onClientEnd(call.request, () => call.abort());
       callUnary(method.call, message, call)

@@ -93,9 +93,11 @@ function rejectWatchers(api: Api, error: AuthError, incoming: Incoming, outgoing
   const rejection = { watchId: -1, created: true, canceled: true, cancelReason: goErrorText(error) };
   const message = (bytes: Uint8Array): void => {
     if (wire.WatchRequest.decode(bytes).requestUnion === 'createRequest') {
-      if (api.member.state.authorizer.enabled)
+      if (api.member.state.authorizer.enabled) {
         outgoing.write(wire.WatchResponse.encode({ header: api.headers.now(), ...rejection }));
-      else outgoing.fail(rpcError('usersChanged'));
+      } else {
+        outgoing.fail(rpcError('usersChanged'));
+      }
     }
     // An unauthenticated client gets one request per event loop iteration, and only while it reads its responses.
     incoming.pause();

@@ -107,8 +107,9 @@ const ascii = /^[ -~]*$/;
 export function guardClients(member: Member): Interceptor {
   const check = (name: string, ctx: CallContext, request?: Uint8Array): RpcError | undefined => {
     const version = ctx.metadata.get(clientVersionKey) ?? '';
-    if (member.isLearner && !name.startsWith('/grpc.') && !isServedByLearner(name, request))
+    if (member.isLearner && !name.startsWith('/grpc.') && !isServedByLearner(name, request)) {
       return learnerError(version);
+    }
     // Metadata strings hold one byte per character.
     return version === '' || ascii.test(version) || isUtf8(Buffer.from(version, 'latin1'))
       ? undefined
@@ -218,9 +219,11 @@ export function guardState(member: Member): Interceptor {
     const { users, authorizer } = member.state;
     if (users.settings === settings) return;
     settings = users.settings;
-    for (const { outgoing, ctx } of streams.all())
-      if (!keepAlives.has(ctx) && authorizer.checkCaller(ctx.caller) !== undefined)
+    for (const { outgoing, ctx } of streams.all()) {
+      if (!keepAlives.has(ctx) && authorizer.checkCaller(ctx.caller) !== undefined) {
         outgoing.fail(rpcError('usersChanged'));
+      }
+    }
   };
   member.onSuspended(() =>
     queueMicrotask(() => {

@@ -31,10 +31,12 @@ export async function streamRange(
   const { member, headers } = api;
   checkRange(message);
   const range = toRange(message);
-  if (range.sortOrder !== 'none' && (range.sortOrder !== 'ascend' || range.sortTarget !== 'key'))
+  if (range.sortOrder !== 'none' && (range.sortOrder !== 'ascend' || range.sortTarget !== 'key')) {
     throw rpcError('sortedStream');
-  if (range.minModRevision || range.maxModRevision || range.minCreateRevision || range.maxCreateRevision)
+  }
+  if (range.minModRevision || range.maxModRevision || range.minCreateRevision || range.maxCreateRevision) {
     throw rpcError('filteredStream');
+  }
   const { result, revision } = await whenReadable(member, ctx, message.serializable, () => readRange(api, ctx, range));
   // Stop counting as a large read before sending. The client may wait for its other reads before it consumes this stream, and those would
   // deadlock if they were queued behind the stream.
@@ -52,8 +54,9 @@ export async function streamRange(
     const isLast = to === versions.length;
     const summary = isLast ? { header, more: result.more, count: result.count } : undefined;
     const bytes = await member.scheduler.run('bulk', () => encodeRangeStreamResponse(found, summary), ctx.peer);
-    if (!outgoing.write(bytes) && !(await resolvesWithin(member.clock, outgoing.whenWritable(), responseStallMsMax)))
+    if (!outgoing.write(bytes) && !(await resolvesWithin(member.clock, outgoing.whenWritable(), responseStallMsMax))) {
       throw rpcError('responseStalled');
+    }
     if (isLast || ctx.signal.aborted) return;
     if (bytes.length < targetBytes / 2) keyCount *= 2;
     else if (bytes.length > targetBytes * 2) keyCount = Math.max(1, keyCount >> 1);

@@ -84,8 +84,9 @@ export function kvService(api: Api): ServiceMethods {
     throwIfDenied(state.authorizer.checkRead(ctx.caller, range));
     const found = state.findKey(range);
     if ('reason' in found) throw rejectionError(found.reason);
-    if (!isSmallResult(found.versions))
+    if (!isSmallResult(found.versions)) {
       return respond({ result: toRangeResult(range, found), revision: state.revision }, ctx);
+    }
     const header = headers.field(state.revision).bytes;
     return encodeSingleKeyResponse(header, found.versions.at(0), !range.keysOnly, found.count);
   };
@@ -153,9 +154,11 @@ export function kvService(api: Api): ServiceMethods {
       if (shortcut && !isEquivalentToGrant(member, newLeases)) throw rpcError('noShortcut');
       const response = await runTxn(parseTxn(flatTxnRequest.decode(txn), ctx), newLeases, ctx, requestBytes);
       // For Lease/Explain, record the client of each lease that exists after the txn, as LeaseGrant does.
-      for (const { id } of newLeases)
-        if (shortcut && member.state.lessor.slotOf(id) >= 0)
+      for (const { id } of newLeases) {
+        if (shortcut && member.state.lessor.slotOf(id) >= 0) {
           member.leaseCallers.recordGrant(id, toLeaseCaller(ctx, 'grant'), member.clock.nowMs());
+        }
+      }
       return response;
     }),
     // With `physical`, the response waits until the compacted versions are gone from this member's memory and backend. Only defragmentation

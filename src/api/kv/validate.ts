@@ -16,8 +16,9 @@ import { type KeyRange, KeySet } from './key-set.ts';
 
 export function checkRange(message: RangeRequest): void {
   if (message.key.length === 0) throw rpcError('emptyKey');
-  if (sortOrders[message.sortOrder] === undefined || sortTargets[message.sortTarget] === undefined)
+  if (sortOrders[message.sortOrder] === undefined || sortTargets[message.sortTarget] === undefined) {
     throw rpcError('invalidSortOption');
+  }
 }
 
 export function checkPut(message: PutRequest): void {
@@ -63,8 +64,9 @@ function checkLists(message: TxnRequest, opsMax: number, depth: number): number 
   if (lengthMax > opsMax || depth > txnDepthMax) throw rpcError('tooManyOps');
   for (const compare of message.compare) {
     if (compare.key.length === 0) throw rpcError('emptyKey');
-    if (compareResults[compare.result] === undefined || compareTargets[compare.target] === undefined)
+    if (compareResults[compare.result] === undefined || compareTargets[compare.target] === undefined) {
       throw rpcError('invalidCompare');
+    }
   }
   return lengthMax;
 }

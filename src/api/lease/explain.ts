@@ -71,8 +71,9 @@ async function describeLiveLease(
   const { lessor, authorizer } = member.state;
   const slot = lessor.slotOf(id);
   if (ttl.type === 'gone' || slot < 0) return undefined;
-  if (authorizer.enabled)
+  if (authorizer.enabled) {
     throwIfDenied(await member.scheduler.runSteps('bulk', authorizer.checkLease(caller, id, 'read'), peer));
+  }
   const [newest] = lessor.newestKeysOf(id, 1);
   return {
     ...(ttl.type === 'alive' ? { grantedMs: ttl.grantedMs, leftMs: Math.max(1, Math.floor(ttl.remainingMs)) } : {}),

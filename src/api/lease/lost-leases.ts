@@ -161,8 +161,9 @@ export class LostLeases {
       if (state === 'unknown') probe.state = 'closed';
       return 'finished';
     }
-    if (state === 'unknown' && !probe.tcpCheckStarted && nowMs - startedMs >= pingTimeoutMs)
+    if (state === 'unknown' && !probe.tcpCheckStarted && nowMs - startedMs >= pingTimeoutMs) {
       void this.#checkTcp(probe, liveness);
+    }
     return 'outstanding';
   }
 

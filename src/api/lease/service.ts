@@ -52,8 +52,9 @@ export function leaseService(api: Api, keepAlivesPerStream?: number): ServiceMet
       const header = headers.field().bytes;
       const ids = await member.scheduler.runSteps('bulk', member.state.listLeasesInSteps(), ctx.peer);
       const { authorizer } = member.state;
-      if (authorizer.enabled)
+      if (authorizer.enabled) {
         throwIfDenied(await member.scheduler.runSteps('bulk', authorizer.checkLeases(ctx.caller, ids), ctx.peer));
+      }
       return member.scheduler.runSteps('bulk', encodeLeasesResponse(header, ids), ctx.peer);
     }),
     '/leasehold.v1.Lease/Grant': unary('Grant', async (message, ctx, bytes) => {

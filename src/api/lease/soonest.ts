@@ -27,8 +27,9 @@ export function soonestService({ member, headers, admission }: Api): ServiceMeth
       await member.whenFullyApplied();
       const { lessor, authorizer } = member.state;
       const ids = soonest.map(({ id }) => id);
-      if (authorizer.enabled)
+      if (authorizer.enabled) {
         throwIfDenied(await member.scheduler.runSteps('bulk', authorizer.checkLeases(ctx.caller, ids), ctx.peer));
+      }
       const leases = soonest.map(({ id, grantedMs, remainingMs }) => ({
         id: toInt64(id),
         ttlMs: Math.floor(remainingMs),

@@ -38,8 +38,9 @@ export function timeToLiveMethod({ member, headers, admission }: Api): Method {
     // The RPC has a ticket if it has already waited for admission.
     const queued = isLarge && ctx.ticket === undefined ? admission.admitLargeRead(ctx) : undefined;
     // The lease may expire or be revoked during the wait, so the leader is queried again.
-    if (queued !== undefined)
+    if (queued !== undefined) {
       return queued.then(async () => respondWithKeys(id, unwrapTtl(await member.timeToLive(id, ctx)), ctx));
+    }
     return member.scheduler.runSteps('bulk', appendReadableKeys(encode(id, ttl), member, id, ctx), ctx.peer);
   };
   return encodedUnary(wire.LeaseTimeToLiveRequest, async ({ ID, keys }, ctx) => {

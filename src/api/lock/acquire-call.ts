@@ -150,15 +150,19 @@ export class AcquireCall {
     const position = (this.#queueWaiter as QueueWaiter).check(state);
     if (position === 'waiting') return;
     this.#isIdle = false;
-    if (position === 'gone') this.#end('gone');
-    else if (modRevisionOf(state, this.#candidate as Candidate) !== this.#writeRevision)
+    if (position === 'gone') {
+      this.#end('gone');
+    } else if (modRevisionOf(state, this.#candidate as Candidate) !== this.#writeRevision) {
       // The other call may have won already and proclaimed a new value, which must stay.
       this.#rewrite(undefined).then(
         (after) => (after === 'first' ? this.#onAcquired(this.#writeRevision) : this.#scheduleCheck()),
         this.#fail,
       );
-    else if (confirmed) this.#onAcquired(state.revision);
-    else this.#tryBarrier().then((passed) => this.#scheduleCheck(passed), this.#fail);
+    } else if (confirmed) {
+      this.#onAcquired(state.revision);
+    } else {
+      this.#tryBarrier().then((passed) => this.#scheduleCheck(passed), this.#fail);
+    }
   }
 
   /** The caller may have lost a permission while it waited. It must still be allowed to read the queue and to write its key (A1). */

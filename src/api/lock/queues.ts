@@ -102,8 +102,9 @@ export class LockQueues {
       if (writeRevision > usage.abandonedRevision) usage.abandonedRevision = hasFailed ? writeRevision : 0;
       if (--usage.calls > 0) return;
       this.#keyUsage.delete(id);
-      if (usage.abandonedRevision > 0)
+      if (usage.abandonedRevision > 0) {
         this.#cleanUp(rpc, abandonCommand(candidateKey(queuePrefix(name), lease), usage.abandonedRevision));
+      }
     };
     const result = this.#join(rpc, lease);
     result.then(

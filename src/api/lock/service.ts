@@ -53,8 +53,9 @@ export function electionService(api: Api, queues: LockQueues): ServiceMethods {
       const [name, value] = [normalizeBytes(message.name), normalizeBytes(message.value)];
       const request = { name, lease: toBigInt(message.lease), value, requestBytes };
       const acquisition = await queues.acquire(request, ctx);
-      if (acquisition === 'gone')
+      if (acquisition === 'gone') {
         throw rpcError((await leaseExists(member, request.lease, ctx)) ? 'electionNotLeader' : 'leaseNotFound');
+      }
       const { key, token, lease, joinRevision } = acquisition;
       return { header: headers.at(joinRevision), leader: { name, key, rev: token, lease: toInt64(lease) } };
     }),

@@ -124,10 +124,12 @@ const numberOperandFields = { version: 'version', create: 'createRevision', mod:
 
 /** An operand sent for another target is ignored: zero or empty takes its place, as in etcd. */
 function toOperand(message: CompareMessage, target: CompareTarget): Compare['operand'] {
-  if (target === 'value')
+  if (target === 'value') {
     return message.targetUnion === 'value' && message.value !== null ? normalizeBytes(message.value) : emptyBytes;
-  if (target === 'lease')
+  }
+  if (target === 'lease') {
     return message.targetUnion === 'lease' && message.lease !== null ? toBigInt(message.lease) : 0n;
+  }
   const field = numberOperandFields[target];
   return message.targetUnion === field ? toNumber(message[field] ?? 0) : 0;
 }

@@ -105,8 +105,9 @@ function readVarints(bytes: Uint8Array, start: number, end: number, count: numbe
 /** Encodes one LeaseKeepAliveResponse per result. */
 export function encodeKeepAliveResponses(results: readonly RenewalResult[]): FramedMessages {
   let size = 0;
-  for (const { hi, lo, header, wireTtl } of results)
+  for (const { hi, lo, header, wireTtl } of results) {
     size += grpcPrefixBytes + header.bytes.length + int64FieldSize(hi, lo) + numberFieldSize(wireTtl);
+  }
   const messages = new FramedMessages(size);
   for (const result of results) {
     const offset = putCopy(messages.bytes, messages.offset, result.header.bytes);

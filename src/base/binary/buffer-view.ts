@@ -61,8 +61,9 @@ export function copyWords(from: DataView, start: number, length: number, to: Dat
     to.setFloat64((target + 16) | 0, c, true);
     to.setFloat64((target + 24) | 0, d, true);
   }
-  for (const last = (end - 4) | 0; target <= last; source = (source + 4) | 0, target = (target + 4) | 0)
+  for (const last = (end - 4) | 0; target <= last; source = (source + 4) | 0, target = (target + 4) | 0) {
     to.setInt32(target, from.getInt32(source, true), true);
+  }
   for (; target < end; source++, target++) to.setInt8(target, from.getInt8(source));
   return end;
 }

@@ -41,8 +41,9 @@ class SizeClass {
     const listIndex = this.#freeHead > 0 ? this.#freeHead - 1 : this.#allocated++;
     if (this.#freeHead > 0) this.#freeHead = this.chunk(listIndex)[this.start(listIndex) + 1] as number;
     const at = listIndex >>> this.#chunkBits;
-    if (at === this.#chunks.length || this.#chunkBits === 0)
+    if (at === this.#chunks.length || this.#chunkBits === 0) {
       this.#chunks[at] = new Uint32Array(allocStateMemory(4 << (this.#chunkBits + this.#cellBits)));
+    }
     this.chunk(listIndex)[this.start(listIndex)] = 0;
     return listIndex;
   }

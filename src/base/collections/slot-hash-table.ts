@@ -133,9 +133,9 @@ export class SlotHashTable {
   #grow(segment: Segment, first: number): void {
     const { stride } = segment;
     let { cells } = segment;
-    if (cells.length < cellsMax || stride === segmentsMax)
+    if (cells.length < cellsMax || stride === segmentsMax) {
       this.#addToDirectory(newSegment(2 * cells.length, stride), first);
-    else {
+    } else {
       if (stride === this.#directory.length) this.#directory = this.#directory.concat(this.#directory);
       // Reuse the segment as one of the halves. Discarded memory from `allocStateMemory` triggers no garbage collection and would linger.
       cells = cells.slice();

@@ -80,8 +80,9 @@ export class SlotTree {
   /** Removes `slot`, whose key is `key`. Returns whether it was found. */
   delete(key: ByteString, slot: number): boolean {
     const found = this.#remove(this.#root, key, slot);
-    while (this.#root instanceof Branch && this.#root.children.length === 1)
+    while (this.#root instanceof Branch && this.#root.children.length === 1) {
       this.#root = this.#root.children[0] as TreeNode;
+    }
     return found;
   }
 

@@ -54,8 +54,9 @@ export function evaluate(
   says.push(
     ok ? `OK: no request failed, and none took over ${slowestSecondsMax} s.` : 'Run leasectl doctor to find the cause.',
   );
-  if (utilization > utilizationMax)
+  if (utilization > utilizationMax) {
     says.push('leasectl was CPU-bound, so the cluster may be faster: run it on several machines at once.');
+  }
   return { ok, says };
 }
 

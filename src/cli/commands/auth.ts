@@ -167,8 +167,9 @@ const userGrantRole: Command = {
   summary: 'Grant a role to a user',
   async run(context) {
     const [user, role, ...extraArgs] = context.args;
-    if (user === undefined || role === undefined || extraArgs.length > 0)
+    if (user === undefined || role === undefined || extraArgs.length > 0) {
       throw badArgs('user grant command requires user name and role name as its argument');
+    }
     const message = await context.call('userGrantRole', { user, role }, 'once');
     context.output.confirm(message, `Role ${role} is granted to user ${user}`);
   },
@@ -180,8 +181,9 @@ const userRevokeRole: Command = {
   summary: 'Revoke a role from a user',
   async run(context) {
     const [name, role, ...extraArgs] = context.args;
-    if (name === undefined || role === undefined || extraArgs.length > 0)
+    if (name === undefined || role === undefined || extraArgs.length > 0) {
       throw badArgs('user revoke-role requires user name and role name as its argument');
+    }
     const message = await context.call('userRevokeRole', { name, role }, 'once');
     context.output.confirm(message, `Role ${role} is revoked from user ${name}`);
   },

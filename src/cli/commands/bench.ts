@@ -143,10 +143,11 @@ class Leases {
     const load = { call, concurrency, callsMax: this.#grantsStarted, durationMs: cleanupMs, signal: stop.signal };
     await runWithProgress(context, 'revoke the leases', load);
     const remaining = this.#grantsStarted - revoked;
-    if (remaining > 0)
+    if (remaining > 0) {
       context.sink.err(
         `${formatCount(remaining)} leases could not be revoked; they expire within ${this.#ttlMs / 1_000} s\n`,
       );
+    }
   }
 }
 

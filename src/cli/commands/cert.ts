@@ -75,8 +75,9 @@ function renew(folder: CertificateFolder): readonly string[] {
 
 function parseMember(text: string): MemberSpec {
   const [, name, list = ''] = /^([\w.-]*\w)=(.+)$/.exec(text) ?? [];
-  if (name === undefined || name === 'authority')
+  if (name === undefined || name === 'authority') {
     throw badArgs(`${JSON.stringify(text)} is not name=host, as in n1=10.0.0.1`);
+  }
   return { name, hosts: list.split(',').map((host) => parseHost(host.trim())) };
 }
 
@@ -85,10 +86,11 @@ function parseHost(text: string): string {
   const isHostName = /^(\*\.)?([\w-]{1,63}\.)*[\w-]{1,63}$/.test(host) && !/\.\d+$|^\d{1,5}$/.test(host);
   if (isHostName || isIP(host) !== 0) return host;
   const hostOnly = /^(?:\w+:\/\/)?(\[.+\]|[\w.-]+)(?::\d+)?\/?$/.exec(text)?.[1];
-  if (hostOnly !== undefined && hostOnly !== text)
+  if (hostOnly !== undefined && hostOnly !== text) {
     throw badArgs(
       `${JSON.stringify(text)} has a port or scheme, but a certificate names only the host; write ${hostOnly}`,
     );
+  }
   throw badArgs(`${JSON.stringify(text)} is not a host name or IP address, such as db.example or 10.0.0.1`);
 }
 
@@ -99,8 +101,9 @@ function checkNames(folder: CertificateFolder, names: readonly string[]): void {
     const key = name.toLowerCase();
     if (!/^[\w.-]*\w$/.test(name) || key === 'authority') throw badArgs(`${JSON.stringify(name)} cannot name a folder`);
     if (seen.has(key)) throw badArgs(`${name} is given twice; name it once, with commas between a member's hosts`);
-    if (folder.has(name))
+    if (folder.has(name)) {
       throw badArgs(`${join(folder.path, name)} already exists; use --renew, or remove it to issue new certificates`);
+    }
     seen.add(key);
   }
 }

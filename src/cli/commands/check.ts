@@ -119,8 +119,9 @@ async function measurePuts(
   const { values, interrupted: signal, sink } = context;
   const client = await context.client();
   const prefix = values.text('prefix');
-  if ((await client.count({ prefix })) > 0)
+  if ((await client.count({ prefix })) > 0) {
     throw badInput(`prefix "${prefix}" has keys. Delete with 'leasectl del --prefix ${prefix}' first`);
+  }
   const value = Buffer.alloc(valueBytes);
   const call = (): Promise<unknown> =>
     client.put(Buffer.concat([Buffer.from(prefix), randomBytes(keyBytes)]), value, { signal });

@@ -37,8 +37,9 @@ clients (with authentication, only to root). Exits with 1 if it finds a problem.
         ),
       json: () => findings,
       fields: (lines) => {
-        for (const { check, ok, says, fix } of findings)
+        for (const { check, ok, says, fix } of findings) {
           lines.quoted('Check', check).plain('Ok', ok).quoted('Says', says).quoted('Fix', fix).blankLine();
+        }
       },
     });
     if (findings.some(({ ok }) => !ok)) throw generalError();

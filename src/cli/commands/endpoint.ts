@@ -102,13 +102,14 @@ const hashKv: Command = {
           HashKV: messageJson('HashKVResponse', response),
         })),
       fields: (lines) => {
-        for (const { endpoint, response } of responses)
+        for (const { endpoint, response } of responses) {
           lines
             .header(response.header)
             .quoted('Endpoint', endpoint)
             .plain('Hash', response.hash)
             .plain('HashRevision', response.hashRevision)
             .blankLine();
+        }
       },
     });
     if (failed) throw generalError();
@@ -135,8 +136,9 @@ const healthCheck: Command = {
     const results: Health[] = [];
     // Results are in order of arrival, as in etcdctl, so unreachable endpoints come last.
     await Promise.all((await context.endpoints()).map(async (one) => results.push(await checkHealth(context, one))));
-    for (const { endpoint, error } of results)
+    for (const { endpoint, error } of results) {
       if (output.isSimple && error !== '') sink.err(`${endpoint} is unhealthy: failed to commit proposal: ${error}\n`);
+    }
     output.rows({
       simple: () =>
         results.flatMap(({ endpoint, health, took }) =>
@@ -149,13 +151,14 @@ const healthCheck: Command = {
         ),
       json: () => results.map((result) => ({ ...result, error: omitEmpty(result.error) })),
       fields: (lines) => {
-        for (const { endpoint, health, took, error } of results)
+        for (const { endpoint, health, took, error } of results) {
           lines
             .quoted('Endpoint', endpoint)
             .plain('Health', health)
             .plain('Took', took)
             .plain('Error', error)
             .blankLine();
+        }
       },
     });
     if (results.some((one) => !one.health)) throw generalError('unhealthy cluster');

@@ -31,8 +31,9 @@ const put: Command = {
     if (context.values.isGiven('ttl')) {
       const ttlMs = context.values.ms('ttl');
       if (ttlMs <= 0) throw badArgs('--ttl must be greater than 0s; omit it for a permanent key');
-      if (request.lease !== 0n || request.ignoreLease === true)
+      if (request.lease !== 0n || request.ignoreLease === true) {
         throw badArgs('--ttl creates a lease and cannot be combined with --lease or --ignore-lease');
+      }
       // `leasedTxns` runs a transaction with a new lease of this TTL.
       const { leasedTxns } = await context.client();
       const txnWith = (lease: bigint) => ({ success: [{ requestPut: { ...request, lease } }] });
@@ -59,8 +60,9 @@ const get: Command = {
   async run(context) {
     const { args, values, output } = context;
     const request = getRequest(args, values);
-    if (values.isOn('count-only') && output.isSimple)
+    if (values.isOn('count-only') && output.isSimple) {
       throw badArgs('--count-only requires `--write-out=fields` or `--write-out=json`');
+    }
     const streamed = values.isOn('stream')
       ? await streamRange(await context.client(), request, context.interrupted)
       : undefined;

@@ -88,8 +88,9 @@ const keepAlive: Command = {
     const isOnce = context.values.isOn('once');
     try {
       if (isOnce) return await printRenewal(context, await client.keepAliveOnce(id));
-      for await (const renewal of client.keepAlive(id, { signal: context.interrupted }))
+      for await (const renewal of client.keepAlive(id, { signal: context.interrupted })) {
         await printRenewal(context, renewal);
+      }
     } catch (error) {
       if (!(error instanceof LeaseError)) throw error;
       if (error.code !== 'lease_not_found') throw new Exit(exitCodes.badConnection, formatError(error));

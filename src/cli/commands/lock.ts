@@ -49,8 +49,9 @@ lost, and ${exitCodes.lockBusy} if --no-wait or --wait gave up. See docs/develop
   async run(context) {
     const [name, ...argv] = context.args;
     if (name === undefined) throw badArgs('lock takes a lock name argument and an optional command to execute');
-    if (['list', 'ls'].includes(name) && argv.length === 0)
+    if (['list', 'ls'].includes(name) && argv.length === 0) {
       context.sink.err(`taking the lock named "${name}"; to list locks, run "leasectl locks"\n`);
+    }
     await withLock(context, parseLockRequest(name, context.values), async (holder) => {
       const { held } = holder;
       const ownKey = await readKey(context, held.key);
@@ -76,7 +77,7 @@ async function withLock(
   const remainingMs = (): number => Math.max(0, Math.ceil(endMs - performance.now()));
   const label = context.values.text('label') || undefined;
   let held: Held | undefined;
-  while (held === undefined)
+  while (held === undefined) {
     await withSession(context, { waitMs: remainingMs() }, async (client, session) => {
       try {
         const acquisition = acquire(client, request, { session, label, signal: context.interrupted }, remainingMs());
@@ -88,6 +89,7 @@ async function withLock(
       }
       await body({ client, session, held }).finally(() => held?.recordLoss({ timeout: closeMsMin }));
     });
+  }
 }
 
 const elect: Command = {
@@ -102,8 +104,9 @@ const elect: Command = {
   handlesInterrupt: true,
   async run(context) {
     const [name = '', proposal] = context.args;
-    if (context.args.length < 1 || context.args.length > 2)
+    if (context.args.length < 1 || context.args.length > 2) {
       throw badArgs('elect takes one election name argument and an optional proposal argument');
+    }
     const isListening = context.values.isOn('listen');
     if (proposal === undefined && !isListening) throw badArgs('no proposal argument but -l not set');
     if (proposal !== undefined && isListening) throw badArgs('proposal given but -l is set');
@@ -118,8 +121,9 @@ async function campaign(context: Context, name: string, proposal: string): Promi
     const { value: leadership } = await awaitAcquisition(session, leaderships.next());
     if (leadership === undefined) throw generalError('context canceled');
     context.output.show(rangeView(await readKey(context, leadership.key)));
-    if ((await waitUntilInterruptedOrLost(context, leadership)) === 'lost')
+    if ((await waitUntilInterruptedOrLost(context, leadership)) === 'lost') {
       throw generalError('elect: session expired');
+    }
   });
 }
 

@@ -56,15 +56,18 @@ async function readLocks(
   try {
     for await (const lock of (await client()).scanLocks({ prefix, signal: interrupted })) {
       if (found.length === limit) return { found, more: true };
-      if (found.push(lock) % progressInterval === 0 && isStderrTerminal)
+      if (found.push(lock) % progressInterval === 0 && isStderrTerminal) {
         sink.err(`\rread ${formatCount(found.length)} locks`);
+      }
     }
     return { found, more: false };
   } catch (error) {
-    if (hasCode(error, 'permission_denied'))
+    if (hasCode(error, 'permission_denied')) {
       throw generalError(`${formatError(error)}; give a prefix that the user may read`);
-    if (hasCode(error, 'compacted'))
+    }
+    if (hasCode(error, 'compacted')) {
       throw generalError('the history was compacted during the listing; try again, or give a longer prefix');
+    }
     throw error;
   } finally {
     if (found.length >= progressInterval && isStderrTerminal) sink.err('\n');

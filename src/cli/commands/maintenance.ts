@@ -23,8 +23,9 @@ function showAlarms({ output }: Context, message: ResponseOf<'alarm'>): void {
         return `${member}${alarm === AlarmType.NONE ? '' : `alarm:${alarmName(alarm)} `}\n`;
       }),
     fields: (lines) => {
-      for (const { memberID, alarm } of message.alarms)
+      for (const { memberID, alarm } of message.alarms) {
         lines.id('MemberID', memberID).plain('AlarmType', alarmName(alarm)).blankLine();
+      }
     },
   });
 }
@@ -60,10 +61,11 @@ const defrag: Command = {
   flags: [clusterFlag, valueFlag('data-dir', '', "Not supported; use `etcdutl defrag` for etcd's files")],
   prints: 'anything',
   async run(context) {
-    if (context.values.text('data-dir') !== '')
+    if (context.values.text('data-dir') !== '') {
       throw badArgs(
         "--data-dir is not supported: leasehold needs no offline defragmentation; use `etcdutl defrag` for etcd's files",
       );
+    }
     let failed = false;
     for (const endpoint of await context.endpoints()) {
       const { core } = await context.clientFor([endpoint]);

@@ -39,8 +39,9 @@ A put that timed out at the destination may still be applied, and recreate a key
   async run(context) {
     const { values } = context;
     const destination = requireOneArgument(context, 'make-mirror takes one destination argument');
-    if (values.isOn('no-dest-prefix') && values.text('dest-prefix') !== '')
+    if (values.isOn('no-dest-prefix') && values.text('dest-prefix') !== '') {
       throw badArgs('`--dest-prefix` and `--no-dest-prefix` cannot be set at the same time, choose one');
+    }
     checkEndpoint(destination);
     const [user, password] = [values.text('dest-user'), values.text('dest-password')];
     const auth = await resolveCredentials({ user, password, token: '' }, context.promptSecret);
@@ -82,13 +83,15 @@ class Mirror {
       for await (const { items, revision } of listPages(core, range, { signal: this.#signal })) {
         from = revision + 1n;
         const puts = items.map(({ key, bytes }) => ({ requestPut: { key: this.#mapKey(key), value: bytes } }));
-        for (let at = 0; at < puts.length; at += this.#operationsMax)
+        for (let at = 0; at < puts.length; at += this.#operationsMax) {
           await this.#write(puts.slice(at, at + this.#operationsMax));
+        }
       }
     }
     await using watch = new Watch(new WatchStreamPool(core), range, { from, signal: this.#signal });
-    for (let events = await watch.batch(); events !== undefined; events = await watch.batch())
+    for (let events = await watch.batch(); events !== undefined; events = await watch.batch()) {
       await this.#apply(events);
+    }
     throw new Exit(exitCodes.interrupted, '');
   }
 

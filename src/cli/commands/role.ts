@@ -35,12 +35,13 @@ export function roleView(role: string, message: ResponseOf<'roleGet'>): Response
     message,
     simple: () => [`Role ${role}\nKV Read:\n`, ...rangeLines(READ), 'KV Write:\n', ...rangeLines(WRITE)],
     fields: (lines) => {
-      for (const { permType, key, rangeEnd } of perm)
+      for (const { permType, key, rangeEnd } of perm) {
         lines
           // etcdctl prints a second space before this value.
           .plain('PermType', ` ${permissionTypes[permType] ?? permType}`)
           .quoted('Key', key)
           .quoted('RangeEnd', rangeEnd);
+      }
     },
   };
 }
@@ -94,8 +95,9 @@ const list: Command = {
 function permissionRange({ values }: Context, key: string, end: string | undefined): Omit<Permission, 'permType'> {
   const [prefix, fromKey] = [values.isOn('prefix'), values.isOn('from-key')];
   if (prefix && fromKey) throw badArgs('--from-key and --prefix flags are mutually exclusive');
-  if (end !== undefined && (prefix || fromKey))
+  if (end !== undefined && (prefix || fromKey)) {
     throw badArgs(`unexpected endkey argument with --${prefix ? 'prefix' : 'from-key'} flag`);
+  }
   if (prefix || fromKey) return toWireRange(prefix ? { prefix: key } : { from: key });
   return { key: key === '' ? Buffer.of(0) : Buffer.from(key), rangeEnd: Buffer.from(end ?? '') };
 }
@@ -108,8 +110,9 @@ const grant: Command = {
   flags: rangeFlags,
   async run(context) {
     const [name, kind, key, end] = context.args;
-    if (name === undefined || kind === undefined || key === undefined)
+    if (name === undefined || kind === undefined || key === undefined) {
       throw badArgs('role grant command requires role name, permission type, and key [endkey] as its argument');
+    }
     const permType = permissionTypes.indexOf(kind.toUpperCase());
     if (permType < 0) throw badArgs(`invalid permission type: ${kind}; use read, write or readwrite`);
     const perm = { permType, ...permissionRange(context, key, end) };
@@ -125,8 +128,9 @@ const revoke: Command = {
   flags: rangeFlags,
   async run(context) {
     const [role, keyArgument, end] = context.args;
-    if (role === undefined || keyArgument === undefined)
+    if (role === undefined || keyArgument === undefined) {
       throw badArgs('role revoke-permission command requires role name and key [endkey] as its argument');
+    }
     const { key, rangeEnd } = permissionRange(context, keyArgument, end);
     const message = await context.call('roleRevokePermission', { role, key, rangeEnd }, 'once');
     const endText = Buffer.from(rangeEnd).toString();

@@ -58,8 +58,9 @@ async function saveTo(context: Context, file: string): Promise<void> {
   // This getter throws for an unsupported output format.
   void context.output;
   const endpoints = await context.endpoints();
-  if (endpoints.length !== 1)
+  if (endpoints.length !== 1) {
     throw snapshotError(`snapshot must be requested to one selected node, not multiple [${endpoints.join(' ')}]`);
+  }
   const partialPath = `${file}.part`;
   let version: string;
   try {

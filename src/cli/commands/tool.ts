@@ -39,8 +39,9 @@ const completion: Command = {
   async run({ args, sink }) {
     const [shell = ''] = args;
     const script = Object.hasOwn(completionScripts, shell) ? completionScripts[shell] : undefined;
-    if (script === undefined || args.length !== 1)
+    if (script === undefined || args.length !== 1) {
       throw generalError(`name one shell: ${Object.keys(completionScripts).join(', ')}`);
+    }
     sink.out(script);
   },
 };

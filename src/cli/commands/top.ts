@@ -42,8 +42,9 @@ top. With authentication, only root sees the heaviest clients.`,
 async function printOnce(context: Context): Promise<void> {
   const { output, values, style, interrupted } = context;
   const previous = output.isSimple ? await pollCluster(context) : undefined;
-  if (previous !== undefined)
+  if (previous !== undefined) {
     await pause(values.ms('interval'), undefined, { signal: interrupted }).catch(() => undefined);
+  }
   const current = await pollCluster(context);
   const page = (): string => `${renderScreen(current, previous, pageSize, style).join('\n')}\n`;
   const members = current.members.map((member) => messageJson('MemberLook', member));
@@ -52,10 +53,12 @@ async function printOnce(context: Context): Promise<void> {
     table: page,
     json: () => ({ members, soonest: current.soonest ? messageJson('SoonestResponse', current.soonest) : {} }),
     fields: (lines) => {
-      for (const { id, name, report } of current.members)
+      for (const { id, name, report } of current.members) {
         lines.plain('ID', id).quoted('Name', name).plain('Answers', Boolean(report)).blankLine();
-      for (const { id, ttlMs } of current.soonest?.leases ?? [])
+      }
+      for (const { id, ttlMs } of current.soonest?.leases ?? []) {
         lines.plain('LeaseID', id).plain('TTLMs', ttlMs).blankLine();
+      }
     },
   });
   if (current.soonest === undefined) throw generalError('this member cannot list leases now; try another endpoint');

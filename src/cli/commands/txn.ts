@@ -34,8 +34,9 @@ and requests to run otherwise.
       const parsed: T[] = [];
       for (;;) {
         const { value, done } = await lines.next();
-        if (done === true)
+        if (done === true) {
           throw badInput('unexpected end of input: each of the three sections must end with an empty line');
+        }
         const line = value.trim();
         if (line === '') return parsed;
         parsed.push(await parse(line));

@@ -48,8 +48,9 @@ in its environment. Without arguments, ETCDCTL_WATCH_KEY and ETCDCTL_WATCH_RANGE
 
 function buildWatchRequest({ env }: Context, args: readonly string[], values: FlagValues): CreateRequest {
   const [envKey = '', envEnd = ''] = [env['ETCDCTL_WATCH_KEY'], env['ETCDCTL_WATCH_RANGE_END']];
-  if (envKey === '' && envEnd !== '')
+  if (envKey === '' && envEnd !== '') {
     throw badArgs(`ETCDCTL_WATCH_KEY is empty but got ETCDCTL_WATCH_RANGE_END=${JSON.stringify(envEnd)}`);
+  }
   if (envKey !== '' && args.length > 0) throw badArgs('bad number of arguments (found conflicting environment key)');
   const keys = envKey === '' ? args : [envKey, ...(envEnd === '' ? [] : [envEnd])];
   const [key, rangeEnd] = keys;
@@ -79,8 +80,9 @@ async function follow(
     if (response.canceled) sink.err(`watch was canceled (${describeCancellation(response)})\n`);
     if (isProgress(response)) sink.out(`progress notify: ${getHeader(response).revision}\n`);
     output.show(watchView(response, { withCause }));
-    for (const event of response.events)
+    for (const event of response.events) {
       if (childArgv.length > 0) await runForEvent(context, childArgv, response, event);
+    }
   }
   throw new Exit(exitCodes.interrupted, 'watch is canceled by the server');
 }

@@ -165,8 +165,9 @@ function checkMembers(members: readonly MemberStatus[], unreachable: readonly Un
 function suggestRemedy(unreachable: readonly UnreachableMember[], isLeaderless: boolean): string {
   const hasError = (text: string): boolean => unreachable.some(({ error }) => error.includes(text));
   if (hasError('user name is empty')) return 'authenticate with --user=NAME';
-  if (hasError('authentication failed'))
+  if (hasError('authentication failed')) {
     return 'root can reset the password; for a lost root password, see docs/operate/authentication.md#recovering-a-lost-password';
+  }
   if (unreachable.every(isCatchingUp)) return 'wait; to examine the other members, list one of them in --endpoints';
   const start = 'start the members that are down, or check their advertised addresses';
   const noLeader =

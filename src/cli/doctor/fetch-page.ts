@@ -43,12 +43,14 @@ export async function fetchPage(
       response.on('error', reject);
       response.on('end', () => {
         const sentMs = Date.parse(response.headers.date ?? '');
-        if (response.statusCode !== 200) reject(new Error(`${path}: HTTP ${response.statusCode}`));
-        else
+        if (response.statusCode !== 200) {
+          reject(new Error(`${path}: HTTP ${response.statusCode}`));
+        } else {
           resolve({
             text: Buffer.concat(chunks).toString(),
             clockAheadMs: Number.isNaN(sentMs) ? undefined : sentMs - Date.now(),
           });
+        }
       });
     });
     request.on('error', reject);

@@ -34,8 +34,9 @@ export class ParsedMetrics {
   /** Returns the upper bound of the bucket that holds the 99th percentile over all series, or undefined for an empty histogram. */
   p99(name: string): number | undefined {
     const counts = new Map<number, number>();
-    for (const { bound, value } of this.#samples.get(`${name}_bucket`) ?? [])
+    for (const { bound, value } of this.#samples.get(`${name}_bucket`) ?? []) {
       counts.set(bound, (counts.get(bound) ?? 0) + value);
+    }
     const bounds = [...counts].sort(([a], [b]) => a - b);
     const total = bounds.at(-1)?.[1] ?? 0;
     return total === 0 ? undefined : bounds.find(([, count]) => count >= 0.99 * total)?.[0];

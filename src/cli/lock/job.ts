@@ -141,8 +141,9 @@ class Job {
     if (type === 'expiring') this.#reportLoss(async () => notRenewedReason);
     if (type === 'killed') this.#print(`killing the command's remaining processes (${list})`);
     if (type === 'unkillable') this.#print(`waiting for processes that could not be killed (${list})`);
-    if (type === 'background')
+    if (type === 'background') {
       this.#print(`holding the lock until the command's background processes exit (${list}); see --leave-background`);
+    }
   }
 
   #reportLoss(reason: () => Promise<string>): void {

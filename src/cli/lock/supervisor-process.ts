@@ -31,10 +31,13 @@ function listen(): void {
   process.on('message', (state: JobState) => {
     latest = state;
     clearTimeout(timer);
-    if (state.tree.root !== undefined || state.exited || supervision !== undefined) supervise(state);
+    if (state.tree.root !== undefined || state.exited || supervision !== undefined) {
+      supervise(state);
+    }
     // The command's PID (`root`) is not known yet. In case leasectl is suspended before sending it, start supervising when SIGTERM is due.
-    else if (state.tree.leader !== undefined)
+    else if (state.tree.leader !== undefined) {
       timer = setTimeout(() => supervise(state), Math.min(timerMsMax, msUntil(state.deadline) - state.expiryGraceMs));
+    }
   });
   process.on('disconnect', () => {
     clearTimeout(timer);

@@ -18,8 +18,9 @@ export class DecodeError extends Error {
 export function decodeCommands(payload: Uint8Array): readonly Tuple[] {
   const view = new DataView(payload.buffer, payload.byteOffset, payload.byteLength);
   const format = payload[0];
-  if (!knownFormats.includes(format))
+  if (!knownFormats.includes(format)) {
     throw new DecodeError(`commands of format ${format}; this version knows ${knownFormats.join(', ')}`);
+  }
   const commands: Tuple[] = [];
   for (let offset = 1; offset < payload.length; ) {
     const begin = offset + lengthBytes;

@@ -80,8 +80,9 @@ export class Output {
   }
 
   show<N extends MessageName>({ type, message, simple, fields, json, protobuf, table }: ResponseView<N>): void {
-    if (this.#format === 'protobuf') this.#write([protobuf?.() ?? messageBytes(type, message as never)]);
-    else
+    if (this.#format === 'protobuf') {
+      this.#write([protobuf?.() ?? messageBytes(type, message as never)]);
+    } else {
       this.rows({
         simple: () => simple(this.#style),
         json: () => json?.(this.#style.hex) ?? messageJson(type, message),
@@ -91,6 +92,7 @@ export class Output {
           fields?.(lines);
         },
       });
+    }
   }
 
   /** Prints a lease response. As in etcdctl, JSON inlines the header's fields, and protobuf prints only the header. */

@@ -34,8 +34,9 @@ export function snapshotError(message: string): Exit {
 export function checkHash(path: string, name: string): void {
   const file = openFile(path);
   try {
-    if (!hasHash(file))
+    if (!hasHash(file)) {
       throw snapshotError(`${name}: ${file.length} bytes are not a complete snapshot; was the connection lost?`);
+    }
     if (!verifyHash(file)) throw snapshotError(`${name}: SHA-256 mismatch`);
   } finally {
     file.close();

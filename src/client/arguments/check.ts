@@ -70,13 +70,15 @@ function findMistake(parameters: readonly Parameter[], args: readonly unknown[])
   for (const [index, { name, kind, isOptional, options }] of parameters.entries()) {
     const value = args[index];
     if (isOptional && isOmitted(value)) continue;
-    if (!kind.accepts(value, args))
+    if (!kind.accepts(value, args)) {
       return `argument ${index + 1} is ${describe(value)}, but ${name} must be ${kind.expected}`;
+    }
     for (const option of options) {
       const given = (value as Readonly<Record<string, unknown>>)[option];
       const isGiven = given === null ? ['signal', 'session'].includes(option) : given !== undefined;
-      if (isGiven && kinds[option]?.accepts(given, args) === false)
+      if (isGiven && kinds[option]?.accepts(given, args) === false) {
         return `the option ${option} must be ${kinds[option].expected}; it is ${describe(given)}`;
+      }
     }
   }
   // A surplus argument can be harmless, such as the key that `forEach` passes. A function is not, and nor is anything after a callback.
@@ -90,12 +92,15 @@ function findMistake(parameters: readonly Parameter[], args: readonly unknown[])
 function warnIfMisread(options: unknown, usage: string): void {
   if (typeof options !== 'object' || options === null || warnedUsages.has(usage)) return;
   let mistake: string;
-  if ('prefix' in options && options.prefix === true)
+  if ('prefix' in options && options.prefix === true) {
     mistake = "there is no option prefix; a range is written { prefix: 'a/' }";
-  else if ('revoke' in options && /\{.*\b(lease|session)\b/.test(usage))
+  } else if ('revoke' in options && /\{.*\b(lease|session)\b/.test(usage)) {
     mistake = 'a lease or session was passed as the options, and is not used';
-  else if ('codec' in options && usage.includes('codec?')) mistake = 'the codec is not an option here';
-  else return;
+  } else if ('codec' in options && usage.includes('codec?')) {
+    mistake = 'the codec is not an option here';
+  } else {
+    return;
+  }
   warnedUsages.add(usage);
   process.emitWarning(usageError(mistake, usage).message, 'LeaseholdWarning');
 }

@@ -59,8 +59,9 @@ export class Kv {
     const { request, read } = this.#operations.put(key, value, options);
     const { ttl } = options;
     if (ttl !== undefined) {
-      if (options.lease !== undefined || options.ignoreLease === true)
+      if (options.lease !== undefined || options.ignoreLease === true) {
         throw invalidArgument('ttl cannot be combined with lease or ignoreLease');
+      }
       const buildTxn = (lease: bigint) => ({ success: [{ requestPut: { ...request, lease } }] });
       const { response } = await this.#leasedTxns.run(ttl, buildTxn, options);
       const putResponse = response.responses[0]?.responsePut;

@@ -40,8 +40,9 @@ export async function* listPages<T>(
     keysOnly = false,
     ...settings
   } = options;
-  if (!Number.isSafeInteger(pageSize) || pageSize < 1)
+  if (!Number.isSafeInteger(pageSize) || pageSize < 1) {
     throw invalidArgument(`pageSize ${pageSize} is not a positive integer`);
+  }
   const decoding = decodeOptions(namespace, codec);
   const limit = BigInt(pageSize);
   let { key, rangeEnd } = wireRange(range, namespace);

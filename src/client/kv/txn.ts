@@ -99,11 +99,12 @@ export class Txn<S extends AnyOperations = readonly [], F extends AnyOperations 
     const guards = conditions.flatMap((condition) =>
       typeof condition === 'function' ? condition(compares) : condition,
     );
-    if (!guards.every((guard) => Array.isArray(guard?.compare)))
+    if (!guards.every((guard) => Array.isArray(guard?.compare))) {
       throw usageError(
         'a condition must be a guard, or a function that returns comparisons',
         'txn.if(held.guard, (c) => c.key(key).missing())',
       );
+    }
     const compare = [...this.#clauses.compare, ...guards.flatMap((guard) => guard.compare)];
     return new Txn(this.#core, { ...this.#clauses, compare });
   }
@@ -124,8 +125,9 @@ export class Txn<S extends AnyOperations = readonly [], F extends AnyOperations 
   /** Operations to run if a condition does not hold. */
   else<const M extends Made>(build: Branch<M>): Txn<S, OperationsOf<M>>;
   else(build: Branch<Made>, surplus?: unknown): Txn<S, AnyOperations> {
-    if (typeof surplus === 'function')
+    if (typeof surplus === 'function') {
       throw usageError('a branch is a single function', 'txn.else((t) => [t.get(a), t.get(b)])');
+    }
     if (this.#clauses.failure !== undefined) throw invalidArgument('else was already called');
     return new Txn(this.#core, { ...this.#clauses, failure: this.#buildBranch(build) });
   }

@@ -88,12 +88,17 @@ class KeepAliveIterator implements AsyncIterableIterator<Renewed, undefined>, Le
 
   onLost({ reason, cause }: LeaseLoss): void {
     const name = formatLeaseName(this.#id);
-    if (reason === 'closed') this.#finish(closedError('the client'));
-    else if (reason !== 'unreachable')
+    if (reason === 'closed') {
+      this.#finish(closedError('the client'));
+    } else if (reason !== 'unreachable') {
       this.#finish(this.#hasResponse ? undefined : new LeaseError('lease_not_found', `${name} not found`));
-    else if (cause?.retryable === false) this.#finish(cause);
-    else if (this.#hasResponse) this.#finish(leaseLostError(name, { reason, cause }));
-    else this.#finish(timeoutError(this.#core, `no member responded within ${this.#timeoutMs} ms for ${name}`, cause));
+    } else if (cause?.retryable === false) {
+      this.#finish(cause);
+    } else if (this.#hasResponse) {
+      this.#finish(leaseLostError(name, { reason, cause }));
+    } else {
+      this.#finish(timeoutError(this.#core, `no member responded within ${this.#timeoutMs} ms for ${name}`, cause));
+    }
   }
 
   #start(): void {

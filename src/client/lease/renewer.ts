@@ -89,10 +89,13 @@ export class Renewer {
     }
     if (existing === undefined) this.#leases.set(id, lease);
     this.#stream.start();
-    if (confirmation !== undefined) this.#extend(lease, confirmation.sent, confirmation.ttlMs);
-    else if (existing === undefined) this.#enqueue(lease);
-    else
+    if (confirmation !== undefined) {
+      this.#extend(lease, confirmation.sent, confirmation.ttlMs);
+    } else if (existing === undefined) {
+      this.#enqueue(lease);
+    } else {
       lease.firstResponseTimeoutMs = Math.max(lease.firstResponseTimeoutMs, timeoutMs + elapsedMs(clock, lease.since));
+    }
     if (lease.deadlineSlot === undefined) this.#schedule.scheduleDeadlineCheck(lease);
     this.#scheduleTimer();
     return lease;
@@ -246,8 +249,9 @@ export class Renewer {
       return;
     }
     const responseDeadlineMs = this.#stream.responseDeadlineMs();
-    if (responseDeadlineMs !== undefined && responseDeadlineMs <= nowMs)
+    if (responseDeadlineMs !== undefined && responseDeadlineMs <= nowMs) {
       this.#stream.fail('the member stopped responding');
+    }
     this.#schedule.takeRenewals(nowMs, (lease) => this.#onRenewalDue(lease, nowMs));
     this.#flush();
     if (this.#leases.size === 0 && nowMs - this.#idleSinceMs >= idleTimeoutMs) this.#stream.stop();

@@ -54,8 +54,9 @@ export async function* scanLeases(
   { prefix, leftBelow, withoutKeys = false, keysMax = 10, ...settings }: ScanLeasesOptions,
 ): AsyncGenerator<LeaseInfo, void, undefined> {
   const { namespace } = core;
-  if (!Number.isSafeInteger(keysMax) || keysMax < 1)
+  if (!Number.isSafeInteger(keysMax) || keysMax < 1) {
     throw invalidArgument(`keysMax ${keysMax} is not a positive integer`);
+  }
   const leftBelowMs = leftBelow === undefined ? 0n : BigInt(Math.ceil(durationMs(leftBelow, 'leftBelow')));
   const range = prefix === undefined ? { key: empty, rangeEnd: empty } : wireRange({ prefix }, namespace);
   const request = { ...range, leftBelowMs, withoutKeys, keysMax: BigInt(keysMax), limit: pageSize };

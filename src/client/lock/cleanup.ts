@@ -93,13 +93,14 @@ export class Cleanup {
 
   /** Like `remove`, but does not track the key, retry in the background or release a session. */
   async delete({ key, token, lastValue }: Deletion, settings: CallSettings): Promise<boolean> {
-    if (token !== undefined && lastValue !== undefined)
+    if (token !== undefined && lastValue !== undefined) {
       await this.#core.calls
         .call('txn', rewriteTxn(key, token, lastValue), { kind: 'repeatable' }, settings)
         .catch((error) => {
           // A full quota must not prevent the deletion.
           if (isTransient(error)) throw error;
         });
+    }
     let inDoubt = false;
     const onAttempt = (mayHaveApplied: boolean): void => {
       inDoubt = mayHaveApplied;

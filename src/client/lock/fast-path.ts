@@ -86,8 +86,9 @@ export class TryLockFastPath {
     // A key that already exists is from an earlier attempt, and so is its lease.
     const sent = response.succeeded ? attempts.last : attempts.first;
     const lease = new Lease(this.#context, { id, ttl: seconds, ttlMs: Number(seconds) * 1_000, sent });
-    if (lease.held() && !wait.signal.aborted)
+    if (lease.held() && !wait.signal.aborted) {
       return { ...entry, key, createInDoubt: false, handle: this.#createHandle(lease, key, attempts.inDoubt) };
+    }
     await lease.detach();
     return 'undecided';
   }

@@ -137,8 +137,9 @@ export class Held implements AsyncDisposable {
   /** @internal Marks and deletes the key if the lock was lost, for a caller that ends its session without `release`. Never rejects. */
   async recordLoss(settings: CallSettings): Promise<void> {
     const lastValue = this.#lostValue();
-    if (lastValue !== undefined)
+    if (lastValue !== undefined) {
       await this.parts.cleanup.delete({ ...this.place, lastValue }, settings).catch(() => {});
+    }
   }
 
   /** Throws if the lock is no longer held. */

@@ -20,8 +20,9 @@ export const semaphoreTag = 'limit:';
 
 /** The mode of a semaphore. Throws `invalid_argument`. */
 export function semaphoreMode(limit: unknown): Mode {
-  if (typeof limit === 'number' && Number.isSafeInteger(limit) && limit >= 1)
+  if (typeof limit === 'number' && Number.isSafeInteger(limit) && limit >= 1) {
     return { tag: `${semaphoreTag}${limit}:`, capacity: limit };
+  }
   const given = typeof limit === 'string' ? JSON.stringify(limit) : String(limit);
   throw invalidArgument(`limit is ${given}; a semaphore needs a positive integer, as in { limit: 3 }`);
 }

@@ -102,8 +102,9 @@ class Candidates {
 
   #checkLeader(): void {
     let first: KeyValue | undefined;
-    for (const kv of this.#kvs.values())
+    for (const kv of this.#kvs.values()) {
       if (first === undefined || kv.createRevision < first.createRevision) first = kv;
+    }
     const lastReported = this.#lastReported;
     const isUnchanged =
       lastReported !== 'nothing' &&

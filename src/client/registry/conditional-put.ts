@@ -58,8 +58,9 @@ export async function putConditionally(
     if (response.succeeded) return { owned: true, exists: true, revision };
     current = response.responses[0]?.responseRange?.kvs[0];
     // An earlier attempt succeeded, but its response was lost.
-    if (current?.lease === lease.id && Buffer.compare(current.value, value) === 0)
+    if (current?.lease === lease.id && Buffer.compare(current.value, value) === 0) {
       return { owned: true, exists: true, revision: current.modRevision };
+    }
   }
   throw new LeaseError('unavailable', 'other clients keep modifying the key', { retryable: true });
 }

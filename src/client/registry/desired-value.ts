@@ -58,8 +58,9 @@ export class DesiredValue {
         mayHaveApplied: true,
       });
       const timer = this.#clock.after(waitMs, () => waiter.settle(timeoutError));
-      if (signal !== undefined)
+      if (signal !== undefined) {
         unsubscribe = onAbort(signal, () => waiter.settle(cancelledError(signal, { mayHaveApplied: true })));
+      }
     });
   }
 

@@ -34,10 +34,12 @@ export interface HasRegistry {
 export function registerGrpcResolver(client: HasRegistry, options: GrpcResolverOptions = {}): void {
   checkCall('registerGrpcResolver(client, { scheme, registry }?)', [client, options]);
   const { scheme = 'leasehold', registry: given } = options;
-  if (typeof experimental?.registerResolver !== 'function')
+  if (typeof experimental?.registerResolver !== 'function') {
     throw new LeaseError('unimplemented', 'this version of @grpc/grpc-js has no experimental.registerResolver');
-  if (!/^[a-z][a-z0-9+.-]*$/.test(scheme))
+  }
+  if (!/^[a-z][a-z0-9+.-]*$/.test(scheme)) {
     throw invalidArgument(`scheme ${JSON.stringify(scheme)} is not a valid URI scheme`);
+  }
   const registry = given !== undefined && 'watch' in given ? given : client.registry(given);
 
   class ServiceResolver implements experimental.Resolver {

@@ -148,6 +148,7 @@ function isStringMap(metadata: unknown): boolean {
 }
 
 function rejectKratosFields({ version, endpoints }: Pick<InstanceInput, 'version' | 'endpoints'>): void {
-  if (version !== undefined || endpoints !== undefined)
+  if (version !== undefined || endpoints !== undefined) {
     throw invalidArgument('version and endpoints are supported by the layout kratos only');
+  }
 }

@@ -224,8 +224,9 @@ export class Registrar {
   /** Resolves when the key is deleted, the watch fails or `signal` aborts. The caller's put checks whether the key is free. */
   async #waitUntilFree({ key, revision }: Conflict, signal: AbortSignal): Promise<void> {
     try {
-      for await (const event of new Watch(this.#context.watchPool, key, { from: revision + 1n, signal }))
+      for await (const event of new Watch(this.#context.watchPool, key, { from: revision + 1n, signal })) {
         if (event.type === 'delete' || (event.type === 'resync' && event.items.length === 0)) return;
+      }
     } catch (error) {
       this.#failure = wrapError(error);
     }

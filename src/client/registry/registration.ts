@@ -61,8 +61,9 @@ export class Registration<T> extends EventTarget implements AsyncDisposable {
     spec: RegistrationSpec<T>,
     { ttl, session, ...settings }: RegisterSettings,
   ): Promise<Registration<T>> {
-    if (session !== undefined && ttl !== undefined)
+    if (session !== undefined && ttl !== undefined) {
       throw invalidArgument('session and ttl cannot be combined; a session has its own ttl');
+    }
     const leaseSource = createLeaseSource(context, session ?? ttl ?? defaultSessionTtl);
     const registration = new Registration(context, spec, leaseSource);
     await registration.#registrar.start(settings);

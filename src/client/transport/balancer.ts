@@ -155,8 +155,9 @@ export class Balancer {
     const avoidMs = backoffMs(this.#clock, endpoint.failures++, avoidMsMin, avoidMsMax);
     endpoint.avoidedUntilMs = this.#clock.monotonicMs() + avoidMs;
     if (error !== undefined && !outageCodes.includes(error.code)) return;
-    if (++this.#failures < this.#endpoints.length || this.connection.state === 'disconnected' || this.closed.aborted)
+    if (++this.#failures < this.#endpoints.length || this.connection.state === 'disconnected' || this.closed.aborted) {
       return;
+    }
     const message = this.#withLastErrors('the cluster is unavailable');
     this.connection.change(new DisconnectedEvent(new LeaseError('unavailable', message, { retryable: true })));
   }

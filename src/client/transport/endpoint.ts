@@ -24,12 +24,15 @@ export function parseEndpoint(endpoint: string, secureByDefault: boolean): Endpo
   const target = /^:\d+$/.test(address) ? `localhost${address}` : address;
   const scheme = rawScheme?.toLowerCase();
   if (target.includes('@')) throw invalid('contains credentials; specify the user and password separately');
-  if (target === '' || (scheme === undefined && rest.length > 1))
+  if (target === '' || (scheme === undefined && rest.length > 1)) {
     throw invalid('is not host:port, http://host:port or https://host:port');
-  if (scheme !== undefined && scheme !== 'http' && scheme !== 'https')
+  }
+  if (scheme !== undefined && scheme !== 'http' && scheme !== 'https') {
     throw invalid(`has the unknown scheme ${scheme}; use http or https`);
-  if (!/^(\[[\da-fA-F:.]+(?:%[\w.-]+)?\]|[^:[\]]+):\d{1,5}$/.test(target))
+  }
+  if (!/^(\[[\da-fA-F:.]+(?:%[\w.-]+)?\]|[^:[\]]+):\d{1,5}$/.test(target)) {
     throw invalid(`is missing a port or host; use the form ${target.replace(/:.*$/, '') || '127.0.0.1'}:2379`);
+  }
   return { endpoint, target, secure: scheme === undefined ? secureByDefault : scheme === 'https' };
 }
 

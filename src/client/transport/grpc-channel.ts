@@ -82,8 +82,9 @@ class GrpcChannel implements Channel {
   async ready(timeoutMs: number, signal?: AbortSignal): Promise<void> {
     const deadline = Date.now() + timeoutMs;
     // A new connection proves that the member is running. An existing one stays open even if the process hangs, so it needs a probe.
-    if (this.#client.getChannel().getConnectivityState(false) === grpc.connectivityState.READY)
+    if (this.#client.getChannel().getConnectivityState(false) === grpc.connectivityState.READY) {
       await this.#probe(timeoutMs, signal);
+    }
     await this.#waitForConnection(deadline, signal);
   }
 
@@ -92,8 +93,9 @@ class GrpcChannel implements Channel {
     try {
       await this.unary(healthCheckPath, new Uint8Array(), { metadata: {}, timeoutMs, signal });
     } catch (error) {
-      if ((error as CallFailure).grpcCode === grpcCodes.deadlineExceeded)
+      if ((error as CallFailure).grpcCode === grpcCodes.deadlineExceeded) {
         throw unsentFailure(grpcCodes.unavailable, `no response from ${this.endpoint} in time`);
+      }
     }
   }
 
@@ -112,14 +114,17 @@ class GrpcChannel implements Channel {
       const checkState = (): void => {
         if (signal?.aborted === true) return;
         const state = this.#isClosed ? grpc.connectivityState.SHUTDOWN : channel.getConnectivityState(true);
-        if (state === grpc.connectivityState.READY) finish();
-        else if (state === grpc.connectivityState.TRANSIENT_FAILURE)
+        if (state === grpc.connectivityState.READY) {
+          finish();
+        } else if (state === grpc.connectivityState.TRANSIENT_FAILURE) {
           void this.#describeConnectionError(deadline).then(fail);
-        else if (state === grpc.connectivityState.SHUTDOWN) fail(': closed');
-        else
+        } else if (state === grpc.connectivityState.SHUTDOWN) {
+          fail(': closed');
+        } else {
           channel.watchConnectivityState(state, deadline, (timeoutError) =>
             timeoutError === undefined ? checkState() : fail(' in time'),
           );
+        }
       };
       unsubscribe = onAbort(signal, cancel);
       checkState();
@@ -319,7 +324,8 @@ function secureCredentials(
   ipAddress: string | undefined,
 ): grpc.ChannelCredentials {
   const checks: grpc.VerifyOptions = { rejectUnauthorized };
-  if (ipAddress !== undefined)
+  if (ipAddress !== undefined) {
     checks.checkServerIdentity = (_name, certificate) => checkServerIdentity(ipAddress, certificate);
+  }
   return grpc.credentials.createFromSecureContext(secureContext, checks);
 }

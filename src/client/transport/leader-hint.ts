@@ -27,9 +27,11 @@ export function preferLeader(clock: Clock, balancer: Balancer, calls: Calls): vo
   startPolling(clock, balancer, intervalMs, async () => {
     const results = await Promise.all(balancer.channels.map((channel) => fetchStatus(channel, calls)));
     const statuses = results.filter((each) => each !== undefined);
-    for (const { channel, status } of statuses)
-      if (status.isLearner)
+    for (const { channel, status } of statuses) {
+      if (status.isLearner) {
         balancer.reportFailure(channel, new LeaseError('unavailable', `${channel.endpoint} is a learner`));
+      }
+    }
     const leader = findLeader(statuses);
     if (leader !== undefined) balancer.prefer(leader);
     return leader !== undefined;

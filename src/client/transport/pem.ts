@@ -51,8 +51,9 @@ export function readCertificates(source: PemSource): Certificates {
 
 /** The first private key of the source. Throws a `PemError`. */
 export function readPrivateKey(source: PemSource): KeyObject {
-  if (/BEGIN ENCRYPTED PRIVATE KEY|Proc-Type: *4,ENCRYPTED/.test(normalizeText(source)))
+  if (/BEGIN ENCRYPTED PRIVATE KEY|Proc-Type: *4,ENCRYPTED/.test(normalizeText(source))) {
     throw new PemError(source, 'the private key is encrypted; decrypt it with "openssl pkey -in FILE -out NEW"');
+  }
   const [block] = pemBlocks(source, 'PRIVATE KEY');
   if (block === undefined) throw missingBlock(source, 'private key');
   try {
@@ -67,10 +68,12 @@ export function readIdentity(certSource: PemSource, keySource: PemSource): Ident
   const { pem, list } = readCertificates(certSource);
   const key = readPrivateKey(keySource);
   const index = list.findIndex((certificate) => certificate.checkPrivateKey(key));
-  if (index < 0)
+  if (index < 0) {
     throw new PemError(certSource, `does not match the private key (${keySource.name}); use the key it was issued for`);
-  if (index > 0)
+  }
+  if (index > 0) {
     throw new PemError(certSource, `the private key belongs to certificate ${index + 1}; put that certificate first`);
+  }
   return { cert: pem, key: key.export({ type: 'pkcs8', format: 'pem' }).toString(), chain: list };
 }
 

@@ -49,8 +49,9 @@ export class TlsDiagnosis {
   /** Replaces the connection error of grpc-js if a certificate is the cause. Never rejects. */
   async explain(error: string): Promise<string> {
     if (this.#closed.signal.aborted || connectErrorPattern.test(error)) return error;
-    if (this.#lastProbe === undefined || performance.now() - this.#lastProbe.atMs > reuseMs)
+    if (this.#lastProbe === undefined || performance.now() - this.#lastProbe.atMs > reuseMs) {
       this.#lastProbe = { atMs: performance.now(), result: this.#probe().catch(() => undefined) };
+    }
     const found = await this.#lastProbe.result;
     const reason = `${found ?? error}${this.#validityNote()}`;
     if (found !== undefined && found !== this.#lastReportedCause) {
@@ -107,8 +108,9 @@ export class TlsDiagnosis {
       const cause = message.replace(/; if the root CA.*/s, '');
       return `${cause}: the server certificate is not trusted; supply the CA that issued it (${optionNames.ca})`;
     }
-    if (code === 'CERT_HAS_EXPIRED' || code === 'CERT_NOT_YET_VALID')
+    if (code === 'CERT_HAS_EXPIRED' || code === 'CERT_NOT_YET_VALID') {
       return `${message}: check the dates of the server certificate and its CA, and this machine's clock`;
+    }
     const remedy = code === 'ERR_TLS_CERT_ALTNAME_INVALID' ? 'connect to a host that it names' : 'reissue it';
     return `the server certificate is not valid (${message.trim()}); ${remedy}`;
   }

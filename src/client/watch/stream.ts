@@ -115,17 +115,20 @@ export class WatchStream implements StreamSink {
     if (!this.#hasResponded) this.#onFirstResponse();
     this.#hasResponded = true;
     const { watchId } = response;
-    if (response.created) this.#onCreated(response);
-    else if (response.canceled) {
+    if (response.created) {
+      this.#onCreated(response);
+    } else if (response.canceled) {
       const subscriber = this.#byId.get(watchId);
       if (subscriber === undefined) return;
       this.#forget(watchId);
       // After a compaction, some servers keep the watch id in use until the client cancels the watch.
       if (response.compactRevision > 0n) this.#send({ cancelRequest: { watchId } });
       notifyCancelled(subscriber, response);
-    } else if (watchId === allWatches)
+    } else if (watchId === allWatches) {
       for (const subscriber of this.#byId.values()) subscriber.onStreamProgress?.(response);
-    else this.#byId.get(watchId)?.answered(response);
+    } else {
+      this.#byId.get(watchId)?.answered(response);
+    }
   }
 
   #onCreated(response: WatchResponse): void {

@@ -117,8 +117,9 @@ export class View<T = Uint8Array> implements AsyncDisposable {
 
   async #follow(): Promise<void> {
     try {
-      for (let batch = await this.#watch.batch(); batch !== undefined; batch = await this.#watch.batch())
+      for (let batch = await this.#watch.batch(); batch !== undefined; batch = await this.#watch.batch()) {
         for (const event of batch) this.#apply(event);
+      }
     } catch (error) {
       this.#failure = wrapError(error);
     }

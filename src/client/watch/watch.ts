@@ -139,8 +139,9 @@ export class Watch<T = Uint8Array> implements AsyncIterable<WatchEvent<T>>, Asyn
       const event = toWatchEvent(wire, this.#decoding);
       if (event !== undefined) this.#push(event);
     }
-    if (response.events.length === 0 && this.#options.progress === true)
+    if (response.events.length === 0 && this.#options.progress === true) {
       this.#push({ type: 'progress', revision: this.#position.next - 1n });
+    }
     if (!this.#buffer.full) return;
     this.#paused = true;
     this.#pool.leave(this);

@@ -155,14 +155,19 @@ class Reader {
   /** Skips an unknown field. */
   skip(tag: number): void {
     const wireType = tag & 7;
-    if (wireType === 0) this.#varint();
-    else if (wireType === 1) this.#offset += 8;
-    else if (wireType === 5) this.#offset += 4;
-    else if (wireType === 2)
+    if (wireType === 0) {
+      this.#varint();
+    } else if (wireType === 1) {
+      this.#offset += 8;
+    } else if (wireType === 5) {
+      this.#offset += 4;
+    } else if (wireType === 2) {
       this.packed((end) => {
         this.#offset = end;
       });
-    else throw malformed(`wire type ${wireType}`);
+    } else {
+      throw malformed(`wire type ${wireType}`);
+    }
     if (this.#offset > this.#bytes.length) throw malformed('a field extends beyond the message');
   }
 

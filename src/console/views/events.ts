@@ -63,8 +63,9 @@ export function showEvents(status: ClusterStatus): void {
   const hasLogLines = status.members.some(({ report }) => (report?.lines ?? []).length > 0);
   const currentLeader = findLeader(status);
   const leaderName = currentLeader === undefined ? 'none' : memberName(currentLeader);
-  if (!hasLogLines && lastLeaderName !== undefined && lastLeaderName !== leaderName)
+  if (!hasLogLines && lastLeaderName !== undefined && lastLeaderName !== leaderName) {
     record(observed, observedMax, { text: `Leader changed from ${lastLeaderName} to ${leaderName}`, details: '' });
+  }
   lastLeaderName = leaderName;
   const events = mergeEvents(status, [...observed, ...releases]);
   const state = JSON.stringify(events);

@@ -43,9 +43,9 @@ async function showNextScreen(current: LockList): Promise<void> {
   if (current !== list) return;
   isLoading = false;
   refreshAtMs = performance.now() + refreshIntervalMs;
-  if (result.status === 'fulfilled')
+  if (result.status === 'fulfilled') {
     render(result.value, describeScreen(result.value.length, current.hasMore), current.hasMore);
-  else {
+  } else {
     const isDenied = result.reason instanceof ApiError && result.reason.status === 403;
     render([], isDenied ? 'Enter a prefix whose keys you may read.' : formatError(result.reason), false);
     screen = 0;

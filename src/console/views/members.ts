@@ -10,8 +10,9 @@ const list = byId('members');
 /** Returns the leader that most members report, or undefined if none reports one. */
 export function findLeader({ members }: ClusterStatus): MemberStatus | undefined {
   const votes = new Map<string, number>();
-  for (const { report } of members)
+  for (const { report } of members) {
     if (report?.leader !== undefined) votes.set(report.leader, (votes.get(report.leader) ?? 0) + 1);
+  }
   const [first] = [...votes].sort(([, a], [, b]) => b - a);
   return members.find(({ id }) => id === first?.[0]);
 }

@@ -26,8 +26,9 @@ export async function showWhy(): Promise<void> {
   try {
     const rows = await fetchExplanation(name, await fetchStatus());
     if (search !== latestSearch) return;
-    for (const [label, text] of rows)
+    for (const [label, text] of rows) {
       lines.append(element('dt', label.startsWith(' ') ? 'indented' : '', label.trim()), element('dd', '', text));
+    }
     setText(note, `As of ${new Date().toLocaleTimeString('en-GB')}`);
   } catch (error) {
     if (search === latestSearch) setText(note, `Search failed: ${formatError(error)}`);

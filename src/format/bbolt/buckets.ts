@@ -26,9 +26,11 @@ export const emptyBuckets: readonly string[] = ['alarm', 'cluster', 'members', '
 /** Adds the size of a key version to the size of the `key` bucket. The key of a tombstone has one more byte. */
 export function countVersion(size: TreeSize, record: VersionRecord): void {
   const { keyLength, valueLength, createRevision, modRevision, version, lease } = record;
-  if (version > 0)
+  if (version > 0) {
     size.add(revisionKeyBytes, messageLength([keyLength, valueLength], [createRevision, modRevision, version, lease]));
-  else size.add(revisionKeyBytes + 1, messageLength([keyLength], []));
+  } else {
+    size.add(revisionKeyBytes + 1, messageLength([keyLength], []));
+  }
 }
 
 /** Encodes a key version as an item of the `key` bucket. The result is a copy. */

@@ -55,8 +55,9 @@ export class EtcdFile {
     if (meta === undefined) throw new EtcdFileError('it has no valid meta page');
     this.#file = file;
     this.#meta = meta;
-    for (const { key, value, isBucket } of this.#walk(this.#readPage(meta.root), 0))
+    for (const { key, value, isBucket } of this.#walk(this.#readPage(meta.root), 0)) {
       if (isBucket) this.#buckets.set(byteString(key), Buffer.from(value));
+    }
   }
 
   /** Names of its buckets, ascending. */
@@ -72,8 +73,9 @@ export class EtcdFile {
     const page = Number(root.readBigUInt64LE(bucketHeader.root));
     let last: Buffer | undefined;
     for (const item of this.#walk(page === 0 ? root.subarray(bucketHeader.size) : this.#readPage(page), 0)) {
-      if (last !== undefined && compareBytes(last, item.key) >= 0)
+      if (last !== undefined && compareBytes(last, item.key) >= 0) {
         throw new EtcdFileError(`keys of its bucket ${bucket} do not ascend`);
+      }
       last = item.key;
       yield item;
     }

@@ -106,8 +106,9 @@ const fixedBytesByType: Partial<Record<number, number>> = { 1: 8, 5: 4 };
 /** Numbers the fields from 1, and omits those that are zero or empty. */
 export function encodeMessage(fields: readonly Field[]): Buffer {
   let length = 0;
-  for (const field of fields)
+  for (const field of fields) {
     length += 1 + (field instanceof Uint8Array ? varintBytes(field.length) + field.length : varintBytes(field));
+  }
   const bytes = Buffer.allocUnsafe(length);
   let offset = 0;
   fields.forEach((field, i) => {

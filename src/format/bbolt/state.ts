@@ -59,8 +59,9 @@ export class EtcdState {
       const name = key.toString('latin1');
       if (name === 'consistent_index' && value.length === 8) this.appliedIndex = Number(value.readBigUInt64BE());
       if (name === 'term' && value.length === 8) this.appliedTerm = Number(value.readBigUInt64BE());
-      if (/^(scheduled|finished)CompactRev$/.test(name))
+      if (/^(scheduled|finished)CompactRev$/.test(name)) {
         this.compactRevision = Math.max(this.compactRevision, readRevisionKey(value)?.revision ?? 0);
+      }
     }
     this.revision = Math.max(this.revision, this.compactRevision);
   }

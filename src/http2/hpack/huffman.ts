@@ -96,9 +96,11 @@ function buildDecodeTable(): DecodeTable {
   }
   const nodes = children.length / 2;
   const transitions = new Int32Array(16 * nodes);
-  for (let node = 0; node < nodes; node++)
-    for (let nibble = 0; nibble < 16; nibble++)
+  for (let node = 0; node < nodes; node++) {
+    for (let nibble = 0; nibble < 16; nibble++) {
       transitions[16 * node + nibble] = computeTransition(children, node, nibble);
+    }
+  }
   const accepting = new Uint8Array(nodes);
   // Padding follows the path of ones.
   for (let node = 0, depth = 0; depth <= paddingBitsMax; depth++) {

@@ -70,8 +70,9 @@ export class CheckpointScheduler {
 
   /** Postpones the checkpoint while a renewal is pending, because the renewal would need another log entry to remove it. */
   postpone(slot: number, receiptMs: LeaseTime): void {
-    if (this.#wheel.has(slot))
+    if (this.#wheel.has(slot)) {
       this.#wheel.postpone(slot, addMs(receiptMs, firstCheckpointDelayMs(this.#table.grantedMsAt(slot))));
+    }
   }
 
   /**
@@ -137,9 +138,11 @@ export class CheckpointScheduler {
 
   #repeatSlice(dueMs: DueTime): void {
     const end = Math.min(this.#repeatTo, this.#repeatFrom + promotionSliceLeasesMax);
-    for (let slot = this.#repeatFrom; slot < end; slot++)
-      if (this.#table.isLive(slot) && this.#table.remainingMsAt(slot) > 0 && this.#wheel.has(slot))
+    for (let slot = this.#repeatFrom; slot < end; slot++) {
+      if (this.#table.isLive(slot) && this.#table.remainingMsAt(slot) > 0 && this.#wheel.has(slot)) {
         this.#wheel.set(slot, dueMs < this.#wheel.dueAt(slot) ? dueMs : this.#wheel.dueAt(slot));
+      }
+    }
     this.#repeatFrom = end;
   }
 

@@ -139,8 +139,9 @@ export class Primary<Key> {
   continuePromotion(leaseMs: LeaseTime): boolean {
     const { unvisited } = this.#requirePromoted();
     const end = Math.min(unvisited.end, unvisited.start + promotionSliceLeasesMax);
-    for (let slot = unvisited.start; slot < end; slot++)
+    for (let slot = unvisited.start; slot < end; slot++) {
       if (this.#table.isLive(slot)) this.#initDeadline(slot, leaseMs);
+    }
     unvisited.start = end;
     if (this.#isPromoting()) return false;
     this.remainingTtls.discardTransfer();
@@ -368,8 +369,9 @@ export class Primary<Key> {
    */
   #acknowledge(leaderState: LeaderState, slot: number, receiptMs: LeaseTime, grantedMs: number): LeaseResponse {
     this.#startTtl(leaderState, slot, receiptMs);
-    if (this.#renewResponse.grantedMs !== grantedMs)
+    if (this.#renewResponse.grantedMs !== grantedMs) {
       this.#renewResponse = { type: 'alive', grantedMs, remainingMs: grantedMs };
+    }
     return this.#renewResponse;
   }
 

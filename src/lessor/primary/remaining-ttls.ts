@@ -67,8 +67,9 @@ export class RemainingTtls {
 
   /** Discards the transferred TTLs unless the sender's log ended at `before`, this member's last entry when it was elected. */
   validateTransfer(before: LogEnd): void {
-    if (this.#transferEnd?.index !== before.index || this.#transferEnd.term !== before.term)
+    if (this.#transferEnd?.index !== before.index || this.#transferEnd.term !== before.term) {
       this.#transferEnd = undefined;
+    }
   }
 
   get hasTransfer(): boolean {
@@ -83,8 +84,9 @@ export class RemainingTtls {
 
   /** Returns the deadline transferred by the previous leader, if any. Call it only after `validateTransfer`. */
   transferredDeadlineMs(slot: number): LeaseTime | undefined {
-    if (this.#transferEnd === undefined || this.#transferStamps.get(slot) !== this.#table.stampAt(slot))
+    if (this.#transferEnd === undefined || this.#transferStamps.get(slot) !== this.#table.stampAt(slot)) {
       return undefined;
+    }
     return this.#transferDeadlinesMs.get(slot);
   }
 

@@ -81,8 +81,9 @@ export class CorruptionChecker {
     const index = this.#comparison.maybeBeginRound(nowMs);
     if (index === undefined) return;
     const { id: from, term, configuration } = this.#raft;
-    for (const to of [...configuration.voters, ...configuration.learners])
+    for (const to of [...configuration.voters, ...configuration.learners]) {
       if (to !== from) this.#ports.peers.send(to, { type: 'digestRequest', from, to, term, index });
+    }
     this.#request = { index, term, from };
     this.#maybeReportDigest(machine);
   }
@@ -229,8 +230,9 @@ export class CorruptionChecker {
    */
   #pruneRaisedAlarms(machine: StateMachine): void {
     if (this.#alarms.size === 0) return;
-    for (const member of this.#alarms.keys())
+    for (const member of this.#alarms.keys()) {
       if (machine.alarms.hasForMember(member, 'corrupt')) this.#alarms.delete(member);
+    }
   }
 
   /** Proposes the alarms through the current leader; retries until each is raised. */
@@ -262,8 +264,10 @@ export class CorruptionChecker {
     this.#memoryCheck.scheduleNow();
     const { id: from, term } = this.#raft;
     const digest = digests.get(from);
-    for (const [to, theirs] of digests)
-      if (digest !== undefined && theirs !== digest)
+    for (const [to, theirs] of digests) {
+      if (digest !== undefined && theirs !== digest) {
         this.#ports.peers.send(to, { type: 'digestMismatch', from, to, term, index, digest, agreed: false });
+      }
+    }
   }
 }

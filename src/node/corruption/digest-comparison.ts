@@ -88,12 +88,14 @@ export class DigestComparison {
     }
     const termState = this.#termState;
     if (!ownTermCommitted || configuration.voters.length + configuration.learners.length === 1) return undefined;
-    if (termState.roundStartMs !== undefined && nowMs - termState.roundStartMs < this.#intervalMs(lastIndex))
+    if (termState.roundStartMs !== undefined && nowMs - termState.roundStartMs < this.#intervalMs(lastIndex)) {
       return undefined;
+    }
     termState.roundStartMs = nowMs;
     // The dissenting member no longer reports, so it has discarded its state or is down.
-    if (this.#round !== undefined && isUnanimous(this.#round) && termState.ownStatus === 'contradicted')
+    if (this.#round !== undefined && isUnanimous(this.#round) && termState.ownStatus === 'contradicted') {
       termState.ownStatus = 'open';
+    }
     this.#round = {
       index: lastIndex,
       entryTerm: this.#raft.termAt(lastIndex),
@@ -139,8 +141,9 @@ export class DigestComparison {
    */
   maySendSnapshot(nowMs: ActiveTime): boolean {
     const termState = this.#termState;
-    if (termState === undefined || (termState.ownStatus === 'contradicted' && !this.#hasNoCompetingState(termState)))
+    if (termState === undefined || (termState.ownStatus === 'contradicted' && !this.#hasNoCompetingState(termState))) {
       return false;
+    }
     return termState.ownStatus === 'agreed' || nowMs - termState.sinceMs >= unverifiedSnapshotDelayMs;
   }
 
@@ -150,8 +153,9 @@ export class DigestComparison {
     else if (!isUnanimous(round)) {
       if (termState.ownStatus !== 'contradicted') termState.dissenters.clear();
       termState.ownStatus = 'contradicted';
-      if (own !== undefined)
+      if (own !== undefined) {
         for (const [member, digest] of round.digests) if (digest !== own) termState.dissenters.add(member);
+      }
     }
   }
 
@@ -168,8 +172,9 @@ export class DigestComparison {
 
   /** The digest reported by a majority of the voters, if any. */
   #majorityDigest({ digests }: Round): string | undefined {
-    for (const digest of new Set(digests.values()))
+    for (const digest of new Set(digests.values())) {
       if (hasQuorum(this.#raft.configuration, (voter) => digests.get(voter) === digest)) return digest;
+    }
     return undefined;
   }
 

@@ -11,8 +11,9 @@ import type { KeyVersion } from '../../store/mvcc/memory/key-version.ts';
 export function findSnapshotConflict(ours: StateMachine, snapshot: StateMachine): string | undefined {
   const { revision } = ours;
   if (snapshot.appliedIndex < ours.appliedIndex) return undefined;
-  if (snapshot.revision < revision)
+  if (snapshot.revision < revision) {
     return `the leader's snapshot ends at revision ${snapshot.revision}, but this member has revision ${revision}`;
+  }
   if (revision <= Math.max(ours.compactRevision, snapshot.compactRevision)) return undefined;
   const count = ours.history.changeCount(revision);
   const isSame =

@@ -152,8 +152,9 @@ export class Health {
   #yieldIfBehind({ from, appliedTerm, space }: HealthReport): void {
     const raft = this.#raft;
     if (space?.shortage !== undefined) return;
-    if (appliedTerm !== raft.term || this.#state().appliedTerm === raft.term || raft.leadTransferee !== NO_MEMBER)
+    if (appliedTerm !== raft.term || this.#state().appliedTerm === raft.term || raft.leadTransferee !== NO_MEMBER) {
       return;
+    }
     const { nowMs } = this.#clock;
     if (this.#behind.term !== raft.term) this.#behind = { term: raft.term, sinceMs: nowMs };
     if (nowMs - this.#behind.sinceMs < behindTimeouts * this.#timeoutMs) return;
@@ -214,8 +215,9 @@ export class Health {
       (member) => member !== id && member !== NO_MEMBER && this.#ports.peers.reportsHealth?.(member) === true,
     );
     for (const member of this.#peers.keys()) if (!members.includes(member)) this.#peers.delete(member);
-    for (const member of members)
+    for (const member of members) {
       if (!this.#peers.has(member)) this.#peers.set(member, new PeerHealth(this.#timeoutMs));
+    }
   }
 
   /** The round-trip time within which a majority of the voters, this member included, responds. */

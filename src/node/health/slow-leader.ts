@@ -71,8 +71,9 @@ export class SlowLeaderDetector {
     const backlogMs = isCoolingDown && !hasJustTransferred ? 0 : this.#linkBacklogMs(own, commitDelayMs);
     const latencyMs = own.diskMs + own.linkMs + backlogMs;
     const acceptableMs = Math.max(latencyMs / slownessRatio, slowThresholdMs(this.#timeoutMs));
-    for (const [member, peer] of peers)
+    for (const [member, peer] of peers) {
       raft.markSlow(member, peer.peakLatencyMs > acceptableMs || peer.shortage !== undefined);
+    }
     const isOutperformed = hasQuorum(raft.configuration, (voter) => {
       const peer = peers.get(voter);
       if (peer?.shortage !== undefined) return false;

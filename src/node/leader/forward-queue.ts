@@ -70,10 +70,11 @@ export class ForwardQueue {
       const { origin, command } = decoded;
       const isFromSender = origin.member === message.from && origin.boot === message.boot;
       if (!isFromSender || isLeaderOnly(command)) continue;
-      if (noSpace(command)) rejected.noSpace.push(origin.seq);
-      else if (this.#queue.length >= forwardedCommandsMax || this.#queuedBytes >= forwardedBytesMax)
+      if (noSpace(command)) {
+        rejected.noSpace.push(origin.seq);
+      } else if (this.#queue.length >= forwardedCommandsMax || this.#queuedBytes >= forwardedBytesMax) {
         rejected.overloaded.push(origin.seq);
-      else {
+      } else {
         const forwarded = { encoded, command };
         this.#queue.push(forwarded);
         this.#queuedBytes += countedBytes(forwarded);
@@ -99,8 +100,9 @@ export class ForwardQueue {
       seen = { boot, highest: 0, batches: new Set() };
       this.#seen.set(from, seen);
     }
-    if (boot < seen.boot || seen.batches.has(batch) || batch <= seen.highest - forwardBatchesRememberedMax)
+    if (boot < seen.boot || seen.batches.has(batch) || batch <= seen.highest - forwardBatchesRememberedMax) {
       return false;
+    }
     seen.batches.add(batch);
     seen.highest = Math.max(seen.highest, batch);
     if (seen.batches.size > 2 * forwardBatchesRememberedMax) {

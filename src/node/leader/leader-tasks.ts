@@ -196,8 +196,9 @@ export class LeaderTasks {
   /** Call after every entry. The primary is promoted at the first entry of its term (L3). `termBefore` is the previous entry's term. */
   finishEntryAndMaybePromote(entry: Entry, termBefore: Term): void {
     this.#stampBefore = this.#machine.lessor.lastStamp;
-    if (this.leaderTerm === undefined || entry.term !== this.leaderTerm || this.primary.term === this.leaderTerm)
+    if (this.leaderTerm === undefined || entry.term !== this.leaderTerm || this.primary.term === this.leaderTerm) {
       return;
+    }
     const { leaseMs, dueMs } = this.#clock;
     this.primary.promote(entry.term, { index: entry.index - 1, term: termBefore }, leaseMs, dueMs);
     this.#isPromoting = true;
@@ -218,8 +219,9 @@ export class LeaderTasks {
     if (lessor.count > transferredLeasesMax) return;
     if (this.#isPromoting || this.#ttlsSentAt === index || entryTerm === undefined) return;
     this.#ttlsSentAt = index;
-    for (const leases of encodeTtls(lessor, [...this.primary.exportTtls(this.#clock.leaseMs)]))
+    for (const leases of encodeTtls(lessor, [...this.primary.exportTtls(this.#clock.leaseMs)])) {
       ports.peers.send(to, { type: 'ttlTransfer', from: this.#raft.id, to, term, index, entryTerm, leases });
+    }
   }
 
   /** Stores the TTLs sent by the previous leader. They may arrive after this member is elected. */

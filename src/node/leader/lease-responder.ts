@@ -49,8 +49,9 @@ export class LeaseResponder {
   }
 
   #send(batches: readonly Batch[], term: Term): void {
-    for (const { member: to, boot, responses } of batches)
+    for (const { member: to, boot, responses } of batches) {
       this.#peers.send(to, { type: 'forwardReplies', from: this.#member, to, term, boot, responses });
+    }
   }
 }
 

@@ -110,8 +110,9 @@ export class MembershipChanges {
   /** Responds to the client that requested an applied configuration entry, if it is local. */
   onEntryApplied({ payload }: Entry, revision: number): void {
     const origin = decodeMembership(payload)?.change?.origin;
-    if (origin !== undefined)
+    if (origin !== undefined) {
       this.#proposals.resolve(origin, { ok: true, revision, result: { type: 'done', touched: 1 } });
+    }
   }
 
   #processQueue({ authorizer }: StateMachine): void {
@@ -119,17 +120,20 @@ export class MembershipChanges {
     const { term } = this.#raft;
     if (this.#queue.some((request) => request.term !== term)) this.#queue = [];
     for (const request of this.#queue.splice(queuedMax)) this.#reject(request, 'overloaded');
-    for (const request of this.#queue.filter(({ caller }) => authorizer.checkRoot(caller) !== undefined))
+    for (const request of this.#queue.filter(({ caller }) => authorizer.checkRoot(caller) !== undefined)) {
       this.#reject(request, 'permissionDenied');
+    }
     this.#queue = this.#queue.filter(({ caller }) => authorizer.checkRoot(caller) === undefined);
     const status = this.#raft.status();
     const latest = status.membership ?? this.#applied;
     if (!status.canChangeConfiguration || status.leadTransferee !== NO_MEMBER || latest === undefined) return;
     const context = this.#changeContext(status);
     const promotion = nextAutoPromotion(latest, context);
-    if (promotion !== undefined)
+    if (promotion !== undefined) {
       this.#propose(applyConfChange(latest, promotion, context, { member: this.#raft.id, boot: 0, seq: 0 }));
-    else this.#proposeNext(latest, context);
+    } else {
+      this.#proposeNext(latest, context);
+    }
   }
 
   /** Rejects invalid requests until one is proposed or has to wait. */

@@ -32,11 +32,12 @@ export function* decodeTtls(table: LeaseTable, chunk: Uint8Array): Generator<Rem
   const bytes = asBuffer(chunk);
   for (let offset = 0; offset + ttlLayout.size <= bytes.length; offset += ttlLayout.size) {
     const slot = table.slotOf(bytes.readBigInt64BE(offset + ttlLayout.id));
-    if (slot !== NO_SLOT)
+    if (slot !== NO_SLOT) {
       yield {
         slot,
         stamp: bytes.readUIntBE(offset + ttlLayout.stamp, U48),
         remainingMs: bytes.readUIntBE(offset + ttlLayout.remainingMs, U48),
       };
+    }
   }
 }

@@ -45,12 +45,17 @@ export class ClientRequests {
 
   /** Queues or rejects a request other than a command. */
   submit(input: NonCommandInput, nowMs: ActiveTime): void {
-    if (input.type === 'leaseQueries') this.leaseQueries.submitBatch(input, this.#rejectReason, nowMs);
-    else if (this.#rejectReason !== undefined) input.reply({ type: 'unavailable', reason: this.#rejectReason });
-    else if (input.type === 'barrier') this.reads.submit(input.timeoutMs, input.reply, nowMs);
-    else if (input.type === 'leaseQuery')
+    if (input.type === 'leaseQueries') {
+      this.leaseQueries.submitBatch(input, this.#rejectReason, nowMs);
+    } else if (this.#rejectReason !== undefined) {
+      input.reply({ type: 'unavailable', reason: this.#rejectReason });
+    } else if (input.type === 'barrier') {
+      this.reads.submit(input.timeoutMs, input.reply, nowMs);
+    } else if (input.type === 'leaseQuery') {
       this.leaseQueries.submit(input.kind, input.id, input.timeoutMs, input.reply, nowMs);
-    else this.compactionWaits.submit(input.revision, input.timeoutMs, input.reply, nowMs);
+    } else {
+      this.compactionWaits.submit(input.revision, input.timeoutMs, input.reply, nowMs);
+    }
   }
 
   /** Redirects lease queries if the leader has changed since the last call. Returns whether it has. */
@@ -64,9 +69,11 @@ export class ClientRequests {
 
   /** Makes one ReadIndex request for all new read barriers and lease queries, and gives them its number (the ticket). */
   requestRound(raft: Raft, leaderTasks: LeaderTasks, nowMs: ActiveTime): void {
-    if (leaderTasks.leaderTerm !== undefined)
-      for (const query of this.leaseQueries.takeUnsent(leaderTasks.leaderTerm, nowMs))
+    if (leaderTasks.leaderTerm !== undefined) {
+      for (const query of this.leaseQueries.takeUnsent(leaderTasks.leaderTerm, nowMs)) {
         leaderTasks.submitQuery(raft.id, this.#boot, query);
+      }
+    }
     if (!this.reads.needsTicket && !leaderTasks.needsTicket) return;
     const ticket = raft.readIndex();
     if (ticket === undefined) return;

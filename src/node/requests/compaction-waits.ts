@@ -32,8 +32,9 @@ export class CompactionWaits {
   /** Responds to the requests whose compaction is complete. */
   poll(machine: StateMachine, backendIndex: Index): void {
     this.#complete((waiter) => {
-      if (waiter.index === undefined && machine.compaction.isSwept(waiter.revision))
+      if (waiter.index === undefined && machine.compaction.isSwept(waiter.revision)) {
         waiter.index = machine.appliedIndex;
+      }
       return waiter.index !== undefined && waiter.index <= backendIndex ? { type: 'reached' } : undefined;
     });
   }

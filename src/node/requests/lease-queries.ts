@@ -111,8 +111,9 @@ export class LeaseQueries {
   /** Requeues the queries that were not sent in `leaderTerm`, which is undefined if no leader is known. */
   onLeaderChanged(leaderTerm: Term | undefined, nowMs: ActiveTime): void {
     this.#unsent.push(...this.#rejected.splice(0));
-    for (const query of this.#pending.values())
+    for (const query of this.#pending.values()) {
       if (query.sentTerm !== 0 && query.sentTerm !== leaderTerm) this.#requeue(query, nowMs);
+    }
     this.#unsent.sort((a, b) => a.seq - b.seq);
   }
 
@@ -146,9 +147,11 @@ export class LeaseQueries {
    */
   failWhileCutOff(cutOffMs: number, nowMs: ActiveTime): void {
     const reason = cutOffMs < 3 * this.#electionTimeoutMs ? 'timedOut' : 'noLeader';
-    for (const query of this.#pending.values())
-      if (nowMs - query.sinceMs >= this.#electionTimeoutMs / 10)
+    for (const query of this.#pending.values()) {
+      if (nowMs - query.sinceMs >= this.#electionTimeoutMs / 10) {
         this.#fail(query, query.kind === 'keepAlive' ? reason : 'noLeader');
+      }
+    }
     this.#unsent = this.#unsent.filter((query) => !query.isDone);
   }
 

@@ -169,17 +169,20 @@ export class Proposals {
     for (const proposal of this.#waiting.values()) {
       if (exempt.has(proposal.seq)) continue;
       const isUnsent = proposal.sentTerm === UNSENT;
-      if (isUnsent && nowMs - proposal.queuedAtMs >= this.#electionTimeoutMs)
+      if (isUnsent && nowMs - proposal.queuedAtMs >= this.#electionTimeoutMs) {
         this.#fail(proposal, hasLeader ? 'overloaded' : 'noLeader');
-      else if (nowMs >= proposal.deadlineMs) this.#fail(proposal, isUnsent && !hasLeader ? 'noLeader' : 'timedOut');
+      } else if (nowMs >= proposal.deadlineMs) {
+        this.#fail(proposal, isUnsent && !hasLeader ? 'noLeader' : 'timedOut');
+      }
     }
     this.#unsent = this.#unsent.filter((proposal) => this.#waiting.has(proposal.seq));
   }
 
   /** Fails all commands, at shutdown or when the state is invalid. The outcome of those already sent is unknown. */
   failAll(reason: RejectReason): void {
-    for (const proposal of this.#waiting.values())
+    for (const proposal of this.#waiting.values()) {
       this.#fail(proposal, reason !== 'stopped' && proposal.sentTerm !== UNSENT ? 'unknown' : reason);
+    }
     this.#unsent = [];
   }
 

@@ -80,8 +80,9 @@ export class ReadBarriers {
   confirmRound({ upTo, index, term }: ReadState): void {
     let count = 0;
     while (count < this.#inFlight.length && (this.#inFlight[count] as TicketedBarriers).ticket <= upTo) count++;
-    for (const group of this.#inFlight.splice(0, count))
+    for (const group of this.#inFlight.splice(0, count)) {
       this.#confirmed.push({ index, term, barriers: group.barriers });
+    }
   }
 
   /** Requeues the unconfirmed barriers, whose tickets a leader change has invalidated. */

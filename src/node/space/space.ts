@@ -152,8 +152,9 @@ export class Space {
     const newBytes = this.#raft.role === 'leader' ? growthBytes(command) : 0;
     if (newBytes === 0) return true;
     const machine = this.#machine();
-    if (this.alarmCause === 'shortage' || (isLatest && machine.alarms.checkCommand(command) === 'noSpace'))
+    if (this.alarmCause === 'shortage' || (isLatest && machine.alarms.checkCommand(command) === 'noSpace')) {
       return false;
+    }
     const bytes = newBytes + rewrittenBytes(command, machine.valueBytes);
     if (this.usedBytes + bytes < this.#quotaBytes) return this.#rejectedBytes === 0;
     this.#rejectionTick = this.#ticks;
@@ -227,8 +228,9 @@ export class Space {
   #transferLeadership(): void {
     if (this.#ticks < this.#nextTransferTick) return;
     const followers = this.#raft.status().followers.toSorted((a, b) => b.match - a.match);
-    if (followers.some(({ member }) => this.#hasRoom(member) && this.#raft.transferLeader(member)))
+    if (followers.some(({ member }) => this.#hasRoom(member) && this.#raft.transferLeader(member))) {
       this.#nextTransferTick = this.#ticks + transferIntervalTimeouts * this.#options.electionTicks;
+    }
   }
 }
 

@@ -89,8 +89,9 @@ function insecureClientWarning({ text, secure }: ListenUrl): string {
 
 function requiredUrls(values: FlagValues, flag: string): readonly ListenUrl[] {
   const urls = parseListenUrls(flag, values.text(flag));
-  if (urls.length === 0)
+  if (urls.length === 0) {
     throw new ConfigError(flag, 'is empty; specify at least one URL, such as http://127.0.0.1:2379');
+  }
   return urls;
 }
 
@@ -101,8 +102,9 @@ function checkCollisions(lists: readonly (readonly [string, readonly ListenUrl[]
       // One flag may list an address with both http and https.
       const isBothSchemes = (one: (typeof seen)[number]): boolean => one.flag === flag && sameAddress(one.url, url);
       const other = seen.find((one) => collide(one.url, url) && !isBothSchemes(one));
-      if (other !== undefined)
+      if (other !== undefined) {
         throw new ConfigError(flag, `${url.text} is already used by --${other.flag}; give each its own port`);
+      }
       seen.push({ url, flag });
     }
   }

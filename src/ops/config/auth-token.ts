@@ -28,8 +28,9 @@ export function parseAuthToken(text: string, warnings: string[]): JwtSettings | 
   const options = new Map<string, string>();
   for (const pair of pairs) {
     const [name = '', value, ...more] = pair.split('=');
-    if (value === undefined || more.length > 0)
+    if (value === undefined || more.length > 0) {
       throw new ConfigError(flag, `${JSON.stringify(pair)} is not an option of the form name=value, such as ttl=5m`);
+    }
     if (options.has(name)) throw new ConfigError(flag, `${name} is set twice`);
     options.set(name, value);
   }
@@ -44,10 +45,12 @@ export function parseAuthToken(text: string, warnings: string[]): JwtSettings | 
   const publicKeyFile = take('pub-key');
   const privateKeyFile = take('priv-key');
   const ttlMs = parseTtl(take('ttl'));
-  if (privateKeyFile === undefined && (publicKeyFile === undefined || signMethod.startsWith('HS')))
+  if (privateKeyFile === undefined && (publicKeyFile === undefined || signMethod.startsWith('HS'))) {
     throw new ConfigError(flag, `sign-method=${signMethod} needs a key; add priv-key=FILE`);
-  if (options.size > 0)
+  }
+  if (options.size > 0) {
     warnings.push(`--${flag}: ${[...options.keys()].join(', ')} has no effect: there is no such option`);
+  }
   return { signMethod, publicKeyFile, privateKeyFile, ttlMs };
 }
 

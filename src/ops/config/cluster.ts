@@ -101,8 +101,9 @@ export function parseInitialCluster(text: string, isJoining = false): readonly I
     const { name, url } = parseMember(part, isJoining);
     const duplicate = seen.find((other) => sameUrl(other.url.text, url.text));
     if (duplicate?.name === name) continue;
-    if (duplicate !== undefined)
+    if (duplicate !== undefined) {
       throw new ConfigError(flag, `gives ${duplicate.name} and ${name} the same URL ${url.text}`);
+    }
     seen.push({ name, url });
     members.set(name, [...(members.get(name) ?? []), url.text]);
   }
@@ -147,8 +148,9 @@ export function parsePeerDial(text: string): ReadonlyMap<string, string> {
     const equals = part.indexOf('=');
     const name = part.slice(0, equals).trim();
     const [url] = equals < 0 ? [] : parseUrls('peer-dial', part.slice(equals + 1));
-    if (name === '' || url === undefined)
+    if (name === '' || url === undefined) {
       throw new ConfigError('peer-dial', `${JSON.stringify(part)} is not name=http://host:port`);
+    }
     const reason = unreachableReason(url);
     if (reason !== undefined) throw new ConfigError('peer-dial', reason);
     dial.set(name, url.text);

@@ -148,10 +148,12 @@ function errorResult(exitCode: number, message: string): EarlyExit {
 /** Explains an unexpected positional argument. As in Go, a boolean flag takes its value only after `=`. */
 function describeStrayArgument(word: string, argv: readonly string[]): string {
   const before = argv[argv.indexOf(word) - 1] ?? '';
-  if (parseBool(word) !== undefined && before.startsWith('-'))
+  if (parseBool(word) !== undefined && before.startsWith('-')) {
     return `${JSON.stringify(word)} is not a flag; write ${before}=${word}`;
-  if (word === 'gateway' || word === 'grpc-proxy')
+  }
+  if (word === 'gateway' || word === 'grpc-proxy') {
     return `${word} is not supported; connect clients directly to the members`;
+  }
   if (word === 'restore') return 'restore must be the first argument';
   return `${JSON.stringify(word)} is not a flag; leasehold takes flags only, see --help`;
 }
@@ -161,10 +163,11 @@ function buildConfig(values: FlagValues): MemberConfig {
   warnings.push(...gateWarnings(values.sourceOf('feature-gates'), splitList(values.text('feature-gates'))));
   const name = readName(values);
   const dataDir = values.text('data-dir') || `${name}.leasehold`;
-  if (/^~(\/|$)/.test(dataDir))
+  if (/^~(\/|$)/.test(dataDir)) {
     warnings.push(
       `--data-dir: "~" is not expanded, so ${dataDir} is inside the working directory; use an absolute path`,
     );
+  }
   const addresses = readAddresses(values, dataDir, warnings);
   const { heartbeatMs, electionMs } = readRaftTimings(values, warnings);
   const peerDial = parsePeerDial(values.text('peer-dial'));

@@ -29,10 +29,12 @@ export function readDiscovery(values: FlagValues): Discovery | undefined {
   const domain = values.text('discovery-srv').replace(/\.$/, '');
   const methods = ['initial-cluster', 'discovery-endpoints', 'discovery-srv'];
   const [first, second] = methods.filter((flag) => values.text(flag) !== '');
-  if (first !== undefined && second !== undefined)
+  if (first !== undefined && second !== undefined) {
     throw new ConfigError(second, `cannot be combined with --${first}; both define the initial members`);
-  if (endpoints === '' && token !== '')
+  }
+  if (endpoints === '' && token !== '') {
     throw new ConfigError('discovery-token', 'needs --discovery-endpoints, the address of the discovery service');
+  }
   if (domain !== '') {
     const name = values.text('discovery-srv-name') === '' ? '' : `-${values.text('discovery-srv-name')}`;
     return { type: 'domain', domain, service: `etcd-server${name}`, secureService: `etcd-server-ssl${name}` };

@@ -113,9 +113,11 @@ class ConfigFileReader {
 
   read(): ConfigFile {
     const root = this.#document.contents;
-    if (isMap(root)) this.#readSection('', root as Section, 'direct');
-    else if (root !== null && !(isScalar(root) && root.value === ''))
+    if (isMap(root)) {
+      this.#readSection('', root as Section, 'direct');
+    } else if (root !== null && !(isScalar(root) && root.value === '')) {
       throw new ConfigError('config-file', `${this.#path} is not a mapping; write one "name: value" per line`);
+    }
     for (const { path, line } of this.#ignored) this.#checkIgnored(path, line);
     if (this.#values.size === 0) this.#warnings.push(`${this.#path} has no settings; using the defaults`);
     return { path: this.#path, values: this.#values, warnings: this.#warnings };
@@ -126,11 +128,12 @@ class ConfigFileReader {
     const restricts = /al+ow(ed)?.?(cn|host|name)|crl|whitelist|cipher|tls.?min|servername/.test(path);
     const requiresCertificates = /cert.?auth|trust(ed)?.?ca|transport.?security$/.test(path);
     const hasCa = this.#values.has(path.includes('peer') ? 'peer-trusted-ca-file' : 'trusted-ca-file');
-    if (restricts || (requiresCertificates && !hasCa))
+    if (restricts || (requiresCertificates && !hasCa)) {
       throw this.#error(
         line,
         `${path} is an unknown key, so its restriction would not be enforced; correct its spelling or indentation, or remove it`,
       );
+    }
   }
 
   /** Reads merged mappings first, so that the section's own keys override them. */
@@ -152,9 +155,11 @@ class ConfigFileReader {
     const path = section === '' ? key : `${section}.${key}`;
     const line = this.#lines.linePos(pair.key.range?.[0] ?? 0).line;
     if (sections.has(path)) {
-      if (isMap(value)) this.#readSection(path, value as Section, origin);
-      else if (this.#text(path, line, value) !== '')
+      if (isMap(value)) {
+        this.#readSection(path, value as Section, origin);
+      } else if (this.#text(path, line, value) !== '') {
         throw this.#error(line, `${path} is a section: indent its keys below it`);
+      }
       return;
     }
     const flag = findFlag(flagsByKey.get(path) ?? `${sections.get(section) ?? ''}${key}`);
@@ -169,10 +174,11 @@ class ConfigFileReader {
     }
     const text = this.#text(path, line, value);
     const before = this.#values.get(flag.name);
-    if (before?.origin === 'direct')
+    if (before?.origin === 'direct') {
       this.#warnings.push(
         `${this.#path} has ${flag.name} in line ${before.line} and in line ${line}; the latter applies`,
       );
+    }
     const items = isSeq(value) ? value.items.map((item) => this.#text(path, line, item as Node)) : undefined;
     // An allow list with one empty name is still a restriction.
     const isAllowList = flag.name.includes('-allowed-') && items !== undefined && items.length > 0;

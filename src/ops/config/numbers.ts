@@ -69,14 +69,16 @@ export function readAutoCompaction(values: FlagValues): AutoCompactionRule | und
   const text = values.text(flag);
   const number = text === '' ? 0 : /^\+?\d+$/.test(text) ? Number(text) : undefined;
   if (mode === 'revision') {
-    if (number === undefined || !Number.isSafeInteger(number))
+    if (number === undefined || !Number.isSafeInteger(number)) {
       throw values.invalid(flag, 'is not a number of revisions, such as 1000');
+    }
     return number === 0 ? undefined : { mode, revisions: number };
   }
   const periodMs = number === undefined ? parseDurationMs(text) : number * hourMs;
   if (periodMs === 0) return undefined;
-  if (periodMs === undefined || periodMs > compactionPeriodMsMax)
+  if (periodMs === undefined || periodMs > compactionPeriodMsMax) {
     throw values.invalid(flag, 'is not a valid retention; use a duration such as 30m, or a number of hours');
+  }
   return { mode, periodMs: Math.max(compactionPeriodMsMin, periodMs) };
 }
 

@@ -14,8 +14,9 @@ export function checkDataDir(dataDir: string): string | undefined {
   try {
     accessSync(directory, constants.R_OK | constants.W_OK | constants.X_OK);
   } catch (error) {
-    if (errorCode(error) === 'EROFS')
+    if (errorCode(error) === 'EROFS') {
       return format('is on a read-only file system; mount it writable or choose another path');
+    }
     return format(`cannot be written: no permission on ${directory}; change its owner or choose another path`);
   }
   if (found !== undefined) return undefined;

@@ -39,14 +39,16 @@ export function tlsWarnings(tls: TlsSettings | undefined, listenUrls: readonly L
   const { prefix, requiresClientCert, caFile } = tls;
   const warnings: string[] = [];
   const plain = listenUrls.filter(({ secure }) => !secure).map(({ text }) => text);
-  if (plain.length === listenUrls.length || (requiresClientCert && plain.length > 0))
+  if (plain.length === listenUrls.length || (requiresClientCert && plain.length > 0)) {
     warnings.push(
       `--${prefix}cert-file does not apply to ${plain.join(', ')}: connections there need neither TLS nor a certificate; use https://`,
     );
-  if (requiresClientCert && caFile === undefined)
+  }
+  if (requiresClientCert && caFile === undefined) {
     warnings.push(
       `--${prefix}client-cert-auth accepts certificates of every public CA; set --${prefix}trusted-ca-file`,
     );
+  }
   return warnings;
 }
 
@@ -69,11 +71,12 @@ export function readTls(
   const usesSrv = side === peerSide && values.text('discovery-srv') !== '' && listenUrls.some(({ secure }) => secure);
   // DNS can name any host as a member. Without a CA file, etcd guards against this by requiring the discovery domain in each peer
   // certificate. We lack that check, so we require a CA file.
-  if (usesSrv && access.caFile === undefined)
+  if (usesSrv && access.caFile === undefined) {
     throw new ConfigError(
       'discovery-srv',
       'would trust any host with a public certificate; set --peer-trusted-ca-file',
     );
+  }
   return {
     prefix,
     ...files,
@@ -94,13 +97,15 @@ function readAccess(values: FlagValues, side: Side): Access {
   const caFlag = `${side.prefix}trusted-ca-file`;
   const caFile = values.text(caFlag) || undefined;
   const [hostsAllowed, namesAllowed] = [allowList(values, side.hostsFlag), allowList(values, side.namesFlag)];
-  if (hostsAllowed.length > 0 && namesAllowed.length > 0)
+  if (hostsAllowed.length > 0 && namesAllowed.length > 0) {
     throw new ConfigError(side.namesFlag, `cannot be combined with --${side.hostsFlag}; set only one`);
+  }
   // As in etcd, a CA file alone also requires certificates.
   const requiresClientCert = isOn(values, side.authFlag) || caFile !== undefined;
   const restriction = firstRestriction(values, side);
-  if (!requiresClientCert && restriction !== undefined)
+  if (!requiresClientCert && restriction !== undefined) {
     throw new ConfigError(restriction, `cannot be enforced, because no certificates are required; set --${caFlag}`);
+  }
   const crlFile = values.text(side.crlFlag) || undefined;
   return { caFile, crlFile, requiresClientCert, hostsAllowed, namesAllowed };
 }
@@ -110,8 +115,9 @@ function checkWithoutCertificate(values: FlagValues, side: Side, listenUrls: rea
   const remedy = `give --${side.prefix}cert-file and --${side.prefix}key-file`;
   const isAuto = isOn(values, side.autoFlag);
   const secure = listenUrls.find((url) => url.secure);
-  if (secure !== undefined && !isAuto)
+  if (secure !== undefined && !isAuto) {
     throw new ConfigError(`${side.prefix}cert-file`, `is needed for ${secure.text}; ${remedy}`);
+  }
   const restriction = firstRestriction(values, side);
   if (restriction === undefined) return;
   const cause = isAuto
@@ -141,8 +147,9 @@ function selfSignedTls(
   dataDir: string,
 ): TlsSettings {
   const years = values.text('self-signed-cert-validity');
-  if (!/^[1-9]\d{0,2}$/.test(years))
+  if (!/^[1-9]\d{0,2}$/.test(years)) {
     throw values.invalid('self-signed-cert-validity', 'is not a whole number from 1 to 999');
+  }
   const hosts = listenUrls.filter(({ secure, path }) => secure && path === undefined).map(({ host }) => host);
   return {
     prefix,
@@ -183,8 +190,9 @@ function readVersions(values: FlagValues): Pick<TlsSettings, 'minVersion' | 'max
   if (minVersion > maxVersion) throw new ConfigError('tls-min-version', 'is above --tls-max-version');
   const names = values.text('cipher-suites').match(/[^,\s]+/g) ?? [];
   if (names.length === 0) return { minVersion, maxVersion, ciphers: undefined };
-  if (minVersion === 'TLSv1.3')
+  if (minVersion === 'TLSv1.3') {
     throw new ConfigError('cipher-suites', 'has no effect on TLS 1.3; leave it out, or allow TLS1.2');
+  }
   const found = cipherList(names);
   if ('list' in found) return { minVersion, maxVersion, ciphers: found.list };
   const example = 'TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256';

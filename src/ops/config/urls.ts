@@ -24,8 +24,9 @@ const socketPathBytesMax = 107;
 export function parseListenUrls(flag: string, text: string): readonly ListenUrl[] {
   const urls = parseUrls(flag, text).map((url) => {
     const host = url.host.toLowerCase();
-    if (url.path === undefined && isIP(host) === 0 && host !== 'localhost')
+    if (url.path === undefined && isIP(host) === 0 && host !== 'localhost') {
       throw new ConfigError(flag, `${url.text} has a host name; a listen URL needs an IP address or localhost`);
+    }
     return { ...url, host };
   });
   return urls.filter(
@@ -91,10 +92,12 @@ function parseUrl(flag: string, text: string): ListenUrl {
   if (scheme.toLowerCase() === 'unix') {
     const path = rest.replace(/^\/\//, '');
     if (path === '') throw invalid('has no path; write it as unix:///path/to/socket');
-    if (Buffer.byteLength(path) > socketPathBytesMax)
+    if (Buffer.byteLength(path) > socketPathBytesMax) {
       throw invalid(`has a path of more than ${socketPathBytesMax} bytes, the limit for a Unix socket`);
-    if (!hasUnixSockets)
+    }
+    if (!hasUnixSockets) {
       throw invalid('is a Unix socket, which Node does not support on Windows; use http://127.0.0.1:PORT');
+    }
     return { host: '', port: 0, path, secure, text: `unix://${path}` };
   }
   const match = /^\/\/(\[[^\]]+\]|[^:/]*)(?::(\d*))?(\/.*)?$/.exec(rest);

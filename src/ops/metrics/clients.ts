@@ -66,15 +66,17 @@ export class ClientMetrics {
       ({ delayMs, queued, requestsPerSecond }) =>
         delayMs >= loggedDelayMsMin && queued + requestsPerSecond >= loggedRequestsMin,
     );
-    if (delayed !== undefined && this.#takeLogSlot('delay'))
+    if (delayed !== undefined && this.#takeLogSlot('delay')) {
       this.log?.warn('a client sends requests faster than they complete, so they are queued', { ...delayed });
+    }
   }
 
   /** `client` is a user or a host. */
   rejected(limit: LimitName, client: string): void {
     this.#rejected.get(limit)?.add(1);
-    if (this.#takeLogSlot(limit))
+    if (this.#takeLogSlot(limit)) {
       this.log?.warn('a shared limit is nearly reached, so its heaviest clients are rejected', { limit, client });
+    }
   }
 
   /** Returns true at most once per interval for each topic. */

@@ -43,8 +43,9 @@ export function validateInitialMembers(members: readonly MemberDescriptor[]): st
     if (peerUrls.length === 0) return `member ${name} has no peer URL`;
     if (peerUrls.length > memberUrlsMax) return `member ${name} has more than ${memberUrlsMax} peer URLs`;
     for (const text of [name, ...peerUrls]) {
-      if (Buffer.byteLength(text) > memberTextBytesMax)
+      if (Buffer.byteLength(text) > memberTextBytesMax) {
         return `a name or peer URL is longer than ${memberTextBytesMax} bytes`;
+      }
     }
     for (const url of peerUrls) {
       if (urls.has(url)) return `the peer URL ${url} is given twice in the initial cluster`;

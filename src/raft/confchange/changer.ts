@@ -97,8 +97,9 @@ function validateChange(
     const { peerUrls } = change;
     if (peerUrls.length === 0 || peerUrls.length > memberUrlsMax || !peerUrls.every(isPeerUrl)) return 'badMemberUrls';
     if (new Set(peerUrls).size < peerUrls.length) return 'badMemberUrls';
-    if (members.some((member) => member.id !== id && member.peerUrls.some((url) => peerUrls.includes(url))))
+    if (members.some((member) => member.id !== id && member.peerUrls.some((url) => peerUrls.includes(url)))) {
       return 'peerUrlExists';
+    }
   }
   const exists = isMember(configuration, id);
   if (isAdd && exists) return 'memberExists';

@@ -129,9 +129,11 @@ export function dataFormatOfMembership({ change }: Membership): number {
 export function dataFormatOfEntries(entries: readonly Entry[]): number {
   let dataFormat = oldestDataFormat;
   for (const { kind, payload } of entries) {
-    if (kind === 'commands') dataFormat = Math.max(dataFormat, dataFormatOfEntry(payload[0]));
-    else if (kind === 'configuration' && payload[0] !== initialFormat)
+    if (kind === 'commands') {
+      dataFormat = Math.max(dataFormat, dataFormatOfEntry(payload[0]));
+    } else if (kind === 'configuration' && payload[0] !== initialFormat) {
       dataFormat = Math.max(dataFormat, membershipDataFormat);
+    }
   }
   return dataFormat;
 }

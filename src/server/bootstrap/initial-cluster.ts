@@ -22,8 +22,9 @@ export async function resolveInitialCluster(
   for (const warning of config.initialWarnings) log.warn(warning);
   const { discovery, initialUrlMismatch } = config;
   if (discovery?.type === 'service') return discoverFromService(config, discovery, log, stop);
-  if (discovery?.type === 'domain')
+  if (discovery?.type === 'domain') {
     return discoverFromSrv(config, discovery, { resolveHost: systemResolver, resolveSrv });
+  }
   if (initialUrlMismatch !== undefined) await checkSameAddresses(initialUrlMismatch, systemResolver, stop);
   return initialClusterFromFlags(config);
 }

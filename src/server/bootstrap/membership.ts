@@ -150,8 +150,9 @@ export function flagConflictWarnings(config: MemberConfig, booted: BootResult): 
     );
   } else if (moved !== undefined) lines.push(`--initial-advertise-peer-urls: ${moved}`);
   const names = new Set([...members.map(({ name }) => name), ...publishedNames(booted).values()]);
-  for (const unknown of [...config.peerDial.keys()].filter((each) => !names.has(each)))
+  for (const unknown of [...config.peerDial.keys()].filter((each) => !names.has(each))) {
     lines.push(`--peer-dial: ignored for ${unknown}, which is not a member; the members are ${[...names].join(', ')}`);
+  }
   return lines;
 }
 

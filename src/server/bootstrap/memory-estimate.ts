@@ -40,8 +40,9 @@ export async function estimateMemory(backend: Omit<ScannableBackend, 'directory'
     if (version !== undefined) bytes += versionQuotaBytes + version.keyLength + version.valueLength;
     return true;
   };
-  if (await backend.level.readTables((all) => visitRecords(all, (stored) => unpackRecords([stored]).every(add))))
+  if (await backend.level.readTables((all) => visitRecords(all, (stored) => unpackRecords([stored]).every(add)))) {
     return bytes;
+  }
   // LevelDB's table files could not be read directly, so start over with a scan.
   bytes = 0;
   for await (const chunk of backend.scan()) chunk.forEach(add);

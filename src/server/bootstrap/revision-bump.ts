@@ -31,8 +31,9 @@ export async function bumpRevision(
 ): Promise<void> {
   const onlyIfPending = !bumpRevisionOnStart;
   const isNeeded = (): boolean => bumpRevisionOnStart || member.state.scalars.get('bumpPending') > 0;
-  if (bumpRevisionOnStart)
+  if (bumpRevisionOnStart) {
     log.warn('--bump-revision-on-start: remove this flag after the recovery; every start with it compacts all history');
+  }
   for (let lastLogged = ''; isNeeded() && !isStopping(); await sleep(retryMs)) {
     try {
       if (await tryBump(member, onlyIfPending, log)) return;

@@ -52,8 +52,9 @@ export class BackendMaintenance {
   async snapshot(timeoutMs: number): Promise<MemberSnapshot> {
     const deadlineMs = performance.now() + timeoutMs;
     await this.#waitForReplay(deadlineMs);
-    if (this.#node.raft.leader !== NO_MEMBER)
+    if (this.#node.raft.leader !== NO_MEMBER) {
       await this.#barrier(Math.min(this.#node.electionTimeoutMs, (deadlineMs - performance.now()) / 2));
+    }
     await this.#flush(deadlineMs - performance.now());
     try {
       const { totalBytes, chunks, close } = await this.#deps.repair.openSnapshotFile();

@@ -43,11 +43,13 @@ export class SelfRepair {
     const reaction = this.#isStopped
       ? 'this was found too late in the shutdown for a repair'
       : 'repairing it from memory, so do not restart this member';
-    if (this.#diskRepair.isIntact)
+    if (this.#diskRepair.isIntact) {
       this.#log.warn('the disk is full; nothing is lost, and the data directory is rewritten when there is space', {
         damage,
       });
-    else this.#log.error(`the data directory is damaged; ${reaction}`, { damage });
+    } else {
+      this.#log.error(`the data directory is damaged; ${reaction}`, { damage });
+    }
     if (!this.#isStopped) void this.attempt();
   }
 
@@ -67,10 +69,11 @@ export class SelfRepair {
     if (this.#diskRepair.damage !== undefined) this.#log.warn('shutdown waits for the repair of the data directory');
     await this.attempt();
     for (let checks = 0; this.#diskRepair.damage !== undefined && !(await isStateExpendable()); checks++) {
-      if (checks === 0)
+      if (checks === 0) {
         this.#log.error(
           'shutdown is postponed: memory may hold the only intact copy; let the repair succeed, or save a snapshot and send SIGKILL',
         );
+      }
       await sleep(retryMsMin);
     }
   }
@@ -115,9 +118,11 @@ export class SelfRepair {
     this.#lastError = error instanceof Error ? error.message : String(error);
     if (isFirst || performance.now() - this.#loggedAtMs >= retryMsMax) {
       this.#loggedAtMs = performance.now();
-      if (isIntact)
+      if (isIntact) {
         this.#log.warn(`cannot rewrite the data directory yet: ${this.#lastError}; a restart needs less space`);
-      else this.#log.error(`cannot repair the data directory: ${this.#lastError}; ${remedy}`);
+      } else {
+        this.#log.error(`cannot repair the data directory: ${this.#lastError}; ${remedy}`);
+      }
     }
     // Only attempts that have written data are expensive, so only they back off.
     this.#retryMs = this.#diskRepair.writtenBytes === 0 ? retryMsMin : Math.min(2 * this.#retryMs, retryMsMax);

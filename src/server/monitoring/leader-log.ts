@@ -36,14 +36,17 @@ export class LeaderLog {
     if (leader === this.#leader) return;
     const previous = this.#leader;
     this.#leader = leader;
-    if (leader === NO_MEMBER)
+    if (leader === NO_MEMBER) {
       log[raft.isTransferTerm ? 'info' : 'warn']('lost leader', {
         leader: previous,
         term,
         why: this.#lossReason(previous),
       });
-    else if (previous === NO_MEMBER) log.info('elected leader', { leader, term });
-    else log.info('elected leader', { leader, term, after: previous, why: this.#lossReason(previous) });
+    } else if (previous === NO_MEMBER) {
+      log.info('elected leader', { leader, term });
+    } else {
+      log.info('elected leader', { leader, term, after: previous, why: this.#lossReason(previous) });
+    }
   }
 
   #lossReason(leader: MemberId): string {

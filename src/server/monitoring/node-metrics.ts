@@ -111,8 +111,9 @@ function observeHealth(registry: MetricRegistry, { raft, health }: Node, self: L
   });
   const problems = `1 while this member observes a problem of the given member, or of the link to it: ${problemKinds.join(', ')}.`;
   registry.observeGaugeVec('leasehold_member_problem', problems, ['member', 'problem'], (gauge) => {
-    for (const member of [...raft.configuration.voters, ...raft.configuration.learners])
+    for (const member of [...raft.configuration.voters, ...raft.configuration.learners]) {
       for (const kind of problemKinds) gauge.labels(member.toString(16), kind).set(0);
+    }
     for (const { member, kind } of health.problems()) gauge.labels(member.toString(16), kind).set(1);
   });
   const pending =

@@ -69,8 +69,9 @@ export class SpaceMonitor {
     const { machine, options, space } = node;
     const { sizeBytes, liveBytes, revision } = machine;
     const line = this.#spaceLog.update({ cause: this.#findCause(), limitsHistory: config.limitsHistory, revision });
-    if (line !== undefined)
+    if (line !== undefined) {
       log[line.level](line.text, { sizeBytes, liveBytes, freeBytes, availableBytes: this.#memory.availableBytes });
+    }
     this.#forecast.record(nowMs, space.usedBytes);
     const fullInMs = this.#forecast.takeWarning(options.quotaBytes);
     if (fullInMs === undefined) return;

@@ -68,8 +68,9 @@ export async function openListeners(
     const addresses = await listenAt(flag, url, server, config);
     for (const address of addresses) log.info('serving', { flag, address });
     const scheme = url.secure ? 'https' : 'http';
-    if (flag === clientFlag && url.port === 0 && url.path === undefined)
+    if (flag === clientFlag && url.port === 0 && url.path === undefined) {
       assignedUrls.push(...addresses.map((address) => `${scheme}://${address}`));
+    }
   }
   if (config.advertiseClientUrls.length === 0) return assignedUrls;
   // An advertised port 0 stands for the port that the system has assigned.

@@ -137,8 +137,9 @@ async function ignoreMissingAddress(listening: Promise<number>): Promise<number 
   try {
     return await listening;
   } catch (error) {
-    if (['EADDRNOTAVAIL', 'EAFNOSUPPORT', 'EPROTONOSUPPORT', 'ENOTSUP', 'EINVAL'].includes(errorCode(error)))
+    if (['EADDRNOTAVAIL', 'EAFNOSUPPORT', 'EPROTONOSUPPORT', 'ENOTSUP', 'EINVAL'].includes(errorCode(error))) {
       return undefined;
+    }
     throw error;
   }
 }
@@ -149,12 +150,15 @@ function formatAddress(host: string, port: number): string {
 
 function listenError(flag: string, url: string, error: unknown): StartupError {
   const code = errorCode(error);
-  if (code === 'EADDRINUSE')
+  if (code === 'EADDRINUSE') {
     return new StartupError(`--${flag}: ${url} is in use by another process; stop it or choose another port`);
-  if (code === 'EACCES')
+  }
+  if (code === 'EACCES') {
     return new StartupError(`--${flag}: no permission to listen on ${url}; choose a port above 1023`);
-  if (code === 'EADDRNOTAVAIL')
+  }
+  if (code === 'EADDRNOTAVAIL') {
     return new StartupError(`--${flag}: ${url} is not an address of this machine; choose a local address`);
+  }
   const reason = error instanceof Error ? error.message : String(error);
   return new StartupError(`--${flag}: cannot listen on ${url}: ${reason}`);
 }

@@ -15,8 +15,9 @@ export async function loadTokenKeys(settings: JwtSettings): Promise<JwtKeys> {
   const privateBytes = await readKeyFile('priv-key', privateKeyFile);
   if (signMethod.startsWith('HS')) {
     // An empty secret would let anyone sign tokens.
-    if (privateBytes === undefined || privateBytes.length === 0)
+    if (privateBytes === undefined || privateBytes.length === 0) {
       throw new StartupError(`--auth-token: priv-key=${privateKeyFile}: the file is empty; it must contain a secret`);
+    }
     const secret = createSecretKey(privateBytes);
     return { signMethod, signing: secret, verifying: secret, ttlMs };
   }
@@ -27,13 +28,15 @@ export async function loadTokenKeys(settings: JwtSettings): Promise<JwtKeys> {
     publicBytes && parseKey('pub-key', publicKeyFile, () => checkKeyType(parsePublicKey(publicBytes), signMethod));
   const verifying = signing === undefined ? publicKey : createPublicKey(signing);
   if (verifying === undefined) throw new StartupError('--auth-token: no key is specified; add priv-key=FILE');
-  if (publicKey?.equals(verifying) === false)
+  if (publicKey?.equals(verifying) === false) {
     throw new StartupError(`--auth-token: ${publicKeyFile} and ${privateKeyFile} are not a key pair; omit pub-key`);
+  }
   const keys = { signMethod, signing, verifying, ttlMs };
-  if (signing !== undefined)
+  if (signing !== undefined) {
     await createSignature(keys, '').catch(({ message }: Error) => {
       throw new StartupError(`--auth-token: ${privateKeyFile} cannot sign with ${signMethod}: ${message}`);
     });
+  }
   return keys;
 }
 
@@ -59,8 +62,9 @@ function parseKey(option: string, path: string | undefined, parse: () => KeyObje
 
 /** Also accepts a certificate. Unlike Node, rejects a private key, which a member that only verifies tokens should not have. */
 function parsePublicKey(bytes: Buffer): KeyObject {
-  if (/-----BEGIN ([^-]*)-----/.exec(bytes.toString('latin1'))?.[1]?.endsWith('PRIVATE KEY') === true)
+  if (/-----BEGIN ([^-]*)-----/.exec(bytes.toString('latin1'))?.[1]?.endsWith('PRIVATE KEY') === true) {
     throw new Error('the file contains a private key; specify the public key');
+  }
   return createPublicKey(bytes);
 }
 

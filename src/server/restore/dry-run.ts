@@ -26,10 +26,11 @@ export async function reportDryRun(restored: RestoreResult): Promise<string> {
   });
   const startMs = performance.now() - convertMs + processStartMs + 2 * config.electionMs;
   await storage.close();
-  if (needsSnapshot)
+  if (needsSnapshot) {
     throw new RestoreError(
       `${sourcePath} is inconsistent (${notices.join('; ')}); try another member, or compact it first`,
     );
+  }
   const { sizeBytes, liveBytes } = machine;
   const quotaBytes = effectiveQuota(config.quotaBytes);
   const outageMs = convertMs + startMs;

@@ -47,10 +47,11 @@ export async function readMember(source: DataPaths, scratch: string): Promise<Me
   await makeDirectory(scratch);
   // The DISOWNED file keeps a removed or stale member from starting, so it is left out of the copy.
   const { disowned } = memberPaths(source.member);
-  if (await pathExists(disowned))
+  if (await pathExists(disowned)) {
     notes.push(
       `${disowned}: peers have rejected this member, or its history has diverged, so its directory may lack acknowledged writes`,
     );
+  }
   const filter = (path: string): boolean => basename(path) !== basename(disowned);
   await cp(source.member, copy.member, { recursive: true, filter });
   const notice = (line: string): void => {
@@ -78,8 +79,9 @@ export function readSnapshotFile(file: OpenFile, onProgress: (bytes: number) => 
   if (typeof header === 'string') throw invalid(header);
   const length = snapshotBodyBytes(header.bytes) + snapshotHashBytes;
   if (file.length !== length) throw invalid(`it has ${file.length} bytes, and must have ${length}`);
-  if (!fitsInMemory(header.bytes + header.records * versionQuotaBytes))
+  if (!fitsInMemory(header.bytes + header.records * versionQuotaBytes)) {
     throw new RestoreError(`${file.path}: not enough memory to load it; stop other programs first`);
+  }
   if (!verifyHash(file, onProgress)) throw invalid('its SHA-256 does not match: it is damaged');
   const loader = new StateLoader();
   for (let offset = snapshotBlockBytes, end = offset + header.bytes; offset < end; ) {

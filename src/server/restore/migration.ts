@@ -36,12 +36,14 @@ export function planMigration({ etcd, contents }: Source, options: RestoreOption
   const { state, walDirectory } = etcd;
   const storedId = walDirectory !== undefined && existsSync(walDirectory) ? inspectWal(walDirectory) : undefined;
   const clusterId = options.clusterId ?? storedId;
-  if (storedId !== undefined && storedId !== clusterId)
+  if (storedId !== undefined && storedId !== clusterId) {
     throw new RestoreError(`--cluster-id: the source belongs to cluster ${storedId.toString(16)}; omit the flag`);
-  if (clusterId === undefined && !options.dryRun)
+  }
+  if (clusterId === undefined && !options.dryRun) {
     throw new RestoreError(
       `--migrate: ${options.source} has no WAL with the cluster ID; name etcd's data directory, or add --cluster-id`,
     );
+  }
   const { revision, compactRevision, keyCount, appliedIndex, appliedTerm = unknownTerm } = state;
   return {
     contents: {

@@ -84,23 +84,29 @@ export function parseRestoreArgs(argv: readonly string[], env: Environment): Res
   const { flags, args } = parsed;
   if (isOn(parsed, 'help')) return { type: 'print', text: help };
   const [source, extra] = args;
-  if (source === undefined || source === '')
+  if (source === undefined || source === '') {
     return usageError('name a snapshot file or a data directory, as in leasehold restore backup.db --data-dir=…');
+  }
   if (extra !== undefined) return usageError(`takes one source, and ${JSON.stringify(extra)} is an extra argument`);
-  for (const { name, kind } of restoreSpecs)
-    if (kind === 'switch' && parseBool(flags.get(name) ?? 'false') === undefined)
+  for (const { name, kind } of restoreSpecs) {
+    if (kind === 'switch' && parseBool(flags.get(name) ?? 'false') === undefined) {
       return usageError(`--${name}: ${JSON.stringify(flags.get(name))} is neither true nor false`);
+    }
+  }
   const bumpText = flags.get('bump-revision');
   const bump = bumpText === undefined ? undefined : (parseInteger(bumpText) ?? 0);
-  if (bump !== undefined && (bump < 1 || bump > bumpMax))
+  if (bump !== undefined && (bump < 1 || bump > bumpMax)) {
     return usageError(`--bump-revision: ${bumpText} is not a number from 1 to 2^52; omit it to use the clock`);
+  }
   const [migrate, dryRun] = [isOn(parsed, 'migrate'), isOn(parsed, 'dry-run')];
-  if (migrate && (bump !== undefined || isOn(parsed, 'mark-compacted')))
+  if (migrate && (bump !== undefined || isOn(parsed, 'mark-compacted'))) {
     return usageError('--migrate keeps revisions and history; omit --bump-revision and --mark-compacted');
+  }
   const idText = flags.get('cluster-id');
   if (idText !== undefined && !migrate) return usageError('--cluster-id applies only with --migrate');
-  if (idText !== undefined && !/^(?!0+$)[0-9a-f]{1,16}$/i.test(idText))
+  if (idText !== undefined && !/^(?!0+$)[0-9a-f]{1,16}$/i.test(idText)) {
     return usageError(`--cluster-id: ${JSON.stringify(idText)} is not a hexadecimal ID, such as cdf818194e3a8c32`);
+  }
   const clusterId = idText === undefined ? undefined : BigInt(`0x${idText}`);
   const isRestoreFlag = (name: string): boolean => restoreSpecs.some((spec) => spec.name === name);
   const rest = [...flags].filter(([name]) => !isRestoreFlag(name)).map(([name, value]) => `--${name}=${value}`);

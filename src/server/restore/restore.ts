@@ -63,8 +63,9 @@ export async function runRestore(argv: readonly string[], env: NodeJS.ProcessEnv
 function formatError(error: unknown, { source }: RestoreOptions): string {
   if (error instanceof EtcdFileError) return `${source} is damaged: ${error.message}; try another member or snapshot`;
   const cause = isSyscallError(error) ? fileSystemError(source, 'be restored', error) : error;
-  if (cause instanceof RestoreError || cause instanceof DataDirError || cause instanceof StartupError)
+  if (cause instanceof RestoreError || cause instanceof DataDirError || cause instanceof StartupError) {
     return cause.message;
+  }
   return cause instanceof Error ? (cause.stack ?? cause.message) : String(cause);
 }
 
@@ -103,17 +104,22 @@ async function checkTarget(config: MemberConfig, paths: DataPaths, sourcePath: s
     throw new RestoreError(`--data-dir: ${paths.root} already holds a member, which is left as it is; ${remedy}`);
   }
   const ancestors = await listAncestors(paths.root);
-  if (ancestors.includes(sourcePath))
+  if (ancestors.includes(sourcePath)) {
     throw new RestoreError(`--data-dir: ${paths.root} lies within the source, which is only read; name another`);
-  for (const directory of ancestors)
-    if (await holdsMember(directory))
+  }
+  for (const directory of ancestors) {
+    if (await holdsMember(directory)) {
       throw new RestoreError(`--data-dir: ${paths.root} lies within ${directory}, which holds a member; name another`);
+    }
+  }
   const problem = checkDataDir(paths.root)?.replace('leasehold: ', '') ?? config.initialError;
   if (problem !== undefined) throw new RestoreError(problem);
-  if (config.discovery !== undefined)
+  if (config.discovery !== undefined) {
     throw new RestoreError('discovery cannot be used with a restore; name all members with --initial-cluster');
-  if (config.initialUrlMismatch !== undefined)
+  }
+  if (config.initialUrlMismatch !== undefined) {
     await checkSameAddresses(config.initialUrlMismatch, systemResolver, new AbortController().signal);
+  }
 }
 
 /** Returns the real paths of the directory, if it exists, and of its ancestors. */
@@ -165,8 +171,9 @@ function restoredRevision(revision: number, bump: number | undefined): RestoredR
     if (Number.isSafeInteger(revision + bump)) return { revision: revision + bump, bumpPending: false };
     throw new RestoreError(`--bump-revision: ${revision} plus ${bump} exceeds 2^53; use a smaller value`);
   }
-  if (revision + 2 * fixedBump > bumpedRevisionMax)
+  if (revision + 2 * fixedBump > bumpedRevisionMax) {
     throw new RestoreError(`the source's revision, ${revision}, is too high for the default bump; set --bump-revision`);
+  }
   // A source that was itself restored has taken its revision from the clock. Adding `fixedBump` (10^9) could put the revision
   // ahead of the clock. Two restores of one backup would then get the same revision, instead of each moving to its own start time.
   return { revision: revision + (revision < clockRevisionMin ? fixedBump : 1), bumpPending: true };

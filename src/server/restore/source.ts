@@ -78,30 +78,34 @@ async function openByKind(path: string, options: SourceOptions): Promise<Source>
 function openSnapshot(path: string, { progress, skipHashCheck }: SourceOptions): Source {
   const file = openFile(path);
   const magic = 'leasehold';
-  if (file.read(0, Math.min(magic.length, file.length)).toString('latin1') === magic)
+  if (file.read(0, Math.min(magic.length, file.length)).toString('latin1') === magic) {
     return memberSource(
       readSnapshotFile(file, progress.track('reading', file.length)),
       'a snapshot of leasehold 0.1.0',
     );
+  }
   if (!isEtcdFile(file)) {
     const remedy = 'name a file that `etcdctl snapshot save` wrote, or a data directory';
     throw new RestoreError(`${path} is not a leasehold or etcd snapshot; ${remedy}`);
   }
   if (!skipHashCheck) {
-    if (!hasHash(file))
+    if (!hasHash(file)) {
       throw new RestoreError(
         `${path} has no hash at its end: it is cut off, or a copy of etcd's db; for a copy add --skip-hash-check`,
       );
-    if (!verifyHash(file, progress.track('checking', file.length)))
+    }
+    if (!verifyHash(file, progress.track('checking', file.length))) {
       throw new RestoreError(`${path}: its SHA-256 does not match, so it is damaged; use another snapshot`);
+    }
   }
   return etcdSource(file, 'a snapshot', progress);
 }
 
 async function openDatabase(root: string, database: string, progress: Progress): Promise<Source> {
   const holder = await lockingProcess(database, 'FLOCK');
-  if (holder !== undefined)
+  if (holder !== undefined) {
     throw new RestoreError(`${root} is in use by process ${holder}; stop that etcd first, or save a snapshot of it`);
+  }
   return etcdSource(openFile(database), 'the data directory of etcd', progress, join(dataPaths(root).member, 'wal'));
 }
 

@@ -130,8 +130,9 @@ export class Authorizer {
   /** Any user may grant a lease. Commands that are not named here need the root role. */
   *#allows(user: User, command: Command): Steps<boolean> {
     const { type } = command;
-    if (type === 'put' || type === 'deleteRange' || type === 'txn')
+    if (type === 'put' || type === 'deleteRange' || type === 'txn') {
       return yield* this.#allowsOp(user, command, new PauseCounter(keysPerStep));
+    }
     if (type === 'revoke') return yield* this.#coversLease(this.#users.effectivePermissions(user).write, command.id);
     return type === 'grant';
   }
@@ -151,8 +152,9 @@ export class Authorizer {
       }
       case 'txn':
         if (!op.compares.every((compare: Compare) => this.#mayRead(user, compare))) return false;
-        for (const branch of [op.success, op.failure])
+        for (const branch of [op.success, op.failure]) {
           for (const inner of branch) if (!(yield* this.#allowsOp(user, inner, pauses))) return false;
+        }
         return true;
       default:
         return unreachable(op);
@@ -182,11 +184,13 @@ export class Authorizer {
 
   #invalidate(command: Command | TxnOp, writeRanges: Ranges | undefined): void {
     if (command.type === 'put') {
-      if (command.lease !== NO_LEASE && this.#leaseCache.get(command.lease) !== writeRanges)
+      if (command.lease !== NO_LEASE && this.#leaseCache.get(command.lease) !== writeRanges) {
         this.#leaseCache.delete(command.lease);
+      }
     } else if (command.type === 'txn') {
-      for (const branch of [command.success, command.failure])
+      for (const branch of [command.success, command.failure]) {
         for (const op of branch) this.#invalidate(op, writeRanges);
+      }
     }
   }
 }

@@ -197,8 +197,9 @@ export class AuthStore extends SmallStore {
   #changeRole(change: AuthChange): DoneResult | Rejection {
     const { action, role: name, access } = change;
     if (this.enabled && action === 'deleteRole' && name === root) return rejectWith('badAuthChange');
-    if (action === 'grantPermission' && !isValidPermissionRange(byteString(change.key), byteString(change.rangeEnd)))
+    if (action === 'grantPermission' && !isValidPermissionRange(byteString(change.key), byteString(change.rangeEnd))) {
       return rejectWith('badAuthChange');
+    }
     const role = this.#roles.get(name);
     if (role === undefined) return rejectWith('roleNotFound');
     if (action === 'deleteRole') return this.#deleteRole(role);
@@ -210,8 +211,9 @@ export class AuthStore extends SmallStore {
       return done;
     }
     const bytes = roleQuotaBytes({ name, permissions: others }) + authGrowthBytes(change);
-    if (others.length >= authLimits.permissionsPerRoleMax || bytes > authLimits.roleBytesMax)
+    if (others.length >= authLimits.permissionsPerRoleMax || bytes > authLimits.roleBytesMax) {
       return rejectWith('tooManyUsers');
+    }
     const [key, rangeEnd] = [Uint8Array.from(change.key), Uint8Array.from(change.rangeEnd)];
     this.#incrementRevision();
     this.#putRole({ name, permissions: [...others, { key, rangeEnd, access }].sort(compareRanges) });
@@ -224,8 +226,9 @@ export class AuthStore extends SmallStore {
     this.#sizeBytes -= roleQuotaBytes(role);
     this.records.removeRecord(roleRecord(role));
     for (const user of this.#users.values()) {
-      if (user.roles.includes(role.name))
+      if (user.roles.includes(role.name)) {
         this.#putUser({ ...user, roles: user.roles.filter((each) => each !== role.name) });
+      }
     }
     return done;
   }

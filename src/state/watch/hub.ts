@@ -244,8 +244,9 @@ export class WatchHub {
     const last = Math.min(watcher.lastRevision, first + watchRevisionsPerPullMax - 1);
     const cached = this.#lastRead;
     const hasSameBounds = cached?.first === first && cached.last === last && cached.bytesMax === bytesMax;
-    if (hasSameBounds && cached.compactRevision === compactRevision && watcher.hasSameQuery(cached.watcher))
+    if (hasSameBounds && cached.compactRevision === compactRevision && watcher.hasSameQuery(cached.watcher)) {
       return cached.batch;
+    }
     const events: EventView[] = [];
     let bytes = 0;
     let next = first;

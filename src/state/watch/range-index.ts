@@ -166,10 +166,12 @@ function rotateRight<T>(node: RangeNode<T>): RangeNode<T> {
 function refresh<T>(node: RangeNode<T>): void {
   node.height = 1 + Math.max(heightOf(node.left), heightOf(node.right));
   let highestTo = node.to;
-  if (node.left !== undefined && compareUpperBounds(node.left.highestTo, highestTo) > 0)
+  if (node.left !== undefined && compareUpperBounds(node.left.highestTo, highestTo) > 0) {
     highestTo = node.left.highestTo;
-  if (node.right !== undefined && compareUpperBounds(node.right.highestTo, highestTo) > 0)
+  }
+  if (node.right !== undefined && compareUpperBounds(node.right.highestTo, highestTo) > 0) {
     highestTo = node.right.highestTo;
+  }
   node.highestTo = highestTo;
 }
 

@@ -123,10 +123,11 @@ export class DiskBackend implements Backend {
     await this.#enqueueChange((files) => files.requestReclaim());
     let isReclaimed = false;
     // Stop once the versions deleted so far are reclaimed. If compaction keeps deleting more, there may always be something to merge.
-    for (let hasMerged = true; hasMerged && !isReclaimed && !this.#isClosing; )
+    for (let hasMerged = true; hasMerged && !isReclaimed && !this.#isClosing; ) {
       [hasMerged, isReclaimed] = await this.#enqueueChange(
         async (files) => [await files.merge(this.owner), files.isReclaimed] as const,
       );
+    }
     await this.#retired.settled();
     await this.level.compact();
     return isReclaimed || this.#isClosing;

@@ -119,8 +119,9 @@ async function readCatalog(fullRange: TableRange): Promise<CatalogEntry[]> {
 function partition<T>(items: readonly T[], threads: LoadThreads): T[][] {
   const parts = [];
   const shares = threads.count === 1 ? 1 : 2 * threads.count;
-  for (const remaining = [...items]; remaining.length > 0; )
+  for (const remaining = [...items]; remaining.length > 0; ) {
     parts.push(remaining.splice(0, Math.min(partFilesMax, Math.ceil(remaining.length / shares))));
+  }
   return parts;
 }
 

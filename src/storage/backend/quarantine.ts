@@ -48,8 +48,9 @@ export class BackendQuarantine {
   /** Moves the current backend to an unused name that includes `boot`, and returns the new path. */
   async add(boot: number): Promise<string> {
     let directory = `${this.#backendPath}.damaged-${boot}`;
-    for (let suffix = 2; await pathExists(directory); suffix++)
+    for (let suffix = 2; await pathExists(directory); suffix++) {
       directory = `${this.#backendPath}.damaged-${boot}-${suffix}`;
+    }
     await this.#rename(this.#backendPath, directory);
     this.#directories = [directory, ...this.#directories];
     return directory;

@@ -32,15 +32,17 @@ export function parseChecksummed(title: string, newest: number, bytes: Buffer): 
   }
   const rows = text.slice(0, end).split('\n').slice(0, -1);
   const header = /^leasehold (\S+) format (\d{1,9})$/.exec(rows[0] ?? '');
-  if (header === null || header[1] !== title)
+  if (header === null || header[1] !== title) {
     return { type: 'damaged', reason: `it is not a file of the kind "${title}"` };
+  }
   const format = Number(header[2]);
   const lines = rows.slice(1).map((row): TextLine => {
     const space = row.indexOf(' ');
     return space < 0 ? [row, ''] : [row.slice(0, space), row.slice(space + 1)];
   });
-  if (formatChecksummed(title, format, lines) !== text)
+  if (formatChecksummed(title, format, lines) !== text) {
     return { type: 'damaged', reason: 'it is not in canonical form' };
+  }
   return { type: format >= 1 && format <= newest ? 'lines' : 'format', format, lines };
 }
 

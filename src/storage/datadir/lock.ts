@@ -84,8 +84,9 @@ async function takeLock(paths: DataPaths, { mayReset = true } = {}): Promise<Lev
   } catch (error) {
     const { kind, text } = classifyBackendError(error);
     if (kind === 'locked') throw inUseError(paths, await readLastHolder(paths), error);
-    if (kind === 'fileSystem' || !mayReset)
+    if (kind === 'fileSystem' || !mayReset) {
       throw fileSystemError(paths.lock, `lock the data directory: ${text}`, error);
+    }
     await resetLockStore(paths.lock);
     return takeLock(paths, { mayReset: false });
   }

@@ -73,8 +73,9 @@ export async function refreshMembers(path: string, membership: Membership, guard
     const found = await readIfExists(path).catch(() => undefined);
     // A joining member is given the newest list, and then applies all older ones from the log.
     const isOlder = found !== undefined && membershipVersion(parseMembers(found)) > membershipVersion(membership);
-    if (!isOlder && found?.toString('latin1') !== formatMembers(membership))
+    if (!isOlder && found?.toString('latin1') !== formatMembers(membership)) {
       await writeMembers(path, membership, guard);
+    }
     return undefined;
   } catch (error) {
     const reason = error instanceof Error ? error.message : String(error);

@@ -37,12 +37,14 @@ export class PeerSecretsFile {
    */
   static async open(path: string, member: MemberId): Promise<PeerSecretsFile> {
     const bytes = await readIfExists(path);
-    if (bytes === undefined)
+    if (bytes === undefined) {
       return new PeerSecretsFile(path, new Map([[member, randomBytes(16).toString('hex')]]), { isNew: true });
+    }
     const known = parseSecrets(bytes);
     if (typeof known === 'string') throw corruptFileError(path, 'peer secrets', known);
-    if (known.keys().next().value !== member)
+    if (known.keys().next().value !== member) {
       throw corruptFileError(path, 'peer secrets', 'it belongs to another member');
+    }
     return new PeerSecretsFile(path, known);
   }
 
@@ -90,8 +92,9 @@ function parseSecrets(bytes: Buffer): SecretsByMember | string {
   for (const [name, value] of parsed.lines) {
     const [memberText, secret = '', ...rest] = value.split(' ');
     const member = parseId(memberText);
-    if (name !== 'mark' || member === undefined || !/^[0-9a-f]{32}$/.test(secret) || rest.length > 0)
+    if (name !== 'mark' || member === undefined || !/^[0-9a-f]{32}$/.test(secret) || rest.length > 0) {
       return 'a line is wrong';
+    }
     known.set(member, secret);
   }
   return known;

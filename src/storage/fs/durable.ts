@@ -25,8 +25,9 @@ export async function makeDirectory(directory: string): Promise<void> {
   const path = resolve(directory);
   let ancestor = dirname(path);
   const missing = [path];
-  for (; ancestor !== dirname(ancestor) && !(await pathExists(ancestor)); ancestor = dirname(ancestor))
+  for (; ancestor !== dirname(ancestor) && !(await pathExists(ancestor)); ancestor = dirname(ancestor)) {
     missing.push(ancestor);
+  }
   for (const level of missing.reverse()) await mkdirIfMissing(level);
   // Syncs up to the nearest existing parent, and at least one level, as an earlier process may have died before this sync.
   for (let parent = dirname(path); parent.length >= ancestor.length; parent = dirname(parent)) {

@@ -43,10 +43,11 @@ async function verifyRecords(backend: DiskBackend, reader: ScrubReader): Promise
   const source = await openSnapshot(backend, reader.read);
   try {
     // A `RecordPack` comes from a file of key versions, which `reader.read` has already counted toward the rate limit.
-    for await (const chunk of source.chunks)
+    for await (const chunk of source.chunks) {
       await reader.throttle(
         chunk.reduce((sum, item) => sum + (item instanceof RecordPack ? 0 : recordsByteLength(item)), 0),
       );
+    }
   } finally {
     await source.close();
   }

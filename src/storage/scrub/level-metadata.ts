@@ -33,10 +33,12 @@ export async function findMetadataDamage(expected: ExpectedFiles): Promise<strin
     const manifest = await parseManifest(await runInSlices(verifiedRecords(await read(current.trim()))), tables);
     check(manifest.tables.size === tables.size, 'it lacks tables that are in use');
     let last: Buffer | undefined;
-    for (const log of await listLogsFrom(directory, manifest.logNumber))
+    for (const log of await listLogsFrom(directory, manifest.logNumber)) {
       last = (await runInSlices(verifiedRecords(await read(log)))).at(-1);
-    if (lastWritten !== undefined)
+    }
+    if (lastWritten !== undefined) {
       check(last?.subarray(last.length - lastWritten.length).equals(lastWritten) === true, 'it lacks the last write');
+    }
     return undefined;
   } catch (error) {
     return `${name}: ${error instanceof MismatchError ? error.message : describeReadError(error)}`;

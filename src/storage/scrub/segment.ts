@@ -32,8 +32,9 @@ function* verifyGroups(bytes: Buffer, end: number): Generator<undefined, string 
   const key = segmentKey(bytes);
   for (let offset = SECTOR_BYTES; offset < end; ) {
     const header = decodeGroupHeader(bytes, offset, key);
-    if (header?.offset !== offset || decodeEntries(bytes, offset, header) === undefined)
+    if (header?.offset !== offset || decodeEntries(bytes, offset, header) === undefined) {
       return `the write at byte ${offset} is corrupt`;
+    }
     if (header.seal) break;
     offset += header.sizeBytes;
     yield;

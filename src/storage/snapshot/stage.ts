@@ -94,8 +94,9 @@ export class SnapshotStage {
   /** Starts a stream. It replaces one that is still arriving, but not a staged snapshot. `senderFormat` is the sender's data format. */
   begin(header: SnapshotHeader, senderFormat = oldestDataFormat): Promise<void> {
     return this.#queue.run(async () => {
-      if (this.#staged !== undefined || this.#isInstalling)
+      if (this.#staged !== undefined || this.#isInstalling) {
         throw new SnapshotRejectedError('another snapshot waits to be installed');
+      }
       if (this.#isReserved) throw new SnapshotRejectedError('this member is repairing its data directory');
       await this.#dropIncoming();
       const identity = this.#nextIdentity();

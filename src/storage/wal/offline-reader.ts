@@ -121,8 +121,9 @@ async function scan({ directory, identity, names }: WalFiles, visit: EntryVisito
   if (missing !== undefined) return missing;
   for (const name of segments) {
     const bytes = await readFile(join(directory, name));
-    for (const step of repairs)
+    for (const step of repairs) {
       if (step.type === 'write' && segmentName(step.segment) === name) step.bytes.copy(bytes, step.offset);
+    }
     const damage = runToCompletion(recovery.feed(name, bytes));
     if (damage !== undefined) return damage;
   }

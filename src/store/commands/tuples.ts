@@ -49,8 +49,9 @@ export function encodeCommand({ origin, command, caller }: OriginatedCommand): U
   const kind = KIND[commandKind(command)];
   // `boot` counts the proposing member's starts, and `seq` its proposals. `since` is the auth revision of the caller's password.
   const tuple: Tuple[number][] = [uint64(origin.member), int(origin.boot), int(origin.seq)];
-  if (caller !== undefined)
+  if (caller !== undefined) {
     tuple.push(kind > CALLER_TAG ? CALLER_TAG_EXTRAS : CALLER_TAG, text(caller.user), int(caller.since));
+  }
   tuple.push(kind);
   if (command.type === 'txn' && command.encoded !== undefined) {
     const leases = newLeaseFields(command).map(pack);
@@ -71,10 +72,12 @@ export function readCommand(cursor: Cursor, pauses: PauseCounter): OriginatedCom
     kind = fields.count();
   }
   // The overhead of generators would double the time to decode a short txn.
-  if (kind === KIND.txn && cursor.end - cursor.at <= shortTxnBytes)
+  if (kind === KIND.txn && cursor.end - cursor.at <= shortTxnBytes) {
     return expectEnd(cursor, fields, { origin, command: readTxn(fields, 1, pauses), caller });
-  if (kind === KIND.txn || kind === KIND.txnWithLeases)
+  }
+  if (kind === KIND.txn || kind === KIND.txnWithLeases) {
     return readTxnCommand(cursor, fields, { origin, caller }, kind === KIND.txnWithLeases, pauses);
+  }
   return expectEnd(cursor, fields, { origin, command: readCommandFields(fields, kind), caller });
 }
 

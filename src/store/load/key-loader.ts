@@ -169,8 +169,9 @@ export class KeyLoader {
   #isConsistent(address: VersionAddress, previous: VersionAddress, firstRevision: number): boolean {
     const { blocks } = this.#loaded;
     const version = blocks.at(address);
-    if (!isValidSuccessor(previous === 0 ? undefined : blocks.at(previous), version, this.#history.compactRevision))
+    if (!isValidSuccessor(previous === 0 ? undefined : blocks.at(previous), version, this.#history.compactRevision)) {
       return false;
+    }
     // A key may begin with a tombstone if compaction removed its values but kept the deletion for watchers. Such a tombstone must still be
     // within the history.
     return previous !== 0 || version.version > 0 || version.modRevision >= firstRevision;

@@ -64,8 +64,9 @@ export class KeySort {
     yield* visitInSteps(group.from, group.to, (from, to) => this.#extractDigits(from, to, depth));
     yield* this.#pairs.sort(group.from, group.to);
     this.#equalFrom = group.from;
-    for (this.#at = group.from + 1; this.#equalFrom < group.to; )
+    for (this.#at = group.from + 1; this.#equalFrom < group.to; ) {
       yield this.#splitEqualRuns(group.to, depth + DIGIT_BYTES);
+    }
   }
 
   /** Processes the next runs of equal digits. Returns the work done. */
@@ -109,8 +110,9 @@ export class KeySort {
 
   #sharedByAll(first: VersionAddress, from: number, to: number, depth: number, bytesMax: number): number {
     let shared = bytesMax;
-    for (let i = from; i < to && shared > 0; i++)
+    for (let i = from; i < to && shared > 0; i++) {
       shared = this.#sharedBytes(first, this.#addresses[i] as VersionAddress, depth, shared);
+    }
     return shared;
   }
 
@@ -134,8 +136,9 @@ export class KeySort {
     for (let i = from + 1; i < to; i++) {
       const address = addresses[i] as VersionAddress;
       let at = i;
-      for (; at > from && this.#isGreater(addresses[at - 1] as VersionAddress, address, depth); at--)
+      for (; at > from && this.#isGreater(addresses[at - 1] as VersionAddress, address, depth); at--) {
         addresses[at] = addresses[at - 1] as VersionAddress;
+      }
       addresses[at] = address;
       moves += i - at;
     }

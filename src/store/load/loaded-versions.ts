@@ -59,8 +59,9 @@ export class LoadedVersions {
 
   /** Calls `add` for each version of a pack, which is a buffer of consecutive version records. */
   addPack(pack: RecordPack): boolean {
-    for (let at = pack.start; at < pack.end; at = pack.recordEnd(at))
+    for (let at = pack.start; at < pack.end; at = pack.recordEnd(at)) {
       if (!this.add(new VersionRecord(pack.buffer, at + SIZE_BYTES, pack.recordEnd(at)))) return false;
+    }
     return true;
   }
 

@@ -95,8 +95,9 @@ export class History {
 
   /** Called when defragmentation has moved a version to a new address. */
   onMoved({ modRevision: revision, sub }: KeyVersion, address: VersionAddress): void {
-    if (!isBefore({ revision, sub }, { revision: this.#firstRevision, sub: this.#firstSub }))
+    if (!isBefore({ revision, sub }, { revision: this.#firstRevision, sub: this.#firstSub })) {
       this.#addresses.set(this.#indexOf(revision) + sub - this.firstSubAt(revision), address);
+    }
   }
 
   /** Returns the index in `#addresses` of a retained revision's first change, or the end index for a future revision. */
@@ -147,8 +148,9 @@ export class History {
 
   /** Evicts cached events up to and including the compacted revision, whose previous values must now be hidden. */
   onCompacted(): void {
-    for (const revision of this.#eventCache.keys())
+    for (const revision of this.#eventCache.keys()) {
       if (revision <= this.compactRevision) this.#eventCache.delete(revision);
+    }
   }
 
   /** Called when all watchers are synced, or the cache is full. Clearing early keeps events from being promoted to V8's old generation. */
@@ -179,8 +181,9 @@ export class History {
     const changes = this.versionsAt(revision);
     if (changes.length === 0) return [];
     const events = [...changes].map((version) => new KvEvent(version, this));
-    for (const { keyLength, valueLength } of changes)
+    for (const { keyLength, valueLength } of changes) {
       this.#eventCacheBytes += eventWeightBytes + keyLength + valueLength;
+    }
     if (this.#eventCacheBytes > EVENT_CACHE_BYTES_MAX) this.clearEventCache();
     this.#eventCache.set(revision, events);
     return events;

@@ -99,8 +99,9 @@ export class Queue {
     const entries = this.#chunks[into] ?? [];
     if (into === this.#chunks.length) this.#chunks.push(entries);
     entries.splice(isLast ? entries.length : at, 0, entry);
-    if (entries.length > chunkEntriesMax)
+    if (entries.length > chunkEntriesMax) {
       this.#chunks.splice(into + 1, 0, entries.splice(isLast ? chunkEntriesMax : chunkEntriesMax / 2));
+    }
     this.#count += 1;
   }
 }
@@ -147,8 +148,9 @@ export class QueueCache {
   }
 
   #trim(): void {
-    while (this.#queues.size > queuesMax || this.#count > this.keysMax)
+    while (this.#queues.size > queuesMax || this.#count > this.keysMax) {
       this.#evict(this.#queues.keys().next().value ?? '');
+    }
   }
 
   #evict(prefix: ByteString): void {

@@ -57,8 +57,9 @@ export function* selectRange(kv: KvStore, range: Range, revision: number): Steps
   const { index, revisions, keysPerStep } = kv;
   const interval = requestInterval(range);
   const countLive = revisions.isLatest(revision) ? index.countLive(interval) : undefined;
-  if (countLive === 0 || (range.countOnly && countLive !== undefined))
+  if (countLive === 0 || (range.countOnly && countLive !== undefined)) {
     return { versions: [], more: false, count: countLive };
+  }
   if (countLive !== undefined && countLive > shortQueueKeys && isQueueQuery(range) && isQueuePrefix(interval)) {
     if (index.queues.get(interval.from) === undefined && countLive <= index.queues.keysMax) {
       // Not `yield*`: sorting yields `storeNotNeeded`, but the code below may still read the store.
@@ -233,8 +234,9 @@ class ListCollector implements Collector {
   finish(): Sequence<KeyVersion> | Steps<Sequence<KeyVersion>> {
     const versions = this.#versions;
     const compareCost = 1 + this.#longestValue / valueBytesPerCompare;
-    if (this.#range.sortTarget !== 'key')
+    if (this.#range.sortTarget !== 'key') {
       return sortInSteps(versions, createComparator(this.#range), newVersionList, compareCost);
+    }
     if (this.#range.sortOrder !== 'descend') return versions;
     return Array.isArray(versions) ? versions.reverse() : reverseInSteps(versions);
   }

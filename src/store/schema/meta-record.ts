@@ -94,8 +94,9 @@ export function decodeMeta(bytes: Buffer, end: number): MetaRecord | UnknownReco
   if (end < metaHeader.formatEnd) return 'a meta record of the wrong size';
   const format = bytes.readUInt16BE(metaHeader.format);
   const isLegacy = format === LEGACY_BACKEND_FORMAT;
-  if (format !== BACKEND_FORMAT && !isLegacy)
+  if (format !== BACKEND_FORMAT && !isLegacy) {
     return { type: 'unknown', message: unknownFormatMessage('image format', format, BACKEND_FORMAT) };
+  }
   const headerBytes = isLegacy ? metaHeader.legacyEnd : metaHeader.size;
   if (end < headerBytes) return 'a meta record of the wrong size';
   const sweepRevision = isLegacy ? 0 : readUint64(bytes, metaHeader.sweepRevision);

@@ -24,13 +24,15 @@ export class RecordSum {
   /** Subtracts a record and adds it to `other`. It reuses the hash that `subtract` leaves in `#hash`. */
   moveTo(other: RecordSum, bytes: Uint8Array, start: number, end: number, view?: DataView): void {
     this.subtract(bytes, start, end, view);
-    for (let lane = 0; lane < 4; lane++)
+    for (let lane = 0; lane < 4; lane++) {
       other.lanes[lane] = (other.lanes[lane] as number) + (this.#hash[lane] as number);
+    }
   }
 
   addSum(other: RecordSum): void {
-    for (let lane = 0; lane < 4; lane++)
+    for (let lane = 0; lane < 4; lane++) {
       this.lanes[lane] = (this.lanes[lane] as number) + (other.lanes[lane] as number);
+    }
   }
 
   static fromHex(digits: string): RecordSum {

@@ -184,8 +184,9 @@ export function scalarRecord(id: number, value: number): RawRecord {
 
 /** Decodes a record, or returns an error message if it is invalid. Versions and lease pages refer to the input's memory. */
 export function decodeRecord(record: VerifiedRecord): DecodedRecord | UnknownRecord | string {
-  if (record.buffer.bytes[record.start] === FAMILY.version)
+  if (record.buffer.bytes[record.start] === FAMILY.version) {
     return readVersion(record) ?? 'a key record of the wrong size';
+  }
   const { bytes, keyLength } = record;
   const end = bytes.length - CRC_BYTES;
   switch (bytes[0]) {

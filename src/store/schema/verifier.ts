@@ -61,8 +61,9 @@ export class BackendVerifier {
     const verified = this.#checker.verify(record);
     if (verified === undefined) return this.#corruption(record, 'checksum does not fit');
     const { buffer, start, end } = verified;
-    if (!this.#lastKey.advanceTo(buffer.view, start, verified.keyLength))
+    if (!this.#lastKey.advanceTo(buffer.view, start, verified.keyLength)) {
       return this.#corruption(record, 'out of order');
+    }
     const decoded = decodeRecord(verified);
     if (typeof decoded === 'string') return this.#corruption(record, decoded);
     if (decoded.type === 'unknown') return new UnsupportedBackend(decoded.message);
@@ -88,8 +89,9 @@ export class BackendVerifier {
 
   #addLeases(page: LeasePage): void {
     const end = leasePageHeader.size + countLeases(page) * leaseLayout.size;
-    for (let at = leasePageHeader.size; at < end; at += leaseLayout.size)
+    for (let at = leasePageHeader.size; at < end; at += leaseLayout.size) {
       this.sums.lease.add(page.bytes, at, at + leaseLayout.size);
+    }
   }
 
   #corruption({ key }: BackendRecord, message: string): BackendCorruption {
@@ -107,8 +109,9 @@ export class BackendVerifier {
     const { format, meta } = this.#meta;
     const sums = Object.values(this.sums);
     const digest = stateDigest(sums, meta, format);
-    if (digest !== meta.digest)
+    if (digest !== meta.digest) {
       return new BackendCorruption(`digest of the records is ${digest}, the meta record says ${meta.digest}`);
+    }
     return format === BACKEND_FORMAT ? meta : { ...meta, digest: stateDigest(sums, meta) };
   }
 }

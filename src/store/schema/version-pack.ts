@@ -88,12 +88,15 @@ export function firstPackKey({ buffer, start }: RecordPack): Buffer {
 export function unpackRecords(items: readonly RecordOrPack[]): BackendRecord[] {
   const records: BackendRecord[] = [];
   for (const item of items) {
-    if (!(item instanceof RecordPack)) records.push(item);
-    else
-      for (let at = item.start; at < item.end; at = item.recordEnd(at))
+    if (!(item instanceof RecordPack)) {
+      records.push(item);
+    } else {
+      for (let at = item.start; at < item.end; at = item.recordEnd(at)) {
         records.push(
           new UnsealedRecord(item.buffer, at + SIZE_BYTES, VERSION_KEY_BYTES, item.recordEnd(at) + CRC_BYTES),
         );
+      }
+    }
   }
   return records;
 }

@@ -126,8 +126,9 @@ export class Call
     this.#usesGzip = !isIdentityEncoding(headers.grpcEncoding);
     this.#arrivedMs = connection.lastReadMs;
     this.timeoutMs = headers.grpcTimeout === undefined ? undefined : parseTimeoutMs(headers.grpcTimeout);
-    if (this.timeoutMs !== undefined && this.timeoutMs < deadlineMsMax)
+    if (this.timeoutMs !== undefined && this.timeoutMs < deadlineMsMax) {
       this.#deadlineSlot = connection.deadlines.add(this, this.#arrivedMs + this.timeoutMs);
+    }
   }
 
   get peer(): string {
@@ -149,9 +150,11 @@ export class Call
     if (this.#usesGzip) this.#stream.extraHeader = ['grpc-encoding', 'gzip'];
     const header = this.metadata.grpcTimeout;
     this.#method = method;
-    if (header !== undefined && this.timeoutMs === undefined)
+    if (header !== undefined && this.timeoutMs === undefined) {
       this.fail(new RpcError('Internal', `malformed grpc-timeout: ${JSON.stringify(header)}`));
-    else if (method.kind === 'bidi') this.#runGuarded(() => method.call(this, this, this));
+    } else if (method.kind === 'bidi') {
+      this.#runGuarded(() => method.call(this, this, this));
+    }
   }
 
   /** Calls the method with its one request. */
@@ -161,9 +164,11 @@ export class Call
     // An RPC that has ended gets no response, so it must have no effect either.
     if (this.#finished || method === undefined || request === undefined) return;
     this.#request = undefined;
-    if (this.timeoutMs !== undefined && performance.now() - this.#arrivedMs >= this.timeoutMs)
+    if (this.timeoutMs !== undefined && performance.now() - this.#arrivedMs >= this.timeoutMs) {
       this.failWith('deadlineExceeded');
-    else if (method.kind !== 'bidi') this.#runGuarded(() => method.call(request, this, this));
+    } else if (method.kind !== 'bidi') {
+      this.#runGuarded(() => method.call(request, this, this));
+    }
     this.#stream.upload?.release();
   }
 
@@ -207,8 +212,9 @@ export class Call
   }
 
   writeFramed(pieces: readonly Uint8Array[]): boolean {
-    if (this.#reserveOrFail(totalLength(pieces), pieces.length))
+    if (this.#reserveOrFail(totalLength(pieces), pieces.length)) {
       for (const piece of pieces) this.#stream.sendRaw(piece);
+    }
     return this.#isWritable();
   }
 
@@ -244,12 +250,15 @@ export class Call
   fail(error: RpcError): void {
     if (this.#finished) return;
     // A status after a partial message would look like a server bug to the client. Clients do not retry after ENHANCE_YOUR_CALM.
-    if (this.isMidMessage)
+    if (this.isMidMessage) {
       this.#stream.reset(error.code === 'ResourceExhausted' ? errorCodes.enhanceYourCalm : errorCodes.cancel);
+    }
     // gRPC clients retry a refused stream transparently, at the next endpoint of their load balancer.
-    else if (error instanceof TryAnotherMember && this.connection.tryRedirect())
+    else if (error instanceof TryAnotherMember && this.connection.tryRedirect()) {
       this.#stream.reset(errorCodes.refusedStream);
-    else this.#stream.end({ code: codes[error.code], text: this.connection.encodeStatusMessage(error.message) });
+    } else {
+      this.#stream.end({ code: codes[error.code], text: this.connection.encodeStatusMessage(error.message) });
+    }
     this.#finish(error);
   }
 
@@ -348,8 +357,9 @@ export class Call
 
   /** Parses buffered input until the next pause. */
   #readBuffered(): void {
-    while (this.#pausedInput !== undefined && !this.#paused && !this.#finished)
+    while (this.#pausedInput !== undefined && !this.#paused && !this.#finished) {
       if (this.#pausedInput.read((chunk, from, to) => this.#read(chunk, from, to))) this.#pausedInput = undefined;
+    }
     if (this.#halfClosed && !this.#paused && this.#pausedInput === undefined) this.#endInput();
   }
 

@@ -99,19 +99,21 @@ export class MessageReader {
   #readLength(bytes: Uint8Array, offset: number): number {
     if (bytes[offset] !== uncompressed) this.#checkFlag(bytes[offset] as number);
     const length = readUint32(bytes, offset + 1);
-    if (length > this.#bytesMax)
+    if (length > this.#bytesMax) {
       throw new RpcError(
         'ResourceExhausted',
         `grpc: received message larger than max (${length} vs. ${this.#bytesMax})`,
       );
+    }
     return length;
   }
 
   /** Rejects an invalid flag with grpc-go's error. */
   #checkFlag(flag: number): void {
     if (flag !== compressed) throw new RpcError('Internal', `grpc: received unexpected payload format ${flag}`);
-    if (!this.#allowsCompression)
+    if (!this.#allowsCompression) {
       throw new RpcError('Internal', 'grpc: compressed flag set with identity or empty encoding');
+    }
   }
 }
 

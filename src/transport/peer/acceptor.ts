@@ -189,8 +189,9 @@ export class Acceptor {
   async #handshake(channel: Channel, socket: Socket): Promise<void> {
     const frame = await channel.read();
     if (frame === undefined) {
-      if (channel.receivedBytes > 0)
+      if (channel.receivedBytes > 0) {
         this.#events.onRejected(channel.address, undefined, newRejection('notAPeer', channel.closeReason ?? 'closed'));
+      }
       return;
     }
     const hello = frame.type === 'hello' ? readHello(frame.body) : newRejection('notAPeer', 'no hello came first');
@@ -296,8 +297,9 @@ export class Acceptor {
   /** Sends the cluster id and member list to a newly added member (`join.ts`). */
   async #serveJoin(channel: Channel): Promise<void> {
     const members = await this.#options.membersForJoiner?.();
-    if (members === undefined)
+    if (members === undefined) {
       return this.#sendRejection(channel, newRejection('notReady', 'no quorum answers, or none yet'));
+    }
     this.#respond(channel, 'joinAnswer', (writer) => {
       writer.u64(this.#context.local.clusterId);
       writer.bytes(members);
@@ -317,8 +319,9 @@ export class Acceptor {
     if (previous !== undefined && previous.boot < boot) this.#options.events.onLinkLost(member);
     this.#events.onLinkUp(member, url, membershipVersion);
     void channel.stopped.then(() => {
-      if (this.#context.local.isMember(member))
+      if (this.#context.local.isMember(member)) {
         this.#earlierBytes.set(member, (this.#earlierBytes.get(member) ?? 0) + channel.receivedBytes);
+      }
       if (this.#incoming.get(member)?.channel !== channel) return;
       this.#incoming.delete(member);
       if (!this.#closed) this.#options.events.onLinkLost(member);

@@ -60,20 +60,26 @@ export function decideStart(
       if (result.fresh) freshCount++;
     } else if (result?.type === 'rejected') {
       const { reason, text } = result.rejection;
-      if (reason === 'unknownMember')
+      if (reason === 'unknownMember') {
         return { type: 'refuse', flag: 'initial-cluster', text: describeFlagMismatch(peer, text) };
+      }
       // Keep waiting: when a cluster is replaced in place, one member at a time, this peer may be next.
-      if (reason === 'clusterMismatch') configErrors.add(describeFlagMismatch(peer, text));
-      else if (reason === 'removed')
+      if (reason === 'clusterMismatch') {
+        configErrors.add(describeFlagMismatch(peer, text));
+      } else if (reason === 'removed') {
         configErrors.add(`${text}; start its replacement with --initial-cluster-state=existing`);
-      else missing.push(`${hex(peer)} (${text})`);
+      } else {
+        missing.push(`${hex(peer)} (${text})`);
+      }
     } else missing.push(`${hex(peer)} (${result?.reason ?? 'not probed'})`);
   }
   const quorum = Math.floor((peers.length + 1) / 2) + 1;
-  if (missing.length + configErrors.size === 0)
+  if (missing.length + configErrors.size === 0) {
     return { type: 'proceed', text: 'no member of the cluster knows this one with data' };
-  if (freshCount >= quorum)
+  }
+  if (freshCount >= quorum) {
     return { type: 'proceed', text: `first formation: ${freshCount} of ${peers.length + 1} are new` };
+  }
   const pending = missing.length === 0 ? [] : [`waiting for a response from ${missing.join(', ')}`];
   const text = `empty data directory: ${[...configErrors, ...pending].join('; ')}`;
   return { type: 'wait', text, misconfigured: configErrors.size > 0 };

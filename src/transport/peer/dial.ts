@@ -133,8 +133,9 @@ async function handshake(
     if (result.type !== 'open') channel.destroy('handshake failed');
     else {
       channel.establish(context.timings);
-      if (purpose !== 'ask' && !hasLostSecret(hello, result.remoteHello, context.secrets()))
+      if (purpose !== 'ask' && !hasLostSecret(hello, result.remoteHello, context.secrets())) {
         peer.setAdvertisedUrl(result.remoteHello.url);
+      }
     }
     return result;
   } finally {
@@ -176,8 +177,9 @@ async function completeHandshake(
   if ('reason' in remoteHello) return rejected('us', remoteHello);
   const invalid = checkAcceptor(remoteHello, localHello, context.local) ?? checkProof(localHello, remoteHello, secrets);
   if (invalid !== undefined) return rejected('us', invalid);
-  if (remoteHello.proof !== undefined && secrets !== undefined)
+  if (remoteHello.proof !== undefined && secrets !== undefined) {
     channel.write('marks', (writer) => writeSecrets(writer, secrets));
+  }
   const shouldRecord = localHello.purpose !== 'ask' && !hasLostSecret(localHello, remoteHello, secrets);
   const recordFailure = shouldRecord ? await recordBoot(context, remoteHello) : undefined;
   if (recordFailure !== undefined) return rejected('us', recordFailure);

@@ -103,8 +103,9 @@ class Lane {
 function coalesce(last: Batch, frame: FrameBytes): Buffer | undefined {
   const [before] = last.pieces;
   const [after] = frame.pieces;
-  if (before === undefined || after === undefined || last.pieces.length > 1 || frame.pieces.length > 1)
+  if (before === undefined || after === undefined || last.pieces.length > 1 || frame.pieces.length > 1) {
     return undefined;
+  }
   const adjacent = before.buffer === after.buffer && before.byteOffset + before.byteLength === after.byteOffset;
   if (!adjacent || last.isDivisible || last.bytes + frame.bytes > peerPartBytesMin) return undefined;
   return Buffer.from(before.buffer, before.byteOffset, last.bytes + frame.bytes);

@@ -207,8 +207,9 @@ export class Peers implements PeersPort {
   }
 
   configure(members: readonly MemberDescriptor[], membershipVersion: number): void {
-    for (const [member, peer] of this.#unlisted)
+    for (const [member, peer] of this.#unlisted) {
       if (peer.membershipVersion <= membershipVersion) this.#unlisted.delete(member);
+    }
     this.setPeers(this.#options.getAddresses?.(members, membershipVersion) ?? []);
   }
 
@@ -301,8 +302,9 @@ export class Peers implements PeersPort {
     const { who, member, address, reason, fatal } = rejected;
     const known = member !== undefined && this.#endpoints.has(member) ? hex(member) : '';
     const host = address.slice(0, address.lastIndexOf(':'));
-    if (fatal || this.#logThrottle.tryAcquire([who, known, host, reason].join(' ')))
+    if (fatal || this.#logThrottle.tryAcquire([who, known, host, reason].join(' '))) {
       this.#options.events.onRejected(rejected);
+    }
   }
 
   /** Connections on the peer port, including unauthenticated ones. */

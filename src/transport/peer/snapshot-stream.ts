@@ -129,18 +129,21 @@ async function writeStream(
 function* encodeChunk(writer: FrameWriter, chunk: readonly RecordOrPack[], receiver: Hello): Generator<FrameBytes> {
   const encode = (type: FrameType, fill: (out: ByteWriter) => void): Iterable<FrameBytes> =>
     sealOrFragment(writer.unsealed(type, fill), receiver);
-  if (receiver.acceptsPacks === true && chunk.every((item) => item instanceof RecordPack))
+  if (receiver.acceptsPacks === true && chunk.every((item) => item instanceof RecordPack)) {
     for (const group of splitRecords(chunk)) yield* encode('snapshotPack', (out) => writeSnapshotPacks(out, group));
-  else
-    for (const group of splitRecords(unpackRecords(chunk)))
+  } else {
+    for (const group of splitRecords(unpackRecords(chunk))) {
       yield* encode('snapshotChunk', (out) => writeSnapshotRecords(out, group));
+    }
+  }
 }
 
 /** Yields the frame with its checksum, or its fragments if it exceeds the frame size limit. */
 function* sealOrFragment(frame: FrameBytes, { reassembledBytesMax }: Hello): Generator<FrameBytes> {
   if (frame.bytes <= peerFrameBytesMax) return yield seal(frame);
-  if (frame.bytes > reassembledBytesMax)
+  if (frame.bytes > reassembledBytesMax) {
     throw new Error('a value is too large for the release of the receiver: upgrade it');
+  }
   const fragmenter = new Fragmenter(frame);
   for (let fragment = fragmenter.next(); fragment !== undefined; fragment = fragmenter.next()) yield fragment;
 }
@@ -185,8 +188,9 @@ export class SnapshotAcceptor {
     if (frame === undefined) return newRejection('badMessage', channel.closeReason ?? 'closed');
     const header = frame.type === 'snapshotHead' ? readSnapshotHeader(frame.body) : undefined;
     if (header === undefined) return newRejection('badMessage', 'a snapshot stream begins with its head');
-    if (header.from !== member || header.to !== this.#self)
+    if (header.from !== member || header.to !== this.#self) {
       return newRejection('badMessage', 'snapshot of another member');
+    }
     while (this.#current !== undefined) {
       const { from, term } = this.#current;
       const supersedes = header.term > term || (header.from === from && header.term === term);

@@ -149,8 +149,9 @@ export class TlsAcceptor {
       loaded.error = undefined;
     } catch (error) {
       if (!(error instanceof TlsConfigError)) throw error;
-      if (error.message !== loaded.error)
+      if (error.message !== loaded.error) {
         this.#log.warn('failed to reload TLS files; the previous ones stay in use', { error: error.message });
+      }
       loaded.error = error.message;
     }
     if (loaded.value === previous) return false;

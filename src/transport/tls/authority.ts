@@ -131,8 +131,9 @@ function selectAlgorithm(key: KeyObject): { readonly algorithm: AlgorithmIdentif
   const { x509 } = asn1Packages;
   const type = key.asymmetricKeyDetails?.namedCurve ?? key.asymmetricKeyType ?? '';
   const found = algorithms.get(type);
-  if (found === undefined)
+  if (found === undefined) {
     throw new Error(`keys of type ${type} are not supported; use a CA with an RSA, P-256, P-384, P-521 or Ed25519 key`);
+  }
   const parameters = type === 'rsa' ? { parameters: null } : {};
   return { algorithm: new x509.AlgorithmIdentifier({ algorithm: found.oid, ...parameters }), hash: found.hash };
 }

@@ -150,12 +150,14 @@ export class CertificateFolder {
     else if (missing !== undefined) throw new TlsConfigError(`${missing} is missing; restore it to issue certificates`);
     const ca = this.#readIdentity(path);
     const [certificate] = ca.chain;
-    if (!certificate.ca)
+    if (!certificate.ca) {
       throw new TlsConfigError(
         `${path}.crt is not a CA certificate; use one with CA:TRUE and the key usage keyCertSign`,
       );
-    if (daysLeft(certificate) < certificateDays)
+    }
+    if (daysLeft(certificate) < certificateDays) {
       this.warnings.add(`${path}.crt expires on ${certificate.validTo}, and its certificates stop working then`);
+    }
     return ca;
   }
 

@@ -31,10 +31,12 @@ export class CertificatePolicy {
     const chain = crlFile === undefined ? [] : getChain(socket);
     const certificate = socket.getPeerX509Certificate();
     if (certificate === undefined) return 'no certificate was presented';
-    if (!socket.authorized)
+    if (!socket.authorized) {
       return explainRejection({ code: String(socket.authorizationError) }, certificate, role).reason;
-    if (!isAllowed(certificate, this.#settings))
+    }
+    if (!isAllowed(certificate, this.#settings)) {
       return `it has no allowed ${namesAllowed.length > 0 ? 'common name' : 'host name'}; use a certificate that has one`;
+    }
     const serials = [...chain, ...presentedCertificates(certificate)].map(({ serialNumber }) =>
       parseSerial(serialNumber),
     );

@@ -12,6 +12,7 @@ export function trustOptions(ca: string | undefined): SecureContextOptions {
  */
 export function setServerContext(server: Server, options: SecureContextOptions): void {
   server.setSecureContext(options);
-  if (options.allowPartialTrustChain === true)
+  if (options.allowPartialTrustChain === true) {
     (server as { _sharedCreds?: SecureContext })._sharedCreds?.context.setAllowPartialTrustChain?.();
+  }
 }

@@ -17,8 +17,9 @@ export async function readRevokedSerials(source: PemSource): Promise<ReadonlySet
   if (data.length === 0) throw new PemError(source, 'the file is empty; supply a CRL, which may have no entries');
   // Bytes outside PEM blocks are ignored, so a DER list among them would silently revoke nothing. Such a list is recognized by these
   // bytes, which start an OID in its issuer's name.
-  if (blocks.length > 0 && data.includes('06035504', 0, 'hex'))
+  if (blocks.length > 0 && data.includes('06035504', 0, 'hex')) {
     throw new PemError(source, 'the file mixes PEM and DER; convert all CRLs to one format');
+  }
   const serials = new Set<bigint>();
   let count = 0;
   try {

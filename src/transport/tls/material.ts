@@ -76,8 +76,9 @@ async function parseMaterial(sources: Sources, settings: TlsSettings, strict: bo
   if (cas !== undefined) expiryTimesMs.set(`${prefix}trusted-ca-file`, Math.max(...cas.list.map(expiryMs)));
   if (client !== undefined) expiryTimesMs.set(`${prefix}client-cert-file`, Math.min(...client.chain.map(expiryMs)));
   const warnings = settings.selfSigned === undefined ? await verifyOwn(server, 'server', settings, strict) : [];
-  if (prefix === 'peer-' && settings.requiresClientCert)
+  if (prefix === 'peer-' && settings.requiresClientCert) {
     warnings.push(...(await verifyOwn(client ?? server, 'client', settings, strict)));
+  }
   return {
     incoming: server.options,
     outgoing: (client ?? server).context,
@@ -114,8 +115,9 @@ async function verifyOwn(own: OwnCertificate, role: Role, settings: TlsSettings,
     if (rejection === undefined || rejection.kind === 'untrusted') return [];
     return [`${own.name}: clients may reject this certificate: ${rejection.reason}`];
   }
-  if (strict && rejection?.kind === 'defect')
+  if (strict && rejection?.kind === 'defect') {
     throw new TlsConfigError(`${own.name}: other members would reject this certificate: ${rejection.reason}`);
+  }
   if (rejection === undefined && isAllowed(own.chain[0], settings)) return [];
   const flag = settings.namesAllowed.length > 0 ? '--peer-cert-allowed-cn' : '--peer-cert-allowed-hostname';
   const reason = rejection?.reason ?? `it does not match ${flag}; add its name on all members`;

@@ -47,8 +47,9 @@ export function explainRejection(error: VerifyError, certificate: X509Certificat
     const which = Date.parse(certificate.validTo) <= Date.now() ? 'it' : 'a CA certificate in its chain';
     return { kind: 'validity', reason: `${which} has expired; renew it` };
   }
-  if (code === 'CERT_NOT_YET_VALID')
+  if (code === 'CERT_NOT_YET_VALID') {
     return { kind: 'validity', reason: 'it or its CA is not valid yet; check the clocks' };
+  }
   return { kind: 'defect', reason: describeDefect(error.reason ?? error.message ?? code, code, role) };
 }
 
@@ -57,10 +58,12 @@ function describeDefect(text: string, code: string, role: Role): string {
     const remedy = `reissue it with keyUsage digitalSignature and extendedKeyUsage ${role}Auth, from a CA that may issue these`;
     return `its key usage, or that of its CA, does not permit ${role} authentication; ${remedy}`;
   }
-  if (/too (small|weak)/.test(text))
+  if (/too (small|weak)/.test(text)) {
     return `its chain is too weak (${text}); reissue it with SHA-256 and keys of at least RSA 2048 or P-256`;
-  if (/no (shared|suitable|cipher)|handshake failure/.test(text))
+  }
+  if (/no (shared|suitable|cipher)|handshake failure/.test(text)) {
     return `no handshake is possible (${text}); match --cipher-suites to its key type, or reissue it with keyUsage digitalSignature`;
+  }
   return `OpenSSL rejects it (${text}); reissue it so that "openssl verify -purpose ssl${role}" accepts it`;
 }
 

@@ -25,11 +25,12 @@ class Server {
   });
 
   submit(name, count, costUs, flow = new Flow()) {
-    for (let index = 0; index < count; index++)
+    for (let index = 0; index < count; index++) {
       this.queue.submit(flow, costUs, {
         start: (ticket) => this.inFlight.push({ name, index, ticket }),
         timedOut: () => this.timedOut++,
       });
+    }
   }
 
   /** Each round completes all tasks in flight. Returns the tasks by round. */
@@ -47,8 +48,9 @@ class Server {
   }
 
   wait(ms) {
-    for (const endMs = this.nowMs + ms; this.timer !== undefined && this.nowMs < endMs; this.timer.step())
+    for (const endMs = this.nowMs + ms; this.timer !== undefined && this.nowMs < endMs; this.timer.step()) {
       this.nowMs += this.timer.ms;
+    }
   }
 }
 

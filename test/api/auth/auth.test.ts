@@ -82,8 +82,9 @@ describe('a watch', () => {
     put('a');
     watch.send({ progressRequest: {} });
     for (let i = 0; i < 3; i++) watch.send({ createRequest: { key: bytes('a'), startRevision: 1 } });
-    for (let i = 0; i < 3; i++)
+    for (let i = 0; i < 3; i++) {
       expect(await watch.next()).toMatchObject({ created: true, canceled: true, cancelReason, events: [] });
+    }
     change('disable');
     watch.send({ createRequest: { key: bytes('a') } });
     await expect(watch.next()).rejects.toMatchObject({ code: 14 });
@@ -220,11 +221,12 @@ describe('a login', () => {
       ['zoe', 'pw'],
       ['bare', 'pw'],
       ['ann', 'p'.repeat(73)],
-    ] as const)
+    ] as const) {
       await expect(authenticate(name, password)).rejects.toEqual({
         code: 3,
         text: 'etcdserver: authentication failed, invalid user ID or password',
       });
+    }
   });
 
   test('through the gateway takes the token as Authorization, and never a certificate', async () => {

@@ -52,18 +52,21 @@ describe('a token', () => {
     expect(JSON.parse(claims)).toEqual({ username: 'änn', revision: 9, exp: 1_060, since: 7, by: expect.any(String) });
     const reader = new Jwt({ ...createKeys(method), signing: undefined }, () => nowMs);
     expect(reader.read(users, token)).toEqual({ user: 'änn', since: 7 });
-    for (const other of methods.filter((one) => one !== method))
+    for (const other of methods.filter((one) => one !== method)) {
       expect(new Jwt(createKeys(other), () => nowMs).read(users, token), other).toBe(undefined);
+    }
     const parts = token.split('.').map((part) => Buffer.from(part, 'base64url'));
-    for (const [at, part] of parts.entries())
+    for (const [at, part] of parts.entries()) {
       for (const byte of [0, part.length >> 1, part.length - 1]) {
         const changed = parts.map((one) => Buffer.from(one));
         (changed[at] as Buffer)[byte] = (part[byte] as number) ^ 1;
         const other = changed.map((one) => one.toString('base64url')).join('.');
         expect(reader.read(users, other), `part ${at}, byte ${byte}`).toBe(undefined);
       }
-    for (const invalid of ['', '.', '..', 'a.b.c', token.slice(0, -9), `${token}.a`, token.replace(/[^.]*$/, '')])
+    }
+    for (const invalid of ['', '.', '..', 'a.b.c', token.slice(0, -9), `${token}.a`, token.replace(/[^.]*$/, '')]) {
       expect(reader.read(users, invalid), invalid).toBe(undefined);
+    }
   });
 
   test('cannot choose its verification algorithm', () => {
@@ -97,8 +100,9 @@ describe('a token', () => {
       { ...user, username: '' },
       { ...user, revision: '9' },
       [],
-    ])
+    ]) {
       expect(read(invalid), JSON.stringify(invalid)).toBe(undefined);
+    }
     expect(reader.read(users, externalToken(user, { alg: 'RS512' }))).toBe(undefined);
     const token = externalToken({ ...user, exp: 101 });
     expect(reader.read(users, token)).toBeDefined();

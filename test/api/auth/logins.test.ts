@@ -21,8 +21,9 @@ describe('a token', () => {
       other[at] = (other[at] as number) ^ 1;
       expect(new Tokens(1n, 1_000_000).read(settings, other.toString('base64url')), `byte ${at}`).toBe(undefined);
     }
-    for (const none of ['', 'x', 'a.1', token.slice(0, 40)])
+    for (const none of ['', 'x', 'a.1', token.slice(0, 40)]) {
       expect(new Tokens(1n, 1).read(settings, none)).toBe(undefined);
+    }
   });
 
   test('expires one TTL after its last use, and at once with its key', () => {
@@ -160,10 +161,11 @@ describe('the password queue', () => {
 
   test('continues after checks that throw', async () => {
     const { queue, logIn } = observedQueue();
-    for (let i = 0; i < 10; i++)
+    for (let i = 0; i < 10; i++) {
       await expect(queue.run({ address: 'a', user: 'u0' }, () => Promise.reject(new Error('died')))).rejects.toThrow(
         'died',
       );
+    }
     expect(await logIn('a', 1)).toEqual([true]);
   });
 });

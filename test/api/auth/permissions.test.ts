@@ -193,8 +193,9 @@ function expectedError(identity: string) {
 function expectedDenial(method: string, identity: string) {
   const [code, goCode, httpStatus, text] = expectedError(identity);
   const failsAtOpen = !anyUser.includes(identity) && /leasehold.v1.Watch|Observe/.test(method);
-  if (!failsAtOpen && method.endsWith('/Watch'))
+  if (!failsAtOpen && method.endsWith('/Watch')) {
     return [`refused: rpc error: code = ${goCode} desc = etcdserver: ${text}`, 200];
+  }
   if (!failsAtOpen && method.startsWith('/v3')) return [`UNKNOWN: etcdserver: ${text}`, 500];
   return [`${code}: etcdserver: ${text}`, httpStatus];
 }

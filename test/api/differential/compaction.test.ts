@@ -73,11 +73,12 @@ function randomCall(random: Prng, revision: number, compacted: number): [string,
   const around = () => Math.max(-2, random.pick([compacted, revision]) + random.between(-2, 2));
   const roll = random.below(20);
   if (roll < 5) return ['KV/Put', wire.PutRequest.encode({ key: key(), value: bytes(`${revision}`), prevKv: true })];
-  if (roll < 8)
+  if (roll < 8) {
     return [
       'KV/DeleteRange',
       wire.DeleteRangeRequest.encode({ key: key(), rangeEnd: bytes(random.pick(['', 'z'])), prevKv: true }),
     ];
+  }
   if (roll < 12) return ['KV/Range', wire.RangeRequest.encode({ ...all, revision: around() })];
   if (roll < 15) {
     const ops: Sparse<RequestOp>[] = random.pick([

@@ -27,8 +27,9 @@ export function comparable(message: object, names: ReadonlyMap<string, string>):
     JSON.stringify(message, function (this: object, field: string, value: unknown): unknown {
       if (memberFields.has(field) || hashFields.has(field)) return undefined;
       // etcd keeps these in no order.
-      if (field === 'leases' || (field === 'keys' && Array.isArray(value)))
+      if (field === 'leases' || (field === 'keys' && Array.isArray(value))) {
         return (value as object[]).map((item) => JSON.stringify(comparable(item, names))).sort();
+      }
       if (field === 'TTL' && 'grantedTTL' in this) return Number(value) > 0 ? 'running' : value;
       if (field === 'members') return '<members>';
       return leaseIds.has(field) ? (names.get(String(value)) ?? value) : value;

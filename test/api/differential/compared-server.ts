@@ -97,8 +97,9 @@ export class ComparedServer {
     const last = toNumber(header?.revision ?? 0) + (create.filters?.includes(1) ? 0 : 1);
     const start = toNumber(create.startRevision ?? 0);
     const responses: WatchResponse[] = [created];
-    while (start <= last && !responses.some((one) => one.canceled || reaches(one, last)))
+    while (start <= last && !responses.some((one) => one.canceled || reaches(one, last))) {
       responses.push(await stream.next());
+    }
     stream.raw.cancel();
     const statuses = responses.map(({ header: _header, fragment: _fragment, events: _events, ...rest }) => rest);
     const lifecycle = statuses.filter((one) => one.created || one.canceled);

@@ -211,8 +211,9 @@ export class RandomCalls {
     let message: Sparse<TxnRequest> = { success: [{ requestRange: { key: bytes('a') } }] };
     const width = random.pick([1, 1, 2, 10]);
     const ops = Array.from({ length: width - 1 }, () => ({ requestRange: { key: bytes('b'), countOnly: true } }));
-    for (let depth = random.pick([1, Math.floor(128 / width) - 1, Math.floor(128 / width), 129]); depth > 0; depth--)
+    for (let depth = random.pick([1, Math.floor(128 / width) - 1, Math.floor(128 / width), 129]); depth > 0; depth--) {
       message = { [random.chance(0.9) ? 'success' : 'failure']: [...ops, { requestTxn: message }] };
+    }
     if (random.chance(0.8)) return message;
     return { compare: Array.from({ length: random.pick([128, 129]) }, () => this.#compare()) };
   }

@@ -33,8 +33,9 @@ test('the CSP of every file forbids other origins, inline code and framing', asy
     expect((await get(fixture.port, path, 'HEAD')).status).toBe(200);
     expect((await get(fixture.port, path, 'POST')).status).toBe(405);
   }
-  for (const path of ['/console/', '/console/page.ts', '/console/x/page.js', '/console/..%2fbin%2fleasehold.js'])
+  for (const path of ['/console/', '/console/page.ts', '/console/x/page.js', '/console/..%2fbin%2fleasehold.js']) {
     expect((await get(fixture.port, path)).status, path).toBe(404);
+  }
 });
 
 test('connect-src lists the member URLs that a CSP can express', async () => {

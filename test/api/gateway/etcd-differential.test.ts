@@ -197,8 +197,9 @@ test('watches produce the same lines for the same writes', { tags: ['etcd'] }, a
   const open = (port: number) => requests.map((body) => HttpStream.post(port, '/v3/watch', body));
   const [theirs, ours] = [open(etcd.port), open(fixture.port)];
   const initialChunks = [2, 1, 1, 1];
-  for (const streams of [theirs, ours])
+  for (const streams of [theirs, ours]) {
     await Promise.all(streams.map((stream, i) => stream.waitForChunks(initialChunks[i] ?? 0)));
+  }
   for (const [path, body] of [
     ['/v3/kv/put', '{"key":"dw==","value":"MQ=="}'],
     ['/v3/kv/put', '{"key":"d3g=","value":"Mg=="}'],

@@ -117,10 +117,12 @@ test('/metrics is compressed if the client accepts gzip', async () => {
     expect(await response.text()).toContain('grpc_server_started_total');
     return `${response.headers.get('content-encoding')}`;
   };
-  for (const accepts of ['gzip', 'deflate, GZIP;q=0.5', 'zstd,gzip;q=1.0'])
+  for (const accepts of ['gzip', 'deflate, GZIP;q=0.5', 'zstd,gzip;q=1.0']) {
     expect(await fetchEncoding(accepts)).toBe('gzip');
-  for (const accepts of ['identity', 'gzip;q=0', 'gzip;q=0.0, br', 'xgzip'])
+  }
+  for (const accepts of ['identity', 'gzip;q=0', 'gzip;q=0.0, br', 'xgzip']) {
     expect(await fetchEncoding(accepts)).toBe('null');
+  }
 });
 
 test('/debug/vars reports the Raft status', async () => {

@@ -43,8 +43,9 @@ describe('routes', () => {
     expect((await post('/v3beta/kv/range', range))[0]).toBe(200);
     expect((await post('/v3/kv%2Frange?x=y', range))[0]).toBe(200);
     expect(await post('/v3alpha/kv/range', range)).toEqual([404, '404 page not found\n']);
-    for (const path of ['/v3/v3/kv/range', '/v3/kv/range/', '/v3/kv/%zz'])
+    for (const path of ['/v3/v3/kv/range', '/v3/kv/range/', '/v3/kv/%zz']) {
       expect(await post(path, range)).toEqual([404, errorBody(5, 'Not Found')]);
+    }
   });
 
   test.each(['GET', 'PUT', 'DELETE', 'PATCH'])('%s is not allowed', async (method) => {
@@ -164,8 +165,9 @@ describe('deadlines', () => {
     for (const bad of ['5', '5x', 'S', '1.5S']) {
       expect(await postWithTimeout(bad)).toEqual([400, errorBody(3, `invalid grpc-timeout: ${bad}`)]);
     }
-    for (const expired of ['1n', '-1S', '0H'])
+    for (const expired of ['1n', '-1S', '0H']) {
       expect(await postWithTimeout(expired)).toEqual([504, errorBody(4, 'context deadline exceeded')]);
+    }
     for (const good of ['10S', '99999999H']) expect((await postWithTimeout(good))[0]).toBe(200);
   });
 

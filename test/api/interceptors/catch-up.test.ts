@@ -204,8 +204,9 @@ describe('a member that is behind', () => {
       'etcdserverpb.Cluster/MemberList',
       'etcdserverpb.Maintenance/HashKV',
       'leasehold.v1.Cluster/Look',
-    ])
+    ]) {
       expect(await client.raw(`/${method}`, bytes(''))).toBeInstanceOf(Uint8Array);
+    }
     const health = await client.raw('/grpc.health.v1.Health/Check', bytes(''));
     expect(wire.HealthCheckResponse.decode(health as Uint8Array).status).toBe(2);
     const linearizable = wire.MemberListRequest.encode({ linearizable: true });
@@ -236,8 +237,9 @@ describe('a member that is behind', () => {
 
 test('A1: a member without a state cannot authenticate, so it serves only its status', async () => {
   fixture.member.suspendReason = 'noLeader';
-  for (const method of ['Cluster/MemberList', 'Maintenance/HashKV', 'Maintenance/Defragment', 'KV/Range'])
+  for (const method of ['Cluster/MemberList', 'Maintenance/HashKV', 'Maintenance/Defragment', 'KV/Range']) {
     expect(await client.raw(`/etcdserverpb.${method}`, bytes(''))).toEqual({ code: 14, text: 'etcdserver: no leader' });
+  }
   expect(await client.raw('/leasehold.v1.Cluster/Look', bytes(''))).toMatchObject({ code: 14 });
   const status = await client.raw('/etcdserverpb.Maintenance/Status', bytes(''));
   expect(wire.StatusResponse.decode(status as Uint8Array).errors).toEqual([

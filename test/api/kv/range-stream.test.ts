@@ -15,8 +15,9 @@ let client: WireClient;
 beforeEach(async () => {
   fixture = await Fixture.start();
   client = fixture.client();
-  for (let at = 0; at < 500; at++)
+  for (let at = 0; at < 500; at++) {
     fixture.member.put(`k/${String(at).padStart(3, '0')}`, 'v'.repeat(at % 7 === 0 ? 40_000 : 10));
+  }
 });
 afterEach(() => fixture.stop());
 

@@ -37,8 +37,9 @@ async function readResults(stream: Stream, count: number): Promise<{ pairs: [big
 async function roundTrips(): Promise<void> {
   const message = { ID: 1 };
   const { LeaseTimeToLiveRequest, LeaseTimeToLiveResponse } = wire;
-  for (let trips = 0; trips < 2; trips++)
+  for (let trips = 0; trips < 2; trips++) {
     await client.call('/etcdserverpb.Lease/LeaseTimeToLive', LeaseTimeToLiveRequest, LeaseTimeToLiveResponse, message);
+  }
 }
 
 describe('responses', () => {

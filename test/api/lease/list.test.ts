@@ -40,8 +40,9 @@ test('lists leases with their TTLs and keys, with paging and filters', async () 
     [7n, 9_000],
     [-3n, 400],
     [8n, 60_000],
-  ] as const)
+  ] as const) {
     member.apply({ type: 'grant', id, ttlMs });
+  }
   for (const key of ['w/b', 'w/a', 'x']) member.apply(put(key, 'v', { lease: 8n }));
   member.nowMs = 500;
   const [seven, eight, minus] = [

@@ -134,8 +134,9 @@ describe('Maintenance', () => {
     });
 
     test('is rejected beyond the limit on alarms', async () => {
-      for (let member = 1n; member <= BigInt(alarmsMax); member++)
+      for (let member = 1n; member <= BigInt(alarmsMax); member++) {
         fixture.member.apply({ type: 'alarm', action: 'activate', member, kind: 'noSpace' });
+      }
       await expect(alarm(activate, 1_000n, 1)).rejects.toEqual({ code: 8, text: 'etcdserver: too many alarms' });
     });
   });
@@ -169,8 +170,9 @@ describe('Maintenance', () => {
     const [voter, added] = [await add(false), await add(true)];
     expect([voter.member?.isLearner, added.member?.isLearner, added.members.length]).toEqual([false, true, list]);
     await client.call(`${path}Update`, wire.MemberUpdateRequest, wire.MemberUpdateResponse, { ID, peerURLs });
-    for (const method of ['Promote', 'Remove'])
+    for (const method of ['Promote', 'Remove']) {
       await client.call(`${path}${method}`, wire.MemberRemoveRequest, wire.MemberRemoveResponse, { ID });
+    }
     const changes = fixture.member.proposed.filter((command) => command.type === 'changeMember');
     expect(changes.map(({ action }) => action)).toEqual(['add', 'addLearner', 'update', 'promote', 'remove']);
     expect(changes[0]?.member).not.toBe(changes[1]?.member);
@@ -190,11 +192,12 @@ describe('Maintenance', () => {
       expect(await downgrade(validate, version)).toEqual(invalid);
       expect(await downgrade(enable, version)).toEqual(invalid);
     }
-    for (const version of ['', 'a', '3', '3.6-rc.1', '3.6.1.2'])
+    for (const version of ['', 'a', '3', '3.6-rc.1', '3.6.1.2']) {
       expect(await downgrade(validate, version)).toEqual({
         code: 3,
         text: 'etcdserver: wrong downgrade target version format',
       });
+    }
     expect(await downgrade(enable, '3.6')).toMatchObject({ code: 12 });
     expect(await downgrade(cancel, '')).toBe('3.7');
     expect(await downgrade(3, '3.6')).toEqual({ code: 2, text: 'etcdserver: unknown method' });

@@ -26,7 +26,8 @@ describe('crc32', () => {
       [5, 261],
       [5, 262],
       [0, 700],
-    ] as const)
+    ] as const) {
       expect(crc32Range(bytes, start, end, 0xdeadbeef)).toBe(crc32(bytes.subarray(start, end), 0xdeadbeef));
+    }
   });
 });

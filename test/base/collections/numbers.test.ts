@@ -32,8 +32,9 @@ test.each([
           handles[next.list] = lists.dropFirst(handles[next.list] as number, count);
           expected.splice(0, count);
         }
-        for (const [at, list] of handles.entries())
+        for (const [at, list] of handles.entries()) {
           expect(Array.from({ length: lists.length(list) }, (_, i) => lists.at(list, i))).toEqual(model[at]);
+        }
       }
     }),
   );

@@ -17,8 +17,9 @@ class Slots {
     keyAt: (slot) => this.keys[slot] as string,
     compare: (slot, key, knownPrefix) => {
       const own = this.keys[slot] as string;
-      if (own.slice(0, knownPrefix) !== key.slice(0, knownPrefix))
+      if (own.slice(0, knownPrefix) !== key.slice(0, knownPrefix)) {
         throw new Error(`${own} and ${key} share less than ${knownPrefix}`);
+      }
       let at = knownPrefix;
       while (at < own.length && own[at] === key[at]) at++;
       if (own === key) return 0;
@@ -93,8 +94,9 @@ describe('SlotTree', () => {
       const count = 20_000;
       const keys = Array.from({ length: count }, (_, i) => i.toString(36).padStart(5, '0'));
       if (order === 'descending') keys.reverse();
-      if (order === 'nearly ascending')
+      if (order === 'nearly ascending') {
         for (let at = 20; at < count; at++) keys.splice(at - prng.below(20), 0, ...keys.splice(at, 1));
+      }
       if (order === 'from four writers') for (let at = 0; at < count; at++) keys[at] = `${(at >>> 3) % 4}${keys[at]}`;
       if (order === 'random') keys.sort(() => (prng.chance(0.5) ? -1 : 1));
       const slots = new Slots();
@@ -203,8 +205,9 @@ test('SlotHashTable finds every key under churn', () => {
   for (let step = 0; step < 60_000; step++) {
     const each = prng.below(20_000).toString(36);
     const known = model.get(each);
-    if (slots.table.find(toBytes(each)) !== (known ?? -1))
+    if (slots.table.find(toBytes(each)) !== (known ?? -1)) {
       throw new Error(`${each} is at ${slots.table.find(toBytes(each))}, not ${known}`);
+    }
     if (known === undefined) {
       const slot = slots.keys.push(each) - 1;
       slots.table.add(slot, slots.table.hash(toBytes(each)));

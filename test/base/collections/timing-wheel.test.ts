@@ -156,18 +156,21 @@ test('matches a simple model under random operations and time jumps', { tags: ['
           else wheel.remove(early);
         }
         const out = takeAll(wheel, nowMs);
-        for (const taken of out)
+        for (const taken of out) {
           if ((due.get(taken) ?? Number.NaN) <= nowMs !== true) expect.fail(`${label} step ${step}: early`);
+        }
         // Every slot that was due a full millisecond ago must have been returned.
         for (const taken of out) due.delete(taken);
-        for (const [left, at] of due)
+        for (const [left, at] of due) {
           expect(at, `${label} step ${step}: slot ${left} is late`).toBeGreaterThan(nowMs - 1);
+        }
         for (const taken of out) wheel.remove(taken);
         // `nextDue` may be early, but never late.
         const first = Math.min(...[...due.values()].map((at) => Math.ceil(at)));
         const next = wheel.nextDue(nowMs + 1_000, 1e9);
-        if (first <= nowMs + 1_000)
+        if (first <= nowMs + 1_000) {
           expect(next, `${label} step ${step}: nextDue is too late`).toBeLessThanOrEqual(first);
+        }
       }
     }
   }

@@ -43,8 +43,9 @@ function setCa(name: string, { cert, key }: KeyPair) {
 
 async function createExpiring() {
   expect((await cert('n1=10.0.0.1')).code).toBe(0);
-  for (const name of ['n1/server.crt', 'n1/peer.crt', 'client/client.crt'])
+  for (const name of ['n1/server.crt', 'n1/peer.crt', 'client/client.crt']) {
     writeFileSync(join(out, name), issue('original', root, { days: [-1, 5] }).cert);
+  }
 }
 
 test.each([
@@ -60,8 +61,9 @@ test.each([
   await createExpiring();
   change();
   const before = contents();
-  for (const argument of ['--renew', 'n2=10.0.0.2'])
+  for (const argument of ['--renew', 'n2=10.0.0.2']) {
     expect(await cert(argument)).toEqual({ code: 1, out: '', err: expect.stringContaining(message) });
+  }
   expect(contents()).toEqual(before);
 });
 
@@ -107,8 +109,13 @@ test('a write error leaves the existing files unchanged', () => {
   setCa('clients', root);
   const before = contents();
   const files = new StagedFiles();
-  for (const path of [join(out, 'authority/clients-ca.crt'), join(out, 'n1/peer.crt'), join(save(''), 'below-a-file')])
+  for (const path of [
+    join(out, 'authority/clients-ca.crt'),
+    join(out, 'n1/peer.crt'),
+    join(save(''), 'below-a-file'),
+  ]) {
     files.stage(path, 'new');
+  }
   expect(() => files.write()).toThrow('cannot write the certificates');
   expect(contents()).toEqual(before);
 });

@@ -78,8 +78,9 @@ test('a user sees only the locks that they may read', async () => {
   await using member = await startMember({ log });
   for (const name of ['app/job', 'secret']) await member.client().lock(name, { ttl: '5m' });
   const setup = ['user add root:pw', 'user add ann:pw', 'role add app', 'role grant-permission app read app/ --prefix'];
-  for (const line of [...setup, 'user grant-role ann app', 'auth enable'])
+  for (const line of [...setup, 'user grant-role ann app', 'auth enable']) {
     expect((await leasectl(line, member)).code).toBe(0);
+  }
   expect(await leasectl('locks --user=ann:pw', member)).toMatchObject({
     code: 1,
     out: '',

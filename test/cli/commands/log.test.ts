@@ -205,8 +205,9 @@ describe('the log', () => {
     if (found.type === 'damage') throw new Error(found.description);
     for (const step of found.repairs) {
       if (step.type === 'create') await writeFile(join(directory, segmentName(step.segment)), step.header);
-      if (step.type === 'write')
+      if (step.type === 'write') {
         await overwrite(join(directory, segmentName(step.segment)), step.offset, Buffer.alloc(4_096, 0xff));
+      }
     }
     expect(await log(paths)).toEqual({ code: 0, out, err: '' });
   });

@@ -109,8 +109,9 @@ describe('move-leader', () => {
       [['a', 'b'], 'move-leader command needs 1 argument'],
       [['zz'], 'strconv.ParseUint: parsing "zz": invalid syntax'],
       [['1ffffffffffffffff'], 'strconv.ParseUint: parsing "1ffffffffffffffff": value out of range'],
-    ] as const)
+    ] as const) {
       expect(await run('move-leader', ...argv)).toEqual({ code: 128, out: '', err: `Error: ${message}\n` });
+    }
   });
 });
 
@@ -182,8 +183,9 @@ describe('snapshot', () => {
 
   it.each([2001, 2901])('backup keeps the new file, the newest from after %i, and unrelated files', async (year) => {
     const kept = [backupName(year + 2), 'manual.db'];
-    for (const name of [backupName(year), backupName(year + 1), `${backupName(year + 3)}.part`, ...kept])
+    for (const name of [backupName(year), backupName(year + 1), `${backupName(year + 3)}.part`, ...kept]) {
       writeFileSync(join(home, name), '');
+    }
     const { code, out } = await (await serve(healthy))('snapshot', 'backup', home, '--keep=2');
     const [saved] = /leasehold-\w+\.db/.exec(out);
     expect([code, readdirSync(home).sort()]).toEqual([0, [...kept, saved].sort()]);
@@ -243,7 +245,8 @@ describe('snapshot', () => {
       expect(run.err).toMatch(/^Error: .*\n$/);
       expect(run.err).toContain(text);
     }
-    for (const verb of ['save', 'status'])
+    for (const verb of ['save', 'status']) {
       expect((await runLeasectl(['snapshot', verb, '--help'])).out).toContain('<file>');
+    }
   });
 });

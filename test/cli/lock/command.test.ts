@@ -20,8 +20,9 @@ function startWorker(name, detached) {
 }
 
 function requireProcessTable(ctx) {
-  if (process.platform === 'win32' && readWindowsTable().length === 0)
+  if (process.platform === 'win32' && readWindowsTable().length === 0) {
     ctx.skip('PowerShell cannot list processes here, as under Wine');
+  }
 }
 
 async function hold(name) {

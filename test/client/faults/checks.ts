@@ -56,10 +56,12 @@ export class Checks {
       other.hold && this.#oracle.owns(other.hold.token) ? [other.hold] : [],
     );
     if (others.length > 0) this.sharedHolds++;
-    if (others.some(({ sharing }) => sharing !== hold.sharing))
+    if (others.some(({ sharing }) => sharing !== hold.sharing)) {
       throw this.#violation('F9', contender, hold, 'shares the lock with a holder of another mode');
-    if (typeof hold.sharing === 'number' && others.length >= hold.sharing)
+    }
+    if (typeof hold.sharing === 'number' && others.length >= hold.sharing) {
       throw this.#violation('F8', contender, hold, `is holder ${others.length + 1} of ${hold.sharing}`);
+    }
   }
 
   /** Called when a process resumes or its wall clock jumps, before it runs any code. `lostMs` is the larger gap of its two clocks. */
@@ -71,10 +73,12 @@ export class Checks {
     this.firstChecks.all++;
     if (!isHeld) this.firstChecks.lost++;
     if (!isHeld && hold.held()) throw this.#violation('F7', contender, hold, `reported lost by ${method}, then held`);
-    if (isHeld && lostMs >= hold.ttlMs)
+    if (isHeld && lostMs >= hold.ttlMs) {
       throw this.#violation('F7', contender, hold, `reports held by ${method} after ${lostMs.toFixed(3)} ms`);
-    if (isHeld && !this.#oracle.owns(hold.token))
+    }
+    if (isHeld && !this.#oracle.owns(hold.token)) {
       throw this.#violation('F7', contender, hold, `reports held by ${method}`);
+    }
   }
 
   /** Called when a contender sends a write after checking its hold. */
@@ -84,8 +88,9 @@ export class Checks {
     // A holder that relies on a timer is notified shortly after its process resumes.
     const isGuaranteed =
       checkMethod !== 'naive' && !(checkMethod === 'timer' && this.#nowMs() <= contender.graceUntilMs);
-    if (stale && isGuaranteed)
+    if (stale && isGuaranteed) {
       throw this.#violation('F7', contender, hold, 'wrote after a check that should have failed');
+    }
     // Only exclusive holders can be fenced by the greatest token.
     if (hold.sharing === undefined) this.#store.write(hold.token, delayMs, stale);
   }

@@ -34,11 +34,12 @@ export class FaultInjector {
 
   /** Schedules the faults relative to now. */
   start(faults: readonly Fault[]): void {
-    for (const fault of faults)
+    for (const fault of faults) {
       this.#cluster.clock.after(fault.atMs, () => {
         if (this.#stopped || !this.#inject(fault)) return;
         this.counts[fault.kind] = (this.counts[fault.kind] ?? 0) + 1;
       });
+    }
   }
 
   /** Heals all faults. Killed clients stay dead. */

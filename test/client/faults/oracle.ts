@@ -35,8 +35,9 @@ export class OwnerOracle {
   /** Returns whether the owners have changed since the last call. */
   refresh(members: readonly TestMember[]): boolean {
     let newest: TestMember['node'];
-    for (const { node } of members)
+    for (const { node } of members) {
       if (node !== undefined && node.machine.revision > (newest?.machine.revision ?? this.#revision)) newest = node;
+    }
     if (newest === undefined) return false;
     this.#revision = newest.machine.revision;
     const found = newest.machine.range(this.#queue);

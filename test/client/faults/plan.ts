@@ -84,8 +84,9 @@ function generateRound(seed: bigint, { kind, naive = false }: PlanOptions, extra
   const longestMs = Math.max(...contenders.map(({ ttlMs }) => ttlMs));
   const faultsMs = 8_000 + longestMs + prng.below(4_000);
   const faults: Fault[] = [];
-  for (let atMs = 500 + prng.below(1_500); atMs < faultsMs; atMs += 300 + prng.below(2_500))
+  for (let atMs = 500 + prng.below(1_500); atMs < faultsMs; atMs += 300 + prng.below(2_500)) {
     faults.push(generateFault(prng, atMs, contenders, canSuspend));
+  }
   const memberDrifts = Array.from({ length: members }, () => (drift === drifts[1] ? randomDrift() : 0));
   return { seed, kind: naive ? 'bare' : (kind ?? randomKind), members, memberDrifts, contenders, faults, faultsMs };
 }

@@ -82,8 +82,9 @@ test('rejects a response that does not match its txn', async () => {
 
 test('rejects invalid arguments before sending anything', async () => {
   const invalid = { code: 'invalid_argument' };
-  for (const limit of [1.5, Number.NaN, -1, 2n ** 63n])
+  for (const limit of [1.5, Number.NaN, -1, 2n ** 63n]) {
     await expect(client.list('k', { limit })).rejects.toMatchObject(invalid);
+  }
   for (const revision of [-1n, 2n ** 64n + 5n]) {
     await expect(client.get('k', { revision })).rejects.toMatchObject(invalid);
     await expect(client.scan('k', { revision }).next()).rejects.toMatchObject(invalid);

@@ -62,8 +62,9 @@ async function waitForRenewals(leases: readonly Lease[]): Promise<void> {
 // This test runs first, because a write can time out while the cluster recovers from the faults of the other tests.
 test('renews 10,000 leases on one stream, in the protocol that the members support', async () => {
   const leases: Lease[] = [];
-  for (let granted = 0; granted < 10_000; granted += 500)
+  for (let granted = 0; granted < 10_000; granted += 500) {
     leases.push(...(await Promise.all(Array.from({ length: 500 }, () => client.lease({ ttl: '20s' })))));
+  }
   await waitForRenewals(leases);
   const paths = streams.map(({ path }) => path);
   expect(paths).toEqual(target.kind === 'etcd' ? [calls.keepAlive, calls.leaseKeepAlive] : [calls.keepAlive]);

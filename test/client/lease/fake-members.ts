@@ -96,17 +96,19 @@ export class FakeMembers {
 
   /** Sends a late response on every open stream. */
   respond(id: bigint, ttlMs: number): void {
-    for (const { streams } of this.members)
+    for (const { streams } of this.members) {
       for (const { sink } of streams) sink.message(encode('KeepAliveResponse', { ids: [id], ttlMs: [BigInt(ttlMs)] }));
+    }
   }
 
   /** Empties the write buffers. */
   drain(): void {
-    for (const { streams } of this.members)
+    for (const { streams } of this.members) {
       for (const stream of streams) {
         stream.full = false;
         for (const resolve of stream.waiting.splice(0)) resolve();
       }
+    }
   }
 
   #channel(member: FakeMember): Channel {

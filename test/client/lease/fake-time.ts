@@ -61,8 +61,9 @@ export class FakeTime implements Clock {
     let next: PendingTimer | undefined;
     for (const timer of this.#timers) {
       if (timer.atMs > endMs) continue;
-      if (next === undefined || timer.atMs < next.atMs || (timer.atMs === next.atMs && timer.order < next.order))
+      if (next === undefined || timer.atMs < next.atMs || (timer.atMs === next.atMs && timer.order < next.order)) {
         next = timer;
+      }
     }
     return next;
   }

@@ -257,8 +257,9 @@ test('spreads missed renewals after an outage and preserves their phases', async
   await time.advance(60_000);
   const perSecond = (fromMs: number, toMs: number): number[] => {
     const counts = new Array<number>(Math.ceil((toMs - fromMs) / 1_000)).fill(0);
-    for (const { atMs, ids } of members.requests)
+    for (const { atMs, ids } of members.requests) {
       if (atMs >= fromMs && atMs < toMs) (counts[Math.floor((atMs - fromMs) / 1_000)] as number) += ids.length;
+    }
     return counts;
   };
   const baseline = Math.max(...perSecond(time.monotonicMs() - 20_000, time.monotonicMs()));

@@ -46,11 +46,12 @@ async function run(events: readonly Event[], randomValues: readonly number[]): P
   };
   for (const each of events) {
     const target = 'member' in each ? members.members[each.member] : undefined;
-    if (each.do === 'pass' && 'ms' in each)
+    if (each.do === 'pass' && 'ms' in each) {
       for (let elapsedMs = 0; elapsedMs < each.ms; elapsedMs += 100) {
         await time.advance(Math.min(100, each.ms - elapsedMs));
         check();
       }
+    }
     if (each.do === 'stall' && 'ms' in each) time.stall(each.ms);
     if (each.do === 'wall' && 'ms' in each) time.wallAheadMs += each.ms;
     if (each.do === 'delay' && target !== undefined && 'ms' in each) target.delayMs = each.ms;
@@ -59,8 +60,9 @@ async function run(events: readonly Event[], randomValues: readonly number[]): P
       if (each.do === 'silent') target.silent = each.on;
       if (each.do === 'down') target.down = each.on;
       if (each.do === 'batch') target.batch = each.on;
-      if (each.do === 'refuse')
+      if (each.do === 'refuse') {
         target.rejection = each.on ? new CallFailure(grpcCodes.unavailable, 'etcdserver: no leader', true) : undefined;
+      }
     }
     check();
     if ('lease' in each) void (leases[each.lease] as Lease).revoke().catch(() => undefined);

@@ -102,12 +102,14 @@ test('an election has one leader at a time, and an observer sees each token', as
       await term.proclaim(`${name} works`).catch((error: unknown) => expect(isTransient(error)).toBe(true));
       leaderCount--;
     };
-    for await (const term of client.election('seat', { ttl: '15s' }).campaign(name, { signal: stop.signal }))
+    for await (const term of client.election('seat', { ttl: '15s' }).campaign(name, { signal: stop.signal })) {
       await work(term);
+    }
   };
   const observe = async (): Promise<void> => {
-    for await (const leader of fixture.client().election('seat').observe({ signal: stopObserving.signal }))
+    for await (const leader of fixture.client().election('seat').observe({ signal: stopObserving.signal })) {
       if (leader !== undefined && leader.token !== observed.at(-1)) observed.push(leader.token);
+    }
   };
   const observing = observe();
   const clients = Array.from({ length: clientCount }, () => fixture.client());

@@ -10,8 +10,9 @@ import { testLockModes } from './modes.ts';
 
 let fixture: LockFixture;
 beforeAll(async () => {
-  if (referenceEtcd !== undefined)
+  if (referenceEtcd !== undefined) {
     fixture = new LockFixture(Object.assign(await startEtcd([], 1), { kind: 'etcd' as const }));
+  }
 });
 afterEach(() => fixture?.closeClients());
 afterAll(() => fixture?.stop());

@@ -80,10 +80,11 @@ test('invalid arguments are rejected with the remedy', () =>
       { limit: 1.5 },
       { limit: '3' },
       { limit: Number.POSITIVE_INFINITY },
-    ])
+    ]) {
       await expect(client.semaphore('job', options as never)).rejects.toThrow(
         typeof options !== 'object' ? 'client.semaphore(name, { limit' : 'as in { limit: 3 }',
       );
+    }
     await expect(client.lock('job', {}, Promise.resolve() as never)).rejects.toThrow('must be a function');
     await expect(client.lock('job', { timeout: Number.NaN })).rejects.toThrow('timeout NaN');
     expect(await client.leases()).toEqual([]);

@@ -27,16 +27,18 @@ test("gRPC naming, as etcd's endpoints.Manager writes it", () => {
   ]);
   expect(decode('grpc-naming', '{"Op":0,"Addr":"h:1","Metadata":"x"}')).toEqual({ addr: 'h:1', metadata: 'x' });
   expect(decode('grpc-naming', '{"addr":"h:1"}')).toEqual({ addr: 'h:1', metadata: undefined });
-  for (const foreign of ['', 'h:1', 'null', '[]', '7', '{"Op":1,"Addr":"h:1"}', '{"Addr":7}', '{"Addr":""}', '\xff'])
+  for (const foreign of ['', 'h:1', 'null', '[]', '7', '{"Op":1,"Addr":"h:1"}', '{"Addr":7}', '{"Addr":""}', '\xff']) {
     expect(decode('grpc-naming', foreign), foreign).toBeUndefined();
+  }
 });
 
 test('go-zero: the address under the lease', () => {
   expect(encode('go-zero', { addr: 'h:1' })).toEqual(['users/7587', 'h:1']);
   expect(encode('go-zero', { addr: 'h:1', id: '42' })).toEqual(['users/42', 'h:1']);
   expect(decode('go-zero', 'h:1')).toEqual({ addr: 'h:1' });
-  for (const foreign of ['', '{"Addr":"h:1"}', 'two words'])
+  for (const foreign of ['', '{"Addr":"h:1"}', 'two words']) {
     expect(decode('go-zero', foreign), foreign).toBeUndefined();
+  }
   expect(() => encode('go-zero', { addr: 'h:1', id: 'e1' })).toThrow(/decimal digits/);
   expect(() => encode('go-zero', { addr: 'h:1', metadata: {} })).toThrow(/not supported/);
   expect(() => encode('go-zero', { addr: 'h:1', version: '1' })).toThrow(/kratos only/);
@@ -64,8 +66,9 @@ test('Kratos: a service instance under its name and id', () => {
     '{"name":"others","endpoints":["grpc://h:1"]}',
     '{"name":"users"}',
     '{"name":"users","endpoints":[7]}',
-  ])
+  ]) {
     expect(decode('kratos', foreign), foreign).toBeUndefined();
+  }
   expect(() => encode('kratos', { addr: 'h:1', metadata: { n: 7 } })).toThrow(/strings/);
 });
 

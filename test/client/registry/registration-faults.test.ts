@@ -85,8 +85,9 @@ test('two registrations of one key do not keep overwriting each other', { tags: 
       const processes = [cluster.process(), cluster.process()];
       const names = ['old', 'new'];
       const registrations: Registration<string | Uint8Array>[] = [];
-      for (const [i, process] of processes.entries())
+      for (const [i, process] of processes.entries()) {
         registrations.push(await process.client().register('a', names[i] as string, { ttl: '5s' }));
+      }
       await cluster.advance('10s');
       const before = cluster.status(0).revision;
       await cluster.advance('10m');

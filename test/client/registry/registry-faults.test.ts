@@ -91,13 +91,14 @@ test('coalesces a thousand concurrent changes into a few lists', async () => {
     const stop = new AbortController();
     const seen = watchService(cluster.process().client(), stop.signal);
     await cluster.advance('1s');
-    for (let i = 0; i < 1_000; i += 100)
+    for (let i = 0; i < 1_000; i += 100) {
       await other
         .txn()
         .then((t) =>
           Array.from({ length: 100 }, (_, j) => t.put(`users/${i + j}`, `{"Addr":"h:${i + j}"}`, { lease: id })),
         )
         .commit();
+    }
     await cluster.advance('1s');
     expect(seen.addrs).toHaveLength(1_000);
     expect(seen.lists).toBeLessThanOrEqual(12);

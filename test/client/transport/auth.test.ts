@@ -115,10 +115,11 @@ describe('with authentication enabled and one-second tokens', () => {
     const wrong = { user: 'root', password: 'wrong' };
     await using client = new Client({ endpoints: [etcd.address], auth: wrong, connect, timeout: '30s' });
     const results = await Promise.allSettled(Array.from({ length: 20 }, () => client.grant('10s')));
-    for (const end of results)
+    for (const end of results) {
       expect(end).toMatchObject({
         reason: { code: 'auth_failed', retryable: false, mayHaveApplied: false },
       });
+    }
     expect(count(requests, 'Authenticate')).toBe(1);
     expect(count(requests, 'LeaseGrant')).toBe(0);
   });

@@ -149,12 +149,14 @@ test('a graceful shutdown fails only writes that are in flight', async () => {
     const inDoubt: LeaseError[] = [];
     const load = Array.from({ length: 8 }, async (_, worker) => {
       for (; !stopped; calls++) {
-        if (worker % 2 === 0) await client.leases();
-        else
+        if (worker % 2 === 0) {
+          await client.leases();
+        } else {
           await client.grant('600s').then(
             ({ id }) => granted.push(id),
             (error: LeaseError) => inDoubt.push(error),
           );
+        }
       }
     });
     for (const member of ours.cluster.members) {
@@ -254,8 +256,16 @@ test('filters advertised addresses', () => {
   const remote = ['https://10.0.0.1:2379'];
   const local = ['127.0.0.1:2379'];
   const usable = (url: string, configured: readonly string[], tls = false): boolean => isUsable(url, configured, tls);
-  for (const url of ['http://0.0.0.0:2379', 'http://[::]:2379', 'http://[0:0:0:0:0:0:0:0]:2379', 'unix://x:1', '', 'x'])
+  for (const url of [
+    'http://0.0.0.0:2379',
+    'http://[::]:2379',
+    'http://[0:0:0:0:0:0:0:0]:2379',
+    'unix://x:1',
+    '',
+    'x',
+  ]) {
     expect(usable(url, local), url).toBe(false);
+  }
   expect(usable('http://127.0.0.1:2379', local)).toBe(false);
   expect(usable('http://127.0.0.1:2479', local)).toBe(true);
   expect(usable('http://10.0.0.2:2379', local)).toBe(true);

@@ -227,8 +227,9 @@ test('supports IPv6 and host names that look like schemes, and ignores http_prox
   expect(ipv6.endpoint).toMatch(/^\[::1\]:\d+$/);
   expect(await call(openChannel(ipv6.endpoint))).toHaveLength(request.length);
   expect(await call(openChannel(`http://${ipv6.endpoint}/`))).toHaveLength(request.length);
-  for (const name of ['unix', 'xds', 'ipv4'])
+  for (const name of ['unix', 'xds', 'ipv4']) {
     expect(await catchFailure(call(openChannel(`${name}:2379`), 3_000))).toMatchObject({ sent: false });
+  }
   const ipv4 = await startMember((stream) => afterRequest(stream, () => respond(stream, request)));
   expect(await call(openChannel(ipv4.endpoint.replace('127.0.0.1', 'localhost')))).toHaveLength(request.length);
   const before = process.env['http_proxy'];
@@ -313,8 +314,9 @@ describe('streams', () => {
 
   test('reports the end once after a status, reset, cancel or close', async () => {
     const member = await startMember((stream, path) => {
-      if (path.endsWith('Status'))
+      if (path.endsWith('Status')) {
         respond(stream, request, grpcCodes.notFound, 'etcdserver: requested lease not found');
+      }
     });
     const channel = openChannel(member.endpoint);
     const received: Record<string, (string | undefined)[]> = {};

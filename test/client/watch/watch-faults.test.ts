@@ -88,8 +88,9 @@ async function run(seed: number): Promise<{ readonly resyncs: number; readonly r
       }
       const { items, revision } = await writer.list({ all: true }, { timeout: '60s' });
       const expected = items.map(({ keyText, text }) => [keyText, text]);
-      for (let waited = 0; waited < 300 && mirrors.some((mirror) => mirror.revision < revision); waited++)
+      for (let waited = 0; waited < 300 && mirrors.some((mirror) => mirror.revision < revision); waited++) {
         await cluster.advance(100);
+      }
       for (const mirror of mirrors) {
         expect(mirror.revision).toBe(revision);
         expect([...mirror.values].sort()).toEqual(expected);

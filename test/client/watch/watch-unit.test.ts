@@ -224,8 +224,9 @@ test('large values also fill the buffer', async () => {
   await flush();
   members.stream.sendCreated(1n, 10n);
   const value = new Uint8Array(3 * 1024 * 1024);
-  for (const modRevision of [11n, 12n, 13n])
+  for (const modRevision of [11n, 12n, 13n]) {
     members.stream.send({ watchId: 1n, events: [{ kv: { key: Buffer.from('k'), value, modRevision } }] });
+  }
   expect(members.stream.cancelled).toBe(true);
   const events = watch[Symbol.asyncIterator]();
   await events.next();

@@ -297,11 +297,12 @@ describe('unusual requests that are accepted', () => {
       const body = encode(wire.PutRequest, { key: bytes(`d/${timeout}`) });
       request.end(Buffer.concat([Buffer.from([0, 0, 0, 0, body.length]), body]));
       const status = await new Promise((resolve) => {
-        for (const event of ['response', 'trailers'] as const)
+        for (const event of ['response', 'trailers'] as const) {
           request.on(
             event,
             (header: Record<string, unknown>) => header['grpc-status'] && resolve(header['grpc-status']),
           );
+        }
         request.resume();
       });
       expect(status, timeout).toBe('4');
@@ -521,8 +522,9 @@ describe('HTTP/2 frame floods', () => {
       const before = await elections();
       const endMs = performance.now() + 5_000;
       const again = async (makeFrame: (i: number) => Buffer): Promise<void> => {
-        while (performance.now() < endMs)
+        while (performance.now() < endMs) {
           await flood(leader.clientPort, makeFrame, endMs - performance.now(), otherClient);
+        }
       };
       await Promise.all(floods.map(([, makeFrame]) => again(makeFrame)));
       expect(await elections()).toEqual(before);

@@ -28,8 +28,9 @@ test('listing them costs no holder its lease, even in the process that lists', {
   const args = [leasectlPath, `--endpoints=${cluster.endpoints}`, 'locks', 'order/'];
   const command = promisify(execFile)(process.execPath, args, { maxBuffer: 2 ** 26 });
   const names = new Set();
-  for await (const lock of client.scanLocks({ prefix: 'order/' }))
+  for await (const lock of client.scanLocks({ prefix: 'order/' })) {
     if (lock.holders[0].remaining > 0) names.add(lock.name);
+  }
   expect([names.size, (await command).stdout.match(/^order/gm).length]).toEqual([count, count]);
   expect(holders.map((held) => held.held())).toEqual([true, true, true, true]);
 });

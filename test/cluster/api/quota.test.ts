@@ -87,8 +87,9 @@ async function runScenario(endpoints: readonly string[]): Promise<unknown[]> {
   const short = await retry(() => client.grant(2));
   const long = await client.grant(3_600);
   const revoked = await client.grant(3_600);
-  for (const [key, lease] of [['short', short] as const, ['long', long] as const, ['revoked', revoked] as const])
+  for (const [key, lease] of [['short', short] as const, ['long', long] as const, ['revoked', revoked] as const]) {
     await client.put(`lease/${key}`, 'x', lease);
+  }
 
   // 1. A CORRUPT alarm blocks all writes until it is disarmed. Reads and keep-alives continue.
   outcomes.push(await alarm(client, 1, 77n, 2));
@@ -104,8 +105,9 @@ async function runScenario(endpoints: readonly string[]): Promise<unknown[]> {
 
   // 2. Fill the quota. The alarm is visible as soon as a put is rejected.
   let rejection: unknown = 'OK';
-  for (let i = 0; i < 100 && rejection === 'OK'; i++)
+  for (let i = 0; i < 100 && rejection === 'OK'; i++) {
     rejection = await outcomeOf(client.put(`fill/${i}`, Buffer.alloc(10_000)));
+  }
   outcomes.push(rejection);
   outcomes.push((await client.alarms()).length);
   await pause(200);

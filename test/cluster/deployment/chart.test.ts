@@ -62,8 +62,9 @@ test('each value reaches the resources that it is for', () => {
     backupSchedule: '0 * * * *',
   });
   for (const resource of all) expect(resource.metadata).toMatchObject(metadata);
-  for (const pod of [member, backup])
+  for (const pod of [member, backup]) {
     expect(pod).toMatchObject({ metadata: { labels: metadata.labels }, spec: common });
+  }
   expect(member.metadata).toMatchObject({
     labels: { tier: '1', 'app.kubernetes.io/name': 'leasehold' },
     annotations: { scrape: 'true' },
@@ -76,8 +77,9 @@ test('each value reaches the resources that it is for', () => {
     { name: 'LEASEHOLD_AUTO_COMPACTION_RETENTION', value: '0' },
     { name: 'TZ', value: 'UTC' },
   ]);
-  for (const claim of [find('PersistentVolumeClaim'), find('StatefulSet').volumeClaimTemplates[0].spec])
+  for (const claim of [find('PersistentVolumeClaim'), find('StatefulSet').volumeClaimTemplates[0].spec]) {
     expect(claim.storageClassName).toBe('fast');
+  }
 });
 
 test('values that an earlier release did not store have their defaults', () => {

@@ -19,9 +19,11 @@ export async function scrape(members) {
   for (const { name: instance, endpoint } of members) {
     const response = await fetch(`http://${endpoint}/metrics`).catch(() => undefined);
     const page = response === undefined ? 'up 0' : `up 1\n${await response.text()}`;
-    for (const [, name, labels = '', value] of page.matchAll(/^(\w+)(?:\{(.*)\})? (\S+)$/gm))
-      if (usedMetrics.has(name) && Number.isFinite(Number(value)))
+    for (const [, name, labels = '', value] of page.matchAll(/^(\w+)(?:\{(.*)\})? (\S+)$/gm)) {
+      if (usedMetrics.has(name) && Number.isFinite(Number(value))) {
         samples.set(`${name}{job="leasehold",instance="${instance}",${labels}}`, Number(value));
+      }
+    }
   }
   return samples;
 }

@@ -67,8 +67,9 @@ test('simple tokens are valid on all members although their clocks are ten minut
   await restart(cluster, ahead, 'SIGTERM', {
     NODE_OPTIONS: `--import=data:text/javascript,${encodeURIComponent(shift)}`,
   });
-  for (const line of ['user add root:secret', 'auth enable'])
+  for (const line of ['user add root:secret', 'auth enable']) {
     expect((await leasectl(other, ...line.split(' '))).code).toBe(0);
+  }
   for (const [issuer, verifier] of [
     [other, ahead],
     [ahead, other],

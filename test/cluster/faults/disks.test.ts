@@ -152,8 +152,9 @@ test('S5: on a small disk, puts are rejected before it is full, other requests c
   const kept = await retry(() => client.grant(3_600));
   const revoked = await retry(() => client.grant(3_600));
   const short = await retry(() => client.grant(15));
-  for (const [key, lease] of [['kept', kept] as const, ['revoked', revoked] as const, ['short', short] as const])
+  for (const [key, lease] of [['kept', kept] as const, ['revoked', revoked] as const, ['short', short] as const]) {
     await retry(() => client.put(`lease/${key}`, 'x', lease));
+  }
   const fill = new DiskFiller(client, 'fill/');
   await fill.untilRejected();
   expect(fill.count).toBeGreaterThan(40);
@@ -344,8 +345,9 @@ test('V4: a leader repairs its damaged backend and sends a snapshot to a followe
   // Write more than the leader's log retains (`logTrailingBytesMax`), so that the follower needs a snapshot.
   const client = connectTo(leader);
   const value = Buffer.alloc(mebibyte, 'large');
-  for (let i = 0; i < 100; i += 4)
+  for (let i = 0; i < 100; i += 4) {
     await Promise.all([0, 1, 2, 3].map((j) => retry(() => client.put(`large/${i + j}`, value))));
+  }
   await pause(1_500);
   expect(damageBackend(storagePaths(leader).backend)).toBeGreaterThan(0);
 

@@ -84,7 +84,7 @@ test('a leader transfers leadership on SIGTERM, and all of its requests complete
     let isRunning = true;
     const calling = Promise.all(
       Array.from({ length: 8 }, async () => {
-        while (isRunning)
+        while (isRunning) {
           await leaderClient.grant(60).then(
             () => outcomes.add('OK'),
             (error: { code?: number }) => {
@@ -92,6 +92,7 @@ test('a leader transfers leadership on SIGTERM, and all of its requests complete
               isRunning = false;
             },
           );
+        }
       }),
     );
     const before = await agreedTerm(cluster);

@@ -57,8 +57,9 @@ test('members that log to a full disk fail over and shut down cleanly', {
   await retry(() => client.put('before'));
   const ballast = join(disk, 'ballast');
   // Also fill the last page of each log file.
-  for (const path of [ballast, ...survivors.map(({ logFile }) => logFile)])
+  for (const path of [ballast, ...survivors.map(({ logFile }) => logFile)]) {
     for (let size = mebibyte; size >= 1; size /= 4) fillBy(path, size);
+  }
 
   // The election makes both survivors log.
   await leader.stop('SIGKILL');

@@ -57,11 +57,12 @@ test('a state larger than the heap reaches the quota, survives a restart, and ca
 
   const client = connectTo(member);
   let rejection: unknown;
-  for (let i = 0; i < 200 && rejection === undefined; i++)
+  for (let i = 0; i < 200 && rejection === undefined; i++) {
     rejection = await fill(client).then(
       () => undefined,
       (error: unknown) => error,
     );
+  }
   expect(rejection).toMatchObject({ code: 8, text: 'etcdserver: mvcc: database space exceeded' });
   await pause(2_500);
   for (const one of cluster.members) {
@@ -93,7 +94,8 @@ test('a state larger than the heap reaches the quota, survives a restart, and ca
       .logTail(100)
       .match(/rejecting puts and grants|accepting puts and grants again/g)
       ?.at(-1);
-  for (const one of cluster.members)
+  for (const one of cluster.members) {
     await retry(async () => expect(lastSpaceMessage(one)).toBe('accepting puts and grants again'));
+  }
   expect((await settledDigests(cluster)).size).toBe(1);
 });

@@ -80,8 +80,9 @@ test(`${overWire} requests to a live member`, { timeout: limitMs }, async () => 
         if (random.chance(0.02)) {
           const name = random.pick(streams);
           const stream = client.bidi(name);
-          for (let left = random.below(5); left > 0; left--)
+          for (let left = random.below(5); left > 0; left--) {
             stream.write(randomRequest(methodTypes(name).request, random));
+          }
           // Only the client ends a watch.
           stream.cancel();
           await stream.status;
@@ -97,10 +98,11 @@ test(`${overWire} requests to a live member`, { timeout: limitMs }, async () => 
         // An invalid action returns Unknown, as in etcd.
         if ('text' in response && response.text === errorText('unknownAction')) continue;
         // A bad request must not cause Unknown, Unavailable, DeadlineExceeded or DataLoss.
-        if ([14, 15].includes(code) || (!mayBlock && [2, 4].includes(code)))
+        if ([14, 15].includes(code) || (!mayBlock && [2, 4].includes(code))) {
           expect.fail(
             `seed ${seed}: ${name} → ${code} ${'text' in response ? response.text : ''}\n${member.logTail()}`,
           );
+        }
       }
     }),
   );

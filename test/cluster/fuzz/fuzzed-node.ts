@@ -167,10 +167,11 @@ export function plausibleMessage(
       ? validEntries(random, bounded['prevIndex'] as number, bounded['term'] as number)
       : message.entries;
   }
-  if (message.type === 'forwardCommands' && random.chance(0.7))
+  if (message.type === 'forwardCommands' && random.chance(0.7)) {
     bounded['commands'] = Array.from({ length: random.below(4) }, (_, seq) =>
       anyCommand(random, from, bounded['boot'] as number, seq),
     );
+  }
   return bounded as unknown as PeerMessage;
 }
 

@@ -186,8 +186,9 @@ test('SIGTERM while sending or receiving a snapshot exits with 0, and the transf
   // More than the leader's log retains (`logTrailingBytesMax`).
   const client = connectTo(leader);
   const value = Buffer.alloc(mebibyte, 'large');
-  for (let i = 0; i < 100; i += 4)
+  for (let i = 0; i < 100; i += 4) {
     await Promise.all([0, 1, 2, 3].map((j) => retry(() => client.put(`large/${i + j}`, value))));
+  }
 
   const transfersBefore = countLogged(lagging, 'receiving a snapshot');
   lagging.start();
@@ -208,8 +209,9 @@ test('leases expire on time with wall clocks that differ by decades and change a
   const years = ['0', String(Date.UTC(2100, 0)), String(Date.now())];
   const startAt = async (round: number): Promise<void> => {
     await Promise.all(cluster.members.map((member) => member.stop('SIGKILL')));
-    for (const [i, member] of cluster.members.entries())
+    for (const [i, member] of cluster.members.entries()) {
       member.start({ FAULT_WALL_CLOCK_MS: years[(i + round) % 3] as string });
+    }
     await cluster.ready(60_000);
   };
   const kept: bigint[] = [];

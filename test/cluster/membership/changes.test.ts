@@ -166,8 +166,9 @@ test('no metric of the remaining members names a removed member', async () => {
     const page = await until(() => fetchPage(member, 'metrics'));
     return (await page.text()).split('\n').filter((line) => line.includes(label));
   };
-  for (const member of [one, two])
+  for (const member of [one, two]) {
     await until(async () => (await readSeries(member)).some((line) => line.includes('round_trip')));
+  }
   await cluster.shrink(one, removed);
   for (const member of [one, two]) await retry(async () => expect(await readSeries(member)).toEqual([]), 10_000);
 });

@@ -41,8 +41,9 @@ function connect(endpoints: readonly string[], credentials = grpc.credentials.cr
 async function fill(member: MemberProcess, megabytes: number): Promise<void> {
   const client = connect([member.endpoint]);
   const value = new Uint8Array(valueBytes).fill(1);
-  for (let bytes = 0; bytes < megabytes * 1e6; bytes += 10 * valueBytes)
+  for (let bytes = 0; bytes < megabytes * 1e6; bytes += 10 * valueBytes) {
     await Promise.all(Array.from({ length: 10 }, (_, index) => retry(() => client.put(`big/${index}`, value))));
+  }
 }
 
 /** Writes and reads concurrently, and returns the errors. */
@@ -153,8 +154,9 @@ test('doctor names a member that refuses logins because it is catching up', asyn
   expect((await run(late.endpoint, 'auth', 'enable')).code).toBe(0);
   await expect(client.put('k')).rejects.toMatchObject({ text: 'etcdserver: user name is empty' });
   await late.stop('SIGTERM');
-  for (let count = 0; count < 15; count++)
+  for (let count = 0; count < 15; count++) {
     expect((await run(leader.endpoint, 'put', 'big', 'x'.repeat(1e6))).code).toBe(0);
+  }
   cluster.limitInbound(late.name, bytesPerSecond);
   late.start();
   await until(() => logOf(late).includes('catching up with the leader'));

@@ -19,8 +19,9 @@ const leasehold = { name: 'leasehold', command: [process.execPath, defaultProgra
 const everything = { key: btoa('\0'), range_end: btoa('\0') };
 
 async function startEtcd(program, members, skip) {
-  if (program === undefined || spawnSync(program, ['--version']).error || spawnSync('etcdctl', ['version']).error)
+  if (program === undefined || spawnSync(program, ['--version']).error || spawnSync('etcdctl', ['version']).error) {
     skip('etcd or etcdctl is not installed');
+  }
   const cluster = await Cluster.start({ name: 'etcd', command: [program] }, { members });
   onTestFinished(() => cluster.stop());
   return { cluster, post: (path, body) => postJson(cluster.endpoints, path, body) };

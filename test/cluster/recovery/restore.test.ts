@@ -50,8 +50,9 @@ beforeAll(async () => {
   const leader = await source.leader();
   const client = connectTo(leader);
   await retry(() => client.grant(leaseSeconds, 77n));
-  for (let i = 0; i < keys; i += 50)
+  for (let i = 0; i < keys; i += 50) {
     await Promise.all(Array.from({ length: 50 }, (_, j) => client.put(`k/${i + j}`, 'x', j % 2 === 0 ? 77n : 0n)));
+  }
   await client.put('k/1', 'again');
   await client.delete('k/2');
   before = await readAllKeys(client);

@@ -60,8 +60,9 @@ test(
       health: 'false',
       reason: 'DISK_DAMAGED',
     });
-    for (const probe of ['livez', 'readyz', 'health?serializable=true', 'health?exclude=DISK_DAMAGED'])
+    for (const probe of ['livez', 'readyz', 'health?serializable=true', 'health?exclude=DISK_DAMAGED']) {
       await poll(async () => (await fetchPage(member, probe))?.status).toBe(200);
+    }
     await poll(() => metric(member, 'leasehold_disk_damaged')).toBe(1);
     expect((await leasectl(member, 'doctor')).out).toContain('the data directory of n1 is damaged');
     expect((await leasectl(member, 'endpoint', 'status')).out).toContain('cannot repair it: EISDIR');

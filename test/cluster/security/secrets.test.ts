@@ -113,8 +113,9 @@ test('no secret is stored or printed', { timeout: 120_000 }, async () => {
     'save',
     `${target.cluster.directory}/backup`,
   );
-  for (const page of ['metrics', 'health?verbose', 'debug/vars', 'readyz?verbose'])
+  for (const page of ['metrics', 'health?verbose', 'debug/vars', 'readyz?verbose']) {
     for (const endpoint of target.endpoints) output.push(await (await fetch(`http://${endpoint}/${page}`)).text());
+  }
 
   const url = `http://ann:${secret()}@127.0.0.1:1`;
   for (const flag of ['listen-client-urls', 'listen-peer-urls', 'initial-advertise-peer-urls', 'discovery-endpoints']) {

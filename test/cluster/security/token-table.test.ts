@@ -25,8 +25,9 @@ test('a simple token that only renews on one member stays valid on the other', o
   const method = '/etcdserverpb.Lease/LeaseKeepAlive';
   await withAuthCluster(server, { tokenType: 'simple', ttlSeconds, members: 2 }, async (admin) => {
     const [used, unused] = [await admin.login('root'), await admin.login('root')];
-    for (const endMs = performance.now() + (ttlSeconds + 2) * 1_000; performance.now() < endMs; await pause(500))
+    for (const endMs = performance.now() + (ttlSeconds + 2) * 1_000; performance.now() < endMs; await pause(500)) {
       await probeOnce(method, { ID: 1 }, { transport: 'gRPC', endpoint: admin.endpoint, token: used });
+    }
     const other = { transport: 'gRPC', endpoint: admin.cluster.endpoints[1] as string } as const;
     expect((await probeOnce(method, { ID: 1 }, { ...other, token: used })).outcome).toBe('ok');
     expect((await probeOnce(method, { ID: 1 }, { ...other, token: unused })).outcome).toMatch('invalid auth token');

@@ -14,8 +14,9 @@ for (const [atMs, value] of [
   [300, 40],
   [1_500, 1_200],
   [9_000, 5],
-] as const)
+] as const) {
   steps.add(atMs, value);
+}
 
 const timeline: Timeline = {
   strikes: [

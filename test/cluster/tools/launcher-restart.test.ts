@@ -27,8 +27,9 @@ afterEach(async () => {
 async function freeBasePort(): Promise<number> {
   for (;;) {
     const [base = 0] = await freePorts(1);
-    if (base < 65_000 && (await checkPortsFree(layout({ members: 3, basePort: base, dataDir: home }))) === undefined)
+    if (base < 65_000 && (await checkPortsFree(layout({ members: 3, basePort: base, dataDir: home }))) === undefined) {
       return base;
+    }
   }
 }
 

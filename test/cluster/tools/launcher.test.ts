@@ -67,8 +67,9 @@ async function freeBasePort(): Promise<number> {
     const server = createServer();
     const base = await listen(server, 0);
     await new Promise((resolve) => server.close(resolve));
-    if (base < 65_000 && (await checkPortsFree(layout({ members: 3, basePort: base, dataDir: dir }))) === undefined)
+    if (base < 65_000 && (await checkPortsFree(layout({ members: 3, basePort: base, dataDir: dir }))) === undefined) {
       return base;
+    }
   }
 }
 function listen(server: Server, port: number): Promise<number> {

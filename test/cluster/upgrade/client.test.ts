@@ -94,8 +94,9 @@ describe.each(thorough ? servers : [])('the library on $name', ({ reportsCause, 
     await using job = await client.claim('workers/7', '', { ttl: '20s' });
     const scan = async (options: Parameters<Client['scanLeases']>[0]) => {
       const found = [];
-      for await (const { id, ttl, keys } of client.scanLeases(options))
+      for await (const { id, ttl, keys } of client.scanLeases(options)) {
         found.push([id, ttl, Buffer.concat(keys).toString()]);
+      }
       return found;
     };
     expect(await scan({ prefix: 'workers/' })).toEqual([[job?.id, 20_000, 'workers/7']]);

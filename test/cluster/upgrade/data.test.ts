@@ -64,8 +64,9 @@ describe.skipIf(historyMissing !== undefined)('old releases', () => {
       expect(before.keys.length).toBeGreaterThan(30);
       expect(before.leases).toHaveLength(6);
       await Promise.all(cluster.members.map((member) => member.stop('SIGTERM')));
-      for (const member of cluster.members)
+      for (const member of cluster.members) {
         expect(readdirSync(storagePaths(member).wal)).not.toContain('000000000001.wal');
+      }
       // Intermediate releases treat such a backend as lost and move it aside. This release recovers it from there.
       const folder = mkdtempSync(join(tmpdir(), 'leasehold-kept-'));
       folders.push(folder);

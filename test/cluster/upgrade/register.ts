@@ -38,8 +38,9 @@ export class RegisterChecker {
     this.#revisions.set(value, undefined);
     const revisionMin = this.#latest + 1;
     const response = await post(endpoint, 'put', { key, value });
-    if (response !== undefined)
+    if (response !== undefined) {
       this.#record(`a put on ${endpoint}`, value, Number(response.header.revision), revisionMin);
+    }
   }
 
   async #read(endpoint: string): Promise<void> {
@@ -55,8 +56,9 @@ export class RegisterChecker {
     if (revision < revisionMin) this.#violations.push(`${call} has revision ${revision}, not at least ${revisionMin}`);
     const isConsistent =
       (this.#revisions.get(value) ?? revision) === revision && (this.#values.get(revision) ?? value) === value;
-    if (!this.#revisions.has(value) || !isConsistent)
+    if (!this.#revisions.has(value) || !isConsistent) {
       this.#violations.push(`${call} has the wrong value for revision ${revision}`);
+    }
     this.#revisions.set(value, revision);
     this.#values.set(revision, value);
     this.#latest = Math.max(this.#latest, revision);

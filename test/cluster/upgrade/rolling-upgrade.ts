@@ -55,8 +55,9 @@ export async function rollingUpgrade(options: RollingUpgradeOptions): Promise<Ro
     const abandoned = new ExpiringLeases(load, options.abandonedLeases, () => 5);
     await abandoned.start();
     const reads = new KeyPoller(load, 'leased/', (keys, sentMs, receivedMs) => {
-      for (const key of renewed.keys)
+      for (const key of renewed.keys) {
         if (!keys.has(key)) violations.push(`${key} is gone, though its lease is kept alive`);
+      }
       for (const lease of abandoned.live) {
         if (keys.has(lease.key) || sentMs < lease.visibleMs) continue;
         lease.expiredMs = receivedMs;
@@ -160,8 +161,9 @@ class WatchChecker {
       }
       const { keyText: key, version, modRevision } = event.kv;
       const before = this.#versions.get(key) ?? 0n;
-      if (version !== before + 1n)
+      if (version !== before + 1n) {
         this.#violations.push(`the watch delivered ${key} in version ${version} after ${before}`);
+      }
       if (modRevision <= last) this.#violations.push(`the watch went back from revision ${last} to ${modRevision}`);
       this.#versions.set(key, version);
       last = modRevision;

@@ -82,7 +82,8 @@ describe.skipIf(historyMissing !== undefined)('old releases', () => {
 
 test('the manual has a row for every release that is listed, and for this one', () => {
   const manual = readFileSync(new URL('../../../docs/UPGRADING.md', import.meta.url), 'utf8');
-  for (const { release, commit, data } of oldReleases.filter(({ release }) => /^\d/.test(release)))
+  for (const { release, commit, data } of oldReleases.filter(({ release }) => /^\d/.test(release))) {
     expect(manual).toContain(`\n| ${release} | ${commit.slice(0, 7)} | ${data} |`);
+  }
   expect(manual).toContain(`\n| ${ourRelease} |`);
 });

@@ -31,8 +31,9 @@ export async function fill(endpoints: readonly string[], megabytes: number): Pro
     await client.grant('20h');
     await client.delete('plain/0');
     const block = Buffer.alloc(1_000_000, 'leasehold ');
-    for (let i = 0; i < megabytes; i++)
+    for (let i = 0; i < megabytes; i++) {
       await client.put(`large/${i % 20}`, Buffer.concat([block, Buffer.from(`${i}`)]), longTimeout);
+    }
     await client.put('last', 'put');
   } finally {
     await client.close();
@@ -52,8 +53,9 @@ export async function readContents(endpoints: readonly string[]): Promise<Conten
     };
     for await (const kv of client.scan({ all: true }, { pageSize: 10, ...longTimeout })) record(kv);
     const history = await client.get('history', longTimeout);
-    for (let at = history?.createRevision ?? 1n; at < (history?.modRevision ?? 1n); at++)
+    for (let at = history?.createRevision ?? 1n; at < (history?.modRevision ?? 1n); at++) {
       record(await client.get('history', { revision: at, ...longTimeout }));
+    }
     const leases: string[] = [];
     for (const id of await client.leases(longTimeout)) {
       const { grantedTtl, keys: attached } = await client.timeToLive(id, { keys: true, ...longTimeout });

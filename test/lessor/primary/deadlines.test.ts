@@ -19,8 +19,9 @@ test('a renewal deadline is the receipt time plus the extended TTL', () => {
 });
 
 test('the reported TTL equals the granted TTL after a renewal and is negative after the deadline', () => {
-  for (const ttl of [1, 2, 333, 5_000, 60_000, 9e12])
+  for (const ttl of [1, 2, 333, 5_000, 60_000, 9e12]) {
     expect(timeToLiveMs(renewalDeadlineMs(7.25, ttl), 7.25)).toBe(ttl);
+  }
   expect(timeToLiveMs(1_000, 1_000)).toBe(0);
   expect(timeToLiveMs(1_000, 1_001)).toBe(-1);
 });

@@ -56,8 +56,9 @@ export class PrimaryHarness {
         onCleared: (slot) => primary.onCleared(slot),
       });
       if (command.type === 'revoke') primary.onRevokeApplied(command.id);
-      if (command.type === 'expire' || command.type === 'checkpoint' || command.type === 'clear')
+      if (command.type === 'expire' || command.type === 'checkpoint' || command.type === 'clear') {
         primary.onCommandApplied(command);
+      }
     }
     primary.appliedTo(++this.index, this.nowMs);
     return this;

@@ -5,8 +5,9 @@ import { QueryQueue } from '../../../src/lessor/primary/query-queue.ts';
 test('confirmed and deferred queries are taken in order, a bounded number per turn', () => {
   const queue = new QueryQueue<number>();
   const count = 2 * inputsPerTurnMax + 7;
-  for (let key = 0; key <= count; key++)
+  for (let key = 0; key <= count; key++) {
     queue.push({ key, kind: 'keepAlive', id: 1n, ticket: key < count ? 1 : 2, receiptMs: 0 });
+  }
   queue.confirmRound(1, 5);
   queue.confirmRound(2, 6);
   for (const length of [inputsPerTurnMax, inputsPerTurnMax, 8]) {

@@ -22,6 +22,7 @@ test(`L1, L2, L2-mirror, L4, L6: ${seeds} seeds of three primaries over one log`
     for (const [event, count] of Object.entries(sim.coverage)) coverage[event] = (coverage[event] ?? 0) + count;
   }
   // Check that the seeds exercised every kind of event.
-  if (only === undefined)
+  if (only === undefined) {
     for (const count of Object.values(coverage)) expect(count, JSON.stringify(coverage)).toBeGreaterThan(50);
+  }
 });

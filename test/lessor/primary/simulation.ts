@@ -216,8 +216,9 @@ export class PrimarySimulation {
   /** Marks entries as stored on a quorum, and checks their effects. */
   #choose(log: SimEntry[]): void {
     const commonLength = Math.min(log.length, this.#chosen.length);
-    if (log[commonLength - 1] !== this.#chosen[commonLength - 1])
+    if (log[commonLength - 1] !== this.#chosen[commonLength - 1]) {
       throw new InvariantViolation('the toy Raft chose two entries for one index');
+    }
     for (const entry of log.slice(this.#chosen.length)) {
       this.#chosen.push(entry);
       const { command } = entry;
@@ -252,10 +253,12 @@ export class PrimarySimulation {
       const slot = this.#chosenTable.slotOf(id);
       if (slot < 0 || this.#chosenTable.stampAt(slot) !== stamp) continue;
       this.coverage.checkpoints++;
-      if (remainingMs < 1 || remainingMs > this.#chosenTable.grantedMsAt(slot))
+      if (remainingMs < 1 || remainingMs > this.#chosenTable.grantedMsAt(slot)) {
         throw new InvariantViolation('L6: 1 <= R <= granted');
-      if (remainingMs > (this.#checkpoints.get(stamp) ?? Number.POSITIVE_INFINITY))
+      }
+      if (remainingMs > (this.#checkpoints.get(stamp) ?? Number.POSITIVE_INFINITY)) {
         throw new InvariantViolation('L6: a checkpoint increased');
+      }
       this.#checkpoints.set(stamp, remainingMs);
     }
   }
@@ -271,9 +274,11 @@ export class PrimarySimulation {
     if (this.#prng.chance(0.9)) this.#append(leader, follower, true, leader.log.length);
     const received = known.filter(({ slot }) => slot >= 0);
     follower.primary.remainingTtls.receiveTransfer(end, received, follower.clock.leaseMs);
-    if (this.#prng.chance(0.6)) this.#elect(follower);
-    else if (leader.isLeader && this.#prng.chance(0.8))
+    if (this.#prng.chance(0.6)) {
+      this.#elect(follower);
+    } else if (leader.isLeader && this.#prng.chance(0.8)) {
       leader.log.push({ term: leader.term, command: undefined, sentMs: this.#nowMs });
+    }
   }
   #restart(member: Member): void {
     this.#demote(member);
@@ -308,8 +313,9 @@ export class PrimarySimulation {
     const followerObserver = { ...noopObserver, onCheckpointed: observer.onCheckpointed };
     member.table.apply(command, term, primary.term === undefined ? followerObserver : observer);
     if (command.type === 'revoke') primary.onRevokeApplied(command.id);
-    if (command.type === 'expire' || command.type === 'checkpoint' || command.type === 'clear')
+    if (command.type === 'expire' || command.type === 'checkpoint' || command.type === 'clear') {
       primary.onCommandApplied(command);
+    }
   }
   #revoke(leader: Member): void {
     const id = this.#id();
@@ -366,23 +372,26 @@ export class PrimarySimulation {
         incarnation,
         Math.max(this.#earliestExpiryMs.get(incarnation) ?? 0, key.sentMs + response.remainingMs),
       );
-      if (this.#revoked.includes(incarnation) && this.#nowMs < key.sentMs + response.remainingMs)
+      if (this.#revoked.includes(incarnation) && this.#nowMs < key.sentMs + response.remainingMs) {
         this.#checkLate(incarnation);
+      }
     }
   }
   /** An acknowledgement after the lease's removal was chosen is legal for a revoke, but not for an expire. */
   #checkLate(incarnation: number): void {
     const byExpire = this.#expiredIncarnations.has(incarnation);
-    if (byExpire)
+    if (byExpire) {
       throw new InvariantViolation(`L1: incarnation ${incarnation} was acknowledged after its expire was chosen`);
+    }
   }
   get #expiredIncarnations(): Set<number> {
     const table = new FakeLeaseTable();
     const incarnations = new Set<number>();
     for (const { command, term } of this.#chosen) {
       if (command === undefined) continue;
-      for (const incarnation of table.apply(command, term, noopObserver))
+      for (const incarnation of table.apply(command, term, noopObserver)) {
         if (command.type === 'expire') incarnations.add(incarnation);
+      }
     }
     return incarnations;
   }
@@ -409,8 +418,9 @@ export class PrimarySimulation {
     const waits = [...this.#earliestExpiryMs.values()]
       .map((earliestMs) => earliestMs - this.#nowMs)
       .filter((wait) => wait > 0);
-    if (prng.chance(0.4) && waits.length > 0 && member.rate > 0)
+    if (prng.chance(0.4) && waits.length > 0 && member.rate > 0) {
       ms = Math.min(20_000, prng.pick(waits) - prng.unit() * 3);
+    }
     if (ms > 0) this.#advance(ms);
   }
   #advance(ms: number): void {
@@ -434,8 +444,9 @@ export class PrimarySimulation {
   #heal(): void {
     for (const member of this.#members) member.rate = 1;
     let leader = this.#members[0] as Member;
-    for (const member of this.#members)
+    for (const member of this.#members) {
       this.#observeTerm(member, Math.max(...this.#members.map(({ term }) => term)) + 1);
+    }
     for (let i = 0; i < 100 && !leader.isLeader; i++) {
       leader = this.#prng.pick(this.#members);
       this.#elect(leader);
@@ -468,10 +479,12 @@ export class PrimarySimulation {
       }
       this.#advance(turn < 10 ? 1 : 240);
     }
-    if (this.#chosenTable.count > 0)
+    if (this.#chosenTable.count > 0) {
       throw new InvariantViolation(`L4: ${this.#chosenTable.count} leases outlived their TTL by seconds`);
+    }
     const { backlog, expiresInFlight, clearsInFlight, blockedLeases } = leader.primary.stats();
-    if (backlog + expiresInFlight + clearsInFlight + blockedLeases > 0)
+    if (backlog + expiresInFlight + clearsInFlight + blockedLeases > 0) {
       throw new InvariantViolation('L7: something is still pending');
+    }
   }
 }

@@ -10,8 +10,8 @@ export const authMutants: readonly Mutant[] = [
     edits: [
       edit(
         authorizer,
-        'for (const branch of [op.success, op.failure])\n          for',
-        'for (const branch of [op.success])\n          for',
+        '        for (const branch of [op.success, op.failure]) {\n',
+        '        for (const branch of [op.success]) {\n',
       ),
     ],
     caughtBy: ['A1'],

@@ -67,8 +67,9 @@ test('D6: a member reports its digest only at exactly the requested index', () =
 test('D6: a mismatch is ignored unless its index, term and sender match a report of this member', () => {
   const harness = follower().receive(digestRequest(3));
   const own = harness.node.machine.digest();
-  for (const message of [mismatch(2), mismatch(3, own), mismatch(3, otherDigest, 1), { ...mismatch(3), from: 3n }])
+  for (const message of [mismatch(2), mismatch(3, own), mismatch(3, otherDigest, 1), { ...mismatch(3), from: 3n }]) {
     harness.receive(message);
+  }
   expect([harness.node.corruptionChecker.suspendReason, harness.diagnostics]).toEqual([undefined, []]);
   const silent = follower().receive(mismatch(3));
   expect(silent.node.corruptionChecker.suspendReason).toBeUndefined();

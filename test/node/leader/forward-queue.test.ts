@@ -41,11 +41,13 @@ test('each batch is accepted once, and only by the leader of its term', () => {
 
 test('a duplicate older than the window of remembered batches is ignored', () => {
   const forwards = new ForwardQueue(isMember);
-  for (let number = 1; number <= 3 * forwardBatchesRememberedMax; number++)
+  for (let number = 1; number <= 3 * forwardBatchesRememberedMax; number++) {
     forwards.accept(batch(number), self, 5, neverFull);
+  }
   expect(forwards.queued()).toHaveLength(3 * forwardBatchesRememberedMax);
-  for (let number = 1; number <= 3 * forwardBatchesRememberedMax; number++)
+  for (let number = 1; number <= 3 * forwardBatchesRememberedMax; number++) {
     forwards.accept(batch(number), self, 5, neverFull);
+  }
   expect(forwards.queued()).toHaveLength(3 * forwardBatchesRememberedMax);
 });
 

@@ -58,8 +58,9 @@ test('the wait ends when the batch is large enough', () => {
 function didWait(arrivals: number, nowMs: number): boolean {
   groupCommit.onResponded(10, 0, nowMs);
   if (groupCommit.shouldPropose(1, nowMs)) return false;
-  if (!groupCommit.shouldPropose(arrivals, nowMs + gatherMsMax / 2))
+  if (!groupCommit.shouldPropose(arrivals, nowMs + gatherMsMax / 2)) {
     expect(groupCommit.shouldPropose(arrivals, nowMs + gatherMsMax)).toBe(true);
+  }
   return true;
 }
 

@@ -82,8 +82,9 @@ test('consecutive compactions are all swept, even if one directly follows a swee
     expect(harness.node.machine.compaction.position).toBeDefined();
     harness.tick();
     // The sweep is in the log, and the next compaction right behind it: both are applied in one turn.
-    if (round === 1)
+    if (round === 1) {
       harness.propose(put('k', 'next')).propose({ type: 'compact', revision: harness.node.machine.revision + 1 });
+    }
     harness.ack();
     for (let turns = 0; turns < 3; turns++) harness.tick().ack();
     expect(harness.node.machine.compaction.position).toBeUndefined();

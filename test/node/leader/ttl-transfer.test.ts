@@ -59,9 +59,11 @@ test('a renewal that reaches the old leader in time survives a leadership transf
     const { sim, leader } = startWithLeader(seed, 3, { inOrder: true });
     const [far, near] = sim.members.filter((member) => member !== leader);
     if (far === undefined || near === undefined) throw new Error('three members');
-    for (const other of [leader, near])
-      for (const link of [sim.network.link(far.index, other.index), sim.network.link(other.index, far.index)])
+    for (const other of [leader, near]) {
+      for (const link of [sim.network.link(far.index, other.index), sim.network.link(other.index, far.index)]) {
         link.quality = { loss: 0, duplicate: 0, delayMsMax: 100 };
+      }
+    }
     const grantedMs = sim.nowMs;
     grantLease(sim, leader, 7n, 5_000);
     sim.run(grantedMs + 4_885 - sim.nowMs);

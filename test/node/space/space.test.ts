@@ -50,8 +50,9 @@ const del = (key, rangeEnd = '') => ({
 /** Puts distinct keys of 166 bytes each until one is rejected, and returns their number. */
 function fill(sim, member) {
   let accepted = 0;
-  while (accepted < 100 && propose(sim, member, put(`${accepted}`.padStart(2, '0'), 'v'.repeat(100))) === 'ok')
+  while (accepted < 100 && propose(sim, member, put(`${accepted}`.padStart(2, '0'), 'v'.repeat(100))) === 'ok') {
     accepted++;
+  }
   return accepted;
 }
 

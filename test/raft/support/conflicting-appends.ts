@@ -32,7 +32,8 @@ export const conflictingAppends: readonly (readonly [string, Message])[] = [
 export function checkConflictingAppends(): void {
   for (const [name, message] of conflictingAppends) {
     const member = returningMember();
-    if (member.receive(message).length > 0 || member.raft.takeInvalid()?.kind !== 'conflict')
+    if (member.receive(message).length > 0 || member.raft.takeInvalid()?.kind !== 'conflict') {
       throw new Violation('R17', `a member misses a conflict with ${name}`);
+    }
   }
 }

@@ -6,8 +6,9 @@ import { entry, initialState, RaftHarness, voters } from './harness.ts';
 export function checkFollowerCommits(): void {
   const member = new RaftHarness(initialState(3, [entry(2, 2), entry(3, 2)]));
   const expectCommit = (invariant: string, expected: Index, when: string): void => {
-    if (member.raft.commit !== expected)
+    if (member.raft.commit !== expected) {
       throw new Violation(invariant, `the commit index is ${member.raft.commit} instead of ${expected} ${when}`);
+    }
   };
   const append = (from: MemberId, term: Term, index: Index, prevTerm: Term): unknown =>
     member.receive({
@@ -49,8 +50,9 @@ export function checkFollowerCommits(): void {
 export function checkWithheldAnnouncements(): void {
   const member = new RaftHarness(initialState(3));
   const expectUnannounced = (invariant: string, to: MemberId, what: string): void => {
-    if (member.lastTo(to, 'durableIndex')?.index === member.raft.lastIndex)
+    if (member.lastTo(to, 'durableIndex')?.index === member.raft.lastIndex) {
       throw new Violation(invariant, `the leader announces ${what}`);
+    }
   };
   member.durableIndexReaders = [2n];
   member.lead([2n]);

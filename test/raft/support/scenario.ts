@@ -93,12 +93,14 @@ class Scenario {
       }
     },
     transfer: ([selector, to]) => {
-      for (const member of this.#select(selector))
+      for (const member of this.#select(selector)) {
         this.#do(member, (raft) => this.#print(`${raft.transferLeader(BigInt(to as string))}`));
+      }
     },
     'lose-link': ([selector, to]) => {
-      for (const member of this.#select(selector))
+      for (const member of this.#select(selector)) {
         this.#do(member, (raft) => raft.reportUnreachable(BigInt(to as string)));
+      }
     },
     /** deliver [1->2 | 1->* | *->2] [n]: delivers the matching messages, including those they cause. By default, delivers all. */
     deliver: ([route, count]) =>
@@ -112,8 +114,9 @@ class Scenario {
     cut: ([route]) => {
       const matches = parseRoute(route as string);
       for (const from of this.#members) {
-        for (const to of this.#members)
+        for (const to of this.#members) {
           if (matches({ from: from.id, to: to.id })) this.#cut.add(`${from.id}->${to.id}`);
+        }
       }
     },
     heal: () => this.#cut.clear(),
@@ -186,8 +189,9 @@ class Scenario {
       }
     },
     state: () => {
-      for (const { id, raft, disk } of this.#members)
+      for (const { id, raft, disk } of this.#members) {
         this.#out.push(`${id}: ${raft === undefined ? 'down' : formatState(raft)} | disk ${formatDisk(disk)}`);
+      }
     },
     progress: ([selector]) => {
       for (const { member, state, match, next, paused, stream } of this.#select(selector)[0]?.raft?.status()
@@ -256,8 +260,9 @@ class Scenario {
     for (const message of ready.messages) this.#send(message);
     if (ready.write !== undefined) member.disk.begin(ready.write);
     if (ready.roundsLost) this.#print(`${member.id} rounds lost`);
-    if (ready.readState !== undefined)
+    if (ready.readState !== undefined) {
       this.#print(`${member.id} confirms tickets up to ${ready.readState.upTo}: index ${ready.readState.index}`);
+    }
     for (const to of ready.snapshotsWanted) {
       member.snapshotTargets.push(to);
       this.#print(`${member.id} wants a snapshot sent to ${to}`);
@@ -287,8 +292,9 @@ class Scenario {
       const { invalidMessages } = member.raft.status();
       this.#do(member, (raft) => raft.step(message));
       const after = member.raft.status();
-      if (after.invalidMessages > invalidMessages)
+      if (after.invalidMessages > invalidMessages) {
         this.#print(`${member.id} rejects ${formatMessage(message)}: ${after.lastInvalidReason}`);
+      }
     }
   }
 

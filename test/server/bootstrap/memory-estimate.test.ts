@@ -21,8 +21,9 @@ function fakeBackend(count: number, size: number, keyOf: (i: number) => string) 
   const machine = new StateMachine();
   for (let i = 0; i < count; i++) machine.apply(commandEntry(i + 1, 1, put(keyOf(i), 'v'.repeat(size)), 1n, i + 1));
   const records: BackendRecord[] = [];
-  for (const { key, value } of machine.takeBackendBatch()?.ops ?? [])
+  for (const { key, value } of machine.takeBackendBatch()?.ops ?? []) {
     if (value !== undefined) records.push({ key, value });
+  }
   let scans = 0;
   const scan = async function* (): AsyncIterable<BackendRecord[]> {
     scans += 1;
@@ -42,8 +43,9 @@ test('the estimate equals the size that counts against the quota', async () => {
     fakeBackend(1_000, 1, (i) => `k/${i}`),
     fakeBackend(1_000, 1, () => 'k'),
     fakeBackend(3, 1_100_000, () => 'k'),
-  ])
+  ]) {
     expect(await estimateMemory(backend)).toBe(backend.quotaBytes);
+  }
 });
 
 test('a newly opened backend is estimated from its table files', async () => {

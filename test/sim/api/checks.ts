@@ -27,51 +27,56 @@ export function checkHistory(history: History): void {
 function checkDeadIsDead({ id, renewals, seenAlive, seenGone }: LeaseRecord): void {
   const goneMs = Math.min(...seenGone.map(({ endedMs }) => endedMs));
   const later = [...renewals, ...seenAlive].find(({ sentMs }) => sentMs >= goneMs);
-  if (later !== undefined)
+  if (later !== undefined) {
     throw new Violation(
       'L2',
       `lease ${id} had ended by ${at(goneMs)}, but a call sent at ${at(later.sentMs)} found it`,
     );
+  }
 }
 
 function checkNeverEarly(lease: LeaseRecord): void {
   const untilMs = validUntilMs(lease);
   const early = lease.seenGone.find(({ endedMs }) => endedMs < untilMs);
-  if (early !== undefined)
+  if (early !== undefined) {
     throw new Violation(
       'L1',
       `lease ${lease.id} was valid until ${at(untilMs)}, but had ended by ${at(early.endedMs)}`,
     );
+  }
 }
 
 function checkSoonAfter({ id, ttlMs, renewals, seenAlive }: LeaseRecord, { unstableMs, workMsMax }: History): void {
   const renewedMs = Math.max(...renewals.map(({ endedMs }) => endedMs));
   for (const { sentMs } of seenAlive) {
     const fromMs = Math.max(renewedMs, unstableMs.findLast((ms) => ms <= sentMs) ?? 0);
-    if (sentMs > fromMs + ttlMs + expiryMarginMs + workMsMax)
+    if (sentMs > fromMs + ttlMs + expiryMarginMs + workMsMax) {
       throw new Violation(
         'L4',
         `lease ${id} with a TTL of ${ttlMs} ms still existed at ${at(sentMs)}, although it had no renewal and the same working leader ` +
           `since ${at(fromMs)}, with at most ${workMsMax} ms of work in flight`,
       );
+    }
   }
 }
 
 function checkMutualExclusion(holds: readonly HoldRecord[]): void {
   for (const [index, hold] of holds.entries()) {
     const previous = holds[index - 1];
-    if (previous !== undefined && hold.acquiredMs < heldUntilMs(previous))
+    if (previous !== undefined && hold.acquiredMs < heldUntilMs(previous)) {
       throw new Violation('F3', `two holders: ${describe(previous)}, and ${describe(hold)}`);
+    }
   }
 }
 
 function checkKeyRemains(hold: HoldRecord): void {
   const tokens = tokensOf(hold);
-  if (tokens.some((token) => token === 0 || token !== tokens[0]))
+  if (tokens.some((token) => token === 0 || token !== tokens[0])) {
     throw new Violation(
       'F10',
       `${describe(hold)}, but lost its key meanwhile: it read the tokens ${tokens.join(', ')}`,
     );
+  }
 }
 
 function checkTokensRise(holds: readonly HoldRecord[]): void {

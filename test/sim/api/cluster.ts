@@ -116,9 +116,10 @@ export class Cluster {
   }
 
   setCut(a: TestMember, b: TestMember, isCut: boolean): void {
-    for (const link of [this.#network.link(a.host, b.host), this.#network.link(b.host, a.host)])
+    for (const link of [this.#network.link(a.host, b.host), this.#network.link(b.host, a.host)]) {
       if (isCut) link.cut();
       else link.heal();
+    }
     this.#onLinksChanged();
   }
 

@@ -48,11 +48,12 @@ async function limitedBandwidth({ cluster, random, member }: FaultContext, ms: n
   const periodMs = value.length / (bytesPerMs * random.pick([0.8, 1.5, 3]));
   const through = random.below(cluster.members.length);
   cluster.setBandwidth(member, bytesPerMs);
-  for (const endMs = cluster.nowMs + ms; cluster.nowMs < endMs; )
+  for (const endMs = cluster.nowMs + ms; cluster.nowMs < endMs; ) {
     await Promise.all([
       stub.call('put', { key: Buffer.from('large'), value }, { member: through, timeoutMs: 10_000 }),
       cluster.sleep(periodMs),
     ]);
+  }
   cluster.setBandwidth(member, Number.POSITIVE_INFINITY);
 }
 
@@ -90,8 +91,9 @@ export const faults = {
     for (const { process } of stubs) process.heal(index);
   },
   async 'client-disconnects'({ cluster, random, stubs }, ms) {
-    for (const endMs = cluster.nowMs + ms; cluster.nowMs < endMs; await cluster.sleep(random.between(0, 500)))
+    for (const endMs = cluster.nowMs + ms; cluster.nowMs < endMs; await cluster.sleep(random.between(0, 500))) {
       random.pick(stubs).process.disconnect();
+    }
   },
 } satisfies Record<string, (context: FaultContext, ms: number) => Promise<void>>;
 

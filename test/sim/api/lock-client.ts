@@ -41,8 +41,9 @@ export class LockClient {
     while (isRunning()) {
       const session = await Session.grant(this.#stub, this.#history, random.pick([5, 10, 60]));
       void session.keepAlive();
-      while (isRunning() && !session.isLost && (await this.#lockOnce(session)))
+      while (isRunning() && !session.isLost && (await this.#lockOnce(session))) {
         await this.#stub.cluster.sleep(random.between(0, 1_000));
+      }
       await session.revoke();
     }
   }

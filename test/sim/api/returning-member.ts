@@ -40,8 +40,9 @@ async function readAfterReturn(cluster: Cluster, absence: Absence): Promise<void
     const { response } = await stub.call<{ kvs: unknown[] }>('range', { key, serializable: true }, options);
     if (response === undefined) continue;
     const elapsedMs = cluster.nowMs - startMs;
-    if (response.kvs.length === 0)
+    if (response.kvs.length === 0) {
       throw new Violation('K5', `a member that is catching up serves a read ${elapsedMs} ms after its return`);
+    }
     if (elapsedMs < 4_000) throw new Error('invalid scenario: the member was not far behind');
     return;
   }

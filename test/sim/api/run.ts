@@ -143,8 +143,9 @@ class Run {
 
   async #repeat(injectOne: () => Promise<void>): Promise<void> {
     const { cluster } = this;
-    for (const endMs = cluster.nowMs + faultsMs - 5_000; cluster.nowMs < endMs; await injectOne())
+    for (const endMs = cluster.nowMs + faultsMs - 5_000; cluster.nowMs < endMs; await injectOne()) {
       await cluster.sleep(this.#random.between(0, 3_000));
+    }
   }
 
   async #inject(kind: FaultKind, member: TestMember, ms: number): Promise<void> {

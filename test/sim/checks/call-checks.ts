@@ -41,8 +41,9 @@ export class CallChecks {
     if (pending === undefined || result === undefined || result.type === 'unavailable') return;
     if (result.type === 'range' || result.type === 'rangeRejected') {
       const minimum = this.#state.log[pending.committed - 1]?.revisionAfter ?? 1;
-      if (result.revision < minimum)
+      if (result.revision < minimum) {
         fail('K1', `read #${number} shows revision ${result.revision}, ${minimum} was committed when it was sent`);
+      }
     }
     const raft = node?.raft;
     if (
@@ -50,9 +51,11 @@ export class CallChecks {
       raft?.role !== 'leader' ||
       raft.term !== pending.arrival.term ||
       boot !== pending.boot
-    )
+    ) {
       return;
-    if (!this.#rounds.covers(pending.arrival, id, raft))
+    }
+    if (!this.#rounds.covers(pending.arrival, id, raft)) {
       fail('R12', `leader ${id} responded to #${number} without a quorum round that began after the request`);
+    }
   }
 }

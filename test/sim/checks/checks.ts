@@ -98,8 +98,9 @@ export class Checks implements Observer {
   }
 
   diagnosticReported(finding: Diagnostic, { id, isMemoryCorrupt }: ObservedMember): void {
-    if (finding.type === 'memoryCorrupt' && !isMemoryCorrupt)
+    if (finding.type === 'memoryCorrupt' && !isMemoryCorrupt) {
       fail('D6', `member ${id} falsely reports memory corruption`);
+    }
     if (finding.type === 'historyDiverged') fail('R17', `member ${id} reports a diverged history: ${finding.reason}`);
     this.state.found(finding);
   }
@@ -128,8 +129,9 @@ export class Checks implements Observer {
       case 'forwardCommands':
         for (const encoded of message.commands) {
           const decoded = decodeCommand(encoded);
-          if (!(decoded instanceof Error) && isPrimaryCommand(decoded.command))
+          if (!(decoded instanceof Error) && isPrimaryCommand(decoded.command)) {
             fail('L13', `member ${member.id} forwards a ${decoded.command.type}`);
+          }
         }
         return;
       case 'forwardReplies':
@@ -145,8 +147,9 @@ export class Checks implements Observer {
         return;
       default:
         // Record the commit now, because the leader may crash before the turn ends.
-        if ('commit' in message && message.commit > this.raft.committed)
+        if ('commit' in message && message.commit > this.raft.committed) {
           this.raft.after(this.#view(member), this.#allViews);
+        }
         this.#messages.sent(message, this.#view(member));
     }
   }
@@ -157,8 +160,9 @@ export class Checks implements Observer {
     switch (message.type) {
       case 'forwardQueries':
         this.#messages.rounds.queriesReceived(message, id, node.raft);
-        for (const query of message.queries)
+        for (const query of message.queries) {
           if (query.kind === 'keepAlive') this.#expiry.keepAliveArrived(query.id, message.term);
+        }
         return;
       case 'health':
         this.#messages.healthReported(message, id);
@@ -172,8 +176,9 @@ export class Checks implements Observer {
         return;
       case 'ttlTransfer':
         this.#times.turn(id);
-        if (node.primaryTerm === undefined)
+        if (node.primaryTerm === undefined) {
           this.#promotionDeadlines.transferReceived(message, id, (lease) => node.machine.lessor.slotOf(lease) >= 0);
+        }
         return;
       default:
         this.#messages.stepping(message, this.#view(member), nowMs);
@@ -215,8 +220,9 @@ export class Checks implements Observer {
   #onFirstApply(record: EntryRecord, nowMs: number, hasCorruptAlarm: boolean): void {
     const { entry } = record;
     const before = this.state.log.at(-2);
-    if (entry.term > (before?.entry.term ?? 0))
+    if (entry.term > (before?.entry.term ?? 0)) {
       this.#tenures.termOpened(entry.term, this.incarnations.alive, entry.index - 1, before?.entry.term ?? 0);
+    }
     const events = this.incarnations.applied(record);
     this.#promotionDeadlines.checkpointed(entry.index, events.checkpointed);
     this.#tenures.applied(entry.index, entry.term);
@@ -335,8 +341,9 @@ export class Checks implements Observer {
     for (const { id, node } of core) if (node !== undefined) running.push({ id, machine: node.machine });
     this.state.finished(running, this.#context.isDamageLimited);
     if (core.length > 0) this.#expiry.finished();
-    for (const watch of this.#watches)
+    for (const watch of this.#watches) {
       if (watch.connections.length > 0 && keepsUp(watch)) this.#watchChecks.complete(watch, revision);
+    }
     checkHistory(this.#context, this.#records, this.state, this.incarnations);
   }
 }

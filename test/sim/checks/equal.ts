@@ -18,8 +18,9 @@ export function isEqual(a: unknown, b: unknown): boolean {
 export function show(value: unknown): string {
   const text = JSON.stringify(value, (_, each: unknown) => {
     if (typeof each === 'bigint') return `${each}n`;
-    if (typeof each === 'object' && each !== null && 'type' in each && each.type === 'Buffer' && 'data' in each)
+    if (typeof each === 'object' && each !== null && 'type' in each && each.type === 'Buffer' && 'data' in each) {
       return Buffer.from(each.data as number[]).toString('latin1');
+    }
     return each instanceof Uint8Array ? Buffer.from(each).toString('latin1') : each;
   });
   return text === undefined ? 'nothing' : text.length > 400 ? `${text.slice(0, 400)}…` : text;

@@ -28,28 +28,33 @@ export class LockChecks {
     const acquisitions = this.#acquisitionsFor(record);
     for (const other of acquisitions) {
       const [early, late] = other.foundRevision <= foundRevision ? [other, record] : [record, other];
-      if (early.foundRevision < late.foundRevision && early.token > late.token)
+      if (early.foundRevision < late.foundRevision && early.token > late.token) {
         fail(
           'F1',
           `${describeLock(late)} holds at ${late.foundRevision}, after ${describeLock(early)} at ${early.foundRevision}`,
         );
+      }
     }
-    if (foundRevision > this.#model.revision)
+    if (foundRevision > this.#model.revision) {
       fail('F3', `${client} acquired the lock at revision ${foundRevision}, which is not applied yet`);
-    if (foundRevision < barrierRevision)
+    }
+    if (foundRevision < barrierRevision) {
       fail(
         'F3',
         `${client} acquired the lock at revision ${foundRevision}, but ${barrierRevision} was applied before its request`,
       );
+    }
     const own = this.#keys(foundRevision).get(byteString(key));
-    if (own?.create !== token)
+    if (own?.create !== token) {
       fail('F3', `${client} acquired the lock at revision ${foundRevision}, at which its key did not exist`);
+    }
     const first = this.#ownerAt(record, foundRevision);
-    if (first !== own)
+    if (first !== own) {
       fail(
         'F3',
         `${client} acquired the lock at revision ${foundRevision}, but the owner was ${first?.key} with token ${first?.create}`,
       );
+    }
     acquisitions.push(record);
   }
 
@@ -57,8 +62,9 @@ export class LockChecks {
   guarded(record: LockRecord, outcome: Outcome): void {
     if (!outcome.ok || outcome.result.type !== 'txn' || !outcome.result.succeeded) return;
     const before = this.#keys(outcome.revision - 1).get(byteString(record.key));
-    if (before?.create !== record.token)
+    if (before?.create !== record.token) {
       fail('F2', `a write by ${describeLock(record)} took effect at ${outcome.revision}, after its key was deleted`);
+    }
   }
 
   /** F4: checks a write to the fenced resource. */
@@ -71,8 +77,9 @@ export class LockChecks {
   #ownerAt({ prefix }: LockRecord, revision: number): ModelValue | undefined {
     const start = byteString(prefix);
     let first: ModelValue | undefined;
-    for (const value of this.#keys(revision).values())
+    for (const value of this.#keys(revision).values()) {
       if (value.key.startsWith(start) && (first === undefined || value.create < first.create)) first = value;
+    }
     return first;
   }
 

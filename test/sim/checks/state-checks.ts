@@ -77,10 +77,12 @@ export class StateChecks {
     if (progress?.machine === machine || !machine.isBetweenEntries) return;
     const invariant = progress === undefined ? 'D3' : 'R11';
     const { appliedIndex } = machine;
-    if (progress !== undefined && appliedIndex < progress.applied)
+    if (progress !== undefined && appliedIndex < progress.applied) {
       fail('R11', `a snapshot took member ${id} from ${progress.applied} back to ${appliedIndex}`);
-    if (appliedIndex > this.applied)
+    }
+    if (appliedIndex > this.applied) {
       fail(invariant, `member ${id} begins at ${appliedIndex}, which nobody has applied`);
+    }
     const record = this.log[appliedIndex - 1];
     if (record !== undefined) this.#checkState(machine, record, invariant, `restored on member ${id}`);
     this.#progress.set(id, { machine, applied: appliedIndex });
@@ -103,13 +105,15 @@ export class StateChecks {
     let progress = this.#progress.get(id);
     if (progress?.machine !== machine) {
       // A snapshot replaced the state machine earlier in this turn.
-      if (progress !== undefined && entry.index <= progress.applied)
+      if (progress !== undefined && entry.index <= progress.applied) {
         fail('R11', `member ${id} applies ${entry.index} again`);
+      }
       progress = { machine, applied: entry.index - 1 };
       this.#progress.set(id, progress);
     }
-    if (entry.index !== progress.applied + 1)
+    if (entry.index !== progress.applied + 1) {
       fail('R5', `member ${id} applies ${entry.index} after ${progress.applied}`);
+    }
     progress.applied = entry.index;
     if (entry.index > this.applied + 1) fail('R5', `member ${id} applies ${entry.index}, the one before is unknown`);
     const known = this.log[entry.index - 1];
@@ -125,11 +129,12 @@ export class StateChecks {
     if (finding.type !== 'peerMismatch' && finding.type !== 'localMismatch') return;
     const { member, index, digest, majority } = finding;
     const expected = this.log[index - 1]?.digest;
-    if (expected !== majority || expected === digest)
+    if (expected !== majority || expected === digest) {
       fail(
         'D6',
         `member ${member} is reported as diverged at ${index}: ${digest} against ${majority}; the correct digest is ${expected}`,
       );
+    }
   }
 
   /** Checks that the members have reached the end of the log (S1, V2) and match the model completely. */
@@ -162,25 +167,28 @@ export class StateChecks {
     for (const [i, applied] of commands.entries()) {
       const { origin, command, outcome } = applied;
       this.#checkUnique(applied, entry.index);
-      if (isPrimaryCommand(command) && outcome.ok && leader !== undefined && origin.member !== leader)
+      if (isPrimaryCommand(command) && outcome.ok && leader !== undefined && origin.member !== leader) {
         fail(
           'L13',
           `a ${command.type} of member ${origin.member} takes effect in term ${entry.term}, led by ${leader}`,
         );
+      }
       this.#checkCheckpoint(command, entry.term);
       const before = model.revision;
       const expected = model.apply(command, entry.term, callers[i]);
       const actual = toModelOutcome(outcome);
-      if (!isEqual(actual, expected))
+      if (!isEqual(actual, expected)) {
         fail(
           invariantOf(command, actual, expected),
           `${command.type} at ${entry.index}: ${show(actual)}, must be ${show(expected)}`,
         );
+      }
       this.#collectLeases(command, before, ids);
       txnLeases.push(model.txnLeases);
     }
-    if (machine.revision !== model.revision)
+    if (machine.revision !== model.revision) {
       fail('K2', `revision ${machine.revision} after ${entry.index}, must be ${model.revision}`);
+    }
     const record: EntryRecord = {
       entry,
       commands,
@@ -209,9 +217,11 @@ export class StateChecks {
       ...txnLeases.flatMap(({ emptied }) => emptied),
       ...touched.map(({ id }) => id).filter((id) => leases.get(id)?.isKeyBound),
     ];
-    for (const id of ids)
-      if (lessor.slotOf(id) >= 0 !== leases.has(id))
+    for (const id of ids) {
+      if (lessor.slotOf(id) >= 0 !== leases.has(id)) {
         fail('L18', `after ${entry.index} lease ${id} must ${leases.has(id) ? 'live' : 'be gone'}`);
+      }
+    }
   }
 
   /** Decodes the callers of the commands if authentication may be enabled. */
@@ -234,11 +244,12 @@ export class StateChecks {
     for (const { id, stamp, remainingMs } of command.leases) {
       const lease = this.model.leases.get(id);
       if (lease?.stamp !== stamp || lease.remaining === 0) continue;
-      if (remainingMs > lease.remaining && remainingMs <= lease.granted)
+      if (remainingMs > lease.remaining && remainingMs <= lease.granted) {
         fail(
           'L6',
           `the checkpoint of lease ${id} grows from ${lease.remaining} to ${remainingMs} ms without a renewal`,
         );
+      }
     }
   }
 
@@ -270,11 +281,12 @@ export class StateChecks {
     if (!same) fail('R5', `member ${id} applies another entry at ${entry.index}`);
     commands.forEach((applied, i) => {
       const first = known.commands[i] as AppliedCommand;
-      if (!isEqual(applied.outcome, first.outcome))
+      if (!isEqual(applied.outcome, first.outcome)) {
         fail(
           'D1',
           `${applied.command.type} at ${entry.index} on member ${id}: ${show(applied.outcome)}, elsewhere ${show(first.outcome)}`,
         );
+      }
     });
   }
 
@@ -299,14 +311,17 @@ export class StateChecks {
     }
     const { lessor } = machine;
     if (machine.revision !== revisionAfter) fail('K2', `${at}: revision ${machine.revision}, must be ${revisionAfter}`);
-    if (machine.compactRevision !== compacted)
+    if (machine.compactRevision !== compacted) {
       fail('K6', `${at}: compacted is ${machine.compactRevision}, must be ${compacted}`);
+    }
     if (lessor.count !== counts.leases) fail(invariant, `${at}: ${lessor.count} leases, must be ${counts.leases}`);
     if (machine.keyCount !== counts.keys) fail(invariant, `${at}: ${machine.keyCount} keys, must be ${counts.keys}`);
-    if (lessor.attachedKeyCount !== counts.attached)
+    if (lessor.attachedKeyCount !== counts.attached) {
       fail(invariant, `${at}: ${lessor.attachedKeyCount} keys on leases, must be ${counts.attached}`);
-    if (!isMemoryCorrupt && digest !== undefined && machine.digest() !== digest)
+    }
+    if (!isMemoryCorrupt && digest !== undefined && machine.digest() !== digest) {
       fail(invariant, `${at}: digest ${machine.digest()}, elsewhere ${digest}`);
+    }
   }
 }
 

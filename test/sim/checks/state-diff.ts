@@ -30,10 +30,12 @@ export function diffLease({ lessor }: StateMachine, { id, lease, keys }: LeaseVi
   if (lease === undefined) return slot < 0 ? undefined : 'exists, but should not';
   if (slot < 0) return 'is missing';
   if (lessor.stampAt(slot) !== lease.stamp) return `stamp ${lessor.stampAt(slot)}, must be ${lease.stamp}`;
-  if (lessor.grantedMsAt(slot) !== lease.granted)
+  if (lessor.grantedMsAt(slot) !== lease.granted) {
     return `granted ${lessor.grantedMsAt(slot)}, must be ${lease.granted}`;
-  if (lessor.remainingMsAt(slot) !== lease.remaining)
+  }
+  if (lessor.remainingMsAt(slot) !== lease.remaining) {
     return `remaining ${lessor.remainingMsAt(slot)}, must be ${lease.remaining}`;
+  }
   const attached = Array.from(lessor.keysAt(slot), (node) => node.key);
   return isEqual(attached, keys) ? undefined : `keys ${show(attached)}, must be ${show(keys)}`;
 }
@@ -51,20 +53,25 @@ export function diffEvents(
   if (events.length !== expected.length) return `${events.length} events, must be ${expected.length}`;
   for (let i = 0; i < events.length; i++) {
     const [event, want] = [events[i], expected[i] as ModelEvent];
-    if (event === undefined || event.type !== want.type || event.key !== want.key)
+    if (event === undefined || event.type !== want.type || event.key !== want.key) {
       return `event ${i} is a ${event?.type} of ${event?.key}, must be a ${want.type} of ${want.key}`;
-    if (want.now === undefined ? event.kv.modRevision !== revision : !matchesValue(event.kv, want.now))
+    }
+    if (want.now === undefined ? event.kv.modRevision !== revision : !matchesValue(event.kv, want.now)) {
       return `event ${i} of ${want.key}: ${show(event.kv)}, must be ${show(want.now)}`;
+    }
     const { deleteInfo } = event.view(false);
-    if (!isEqual(deleteInfo, want.deleteInfo))
+    if (!isEqual(deleteInfo, want.deleteInfo)) {
       return `${wrongCause} ${i} of ${want.key}: ${show(deleteInfo)}, must be ${show(want.deleteInfo)}`;
-    if (event.type === 'delete' && (event.kv.lease !== 0n || event.kv.createRevision !== 0))
+    }
+    if (event.type === 'delete' && (event.kv.lease !== 0n || event.kv.createRevision !== 0)) {
       return `${wrongCause} ${i} of ${want.key} leaks into the standard etcd fields: ${show(event.kv)}`;
+    }
     const before = event.prevKv();
     if (
       before === undefined ? want.before !== undefined : want.before === undefined || !matchesValue(before, want.before)
-    )
+    ) {
       return `event ${i} of ${want.key} before: ${show(before)}, must be ${show(want.before)}`;
+    }
   }
   return undefined;
 }
@@ -83,8 +90,9 @@ export function matchesValue(kv: KeyValue, want: ModelValue): boolean {
 /** Compares all observable state. */
 export function diffState(machine: StateMachine, model: Model): string | undefined {
   if (machine.revision !== model.revision) return `revision ${machine.revision}, must be ${model.revision}`;
-  if (machine.compactRevision !== model.compacted)
+  if (machine.compactRevision !== model.compacted) {
     return `compacted is ${machine.compactRevision}, must be ${model.compacted}`;
+  }
   for (const revision of [model.compacted, model.compacted + 1, model.revision]) {
     const difference = diffEvents(machine, revision, model.eventsOf(revision));
     if (difference !== undefined) return `revision ${revision}: ${difference}`;

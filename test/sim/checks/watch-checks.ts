@@ -47,29 +47,33 @@ export class WatchChecks {
     const session = this.#session(watch);
     if (session === undefined) return;
     const { startRevision = 0, compactRevision = 0 } = watch.connections.at(-1) ?? {};
-    if (startRevision > 0 && startRevision < compactRevision)
+    if (startRevision > 0 && startRevision < compactRevision) {
       fail(
         'W9',
         `${describeWatch(watch)}: resumed from ${startRevision}, below the compacted revision ${compactRevision}, without an error`,
       );
+    }
     for (const event of events) this.#checkEvent(watch, session, event, revision, compacting);
     this.events += events.length;
-    if (session.delivered > 0)
+    if (session.delivered > 0) {
       fail('W4', `${describeWatch(watch)}: only a part of revision ${session.next} was delivered`);
+    }
     checkBatchSize(watch, events);
     // Progress made through another member may be ahead of this one.
-    if (watch.seenRevision > Math.max(revision, session.seen))
+    if (watch.seenRevision > Math.max(revision, session.seen)) {
       fail(
         'W6',
         `${describeWatch(watch)}: reported progress ${watch.seenRevision}, but the member has applied only ${revision}`,
       );
+    }
     session.seen = watch.seenRevision;
     const missed = this.#skip(watch, session, watch.seenRevision);
-    if (missed !== undefined)
+    if (missed !== undefined) {
       fail(
         'W6',
         `${describeWatch(watch)}: reported progress ${watch.seenRevision} without the ${missed.type} of ${missed.key} at ${session.next}`,
       );
+    }
   }
 
   /** W9: if the watch ended as compacted, its next revision must really be compacted. `compacting` is as for `watched`. */
@@ -77,11 +81,12 @@ export class WatchChecks {
     const { compactRevision, seenRevision } = watch;
     if (compactRevision === 0) return;
     const nextRevision = watch.createdRevision === undefined ? watch.startRevision : seenRevision + 1;
-    if (compactRevision > Math.max(this.#model.compacted, compacting) || compactRevision <= nextRevision)
+    if (compactRevision > Math.max(this.#model.compacted, compacting) || compactRevision <= nextRevision) {
       fail(
         'W9',
         `${describeWatch(watch)}: revision ${nextRevision} was reported as compacted at ${compactRevision}; the compacted revision is ${this.#model.compacted}`,
       );
+    }
   }
 
   /** Checks that everything up to `revision` was delivered within the time allowed for catching up. */
@@ -97,8 +102,9 @@ export class WatchChecks {
   #checkCaughtUp(watch: WatchRecord, revision: number, id: 'W3' | 'W11'): void {
     const session = this.#session(watch);
     const missed = session === undefined ? undefined : this.#skip(watch, session, revision);
-    if (missed !== undefined)
+    if (missed !== undefined) {
       fail(id, `${describeWatch(watch)}: the ${missed.type} of ${missed.key} at ${session?.next} was not delivered`);
+    }
   }
 
   /** Returns undefined until the watch has been created on some member. */
@@ -125,13 +131,15 @@ export class WatchChecks {
     if (
       revision < session.next ||
       (revision === session.next && this.#matchingEvents(watch, revision).indexOf(expected) < session.delivered)
-    )
+    ) {
       fail(
         isRepeated(watch.events, key, revision) ? 'W2' : 'W1',
         `${label} comes after ${session.next - 1} was delivered`,
       );
-    if (revision > session.next && session.delivered > 0)
+    }
+    if (revision > session.next && session.delivered > 0) {
       fail('W4', `${label} arrives before revision ${session.next} is complete`);
+    }
     const missed = this.#skip(watch, session, revision - 1);
     if (missed !== undefined) {
       const later = containsEvent(watch.events, missed.key, session.next);
@@ -141,10 +149,12 @@ export class WatchChecks {
       );
     }
     const matching = this.#matchingEvents(watch, revision);
-    if (matching[session.delivered] !== expected)
+    if (matching[session.delivered] !== expected) {
       fail('W3', `${label} arrives without the earlier event for ${matching[session.delivered]?.key}`);
-    if (expected.now !== undefined && !matchesValue(kv, expected.now))
+    }
+    if (expected.now !== undefined && !matchesValue(kv, expected.now)) {
       fail('W8', `${label} is ${show(kv)}, must be ${show(expected.now)}`);
+    }
     const before = watch.prevKv ? expected.before : undefined;
     const { prevKv } = event;
     // The previous value may be missing if the member had applied the compaction, which is not visible here.

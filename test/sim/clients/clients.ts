@@ -118,7 +118,7 @@ export class Clients {
     member.pendingReplies++;
     this.#received[member.index]?.add(record);
     this.#sim.observer.callReceived(record);
-    if (call.type === 'command')
+    if (call.type === 'command') {
       node.enqueue({
         type: 'propose',
         command: call.command,
@@ -126,7 +126,7 @@ export class Clients {
         timeoutMs,
         reply: (response) => this.#reply(member, boot, open, response),
       });
-    else if (call.type === 'range')
+    } else if (call.type === 'range') {
       node.enqueue({
         type: 'barrier',
         timeoutMs,
@@ -136,7 +136,7 @@ export class Clients {
           else respond(response);
         },
       });
-    else {
+    } else {
       // The header is taken before the renewal, as in `api/lease/keep-alive-formats.ts`.
       const { revision } = node.machine;
       const respond = (response: ClientLeaseResponse): void =>
@@ -146,9 +146,9 @@ export class Clients {
           open,
           response.type === 'unavailable' ? response : { type: 'lease', revision, response },
         );
-      if (call.type === 'timeToLive')
+      if (call.type === 'timeToLive') {
         node.enqueue({ type: 'leaseQuery', kind: call.type, id: call.id, timeoutMs, reply: respond });
-      else {
+      } else {
         const leaseQueries = new LeaseQueryBatch(timeoutMs);
         leaseQueries.add(
           new ClientLeaseQuery(call.type, call.id, { onResponse: (_query, response) => respond(response) }),

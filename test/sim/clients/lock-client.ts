@@ -192,8 +192,9 @@ class LockClient {
     // A client that releases early keeps its session alive and continues to write.
     this.#isDone = this.#op.leaves !== 'early';
     this.#command(command, false, ({ result }) => {
-      if (command.type === 'txn' && result?.type === 'outcome')
+      if (command.type === 'txn' && result?.type === 'outcome') {
         this.#sim.observer.guardedWriteEnded(record, result.outcome);
+      }
     });
   }
 

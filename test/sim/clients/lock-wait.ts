@@ -63,14 +63,17 @@ export class LockWait {
     if (this.#isDone) return;
     const position = this.#waiter.check(this.#node.machine);
     this.#isSleeping = position === 'waiting';
-    if (position === 'gone') this.#end({ type: 'gone' });
-    else if (position === 'first' && barrierRevision === undefined) this.#confirm();
-    else if (position === 'first')
+    if (position === 'gone') {
+      this.#end({ type: 'gone' });
+    } else if (position === 'first' && barrierRevision === undefined) {
+      this.#confirm();
+    } else if (position === 'first') {
       this.#end({
         type: 'first',
         foundRevision: this.#node.machine.revision,
         barrierRevision: barrierRevision as number,
       });
+    }
   }
 
   #confirm(): void {
@@ -109,8 +112,9 @@ export class LockWait {
     const probe = new QueueWaiter(this.#node.watchHub, this.#candidate, () => {});
     const position: QueuePosition = probe.check(this.#node.machine);
     probe.close();
-    if (position !== 'waiting')
+    if (position !== 'waiting') {
       throw new Violation('V3', `${this.#member.name} did not wake a candidate that is ${position}`);
+    }
   }
 
   #end(result: LockWaitResult): void {

@@ -91,10 +91,11 @@ class WatchClient {
       if (connection === this.#connection && this.#watcher === undefined) this.#reconnectLater();
     });
     const { moveMs } = this.#op;
-    if (moveMs > 0)
+    if (moveMs > 0) {
       timeline.after(moveMs, () => {
         if (connection === this.#connection) this.#switchMember();
       });
+    }
   }
 
   /** Registers the watcher on the member. */
@@ -173,8 +174,9 @@ class WatchClient {
     record.events.push(...events);
     sim.clients.watchEvents += events.length;
     sim.timeline.mix((record.number << 8) ^ events.length ^ revision);
-    if (events.length > 0 && sim.trace !== undefined)
+    if (events.length > 0 && sim.trace !== undefined) {
       sim.trace(-1, `c${record.client + 1} watch #${record.number} up to ${revision}: ${events.length} events`);
+    }
     sim.observer.eventsDelivered(record, events, member);
   }
 

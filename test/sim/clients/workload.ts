@@ -77,14 +77,19 @@ export class Workload {
     const { members, schedule } = this.#sim;
     const client = number % schedule.clients;
     const member = this.#runningMember(index % members.length);
-    if (op.type === 'grant') this.#grant(client, member, op);
-    else if (op.type === 'leasedTxn') this.#leasedTxn(client, member, op);
-    else if (op.type === 'lock') startLockClient(this.#sim, client, member, op);
-    else if (op.type === 'watch') openWatch(this.#sim, client, member, op);
-    else
+    if (op.type === 'grant') {
+      this.#grant(client, member, op);
+    } else if (op.type === 'leasedTxn') {
+      this.#leasedTxn(client, member, op);
+    } else if (op.type === 'lock') {
+      startLockClient(this.#sim, client, member, op);
+    } else if (op.type === 'watch') {
+      openWatch(this.#sim, client, member, op);
+    } else {
       this.#sim.clients.call(client, member, this.#buildCall(op), callTimeoutMs, (record) =>
         this.#recordValues(record),
       );
+    }
   }
 
   /** Returns the first running member from `index` on. */
@@ -197,8 +202,9 @@ export class Workload {
       const { result } = record;
       if (result?.type !== 'outcome' || !result.outcome.ok) return;
       const attached = attachedLeases(txn, result.outcome.result);
-      for (const { id, renewal } of offered)
+      for (const { id, renewal } of offered) {
         if (attached.includes(id)) this.#scheduleRenewal(client, member.index, id, renewal, 0);
+      }
     });
   }
 

@@ -121,8 +121,9 @@ export class SimDisks {
       lastAtLeast,
       segmentBytes: this.#segmentBytes,
     });
-    if (opened.type === 'damage')
+    if (opened.type === 'damage') {
       return { type: 'refused', reason: `${opened.file} at ${opened.offset}: ${opened.description}` };
+    }
     this.wal = opened.wal;
     const { loaded } = opened;
     const missing = this.durable.missingIn(loaded);

@@ -20,8 +20,9 @@ export class DurableLogTracker implements DurableLog {
   /** Called when a write starts. The entries that it overwrites are no longer guaranteed. */
   begin({ entries }: WriteGroup): void {
     const first = entries[0];
-    if (first !== undefined && first.index <= this.lastIndex)
+    if (first !== undefined && first.index <= this.lastIndex) {
       this.#terms.length = Math.max(0, first.index - this.base.index - 1);
+    }
   }
 
   /** Called when the write has been synced. */
@@ -34,8 +35,9 @@ export class DurableLogTracker implements DurableLog {
   missingIn({ hardState, base, entries }: LoadedLog): string | undefined {
     const { term, vote } = this.hardState;
     if (hardState.term < term) return `it is in term ${hardState.term}, ${term} was on disk`;
-    if (hardState.term === term && vote !== 0n && hardState.vote !== vote)
+    if (hardState.term === term && vote !== 0n && hardState.vote !== vote) {
       return `its vote in term ${term} has changed`;
+    }
     const { lastIndex } = this;
     const lastTerm = lastIndex === base.index ? base.term : entries[lastIndex - base.index - 1]?.term;
     if (lastIndex < base.index || lastTerm === this.term(lastIndex)) return undefined;

@@ -142,15 +142,18 @@ export class SimMember implements ObservedMember {
     if (this.disks.isDeleted && !this.sim.mayStartEmpty(this)) return;
     const opened = this.disks.open();
     if (opened.type === 'refused') {
-      if (!this.mayBeCorrupt)
+      if (!this.mayBeCorrupt) {
         throw new Violation('S1', `${this.name} refuses to start, and nothing had damaged its disk: ${opened.reason}`);
+      }
       this.markUnrecoverable(opened.reason);
       return;
     }
-    if (opened.missing !== undefined && !this.mayLoseLastGroup)
+    if (opened.missing !== undefined && !this.mayLoseLastGroup) {
       throw new Violation('R13', `${this.name} starts although its log is damaged: ${opened.missing}`);
-    if (opened.backendDamage !== undefined && !this.mayBeCorrupt && !this.backendLost)
+    }
+    if (opened.backendDamage !== undefined && !this.mayBeCorrupt && !this.backendLost) {
       throw new Violation('D3', `the undamaged backend of ${this.name} was discarded: ${opened.backendDamage}`);
+    }
     this.mayLoseLastGroup = false;
     this.boot++;
     this.bootNumbers.push(opened.boot);

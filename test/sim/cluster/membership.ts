@@ -95,13 +95,15 @@ export class SimMembership {
   #redial(): void {
     const { members, network, timeline } = this.#sim;
     timeline.after(redialMs, () => {
-      for (const from of members)
+      for (const from of members) {
         for (const to of members) {
           const isPartitioned = network.isCut(from.index, to.index) || network.isCut(to.index, from.index);
-          if (from === to || !from.up || !to.up || from.isRemoved || isPartitioned || this.rejectIfRemoved(from, to))
+          if (from === to || !from.up || !to.up || from.isRemoved || isPartitioned || this.rejectIfRemoved(from, to)) {
             continue;
+          }
           this.#sim.handshake(network.link(from.index, to.index), from.boot);
         }
+      }
       this.#removeUnrecoverable();
       this.#redial();
     });
@@ -111,8 +113,9 @@ export class SimMembership {
   #removeUnrecoverable(): void {
     const { leader } = this.#sim;
     if (leader === undefined) return;
-    for (const member of this.#currentMembers())
+    for (const member of this.#currentMembers()) {
       if (member.isUnrecoverable) this.requestChange(leader, 'remove', member);
+    }
   }
 
   /** Waits until no change is in progress, and returns the members. V12: all of them are running, and removed members have stopped. */

@@ -32,10 +32,11 @@ export class MessageRateCheck {
   onTick(name: string): void {
     this.#excessiveTicks = this.#sinceTick < messagesPerTickMax ? 0 : this.#excessiveTicks + 1;
     this.#sinceTick = 0;
-    if (this.#excessiveTicks >= excessiveTicksMax)
+    if (this.#excessiveTicks >= excessiveTicksMax) {
       throw new Violation(
         'V6',
         `${name} sent ${messagesPerTickMax} or more messages in each of ${excessiveTicksMax} ticks`,
       );
+    }
   }
 }

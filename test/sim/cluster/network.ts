@@ -60,9 +60,11 @@ export class Network {
     this.#timeline = timeline;
     this.#noise = noise;
     this.noiseLoss = noise.loss;
-    for (let from = 0; from < this.endpointCount; from++)
-      for (let to = 0; to < this.endpointCount; to++)
+    for (let from = 0; from < this.endpointCount; from++) {
+      for (let to = 0; to < this.endpointCount; to++) {
         this.#links.push(new Link(from, to, new Prng(seed, `net ${this.endpointName(from)}>${this.endpointName(to)}`)));
+      }
+    }
   }
 
   endpointName(endpoint: number): string {
@@ -158,8 +160,9 @@ export class Network {
     const { delayMsMin, delayMsMax, inOrder, memberDelays } = this.#noise;
     const spread = link.prng.unit();
     let delayMs = delayMsMin + ((quality?.delayMsMax ?? delayMsMax) - delayMsMin) * spread * spread;
-    if (memberDelays !== undefined && link.from < this.members && link.to < this.members)
+    if (memberDelays !== undefined && link.from < this.members && link.to < this.members) {
       delayMs += (memberDelays[link.from]?.linkMs ?? 0) + (memberDelays[link.to]?.linkMs ?? 0);
+    }
     if (inOrder) {
       const atMs = Math.max(this.#timeline.nowMs + delayMs, link.lastAtMs + 0.001);
       link.lastAtMs = atMs;

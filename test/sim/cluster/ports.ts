@@ -71,8 +71,9 @@ export function createPorts(member: SimMember, boot: number): Ports {
       if (!alive()) return;
       sim.trace?.(member.index, `finds: ${diagnostic.type}`);
       sim.observer.diagnosticReported(diagnostic, member);
-      if (diagnostic.type === 'localMismatch' || (diagnostic.type === 'memoryCorrupt' && diagnostic.stateDiscarded))
+      if (diagnostic.type === 'localMismatch' || (diagnostic.type === 'memoryCorrupt' && diagnostic.stateDiscarded)) {
         member.backendLost = true;
+      }
     },
   };
 }
@@ -88,9 +89,11 @@ function writeLog(member: SimMember, boot: number, group: WriteGroup): void {
   sim.observer.written(group, member);
   const { segment } = disks.wal;
   disks.writeLog(group, (error) => {
-    if (error !== undefined) diskFailed(member);
-    else if (!member.hitFailpoint('crashAfterSync'))
+    if (error !== undefined) {
+      diskFailed(member);
+    } else if (!member.hitFailpoint('crashAfterSync')) {
       member.later(boot, member.prng.unit() * 0.1, () => member.enqueue({ type: 'persisted' }));
+    }
   });
   let latencyMs = diskMsMin + (diskMsMax - diskMsMin) * member.prng.unit();
   if (diskSlowChance > 0 && member.prng.chance(diskSlowChance)) latencyMs += diskSlowMsMax * member.prng.unit();
@@ -178,11 +181,12 @@ function sendSnapshot(member: SimMember, boot: number, to: SimMember, term: numb
 /** V4: a leader retains the log after a snapshot in flight. Otherwise the receiver would need another snapshot immediately. */
 function checkLogRetained({ node, name }: SimMember, term: number, index: Index): void {
   const raft = node?.raft;
-  if (raft?.role === 'leader' && raft.term === term && raft.base.index > index)
+  if (raft?.role === 'leader' && raft.term === term && raft.base.index > index) {
     throw new Violation(
       'V4',
       `${name} dropped its log up to ${raft.base.index} while it sent its snapshot at ${index}`,
     );
+  }
 }
 
 /** V6, checked after each turn: once no snapshot is in flight and no receiver is catching up, only the configured log tail remains. */
@@ -192,11 +196,12 @@ export function checkLogTruncated(member: SimMember): void {
   const { backendIndex, retainsLog, raft } = node.status();
   if (backendIndex < expectedTruncation) return;
   member.expectedTruncation = undefined;
-  if (!retainsLog && raft.base.index < expectedTruncation - sim.schedule.noise.logTailEntriesMax)
+  if (!retainsLog && raft.base.index < expectedTruncation - sim.schedule.noise.logTailEntriesMax) {
     throw new Violation(
       'V6',
       `${name} keeps its log from ${raft.base.index} on, although its backend is at ${expectedTruncation}`,
     );
+  }
 }
 
 function install(member: SimMember, boot: number, header: SnapshotHeader, log: WriteGroup): void {

@@ -75,8 +75,9 @@ export class Timeline {
     if (atMs - this.#windowStartMs > windowMs) {
       this.#windowStartMs = atMs;
       this.#eventsAtOnce = 0;
-    } else if (++this.#eventsAtOnce > eventsAtOnceMax)
+    } else if (++this.#eventsAtOnce > eventsAtOnceMax) {
       throw new Error(`time is not advancing at ${Math.round(atMs)} ms: events keep scheduling each other`);
+    }
     this.nowMs = atMs;
     this.eventsRun++;
     run();

@@ -43,8 +43,9 @@ export const authFaults: FaultHandlers<Extract<FaultKind, 'authChange'>> = {
     const { users } = node.machine;
     markInjected();
     const caller = { user: root, since: users.user(root)?.since ?? 0 };
-    for (const command of [...missingSetup(users), generateChange(prng, users)])
+    for (const command of [...missingSetup(users), generateChange(prng, users)]) {
       member.enqueue({ type: 'propose', command, caller, timeoutMs: requestTimeoutMs, reply: () => undefined });
+    }
   },
 };
 

@@ -18,9 +18,11 @@ test.each(faultKinds)('%s has no further effect after healing', (kind) => {
   for (let i = 0; i < 150; i++) {
     sim.run(100);
     expect(members.some(({ paused }) => paused)).toBe(false);
-    for (let from = 0; from < network.endpointCount; from++)
-      for (let to = 0; to < network.endpointCount; to++)
+    for (let from = 0; from < network.endpointCount; from++) {
+      for (let to = 0; to < network.endpointCount; to++) {
         expect(network.link(from, to)).toMatchObject({ cuts: 0, clogs: 0, quality: undefined });
+      }
+    }
   }
   expect(members.map((member) => member.crashes)).toEqual(crashes);
 });

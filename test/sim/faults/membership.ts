@@ -47,11 +47,13 @@ export const memberFaults: FaultHandlers<MemberFault> = {
   joinerEmpty: (ctx) => {
     const learner =
       ctx.sim.members.find((member) => member.up && !isVotingMember(ctx, member)) ?? add(ctx, ctx.member, 'addLearner');
-    if (learner?.up) loseDirectoryIfSafe(ctx, learner);
-    else if (learner !== undefined)
+    if (learner?.up) {
+      loseDirectoryIfSafe(ctx, learner);
+    } else if (learner !== undefined) {
       ctx.later(joiningMsMax, () => {
         if (learner.up && !isVotingMember(ctx, learner)) loseDirectoryIfSafe(ctx, learner);
       });
+    }
   },
   voterEmpty: (ctx) => {
     if (ctx.member.up && isVotingMember(ctx, ctx.member)) loseDirectoryIfSafe(ctx, ctx.member);

@@ -31,8 +31,8 @@ function keepDisarmingAlarms(sim: Simulation): void {
   sim.disarming = true;
   const poll = (): void => {
     const { leader } = sim;
-    for (const { member, kind } of leader?.node?.machine.alarms.list() ?? [])
-      if (kind === 'corrupt')
+    for (const { member, kind } of leader?.node?.machine.alarms.list() ?? []) {
+      if (kind === 'corrupt') {
         leader?.enqueue({
           type: 'propose',
           command: { type: 'alarm', action: 'deactivate', member, kind },
@@ -40,6 +40,8 @@ function keepDisarmingAlarms(sim: Simulation): void {
           timeoutMs: 1_000,
           reply: () => undefined,
         });
+      }
+    }
     sim.timeline.after(pollIntervalMs, poll);
   };
   poll();

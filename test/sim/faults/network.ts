@@ -112,8 +112,9 @@ export const networkFaults: FaultHandlers<NetworkFault> = {
 function cutLinks(ctx: FaultContext, isCut: (from: number, to: number) => boolean): void {
   const { network } = ctx.sim;
   const cut: (readonly [number, number])[] = [];
-  for (let from = 0; from < network.endpointCount; from++)
+  for (let from = 0; from < network.endpointCount; from++) {
     for (let to = 0; to < network.endpointCount; to++) if (from !== to && isCut(from, to)) cut.push([from, to]);
+  }
   for (const [from, to] of cut) network.cut(from, to);
   ctx.markInjected();
   ctx.finally(() => {

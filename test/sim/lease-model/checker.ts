@@ -41,26 +41,30 @@ export class LeaseModelChecker {
     request.response = type;
     const end = this.#ends.get(request.incarnation);
     if (type === 'gone') {
-      if (request.incarnation !== 0 && end === undefined)
+      if (request.incarnation !== 0 && end === undefined) {
         throw new Violation('L2-mirror', 'reported "not found" for a lease that existed throughout');
+      }
       return;
     }
     const floorMs = request.sentMs + grantedMs;
     if (
       (end !== undefined && end.atMs < request.sentMs) ||
       (request.incarnation === 0 && request.incarnationCount === this.#incarnationCount)
-    )
+    ) {
       throw new Violation('L2', 'a keep-alive succeeded although its lease had already ended');
-    if (end?.expired === true && end.atMs < floorMs)
+    }
+    if (end?.expired === true && end.atMs < floorMs) {
       throw new Violation('L1', `expired at ${end.atMs}, acknowledged until ${floorMs}`);
+    }
     this.#floorMs.set(request.incarnation, Math.max(this.#floorMs.get(request.incarnation) ?? 0, floorMs));
   }
 
   /** Records that these entries are on a quorum and cannot be undone. */
   choose(log: readonly Entry[], nowMs: number): void {
     const commonLength = Math.min(log.length, this.#chosen.length);
-    if (log[commonLength - 1] !== this.#chosen[commonLength - 1])
+    if (log[commonLength - 1] !== this.#chosen[commonLength - 1]) {
       throw new Violation('R4', 'two entries are chosen for one index');
+    }
     for (const entry of log.slice(this.#chosen.length)) {
       this.#chosen.push(entry);
       const commands = entry.kind === 'commands' ? unpackCommands(entry.payload).map(({ command }) => command) : [];
@@ -96,8 +100,9 @@ export class LeaseModelChecker {
       const slot = lessor.slotOf(id);
       const targetStamp = 'term' in command ? command.leases.find((lease) => lease.id === id)?.stamp : stamp;
       const changed = slot < 0 || lessor.remainingMsAt(slot) !== remainingMs;
-      if (changed && targetStamp !== stamp)
+      if (changed && targetStamp !== stamp) {
         throw new Violation('L8', `${command.type} touched another incarnation of its lease`);
+      }
       if (slot < 0) this.#end(id, command.type === 'expire', nowMs);
     }
   }

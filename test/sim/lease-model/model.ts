@@ -133,8 +133,9 @@ export class LeaseModel {
     const { voters } = this.#configurationOf(leader, this.#disabledRule === 'newestVoters' ? elected : undefined);
     const ids = [leader.id, ...round.by];
     const counted = this.#disabledRule === 'votersOnly' ? ids : voters;
-    if (isQuorum(voters, ids) || 2 * counted.filter((id) => ids.includes(id)).length > voters.length)
+    if (isQuorum(voters, ids) || 2 * counted.filter((id) => ids.includes(id)).length > voters.length) {
       leader.leaderTasks.primary.confirmRound(round.upTo, round.index);
+    }
   }
 
   /** Returns the highest index on a quorum, or 0 if that entry is from another term. */
@@ -181,9 +182,11 @@ export class LeaseModel {
 
   /** Delivers the commands that `from` forwarded. */
   deliverForwards(from: ModelMember, to: ModelMember): void {
-    for (const message of from.sent.splice(0))
-      if (message.type === 'forwardCommands')
+    for (const message of from.sent.splice(0)) {
+      if (message.type === 'forwardCommands') {
         to.proposer.forwards.accept(message, to.id, to.leaderTasks.leaderTerm, () => false);
+      }
+    }
   }
 
   /** Applies what the member knows to be committed, as far as `upTo`. */
@@ -192,8 +195,9 @@ export class LeaseModel {
     while (member.machine.appliedIndex < Math.min(upTo, member.commit)) {
       const entry = member.log[member.machine.appliedIndex] as Entry;
       const { appliedTerm } = member.machine;
-      for (const { command } of member.machine.apply(entry, member.leaderTasks.observer))
+      for (const { command } of member.machine.apply(entry, member.leaderTasks.observer)) {
         member.leaderTasks.onCommandApplied(command);
+      }
       member.leaderTasks.finishEntryAndMaybePromote(entry, appliedTerm);
       member.leaderTasks.continuePromotion();
     }
@@ -216,8 +220,9 @@ export class LeaseModel {
     this.#syncRole(leader);
     for (const { key, response: respond } of leader.leaderTasks.takeResponses()) {
       const keepAlive = this.#requests.get(`${leader.id}/${key.seq}`);
-      if (keepAlive !== undefined)
+      if (keepAlive !== undefined) {
         this.#checker.checkResponse(keepAlive, respond.type, respond.type === 'alive' ? respond.grantedMs : 0);
+      }
     }
   }
 

@@ -30,8 +30,9 @@ export class RaftSimChecks extends RaftChecks {
 
   /** The digest of the state after `index` is applied. */
   digestAt(index: Index): number {
-    for (let at = this.#digests.length; at <= index; at++)
+    for (let at = this.#digests.length; at <= index; at++) {
       this.#digests.push(extendDigest(this.#digests[at - 1] as number, this.committedAt(at) as Entry));
+    }
     return this.#digests[index] as number;
   }
 
@@ -55,10 +56,12 @@ export class RaftSimChecks extends RaftChecks {
     const open = this.#requestsOf(id);
     for (const requested of open.filter(({ ticket }) => ticket <= upTo)) {
       this.rounds++;
-      if (index < requested.committed)
+      if (index < requested.committed) {
         fail('R12', `read index is ${index}, but ${requested.committed} was committed before the request`);
-      if (term < requested.newestLeaderTerm)
+      }
+      if (term < requested.newestLeaderTerm) {
         fail('R12', `a round completed in term ${term} after ${requested.newestLeaderTerm} had a leader`);
+      }
     }
     this.#requests.set(
       id,

@@ -35,8 +35,9 @@ export class Driver {
           if (ticket !== undefined) sim.checks.requested(member.id, ticket);
         } else this.#propose(raft);
       });
-      if (load.chance(0.2))
+      if (load.chance(0.2)) {
         member.saveBackend(this.#keepsWholeLog ? Number.MAX_SAFE_INTEGER : sim.diskPrng.pick([0, 3, 20]));
+      }
       this.#scheduleLoad();
     });
   }

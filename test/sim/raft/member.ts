@@ -98,8 +98,9 @@ export class RaftSimMember implements ObservedRaftMember {
     this.raft = undefined;
     this.disk.crash();
     for (const peer of sim.members) {
-      if (peer !== this && sim.faultPrng.chance(0.7))
+      if (peer !== this && sim.faultPrng.chance(0.7)) {
         peer.later(sim.netPrng.below(20), (core) => core.reportUnreachable(this.id));
+      }
     }
   }
 
@@ -154,18 +155,21 @@ export class RaftSimMember implements ObservedRaftMember {
     const ready = raft.takeReady();
     checks.after(this, members);
     if (ready !== undefined) {
-      if (ready.readState !== undefined)
+      if (ready.readState !== undefined) {
         checks.roundCompleted(id, ready.readState.upTo, ready.readState.index, raft.term);
+      }
       if (ready.roundsLost) checks.roundsLost(id);
       for (const message of ready.messages) links.send(message, this);
       if (ready.write !== undefined) this.#write(ready.write);
       for (const entry of ready.committed) this.#apply(raft, entry);
       for (const to of ready.snapshotsWanted) links.sendSnapshot(this, to);
     }
-    if (this.#staged !== undefined && !raft.writeOutstanding && raft.role !== 'leader')
+    if (this.#staged !== undefined && !raft.writeOutstanding && raft.role !== 'leader') {
       this.#install(raft, this.#staged);
-    if (disk.pending !== undefined && !raft.writeOutstanding)
+    }
+    if (disk.pending !== undefined && !raft.writeOutstanding) {
       throw new Violation('R6', 'a disk write is pending that Raft does not expect');
+    }
   }
 
   #apply(raft: Raft, entry: Entry): void {
@@ -220,11 +224,13 @@ export class RaftSimMember implements ObservedRaftMember {
     const wasLost = raft.status().needsSnapshot;
     const log = raft.beginInstall(header);
     if (log === undefined) return;
-    if (!wasLost && snapshot.meta.index <= this.applied)
+    if (!wasLost && snapshot.meta.index <= this.applied) {
       throw new Violation('R11', 'an install lowers the applied index');
+    }
     if ((log.hardState?.commit ?? 0) < raft.commit) throw new Violation('R11', 'an install lowers commit');
-    if (sim.checks.digestAt(snapshot.meta.index) !== snapshot.digest)
+    if (sim.checks.digestAt(snapshot.meta.index) !== snapshot.digest) {
       throw new Violation('R11', 'the snapshot has the wrong digest');
+    }
     this.later(sim.diskPrng.between(1, 40), (core) => {
       this.disk.install(snapshot, log);
       core.finishInstall();

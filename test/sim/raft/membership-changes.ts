@@ -60,8 +60,9 @@ export class MembershipChanges {
    */
   settledMembers(): readonly RaftSimMember[] | undefined {
     const leader = this.#leader();
-    if (!this.#hasAddedLast || leader?.raft === undefined || leader.membership.change?.autoPromote.length !== 0)
+    if (!this.#hasAddedLast || leader?.raft === undefined || leader.membership.change?.autoPromote.length !== 0) {
       return undefined;
+    }
     const { voters, learners } = leader.raft.configuration;
     const listed = this.#sim.members.filter(({ id }) => voters.includes(id) || learners.includes(id));
     return listed.length === voters.length + learners.length ? listed : undefined;

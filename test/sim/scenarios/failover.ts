@@ -31,12 +31,14 @@ export function leaderDies(seed: number): void {
     const limitMs = failoverTimeoutsMax[count] * sim.electionTimeoutMs;
     const served = (): boolean =>
       others.some(({ node }) => node !== undefined && node.raft.term > term && node.raft.ownTermCommitted);
-    if (!sim.runUntil(served, limitMs))
+    if (!sim.runUntil(served, limitMs)) {
       throw new Violation('V11', `no leader serves ${limitMs} ms after the connections of a leader broke`);
+    }
     const record = callAndWait(sim, others[death % others.length] as SimMember, put(`death${death}`));
     const tookMs = sim.nowMs - brokenMs;
-    if (record.outcome !== 'ok' || tookMs > limitMs + sim.tickMs)
+    if (record.outcome !== 'ok' || tookMs > limitMs + sim.tickMs) {
       throw new Violation('V11', `a put completed ${tookMs.toFixed(0)} ms after the connections of a leader broke`);
+    }
     if (!leader.up) leader.start();
     expectStableLeader(sim);
   }
@@ -59,25 +61,29 @@ export function linkFlaps(seed: number): void {
     sim.clients.call(0, leader, put(`flap${i}`), 500);
     sim.run(4 + ((seed + i) % 5));
     breakLinks(sim, leader, [follower]);
-    if (sim.leader !== leader || leader.node?.raft.term !== term)
+    if (sim.leader !== leader || leader.node?.raft.term !== term) {
       throw new Violation('R10', 'a flapping connection deposed a leader that all other members could reach');
+    }
   }
   const ticks = (sim.nowMs - startMs) / (sim.tickMs * sim.ticksPerRaftTick);
   const campaigns = (follower.messageRate.preVotes - before) / followers.length;
-  if (campaigns > ticks + 2 + ticks / sim.electionTicks)
+  if (campaigns > ticks + 2 + ticks / sim.electionTicks) {
     throw new Violation('V11', `a flapping connection made ${campaigns} campaigns in ${ticks} ticks`);
+  }
   if (campaigns < 2) throw new Error('invalid scenario: the follower did not react to the broken connection');
   sim.run(2 * sim.electionTimeoutMs);
-  if (sim.leader !== leader || leader.node?.raft.term !== term)
+  if (sim.leader !== leader || leader.node?.raft.term !== term) {
     throw new Violation('R10', 'the leader was deposed after a connection stopped flapping');
+  }
 }
 
 /** Notifies `members` that their connection from `leader` broke, without dropping messages in flight. */
 function breakLinks(sim: Simulation, leader: SimMember, members: readonly SimMember[]): void {
-  for (const member of members)
+  for (const member of members) {
     sim.network.transmit(sim.network.link(leader.index, member.index), () =>
       member.enqueue({ type: 'linkLost', member: leader.id }),
     );
+  }
 }
 
 /** Checks that there is a leader after two election timeouts, and that its term did not change during the second. */
@@ -85,6 +91,7 @@ function expectStableLeader(sim: Simulation): void {
   sim.run(sim.electionTimeoutMs);
   const term = sim.leader?.node?.raft.term;
   sim.run(sim.electionTimeoutMs);
-  if (sim.leader?.node?.raft.ownTermCommitted !== true || sim.leader.node.raft.term !== term)
+  if (sim.leader?.node?.raft.ownTermCommitted !== true || sim.leader.node.raft.term !== term) {
     throw new Violation('V1', 'a healthy cluster has no stable leader');
+  }
 }

@@ -26,8 +26,9 @@ export function oneRoundTrip(seed: number): void {
       const { outcome, sentMs } = callAndWait(sim, member, call);
       // A simulated read also pauses between its steps.
       const roundTripsMax = call === read ? 1.9 : 1.4;
-      if (outcome !== 'ok' || sim.nowMs - sentMs > roundTripsMax * roundTripMs)
+      if (outcome !== 'ok' || sim.nowMs - sentMs > roundTripsMax * roundTripMs) {
         throw new Violation('V2', `${call.type} on member ${member.id}: ${outcome} after ${sim.nowMs - sentMs} ms`);
+      }
     }
   }
 }
@@ -73,11 +74,13 @@ export function disarmThroughFollower(seed: number): void {
     follower.enqueue({ type: 'propose', command, timeoutMs: 5_000, reply: () => (isDone = true) });
     sim.runUntil(() => isDone, 5_000);
   };
-  for (const action of ['activate', 'deactivate'] as const)
+  for (const action of ['activate', 'deactivate'] as const) {
     propose({ type: 'alarm', action, member: leader.id, kind: 'noSpace' });
+  }
   const { result } = callAndWait(sim, leader, put('key'));
-  if (result?.type !== 'outcome' || !result.outcome.ok)
+  if (result?.type !== 'outcome' || !result.outcome.ok) {
     throw new Violation('S5', 'a put fails after the alarm was disarmed');
+  }
 }
 
 /** A renewal is forwarded by the only follower that the leader still reaches. */

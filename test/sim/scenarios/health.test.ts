@@ -112,6 +112,7 @@ test('every member reports a slow disk and a hung disk', () => {
 });
 
 test('stock clients keep their leases beside one faulty member', { tags: ['slow'], timeout: 600_000 }, () => {
-  for (let seed = 0n; seed < 12n; seed++)
+  for (let seed = 0n; seed < 12n; seed++) {
     expect(runSchedule(generateSchedule(seed, 'degraded')).callCount).toBeGreaterThan(300);
+  }
 });

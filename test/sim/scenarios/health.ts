@@ -85,8 +85,9 @@ export function lateRenewalBesideBacklog(seed: number): void {
     sim.run(1_000);
   }
   const startMs = sim.nowMs;
-  if (!isAlive(callAndWait(sim, leader, renewal(1n))) || sim.nowMs - startMs > 500)
+  if (!isAlive(callAndWait(sim, leader, renewal(1n))) || sim.nowMs - startMs > 500) {
     throw new Violation('V13', `a renewal waited ${Math.round(sim.nowMs - startMs)} ms for replication`);
+  }
 }
 
 /**

@@ -21,11 +21,13 @@ function remainingMs(sim: Simulation, member: SimMember, id: bigint): number | u
 function checkRenewalHonoured(sim: Simulation, cutOff: SimMember, sentMs: number, ttlMs: number, id: bigint): void {
   const majority = sim.members.find((member) => member !== cutOff) as SimMember;
   const remaining = remainingMs(sim, majority, id);
-  if (remaining === undefined)
+  if (remaining === undefined) {
     throw new Violation('L1', 'the majority lost a lease that the partitioned leader renewed');
+  }
   const early = sentMs + ttlMs - (sim.nowMs + remaining);
-  if (early > 1)
+  if (early > 1) {
     throw new Violation('L1', `the cut off leader acknowledged ${early.toFixed(0)} ms more than others keep`);
+  }
 }
 
 /** Starts a cluster and grants lease 7. */
@@ -40,8 +42,9 @@ function checkpointedLease(seed: number): { sim: Simulation; leader: SimMember }
   const { sim, leader } = freshLease(seed);
   sim.run(460_000);
   const machine = leader.node?.machine;
-  if (sim.leader !== leader || !((machine?.lessor.remainingMsAt(machine.lessor.slotOf(7n)) ?? 0) > 0))
+  if (sim.leader !== leader || !((machine?.lessor.remainingMsAt(machine.lessor.slotOf(7n)) ?? 0) > 0)) {
     throw new Violation('L7', 'a long lease that nobody renews has no checkpoint after half its time');
+  }
   return { sim, leader };
 }
 
@@ -90,8 +93,9 @@ export function demotedDuringClear(seed: number): void {
   if (record.outcome !== 'open') throw new Violation('L6', 'a renewal does not wait for its clear');
   leader.node?.raft.stepDown();
   sim.run(300);
-  if (isAlive(record))
+  if (isAlive(record)) {
     throw new Violation('L6', 'a demoted leader acknowledges a renewal whose clear is not committed');
+  }
   sim.run(5_000);
 }
 
@@ -104,8 +108,9 @@ export function cutOffFollowerReturns(seed: number): void {
   sim.run(8_000);
   sim.network.heal();
   sim.run(3_000);
-  if (sim.leader !== leader || leader.node?.raft.term !== term)
+  if (sim.leader !== leader || leader.node?.raft.term !== term) {
     throw new Violation('R10', 'a member that came back from a cut deposed a healthy leader');
+  }
 }
 
 /**
@@ -149,15 +154,17 @@ export function overtakenBySnapshot(seed: number): void {
   if (!sim.runUntil(hasLeader, 10_000)) throw new Violation('V1', 'two of three elect no leader');
   const newer = others.find(({ node }) => node?.raft.role === 'leader') as SimMember;
   for (let i = 0; i < 8; i++) {
-    if (callAndWait(sim, newer, put(`new${i}`)).outcome !== 'ok')
+    if (callAndWait(sim, newer, put(`new${i}`)).outcome !== 'ok') {
       throw new Violation('V1', 'two of three commit nothing');
+    }
     sim.run(500);
   }
   sim.network.heal();
   sim.run(3_000);
   if (leader.installs === 0) throw new Error('invalid scenario: no snapshot overtook the leader that was cut off');
-  if (callAndWait(sim, leader, put('last')).outcome !== 'ok')
+  if (callAndWait(sim, leader, put('last')).outcome !== 'ok') {
     throw new Violation('V1', 'three of three commit nothing');
+  }
 }
 
 /** A single member is paused for 30 s while its clients keep renewing. None of their leases may expire (L12). */
@@ -171,8 +178,9 @@ export function stalledLeader(seed: number): void {
     sim.run(600);
   }
   const remaining = leader.node?.machine.lessor.count;
-  if (remaining !== ids.length)
+  if (remaining !== ids.length) {
     throw new Violation('L12', `of 10 leases that were renewed all the time ${remaining} outlived a stall`);
+  }
 }
 
 /** Leadership moves every 20 s. A 60 s lease that is never renewed must still expire (L7). */
@@ -183,8 +191,9 @@ export function frequentLeaderChanges(seed: number): void {
     sim.leader?.enqueue({ type: 'transfer', target: NO_MEMBER, reply: () => undefined });
     sim.run(20_000);
   }
-  if (sim.leader?.node?.machine.lessor.count !== 0)
+  if (sim.leader?.node?.machine.lessor.count !== 0) {
     throw new Violation('L7', 'a lease of 60 s lives on after 160 s and 8 leaders');
+  }
 }
 
 /** A lease is renewed for the last time just before its checkpoint is due. The next leader must still know its age (L7). */
@@ -193,14 +202,16 @@ export function renewedInTheLastSecond(seed: number): void {
   const grantedMs = sim.nowMs;
   grant(sim, leader, 7n, 60_000);
   sim.run(grantedMs + 29_960 - sim.nowMs);
-  if (!isAlive(callAndWait(sim, leader, renewal(7n))))
+  if (!isAlive(callAndWait(sim, leader, renewal(7n)))) {
     throw new Violation('V3', 'a renewal fails in a healthy cluster');
+  }
   sim.run(45_000);
   // A transfer would send the remaining TTL, with or without a checkpoint.
   leader.crash();
   sim.run(grantedMs + 125_000 - sim.nowMs);
-  if (sim.leader?.node?.machine.lessor.count !== 0)
+  if (sim.leader?.node?.machine.lessor.count !== 0) {
     throw new Violation('L7', 'a lease renewed at 30 s with a TTL of 60 s lives at 125 s, after one change of leader');
+  }
 }
 
 /**

@@ -20,8 +20,9 @@ function startWithSpare(seed: number): {
   added: SimMember;
 } {
   const sim = new Simulation({ ...emptySchedule(BigInt(seed), 4), voters: 3 }, { observe: allChecks });
-  if (!sim.runUntil(() => sim.leader?.node?.raft.ownTermCommitted === true, 10_000))
+  if (!sim.runUntil(() => sim.leader?.node?.raft.ownTermCommitted === true, 10_000)) {
     throw new Violation('V1', 'no leader in a healthy cluster');
+  }
   const leader = sim.leader as SimMember;
   const others = sim.members.filter(({ hasJoined }) => hasJoined).filter((member) => member !== leader);
   return { sim, leader, others: others as [SimMember, SimMember], added: sim.members[3] as SimMember };
@@ -30,8 +31,9 @@ function startWithSpare(seed: number): {
 /** Requests a membership change from the leader, and waits until `done`. */
 function change(sim: Simulation, action: MemberChange['action'], member: SimMember, done: () => boolean): void {
   sim.membership?.requestChange(sim.leader as SimMember, action, member);
-  if (!sim.runUntil(done, 10_000))
+  if (!sim.runUntil(done, 10_000)) {
     throw new Violation('V12', `${action} ${member.name} has no effect in a healthy cluster`);
+  }
 }
 
 function isVoter({ node }: SimMember, id: MemberId): boolean {
@@ -85,8 +87,9 @@ export function joinThroughStaleMember(seed: number): void {
   sim.run(10_000);
   if (added.hasJoined) throw new Violation('R16', `${added.name} rejoined based on one stale member`);
   sim.network.heal();
-  if (!sim.runUntil(() => added.isUnrecoverable, 10_000))
+  if (!sim.runUntil(() => added.isUnrecoverable, 10_000)) {
     throw new Violation('R16', `${added.name} did not detect that it is a voter`);
+  }
   sim.membership?.awaitStable();
 }
 
@@ -99,10 +102,12 @@ export function removalRightAfterElection(seed: number): void {
   others[1].crash();
   leader.enqueue({ type: 'transfer', target: NO_MEMBER, reply: () => undefined });
   const next = others[0];
-  if (!sim.runUntil(() => next.node?.raft.status().canChangeConfiguration === true, 10_000))
+  if (!sim.runUntil(() => next.node?.raft.status().canChangeConfiguration === true, 10_000)) {
     throw new Violation('V1', 'a healthy cluster does not transfer leadership');
+  }
   sim.membership?.requestChange(next, 'remove', leader);
   sim.run(3_000);
-  if (callAndWait(sim, next, put('k')).outcome !== 'ok')
+  if (callAndWait(sim, next, put('k')).outcome !== 'ok') {
     throw new Violation('V1', 'two of three members cannot commit');
+  }
 }

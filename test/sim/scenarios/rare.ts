@@ -56,8 +56,9 @@ export function abandonedSnapshot(seed: number): void {
   behind.staysDown = true;
   behind.crash();
   leader.enqueue({ type: 'transfer', target: next.id, reply: () => undefined });
-  if (!sim.runUntil(() => sim.leader === next && next.node?.raft.ownTermCommitted === true, 10_000))
+  if (!sim.runUntil(() => sim.leader === next && next.node?.raft.ownTermCommitted === true, 10_000)) {
     throw new Violation('V1', 'leadership was not transferred');
+  }
   if (behind.installs > 0) throw new Error('invalid scenario: the snapshot has arrived');
   putSlowly(sim, next, 20);
 }
@@ -80,8 +81,9 @@ export function corruptSnapshotSender(seed: number): void {
   for (const member of behind) member.start();
   sim.faults.inject({ atMs: sim.nowMs, kind: 'stateFlip', target: { member: leader.index }, forMs: 0, params: {} });
   putSlowly(sim, leader, 4);
-  if (!leader.isMemoryCorrupt || sim.leader !== leader)
+  if (!leader.isMemoryCorrupt || sim.leader !== leader) {
     throw new Error('invalid scenario: the flip is known too early');
+  }
   gone.crash();
   sim.network.heal();
   // Digests are compared at the last entry, and this one cannot be committed.
@@ -115,12 +117,15 @@ export function sweepFromLostTerm(seed: number): void {
   sim.network.heal();
   const successor = one.node?.raft.role === 'leader' ? one : two;
   successor.enqueue({ type: 'transfer', target: leader.id, reply: () => undefined });
-  if (!sim.runUntil(() => sim.leader === leader && raft?.ownTermCommitted === true, 10_000) || !isSweepPending())
+  if (!sim.runUntil(() => sim.leader === leader && raft?.ownTermCommitted === true, 10_000) || !isSweepPending()) {
     throw new Error('invalid scenario: another member leads, or has swept');
+  }
   sim.run(3_000);
-  for (const { name, node } of sim.members)
-    if (node?.machine.compaction.position !== undefined)
+  for (const { name, node } of sim.members) {
+    if (node?.machine.compaction.position !== undefined) {
       throw new Violation('V6', `${name} retains compacted versions for 3 s, with a leader`);
+    }
+  }
 }
 
 function hasUncommittedEntries({ node }: SimMember): boolean {
@@ -143,16 +148,19 @@ export function snapshotUnderWatches(seed: number): void {
   cutPeers(sim, overtaken);
   putSlowly(sim, leader, 10);
   const revision = leader.node?.machine.revision ?? 0;
-  if (seed % 2 === 1)
+  if (seed % 2 === 1) {
     mustSucceed(sim, leader, { type: 'command', command: { type: 'compact', revision }, serverId: false });
+  }
   sim.run(1_500);
   sim.network.heal();
   sim.run(2_000);
   if (overtaken.installs === 0) throw new Error('invalid scenario: no snapshot overtook the member');
   sim.run(20_000);
-  if (seed % 2 === 0) sim.observer.watchesDue(sim.clients.watches, revision);
-  else if (!sim.clients.watches.every(endedByCompaction))
+  if (seed % 2 === 0) {
+    sim.observer.watchesDue(sim.clients.watches, revision);
+  } else if (!sim.clients.watches.every(endedByCompaction)) {
     throw new Violation('W9', 'a watch on a compacted revision was not cancelled');
+  }
 }
 
 function watchOp(slowMs: number): ClientOp & { readonly type: 'watch' } {
@@ -174,8 +182,9 @@ export function rejoinWhileWaiting(seed: number): void {
   const prefix = queuePrefix(queueName(1));
   const join = (lease: LeaseId): Candidate => {
     const { result } = mustSucceed(sim, leader, command(joinCommand(prefix, lease, Buffer.from(`${lease}`))));
-    if (result?.type !== 'outcome' || !result.outcome.ok || result.outcome.result.type !== 'txn')
+    if (result?.type !== 'outcome' || !result.outcome.ok || result.outcome.result.type !== 'txn') {
       throw new Violation('V3', 'joining a lock queue failed');
+    }
     return parseJoinResult(prefix, lease, result.outcome.result, result.outcome.revision).candidate;
   };
   const leave = ({ key, createRevision }: Candidate): void => {
@@ -209,12 +218,14 @@ export function rejoinWhileWaiting(seed: number): void {
       atMs: sim.nowMs,
     });
   }
-  if (waitResult?.type !== 'gone')
+  if (waitResult?.type !== 'gone') {
     throw new Violation('F3', `the wait for a key that is deleted ends ${waitResult?.type}`);
+  }
   const getNewResult = waitAt(sim, cutOff, rejoined);
   sim.run(1_000);
-  if (getNewResult()?.type !== 'first')
+  if (getNewResult()?.type !== 'first') {
     throw new Violation('V3', `the only candidate of a queue is ${getNewResult()?.type}`);
+  }
 }
 
 /** Starts a wait on the member. The returned function gives its result, once there is one. */

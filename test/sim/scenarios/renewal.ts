@@ -35,8 +35,9 @@ class Cluster {
   }
 
   write(command: Command): void {
-    if (callAndWait(this.sim, this.follower, { type: 'command', command, serverId: false }).outcome !== 'ok')
+    if (callAndWait(this.sim, this.follower, { type: 'command', command, serverId: false }).outcome !== 'ok') {
       throw new Violation('V3', `a ${command.type} fails in a healthy cluster`);
+    }
     this.sim.run(50);
   }
 
@@ -59,8 +60,9 @@ class Cluster {
       if (late.length > 0) throw new Violation('L19', `${member.name} does not renew lease ${late.join(', ')} in time`);
       sim.run(ttlMs / 3 - renewalMsMax);
     }
-    if (this.leader.node?.machine.isBetweenEntries !== false)
+    if (this.leader.node?.machine.isBetweenEntries !== false) {
       throw new Error('invalid scenario: the long command has ended');
+    }
   }
 
   hasLease(id: bigint): boolean {
@@ -101,8 +103,9 @@ export function renewedBehindCheckpoint(seed: number): void {
   cluster.slowDown('all', 8_000);
   cluster.send(bulkDelete);
   sim.run(500);
-  if (leader.node?.raft.commit !== before + 2 || cluster.hasCheckpoint(1n))
+  if (leader.node?.raft.commit !== before + 2 || cluster.hasCheckpoint(1n)) {
     throw new Error('invalid scenario: no checkpoint waits behind the delete');
+  }
   cluster.keepRenewing([1n]);
   sim.run(2 * ttlMs);
 }
@@ -124,11 +127,13 @@ export function followerAppliesFirst(seed: number): void {
     cluster.send(txn([], [txn([], [put('replaced', 'w')])])),
     cluster.send({ type: 'grant', id: 4n, ttlMs }),
   ];
-  if (!sim.runUntil(() => writes.every(({ outcome }) => outcome === 'ok'), 1_000))
+  if (!sim.runUntil(() => writes.every(({ outcome }) => outcome === 'ok'), 1_000)) {
     throw new Error('invalid scenario: the follower has not applied the writes');
+  }
   const renewals = [1n, 2n, 3n, 4n].map((id) => sim.clients.call(0, leader, renewal(id), 7_000));
-  if (!sim.runUntil(() => renewals.every(({ result }) => result?.type === 'lease'), 3_000))
+  if (!sim.runUntil(() => renewals.every(({ result }) => result?.type === 'lease'), 3_000)) {
     throw new Violation('V3', 'a renewal that waited for an entry gets no response');
+  }
 }
 
 /** A client keeps three long transactions in flight. An abandoned lease waits only for those, and a renewed one survives. */
@@ -150,12 +155,14 @@ export function abandonedUnderLoad(seed: number): void {
     sim.run(10);
     for (const { sentMs } of writes) slowestMs = Math.max(slowestMs, sim.nowMs - sentMs);
     writes = writes.map((write) => (write.outcome === 'open' ? write : cluster.send(rewrite)));
-    if (sim.nowMs > deadlineMs + slowestMs + 100)
+    if (sim.nowMs > deadlineMs + slowestMs + 100) {
       throw new Violation('L4', `a lease is ${sim.nowMs - deadlineMs} ms late, but no write took over ${slowestMs} ms`);
+    }
   }
   if (slowestMs < 500) throw new Error('invalid scenario: the transactions are short');
-  if (!isAlive(callAndWait(sim, follower, renewal(2n))))
+  if (!isAlive(callAndWait(sim, follower, renewal(2n)))) {
     throw new Violation('L12', 'a renewed lease expires under load');
+  }
 }
 
 /**
@@ -178,8 +185,9 @@ export function renewalOutwaitsTtl(seed: number): void {
   sim.runUntil(() => first.outcome !== 'open', 3 * ttlMs);
   if (sim.nowMs - first.sentMs < 1.5 * ttlMs) throw new Error('invalid scenario: the renewal does not wait');
   sim.run(ttlMs / 2);
-  if (!isAlive(first) || !isAlive(callAndWait(sim, member, renewal(1n))))
+  if (!isAlive(first) || !isAlive(callAndWait(sim, member, renewal(1n)))) {
     throw new Violation('L12', `a lease expires because its renewal through ${member.name} had to wait`);
+  }
   if (!sim.runUntil(() => !cluster.hasLease(1n), ttlMs + 100)) throw new Violation('L4', 'the lease no longer expires');
 }
 
@@ -191,8 +199,9 @@ export function renewedAfterEachCheckpoint(seed: number): void {
   const cluster = new Cluster(seed);
   const { sim, leader } = cluster;
   const waitForCheckpoint = (exists: boolean): void => {
-    if (!sim.runUntil(() => cluster.hasCheckpoint(1n) === exists, ttlMs))
+    if (!sim.runUntil(() => cluster.hasCheckpoint(1n) === exists, ttlMs)) {
       throw new Error(`invalid scenario: no ${exists ? 'checkpoint' : 'clear'}`);
+    }
   };
   const renew = (): void => {
     if (!isAlive(callAndWait(sim, leader, renewal(1n)))) throw new Violation('L1', 'a renewal within the TTL fails');

@@ -15,8 +15,9 @@ export function startWithLeader(
   noise: Partial<Noise> = {},
 ): { sim: Simulation; leader: SimMember } {
   const sim = createFaultFreeSim(BigInt(seed), members, noise);
-  if (!sim.runUntil(() => sim.leader?.node?.raft.ownTermCommitted === true, 10_000))
+  if (!sim.runUntil(() => sim.leader?.node?.raft.ownTermCommitted === true, 10_000)) {
     throw new Violation('V1', 'no leader in a healthy cluster');
+  }
   return { sim, leader: sim.leader as SimMember };
 }
 

@@ -21,8 +21,9 @@ export function powerFailsDuringWrites(seed: number): void {
   const { sim, leader } = startWithLeader(seed);
   const follower = sim.members.find((each) => each !== leader) as SimMember;
   for (let n = 0; n < 30; n++) {
-    if (callAndWait(sim, follower, put(`synced${n}`)).outcome !== 'ok')
+    if (callAndWait(sim, follower, put(`synced${n}`)).outcome !== 'ok') {
       throw new Violation('V1', 'a put through a restarted member fails');
+    }
     follower.diskStalledUntilMs = sim.nowMs + 50;
     callAndWait(sim, leader, put(`torn${n}`));
     follower.crash();

@@ -15,8 +15,9 @@ export function generateDegradedFaults(prng: Prng, members: number, faultsMs: nu
   const faults: Fault[] = [];
   for (let startMs = firstEpisodeMs; startMs < faultsMs; startMs += episodeMs) {
     const member = prng.below(members);
-    if (prng.chance(0.5))
+    if (prng.chance(0.5)) {
       faults.push({ atMs: startMs, kind: 'transfer', target: { role: 'leader' }, forMs: 0, params: { to: member } });
+    }
     const atMs = startMs + prng.between(500, 2_000);
     const forMs = prng.chance(0.7) ? faultMsMax : prng.between(300, 4_000);
     for (const effect of generateEffects(prng, member, members, forMs)) faults.push({ ...effect, atMs, forMs });

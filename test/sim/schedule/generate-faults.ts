@@ -25,7 +25,7 @@ export function generateFaults(prng: Prng, profile: Profile, members: number): F
   const faults: Fault[] = [];
   // An old release can run only until the first membership change, so schedule it early.
   if (kinds.includes('oldRelease')) faults.push(generateFault(prng, 'oldRelease', 100, 4 * durationMs, members));
-  for (let atMs = 500; atMs < profile.faultsMs; atMs += prng.between(1, 2 * everyMs - 1))
+  for (let atMs = 500; atMs < profile.faultsMs; atMs += prng.between(1, 2 * everyMs - 1)) {
     faults.push(
       generateFault(
         prng,
@@ -35,6 +35,7 @@ export function generateFaults(prng: Prng, profile: Profile, members: number): F
         members,
       ),
     );
+  }
   return faults;
 }
 
@@ -42,8 +43,9 @@ export function generateFaults(prng: Prng, profile: Profile, members: number): F
 export function generateAuthChanges(prng: Prng, { authChangeEveryMs, faultsMs }: Profile, members: number): Fault[] {
   const changes: Fault[] = [];
   if (authChangeEveryMs === undefined) return changes;
-  for (let atMs = 500; atMs < faultsMs; atMs += prng.between(1, 2 * authChangeEveryMs))
+  for (let atMs = 500; atMs < faultsMs; atMs += prng.between(1, 2 * authChangeEveryMs)) {
     changes.push(generateFault(prng, 'authChange', atMs, 1, members));
+  }
   return changes;
 }
 
@@ -61,8 +63,9 @@ export function generateBumps(prng: Prng, { bumpEveryMs, faultsMs }: Profile, me
     params: { revision },
   });
   const bumps = [bump(1, 'all', prng.pick([2 ** 31 - 50, 2 ** 32 - 50, startUnixUs, startUnixUs]))];
-  for (let atMs = bumpEveryMs; atMs < faultsMs; atMs += prng.between(1, 2 * bumpEveryMs))
+  for (let atMs = bumpEveryMs; atMs < faultsMs; atMs += prng.between(1, 2 * bumpEveryMs)) {
     bumps.push(bump(atMs, generateTarget(prng, 'bump', members), startUnixUs + atMs * 1_000));
+  }
   return bumps;
 }
 

@@ -57,8 +57,9 @@ function generateBranch(prng: Prng, first: number, depth: number): TxnPart[] {
     generatePart(prng, (first + i) % keyCount),
   );
   // A branch has at most one nested txn, so that no other operation shares its keys.
-  if (depth < depthMax && prng.chance(0.2))
+  if (depth < depthMax && prng.chance(0.2)) {
     parts.splice(prng.between(0, parts.length), 0, generateTxnAt(prng, first + keysPerBranch, depth + 1));
+  }
   return parts;
 }
 

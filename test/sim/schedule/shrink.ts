@@ -92,13 +92,15 @@ class Shrinker {
   }
 
   #removeKinds(): void {
-    for (const kind of new Set(this.best.faults.map((fault) => fault.kind)))
+    for (const kind of new Set(this.best.faults.map((fault) => fault.kind))) {
       this.#tryChange({ faults: this.best.faults.filter((fault) => fault.kind !== kind) });
+    }
   }
 
   #removeClients(): void {
-    for (const client of new Set(this.best.ops.map((op) => op.client)))
+    for (const client of new Set(this.best.ops.map((op) => op.client))) {
       this.#tryChange({ ops: this.best.ops.filter((op) => op.client !== client) });
+    }
   }
 
   /** Delta debugging (ddmin): removes ever smaller parts of the list while the schedule still fails. */
@@ -146,8 +148,9 @@ class Shrinker {
 
   #removeNoise(): void {
     for (const key of Object.keys(minimalNoise) as (keyof Noise)[]) {
-      if (this.best.noise[key] !== minimalNoise[key])
+      if (this.best.noise[key] !== minimalNoise[key]) {
         this.#tryChange({ noise: { ...this.best.noise, [key]: minimalNoise[key] } });
+      }
     }
   }
 }

@@ -88,8 +88,9 @@ export class AuthModel {
         for (const { roles } of this.#users.values()) roles.delete(role);
         return done;
       case 'grantPermission':
-        if (target[0] === '' || (target[1] !== '' && target[1] !== '\0' && target[1] <= target[0]))
+        if (target[0] === '' || (target[1] !== '' && target[1] !== '\0' && target[1] <= target[0])) {
           return 'badAuthChange';
+        }
         if (permissions === undefined) return 'roleNotFound';
         permissions.set(String(target), { target, access });
         return done;
@@ -125,8 +126,9 @@ function accessedRanges(
       writes: inner.flatMap(({ writes }) => writes),
     };
   }
-  if (command.type !== 'put' && command.type !== 'deleteRange' && command.type !== 'range')
+  if (command.type !== 'put' && command.type !== 'deleteRange' && command.type !== 'range') {
     return { reads: [], writes: [] };
+  }
   const own: KeyRange = [text(command.key), command.type === 'put' ? '' : text(command.rangeEnd)];
   if (command.type === 'range') return { reads: [own], writes: [] };
   const reads = command.prevKv ? [own] : [];

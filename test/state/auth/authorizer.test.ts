@@ -41,13 +41,16 @@ describe('Authorizer', () => {
     fixture.as(internalCaller, put('k', 'v', { lease: 5n }));
     const others = [put('k', ''), del('k'), range('k'), range('a', '\0'), del('a', '', true)];
     const ops: readonly TxnOp[] = [...others, put('a', '', { prevKv: true }), put('a', '', { lease: 5n })];
-    for (const op of ops)
-      for (const command of [txn([], [op]), txn([], [], [txn([], [txn([], [], [op])])])])
+    for (const op of ops) {
+      for (const command of [txn([], [op]), txn([], [], [txn([], [txn([], [], [op])])])]) {
         expect(fixture.by('ann', command), `${op.type} in a txn`).toMatchObject({ reason: 'permissionDenied' });
+      }
+    }
     expect(fixture.by('ann', txn([], [txn([], [put('a', 'v')])]))).toMatchObject({ ok: true });
     fixture.as(internalCaller, { type: 'alarm', action: 'activate', member: 1n, kind: 'noSpace' });
-    for (const command of [del('k'), put('k', 'v'), authChange('disable'), { type: 'revoke', id: 5n } as const])
+    for (const command of [del('k'), put('k', 'v'), authChange('disable'), { type: 'revoke', id: 5n } as const]) {
       expect(fixture.by('ann', command)).toMatchObject({ reason: 'permissionDenied' });
+    }
   });
 
   it('rejects stale credentials, and allows only internal commands without a caller', () => {

@@ -75,8 +75,9 @@ export function runAuthModel(seed: number): { readonly allowed: number; readonly
     const actual = isRead
       ? authorizer.checkRead(caller, request)
       : runToCompletion(authorizer.checkCommand(caller, request));
-    if (actual !== expected)
+    if (actual !== expected) {
       fail('A1', `seed ${seed}: ${request.type} of ${caller?.user}: ${actual}, must be ${expected}: ${show(request)}`);
+    }
     if (actual === undefined) allowed++;
     else denied++;
   };
@@ -101,14 +102,16 @@ export function checkLeaseCacheInvalidation(): void {
       'root',
       authChange('grantPermission', { role, key: bytes(key), rangeEnd: bytes(`${key}~`), access: 'readWrite' }),
     );
-  for (const [role, key] of ['ann a', 'bob a', 'bob b'].map((words) => words.split(' ') as [string, string]))
+  for (const [role, key] of ['ann a', 'bob a', 'bob b'].map((words) => words.split(' ') as [string, string])) {
     grant(role, key);
+  }
   const expectOutcome = (outcome: Outcome, shouldSucceed: boolean, label: string): void => {
     if (outcome.ok !== shouldSucceed) fail('A1', `${label}: ${show(outcome)}`);
   };
   expectOutcome(fixture.by('ann', { type: 'grant', id: 1n, ttlMs: 60_000 }), true, 'ann grants a lease');
-  for (let i = 0; i < 200; i++)
+  for (let i = 0; i < 200; i++) {
     expectOutcome(fixture.by('ann', put(`a${i}`, '', { lease: 1n })), true, 'ann attaches her own key');
+  }
   expectOutcome(fixture.by('bob', put('b', '', { lease: 1n })), true, 'bob, who may write all its keys, attaches his');
   expectOutcome(fixture.by('ann', put('a', '', { lease: 1n })), false, 'ann attaches a key after bob did');
   expectOutcome(fixture.by('ann', { type: 'revoke', id: 1n }), false, 'ann revokes the lease');

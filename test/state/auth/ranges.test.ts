@@ -30,8 +30,9 @@ describe('ranges', () => {
         const [key, end] = [randomKey(prng), randomEnd(prng)];
         const results = [containsInterval(union, toInterval(key, end)), isWithin([key, end], permissions)];
         const expected = plain.containsRange(keys, key, end);
-        if (results.some((each) => each !== expected))
+        if (results.some((each) => each !== expected)) {
           throw new Error(`${results}, must be ${expected}: ${JSON.stringify({ permissions, key, end })}`);
+        }
       }
     }
   });

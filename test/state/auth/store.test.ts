@@ -67,10 +67,11 @@ describe('an auth change', () => {
 
   it('cannot remove the root user or role while authentication is enabled', () => {
     const fixed = ['deleteUser', 'revokeRole', 'deleteRole'] as const;
-    for (const action of fixed)
+    for (const action of fixed) {
       expect(users.apply(authChange(action, { user: 'root', role: 'root' }))).toMatchObject({
         reason: 'badAuthChange',
       });
+    }
     users.apply(authChange('disable'));
     expect(users.apply(authChange('deleteRole', { role: 'r' }))).toMatchObject({ touched: 1 });
     expect(users.user('ann')?.roles).toEqual([]);

@@ -141,8 +141,9 @@ describe('waiting', () => {
     let woken = 0;
     const waiter = new QueueWaiter(hub, second.candidate, () => woken++);
     waiter.check(replica.machine);
-    for (const { candidate } of [first, second])
+    for (const { candidate } of [first, second]) {
       expect(txn(proclaimCommand(candidate.key, candidate.createRevision, bytes('v'), 0n)).succeeded).toBe(true);
+    }
     expect(woken).toBe(0);
   });
 

@@ -187,16 +187,18 @@ export function randomCommand(prng: Prng, machine: StateMachine, term: number): 
   const raised = machine.alarms.list();
   if (raised.length > 0 && prng.chance(0.1)) return { type: 'alarm', action: 'deactivate', ...prng.pick(raised) };
   const frozenMs = machine.scalars.get('frozenMs');
-  if (frozenMs > 0 && prng.chance(0.2))
+  if (frozenMs > 0 && prng.chance(0.2)) {
     return { type: 'frozen', beforeMs: frozenMs - prng.below(2), leftMs: prng.pick([0, 1, frozenMs]) };
+  }
   const decidedIn = prng.chance(0.9) ? term : Math.max(0, term - 1);
   const roll = prng.unit();
-  if (roll < 0.14)
+  if (roll < 0.14) {
     return {
       type: 'grant',
       id: prng.chance(0.02) ? 0n : prng.pick(LEASES),
       ttlMs: prng.pick([1, 2_000, 60_000, 9e12, 9e12 + 1, 0]),
     };
+  }
   if (roll < 0.2) return { type: 'revoke', id: prng.pick(LEASES) };
   if (roll < 0.5) return randomPut(prng);
   if (roll < 0.6) return del(...randomInterval(prng), prng.chance(0.5));
@@ -257,14 +259,17 @@ export function* randomLog(
   for (let i = 0; i < length; i++) {
     const index = machine.appliedIndex + 1;
     let entry: Entry;
-    if (i === 0 || prng.chance(0.05)) entry = { index, term: ++term, kind: 'empty', payload: new Uint8Array(0) };
-    else if (prng.chance(0.02)) entry = { index, term, kind: 'configuration', payload: prng.pick(memberLists) };
-    else
+    if (i === 0 || prng.chance(0.05)) {
+      entry = { index, term: ++term, kind: 'empty', payload: new Uint8Array(0) };
+    } else if (prng.chance(0.02)) {
+      entry = { index, term, kind: 'configuration', payload: prng.pick(memberLists) };
+    } else {
       entry = makeEntry(
         index,
         term,
         Array.from({ length: prng.below(4) }, () => randomCommand(prng, machine, term)),
       );
+    }
     yield { entry, applied: machine.apply(entry) };
   }
 }

@@ -11,8 +11,9 @@ export function readEvents(machine: StateMachine, revision: number): ModelEvent[
     const now = modelValue(event.kv);
     expect(event.key).toBe(now.key);
     expect(now.mod).toBe(revision);
-    if (event.type === 'delete')
+    if (event.type === 'delete') {
       expect(now).toEqual({ key: now.key, value: '', create: 0, mod: revision, version: 0, lease: 0n });
+    }
     return {
       type: event.type,
       key: now.key,

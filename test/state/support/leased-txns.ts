@@ -18,7 +18,8 @@ export function checkTxnLeases(seed: number): void {
     if (entry.kind === 'configuration') model.applyMembership(decodeMembership(entry.payload));
     for (const { command } of applied) model.apply(command, entry.term);
     const expected = [...model.leases.keys()].sort((a, b) => (a < b ? -1 : 1));
-    if (!isEqual(machine.leases(), expected))
+    if (!isEqual(machine.leases(), expected)) {
       fail('L18', `entry ${entry.index}: leases ${show(machine.leases())}, must be ${show(expected)}`);
+    }
   }
 }

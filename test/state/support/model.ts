@@ -197,9 +197,11 @@ export class Model {
         const offered = new Map(command.leases?.map(({ id, ttlMs }) => [id, ttlMs]));
         const reason = this.#validate(plan, offered);
         if (reason !== undefined) return reason;
-        for (const op of plan)
-          if (op.type === 'put' && offered.has(op.lease) && !this.leases.has(op.lease))
+        for (const op of plan) {
+          if (op.type === 'put' && offered.has(op.lease) && !this.leases.has(op.lease)) {
             this.#grantInTxn(op.lease, offered.get(op.lease) as number);
+          }
+        }
         return this.#txn(command, before);
       }
       case 'expire':
@@ -255,8 +257,9 @@ export class Model {
       }
       case 'frozen': {
         const { beforeMs, leftMs } = command;
-        if (this.frozenMs === 0 || this.frozenMs !== beforeMs || leftMs >= beforeMs)
+        if (this.frozenMs === 0 || this.frozenMs !== beforeMs || leftMs >= beforeMs) {
           return { type: 'done', touched: 0 };
+        }
         this.frozenMs = leftMs;
         return { type: 'done', touched: 1 };
       }
@@ -293,9 +296,11 @@ export class Model {
     const { sweepAt, compacted } = this;
     if (sweepAt === undefined || !precedes(sweepAt, to)) return 0;
     this.sweepAt = undefined;
-    for (const [revision, events] of [...this.events].reverse())
-      for (let sub = events.length - 1; sub >= 0 && revision <= compacted; sub--)
+    for (const [revision, events] of [...this.events].reverse()) {
+      for (let sub = events.length - 1; sub >= 0 && revision <= compacted; sub--) {
         if (!precedes({ revision, sub }, to)) this.sweepAt = { revision, sub };
+      }
+    }
     const end = this.sweepAt ?? { revision: compacted + 1, sub: 0 };
     const kept = this.versions.filter(({ key, position, isTombstone }) => {
       if (position.revision >= compacted || !precedes(position, end)) return true;
@@ -331,8 +336,9 @@ export class Model {
 
   /** Removes the txn-granted leases that lost their last key in this command. */
   #removeEmptied(): void {
-    for (const id of this.#detached)
+    for (const id of this.#detached) {
       if (this.leases.get(id)?.isKeyBound === true && this.keysOf(id).length === 0) this.txnLeases.emptied.push(id);
+    }
     for (const id of this.txnLeases.emptied) this.leases.delete(id);
     this.#detached.clear();
   }
@@ -436,8 +442,9 @@ export class Model {
         (maxCreateRevision === 0 || create <= maxCreateRevision),
     );
     // Without a sort order or filters, etcd fetches only limit + 1 keys.
-    if (range.limit > 0 && range.sortOrder === 'none' && bounds.every((bound) => bound === 0))
+    if (range.limit > 0 && range.sortOrder === 'none' && bounds.every((bound) => bound === 0)) {
       kvs = kvs.slice(0, range.limit + 1);
+    }
     const target = range.sortTarget;
     const isDescending = range.sortOrder === 'descend';
     const order = (a: ModelValue, b: ModelValue) => (a[target] < b[target] ? -1 : a[target] > b[target] ? 1 : 0);

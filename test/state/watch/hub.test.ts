@@ -375,8 +375,9 @@ test('W1–W4, W7, W9, W12: agrees with a naive model under slow readers, cancel
         .map(({ revision, type, key }) => `${revision} ${type} ${key}`);
     };
     const take = (reader: Reader, events: readonly EventView[]): void => {
-      for (const { type, kv } of events)
+      for (const { type, kv } of events) {
         reader.got.push(`${kv.modRevision} ${type} ${Buffer.from(kv.key).toString('latin1')}`);
+      }
     };
     const key = (): string => prng.pick(['a', 'a1', 'b', 'b\0', 'c']);
     const append = (to: TestHistory): void => {

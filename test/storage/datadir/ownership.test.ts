@@ -40,11 +40,12 @@ test('writes wait for a pending check', async () => {
   const nowMs = performance.now() + 5_000;
   vi.spyOn(performance, 'now').mockReturnValue(nowMs);
   const events: string[] = [];
-  for (const description of ['log', 'backend'])
+  for (const description of ['log', 'backend']) {
     ownership.ifOwned(
       () => events.push(`${description} written`),
       () => events.push(`${description} rejected`),
     );
+  }
   await ownership.settled();
   expect(events).toEqual(['log rejected', 'backend rejected']);
   await expect(ownership.assertOwned()).rejects.toThrow('another process has taken /data over');

@@ -189,8 +189,9 @@ describe('MEMBERS', () => {
   });
 
   test('is ignored if it is missing, damaged or in a newer format', async () => {
-    for (const [description, bytes] of corruptions(formatMembers(known)))
+    for (const [description, bytes] of corruptions(formatMembers(known))) {
       expect(parseMembers(bytes), description).toBeUndefined();
+    }
     const lines: [string, string][] = [
       ['number', '1'],
       ['voter', '0000000000000001 http://a:1 n1'],

@@ -87,8 +87,9 @@ export class CrashingCalls {
       const { size } = fs.fstatSync(fd);
       const end = Math.min(size, undo.position + undo.before.length);
       for (let page = undo.position - (undo.position % pageBytes); page < end; page += pageBytes) {
-        if (prng.chance(chance / 2))
+        if (prng.chance(chance / 2)) {
           fs.writeSync(fd, Buffer.alloc(Math.min(pageBytes, size - page), 'lost'), 0, null, page);
+        }
       }
       fs.closeSync(fd);
     }

@@ -131,8 +131,9 @@ function normalize(value: unknown): unknown {
   if (value instanceof Uint8Array) return `bytes ${Buffer.from(value).toString('hex')}`;
   if (typeof value === 'bigint') return `${value}n`;
   if (Array.isArray(value)) return value.map(normalize);
-  if (typeof value === 'object' && value !== null)
+  if (typeof value === 'object' && value !== null) {
     return Object.fromEntries(Object.entries(value).map(([name, inner]) => [name, normalize(inner)]));
+  }
   return value;
 }
 
@@ -225,16 +226,18 @@ describe('decodeCommand', () => {
   it('never throws on truncation, bit flips or trailing bytes', () => {
     for (const [, command] of goldens) {
       const good = Buffer.from(encodeCommand({ origin, command }));
-      for (let length = 0; length < good.length; length++)
+      for (let length = 0; length < good.length; length++) {
         expect(decodeCommand(good.subarray(0, length))).toBeInstanceOf(Error);
+      }
       expect(decodeCommand(Buffer.concat([good, Buffer.alloc(1)]))).toBeInstanceOf(Error);
       for (let bit = 0; bit < good.length * 8; bit++) {
         const bad = Buffer.from(good);
         bad[bit >> 3] = (bad[bit >> 3] as number) ^ (1 << (bit & 7));
         const decoded = decodeCommand(bad);
         // Anything that still decodes must also round-trip.
-        if (!(decoded instanceof Error))
+        if (!(decoded instanceof Error)) {
           expect(normalize(decodeCommand(encodeCommand(decoded)))).toEqual(normalize(decoded));
+        }
       }
     }
   });
@@ -302,25 +305,27 @@ describe('the bytes', () => {
   it('match those of release 0.2.0 at every size boundary of msgpack', () => {
     const commands: Command[] = [];
     const numbers = [0, 127, 128, 255, 256, 65_535, 65_536, 2 ** 32 - 1, 2 ** 32, Number.MAX_SAFE_INTEGER];
-    for (const number of [...numbers, ...numbers.map((one) => -one), -32, -33, -129, -32_769, -(2 ** 31) - 1])
+    for (const number of [...numbers, ...numbers.map((one) => -one), -32, -33, -129, -32_769, -(2 ** 31) - 1]) {
       commands.push({ type: 'compact', revision: number }, put('k', 'v', { lease: BigInt(number) }));
+    }
     for (const length of [0, 1, 15, 16, 31, 32, 255, 256, 65_535, 65_536, 200_000]) {
       const clientUrls = ['x', 'ü', '\ud800', '\u{1f600}'].map((unit) => unit.repeat(length));
       commands.push(put('k', 'v'.repeat(length)), { type: 'publish', member: 2n ** 63n, name: '', clientUrls });
     }
-    for (const length of [7, 8, 32_767, 32_768])
+    for (const length of [7, 8, 32_767, 32_768]) {
       commands.push({
         type: 'expire',
         term: 1,
         leases: Array.from({ length }, (_, i) => ({ id: BigInt(i), stamp: i })),
       });
+    }
     const encoded = commands.map((command) => encodeCommand({ origin: { member: 1n, boot: 1, seq: 1 }, command }));
     expect(crc32(Buffer.concat(encoded))).toBe(1_124_591_213);
   });
 });
 
 it('consecutive keys share a view only if they are equal', () => {
-  for (let length = 1; length < 20; length++)
+  for (let length = 1; length < 20; length++) {
     for (let at = 0; at <= length; at++) {
       const key = 'k'.repeat(length);
       const other = `${key.slice(0, at)}x${key.slice(at + 1)}`;
@@ -329,4 +334,5 @@ it('consecutive keys share a view only if they are equal', () => {
       expect(keys.map(String)).toEqual([key, key, other, key]);
       expect(keys[1]).toBe(keys[0]);
     }
+  }
 });

@@ -76,8 +76,9 @@ describe('a loaded state', () => {
   function loadInShortSteps(writer: StateMachine, run?: number): StateMachine {
     const steps = loadStateInSteps(takePackedRecords(writer), 99, run);
     let step = steps.next();
-    for (; step.done !== true; step = steps.next())
+    for (; step.done !== true; step = steps.next()) {
       if (!(step.value > 0 && step.value <= snapshotStepsPerTurnMax)) throw new Error(`a step of ${step.value}`);
+    }
     return step.value as StateMachine;
   }
 
@@ -153,13 +154,14 @@ describe('a loaded state', () => {
       fc.nat(30),
       (all, run, at, swept) => {
         const driver = new MachineDriver(new StateMachine());
-        for (const [keys, puts] of all)
+        for (const [keys, puts] of all) {
           driver.do(
             txn(
               [],
               keys.map((each) => (puts ? put(each, '') : del(each))),
             ),
           );
+        }
         driver.do({ type: 'compact', revision: at });
         const to = swept === 0 ? undefined : driver.machine.compaction.next(swept, 2 ** 20);
         if (to !== undefined) driver.do({ type: 'sweep', ...to });

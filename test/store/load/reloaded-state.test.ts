@@ -76,8 +76,9 @@ test('K6: a sweep moves loaded versions', () => {
     driver.entry({ type: 'compact', revision: 110 }, { type: 'sweep', revision: 111, sub: 0 });
   }
   expect(newest() === block, 'is in its first block').toBe(false);
-  for (const command of [put(keyOf(40), 'new', { prevKv: true }), del('0', '1', true)])
+  for (const command of [put(keyOf(40), 'new', { prevKv: true }), del('0', '1', true)]) {
     expect(loaded.do(command)).toEqual(writer.do(command));
+  }
   expect(loaded.machine.digest()).toBe(writer.machine.digest());
 });
 

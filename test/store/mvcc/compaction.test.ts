@@ -277,8 +277,9 @@ describe('the state', () => {
     for (const _swept of [false, true]) {
       expect(runToCompletion(machine.hashKv(5))).toEqual({ ...at5, compactRevision: 4 });
       expect(runToCompletion(machine.hashKv(0))).toEqual({ ...at7, compactRevision: 4 });
-      for (const revision of [1, 3])
+      for (const revision of [1, 3]) {
         expect(runToCompletion(machine.hashKv(revision))).toMatchObject({ reason: 'compacted' });
+      }
       // The compacted revision itself can still be hashed.
       expect(runToCompletion(machine.hashKv(4))).toEqual({ ...at4, compactRevision: 4 });
       sweepAll();

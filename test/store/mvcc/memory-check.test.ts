@@ -55,8 +55,9 @@ test('D6: detects a flipped bit in an idle value and in the digest sum of the al
   expect(runCheck(machine)).toBe(true);
   const newest = machine.history.revision;
   let version: KeyVersion | undefined;
-  for (let revision = newest; version === undefined; revision--)
+  for (let revision = newest; version === undefined; revision--) {
     version = [...machine.history.versionsAt(revision)].find((change) => change.version > 0);
+  }
   const { valueBytes } = version;
   valueBytes[0] = (valueBytes[0] as number) ^ 1;
   expect(runCheck(machine)).toBe(false);

@@ -24,8 +24,9 @@ test('a limited range is a prefix of the unlimited one for every sort order', ()
         for (const limit of [1, 2, 15, 16, 17, names.length, names.length + 1]) {
           const some = read({ ...options, limit });
           // Without a sort order or filter, etcd sorts only limit + 1 keys.
-          if (sortOrder !== 'none' || maxCreateRevision !== 0)
+          if (sortOrder !== 'none' || maxCreateRevision !== 0) {
             expect(some.kvs.map(({ key }) => text(key))).toEqual(names.slice(0, limit));
+          }
           expect([some.more, some.count]).toEqual([names.length > limit, all.count]);
         }
       }

@@ -78,8 +78,9 @@ describe('records', () => {
     expect(batch?.ops.length).toBe(2);
     const again = loadState(backend.records());
     expect(again instanceof BackendCorruption ? again.message : again.digest()).toBe(machine.digest());
-    for (let at = 1; at < legacy.length; at++)
+    for (let at = 1; at < legacy.length; at++) {
       expect(findCorruption(legacy.toSpliced(at, 1)), `${at}`).toContain('digest');
+    }
   });
 
   it('store all active alarms in one record, which is empty once they are disarmed', () => {
@@ -280,10 +281,11 @@ describe('corruption', () => {
     records.forEach((record, at) => {
       expect(findCorruption(records.toSpliced(at, 1))).toMatch(/digest|meta record is missing/);
       expect(findCorruption(records.toSpliced(at, 0, record))).toContain('out of order');
-      if (at > 0)
+      if (at > 0) {
         expect(findCorruption(records.toSpliced(at - 1, 2, record, records[at - 1] as BackendRecord))).toContain(
           'out of order',
         );
+      }
     });
     expect(findCorruption([])).toContain('missing');
   });
@@ -316,8 +318,9 @@ describe('corruption', () => {
     const far = foreign(`\x01${beyond.toString('latin1')}`, `\0\0\0\x01${one}${'\0'.repeat(8)}`);
     expect(findCorruption([far])).toContain('beyond all slots');
     expect(findCorruption([...records, foreign(`\x03${'\0'.repeat(7)}\x09`, 'x')])).toContain('member record');
-    for (const body of ['\0'.repeat(8), `${'\0'.repeat(8)}\x03`, `${'\0'.repeat(8)}\x01x`])
+    for (const body of ['\0'.repeat(8), `${'\0'.repeat(8)}\x03`, `${'\0'.repeat(8)}\x01x`]) {
       expect(findCorruption([...records, foreign('\x04', body)])).toContain('alarm record');
+    }
     expect(findCorruption([...records, foreign('\x03\xff', 'x')])).toContain('member record');
   });
 });

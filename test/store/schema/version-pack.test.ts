@@ -61,8 +61,9 @@ test('S2: every bit flip and truncation of a pack is reported as corruption', { 
   for (let bit = 0; bit < 8 * bytes.length; bit++) {
     const changed = Buffer.from(bytes);
     changed[bit >>> 3]! ^= 1 << (bit & 7);
-    for (const wrong of [changed, bytes.subarray(0, bit >>> 3)])
+    for (const wrong of [changed, bytes.subarray(0, bit >>> 3)]) {
       expect(load(meta, ...parsePacks(wrong))).toMatch(/digest of the records|out of order/);
+    }
   }
 });
 
@@ -75,8 +76,9 @@ test('S2: out-of-order versions are detected within packs, between packs and nex
     return items.every((item) => part.add(item));
   };
   expect([load(meta, a, pack(b), c), partLoaderAccepts([a, pack(b), c])]).toEqual([digest, true]);
-  for (const items of [[pack(a, c, b)], [pack(a, c), pack(b)], [b, pack(a, c)], [pack(a, c), b], [pack(a, a)]])
+  for (const items of [[pack(a, c, b)], [pack(a, c), pack(b)], [b, pack(a, c)], [pack(a, c), b], [pack(a, a)]]) {
     expect([load(meta, ...items), partLoaderAccepts(items)]).toEqual([expect.stringMatching(/out of order/), false]);
+  }
 });
 
 test('S2: the order check compares all three words of a record key as unsigned', () => {
@@ -93,7 +95,9 @@ test('S2: the order check compares all three words of a record key as unsigned',
   );
   // Every pack ends with the highest key, so only the first two records decide the result.
   const last = versions.pop() as BackendRecord;
-  for (const [i, one] of versions.entries())
-    for (const [j, other] of versions.entries())
+  for (const [i, one] of versions.entries()) {
+    for (const [j, other] of versions.entries()) {
       expect(addPackToSum(parsePacks(encodePack([one, other, last]))[0]!, new RecordSum(), new LastKey())).toBe(i < j);
+    }
+  }
 });

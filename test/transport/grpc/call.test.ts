@@ -17,8 +17,8 @@ test('a stream reset at any point of an RPC causes no error and leaks nothing', 
   const fixture = await Fixture.start();
   const session = connect(`http://127.0.0.1:${fixture.port}`);
   session.on('error', () => {});
-  for (const name of methods)
-    for (const body of bodies)
+  for (const name of methods) {
+    for (const body of bodies) {
       for (const iterations of [0, 1, 4, 20]) {
         const path = `/etcdserverpb.${name}`;
         const stream = session.request({ ':method': 'POST', ':path': path, 'content-type': 'application/grpc' });
@@ -27,6 +27,8 @@ test('a stream reset at any point of an RPC causes no error and leaks nothing', 
         for (let i = 0; i < iterations; i++) await new Promise((resolve) => setImmediate(resolve));
         stream.close(8);
       }
+    }
+  }
   const create = wire.WatchRequest.encode({ createRequest: { key: bytes('k') } });
   const watch = session.request({
     ':method': 'POST',

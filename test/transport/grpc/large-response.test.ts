@@ -13,8 +13,9 @@ beforeEach(async () => {
   // The send budget is far smaller than the large response.
   fixture = await Fixture.start({ accept: { unreadBytesPerConnectionMax: 2 * mebibyte } });
   client = fixture.client();
-  for (let i = 0; i < keyCount; i++)
+  for (let i = 0; i < keyCount; i++) {
     fixture.member.put(`big/${i}`, String.fromCharCode(65 + (i % 26)).repeat(mebibyte));
+  }
   fixture.member.put('small', 'x');
 });
 afterEach(() => fixture.stop());

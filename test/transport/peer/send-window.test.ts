@@ -25,8 +25,9 @@ class SimulatedLink {
       this.#pongs.push({ sentMs: this.#nowMs, arrivalMs: Math.max(this.#freeMs, this.#nowMs) + roundTripMs });
     };
     for (const endMs = this.#nowMs + durationMs; this.#nowMs < endMs; this.#nowMs += 0.25) {
-      while ((this.#pongs[0]?.arrivalMs ?? Number.POSITIVE_INFINITY) <= this.#nowMs)
+      while ((this.#pongs[0]?.arrivalMs ?? Number.POSITIVE_INFINITY) <= this.#nowMs) {
         window.acknowledge(this.#pongs.shift()!.sentMs, this.#nowMs);
+      }
       if (window.freeBytes > 0) {
         const bytes = Math.min(256 * kibibyte, Math.max(4 * kibibyte, window.freeBytes));
         window.recordSent(bytes);

@@ -52,8 +52,9 @@ test('a pack frame must hold complete versions, and is copied out of a shared re
   const { meta, versions } = recordsWithValues([3]);
   const bytes = encodePack(versions);
   for (let end = 1; end < bytes.length; end++) expect(readSnapshotPacks(bytes.subarray(0, end), true)).toBeUndefined();
-  for (const rest of [Buffer.alloc(4), encodePack([meta])])
+  for (const rest of [Buffer.alloc(4), encodePack([meta])]) {
     expect(readSnapshotPacks(Buffer.concat([bytes, rest]), true)).toBeUndefined();
+  }
   const packs = readSnapshotPacks(bytes, false);
   bytes.fill(0);
   expect(packs?.map((pack) => pack.bytes)).toEqual([encodePack(versions)]);

@@ -148,12 +148,13 @@ export function buildConfig(
 /** The names of the case's clients that get an HTTP response. There is no timeout, so silence fails the test. */
 export async function admittedBy(port: number, { admitted, rejected }: AdmissionCase): Promise<string[]> {
   const names: string[] = [];
-  for (const [name, options] of Object.entries({ ...admitted, ...rejected }))
+  for (const [name, options] of Object.entries({ ...admitted, ...rejected })) {
     await new Promise((resolve) => {
       get({ host: '127.0.0.1', port, path: '/version', ca: root.cert, agent: false, ...options }, (response) => {
         names.push(name);
         resolve(response.resume());
       }).on('error', resolve);
     });
+  }
   return names;
 }

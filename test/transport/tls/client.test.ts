@@ -120,8 +120,9 @@ test.each(['TLSv1.2', 'TLSv1.3'] as const)('a rejected client learns the reason 
     [issue('other', intermediate), 'no allowed common name'],
     [issue('app', issue('intermediate', root, { isCa: true })), 'not issued by a trusted CA'],
     [revoked, 'revoked'],
-  ] as const)
+  ] as const) {
     await expect(connect(endpoint, { ca, ...pair })).rejects.toThrow(reason);
+  }
 });
 
 test.each([

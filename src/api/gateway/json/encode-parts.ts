@@ -130,8 +130,9 @@ function* encodeKeyValues(versions: Iterable<KeyVersion>, withValues: boolean): 
     if (hasValue) {
       const value = kv.valueBytes;
       yield `${members.length > 0 ? ',' : ''}"value":"`;
-      for (let offset = 0; offset < value.length; offset += base64ChunkBytes)
+      for (let offset = 0; offset < value.length; offset += base64ChunkBytes) {
         yield value.toString('base64', offset, offset + base64ChunkBytes);
+      }
       yield '"';
     }
     if (lease !== 0n) yield `${members.length > 0 || hasValue ? ',' : ''}"lease":"${lease}"`;

@@ -72,8 +72,9 @@ export class JsonScanner {
       if (this.#reason !== '') return { type: 'bad', reason: this.#reason };
       // A number or literal ends before the current byte, and an object or array ends with it.
       if (this.#state === atEnd) return this.#completeValue(this.#closed ? offset + 1 : offset);
-      if (this.#stack.length === 0 && this.#state === afterValue && byte === quote)
+      if (this.#stack.length === 0 && this.#state === afterValue && byte === quote) {
         return this.#completeValue(offset + 1);
+      }
     }
     return more;
   }

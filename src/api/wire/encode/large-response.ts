@@ -180,11 +180,13 @@ function versionsSize({ versions, withValues }: VersionRefs, from: number, to: n
 export function piecesSize(pieces: readonly Piece[]): number {
   let size = 0;
   for (const piece of pieces) {
-    if (piece instanceof Uint8Array) size += piece.length;
-    else if ('found' in piece) size += versionsSize(piece.found, 0, piece.found.versions.length);
-    else if ('build' in piece)
+    if (piece instanceof Uint8Array) {
+      size += piece.length;
+    } else if ('found' in piece) {
+      size += versionsSize(piece.found, 0, piece.found.versions.length);
+    } else if ('build' in piece) {
       for (let i = 0; i < piece.count; i++) size += lengthFieldSize(buildMessage(piece, i).size);
-    else {
+    } else {
       piece.size = piecesSize(piece.pieces);
       size += lengthFieldSize(piece.size);
     }

@@ -49,8 +49,9 @@ export function putVersion(
   const from = version.block.view;
   offset = copyWords(from, keyStart, keyLength, view, putBytesPrefix(bytes, offset, 1, keyLength));
   offset = putRevisionFields(bytes, offset, fields);
-  if (withValue)
+  if (withValue) {
     offset = copyWords(from, keyStart + keyLength, valueLength, view, putBytesPrefix(bytes, offset, 5, valueLength));
+  }
   return putInt64Field(bytes, offset, 6, fields.leaseHigh, fields.leaseLow);
 }
 

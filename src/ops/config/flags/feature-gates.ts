@@ -51,8 +51,9 @@ export function gateWarnings(source: string, list: readonly string[]): readonly 
   return list.flatMap((part) => {
     const [name = '', value] = part.split('=').map((each) => each.trim());
     const on = value === undefined ? undefined : parseBool(value);
-    if (on === undefined)
+    if (on === undefined) {
       throw new ConfigError('feature-gates', `${JSON.stringify(part)} is not Name=true or Name=false`);
+    }
     const gate = gates.find((each) => each.name === name);
     if (gate === undefined) return [`${source}: ignoring unknown feature gate ${name}`];
     return gate.harmless.includes(on) ? [] : [`${source}: ${part} has no effect: ${gate.text ?? alwaysEnabled}`];

@@ -23,14 +23,16 @@ export function* readLogRecords(
     const kind = file[offset + fragmentHeader.kind] as number;
     const end = offset + fragmentHeader.size + file.readUInt16LE(offset + fragmentHeader.length);
     const isKnown = kind >= kinds.full && kind <= kinds.last;
-    if (!isKnown && checks !== 'nothing' && file.subarray(offset).some((byte) => byte !== 0))
+    if (!isKnown && checks !== 'nothing' && file.subarray(offset).some((byte) => byte !== 0)) {
       throw new Error(`the fragment at byte ${offset} has the unknown type ${kind}`);
+    }
     if (!isKnown || end > file.length) break;
     if (
       checks !== 'nothing' &&
       maskedCrc32c(file, offset + fragmentHeader.kind, end) !== file.readUInt32LE(offset + fragmentHeader.crc)
-    )
+    ) {
       throw new Error(`the checksum at byte ${offset} does not match`);
+    }
     if (kind === kinds.full || kind === kinds.first) fragments = [];
     fragments.push(file.subarray(offset + fragmentHeader.size, end));
     offset = end;
@@ -38,8 +40,9 @@ export function* readLogRecords(
     completeBytes = end;
     yield Buffer.concat(fragments);
   }
-  if (checks === 'everything' && completeBytes < file.length)
+  if (checks === 'everything' && completeBytes < file.length) {
     throw new Error(`the record at byte ${completeBytes} is incomplete`);
+  }
 }
 
 /** A fragment's header never spans two blocks. */

@@ -152,8 +152,9 @@ export class LevelStore {
     const store = asNative(this.#store);
     this.#activeCompactions++;
     try {
-      for (let family = 0; family < familiesMax && this.isOpen; family++)
+      for (let family = 0; family < familiesMax && this.isOpen; family++) {
         await store.compactRange(Uint8Array.of(family), Uint8Array.of(family + 1));
+      }
     } finally {
       await this.#pendingWrite;
       this.#lastWritten = undefined;

@@ -77,8 +77,9 @@ export function hasTableMagic(file: Buffer): boolean {
 
 function checkBlock(file: Buffer, { offset, size }: BlockHandle): string | undefined {
   const end = offset + size;
-  if (end + blockTrailer.size > file.length - tableFooter.size)
+  if (end + blockTrailer.size > file.length - tableFooter.size) {
     return `a block at byte ${offset} reaches beyond the file`;
+  }
   if (file[end + blockTrailer.type] !== 0) return `the block at byte ${offset} has an unsupported type`;
   return maskedCrc32c(file, offset, end + blockTrailer.crc) === file.readUInt32LE(end + blockTrailer.crc)
     ? undefined

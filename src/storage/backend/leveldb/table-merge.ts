@@ -68,8 +68,9 @@ class TableMerger {
     const cursor = new TableCursor(await this.#files.next());
     const first = new BufferView(asBuffer(from));
     let hasEntry = cursor.next();
-    for (; hasEntry && cursor.compare(first, from.length) < 0; hasEntry = cursor.next())
+    for (; hasEntry && cursor.compare(first, from.length) < 0; hasEntry = cursor.next()) {
       if (this.#slice.isOver()) await this.#slice.next();
+    }
     this.#cursors.push(cursor);
     this.#reposition(cursor, hasEntry);
   }

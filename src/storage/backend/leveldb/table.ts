@@ -97,8 +97,9 @@ export class TableCursor {
     const valueLength = this.#varint();
     const from = this.#offset - shared;
     const isInside = from >= 0 && from + length + valueLength <= this.#blockEntriesEnd;
-    if (!isInside || shared > this.keyLength + keyTag.size || length < keyTag.size)
+    if (!isInside || shared > this.keyLength + keyTag.size || length < keyTag.size) {
       throw new MalformedTableError('an entry of the wrong size');
+    }
     if (length > this.key.bytes.length) this.key = new BufferView(Buffer.concat([this.key.bytes], 2 * length));
     copyWords(this.#fileView.view, this.#offset, length - shared, this.key.view, shared);
     this.keyLength = length - keyTag.size;

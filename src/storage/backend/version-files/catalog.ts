@@ -85,8 +85,9 @@ export class SweptList {
   }
 
   add(key: Uint8Array): void {
-    if (this.#length === this.#bytes.length)
+    if (this.#length === this.#bytes.length) {
       this.#bytes = Buffer.concat([this.#bytes], 2 * this.#length + POSITION_BYTES);
+    }
     for (let i = versionHeader.modRevision; i < VERSION_KEY_BYTES; i++) this.#bytes[this.#length++] = key[i] as number;
   }
 }
@@ -130,8 +131,9 @@ export class CatalogReader {
       n !== FILE_RECORD_NUMBER ||
       body.length !== fileBody.size ||
       body.readUInt32BE(fileBody.sweptListCount) !== swept.length
-    )
+    ) {
       throw catalogError(record);
+    }
     this.#swept = [];
     const file = {
       number: readUint64(body, fileBody.number),

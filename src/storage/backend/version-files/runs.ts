@@ -95,8 +95,9 @@ export class RunReader {
   next(shouldSkip?: (keyStart: number) => boolean, countMax?: number): RecordPack | number | undefined {
     if (this.#offset === this.#end && !this.#nextRun()) return undefined;
     const file = this.#file;
-    if (this.#offset + SIZE_BYTES <= this.#end)
+    if (this.#offset + SIZE_BYTES <= this.#end) {
       file.load(this.#offset, Math.min(this.#end, this.#offset + this.#wordAt(this.#offset)));
+    }
     const from = this.#offset - file.start;
     const to = Math.min(this.#end, file.end) - file.start;
     const pack = readPack(file.buffer, from, to, shouldSkip, countMax);

@@ -228,8 +228,9 @@ export class VersionFiles {
           if (run.isFull) await to.write(run);
         }
         liveBytes += file.liveBytes;
-        if (to.file.liveBytes + run.recordBytes !== liveBytes)
+        if (to.file.liveBytes + run.recordBytes !== liveBytes) {
           throw new VersionFileError(`${fileName(file.number)}: it does not match the catalog`);
+        }
       } catch (error) {
         if (error instanceof VersionFileError) this.#damaged.add(file);
         throw error;
@@ -248,8 +249,9 @@ export class VersionFiles {
 async function readCatalog(level: LevelStore, range: typeof catalogRange): Promise<CatalogEntry[]> {
   const catalog = new CatalogReader();
   const files: CatalogEntry[] = [];
-  for await (const chunk of level.range(range.from, range.to))
+  for await (const chunk of level.range(range.from, range.to)) {
     files.push(...chunk.flatMap((record) => catalog.add(record) ?? []));
+  }
   return files;
 }
 

@@ -130,8 +130,9 @@ export class Blocks {
     block.usedBytes -= size;
     block.freedBytes += size;
     this.releasedBytes += largeBytes;
-    if (block.usedBytes === 0 || block.freedBytes > block.usedBytes + this.slackBytes)
+    if (block.usedBytes === 0 || block.freedBytes > block.usedBytes + this.slackBytes) {
       this.#sparse.add(blockNumberOf(address));
+    }
   }
 
   /** Closes a mostly free block to new versions, and returns its number, if there is one. The caller must move its versions and drop it. */
@@ -144,8 +145,9 @@ export class Blocks {
   /** Yields the addresses of a block's unfreed versions, in write order. */
   *addressesIn(blockNumber: number): Generator<VersionAddress> {
     const block = this.#blocks[blockNumber] as Block;
-    for (let offset = FIRST_WORD; offset < block.end; offset += wordsAt(block, offset))
+    for (let offset = FIRST_WORD; offset < block.end; offset += wordsAt(block, offset)) {
       if (!isFreedAt(block.words, offset)) yield makeAddress(blockNumber, offset);
+    }
   }
 
   /** Copies a version to the open block and frees the original. */

@@ -220,11 +220,13 @@ export class ClientListener {
       if (connection.protocol !== 'http1') void this.#options.scheduler.run('background', () => socket.end(), 'closes');
     });
     peek(socket, detectProtocol, (detected) => {
-      if (detected === 'tls' && tls !== undefined && !isSecure)
+      if (detected === 'tls' && tls !== undefined && !isSecure) {
         tls.acceptor.accept(socket, (secure) => this.#onSecure(connection, secure));
-      else if (detected === 'tls' || detected === 'invalid') socket.destroy();
-      else if (tls?.only === true && !isSecure) rejectPlaintext(socket, detected);
-      else {
+      } else if (detected === 'tls' || detected === 'invalid') {
+        socket.destroy();
+      } else if (tls?.only === true && !isSecure) {
+        rejectPlaintext(socket, detected);
+      } else {
         connection.protocol = detected;
         servers[detected].serve(connection);
       }

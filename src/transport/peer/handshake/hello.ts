@@ -148,8 +148,9 @@ export function writeHello(writer: ByteWriter, hello: Hello): void {
 /** Checks magic and version first, as other versions may have another layout after them. */
 export function readHello(body: Buffer): Hello | Rejection {
   const reader = new ByteReader(body);
-  if (!reader.raw(helloMagic.byteLength).equals(helloMagic))
+  if (!reader.raw(helloMagic.byteLength).equals(helloMagic)) {
     return newRejection('notAPeer', 'this port is for cluster members');
+  }
   const protocol = reader.varint();
   if (!reader.ok) return newRejection('malformed', 'malformed hello');
   if (protocol !== 1 && protocol !== 2) {

@@ -58,8 +58,9 @@ export function checkProof(
   secrets: PeerSecrets | undefined,
 ): Rejection | undefined {
   const secret = secrets?.known.get(dialerHello.target);
-  if (proof === undefined || secret === undefined || secretsEqual(proof, computeProof(secret, dialerHello)))
+  if (proof === undefined || secret === undefined || secretsEqual(proof, computeProof(secret, dialerHello))) {
     return undefined;
+  }
   return authenticationFailure(dialerHello.target);
 }
 

@@ -41,14 +41,16 @@ export class TlsNegotiator {
         this.#pending.delete(socket);
         this.#onReady(tlsSocket);
       });
-    if (!plain) startTls();
-    else
+    if (!plain) {
+      startTls();
+    } else {
       peek(socket, isPlaintext, (isPlain) => {
         // Leaves the socket paused for the next reader.
         socket.pause();
         if (!isPlain) startTls();
         else if (this.#pending.delete(socket)) this.#onReady(socket);
       });
+    }
   }
 
   close(): void {

@@ -90,8 +90,9 @@ function checkIdentity(hello: Hello, local: HandshakeContext): Rejection | undef
 /** The member list with the higher version (`membershipVersion`) decides, because the local list may lag behind the addition of a member. */
 function checkMember({ member, membershipVersion }: Hello, local: HandshakeContext): Rejection | undefined {
   if (local.isMember(member) || membershipVersion > local.info.membershipVersion) return undefined;
-  if (membershipVersion === local.info.membershipVersion)
+  if (membershipVersion === local.info.membershipVersion) {
     return newRejection('unknownMember', `member ${hex(member)} is not in the cluster`);
+  }
   return newRejection('removed', `member ${hex(member)} was removed from cluster ${hex(local.clusterId)}`);
 }
 
@@ -120,8 +121,9 @@ function checkBoot(hello: Hello, local: HandshakeContext): Rejection | undefined
   const highestBoot = local.highestBoot(member);
   const ancestorToken = hello.earlierTokens?.[boot - highestBoot - 1];
   const hasForked = ancestorToken !== undefined && local.compareBoot(member, highestBoot, ancestorToken) === 'older';
-  if (boot > 0 && !hasForked && local.compareBoot(member, boot, token) !== 'older')
+  if (boot > 0 && !hasForked && local.compareBoot(member, boot, token) !== 'older') {
     return checkDuplicateProcess(hello, local);
+  }
   const another = 'another start of that number';
   const claimed = boot === highestBoot ? another : `start ${boot}${hasForked ? `, after ${another}` : ''}`;
   const known = `member ${hex(member)} was seen at start ${highestBoot} and comes with ${claimed}`;
@@ -136,8 +138,9 @@ function checkBoot(hello: Hello, local: HandshakeContext): Rejection | undefined
  */
 function checkDuplicateProcess(hello: Hello, local: HandshakeContext): Rejection | undefined {
   const connected = local.connectedBoot(hello.member);
-  if (connected === undefined || (connected.boot === hello.boot && tokensMatch(connected.token, hello.token)))
+  if (connected === undefined || (connected.boot === hello.boot && tokensMatch(connected.token, hello.token))) {
     return undefined;
+  }
   const existing = `member ${hex(hello.member)} is here from ${connected.address} at start ${connected.boot}`;
   const remedy = 'if this lasts, two processes run on copies of one data directory; stop one';
   return newRejection('busy', `${existing} and comes with start ${hello.boot} too: ${remedy}`);

@@ -275,8 +275,9 @@ function writeHealth(writer: ByteWriter, report: HealthReport): void {
 function writeSpace(writer: ByteWriter, space: SpaceStatus): void {
   const { shortage, capacityBytes, safeCapacityBytes, diskCapacityBytes, quotaBytes, rejectedBytes } = space;
   writer.u8(shortages.indexOf(shortage ?? 'none'));
-  for (const bytes of [capacityBytes, safeCapacityBytes, diskCapacityBytes, quotaBytes, rejectedBytes])
+  for (const bytes of [capacityBytes, safeCapacityBytes, diskCapacityBytes, quotaBytes, rejectedBytes]) {
     writer.varint(Math.min(Math.floor(bytes), Number.MAX_SAFE_INTEGER));
+  }
 }
 
 function readSpace(reader: ByteReader): SpaceStatus {

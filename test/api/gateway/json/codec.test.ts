@@ -137,8 +137,9 @@ describe('messages', () => {
       try {
         jsonToProtobuf(message, Buffer.from(text));
       } catch (error) {
-        if (!(error instanceof JsonError) && !(error instanceof RpcError))
+        if (!(error instanceof JsonError) && !(error instanceof RpcError)) {
           throw new Error(`seed ${seed}, ${i}: ${text}`, { cause: error });
+        }
       }
     }
   });

@@ -149,6 +149,7 @@ test('a large value and many small ones are split into bounded chunks', () => {
   const response = buildLargeResponse(new ResponseHeaders(new FakeMember()).field(3).bytes, result, 3);
   if (response === undefined) throw new Error('expected a large response');
   expect(joinChunks(response).length).toBeGreaterThan(3_300_000);
-  for (const part of encodeJsonParts(messages.range, response))
+  for (const part of encodeJsonParts(messages.range, response)) {
     expect(part.length).toBeLessThan(2.5 * responsePartBytes);
+  }
 });

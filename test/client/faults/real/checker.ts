@@ -36,7 +36,7 @@ export function checkHistory(
     if (record.type === 'paused') continue;
     const key = `${record.lock} ${record.token}`;
     const hold = holds.get(key);
-    if (record.type === 'held')
+    if (record.type === 'held') {
       holds.set(key, {
         holder: record.holder,
         fromMs: record.atMs,
@@ -44,9 +44,9 @@ export function checkHistory(
         reason: '',
         lastWriteMs: 0,
       });
-    else if (hold === undefined)
+    } else if (hold === undefined) {
       violations.push(`F3: ${record.holder} reports ${record.type} for ${key}, but never held it`);
-    else if (record.type === 'write') {
+    } else if (record.type === 'write') {
       writes++;
       hold.lastWriteMs = Math.max(hold.lastWriteMs, record.atMs);
     } else if (record.atMs < hold.toMs) {
@@ -63,21 +63,27 @@ export function checkHistory(
     counts.handovers++;
     const { atMs } = next;
     const subject = `${hold.holder} with ${previous.token} of ${previous.lock}, followed by ${next.token}`;
-    if (hold.lastWriteMs > atMs)
+    if (hold.lastWriteMs > atMs) {
       violations.push(`F7: ${subject}, writes ${(hold.lastWriteMs - atMs).toFixed(1)} ms later`);
+    }
     const pause = pauses.find(({ holder, fromMs, toMs }) => holder === hold.holder && fromMs <= atMs && atMs <= toMs);
     if (hold.toMs <= atMs) {
       if (hold.reason !== 'lost') continue;
       counts.told++;
       closestMs = Math.min(closestMs, atMs - hold.toMs);
-    } else if (pause === undefined)
+    } else if (pause === undefined) {
       violations.push(`F6: ${subject}, is running and considers it held for ${(hold.toMs - atMs).toFixed(1)} ms more`);
-    else counts.asleep++;
+    } else {
+      counts.asleep++;
+    }
   }
-  for (const { holder, fromMs, toMs, checks } of pauses)
-    for (const check of checks)
-      if (check.held && toMs - fromMs > ttlMs)
+  for (const { holder, fromMs, toMs, checks } of pauses) {
+    for (const check of checks) {
+      if (check.held && toMs - fromMs > ttlMs) {
         violations.push(`F7: ${holder} reports held for ${check.token} after ${(toMs - fromMs).toFixed(1)} ms`);
+      }
+    }
+  }
   return { violations, ...counts, holds: holds.size, writes, closestMs };
 }
 

@@ -158,9 +158,12 @@ async function observe(client: Client, admissions: Admission[], signal: AbortSig
 
 function checkTokenOrder(tokens: Readonly<{ [lock: string]: readonly string[] }>): readonly string[] {
   const violations: string[] = [];
-  for (const [lock, accepted] of Object.entries(tokens))
-    for (const [i, token] of accepted.entries())
-      if (i > 0 && BigInt(token) < BigInt(accepted[i - 1] ?? 0))
+  for (const [lock, accepted] of Object.entries(tokens)) {
+    for (const [i, token] of accepted.entries()) {
+      if (i > 0 && BigInt(token) < BigInt(accepted[i - 1] ?? 0)) {
         violations.push(`F4: the store accepted ${token} of ${lock}`);
+      }
+    }
+  }
   return violations;
 }

@@ -38,10 +38,11 @@ for (const host of [
   '.default.svc',
   '.default.svc.cluster.local',
   '-0.leasehold-members.default.svc.cluster.local',
-])
+]) {
   await sh(
     `cd certs/client; curl -fsS --connect-to ::127.0.0.1: --cacert ca.crt --cert client.crt --key client.key https://leasehold${host}:2379/health`,
   );
+}
 await leasectl('put kept yes');
 const release = await holdLock(leasectl);
 
@@ -73,8 +74,9 @@ const lateDrain = sh(`kubectl drain ${drained}`);
 await assert.rejects(upgrade('podAnnotations.restarted=never'), /could lose the quorum/);
 await lateDrain;
 // The evicted member now has no node, so the rollout must have finished with the others.
-for (const n of [1, 2])
+for (const n of [1, 2]) {
   assert.match(await sh(`kubectl get pod leasehold-${n} -o yaml`), /projected:/, 'the drain did not wait');
+}
 await sh('kubectl uncordon -l kubernetes.io/hostname');
 await rollout();
 

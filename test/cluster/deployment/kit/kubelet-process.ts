@@ -97,8 +97,9 @@ for (const pattern of [
   /^Seccomp:\s2/m,
   /^overlay \/ overlay ro/m,
   /^1610612736$/m,
-])
+]) {
   assert.match(status, pattern);
+}
 await call('put', '{"key":"aw==","value":"kept"}');
 
 log('the liveness probe restarts a member that hangs, and its data is kept');

@@ -74,12 +74,13 @@ async function callApi({ port, token, ca }, path, method = 'GET', body = undefin
 }
 
 async function runPods(api, pods) {
-  for (const endMs = Date.now() + 3_600_000; Date.now() < endMs; await sleep(500))
+  for (const endMs = Date.now() + 3_600_000; Date.now() < endMs; await sleep(500)) {
     for (const item of (await api('pods')).items.filter(({ spec }) => spec.nodeName)) {
       const { uid, deletionGracePeriodSeconds } = item.metadata;
       if (!pods.has(uid)) pods.set(uid, new Pod(api, item));
       if (deletionGracePeriodSeconds !== undefined) pods.get(uid).delete(deletionGracePeriodSeconds);
     }
+  }
   throw new Error('the test has not finished within an hour');
 }
 

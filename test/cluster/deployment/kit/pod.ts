@@ -43,15 +43,18 @@ export class Pod {
     run(`ip netns add p${n}; ip link add p${n} master pods up type veth peer eth0 netns p${n}
       ip -n p${n} address add ${this.address}/24 dev eth0; ip -n p${n} link set eth0 up; ip -n p${n} link set lo up`);
     const { initContainers = [], containers, restartPolicy } = this.#spec;
-    for (const container of initContainers)
-      if ((await this.#runContainer(container)) !== 0 && !this.deletedAtMs)
+    for (const container of initContainers) {
+      if ((await this.#runContainer(container)) !== 0 && !this.deletedAtMs) {
         throw new Error(`${this.name}: ${container.name} failed`);
+      }
+    }
     while (!this.deletedAtMs) {
       const code = await this.#runContainer(containers[0]);
       const isFinal = restartPolicy === 'Never';
       await this.#report(false, isFinal ? (code === 0 ? 'Succeeded' : 'Failed') : 'Running');
-      for (const endMs = Date.now() + restartDelayMs; !this.deletedAtMs && (isFinal || Date.now() < endMs); )
+      for (const endMs = Date.now() + restartDelayMs; !this.deletedAtMs && (isFinal || Date.now() < endMs); ) {
         await sleep(200);
+      }
     }
     this.address = undefined;
     run(`ip link delete p${n}; ip netns delete p${n}`);
@@ -74,11 +77,14 @@ export class Pod {
     };
     if (this.#spec.containers.includes(container)) void this.#probe(container, isRunning);
     while (isRunning() && !this.deletedAtMs) await sleep(100);
-    if (isRunning() && lifecycle !== undefined)
+    if (isRunning() && lifecycle !== undefined) {
       void once(start(lifecycle.preStop.exec.command), 'exit').then(terminate);
-    else terminate();
-    for (; isRunning(); await sleep(100))
+    } else {
+      terminate();
+    }
+    for (; isRunning(); await sleep(100)) {
       if (Date.now() > this.deletedAtMs + this.#graceSeconds * 1_000) child.kill('SIGKILL');
+    }
     for (const script of scripts) rmSync(script);
     return child.exitCode;
   }
@@ -87,11 +93,12 @@ export class Pod {
   async #buildScript({ image, env = [], volumeMounts }) {
     const root = `${kit}/image`;
     const variables = {};
-    for (const { name, value, valueFrom } of env)
+    for (const { name, value, valueFrom } of env) {
       variables[name] =
         value?.replace(/\$\((\w+)\)/g, (same, other) => variables[other] ?? same) ??
         (await this.#resolve(valueFrom)) ??
         '';
+    }
     const mounts = [
       `--bind -o ro ${root} ${root}`,
       `--bind -o ro ${kit}/opt/${image.split(':')[1]} ${root}/opt/leasehold`,
@@ -132,11 +139,13 @@ export class Pod {
     const current = `..${secrets.map(({ metadata }) => metadata.resourceVersion).join('-')}`;
     if (existsSync(`${folder}/${current}`)) return folder;
     mkdirSync(`${folder}/${current}`, { recursive: true });
-    for (const [index, { data }] of secrets.entries())
-      for (const { key, path = key } of sources[index].items ?? Object.keys(data).map((each) => ({ key: each })))
+    for (const [index, { data }] of secrets.entries()) {
+      for (const { key, path = key } of sources[index].items ?? Object.keys(data).map((each) => ({ key: each }))) {
         writeFileSync(`${folder}/${current}/${path}`, Buffer.from(data[key], 'base64'), {
           mode: (projected ?? secret).defaultMode,
         });
+      }
+    }
     run(`cd ${folder}; chgrp -R 1000 ${current}; ln -s ${current} ..new; mv -T ..new ..data; ln -sf ..data/* .`);
     return folder;
   }

@@ -25,8 +25,9 @@ const installed = JSON.parse(
   await guest.run('cat /opt/leasehold/lib/node_modules/leasehold/node_modules/.package-lock.json'),
 ).packages;
 const locked = JSON.parse(readFileSync('package-lock.json', 'utf8')).packages;
-for (const [path, { version }] of Object.entries(installed))
+for (const [path, { version }] of Object.entries(installed)) {
   assert.deepEqual([path, version, undefined], [path, locked[path].version, locked[path].dev]);
+}
 
 log('without a quorum, the machine boots and a backup fails');
 await guest.shutDown();

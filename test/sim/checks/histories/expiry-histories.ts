@@ -68,8 +68,9 @@ class PrimaryScenario {
     const clients = commands.filter((command) => command.type === 'grant');
     const items = clients.length > 0 ? clients.map((command) => scenario.write(command, this.#nowMs)) : commands;
     const { entry, applied } = scenario.applyUnchecked(...items);
-    if (before < scenario.term)
+    if (before < scenario.term) {
       this.#tenures.termOpened(scenario.term, scenario.incarnations.alive, scenario.machine.appliedIndex - 1, before);
+    }
     this.turned(this.#leader, 'leader', scenario.term, scenario.term);
     const record = scenario.state.appliedOn({ id: 1n, machine: scenario.machine }, entry, applied, this.#nowMs, 1n);
     if (record === undefined) return;
@@ -80,8 +81,9 @@ class PrimaryScenario {
     this.#tenures.applied(entry.index, entry.term);
     this.#expiry.applied(record, events);
     const tenure = this.#tenures.of(scenario.term);
-    for (const incarnation of events.granted)
+    for (const incarnation of events.granted) {
       if (tenure !== undefined) this.#expiry.grantedOnPrimary(incarnation, tenure);
+    }
   }
 
   grant(id: LeaseId, ttlMs: number): void {

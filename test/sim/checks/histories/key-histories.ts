@@ -78,8 +78,9 @@ export const badKeyHistories: readonly HistoryCase[] = [
       scenario.execute(put('a', '1'), 0);
       const second = scenario.write(put('a', '2'), 10);
       const [outcome] = scenario.log(11, second);
-      if (outcome !== undefined)
+      if (outcome !== undefined) {
         scenario.respond(second, 12, { type: 'outcome', outcome: { ...outcome, revision: 2 } });
+      }
       scenario.end();
     },
   },

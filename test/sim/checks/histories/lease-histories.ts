@@ -135,12 +135,13 @@ export const badLeaseHistories: readonly HistoryCase[] = [
     expected: 'L6',
     run: () => {
       const scenario = withLease();
-      for (const remainingMs of [4_000, 4_001])
+      for (const remainingMs of [4_000, 4_001]) {
         scenario.log(6_000, {
           type: 'checkpoint',
           term: 1,
           leases: [{ id, stamp: scenario.stampOf(id), remainingMs }],
         });
+      }
     },
   },
   {

@@ -142,8 +142,9 @@ export const legalKeyHistories: readonly HistoryCase[] = [
       const again = new StateMachine();
       scenario.state.booted(1n);
       scenario.state.restored({ id: 1n, machine: again });
-      for (const { entry } of entries)
+      for (const { entry } of entries) {
         scenario.state.appliedOn({ id: 1n, machine: again }, entry, again.apply(entry), 9, 1n);
+      }
       scenario.state.restored({ id: 2n, machine: new StateMachine() });
       scenario.state.restored({ id: 2n, machine: again });
     },

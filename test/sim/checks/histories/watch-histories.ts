@@ -67,8 +67,9 @@ export const badWatchHistories: readonly HistoryCase[] = [
     const watch = scenario.watch('a', '', { prevKv: true });
     writeChanges(scenario);
     const [event, other] = scenario.events(true, 3, 2);
-    if (event !== undefined)
+    if (event !== undefined) {
       scenario.deliver(watch, [...scenario.events(true, 2), { ...event, prevKv: other?.prevKv }]);
+    }
   }),
   bad('an event has the wrong value', 'W8', (scenario) => {
     const watch = scenario.watch('a', '');

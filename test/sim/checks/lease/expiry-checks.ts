@@ -130,8 +130,9 @@ export class ExpiryChecks {
     const proposal = this.#tenures.proposedAt(entry.index);
     for (const { command, outcome } of commands) {
       if (!isPrimaryCommand(command) || !outcome.ok) continue;
-      if (command.leases.length > leasesPerCommandMax)
+      if (command.leases.length > leasesPerCommandMax) {
         fail('L14', `${command.type} of ${command.leases.length} leases`);
+      }
       if (tenure === undefined) fail('L3', `a ${command.type} in term ${entry.term}, which had no primary`);
       if (proposal?.term !== entry.term) continue;
       const expired = command.type === 'expire' ? ended : [];
@@ -145,8 +146,9 @@ export class ExpiryChecks {
       }
     }
     // The leader's own commands have sequence number 0.
-    if (tenure !== undefined && proposal?.term === entry.term && commands.some(({ origin }) => origin.seq !== 0))
+    if (tenure !== undefined && proposal?.term === entry.term && commands.some(({ origin }) => origin.seq !== 0)) {
       this.#checkExpiryNotOvertaken(tenure, proposal, entry.index);
+    }
     if (atMs - this.#lastOverdueCheckMs < 500) return;
     this.#lastOverdueCheckMs = atMs;
     if (tenure !== undefined && tenure === this.#tenures.newest) this.#checkOverdue(tenure, tenure.settledMs);
@@ -167,10 +169,12 @@ export class ExpiryChecks {
   #checkNotEarly(incarnation: Incarnation, tenure: Tenure, { time }: Proposal): void {
     const { id, grantedMs } = incarnation;
     const untilMs = this.#tenures.deadlineAtPromotion(tenure.term, incarnation);
-    if (untilMs !== undefined && time.dueMs < untilMs - epsilonMs)
+    if (untilMs !== undefined && time.dueMs < untilMs - epsilonMs) {
       fail('L3', `lease ${id} expired ${untilMs - time.dueMs} ms before the deadline it had at promotion`);
-    if (time.dueMs < tenure.promotedAt.nowMs + this.#options.graceMs - epsilonMs)
+    }
+    if (time.dueMs < tenure.promotedAt.nowMs + this.#options.graceMs - epsilonMs) {
       fail('L3', `lease ${id} is expired before clients had time to find the leader of term ${tenure.term}`);
+    }
     const { granted, renewed } = this.#timeline(incarnation);
     for (const start of [granted, renewed]) {
       if (start?.term !== tenure.term || time.dueMs >= start.nowMs + withDriftMargin(grantedMs) - epsilonMs) continue;
@@ -184,8 +188,9 @@ export class ExpiryChecks {
     for (const incarnation of expired) {
       const deadline = this.#deadline(incarnation, tenure);
       if (deadline === undefined) continue;
-      if (latest - deadline > 3 * this.#options.tickMs)
+      if (latest - deadline > 3 * this.#options.tickMs) {
         fail('L14', `lease ${incarnation.id} is expired after one that was due ${latest - deadline} ms later`);
+      }
       latest = Math.max(latest, deadline);
     }
   }
@@ -217,8 +222,9 @@ export class ExpiryChecks {
     const timeline = this.#timeline(incarnation);
     const { lastDecision } = timeline;
     const mayOverlap = lastDecision?.type === 'checkpoint' && type !== 'checkpoint';
-    if (!mayOverlap && lastDecision?.term === entry.term && proposal.atMs < lastDecision.atMs)
+    if (!mayOverlap && lastDecision?.term === entry.term && proposal.atMs < lastDecision.atMs) {
       fail('L7', `two decisions about lease ${incarnation.id} at once, at ${lastDecision.index} and ${entry.index}`);
+    }
     timeline.lastDecision = { type, term: entry.term, index: entry.index, atMs };
   }
 
@@ -233,11 +239,12 @@ export class ExpiryChecks {
     for (const incarnation of this.#incarnations.alive.values()) {
       if (incarnation.grantTerm !== tenure.term || incarnation.grantIndex <= this.#suspendedIndex) continue;
       const lateMs = time.dueMs - (this.#deadline(incarnation, tenure) ?? Number.POSITIVE_INFINITY);
-      if (lateMs > roundingMs)
+      if (lateMs > roundingMs) {
         fail(
           'L4',
           `lease ${incarnation.id} outlives entry ${index}, which was proposed ${lateMs} ms after its deadline`,
         );
+      }
     }
   }
 
@@ -265,21 +272,25 @@ export class ExpiryChecks {
   ): void {
     const promotionDeadlineMs = this.#tenures.deadlineAtPromotion(tenure.term, incarnation);
     let untilMs = promotionDeadlineMs ?? 0;
-    for (const start of [lastArrival, granted])
-      if (start?.term === tenure.term)
+    for (const start of [lastArrival, granted]) {
+      if (start?.term === tenure.term) {
         untilMs = Math.max(
           untilMs,
           start.nowMs + withDriftMargin(incarnation.grantedMs) + this.#extension(start, tenure),
         );
+      }
+    }
     // A keep-alive that was waiting for the promotion takes effect at the promotion at the latest.
-    if (lastArrival?.targetTerm === tenure.term)
+    if (lastArrival?.targetTerm === tenure.term) {
       untilMs = Math.max(untilMs, tenure.promotedAt.nowMs + withDriftMargin(incarnation.grantedMs));
+    }
     untilMs = untilMs === 0 ? 0 : Math.max(untilMs, tenure.promotedAt.nowMs + this.#options.graceMs);
-    if (untilMs > 0 && dueMs > untilMs)
+    if (untilMs > 0 && dueMs > untilMs) {
       fail(
         'L4',
         `lease ${incarnation.id} of ${incarnation.grantedMs} ms, granted at ${incarnation.grantedAtMs}, is still live in term ${tenure.term}, ${dueMs - untilMs} ms after its deadline`,
       );
+    }
   }
 
   /** L7, across all terms since the last renewal: each leader change adds at most half the TTL plus the grace period. */
@@ -305,11 +316,12 @@ export class ExpiryChecks {
       elapsedMs += Math.max(0, (each === tenure ? dueMs : each.settledMs) - each.promotedAt.nowMs);
       bound += graceMs + withDriftMargin(grantedMs / 2) + checkpointDelayMs + 4 * tickMs + 2 * each.latency;
     }
-    if (elapsedMs > bound)
+    if (elapsedMs > bound) {
       fail(
         'L7',
         `lease ${incarnation.id} of ${grantedMs} ms survived ${elapsedMs} ms of lessor time without a renewal; the bound is ${bound}`,
       );
+    }
   }
 
   #now(): TermTime | undefined {

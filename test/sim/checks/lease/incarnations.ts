@@ -71,8 +71,9 @@ export class Incarnations {
           const lease = leaseAfter(record, id);
           incarnation.remainingMs = lease?.remaining ?? 0;
           incarnation.stamp = lease?.stamp ?? incarnation.stamp;
-          if (command.type === 'checkpoint' && incarnation.remainingMs !== before && entry.term === command.term)
+          if (command.type === 'checkpoint' && incarnation.remainingMs !== before && entry.term === command.term) {
             checkpointed.push(incarnation);
+          }
         }
       }
     }

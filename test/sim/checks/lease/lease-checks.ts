@@ -47,8 +47,9 @@ export class LeaseChecks {
       else if (incarnation.cause === 'expire') this.#checkExpiry(incarnation);
     }
     if (!this.#options.clocksInSpec) return;
-    for (const incarnation of checkpointed)
+    for (const incarnation of checkpointed) {
       this.#checkCheckpoint(incarnation, incarnation.remainingMs, 'is recorded', nowMs);
+    }
   }
 
   called({ number, call }: CallRecord): void {
@@ -60,8 +61,9 @@ export class LeaseChecks {
     }
     if (call.type !== 'timeToLive') return;
     const incarnation = this.#incarnations.alive.get(call.id);
-    if (incarnation !== undefined)
+    if (incarnation !== undefined) {
       this.#ttlQueries.set(number, { incarnation, guaranteedUntilMs: incarnation.guaranteedUntilMs });
+    }
   }
 
   /** Returns the renewed incarnation, if the call was a keep-alive and the incarnation is unambiguous. */
@@ -85,10 +87,12 @@ export class LeaseChecks {
     if (!this.#options.clocksInSpec) return;
     const { id, grantedAtMs, grantedMs, guaranteedUntilMs } = incarnation;
     const endedMs = incarnation.endedMs as number;
-    if (endedMs < guaranteedUntilMs - epsilonMs)
+    if (endedMs < guaranteedUntilMs - epsilonMs) {
       fail('L1', `lease ${id} expired at ${endedMs}, promised until ${guaranteedUntilMs}`);
-    if (endedMs < grantedAtMs + grantedMs - epsilonMs)
+    }
+    if (endedMs < grantedAtMs + grantedMs - epsilonMs) {
       fail('L1', `lease ${id}, granted ${grantedMs} ms at ${grantedAtMs}, expired at ${endedMs}`);
+    }
   }
 
   /** Checks a successful keep-alive that its member received at `fromMs`. */
@@ -99,24 +103,27 @@ export class LeaseChecks {
     const ends = incarnations.map((incarnation) =>
       incarnation.cause === 'expire' ? (incarnation.endedMs as number) : Number.POSITIVE_INFINITY,
     );
-    if (this.#options.clocksInSpec && Math.max(...ends) < guaranteedUntilMs - epsilonMs)
+    if (this.#options.clocksInSpec && Math.max(...ends) < guaranteedUntilMs - epsilonMs) {
       fail('L1', `lease ${id} expired at ${Math.max(...ends)}, a keep-alive promised it until ${guaranteedUntilMs}`);
+    }
     if (incarnations.length > 1) return undefined;
     const incarnation = incarnations[0] as Incarnation;
     incarnation.guaranteedUntilMs = Math.max(incarnation.guaranteedUntilMs, guaranteedUntilMs);
     // L6: the TTL that a new leader would take from an uncleared checkpoint must cover the renewal.
-    if (this.#options.clocksInSpec && incarnation.endedMs === undefined && incarnation.remainingMs > 0)
+    if (this.#options.clocksInSpec && incarnation.endedMs === undefined && incarnation.remainingMs > 0) {
       this.#checkCheckpoint(incarnation, incarnation.remainingMs, 'is still checkpointed after a keep-alive', toMs);
+    }
     return incarnation;
   }
 
   /** L6. A leader promoted at `sinceMs` may expire the lease as early as `remainingMs` later. */
   #checkCheckpoint(incarnation: Incarnation, remainingMs: number, how: string, sinceMs: number): void {
-    if (sinceMs + remainingMs < incarnation.guaranteedUntilMs - epsilonMs)
+    if (sinceMs + remainingMs < incarnation.guaranteedUntilMs - epsilonMs) {
       fail(
         'L6',
         `${remainingMs} ms of lease ${incarnation.id} ${how} at ${sinceMs}, which is promised until ${incarnation.guaranteedUntilMs}`,
       );
+    }
   }
 
   // ── L2 and its mirror ────────────────────────────────────────────────────────────────────────────────────────────────
@@ -124,14 +131,16 @@ export class LeaseChecks {
   /** Returns the incarnations that a response "alive, with this TTL" could refer to. Fails if there is none. */
   #candidates(id: LeaseId, grantedMs: number, fromMs: number, toMs: number, invariant: string): Incarnation[] {
     const incarnations = this.#incarnations.overlapping(id, fromMs, toMs);
-    if (incarnations.length === 0)
+    if (incarnations.length === 0) {
       fail(invariant, `lease ${id} was reported alive, but was dead throughout the request from ${fromMs} to ${toMs}`);
+    }
     const matching = incarnations.filter((incarnation) => incarnation.grantedMs === grantedMs);
-    if (matching.length === 0)
+    if (matching.length === 0) {
       fail(
         'L11',
         `lease ${id} was reported with a TTL of ${grantedMs} ms, but was granted ${incarnations.map((incarnation) => incarnation.grantedMs).join(' or ')}`,
       );
+    }
     return matching;
   }
 
@@ -139,11 +148,12 @@ export class LeaseChecks {
     const alive = this.#incarnations
       .overlapping(id, fromMs, toMs)
       .find((incarnation) => incarnation.grantedAtMs < fromMs && incarnation.endedFromMs > toMs);
-    if (alive !== undefined)
+    if (alive !== undefined) {
       fail(
         'L2-mirror',
         `lease ${id} was not found by a request from ${fromMs} to ${toMs}, but has been live since ${alive.grantedAtMs}`,
       );
+    }
   }
 
   // ── L11 ──────────────────────────────────────────────────────────────────────────────────────────────────────────────
@@ -156,20 +166,23 @@ export class LeaseChecks {
     query: { readonly incarnation: Incarnation; readonly guaranteedUntilMs: number } | undefined,
   ): void {
     const incarnations = this.#candidates(id, grantedMs, fromMs, toMs, 'L11');
-    if (remainingMs > grantedMs + this.#options.electionTimeoutMs + 2)
+    if (remainingMs > grantedMs + this.#options.electionTimeoutMs + 2) {
       fail('L11', `lease ${id} of ${grantedMs} ms was reported to have ${remainingMs} ms remaining`);
+    }
     if (
       query === undefined ||
       !this.#options.clocksInSpec ||
       incarnations.length > 1 ||
       incarnations[0] !== query.incarnation
-    )
+    ) {
       return;
+    }
     // The response must reflect every renewal acknowledged before the request was sent.
-    if (remainingMs < query.guaranteedUntilMs - toMs - 1 - epsilonMs)
+    if (remainingMs < query.guaranteedUntilMs - toMs - 1 - epsilonMs) {
       fail(
         'L11',
         `lease ${id} was reported to have ${remainingMs} ms remaining at ${toMs}, but is guaranteed until ${query.guaranteedUntilMs}`,
       );
+    }
   }
 }

@@ -35,12 +35,14 @@ export class LeaseEndChecks {
       const end = history.revocationAt(number);
       if (end === undefined) continue;
       recorded.push(`${end.id} ${causes[end.cause]}`);
-      if (end.keyCount > 0 !== end.revision > last || end.revision > revision)
+      if (end.keyCount > 0 !== end.revision > last || end.revision > revision) {
         fail('L16', `${member} recorded revision ${end.revision} for the removal of lease ${end.id} by entry ${index}`);
+      }
       last = Math.max(last, end.revision);
     }
-    if (normalize(recorded) !== normalize(expected))
+    if (normalize(recorded) !== normalize(expected)) {
       fail('L16', `${member} recorded for entry ${index}: ${recorded.join()}; expected: ${expected.join()}`);
+    }
   }
 }
 

@@ -75,8 +75,9 @@ export class PromotionDeadlines {
   ): void {
     const member = this.#members.get(id);
     if (member === undefined) return;
-    if (member.transferred?.index !== index || member.transferred.term !== term)
+    if (member.transferred?.index !== index || member.transferred.term !== term) {
       member.transferred = { index, term, leases: new Map() };
+    }
     const { nowMs } = this.#times.of(id);
     const bytes = Buffer.from(leases);
     for (let at = 0; at < bytes.length; at += leaseBytes) {

@@ -93,13 +93,15 @@ export class Tenures {
   turned({ id, raft, primaryTerm, appliedTerm }: ObservedPrimary, nowMs: number): void {
     const isLeader = raft.role === 'leader';
     if (primaryTerm !== undefined) {
-      if (!isLeader || raft.term !== primaryTerm)
+      if (!isLeader || raft.term !== primaryTerm) {
         fail('L3', `member ${id} is primary for term ${primaryTerm}, but is a ${raft.role} in term ${raft.term}`);
-      if (appliedTerm !== primaryTerm)
+      }
+      if (appliedTerm !== primaryTerm) {
         fail(
           'L3',
           `member ${id} is primary for term ${primaryTerm}, but its last applied entry is from term ${appliedTerm}`,
         );
+      }
       if (!this.#byTerm.has(primaryTerm)) this.#begin(id, primaryTerm, nowMs);
     }
     if (isLeader) this.#recordProposals(id, raft, nowMs);
@@ -150,11 +152,12 @@ export class Tenures {
     const tenure = { term, member: id, promotedAt, settledMs: promotedAt.dueMs, pending, frozenMs: 0, latency: 0 };
     const opened = this.#termStarts.get(term);
     const deadlines = new Map<Incarnation, number>();
-    for (const incarnation of opened?.incarnations ?? [])
+    for (const incarnation of opened?.incarnations ?? []) {
       deadlines.set(
         incarnation,
         this.#promotionDeadlines.deadline(id, incarnation, opened?.before ?? 0, opened?.term ?? 0, this.#graceMs),
       );
+    }
     this.#deadlines.set(term, deadlines);
     this.#deadlines.delete(term - 8);
     this.#byTerm.set(term, tenure);
@@ -172,8 +175,9 @@ export class Tenures {
     const time = this.#times.of(id);
     const oldest = this.#proposals[(this.#appliedBefore.get(id) ?? 0) + 1];
     const caughtUpMs = oldest?.term === term ? Math.max(0, lagOf(oldest.time) - lagOf(time)) : 0;
-    for (let index = from + 1; index <= lastIndex; index++)
+    for (let index = from + 1; index <= lastIndex; index++) {
       this.#proposals[index] = { term, atMs: nowMs, time, caughtUpMs };
+    }
     this.#lastIndex.set(id, { term, index: lastIndex });
   }
 }

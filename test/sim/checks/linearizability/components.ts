@@ -17,8 +17,9 @@ export function partitionOps(ops: readonly LinearOp[]): LinearOp[][] {
     return root;
   };
   const tokens = ops.map((op) => footprint(op, keys));
-  for (const [first, ...others] of tokens)
+  for (const [first, ...others] of tokens) {
     for (const other of others) parents.set(findRoot(other), findRoot(first as string));
+  }
   const groups = new Map<string, LinearOp[]>();
   ops.forEach((op, i) => {
     const root = findRoot(tokens[i]?.[0] ?? 'nothing');
@@ -33,8 +34,9 @@ function footprint({ action }: LinearOp, keys: ReadonlySet<string>): string[] {
   if (action.type === 'expire') return [`lease ${action.id}`];
   const { call } = action;
   if (call.type === 'keepAlive' || call.type === 'timeToLive') return [`lease ${call.id}`];
-  if (call.type === 'command' && (call.command.type === 'grant' || call.command.type === 'revoke'))
+  if (call.type === 'command' && (call.command.type === 'grant' || call.command.type === 'revoke')) {
     return [`lease ${call.command.id}`];
+  }
   const tokens: string[] = [];
   for (const access of callAccesses(call)) {
     for (const key of keys) if (inRange(key, access)) tokens.push(`key ${key}`);

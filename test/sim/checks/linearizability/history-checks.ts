@@ -38,8 +38,9 @@ export function checkHistory(
     };
     checkLinearizable(linearOps(calls, collectExpiries(context, calls, findIncarnation), lookUp));
   } catch (error) {
-    if (error instanceof Violation && !error.invariant.startsWith('K1'))
+    if (error instanceof Violation && !error.invariant.startsWith('K1')) {
       throw new Violation(error.invariant, `${error.detail} (${secondOpinion(context, calls, incarnations)})`);
+    }
     throw error;
   }
 }

@@ -46,8 +46,9 @@ export interface LinearOp {
 
 /** Returns the state after operation `number`, or undefined if its response is impossible in `state`. */
 export function step(state: LinearState, number: number, action: LinearAction): LinearState | undefined {
-  if (action.type === 'expire')
+  if (action.type === 'expire') {
     return state.leases.get(action.id)?.incarnation === action.incarnation ? withoutLease(state, action.id) : undefined;
+  }
   const { call, response } = action;
   if (call.type === 'command') {
     const observed = response?.type === 'outcome' ? response.outcome : undefined;
@@ -55,8 +56,9 @@ export function step(state: LinearState, number: number, action: LinearAction): 
     return after === undefined || after === state ? after : withoutEmptied(after);
   }
   if (response === undefined) return state;
-  if (call.type === 'range')
+  if (call.type === 'range') {
     return response.type === 'range' && matchesRange(state, call.range, response.result) ? state : undefined;
+  }
   return state.leases.has(call.id) === (response.type === 'alive') ? state : undefined;
 }
 
@@ -90,8 +92,9 @@ function applyCommand(
     observed !== undefined &&
     !observed.ok &&
     (observed.reason === 'noSpace' || observed.reason === 'corrupt' || isDenial(observed))
-  )
+  ) {
     return state;
+  }
   switch (command.type) {
     case 'grant': {
       const shouldSucceed = !state.leases.has(command.id);
@@ -121,8 +124,9 @@ function applyCommand(
       const afterGrants = withTxnLeases(state, granted, number);
       const rejected = granted.some((id) => state.leases.has(id)) || puts.some((put) => isRejected(afterGrants, put));
       // The error may also come from a revision check, or from a branch that this model cannot rule out.
-      if (observed !== undefined && !observed.ok)
+      if (observed !== undefined && !observed.ok) {
         return rejected || chosen.isAmbiguous || chosen.steps.some(({ op }) => op.type === 'range') ? state : undefined;
+      }
       if (rejected) return observed === undefined ? state : undefined;
       let after: LinearState | undefined = afterGrants;
       for (const step of chosen.steps) {
@@ -165,8 +169,9 @@ function choose(state: LinearState, txn: Txn, observedResult: TxnResult | undefi
 }
 
 function applyOp(state: LinearState, op: Exclude<TxnOp, Txn>, observed: object | undefined): LinearState | undefined {
-  if (op.type === 'range')
+  if (op.type === 'range') {
     return observed === undefined || matchesRange(state, op, observed as RangeResult) ? state : undefined;
+  }
   const keys = new Map(state.keys);
   if (op.type === 'put') {
     const key = text(op.key);

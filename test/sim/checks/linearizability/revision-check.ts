@@ -78,9 +78,11 @@ function matchCommands(
       else matched.set(record.number, item);
     }
   });
-  for (const record of calls)
-    if (isWrite(record) && hasDefiniteOutcome(record) && !matched.has(record.number))
+  for (const record of calls) {
+    if (isWrite(record) && hasDefiniteOutcome(record) && !matched.has(record.number)) {
       failLostCommand(record, log, idOf);
+    }
+  }
   return matched;
 }
 
@@ -95,8 +97,9 @@ function findCall(
     if (matched.has(record.number) || record.sentMs > atMs || record.outcome === 'notDone') continue;
     if (hasDefiniteOutcome(record)) {
       if ((record.endedMs as number) < atMs || !isEqual(outcomeOf(record), applied.outcome)) continue;
-      if (found === undefined || !hasDefiniteOutcome(found) || (record.endedMs as number) < (found.endedMs as number))
+      if (found === undefined || !hasDefiniteOutcome(found) || (record.endedMs as number) < (found.endedMs as number)) {
         found = record;
+      }
     } else found ??= record;
   }
   return found;
@@ -105,8 +108,9 @@ function findCall(
 function failUnmatchedCommand({ position, applied, atMs }: LoggedCommand, candidates: readonly WriteCall[]): never {
   const label = `the ${applied.command.type} at ${position + 1}, ${show(applied.command)},`;
   const early = candidates.find((record) => record.sentMs > atMs);
-  if (candidates.some((record) => record.outcome === 'notDone' && record.sentMs <= atMs))
+  if (candidates.some((record) => record.outcome === 'notDone' && record.sentMs <= atMs)) {
     fail('K3', `${label} took effect after its client got a definite failure`);
+  }
   const completed = candidates.find((record) => hasDefiniteOutcome(record) && record.sentMs <= atMs);
   if (completed !== undefined) failWrongResponse(completed, label, applied, atMs);
   fail(
@@ -122,8 +126,9 @@ function failLostCommand(record: WriteCall, log: readonly CommittedEntry[], idOf
   const own = signature(call.command);
   for (const { commands, atMs } of log) {
     for (const applied of commands) {
-      if (applied.origin.member === idOf(member) && applied.origin.seq !== 0 && signature(applied.command) === own)
+      if (applied.origin.member === idOf(member) && applied.origin.seq !== 0 && signature(applied.command) === own) {
         failWrongResponse(record, `#${record.number}, ${show(call.command)},`, applied, atMs);
+      }
     }
   }
   return fail('S1', `#${record.number}, ${show(call.command)}, returned ${show(record.result)}, but is not in the log`);
@@ -139,8 +144,9 @@ function failWrongResponse(record: WriteCall, label: string, { outcome }: Applie
       `${label} had the outcome ${show(outcome)}, but its client received ${show(reported)}`,
     );
   }
-  if ((record.endedMs as number) < atMs)
+  if ((record.endedMs as number) < atMs) {
     fail('K4', `${label} was acknowledged at ${record.endedMs}, but not applied until ${atMs}`);
+  }
   return fail('K3', `${label} was applied at ${atMs}, the call was sent at ${record.sentMs}; or it took effect twice`);
 }
 
@@ -153,27 +159,31 @@ function checkRead(record: ReadCall, model: Model, revisions: Revisions): void {
   const { revision } = result;
   const first = revisions.firstOf(revision);
   if (first === undefined) fail('K4', `read #${number} returned revision ${revision}, which never existed`);
-  if (first.atMs > (record.endedMs as number))
+  if (first.atMs > (record.endedMs as number)) {
     fail(
       'K4',
       `read #${number} returned revision ${revision} at ${record.endedMs}, but that was not applied until ${first.atMs}`,
     );
+  }
   const future = range.revision > revision;
   const { sentMs, endedMs } = record;
   if (result.type === 'rangeRejected') {
     const compacted = revisions.isCompacted(range.revision, endedMs as number);
-    if (result.reason === 'compacted' ? !compacted : !future)
+    if (result.reason === 'compacted' ? !compacted : !future) {
       fail('K6', `read #${number} of revision ${range.revision} at ${revision} was rejected: ${result.reason}`);
+    }
     return;
   }
   if (future) fail('K6', `read #${number} of future revision ${range.revision} succeeded at ${revision}`);
   // A serializable read may go to a member that has not applied the compaction yet.
-  if (!serializable && revisions.isCompacted(range.revision, sentMs, true))
+  if (!serializable && revisions.isCompacted(range.revision, sentMs, true)) {
     fail('K6', `read #${number} of revision ${range.revision} succeeded, but that was already compacted`);
+  }
   const expected = model.rangeUnchecked(range.revision > 0 ? range : { ...range, revision });
   const actual = toModelResult(result.result);
-  if (!isEqual(actual, expected))
+  if (!isEqual(actual, expected)) {
     fail(serializable ? 'K5' : 'K1', `read #${number} at ${revision}: ${show(actual)}, must be ${show(expected)}`);
+  }
 }
 
 // ── order ──────────────────────────────────────────────────────────────────────────────────────────────────────────────
@@ -205,16 +215,18 @@ function checkOrder(
     const after = `after #${floor.number} ended at ${floor.position + 1} of the log`;
     if (isWrite(record)) {
       const position = matched.get(record.number)?.position;
-      if (position !== undefined && position < floor.position)
+      if (position !== undefined && position < floor.position) {
         fail('K1', `#${record.number}, sent ${after}, is at index ${position + 1}`);
+      }
     } else if (isRead(record) && !record.call.serializable && hasDefiniteOutcome(record)) {
       const revision = revisionOf(record.result);
       const last = revisions.lastOf(revision);
-      if (last < floor.position)
+      if (last < floor.position) {
         fail(
           'K1',
           `read #${record.number}, sent ${after}, returned revision ${revision}, which was last current at index ${last + 1}`,
         );
+      }
     }
   }
 }
@@ -230,11 +242,14 @@ class Revisions {
     this.#last.set(1, -1);
     let before = 1;
     log.forEach(({ revisionAfter, startMs, atMs, commands }, position) => {
-      for (const { command, outcome } of commands)
-        if ((command.type === 'compact' || command.type === 'bump') && hasEffect(outcome))
+      for (const { command, outcome } of commands) {
+        if ((command.type === 'compact' || command.type === 'bump') && hasEffect(outcome)) {
           this.#compactions.push({ revision: command.revision, beganMs: startMs, atMs });
-      for (const revision of model.revisions(before, revisionAfter))
+        }
+      }
+      for (const revision of model.revisions(before, revisionAfter)) {
         this.#first.set(revision, { position, atMs: startMs });
+      }
       this.#last.set(revisionAfter, position);
       before = revisionAfter;
     });

@@ -40,9 +40,9 @@ export function linearOps(
     if (outcome === 'notDone' || (call.type === 'range' && call.serializable)) continue;
     const response = toResponse(record);
     const { happenedMs, outcome: loggedOutcome, hint } = lookUp(record);
-    if (response !== undefined)
+    if (response !== undefined) {
       ops.push({ number, fromMs: sentMs, toMs: endedMs as number, hint, action: { type: 'call', call, response } });
-    else if (call.type === 'command' && happenedMs !== 'never') {
+    } else if (call.type === 'command' && happenedMs !== 'never') {
       const toMs = happenedMs ?? Number.POSITIVE_INFINITY;
       const loggedResponse: LinearResponse | undefined =
         loggedOutcome === undefined ? undefined : { type: 'outcome', outcome: loggedOutcome };
@@ -105,11 +105,12 @@ function search(ops: readonly LinearOp[], stepsMax: number): void {
       frames.pop();
       continue;
     }
-    if (++steps > stepsMax)
+    if (++steps > stepsMax) {
       fail(
         'K1-undecided',
         `the search over ${ops.length} calls was aborted after ${stepsMax} steps; stuck at ${describe(furthest)}`,
       );
+    }
     const after = step(frame.state, call.op.number, call.op.action);
     if (after === undefined) continue;
     done[call.index] = 1;

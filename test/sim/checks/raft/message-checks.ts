@@ -83,23 +83,28 @@ export class MessageChecks {
     const { hardState, base } = durable;
     const own = message.type === 'preVote' ? message.term - 1 : message.term;
     const grantsPreVote = message.type === 'preVoteReply' && message.granted;
-    if (!grantsPreVote && hardState.term !== own)
+    if (!grantsPreVote && hardState.term !== own) {
       fail('R6', `sent ${message.type} in term ${own}, but the term on disk is ${hardState.term}`);
-    if (message.type === 'vote' && hardState.vote !== message.from)
+    }
+    if (message.type === 'vote' && hardState.vote !== message.from) {
       fail('R6', 'requests votes before its own vote is on disk');
-    if (message.type === 'voteReply' && message.granted && hardState.vote !== message.to)
+    }
+    if (message.type === 'voteReply' && message.granted && hardState.vote !== message.to) {
       fail('R6', `votes for ${message.to}, on disk is a vote for ${hardState.vote}`);
+    }
     if (message.type === 'voteReply' && message.granted) this.#raftChecks.checkMayParticipate(message.from);
     if (message.type === 'durableIndex') {
-      if (message.index > base.index && durable.term(message.index) !== message.term)
+      if (message.index > base.index && durable.term(message.index) !== message.term) {
         fail('R6', `announces index ${message.index}, which is not on its disk`);
+      }
       this.#raftChecks.announced(message);
     }
     if (message.type !== 'appendReply' || !message.accepted) return;
     this.#raftChecks.checkMayParticipate(message.from);
     const localTerm = raft?.termAt(message.match);
-    if (message.match > base.index && (localTerm === undefined || durable.term(message.match) !== localTerm))
+    if (message.match > base.index && (localTerm === undefined || durable.term(message.match) !== localTerm)) {
       fail('R6', `acknowledges index ${message.match}, which is not on its disk`);
+    }
     this.#raftChecks.acknowledged(message.from, message.term, message.match, localTerm);
   }
 
@@ -117,20 +122,23 @@ export class MessageChecks {
     if (history === undefined || raft === undefined) return;
     if (message.type === 'vote') {
       if (message.transfer) {
-        if (!history.transferTerms.has(message.term - 1))
+        if (!history.transferTerms.has(message.term - 1)) {
           fail('R10', `member ${id} campaigns for a transfer without having received timeoutNow`);
+        }
         return;
       }
       const { voters } = raft.configuration;
       const preVotes = 1 + (history.preVotes.get(message.term)?.size ?? 0);
-      if (preVotes <= voters.length / 2)
+      if (preVotes <= voters.length / 2) {
         fail('R10', `member ${id} campaigns in term ${message.term} with ${preVotes} of ${voters.length} pre-votes`);
+      }
     } else if ((message.type === 'preVoteReply' || message.type === 'voteReply') && message.granted) {
-      if (raft.leader !== NO_MEMBER && history.mayGrant.get(`${message.to}/${message.term}`) === false)
+      if (raft.leader !== NO_MEMBER && history.mayGrant.get(`${message.to}/${message.term}`) === false) {
         fail(
           'R10',
           `member ${id} has an active leader, but grants ${message.to} a ${message.type} for term ${message.term}`,
         );
+      }
     }
   }
 
@@ -144,8 +152,9 @@ export class MessageChecks {
     switch (message.type) {
       case 'append':
         history.turn ??= { lastIndex: raft.lastIndex, conflicts: false };
-        if (message.entries.some((entry) => (raft.termAt(entry.index) ?? entry.term) !== entry.term))
+        if (message.entries.some((entry) => (raft.termAt(entry.index) ?? entry.term) !== entry.term)) {
           history.turn.conflicts = true;
+        }
         this.#onLeaderMessage(history, message, raft, nowMs);
         break;
       case 'heartbeat':
@@ -183,14 +192,16 @@ export class MessageChecks {
     if (history === undefined || raft === undefined) return;
     history.turnedMs = nowMs;
     // The connection may have broken earlier in the turn than the request was handled, and a leader may have made contact again since.
-    for (const { key, term, leaderSeenAgain } of history.uncertainRequests)
+    for (const { key, term, leaderSeenAgain } of history.uncertainRequests) {
       if (raft.leader === NO_MEMBER || raft.term !== term || leaderSeenAgain) history.mayGrant.set(key, true);
+    }
     history.uncertainRequests = [];
     if (history.turn === undefined) return;
     const { lastIndex, conflicts } = history.turn;
     history.turn = undefined;
-    if (!conflicts && raft.lastIndex < lastIndex)
+    if (!conflicts && raft.lastIndex < lastIndex) {
       fail('R9', `appends without conflicts truncated the log of ${id} from ${lastIndex} to ${raft.lastIndex}`);
+    }
   }
 
   #onLeaderMessage(history: MemberHistory, { term, from }: Message, raft: Raft, nowMs: number): void {

@@ -107,10 +107,12 @@ export class RaftChecks {
     const { hardState } = durable;
     if (term < hardState.term) fail('R6', `member ${id} starts in term ${term}, its disk says ${hardState.term}`);
     const { vote, configuration, configurationIndex } = raft.status();
-    if (this.#lastStates.has(id) && lastIndex === 0 && term === 0 && isVoter(this.#configuration, id))
+    if (this.#lastStates.has(id) && lastIndex === 0 && term === 0 && isVoter(this.#configuration, id)) {
       fail('R16', `voter ${id} restarts with an empty directory`);
-    if (term === hardState.term && vote !== hardState.vote)
+    }
+    if (term === hardState.term && vote !== hardState.vote) {
       fail('R1', `member ${id} starts in term ${term} with a vote for ${vote}, its disk says ${hardState.vote}`);
+    }
     const configured = { configuration, configurationIndex };
     this.#lastStates.set(id, {
       role,
@@ -141,11 +143,12 @@ export class RaftChecks {
   /** R9: `from` acknowledges `index` to the leader of `term`. Its own entry there has `localTerm`. */
   acknowledged(from: MemberId, term: Term, index: Index, localTerm: Term | undefined): void {
     const leaderTerm = this.#leaderTermAt(term, index);
-    if (leaderTerm !== undefined && localTerm !== undefined && leaderTerm !== localTerm)
+    if (leaderTerm !== undefined && localTerm !== undefined && leaderTerm !== localTerm) {
       fail(
         'R9',
         `member ${from} acknowledges index ${index} with term ${localTerm}, but the leader of term ${term} has term ${leaderTerm} there`,
       );
+    }
     let acked = this.#acked.get(term);
     if (acked === undefined) {
       acked = new Map();
@@ -164,8 +167,9 @@ export class RaftChecks {
   /** R14: the leader must not append from now on, unless the transfer is aborted. */
   timeoutNowSent({ id, raft }: ObservedRaftMember): void {
     const last = this.#lastStates.get(id);
-    if (last !== undefined && raft !== undefined && raft.leadTransferee !== NO_MEMBER)
+    if (last !== undefined && raft !== undefined && raft.leadTransferee !== NO_MEMBER) {
       last.transferIndex ??= raft.lastIndex;
+    }
   }
 
   /** R16: called when a member votes or acknowledges entries. */
@@ -177,8 +181,9 @@ export class RaftChecks {
   applied(entry: Entry): void {
     const committed = this.#committedEntries[entry.index];
     if (committed === undefined) fail('R7', `index ${entry.index} is applied before any leader committed it`);
-    if (!isSameEntry(committed.entry, entry))
+    if (!isSameEntry(committed.entry, entry)) {
       fail('R5', `two entries at index ${entry.index}: of term ${committed.entry.term} and ${entry.term}`);
+    }
   }
 
   /** Checks R1, R2, R4, R7, R8, R9 and R14 after a member's turn. */
@@ -196,9 +201,11 @@ export class RaftChecks {
     else {
       if (last.match.size > 0) last.match.clear();
       // A leader may commit and step down in the same turn.
-      if (commit > this.committed && last.role === 'leader')
+      if (commit > this.committed && last.role === 'leader') {
         this.#checkNewCommit(member, last.term, all, last.configuration);
-      else if (commit > this.committed) this.#checkFollowerCommit(member, raft, last, all);
+      } else if (commit > this.committed) {
+        this.#checkFollowerCommit(member, raft, last, all);
+      }
     }
     if (commit > last.commit) this.#checkCommittedEntry(raft, commit);
     last.role = role;
@@ -214,8 +221,9 @@ export class RaftChecks {
       this.#checkElection(raft);
       last.match.clear();
       last.transferIndex = undefined;
-    } else if (lastIndex < last.lastIndex)
+    } else if (lastIndex < last.lastIndex) {
       fail('R2', `leader ${id} truncated its log from ${last.lastIndex} to ${lastIndex}`);
+    }
     const { followers, configuration, configurationIndex } = raft.status();
     const before = isNewLeader ? configuration : last.configuration;
     if (!isNewLeader && configurationIndex > last.configurationIndex) this.#checkReconfiguration(raft, last, all);
@@ -226,33 +234,39 @@ export class RaftChecks {
       if (next <= match) fail('R9', `next ${next} <= match ${match}`);
       last.match.set(member, match);
     }
-    if (commit > this.committed)
+    if (commit > this.committed) {
       this.#checkNewCommit({ id, raft, durable: findDurableLog(id, all) }, term, all, before);
-    else if (!isNewLeader && commit > last.commit && raft.termAt(commit) !== term)
+    } else if (!isNewLeader && commit > last.commit && raft.termAt(commit) !== term) {
       fail('R8', `leader of ${term} committed ${commit}, an entry of ${raft.termAt(commit)}, by counting`);
-    if (raft.leadTransferee === NO_MEMBER) last.transferIndex = undefined;
-    else if (last.transferIndex !== undefined && lastIndex > last.transferIndex)
+    }
+    if (raft.leadTransferee === NO_MEMBER) {
+      last.transferIndex = undefined;
+    } else if (last.transferIndex !== undefined && lastIndex > last.transferIndex) {
       fail(
         'R14',
         `leader ${id} appended ${lastIndex} after sending timeoutNow to ${raft.leadTransferee} at index ${last.transferIndex}`,
       );
+    }
   }
 
   /** R15, R16. */
   #checkReconfiguration(raft: Raft, last: MemberState, all: readonly ObservedRaftMember[]): void {
     const { id, term, commit, configuration } = raft;
-    if (raft.termAt(commit) !== term)
+    if (raft.termAt(commit) !== term) {
       fail('R15', `leader ${id} changes members before it committed an entry of ${term}`);
-    if (last.configurationIndex > commit)
+    }
+    if (last.configurationIndex > commit) {
       fail('R15', `leader ${id} changes members while the change at ${last.configurationIndex} is not committed`);
+    }
     const changedVoters = countVoterChanges(last.configuration, configuration);
     if (changedVoters > 1) fail('R15', `leader ${id} changes ${changedVoters} voters at once`);
     const { voters, learners } = last.configuration;
     const promoted = configuration.voters.find((voter) => !voters.includes(voter));
     if (promoted === undefined) return;
     if (!learners.includes(promoted)) fail('R16', `leader ${id} promotes ${promoted}, which was not a learner`);
-    if (findDurableLog(promoted, all).lastIndex < (last.match.get(promoted) ?? 0))
+    if (findDurableLog(promoted, all).lastIndex < (last.match.get(promoted) ?? 0)) {
       this.#promotedWithoutLog.add(promoted);
+    }
   }
 
   #checkElection(raft: Raft): void {
@@ -266,8 +280,9 @@ export class RaftChecks {
     this.#electionLogs.set(term, { from: base.index, terms });
     for (let index = base.index; index <= this.committed; index++) {
       const committed = this.#committedEntries[index] as CommittedEntry;
-      if (committed.committedIn < term && raft.termAt(index) !== committed.entry.term)
+      if (committed.committedIn < term && raft.termAt(index) !== committed.entry.term) {
         fail('R4', `leader ${id} of term ${term} lacks index ${index}, committed in ${committed.committedIn}`);
+      }
     }
   }
 
@@ -284,11 +299,12 @@ export class RaftChecks {
     const { persistedIndex, base } = raft;
     if (durable.base.index > base.index) return;
     const [localTerm, synced] = [raft.termAt(persistedIndex), durable.term(persistedIndex)];
-    if (persistedIndex > durable.base.index && localTerm !== synced)
+    if (persistedIndex > durable.base.index && localTerm !== synced) {
       fail(
         'R6',
         `member ${raft.id} considers index ${persistedIndex} of term ${localTerm} synced, but its disk has term ${synced}`,
       );
+    }
   }
 
   /** Checks a commit index that no leader has reached. The follower may have entered a newer term later in the turn. */
@@ -301,8 +317,9 @@ export class RaftChecks {
     const { id, commit } = raft;
     const term = raft.termAt(commit) ?? 0;
     if (term < last.term) fail('R8', `follower ${id} in term ${last.term} committed ${commit}, an entry of ${term}`);
-    if (commit > (this.#announced.get(`${term} ${id}`) ?? 0))
+    if (commit > (this.#announced.get(`${term} ${id}`) ?? 0)) {
       fail('R7', `member ${id} committed ${commit}, no leader has, and none announced it`);
+    }
     const before = this.#configuration;
     this.#checkNewCommit(member, term, all, before);
     if (this.#configuration !== before) fail('R15', `follower ${id} committed a configuration before its leader`);
@@ -325,8 +342,9 @@ export class RaftChecks {
       durable.base.index >= index || durable.term(index) === term || (acked?.get(holder) ?? 0) >= index;
     const onQuorum = (configuration: Configuration): boolean =>
       hasQuorum(configuration, (voter) => all.some((each) => each.id === voter && holds(each)));
-    if (!onQuorum(before) && !onQuorum(raft.configuration))
+    if (!onQuorum(before) && !onQuorum(raft.configuration)) {
       fail('R7', `${index} is committed, and not on a quorum of the disks of ${raft.configuration.voters}`);
+    }
     for (let at = this.committed + 1; at <= index; at++) {
       const known = this.#written[at]?.get(raft.termAt(at) ?? -1);
       if (known === undefined) fail('R7', `${at} is committed, but was on no disk`);
@@ -337,17 +355,20 @@ export class RaftChecks {
   /** R4, R5: the member's entry at its commit index is the committed one. R3 covers the earlier entries. */
   #checkCommittedEntry(raft: Raft, commit: Index): void {
     const committed = this.#committedEntries[commit];
-    if (committed === undefined) fail('R7', `member ${raft.id} committed ${commit}, no leader has`);
-    else if (raft.termAt(commit) !== committed.entry.term)
+    if (committed === undefined) {
+      fail('R7', `member ${raft.id} committed ${commit}, no leader has`);
+    } else if (raft.termAt(commit) !== committed.entry.term) {
       fail(
         'R5',
         `member ${raft.id} committed an entry of term ${raft.termAt(commit)} at ${commit}, but the committed term is ${committed.entry.term}`,
       );
+    }
   }
 
   #recordCommit(entry: Entry, committedIn: Term): void {
-    if (entry.kind === 'configuration')
+    if (entry.kind === 'configuration') {
       this.#configuration = decodeMembership(entry.payload)?.configuration ?? this.#configuration;
+    }
     this.#committedEntries.push({ entry, committedIn });
   }
 
@@ -356,9 +377,11 @@ export class RaftChecks {
     this.#written[index] ??= new Map();
     const at = this.#written[index] as Map<Term, WrittenEntry>;
     const known = at.get(term);
-    if (known === undefined) at.set(term, { entry, previous });
-    else if (known.previous !== previous || !isSameEntry(known.entry, entry))
+    if (known === undefined) {
+      at.set(term, { entry, previous });
+    } else if (known.previous !== previous || !isSameEntry(known.entry, entry)) {
       fail('R3', `two histories at ${index} of term ${term}`);
+    }
   }
 }
 

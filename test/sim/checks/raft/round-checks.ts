@@ -138,12 +138,15 @@ export class RoundChecks {
     const isConfirmed = this.#isPairQuorum(arrival, to, raft);
     const atRequest = isConfirmed ? this.#committedAtRequest.get(`${term} ${to}/${boot}/${context}`) : undefined;
     const committed = atRequest ?? arrival.committed;
-    if (index < committed)
+    if (index < committed) {
       fail(`leader ${id} returns read index ${index}, but ${committed} was committed before the request`);
-    if (raft.termAt(index) !== undefined && raft.termAt(index) !== term)
+    }
+    if (raft.termAt(index) !== undefined && raft.termAt(index) !== term) {
       fail(`leader ${id} returns read index ${index}, which is not from its term ${term}`);
-    if (atRequest === undefined && !this.covers(arrival, id, raft))
+    }
+    if (atRequest === undefined && !this.covers(arrival, id, raft)) {
       fail(`leader ${id} replies to ${to} without a later quorum round`);
+    }
   }
 
   /** Whether a follower and the leader have been a quorum since `arrival`. Its request then confirms the term, as of when it was sent. */

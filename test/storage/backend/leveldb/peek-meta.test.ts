@@ -49,12 +49,14 @@ test('a deleted meta record is not returned from a log or a table', async () => 
   const { backend } = generationPaths(paths.member, 1);
   for (const compacted of [false, true]) {
     const store = await DiskBackend.open(backend);
-    if (compacted) await store.compact();
-    else
+    if (compacted) {
+      await store.compact();
+    } else {
       await new Promise<void>((resolve, reject) => {
         const ops = [{ key: Uint8Array.of(0), value: undefined }];
         store.write({ ops, appliedIndex: 25 }, (error) => (error === undefined ? resolve() : reject(error)));
       });
+    }
     await store.close();
     expect(await peekMeta(backend)).toBeUndefined();
   }

@@ -73,8 +73,9 @@ test('checks a large table block by block', async () => {
 
 test('leaves a truncated table to LevelDB, and reports random bytes as damage', async () => {
   const file = await createTable();
-  for (let length = 0; length < file.length; length += 101)
+  for (let length = 0; length < file.length; length += 101) {
     expect(checkTable(file.subarray(0, length))).toBeUndefined();
+  }
   const magic = file.subarray(file.length - 8);
   for (let seed = 0; seed < 300; seed++) {
     const prng = new Prng(seed);

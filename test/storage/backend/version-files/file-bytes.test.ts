@@ -79,7 +79,7 @@ test.each([true, false])('damage is reported identically; checksums: %s', async 
   const bytes = generateFile(prng, [0, 1, 30]);
   const window = createWindow(100);
   const endings = new Set<string>();
-  for (let offset = 0; offset < 200; offset++)
+  for (let offset = 0; offset < 200; offset++) {
     for (const byte of [0, 3, 255]) {
       const corrupted = Buffer.from(bytes).fill(byte, offset, offset + 1);
       writeFileSync(path, corrupted);
@@ -87,6 +87,7 @@ test.each([true, false])('damage is reported identically; checksums: %s', async 
       expect(lines).toEqual(dumpFile(wholeFile(corrupted), verifiesChecksums));
       endings.add(/^file: the \w+ at byte \d+ (.*)/.exec(lines.at(-1) ?? '')?.[1] ?? 'none');
     }
+  }
   const recordError = verifiesChecksums ? 'does not match its checksum' : 'has the wrong size';
   expect([...endings]).toEqual(expect.arrayContaining([recordError, 'none', 'reaches beyond the file']));
 });

@@ -14,8 +14,9 @@ function populate(rounds: number, size: (round: number, key: number) => number) 
   };
   const compact = (): void => {
     apply({ type: 'compact', revision: machine.revision });
-    for (let to = machine.compaction.next(1_000, 1e9); to !== undefined; to = machine.compaction.next(1_000, 1e9))
+    for (let to = machine.compaction.next(1_000, 1e9); to !== undefined; to = machine.compaction.next(1_000, 1e9)) {
       apply({ type: 'sweep', ...to });
+    }
   };
   const { blocks } = machine.lessor.keys;
   let max = 0;
@@ -45,8 +46,9 @@ test('large values move with their versions and stay valid for readers', () => {
   const [again] = machine.liveVersions();
   expect([again?.key, again?.valueLength, again?.block === first?.block]).toEqual(['k0', 200_000, false]);
   // Growable buffers return to the OS when they are collected.
-  for (const { buffer } of [first?.valueBytes, again?.valueBytes] as Buffer[])
+  for (const { buffer } of [first?.valueBytes, again?.valueBytes] as Buffer[]) {
     expect((buffer as unknown as SharedArrayBuffer).growable).toBe(true);
+  }
   let isIntact: boolean | undefined;
   for (const check = machine.startMemoryCheck(); isIntact === undefined; ) isIntact = check?.step(1_000);
   expect(isIntact).toBe(true);

@@ -27,9 +27,9 @@ test('compareValue uses byte order for any common prefix length', () => {
 });
 
 test('all fields round-trip on both sides of the narrow header limits', () => {
-  for (const keyLength of [1, 511, 512])
-    for (const valueLength of [0, 65_535, 65_536, 200_000])
-      for (const sub of [0, 127, 128, 2 ** 32 - 1])
+  for (const keyLength of [1, 511, 512]) {
+    for (const valueLength of [0, 65_535, 65_536, 200_000]) {
+      for (const sub of [0, 127, 128, 2 ** 32 - 1]) {
         for (const [lease, version] of [0n, -5n].flatMap((each) => [1, 2].map((count) => [each, count] as const))) {
           const [key, value] = [Buffer.alloc(keyLength, 'k'), Buffer.alloc(valueLength, 'v')];
           const numbers = { modRevision: 2 ** 40, createRevision: version === 1 ? 2 ** 40 : 7, version };
@@ -39,4 +39,7 @@ test('all fields round-trip on both sides of the narrow header limits', () => {
           expect([stored.sub, stored.lease]).toEqual([sub, lease]);
           expect([stored.keyBytes.equals(key), stored.valueBytes.equals(value)]).toEqual([true, true]);
         }
+      }
+    }
+  }
 });
