@@ -1,7 +1,7 @@
 /**
  * Tracks whether this member has caught up with the leader (docs/decisions/0058). It may be behind after a start, after it was cut off, and
  * when a snapshot arrives. It has caught up once a read barrier completes in time. `guardCatchUp` (interceptors/catch-up.ts) delays or
- * refuses requests meanwhile. Invariants (docs/internals/invariants.md): K5 (serializable reads return real past states).
+ * refuses requests meanwhile. Invariants: K5 (serializable reads return real past states).
  */
 import type { Problem } from '../node/health/health.ts';
 import { type MemberId, NO_MEMBER } from '../raft/entry.ts';

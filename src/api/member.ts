@@ -2,7 +2,7 @@
  * The interface between the API services and the rest of a member, comparable to etcd's EtcdServer. `LocalMember` (server/local-member.ts)
  * implements it on top of the node, which runs Raft and the state machine. The member knows no wire format; it decides whether an operation
  * needs the log, a quorum round (a majority confirms the leader, as in ReadIndex) or only local state.
- * Invariants (docs/internals/invariants.md): D1 (replicas have identical state), D6 (diverged members stop serving).
+ * Invariants: D1 (replicas have identical state), D6 (diverged members stop serving).
  *
  * A turn is one iteration of the Raft loop. Long operations run in steps (base/steps.ts), and other work runs between the steps.
  */

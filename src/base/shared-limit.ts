@@ -3,7 +3,7 @@
  * keeps the rest for light ones. It never revokes what a client has acquired (docs/decisions/0050).
  *
  * Each connection has an account, and accounts are grouped by user or address.
- * Invariants (docs/internals/invariants.md): V6 (pending work is bounded).
+ * Invariants: V6 (pending work is bounded).
  */
 
 /** Below this fraction of the capacity, all clients are admitted. */

@@ -4,7 +4,7 @@
  * A large message continues only with a reservation for its whole size, so it can always be completed. The others wait, in one FIFO queue
  * per connection, and the connections are served round-robin. What a client sends without a reservation, as flow control always permits up
  * to the initial window, counts against a second limit.
- * Invariants (docs/internals/invariants.md): V6 (pending work is bounded).
+ * Invariants: V6 (pending work is bounded).
  */
 import { type Linked, LinkedQueue } from './collections/linked-queue.ts';
 import { smallMessageBytesMax } from './limits.ts';

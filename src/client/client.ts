@@ -1,7 +1,7 @@
 /**
  * Leases, locks, elections, a service registry and watches for Node.js. Start with {@link Client}.
  *
- * @privateRemarks Invariants (docs/internals/invariants.md): V10 (closed clients leave nothing running).
+ * @privateRemarks Invariants: V10 (closed clients leave nothing running).
  * @module leasehold/client
  */
 

@@ -1,6 +1,6 @@
 /**
  * A deterministic in-memory backend with fault injection, for the simulator and tests. Completed batches count as being on disk.
- * Invariants (docs/internals/invariants.md): S1 (a batch is on disk when `done` is called), S2 (corrupt data is never used), D3 (a batch
+ * Invariants: S1 (a batch is on disk when `done` is called), S2 (corrupt data is never used), D3 (a batch
  * is atomic).
  */
 import { assert } from '../base/assert.ts';

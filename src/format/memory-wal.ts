@@ -1,7 +1,7 @@
 /**
  * A deterministic in-memory WAL for simulations, with the same encoding and recovery as `FsWal` (`storage/wal/fs-wal.ts`). A write is
  * durable once `completeSync` is called; a crash before that may leave any part of it.
- * Invariants (docs/internals/invariants.md): S1 (acknowledged writes survive power loss), R6 (persist before sending), R13 (no
+ * Invariants: S1 (acknowledged writes survive power loss), R6 (persist before sending), R13 (no
  * participation after data loss).
  *
  * `WalTail` plans the steps (file operations) of each write. The spare is the next segment, created in advance.

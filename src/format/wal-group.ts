@@ -1,6 +1,6 @@
 /**
  * The format of a WAL write group, the data of one synced write: a header, entry records, and a second copy of a changed vote.
- * Invariants (docs/internals/invariants.md): R6 (term and vote are one record, stored twice), S2 (corrupt data is never used).
+ * Invariants: R6 (term and vote are one record, stored twice), S2 (corrupt data is never used).
  *
  * A group starts at a sector boundary, so its header lies within one sector. The header records the end of the log before the group (the
  * base) and the hard state after it, so any group can start a segment. CRCs are chained: each record's CRC is seeded with the previous one,

@@ -1,7 +1,7 @@
 /**
  * Plans the writes that repair the end of a log after recovery. A *repair journal* makes them atomic: it is a file with every byte that
  * they write to pages of synced groups. If a power failure interrupts the repair, the next start replays the journal.
- * Invariants (docs/internals/invariants.md): S1 (acknowledged writes survive power loss), S4 (the last write is repeated, because data read
+ * Invariants: S1 (acknowledged writes survive power loss), S4 (the last write is repeated, because data read
  * after a failed sync may exist only in the page cache), R6 (persist before sending).
  *
  * The journal is named like a segment that no log ever reaches. A release that does not know about journals therefore reports a missing

@@ -1,6 +1,6 @@
 /**
  * Examines the bytes after a segment's last valid group. They are zeros, the remains of one torn write, or proof that later groups were
- * written. Invariants (docs/internals/invariants.md): R13 (an invalid group before a valid one is damage), R6 (either valid copy preserves
+ * written. Invariants: R13 (an invalid group before a valid one is damage), R6 (either valid copy preserves
  * a vote).
  *
  * Any sectors of a torn write may survive, so the only valid sectors after a torn group are its own fillers and vote copy. A filler

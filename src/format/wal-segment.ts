@@ -1,5 +1,5 @@
 /**
- * The format of a WAL segment file: its name, its header and its alignment rules. Invariants (docs/internals/invariants.md): S2 (corrupt
+ * The format of a WAL segment file: its name, its header and its alignment rules. Invariants: S2 (corrupt
  * data is never used), S6 (wrong data directories are rejected), R13 (no participation after data loss).
  *
  * A segment has a fixed size and is zero-filled at creation, so that normal writes change no file metadata. Sector 0 is the header, which

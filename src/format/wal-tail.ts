@@ -1,7 +1,7 @@
 /**
  * The append position of a log. It tracks the segments, group numbers and CRC chain, and plans the file operations for each write, which
  * `FsWal` (`storage/wal/fs-wal.ts`) or `MemoryWal` (`memory-wal.ts`) executes.
- * Invariants (docs/internals/invariants.md): S1 (a segment is sealed only after its successor is durable, and deleted only after a synced
+ * Invariants: S1 (a segment is sealed only after its successor is durable, and deleted only after a synced
  * group records that it is no longer needed), R6 (persist before sending).
  *
  * A rollover has three steps, each synced before the next:

@@ -1,6 +1,6 @@
 /**
  * Applies the lease commands: grant, revoke, expire, checkpoint and clear. The last three come from the primary, and skip any lease whose
- * stamp has changed since they were proposed. Invariants (docs/internals/invariants.md): L2, L5, L6, L8, L10.
+ * stamp has changed since they were proposed. Invariants: L2, L5, L6, L8, L10.
  *
  * A slot is a lease's row in the table, and a stamp is its version number, which changes at each grant and cleared checkpoint (see
  * `lessor.ts`). Large commands return `Steps`, generators that yield so that the node can do other work in between. In a result, `touched`

@@ -2,7 +2,7 @@
  * Tracks the keys attached to each lease, as a doubly linked list of key slots. The columns store slot + 1, so that 0 means none.
  *
  * A slot is the row number of a lease in `Lessor` (`lessor.ts`), or of a key in `KeyTable`.
- * Invariants (docs/internals/invariants.md): L9 (the last put determines the lease).
+ * Invariants: L9 (the last put determines the lease).
  */
 import { assert } from '../base/assert.ts';
 import { Int32Column } from '../base/collections/columns.ts';

@@ -2,7 +2,7 @@
  * Applies the commands of a freeze, a period requested by an operator during which no lease expires. The state has no clock, so the leader
  * periodically records the remaining duration (`LeaderTasks` in `src/node/leader/leader-tasks.ts`). Members restart their
  * countdown only when the stored duration changes, so a freeze that would store the same value is lengthened by 1 ms.
- * Invariants (docs/internals/invariants.md): L17 (no expiry during a freeze).
+ * Invariants: L17 (no expiry during a freeze).
  */
 import type { Freeze, FreezeCheckpoint } from '../store/commands/command.ts';
 import type { DoneResult } from '../store/commands/outcome.ts';

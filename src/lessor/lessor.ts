@@ -27,7 +27,7 @@
  *
  * A *key-bound* lease is granted by a transaction and revoked with its last key (`txn-leases.ts`).
  *
- * See docs/internals/lease-protocol.md. Invariants (docs/internals/invariants.md): L5, L6, L8, L9, L10.
+ * See docs/internals/lease-protocol.md. Invariants: L5, L6, L8, L9, L10.
  */
 import { assert } from '../base/assert.ts';
 import { toBytes } from '../base/bytes.ts';

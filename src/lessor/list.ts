@@ -1,7 +1,7 @@
 /**
  * Lists leases, or the keys of a lease, with generators (`Steps`) that yield so that commands can be applied meanwhile. A listing restarts
  * if the lessor changes while it is paused, so its result is consistent. A slot is a lease's row in the table.
- * Invariants (docs/internals/invariants.md): L10 (unique lease IDs).
+ * Invariants: L10 (unique lease IDs).
  */
 
 import { assert } from '../base/assert.ts';

@@ -1,7 +1,7 @@
 /**
  * Tracks which pages of leases must be written to the backend. A page is one record that holds the leases of adjacent slots (rows of
  * `Lessor` in `lessor.ts`). New leases mostly take adjacent slots, so many grants dirty few pages.
- * Invariants (docs/internals/invariants.md): D3 (replay is idempotent).
+ * Invariants: D3 (replay is idempotent).
  */
 import { assert } from '../base/assert.ts';
 import { Uint8Column } from '../base/collections/columns.ts';

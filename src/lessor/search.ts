@@ -1,7 +1,7 @@
 /**
  * Searches leases page by page, ordered by unsigned id. Each page is a separate scan, which yields so that leases can be granted and
  * revoked meanwhile. A lease that is never revoked keeps its slot (its row in `Lessor`) and id, so it is returned exactly once.
- * Invariants (docs/internals/invariants.md): L15 (each lease is listed once).
+ * Invariants: L15 (each lease is listed once).
  */
 import { NO_SLOT } from '../base/collections/id-table.ts';
 import { keysPerStep, PauseCounter, type Steps } from '../base/steps.ts';

@@ -1,7 +1,7 @@
 /**
  * Leases that a transaction grants for its own puts. Each is granted only if a put in the chosen branch refers to it. They are *key-bound*:
  * they are revoked with their last key, because overwriting the key would otherwise leave the lease behind until it expires.
- * Invariants (docs/internals/invariants.md): L18 (transaction-created leases end with their keys).
+ * Invariants: L18 (transaction-created leases end with their keys).
  */
 import { assert } from '../base/assert.ts';
 import { NO_SLOT } from '../base/collections/id-table.ts';

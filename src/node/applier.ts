@@ -3,7 +3,7 @@
  * While an entry is partly applied, the node only exchanges peer messages and renews leases.
  *
  * A turn is one iteration of the Raft loop, and a step is the work between two yields of a `Steps` generator.
- * Invariants (docs/internals/invariants.md): L19 (unrelated entries never delay renewals).
+ * Invariants: L19 (unrelated entries never delay renewals).
  */
 
 import { applyStepsPerTurnMax, changesPerColdStep, changesPerStep, type Steps } from '../base/steps.ts';

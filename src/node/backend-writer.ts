@@ -1,6 +1,6 @@
 /**
  * Decides when the applied state is flushed to the backend and how far the log is compacted. The backend never runs ahead of the WAL, and
- * the log is compacted only up to a *completed* backend write. Invariants (docs/internals/invariants.md): S1 (acknowledged writes survive
+ * the log is compacted only up to a *completed* backend write. Invariants: S1 (acknowledged writes survive
  * power loss), D3 (replay is idempotent), V6 (pending work is bounded).
  */
 

@@ -1,7 +1,7 @@
 /**
  * Decodes and validates the commands in appends and forwarded batches before they reach Raft, to which payloads are opaque. Large messages
  * are decoded over several iterations (turns) of the Raft loop, and later ones wait in order. The commands of an entry are cached until it
- * is applied. Invariants (docs/internals/invariants.md): D1 (replicas have identical state), D4 (all releases decode commands identically).
+ * is applied. Invariants: D1 (replicas have identical state), D4 (all releases decode commands identically).
  */
 import { emptyBytes } from '../base/bytes.ts';
 import { decodedBytesMax } from '../base/limits.ts';

@@ -1,7 +1,7 @@
 /**
  * Queues the node's inputs in order. Each turn (iteration of the Raft loop) takes a bounded amount of work. While a *long command*, one
  * that takes several turns, is being applied, only inputs that do not touch the state machine are taken. Lease queries and their responses
- * have a separate queue, which every turn serves. Invariants (docs/internals/invariants.md): L19 (unrelated entries never delay renewals).
+ * have a separate queue, which every turn serves. Invariants: L19 (unrelated entries never delay renewals).
  */
 import { inputsPerTurnMax } from '../base/limits.ts';
 import type { Input } from './input.ts';

@@ -1,7 +1,7 @@
 /**
  * Lets a member with an empty data directory find its identity in the cluster's member list. The list is read linearizably, because a
  * single member may not know yet that the joining member has become a voter, and a voter must not start empty.
- * Invariants (docs/internals/invariants.md): R16 (new voters catch up first).
+ * Invariants: R16 (new voters catch up first).
  */
 
 import type { Membership } from '../raft/confchange/membership.ts';

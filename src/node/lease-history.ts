@@ -1,7 +1,7 @@
 /**
  * Remembers recent lease revocations and cluster incidents, so that `leasectl why` can explain why a lease is gone. A revocation is
  * recorded when it is applied, because a proposed expiry may still be dropped. The history is bounded and is lost at a restart.
- * Invariants (docs/internals/invariants.md): L16 (accurate records of ended leases).
+ * Invariants: L16 (accurate records of ended leases).
  */
 import { Float64Column, Int32Column, Uint8Column } from '../base/collections/columns.ts';
 import { RecentIds } from '../base/collections/recent-ids.ts';

@@ -3,7 +3,7 @@
  * leader of that term accepts it, and it is never forwarded again.
  *
  * `boot` counts the starts of the forwarding member. Sequence numbers begin again at each start, so responses echo it. A digest is a
- * checksum of a member's whole state. Invariants (docs/internals/invariants.md): D6 (diverged members stop serving).
+ * checksum of a member's whole state. Invariants: D6 (diverged members stop serving).
  */
 
 import type { LeaseResponse } from '../lessor/primary/primary.ts';

@@ -1,7 +1,7 @@
 /**
  * The interfaces through which a node performs I/O. The server (`src/server/host-ports.ts`), the simulator and the tests each implement
  * them. No call blocks: its result arrives later as an `Input` (`input.ts`).
- * Invariants (docs/internals/invariants.md): D6 (diverged members stop serving).
+ * Invariants: D6 (diverged members stop serving).
  */
 
 import type { MemberDescriptor } from '../raft/confchange/membership.ts';

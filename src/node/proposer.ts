@@ -1,7 +1,7 @@
 /**
  * Batches the waiting requests once per turn (iteration of the Raft loop). The leader packs commands into log entries and proposes them. A
  * follower forwards commands and lease queries to the leader.
- * Invariants (docs/internals/invariants.md): L4 (timely expiry), L19 (unrelated entries never delay renewals).
+ * Invariants: L4 (timely expiry), L19 (unrelated entries never delay renewals).
  */
 
 import { entryPayloadBytesMax, leaderEntryBytesMax } from '../base/limits.ts';

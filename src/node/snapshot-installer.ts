@@ -1,7 +1,7 @@
 /**
  * Installs a received snapshot. It is first loaded into a new state machine, over several iterations (turns) of the Raft loop. Once no
  * write is outstanding, it replaces the backend and the log on disk, and then the node's state. A newer snapshot supersedes one whose
- * installation has not begun. Invariants (docs/internals/invariants.md): R11 (atomic snapshot installation), R17
+ * installation has not begun. Invariants: R11 (atomic snapshot installation), R17
  * (conflicting histories are kept apart).
  */
 import { assert } from '../base/assert.ts';

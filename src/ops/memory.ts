@@ -1,7 +1,7 @@
 /**
  * Computes how much state this process can hold. Keys, values and leases are stored outside V8's heap, so the limit is the memory of the
  * host or container. `node/space/space.ts` decides which writes to reject.
- * Invariants (docs/internals/invariants.md): S5 (growth stops before space runs out).
+ * Invariants: S5 (growth stops before space runs out).
  */
 import { availableMemory, memoryLimit } from '../platform/memory.ts';
 

@@ -2,7 +2,7 @@
  * Detects that a leader's log contradicts this member's history. Raft rules that out, so it proves that a voter has forgotten what it
  * acknowledged, for example after its machine was reverted to a snapshot. The checks hold for any message of the current leader, however
  * late it arrives, because a leader has all committed entries and never truncates its log.
- * Invariants (docs/internals/invariants.md): R4 (leaders have all committed entries), R17 (conflicting histories are kept apart).
+ * Invariants: R4 (leaders have all committed entries), R17 (conflicting histories are kept apart).
  */
 import { compareBytes } from '../base/bytes.ts';
 import type { Core } from './core.ts';

@@ -1,7 +1,7 @@
 /**
  * The state of one Raft member (`raft` in etcd-io/raft) and the operations that all roles share: queueing messages, stepping down,
  * appending entries and tracking the WAL write in flight.
- * Invariants (docs/internals/invariants.md): R1 (one leader per term), R6 (persist before sending), R7 (committed entries are durable).
+ * Invariants: R1 (one leader per term), R6 (persist before sending), R7 (committed entries are durable).
  */
 import { assert } from '../base/assert.ts';
 import {

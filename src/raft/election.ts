@@ -2,7 +2,7 @@
  * Leader election with pre-vote. A member votes once per term, and only for an up-to-date log (Raft thesis §3.4, §3.6.1, §9.6). A follower
  * with an active leader ignores vote requests (§4.2.3), except during a leadership transfer. A candidate requests and counts votes only
  * once its own vote is durable. A broken connection to the leader starts a pre-vote immediately (docs/decisions/0025).
- * Invariants (docs/internals/invariants.md): R1, R4, R6, R10, V1, V5, V11.
+ * Invariants: R1, R4, R6, R10, V1, V5, V11.
  */
 
 import type { Core } from './core.ts';

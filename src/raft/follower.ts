@@ -3,7 +3,7 @@
  * back until its entries are durable. An append that conflicts with this member's history is dropped and reported (`conflict.ts`).
  *
  * The log's *base* is its last compacted entry. Responses echo `round`, by which the leader confirms reads (`read-index.ts`).
- * Invariants (docs/internals/invariants.md): R3, R5, R6, R7, R9, R17.
+ * Invariants: R3, R5, R6, R7, R9, R17.
  */
 
 import { findAppendConflict } from './conflict.ts';

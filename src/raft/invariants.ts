@@ -1,7 +1,7 @@
 /**
  * Checks the Raft state at every `takeReady`, also in production. A failure indicates a bug: the process exits and recovers from its log.
  * Only what a single member can observe is checked.
- * Invariants (docs/internals/invariants.md): R1, R3, R6, R7, R8, R9, R10, R11, R15, S1.
+ * Invariants: R1, R3, R6, R7, R8, R9, R10, R11, R15, S1.
  */
 import { assert } from '../base/assert.ts';
 import type { Core } from './core.ts';

@@ -4,7 +4,7 @@
  * entry. Only entries of the current term are committed by counting replicas; older ones are committed with them (Raft thesis §3.6.2).
  *
  * A *round* is a numbered heartbeat exchange for ReadIndex (`read-index.ts`).
- * Invariants (docs/internals/invariants.md): R2, R7, R8, R9, R10, R12, R14, R15, R17, V2.
+ * Invariants: R2, R7, R8, R9, R10, R12, R14, R15, R17, V2.
  */
 import { assert } from '../base/assert.ts';
 import { appendBytesMax, uncommittedBytesMax } from '../base/limits.ts';

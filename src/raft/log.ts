@@ -2,7 +2,7 @@
  * The in-memory Raft log: the entries above the *base*, which is the last compacted entry. It tracks how far they have been submitted to
  * the WAL (`written`) and synced (`persisted`). Truncation lowers both, and also the last index of the write in flight, so a completing
  * write never marks a replaced entry as durable.
- * Invariants (docs/internals/invariants.md): R3 (log matching), R6 (persist before sending), R9 (callers truncate only at a conflict).
+ * Invariants: R3 (log matching), R6 (persist before sending), R9 (callers truncate only at a conflict).
  */
 import { assert } from '../base/assert.ts';
 import type { Entry, Index, LogBase, Term } from './entry.ts';

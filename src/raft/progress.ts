@@ -5,7 +5,7 @@
  * - `replicate`: appends are pipelined, up to a window.
  * - `snapshot`: the follower needs entries that have been compacted.
  *
- * Invariants (docs/internals/invariants.md): R9 (replication never regresses).
+ * Invariants: R9 (replication never regresses).
  */
 import { assert } from '../base/assert.ts';
 import { appendBytesInFlightMax, appendsInFlightMax } from '../base/limits.ts';

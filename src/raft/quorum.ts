@@ -1,6 +1,6 @@
 /**
  * Computes vote results and the commit index for a configuration. Learners never count.
- * Invariants (docs/internals/invariants.md): R7 (committed entries are durable), R10 (quorums use the latest configuration).
+ * Invariants: R7 (committed entries are durable), R10 (quorums use the latest configuration).
  */
 
 import type { Configuration } from './confchange/membership.ts';

@@ -9,7 +9,7 @@
  *
  * A follower sends a `roundRequest` with its boot number, which counts its starts, and a unique context, so it can discard responses meant
  * for an earlier boot. If it forms a quorum with the leader, as in a cluster of three, the request replaces the round.
- * Invariants (docs/internals/invariants.md): R12 (a quorum confirms linearizable reads), R17 (conflicting histories are kept apart).
+ * Invariants: R12 (a quorum confirms linearizable reads), R17 (conflicting histories are kept apart).
  */
 import { assert } from '../base/assert.ts';
 import { findTermConflict } from './conflict.ts';

@@ -1,6 +1,6 @@
 /**
  * Restores a member from a snapshot. This file decides whether the snapshot is new enough and which entries are kept; the node does the
- * I/O. Nothing is written, appended or applied between `beginInstall` and `finishInstall`. Invariants (docs/internals/invariants.md): R11
+ * I/O. Nothing is written, appended or applied between `beginInstall` and `finishInstall`. Invariants: R11
  * (the commit and applied indexes never decrease, and a matching log suffix is kept).
  */
 import { assert } from '../base/assert.ts';

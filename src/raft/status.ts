@@ -1,6 +1,6 @@
 /**
  * A read-only copy of the Raft state, for status, metrics and traces.
- * Invariants (docs/internals/invariants.md): R15 (one voter change at a time).
+ * Invariants: R15 (one voter change at a time).
  */
 
 import type { Configuration, Membership } from './confchange/membership.ts';

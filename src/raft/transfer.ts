@@ -1,7 +1,7 @@
 /**
  * Leadership transfer (Raft thesis §3.10). The leader stops accepting proposals, lets the transferee catch up, and sends it `timeoutNow`.
  * The transfer is aborted after an election timeout. A leader whose disk is stuck starts a transfer itself, unless all followers are slow
- * too. Invariants (docs/internals/invariants.md): R14 (no commands during leadership transfer).
+ * too. Invariants: R14 (no commands during leadership transfer).
  */
 
 import type { Core, Leadership } from './core.ts';

@@ -1,7 +1,7 @@
 /**
  * Validates messages from peers, so that later code never asserts on peer input. Conflicts with committed entries depend on the local log
  * and are detected in `conflict.ts`.
- * Invariants (docs/internals/invariants.md): R1 (one leader per term), R3 (log matching), R5 (members apply identical entries).
+ * Invariants: R1 (one leader per term), R3 (log matching), R5 (members apply identical entries).
  */
 import { peerReassembledBytesMax } from '../base/limits.ts';
 import { decodeMembership, isValidConfiguration } from './confchange/membership.ts';

@@ -1,6 +1,6 @@
 /**
  * The interface of the write-ahead log. `FsWal` (`storage/wal/fs-wal.ts`) and `MemoryWal` (`memory-wal.ts`) implement it with the same
- * format, and share one test suite. Invariants (docs/internals/invariants.md): S1 (acknowledged writes survive power loss), R6 (persist
+ * format, and share one test suite. Invariants: S1 (acknowledged writes survive power loss), R6 (persist
  * before sending), R13 (no participation after data loss).
  */
 import type { Entry, HardState, Index, LogBase, WriteGroup } from './entry.ts';

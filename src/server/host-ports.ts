@@ -1,7 +1,7 @@
 /**
  * The production implementation of `Ports`, the node's I/O interface, with real files, LevelDB and sockets. Results return to the node as
  * an `Input`. The first disk error exits the process before anything more is acknowledged.
- * Invariants (docs/internals/invariants.md): S4 (failed syncs are never acknowledged).
+ * Invariants: S4 (failed syncs are never acknowledged).
  */
 import { snapshotRetryMs, snapshotRetryMsMax } from '../base/limits.ts';
 import type { Input } from '../node/input.ts';

@@ -2,7 +2,7 @@
  * Applies backpressure to large writes. The WAL is written faster than the backend, and entries that the backend lacks stay in memory and
  * are replayed at startup. Large writes therefore wait before they are proposed while the backend is far behind, or while the node's
  * queue holds `batchBytes` of large writes. Small writes never wait. Admission control limits the number of waiting writes.
- * Invariants (docs/internals/invariants.md): V6 (pending work is bounded).
+ * Invariants: V6 (pending work is bounded).
  */
 
 import type { HostClock } from '../api/host-clock.ts';

@@ -2,7 +2,7 @@
  * Wires a loaded member together (node, storage, peers and client listeners), runs it, and shuts it down. A graceful shutdown first waits
  * for any repair of the data directory (S10). It then transfers leadership, drains requests and exits with code 0 within five seconds. A
  * disk failure or a bug exits immediately, even during shutdown; the next start replays the WAL.
- * Invariants (docs/internals/invariants.md): S4 (failed syncs are never acknowledged), S10 (safe disk repair from memory).
+ * Invariants: S4 (failed syncs are never acknowledged), S10 (safe disk repair from memory).
  */
 
 import { randomBytes } from 'node:crypto';

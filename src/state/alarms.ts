@@ -2,7 +2,7 @@
  * The active alarms and the commands that they block (etcd: alarm store, applierV3Capped, applierV3Corrupt). Alarms are replicated, so
  * every member rejects the same commands at apply time. Such an alarm stays active until it is disarmed. The NOSPACE alarms that
  * members show for a real lack of space are not stored (see `node/space/space.ts`).
- * Invariants (docs/internals/invariants.md): S5 (growth stops before space runs out), D1 (replicas have identical state).
+ * Invariants: S5 (growth stops before space runs out), D1 (replicas have identical state).
  */
 import { alarmsMax } from '../base/limits.ts';
 import type { MemberId } from '../raft/entry.ts';

@@ -2,7 +2,7 @@
  * Dispatches each command to the part of the state that applies it, and defines error precedence: permissions, then alarms, then the
  * command's own checks. Commands that may touch many keys return `Steps`, a generator that the caller can pause. `commands/command.ts`
  * describes the commands that etcd lacks, such as `sweep`, `bump` and `freeze`.
- * Invariants (docs/internals/invariants.md): A2 (unauthorized commands change nothing).
+ * Invariants: A2 (unauthorized commands change nothing).
  */
 
 import { unreachable } from '../base/assert.ts';

@@ -2,7 +2,7 @@
  * A snapshot of the in-memory state as backend records. It stays readable while later entries are applied. Its meta record carries the
  * digest, a sum of hashes computed when the records were written. `BackendVerifier` (`schema/verifier.ts`) rehashes the records, and so
  * detects any that were corrupted in memory since.
- * Invariants (docs/internals/invariants.md): D3 (replay is idempotent), S10 (safe disk repair from memory).
+ * Invariants: D3 (replay is idempotent), S10 (safe disk repair from memory).
  */
 
 import { compareBytes } from '../base/bytes.ts';

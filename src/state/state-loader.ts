@@ -1,7 +1,7 @@
 /**
  * Builds a state machine from the records of a backend or snapshot. Records are added incrementally, so the caller can do other work in
  * between. The loader verifies order, checksums, references and the digest, a hash of the whole state, and returns corruption as a value.
- * Invariants (docs/internals/invariants.md): D3 (replay is idempotent), S2 (corrupt data is never used).
+ * Invariants: D3 (replay is idempotent), S2 (corrupt data is never used).
  */
 
 import { assert } from '../base/assert.ts';

@@ -11,7 +11,7 @@
  *
  * Long operations are generators (`Steps`), so that a large txn or range does not block heartbeats.
  *
- * Invariants (docs/internals/invariants.md): L2, L5, L6, L8, L10, L13, K2, K6, D1, D3, S2, S5.
+ * Invariants: L2, L5, L6, L8, L10, L13, K2, K6, D1, D3, S2, S5.
  */
 
 import { assert } from '../base/assert.ts';

@@ -2,7 +2,7 @@
  * Opens a member's locked data directory: reads the identity, the backend and the WAL, and then increments the boot counter. A lost backend
  * is rebuilt from the WAL if that begins at index 1, and otherwise from a peer. A damaged WAL or identity, or data from a newer release,
  * fails the start with an error that names the file. A failure before step 5 leaves the directory unchanged.
- * Invariants (docs/internals/invariants.md): S2, S3, S6, S7, R13, R11, D5.
+ * Invariants: S2, S3, S6, S7, R13, R11, D5.
  *
  * A boot is one start of the member, and a generation is the directory that holds a WAL and its backend. See `datadir/identity.ts`.
  */

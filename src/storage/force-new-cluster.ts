@@ -2,7 +2,7 @@
  * Implements `--force-new-cluster`: turns a member into the only member of a new cluster, in place. Its state and log are installed as the
  * next generation (a new directory with a WAL and a backend), with a new cluster ID and a final configuration entry that lists only this
  * member. Replacing the IDENTITY file is the commit point, so a crash leaves either the old or the new cluster.
- * Invariants (docs/internals/invariants.md): S6 (wrong data directories are rejected), R11 (atomic snapshot installation), R13 (no
+ * Invariants: S6 (wrong data directories are rejected), R11 (atomic snapshot installation), R13 (no
  * participation after data loss).
  *
  * The FORCED file records that the last start had the flag, so that a forgotten flag does not shrink the new cluster again.

@@ -2,7 +2,7 @@
  * Finds damage in an open data directory and repairs it from memory (docs/decisions/0052). The small files (IDENTITY, MEMBERS and the
  * others in `datadir/paths.ts`) are replaced one by one. Any damage to log or backend is repaired by writing the next generation (a new
  * directory with both), which takes effect with the rename of IDENTITY; until then the old one stays in use.
- * `server/maintenance/self-repair.ts` decides when this happens. Invariants (docs/internals/invariants.md): S7 (data is kept until durably
+ * `server/maintenance/self-repair.ts` decides when this happens. Invariants: S7 (data is kept until durably
  * replaced), S10 (safe disk repair from memory), S11 (periodic checks find file damage).
  */
 import { join } from 'node:path';

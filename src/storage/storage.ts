@@ -1,7 +1,7 @@
 /**
  * The durable state of a member. Requests are served from memory; storage exists so that the member can rebuild that memory after a
  * restart, and so that it keeps its promises to Raft.
- * Invariants (docs/internals/invariants.md): D3, D5, R10, R11, R13, S1, S2, S4, S7, S10.
+ * Invariants: D3, D5, R10, R11, R13, S1, S2, S4, S7, S10.
  *
  * As in etcd, there are two parts:
  * - The write-ahead log (`wal/`) holds Raft's entries and hard state. A write is synced before it is acknowledged (S1).

@@ -1,7 +1,7 @@
 /**
  * The backend interface: an ordered map of opaque records that mirrors the applied state. It can be rebuilt, so a damaged backend is
  * replaced. `DiskBackend` (`storage/backend/backend.ts`) and `MemoryBackend` (`memory-backend.ts`) implement it, and
- * `store/schema/records.ts` encodes the records. Invariants (docs/internals/invariants.md): S1 (acknowledged writes survive power loss),
+ * `store/schema/records.ts` encodes the records. Invariants: S1 (acknowledged writes survive power loss),
  * S2 (corrupt data is never used), D3 (replay is idempotent), R11 (atomic snapshot installation).
  */
 

@@ -1,6 +1,6 @@
 /**
  * Quota accounting: the size of stored data, and an estimate of how much a command adds (etcd: etcdserver/quota.go).
- * Invariants (docs/internals/invariants.md): S5 (growth stops before space runs out).
+ * Invariants: S5 (growth stops before space runs out).
  */
 import { unreachable } from '../base/assert.ts';
 import { PauseCounter, type Steps } from '../base/steps.ts';

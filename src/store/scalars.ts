@@ -1,7 +1,7 @@
 /**
  * Named integers in the replicated state. Only nonzero values have a backend record, so a state without them has the same digest (state
  * hash) as in older releases. Those releases never see a scalar's record, because the commands that create one require a newer data format.
- * Invariants (docs/internals/invariants.md): D1 (replicas have identical state).
+ * Invariants: D1 (replicas have identical state).
  */
 
 import { bumpDataFormat, extrasDataFormat } from '../base/data-format.ts';

@@ -1,6 +1,6 @@
 /**
  * A member's data directory in memory: WAL, backend and identity. It is loaded in the same way as a real one.
- * Invariants (docs/internals/invariants.md): S1 (acknowledged writes survive power loss), R11 (atomic snapshot installation).
+ * Invariants: S1 (acknowledged writes survive power loss), R11 (atomic snapshot installation).
  */
 import { byteString } from '../base/bytes.ts';
 import { Prng } from '../base/prng.ts';

@@ -1,7 +1,7 @@
 /**
  * Applies admission control to every RPC (V6). A request counts against a shared limit while it is in memory, and writes wait in the fair
  * queue before they are decoded. A read queues only if it turns out to be large (`Admission.admitLargeRead`).
- * Invariants (docs/internals/invariants.md): V6 (pending work is bounded).
+ * Invariants: V6 (pending work is bounded).
  */
 
 import {

@@ -1,7 +1,7 @@
 /**
  * Authenticates each RPC by its token or, without one, by its client certificate, and checks the method's `AccessLevel`. Key permissions
  * are checked where the keys are read or written. Errors have the form that etcd gives them for each service, because clients log in again
- * only when they recognize that form. Invariants (docs/internals/invariants.md): A1 (roles limit access).
+ * only when they recognize that form. Invariants: A1 (roles limit access).
  */
 import { assert } from '../../base/assert.ts';
 import { deliver } from '../../transport/rpc/framed-messages.ts';

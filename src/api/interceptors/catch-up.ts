@@ -2,7 +2,7 @@
  * Keeps clients away from a member that is catching up (`CatchUp` in api/catch-up.ts), without costing them a request
  * (docs/decisions/0058). New gRPC connections become ready late, so that load balancers choose other members. An RPC that arrives anyway is
  * refused in a way that its client retries, and its connection is shut down, so that the retry goes elsewhere.
- * Invariants (docs/internals/invariants.md): K5 (serializable reads return real past states), V6 (pending work is bounded).
+ * Invariants: K5 (serializable reads return real past states), V6 (pending work is bounded).
  */
 import { waitingBytesMax } from '../../base/limits.ts';
 import { hasCallEnded, type Incoming, type Method, onCallEnd, type Sink } from '../../transport/rpc/service.ts';

@@ -1,7 +1,7 @@
 /**
  * Guards that reject an RPC before it reaches its method, or end an open stream: for an unsupported client or a learner (`guardClients`), a
  * missing leader (`guardLeader`), and a state that must not be served (`guardState`). etcd's counterpart is v3rpc/interceptor.go.
- * Invariants (docs/internals/invariants.md): D6 (diverged members stop serving), V13 (leases survive one faulty member).
+ * Invariants: D6 (diverged members stop serving), V13 (leases survive one faulty member).
  */
 
 import { isUtf8 } from 'node:buffer';

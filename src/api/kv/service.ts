@@ -1,7 +1,7 @@
 /**
  * etcd's KV service. Writes go through the Raft log. Reads, including read-only txns, wait for a read barrier and then read the applied
  * state (K4, K6). Serializable reads skip the barrier and return this member's state (K5).
- * Invariants (docs/internals/invariants.md): K4 (partly applied commands are invisible), K5 (serializable reads return real past states),
+ * Invariants: K4 (partly applied commands are invisible), K5 (serializable reads return real past states),
  * K6 (exact reads at retained revisions).
  */
 

@@ -1,7 +1,7 @@
 /**
  * The two message formats of a keep-alive stream. etcd's LeaseKeepAlive has one lease per message and TTLs in whole seconds.
  * leasehold.v1.Lease/KeepAlive has many leases per message and TTLs in milliseconds.
- * Invariants (docs/internals/invariants.md): L2 (ended leases stay ended), L3 (only confirmed leaders expire leases).
+ * Invariants: L2 (ended leases stay ended), L3 (only confirmed leaders expire leases).
  */
 
 import { leasesPerKeepAliveMax } from '../../base/limits.ts';

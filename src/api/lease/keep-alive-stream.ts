@@ -3,7 +3,7 @@
  * renewal may have to wait: for the leader, for a log entry that clears the lease's checkpointed remaining TTL, or for a proposed expiry.
  * Such a wait does not delay other leases. Responses for one lease keep their order, and the responses of one turn (an iteration of the
  * Raft loop) are sent together. An unknown or expired lease gets TTL 0, and the stream stays open.
- * Invariants (docs/internals/invariants.md): L2 (ended leases stay ended), L3 (only confirmed leaders expire leases).
+ * Invariants: L2 (ended leases stay ended), L3 (only confirmed leaders expire leases).
  */
 import { int64From } from '../../base/binary/int64.ts';
 import { keepAlivesPerStreamMax } from '../../base/limits.ts';

@@ -6,7 +6,7 @@
  * Calls with the same lease share a key, on any member. Two rules keep the cleanup of one from releasing the lock of another
  * (docs/decisions/0016): a call succeeds only if the latest write of the key is its own, and the key of a failed call is deleted only if
  * the latest write is that call's.
- * Invariants (docs/internals/invariants.md): A1 (roles limit access), F3 (one owner per lock), F10 (cleanup releases no lock).
+ * Invariants: A1 (roles limit access), F3 (one owner per lock), F10 (cleanup releases no lock).
  */
 
 import {

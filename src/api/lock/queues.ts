@@ -2,7 +2,7 @@
  * Manages the Lock and Campaign RPCs waiting on this member: admission, server-granted leases and cleanup. An RPC that ends before it
  * acquires the lock deletes its key, unless another call has written it since, and revokes any lease that was granted for it. A member
  * that shuts down deletes no keys, so that clients can retry on another member and keep their position.
- * Invariants (docs/internals/invariants.md): F10 (cleanup releases no lock).
+ * Invariants: F10 (cleanup releases no lock).
  */
 
 import { byteString } from '../../base/bytes.ts';

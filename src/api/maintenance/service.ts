@@ -1,6 +1,6 @@
 /**
  * etcd's Maintenance service: status, hashes, defragmentation, leadership transfer, alarms, snapshots and downgrade.
- * Invariants (docs/internals/invariants.md): D1 (replicas have identical state).
+ * Invariants: D1 (replicas have identical state).
  */
 
 import { etcdClusterVersion, etcdVersion } from '../../ops/version.ts';

@@ -2,7 +2,7 @@
  * Serves one watch stream (etcd: v3rpc/watch.go). Each watcher is a cursor into the store's history. Its next events are read ("pulled")
  * from the `WatchHub` (state/watch/hub.ts) only while the client keeps reading, so a stalled client costs one cursor per watcher and one
  * bounded buffer (W12).
- * Invariants (docs/internals/invariants.md): A1 (roles limit access), W4, W6, W9 (compaction is reported), W12.
+ * Invariants: A1 (roles limit access), W4, W6, W9 (compaction is reported), W12.
  *
  * The `created` response precedes a watcher's events, and the events of one revision are sent together (W4). No header revision is ahead of
  * an undelivered event (W6), so for a watcher that starts in the past, the `created` response carries the revision before its start.

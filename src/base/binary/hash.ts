@@ -1,7 +1,7 @@
 /**
  * A fast, non-cryptographic hash for the state digest, which members compare to detect corruption. The result is four 32-bit words
  * (lanes). The algorithm must never change: members compare its results and store them on disk. The tests contain golden values.
- * Invariants (docs/internals/invariants.md): D1 (replicas have identical state).
+ * Invariants: D1 (replicas have identical state).
  */
 import { readInt32LE } from '../bytes.ts';
 

@@ -4,7 +4,7 @@
  * avoids long rehashing pauses.
  *
  * A slot is the small integer that identifies a key. The keys themselves are stored by `KeyTable` (`store/mvcc/memory/key-table.ts`), which
- * implements `KeyMatcher`. Invariants (docs/internals/invariants.md): S5 (growth stops before space runs out).
+ * implements `KeyMatcher`. Invariants: S5 (growth stops before space runs out).
  */
 
 import { assert } from '../assert.ts';

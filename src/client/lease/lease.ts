@@ -1,7 +1,7 @@
 /**
  * A lease that is kept alive, with a signal that aborts before the cluster can expire it. `held()`, `signal`, `remaining`, `lost` and every
  * call check the monotonic and wall clocks first, so a process that was paused too long detects the loss before it sends anything else.
- * Invariants (docs/internals/invariants.md): F7 (loss is detected after pauses).
+ * Invariants: F7 (loss is detected after pauses).
  */
 
 import { checkMethods } from '../arguments/check.ts';

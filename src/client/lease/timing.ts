@@ -1,7 +1,7 @@
 /**
  * Pure functions that compute renewal times and safe deadlines, before which a lease cannot expire. All times are measured from when a
  * successful request was sent, because the server's TTL cannot have started earlier.
- * Invariants (docs/internals/invariants.md): F6 (holders detect loss before takeover).
+ * Invariants: F6 (holders detect loss before takeover).
  */
 
 /**

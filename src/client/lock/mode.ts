@@ -2,7 +2,7 @@
  * Lock modes: exclusive, shared and semaphore. Each holder or waiter has a key under `<name>/`, ordered by create revision. A key is
  * admitted, and so holds the lock, when all older keys have its mode, and there are fewer of them than the mode's capacity. The set of
  * older keys can only shrink, so an admitted key stays admitted.
- * Invariants (docs/internals/invariants.md): F8 (semaphores respect their limit), F9 (lock modes exclude each other).
+ * Invariants: F8 (semaphores respect their limit), F9 (lock modes exclude each other).
  */
 import { invalidArgument } from '../errors.ts';
 

@@ -2,7 +2,7 @@
  * The queue of a lock or an election. Each candidate puts a key under `<name>/`, and the keys are ordered by create revision. A candidate
  * watches only the keys just ahead of it, so a release does not wake all waiters. It is admitted, and so holds the lock, when one
  * linearizable read shows its own key and no blocker (see `findBlockers`). A wait that ends early deletes its key.
- * Invariants (docs/internals/invariants.md): V9 (lock waiters eventually acquire).
+ * Invariants: V9 (lock waiters eventually acquire).
  */
 
 import { parseSuffix } from '../../listing/lock-key.ts';

@@ -3,7 +3,7 @@
  * unrenewed lease. Safety does not depend on them. A lease that is renewed on time is never checkpointed. 10,000 unrenewed one-minute
  * leases cost 0.9 MB of log and 0.25 s of CPU.
  *
- * Invariants (docs/internals/invariants.md): L6 (a checkpoint is within bounds and never increases between renewals), L7 (each lease stays
+ * Invariants: L6 (a checkpoint is within bounds and never increases between renewals), L7 (each lease stays
  * scheduled, exactly once).
  *
  * A slot is a lease's row in the table, and a stamp is its version number (see `../lessor.ts`). A turn is one iteration of the Raft loop.

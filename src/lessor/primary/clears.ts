@@ -2,7 +2,7 @@
  * Batches `clear` commands, which remove the checkpoint of a lease so that its renewal can be acknowledged. Renewals are not logged, so a
  * new leader would otherwise continue from the old checkpoint and expire the renewed lease early. The renewal may be acknowledged as soon
  * as the clear is committed, because every later leader applies the clear before setting deadlines.
- * Invariants (docs/internals/invariants.md): L6 (checkpoints never add lease time), L8 (outdated lease commands are ignored),
+ * Invariants: L6 (checkpoints never add lease time), L8 (outdated lease commands are ignored),
  * L19 (unrelated entries never delay renewals).
  *
  * A slot is a lease's row in the table, and a stamp is its version number (see `../lessor.ts`).

@@ -5,7 +5,7 @@
  * `dueMs` is `leaseMs` less the stalls that do not count yet. Each counts after at most `stallGraceMsMax` on the `nowMs` clock, so the lag
  * does not accumulate, however often the process stalls (L4). A freeze, in which an operator suspends expiry, stops `leaseMs` and `dueMs`,
  * so every lease keeps its remaining TTL. That is equivalent to a slow clock, which cannot expire a lease early (L1).
- * Invariants (docs/internals/invariants.md): L1 (no early expiry), L4 (timely expiry), L12 (renewed leases survive leader pauses).
+ * Invariants: L1 (no early expiry), L4 (timely expiry), L12 (renewed leases survive leader pauses).
  */
 
 import { lessorClockStepMsMax } from '../../base/limits.ts';

@@ -1,7 +1,7 @@
 /**
  * All arithmetic on lease deadlines. TTLs are whole milliseconds. A clock may run
  * fast by up to ρ = 1/500, so deadlines are extended by that fraction. Reported remaining TTLs exclude the extension.
- * Invariants (docs/internals/invariants.md): L1 (no early expiry), L3 (only confirmed leaders expire leases), L6 (checkpoints never add
+ * Invariants: L1 (no early expiry), L3 (only confirmed leaders expire leases), L6 (checkpoints never add
  * lease time).
  */
 import { addMs, type DueTime, type LeaseTime } from './time.ts';

@@ -5,7 +5,7 @@
  *
  * A clear removes a checkpoint. A slot is a lease's row in the table, and a stamp is the lease's version number, which changes when the id
  * is granted or its checkpoint is cleared (see `../lessor.ts`).
- * Invariants (docs/internals/invariants.md): L2 (ended leases stay ended), L7 (failover adds bounded lease time).
+ * Invariants: L2 (ended leases stay ended), L7 (failover adds bounded lease time).
  */
 import { assert } from '../../base/assert.ts';
 import { Float64Column, Uint8Column } from '../../base/collections/columns.ts';

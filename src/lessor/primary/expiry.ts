@@ -1,7 +1,7 @@
 /**
  * The expiry loop: keeps lease deadlines in a timer wheel and turns those that have passed into `expire` commands. Deadlines are created at
  * a promotion or grant, only ever extended, and discarded at demotion (L3).
- * Invariants (docs/internals/invariants.md): L1 (no lease expires early), L4 (timely expiry), L12 (a waiting renewal keeps its lease),
+ * Invariants: L1 (no lease expires early), L4 (timely expiry), L12 (a waiting renewal keeps its lease),
  * L14 (deadline order, bounded batches).
  *
  * A slot is a lease's row in the table, and a stamp is its version number (see `../lessor.ts`).

@@ -1,6 +1,6 @@
 /**
  * The primary's read-only view of the replicated leases. `Lessor` (`src/lessor/lessor.ts`) implements it, and so does a test double.
- * Invariants (docs/internals/invariants.md): L8 (outdated lease commands are ignored), L18 (transaction-created leases end with their
+ * Invariants: L8 (outdated lease commands are ignored), L18 (transaction-created leases end with their
  * keys).
  */
 import type { LeaseId } from '../../store/commands/command.ts';

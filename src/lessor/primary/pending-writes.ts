@@ -1,7 +1,7 @@
 /**
  * Tracks the keys that this leader's unapplied entries may put or delete. A key-bound lease is revoked with its last key (L18), so those
  * entries could revoke it. If one of its keys is untouched, the lease survives, and its renewal need not wait (L2, L19).
- * Invariants (docs/internals/invariants.md): L2 (ended leases stay ended), L18 (transaction-created leases end with their keys),
+ * Invariants: L2 (ended leases stay ended), L18 (transaction-created leases end with their keys),
  * L19 (unrelated entries never delay renewals).
  */
 import { type ByteString, byteString } from '../../base/bytes.ts';

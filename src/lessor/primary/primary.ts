@@ -5,7 +5,7 @@
  * which a promotion starts. The node supplies the time, confirmed quorum rounds and applied entries, and proposes the commands that
  * `decide` returns.
  *
- * Invariants (docs/internals/invariants.md): L1, L2, L3, L11, L12, L13 (it decides only while promoted, in its own term), L14 (a waiting
+ * Invariants: L1, L2, L3, L11, L12, L13 (it decides only while promoted, in its own term), L14 (a waiting
  * query delays no other lease), L19.
  *
  * A *round* is a ReadIndex heartbeat exchange that confirms the leader. A *clear* is a command that removes a lease's checkpoint. A *turn*

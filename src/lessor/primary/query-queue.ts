@@ -3,7 +3,7 @@
  * confirms the leader, unless its follower has confirmed the leader by forwarding it. `Primary` (`primary.ts`) may then *defer* it until
  * its read index is applied, or *block* it while a command for its lease is pending. A waiting query delays no other lease, and the
  * confirmed renewals of one lease keep their order.
- * Invariants (docs/internals/invariants.md): L14 (expiry in bounded batches).
+ * Invariants: L14 (expiry in bounded batches).
  */
 
 import { assert } from '../../base/assert.ts';

@@ -8,7 +8,7 @@
  * Leadership transfer: the old leader sends the remaining TTL of every lease, and acknowledges no renewal until it has committed another
  * entry. The values are therefore valid only for a successor whose log ends where the sender's did.
  *
- * Invariants (docs/internals/invariants.md): L1 (no early expiry), L7 (failover adds bounded lease time). `test/model` checks both rules in
+ * Invariants: L1 (no early expiry), L7 (failover adds bounded lease time). `test/model` checks both rules in
  * every order of events.
  *
  * A slot is a lease's row in the table, and a stamp is its version number (see `../lessor.ts`).

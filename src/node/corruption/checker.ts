@@ -6,7 +6,7 @@
  *
  * A member whose *history* conflicts with the leader's log stops serving too, but is not repaired: its state is valid, and may be the only
  * copy of acknowledged writes. It raises no alarm in the log, so the other members keep serving.
- * Invariants (docs/internals/invariants.md): D6 (diverged members stop serving), R17 (conflicting histories are kept apart), S9.
+ * Invariants: D6 (diverged members stop serving), R17 (conflicting histories are kept apart), S9.
  */
 
 import { digestCompareEveryMs, mismatchLogEveryMs } from '../../base/limits.ts';

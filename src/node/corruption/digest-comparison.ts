@@ -6,7 +6,7 @@
  *
  * There are no false positives: all reports of a round are for the same index and entry term under one leader, and members that applied the
  * same entries have the same digest (D1).
- * Invariants (docs/internals/invariants.md): D1 (replicas have identical state), D6 (diverged members stop serving).
+ * Invariants: D1 (replicas have identical state), D6 (diverged members stop serving).
  */
 
 import { digestCompareEveryMs, digestCompareIdleMs, unverifiedSnapshotDelayMs } from '../../base/limits.ts';

@@ -1,7 +1,7 @@
 /**
  * Detects that a received snapshot does not continue this member's state. A snapshot beyond the end of our log has no entry that Raft could
  * compare, but it contains the history of the keys.
- * Invariants (docs/internals/invariants.md): R17 (conflicting histories are kept apart), D1 (replicas have identical state).
+ * Invariants: R17 (conflicting histories are kept apart), D1 (replicas have identical state).
  */
 
 import type { StateMachine } from '../../state/state-machine.ts';

@@ -4,7 +4,7 @@
  *
  * The reports lead to three actions, so that clients keep their leases while a majority is healthy. A member that is cut off fails
  * requests, so that its clients try another. A slow or lagging leader gives up leadership. Followers replace a leader that does not
- * respond to them. Safety depends on none of them. Invariants (docs/internals/invariants.md): V13 (leases survive one faulty member).
+ * respond to them. Safety depends on none of them. Invariants: V13 (leases survive one faulty member).
  */
 
 import type { LessorClock } from '../../lessor/primary/clock.ts';

@@ -2,7 +2,7 @@
  * Replaces a leader that a majority cannot use. Raft waits for heartbeats to stop, but they keep arriving from a leader that receives
  * nothing, or whose links delay every message. Such a leader cannot announce a transfer in time either, so its followers decide: they
  * ignore it and start a pre-vote, which still needs a majority.
- * Invariants (docs/internals/invariants.md): V13 (leases survive one faulty member).
+ * Invariants: V13 (leases survive one faulty member).
  */
 
 import { type MemberId, NO_MEMBER } from '../../raft/entry.ts';

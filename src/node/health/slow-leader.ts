@@ -1,7 +1,7 @@
 /**
  * Makes a leader give up leadership when it stays much slower than a majority of the members. A member's latency is that of its disk plus
  * its round trip to a majority, which together bound how fast it could commit as the leader. A long backlog on a full link counts too.
- * Invariants (docs/internals/invariants.md): V13 (leases survive one faulty member).
+ * Invariants: V13 (leases survive one faulty member).
  */
 
 import type { ActiveTime } from '../../lessor/primary/time.ts';

@@ -1,7 +1,7 @@
 /**
  * Queues the commands that followers forward to the leader. Each batch is accepted at most once, and only in the term that it names.
  * Batches for another term are ignored; the sender retries when it applies an entry of a newer term (see `Proposals` in
- * `src/node/requests/proposals.ts`). Invariants (docs/internals/invariants.md): K3 (commands apply at most once).
+ * `src/node/requests/proposals.ts`). Invariants: K3 (commands apply at most once).
  *
  * Only the leader of that term can safely reject a batch. A member never leads the same term again after a restart, so the leader remembers
  * every batch that it accepted, and knows that a new batch was not proposed in the term. Any other member could reject a duplicate of a

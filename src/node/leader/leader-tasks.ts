@@ -1,7 +1,7 @@
 /**
  * Connects the primary lessor to Raft, and collects the commands that the leader proposes on its own. The primary is promoted once the
  * first entry of the leader's term is applied, and demoted as soon as the role or term changes.
- * Invariants (docs/internals/invariants.md): L3 (only confirmed leaders expire leases), L13 (expiry applies only in its term).
+ * Invariants: L3 (only confirmed leaders expire leases), L13 (expiry applies only in its term).
  *
  * Besides the primary's, those commands are compaction steps (`sweep`), upgrades of the data format (`raise`), and the countdown
  * (`frozen`) of a *freeze*, a period in which an operator has suspended lease expiry (L17).

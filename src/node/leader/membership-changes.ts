@@ -2,7 +2,7 @@
  * Handles membership changes. Requests reach the leader as commands, each at most once. It queues them, validates each against the latest
  * membership, and proposes one configuration entry at a time. A member added as a voter starts as a learner. The leader promotes it once it
  * has caught up, and transfers leadership before its own removal. On every member, this also keeps the transport's peer list current.
- * Invariants (docs/internals/invariants.md): K3 (commands apply at most once), R15 (one voter change at a time), D5 (formats are declared
+ * Invariants: K3 (commands apply at most once), R15 (one voter change at a time), D5 (formats are declared
  * before use), V12 (membership changes eventually take effect).
  *
  * It also rejects commands that need a newer data format than some member's release supports, with the reason `oldMember`.

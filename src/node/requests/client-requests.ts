@@ -1,7 +1,7 @@
 /**
  * Holds the pending requests of this member's clients in four queues: proposals, read barriers (linearizable reads), lease queries and
  * waits for a compaction. It passes on the events that concern several queues, such as timeouts, leader changes and shutdown.
- * Every request gets a response. Invariants (docs/internals/invariants.md): V3 (every call ends).
+ * Every request gets a response. Invariants: V3 (every call ends).
  */
 
 import type { ActiveTime } from '../../lessor/primary/time.ts';

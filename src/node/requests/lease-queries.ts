@@ -1,7 +1,7 @@
 /**
  * Tracks the renewals and time-to-live queries of this member's clients until the leader responds. They change no replicated state, so
  * they are safely resent after a change of leader or term, and a renewed TTL then starts when the resent query arrives.
- * Invariants (docs/internals/invariants.md): V3 (every call ends).
+ * Invariants: V3 (every call ends).
  */
 
 import { AscendingMap } from '../../base/collections/ascending-map.ts';

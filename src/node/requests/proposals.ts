@@ -4,7 +4,7 @@
  * its own clients when it applies the command, without a message from the leader.
  *
  * A command is either unsent, or sent to the leader of one term, which may have proposed it. Once an entry of a newer term is applied, no
- * entry of the older term can follow, so its remaining commands are safely sent again. Invariants (docs/internals/invariants.md): K3 (at
+ * entry of the older term can follow, so its remaining commands are safely sent again. Invariants: K3 (at
  * most once), V3 (every request gets a response).
  */
 

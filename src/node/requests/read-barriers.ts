@@ -1,7 +1,7 @@
 /**
  * Tracks the linearizable reads of this member's clients (ReadIndex, Raft thesis §6.4). A barrier is reached when a quorum has confirmed a
  * round of heartbeats that began after the request, *and* this member has applied the round's read index (see `ReadState`).
- * Invariants (docs/internals/invariants.md): R12 (a quorum confirms linearizable reads), K1 (strict serializability).
+ * Invariants: R12 (a quorum confirms linearizable reads), K1 (strict serializability).
  */
 
 import { waitingRequestsMax } from '../../base/limits.ts';

@@ -1,7 +1,7 @@
 /**
  * Compacts the oldest history before it would make the cluster reject writes. *Live data* is what remains after a compaction at the current
  * revision, and *history* is the rest of the state. The leader begins when history fills 90 % of the room that live data leaves, and
- * compacts in small steps until it fills 80 %. Invariants (docs/internals/invariants.md): S12 (history never stops writes).
+ * compacts in small steps until it fills 80 %. Invariants: S12 (history never stops writes).
  */
 
 import { sweepChangesMax } from '../../base/limits.ts';

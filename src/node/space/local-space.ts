@@ -1,6 +1,6 @@
 /**
  * This member's own disk space and memory, as the host measures them. It keeps a *reserve* of each for deletes, revokes and expiry, and has
- * a *shortage* when less than that is free. Invariants (docs/internals/invariants.md): S5 (growth stops before space runs out).
+ * a *shortage* when less than that is free. Invariants: S5 (growth stops before space runs out).
  */
 
 import { shortageEndMs, walSegmentBytes } from '../../base/limits.ts';

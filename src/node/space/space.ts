@@ -4,7 +4,7 @@
  *
  * While a majority has room, a member with a shortage gives up leadership and sends its clients elsewhere. The leader rejects commands that
  * grow the state only if no majority has room, or the quota is full. Members then show a NOSPACE alarm. Deletes, revokes and expiry always
- * pass. Invariants (docs/internals/invariants.md): S5 (growth stops before space runs out), S12 (history never stops writes).
+ * pass. Invariants: S5 (growth stops before space runs out), S12 (history never stops writes).
  */
 
 import { shortageEndMs } from '../../base/limits.ts';

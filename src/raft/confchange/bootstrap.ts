@@ -1,7 +1,7 @@
 /**
  * Derives the initial membership, the member ids and the cluster id of a new cluster. Entry 1 of every log contains the initial membership
  * and is byte-identical on all members.
- * Invariants (docs/internals/invariants.md): R10 (quorums use the latest configuration), D1 (replicas have identical state).
+ * Invariants: R10 (quorums use the latest configuration), D1 (replicas have identical state).
  */
 import { assert } from '../../base/assert.ts';
 import { type MemberId, NO_MEMBER, type WriteGroup } from '../entry.ts';

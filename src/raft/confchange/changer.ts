@@ -1,7 +1,7 @@
 /**
  * Validates a membership change and computes the resulting membership. A change adds or removes at most one voter. Every new member starts
  * as a learner, so a mistyped URL or a machine that never starts cannot cost the quorum. The checks are etcd's, in a fixed order.
- * Invariants (docs/internals/invariants.md): R15 (one voter change at a time), R16 (new voters catch up first).
+ * Invariants: R15 (one voter change at a time), R16 (new voters catch up first).
  */
 import { assert, unreachable } from '../../base/assert.ts';
 import type { MemberId } from '../entry.ts';

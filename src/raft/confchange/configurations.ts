@@ -1,7 +1,7 @@
 /**
  * Tracks the active configuration, which is that of the latest *appended* configuration entry, committed or not (Raft thesis §4.1).
  * Truncating the log also discards the configurations in the removed suffix.
- * Invariants (docs/internals/invariants.md): R10 (quorums use the latest configuration).
+ * Invariants: R10 (quorums use the latest configuration).
  */
 import { assert } from '../../base/assert.ts';
 import type { Entry, Index } from '../entry.ts';

@@ -1,6 +1,6 @@
 /**
  * Encodes the member list as the payload of a configuration entry.
- * Invariants (docs/internals/invariants.md): R10 (quorums use the latest configuration), D1 (replicas have identical state).
+ * Invariants: R10 (quorums use the latest configuration), D1 (replicas have identical state).
  *
  * Fields are little-endian, in the order of `encodeMembership`. Lists are sorted by ID, so the encoding is canonical.
  * Format 1 is used for a cluster's initial membership. Format 2 is used after a change, and appends `LatestChange`.

@@ -2,7 +2,7 @@
  * Bootstraps a member that was added to a running cluster, by requesting its identity from the members in --initial-cluster. An added
  * member is a learner at first, and the leader promotes it automatically unless it was added with --learner. Only a learner may start with
  * an empty directory. A voter has acknowledged entries, so if it loses its data it must be removed and added again.
- * Invariants (docs/internals/invariants.md): R13 (no participation after data loss).
+ * Invariants: R13 (no participation after data loss).
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { oldestDataFormat } from '../../base/data-format.ts';

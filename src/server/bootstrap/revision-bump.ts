@@ -2,7 +2,7 @@
  * Moves the revision to one derived from the clock before a member opens its client ports: at the first start of a restored cluster, and
  * with --bump-revision-on-start. A backup lacks the old cluster's last revisions, which clients may hold as fencing tokens. The clock
  * advances faster than a cluster writes, so the new revision exceeds all of those tokens. All restored members propose the bump, and only
- * the first proposal takes effect. Invariants (docs/internals/invariants.md): S8 (restores get new IDs and revisions).
+ * the first proposal takes effect. Invariants: S8 (restores get new IDs and revisions).
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { MemberConfig } from '../../ops/config/config.ts';

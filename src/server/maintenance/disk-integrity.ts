@@ -1,6 +1,6 @@
 /**
  * Connects scrubbing (checking the data files for damage) and self-repair (rewriting them from memory) to a running member: its state, its
- * peers, its metrics and its shutdown. Invariants (docs/internals/invariants.md): V4 (lagging members catch up from snapshots).
+ * peers, its metrics and its shutdown. Invariants: V4 (lagging members catch up from snapshots).
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';

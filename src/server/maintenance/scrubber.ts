@@ -1,6 +1,6 @@
 /**
  * Schedules scrubs, passes that check all data files for damage, and limits their rate. `src/storage/repair.ts` does the reading.
- * Invariants (docs/internals/invariants.md): S11 (periodic checks find file damage).
+ * Invariants: S11 (periodic checks find file damage).
  */
 import type { Logger } from '../../ops/log/logger.ts';
 

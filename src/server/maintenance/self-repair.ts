@@ -1,6 +1,6 @@
 /**
  * Handles damage to the data directory: the member keeps serving from memory, reports the damage, and retries a repair until it succeeds.
- * `DiskRepair` does the writing. Invariants (docs/internals/invariants.md): S10 (safe disk repair from memory).
+ * `DiskRepair` does the writing. Invariants: S10 (safe disk repair from memory).
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Logger } from '../../ops/log/logger.ts';

@@ -100,7 +100,7 @@ const snapshotWarnAfterMs = 60_000;
 
 /**
  * Warns once when this member has waited long for a snapshot to replace its lost backend. If no member has a backend, none can lead, and
- * the missing leader is the only symptom. Invariants (docs/internals/invariants.md): V4 (lagging members catch up from snapshots).
+ * the missing leader is the only symptom. Invariants: V4 (lagging members catch up from snapshots).
  */
 export class SnapshotWaitWarning {
   #sinceMs: number | undefined;

@@ -1,7 +1,7 @@
 /**
  * Measures free disk space and memory every second, after each backend write, and when the WAL runs out of space. Reports the results to
  * the log, the metrics and the node, which decides which writes to reject.
- * Invariants (docs/internals/invariants.md): S5 (growth stops before space runs out).
+ * Invariants: S5 (growth stops before space runs out).
  */
 
 import type { Node } from '../../node/node.ts';

@@ -1,7 +1,7 @@
 /**
  * Builds the backend of a restored member: the source's keys, leases and users, at a higher revision. All lower revisions are compacted, so
  * that watchers of the old cluster resynchronize. A migration keeps the revision and the history instead.
- * Invariants (docs/internals/invariants.md): K2 (one revision per modifying command), K6 (exact reads at retained revisions),
+ * Invariants: K2 (one revision per modifying command), K6 (exact reads at retained revisions),
  * D1 (replicas have identical state), S8 (restores get new IDs and revisions).
  */
 

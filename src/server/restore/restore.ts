@@ -1,7 +1,7 @@
 /**
  * `leasehold restore` creates a member of a new cluster from the state of an old one. The whole source is verified before the member is
  * written. The new IDs are derived from the state, so members restored from different sources can never form a cluster.
- * Invariants (docs/internals/invariants.md): S1 (acknowledged writes survive power loss), S6 (wrong data directories are rejected),
+ * Invariants: S1 (acknowledged writes survive power loss), S6 (wrong data directories are rejected),
  * S8 (restores get new IDs and revisions).
  */
 import { realpath, rmdir } from 'node:fs/promises';

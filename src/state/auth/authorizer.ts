@@ -1,7 +1,7 @@
 /**
  * Checks a caller's permissions. Both branches of a txn are checked, including nested txns. Commands are checked at apply time, so all
  * members agree, and reads are checked when they execute. The `check` methods return undefined if access is allowed.
- * Invariants (docs/internals/invariants.md): A1 (roles limit access), A2 (unauthorized commands change nothing).
+ * Invariants: A1 (roles limit access), A2 (unauthorized commands change nothing).
  */
 import { unreachable } from '../../base/assert.ts';
 import { emptyBytes } from '../../base/bytes.ts';

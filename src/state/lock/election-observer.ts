@@ -2,7 +2,7 @@
  * Observes an election, like etcd's concurrency.Election.Observe. It reports the current leader (the winning candidate, not the Raft
  * leader) and then every value of every leader, in revision order. It watches the leader's key. When that key is deleted, it finds the
  * oldest key as of that revision, so a slow reader misses no leader. If that revision has been compacted, it skips to the current leader.
- * Invariants (docs/internals/invariants.md): F5 (former election leaders cannot proclaim).
+ * Invariants: F5 (former election leaders cannot proclaim).
  */
 import { compareBytes, emptyBytes } from '../../base/bytes.ts';
 import { runToCompletion } from '../../base/steps.ts';

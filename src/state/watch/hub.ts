@@ -8,7 +8,7 @@
  * whose range matches are woken (W11).
  *
  * As in etcd, a watcher is synced if it has no events left to read. Long scans are `Steps` generators, which the caller can pause.
- * Invariants (docs/internals/invariants.md): W1, W2, W3, W4, W5, W6, W7, W8, W9, W10, W11, W12.
+ * Invariants: W1, W2, W3, W4, W5, W6, W7, W8, W9, W10, W11, W12.
  */
 
 import { assert } from '../../base/assert.ts';

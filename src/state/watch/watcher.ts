@@ -1,7 +1,7 @@
 /**
  * A watcher's request and read position. A watcher is a cursor over the history rather than a queue, so a slow reader uses no extra memory.
  * `WatchHub` (`hub.ts`) delivers its events.
- * Invariants (docs/internals/invariants.md): W7 (only matching events), W8 (exact previous values).
+ * Invariants: W7 (only matching events), W8 (exact previous values).
  */
 import { type ByteString, byteString } from '../../base/bytes.ts';
 import type { KvEvent } from '../../store/mvcc/events.ts';

@@ -1,6 +1,6 @@
 /**
  * The on-disk backend: a LevelDB database, plus the files that hold key versions (docs/decisions/0041). Readers see a single ordered
- * sequence of records. Writes and merges are serialized. Invariants (docs/internals/invariants.md): S1 (acknowledged writes survive power
+ * sequence of records. Writes and merges are serialized. Invariants: S1 (acknowledged writes survive power
  * loss), S4 (the first error is final), D3 (replay is idempotent).
  *
  * Once version files are in use, every batch passes through `VersionFiles`, even one with only leases. It appends any key versions to

@@ -2,7 +2,7 @@
  * Chooses the backend that a member starts with. The current one is used if it is intact and matches the WAL. Otherwise, if the WAL is
  * trimmed and cannot rebuild it, the quarantined ones (moved aside by earlier starts) are tried. An unusable backend is quarantined, never
  * deleted, and an empty one is reused instead of replaced.
- * Invariants (docs/internals/invariants.md): S3 (corrupt members are repaired or stop), S7 (data is kept until durably replaced).
+ * Invariants: S3 (corrupt members are repaired or stop), S7 (data is kept until durably replaced).
  */
 
 import type { WalIdentity } from '../../format/wal-segment.ts';

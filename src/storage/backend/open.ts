@@ -1,6 +1,6 @@
 /**
  * Creates a backend, or loads one at startup and classifies it as intact or lost (missing or damaged). Loading changes no data.
- * Invariants (docs/internals/invariants.md): S2 (corrupt data is never used), S6 (wrong data directories are rejected).
+ * Invariants: S2 (corrupt data is never used), S6 (wrong data directories are rejected).
  */
 import { randomInt } from 'node:crypto';
 import { requestGc } from '../../base/gc.ts';

@@ -3,7 +3,7 @@
  * its damage may be reversible, so they are removed only after a backend that is at least as recent has been synced.
  *
  * `image` is the backend's directory name, and `<boot>` is the number of the start that found the damage.
- * Invariants (docs/internals/invariants.md): S7 (data is kept until durably replaced).
+ * Invariants: S7 (data is kept until durably replaced).
  */
 import { readdir } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';

@@ -1,7 +1,7 @@
 /**
  * The text format of a data directory's small files, such as IDENTITY: a title with a format number, lines of `name value`, and a
  * CRC. Operators can read it, and any changed byte is detected. Only the canonical encoding is accepted, because the CRC cannot detect a
- * change of case in its own digits. Invariants (docs/internals/invariants.md): S2 (corrupt data is never used).
+ * change of case in its own digits. Invariants: S2 (corrupt data is never used).
  */
 import { crc32 } from '../../base/binary/crc.ts';
 

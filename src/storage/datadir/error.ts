@@ -1,6 +1,6 @@
 /**
  * Errors for a data directory that must not be used, for example because it is corrupt, belongs to another member, or may have lost
- * acknowledged data. Invariants (docs/internals/invariants.md): S2 (corrupt data is never used), S6 (wrong data directories are rejected),
+ * acknowledged data. Invariants: S2 (corrupt data is never used), S6 (wrong data directories are rejected),
  * R13 (no participation after data loss).
  */
 import { errorCode } from '../../platform/error-code.ts';

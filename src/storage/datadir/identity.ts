@@ -1,7 +1,7 @@
 /**
  * The IDENTITY file: the cluster and member ID, the current generation (the directory with the WAL and backend), and the boot counter,
  * which counts the member's starts. Replacing it is the commit point of a snapshot install. Together with `KnownBoots` (`known-boots.ts`),
- * it detects a member that was started from a stale copy of its directory. Invariants (docs/internals/invariants.md): S6 (wrong data
+ * it detects a member that was started from a stale copy of its directory. Invariants: S6 (wrong data
  * directories are rejected), R11 (atomic snapshot installation), S2 (corrupt data is never used).
  *
  * The counter alone cannot reveal a copy that is exactly one boot behind, because its next start has the number that peers already know.

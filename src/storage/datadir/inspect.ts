@@ -1,6 +1,6 @@
 /**
  * Identifies the member in a data directory without locking or changing it. Rejects a directory that is damaged, is in a newer format, or
- * belongs to etcd. Invariants (docs/internals/invariants.md): S6 (wrong data directories are rejected).
+ * belongs to etcd. Invariants: S6 (wrong data directories are rejected).
  */
 import { join } from 'node:path';
 import type { Membership } from '../../raft/confchange/membership.ts';

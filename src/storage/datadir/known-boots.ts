@@ -6,7 +6,7 @@
  * A boot is synced before any message from that peer is read. Otherwise a crash could lose it, and the stale copy would be accepted later.
  * A failed write leaves the old file intact and is retried by the next call. After a failure that follows the new file's rename, the
  * contents are uncertain and the process must exit.
- * Invariants (docs/internals/invariants.md): S4 (failed syncs are never acknowledged), S6 (wrong data directories are rejected).
+ * Invariants: S4 (failed syncs are never acknowledged), S6 (wrong data directories are rejected).
  */
 import type { MemberId } from '../../raft/entry.ts';
 import { type Guard, readIfExists, type StepHook } from '../fs/durable.ts';

@@ -8,7 +8,7 @@
  * The lock is as reliable as fcntl: it works between processes and containers of one machine, on a local disk. On a network file system
  * other machines may not see it, a client that loses contact loses it silently, and a dead machine may keep it. A second process is
  * possible there, so `disownMember` checks for one before it marks a directory as permanently unusable.
- * Invariants (docs/internals/invariants.md): S6 (wrong data directories are rejected).
+ * Invariants: S6 (wrong data directories are rejected).
  */
 
 import { type FileHandle, open, readdir, realpath, writeFile } from 'node:fs/promises';

@@ -1,6 +1,6 @@
 /**
  * Creates a member's directory atomically, marks it as permanently unusable, and removes obsolete generations.
- * Invariants (docs/internals/invariants.md): S1 (acknowledged writes survive power loss), S6 (wrong data directories are rejected).
+ * Invariants: S1 (acknowledged writes survive power loss), S6 (wrong data directories are rejected).
  *
  * A generation is a numbered directory with a WAL and its backend. A boot is one start of the member (`identity.ts`).
  */

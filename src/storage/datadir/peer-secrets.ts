@@ -2,7 +2,7 @@
  * The MARKS file: this member's peer secret, and the secrets that other members have presented. The peer handshake authenticates with them.
  * A directory from an older release gets its secret at the next start.
  *
- * In stored data, a secret is called a `mark`. Invariants (docs/internals/invariants.md): S9 (unauthenticated peers cause no damage).
+ * In stored data, a secret is called a `mark`. Invariants: S9 (unauthenticated peers cause no damage).
  */
 import { randomBytes } from 'node:crypto';
 import type { MemberId } from '../../raft/entry.ts';

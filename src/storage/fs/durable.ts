@@ -1,6 +1,6 @@
 /**
  * Creates and removes directories durably, and reads files that may be missing. Directories have mode 0700 and files 0600, because they
- * hold clients' secrets. Invariants (docs/internals/invariants.md): S1 (acknowledged writes survive power loss).
+ * hold clients' secrets. Invariants: S1 (acknowledged writes survive power loss).
  */
 import { mkdir, readFile, stat } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';

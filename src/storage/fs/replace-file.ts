@@ -5,7 +5,7 @@
  * Each writer creates its own temporary file, removes all others, calls its guard (a check that it still owns the directory), and renames.
  * The later of two writers either removes the other's temporary file, whose rename then fails, or its guard sees what the other wrote. A
  * process that is suspended at any step therefore never overwrites newer contents unless its guard allows it.
- * Invariants (docs/internals/invariants.md): S1 (acknowledged writes survive power loss), S6 (wrong data directories are rejected).
+ * Invariants: S1 (acknowledged writes survive power loss), S6 (wrong data directories are rejected).
  */
 import { randomBytes } from 'node:crypto';
 import { open, readdir, rm } from 'node:fs/promises';

@@ -1,6 +1,6 @@
 /**
  * Measures free disk space. A reserve keeps deletes, revokes and lease expiry working while the node rejects requests that grow the state.
- * Invariants (docs/internals/invariants.md): S5 (growth stops before space runs out).
+ * Invariants: S5 (growth stops before space runs out).
  */
 import { statfs } from 'node:fs/promises';
 import { diskReserveBytes } from '../../base/limits.ts';

@@ -1,6 +1,6 @@
 /**
  * Runs the startup checks on a backend that is in use: LevelDB's files first, then every record against the stored hash of the whole state.
- * Invariants (docs/internals/invariants.md): S2 (corrupt data is never used), S11 (periodic checks find file damage).
+ * Invariants: S2 (corrupt data is never used), S11 (periodic checks find file damage).
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { WalIdentity } from '../../format/wal-segment.ts';

@@ -2,7 +2,7 @@
  * Streams a consistent view of the backend as a snapshot file in etcd's format (docs/internals/formats.md), which the tools of both
  * projects can read. The first pass verifies the records, so that a damaged backend is never sent, and counts the pages. The second pass
  * encodes them. However slow the reader is, memory is limited to a few pages, a few tables and about a million leases.
- * Invariants (docs/internals/invariants.md): S2 (corrupt data is never used).
+ * Invariants: S2 (corrupt data is never used).
  */
 
 import { PauseCounter } from '../../base/steps.ts';

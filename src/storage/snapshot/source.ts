@@ -1,6 +1,6 @@
 /**
  * The sending side of a snapshot: streams a consistent view of the backend. The metadata and the records come from one iterator, a damaged
- * backend is never sent completely, and damage is reported. Invariants (docs/internals/invariants.md): R11 (atomic snapshot installation),
+ * backend is never sent completely, and damage is reported. Invariants: R11 (atomic snapshot installation),
  * S2 (corrupt data is never used), V4 (lagging members catch up from snapshots).
  */
 

@@ -2,7 +2,7 @@
  * The receiving side of a snapshot: verifies incoming records and writes them to the backend of the next generation (the directory that
  * will replace the current WAL and backend). The node loads its state from there, which also verifies what is on disk. The directory has no
  * effect until it is installed, and an interrupted or damaged stream leaves nothing behind.
- * Invariants (docs/internals/invariants.md): S2 (corrupt data is never used), R11 (atomic snapshot installation).
+ * Invariants: S2 (corrupt data is never used), R11 (atomic snapshot installation).
  *
  * There is at most one snapshot. It is first received, and then staged until the node installs or discards it. Calls run one at a time, in
  * order.

@@ -1,6 +1,6 @@
 /**
  * The file-based WAL. `WalTail` plans each write's steps (file operations). This class runs them, and manages the open segment files.
- * After a write fails, all later ones fail too. Invariants (docs/internals/invariants.md): S1, S2, S4, S5, R6, R13.
+ * After a write fails, all later ones fail too. Invariants: S1, S2, S4, S5, R6, R13.
  *
  * The spare is the next segment, preallocated in the background so that a rollover costs only two syncs. It also reserves disk space. If it
  * cannot be allocated, `spaceLow` is set and `onSpaceLow` is called, so that the node rejects requests that grow the state. Allocation is

@@ -1,7 +1,7 @@
 /**
  * The synced part of the log that the backend does not cover yet. The repair of a damaged data directory copies it to a new WAL, because
  * Raft's log in memory may already differ from what is on disk. The entries are shared with Raft.
- * Invariants (docs/internals/invariants.md): R6 (persist before sending), S10 (safe disk repair from memory).
+ * Invariants: R6 (persist before sending), S10 (safe disk repair from memory).
  */
 import { assert } from '../../base/assert.ts';
 import type { Entry, HardState, Index, WriteGroup } from '../../raft/entry.ts';

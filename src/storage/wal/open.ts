@@ -1,6 +1,6 @@
 /**
  * Opens a WAL's files: checks their format, passes each segment to `WalRecovery`, and then applies the repairs that it plans.
- * Invariants (docs/internals/invariants.md): S4 (a page cache that a failed sync marked clean is never trusted), S6 (wrong data directories
+ * Invariants: S4 (a page cache that a failed sync marked clean is never trusted), S6 (wrong data directories
  * are rejected), R13 (no participation after data loss), D5 (formats are declared before use).
  */
 

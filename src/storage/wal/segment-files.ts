@@ -1,6 +1,6 @@
 /**
  * Preallocates, lists, writes and removes WAL segment files, in the order that durability requires: write, sync, rename, sync the
- * directory. Tests can replace the system calls. Invariants (docs/internals/invariants.md): S1 (acknowledged writes survive power loss).
+ * directory. Tests can replace the system calls. Invariants: S1 (acknowledged writes survive power loss).
  */
 import * as fs from 'node:fs';
 import { join } from 'node:path';

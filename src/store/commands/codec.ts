@@ -2,7 +2,7 @@
  * Encodes and decodes commands and entry payloads. The proposer encodes a command once, and the same bytes are forwarded, logged and
  * applied. The encoding must be identical in every release, because the log is hashed and replayed; the tests contain golden copies.
  * Encoding clamps client-supplied values, so every encoded command can be decoded.
- * Invariants (docs/internals/invariants.md): D1 (replicas have identical state), D2 (deterministic apply).
+ * Invariants: D1 (replicas have identical state), D2 (deterministic apply).
  *
  *     command  [member u64, boot, seq, kind, …fields]
  *     entry    format u8 (`entryFormats`), then for each command its length u32 and its bytes

@@ -1,6 +1,6 @@
 /**
  * The commands of the state machine. Applying them depends on no clock or configuration: the proposer enforces its own settings (minimum
- * TTL, limits, quota) and puts the resulting values into the command. Invariants (docs/internals/invariants.md): L6 (checkpoints never add
+ * TTL, limits, quota) and puts the resulting values into the command. Invariants: L6 (checkpoints never add
  * lease time), L8 (outdated lease commands are ignored), L13 (expiry applies only in its term).
  */
 

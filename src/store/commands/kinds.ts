@@ -1,6 +1,6 @@
 /**
  * The log tag, traits and required data format of each kind of command. A command is never sent to a member that does not support its
- * format. Invariants (docs/internals/invariants.md): D4 (all releases decode commands identically), D5 (formats are declared before use).
+ * format. Invariants: D4 (all releases decode commands identically), D5 (formats are declared before use).
  *
  * `command.ts` describes the commands, and `base/data-format.ts` the data and entry formats.
  */

@@ -4,7 +4,7 @@
  *
  * The versions are already in memory (`Blocks` in `store/mvcc/memory/blocks.ts`), and are referred to by address. They arrive in runs:
  * batches of consecutive versions, each also sorted by key. Merging the runs gives the key order, and each new key gets the next slot
- * (index in `KeyTable`, `store/mvcc/memory/key-table.ts`). Invariants (docs/internals/invariants.md): K2 (one revision per modifying
+ * (index in `KeyTable`, `store/mvcc/memory/key-table.ts`). Invariants: K2 (one revision per modifying
  * command), L9 (the last put determines the lease), S2 (corrupt data is never used).
  */
 import { assert } from '../../base/assert.ts';

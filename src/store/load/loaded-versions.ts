@@ -3,7 +3,7 @@
  * (`key-loader.ts`) later assigns them to keys.
  *
  * The versions are divided into runs, batches of consecutive versions that are sorted by key separately and merged later.
- * Invariants (docs/internals/invariants.md): D3 (replay is idempotent).
+ * Invariants: D3 (replay is idempotent).
  */
 
 import { assert } from '../../base/assert.ts';

@@ -1,7 +1,7 @@
 /**
  * Loads one part of a backend's key versions: all those in a range of revisions. It is independent of `StateLoader` (`state-loader.ts`), so
  * that it can run on a worker thread. Like that loader, it verifies each record's checksum, layout and order.
- * Invariants (docs/internals/invariants.md): S2 (corrupt data is never used).
+ * Invariants: S2 (corrupt data is never used).
  */
 
 import { LastKey } from '../../base/binary/key-order.ts';

@@ -1,6 +1,6 @@
 /**
  * Applies the `bump` command, which moves the store to a higher revision and compacts everything below it. It corresponds to etcdutl's
- * --bump-revision with --mark-compacted (docs/decisions/0053). Invariants (docs/internals/invariants.md): K2 (one revision per modifying
+ * --bump-revision with --mark-compacted (docs/decisions/0053). Invariants: K2 (one revision per modifying
  * command), K6 (exact reads at retained revisions), D1 (replicas have identical state), S8 (restores get new IDs and revisions).
  *
  * Revisions serve as fencing tokens, so a cluster restored from a backup must skip those issued after the backup. Compacting has two parts

@@ -4,7 +4,7 @@
  * every entry, and no entry takes long (docs/decisions/0013).
  *
  * As in etcd, each key retains its value at the compacted revision and all later versions. The compacted revision also retains its
- * tombstones, so a watch that starts there misses nothing. Invariants (docs/internals/invariants.md): K6 (exact reads at retained
+ * tombstones, so a watch that starts there misses nothing. Invariants: K6 (exact reads at retained
  * revisions), D1 (replicas have identical state), W3 (no skipped events), W9 (no watches below the compacted revision).
  *
  * A change is one put or delete, at a position (revision, sub). A slot is a key's index in `KeyTable`.

@@ -1,7 +1,7 @@
 /**
  * Indexes changes by revision, for watchers and historical hashes. Watchers are cursors over this index, so nothing is queued per watcher.
  * Changes below the compacted revision are hidden, but remain until a sweep, the batched cleanup after a compaction, removes them.
- * Invariants (docs/internals/invariants.md): W3 (no skipped events), W9 (no watches below the compacted revision).
+ * Invariants: W3 (no skipped events), W9 (no watches below the compacted revision).
  */
 import { assert } from '../../base/assert.ts';
 import { NumberQueue } from '../../base/collections/number-queue.ts';

@@ -3,7 +3,7 @@
  * dead keys are in separate trees, so reads at the current revision never scan deleted keys.
  *
  * The trees hold slots. A slot is a key's index in `KeyTable`, which stores the key's versions.
- * Invariants (docs/internals/invariants.md): K2 (one revision per modifying command), K6 (exact reads at retained revisions).
+ * Invariants: K2 (one revision per modifying command), K6 (exact reads at retained revisions).
  */
 
 import { assert } from '../../base/assert.ts';

@@ -12,7 +12,7 @@
  *
  * All writes go through `KvStore`, which updates these structures, attaches keys to leases and queues the backend records. Callers must
  * validate a request first. An invalid one fails an assertion before anything changes.
- * Invariants (docs/internals/invariants.md): K2 (one revision per modifying command), K6 (exact reads at retained revisions), L5 (revokes
+ * Invariants: K2 (one revision per modifying command), K6 (exact reads at retained revisions), L5 (revokes
  * delete keys atomically), L9 (the last put determines the lease).
  */
 import { assert } from '../../base/assert.ts';

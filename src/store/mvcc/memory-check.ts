@@ -2,7 +2,7 @@
  * Detects corruption of keys in memory by rehashing all versions in steps and comparing the result with the running digest, the sum of the
  * hashes that were computed as the versions were written. Comparing digests between members is not enough, because a flipped bit in a
  * stored value does not change the running digest. Leases need no scan: a lease is rehashed when it changes or is removed, which exposes
- * corruption. Invariants (docs/internals/invariants.md): D6 (diverged members stop serving).
+ * corruption. Invariants: D6 (diverged members stop serving).
  */
 
 import { BufferView, ensureCapacity } from '../../base/binary/buffer-view.ts';

@@ -2,7 +2,7 @@
  * A client read that runs in steps (see `base/steps.ts`) while entries are being applied. It sees a single revision, because versions are
  * immutable and only a sweep, the cleanup after a compaction, removes them. A sweep first calls `drain` on every open read below the
  * compacted revision.
- * Invariants (docs/internals/invariants.md): K4 (partly applied commands are invisible), K6 (exact reads at retained revisions).
+ * Invariants: K4 (partly applied commands are invisible), K6 (exact reads at retained revisions).
  */
 import type { Steps } from '../../base/steps.ts';
 import type { Range, Txn } from '../commands/command.ts';

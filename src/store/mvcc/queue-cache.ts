@@ -3,7 +3,7 @@
  * predecessor, which would otherwise scan the whole prefix. The cache is not replicated and does not affect results.
  *
  * A queue is the list for one prefix. It refers to each key by its slot, the key's index in `KeyTable`.
- * Invariants (docs/internals/invariants.md): K6 (exact reads at retained revisions).
+ * Invariants: K6 (exact reads at retained revisions).
  */
 import { assert } from '../../base/assert.ts';
 import type { ByteString } from '../../base/bytes.ts';

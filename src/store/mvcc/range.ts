@@ -3,7 +3,7 @@
  * in the range. Ties are broken by key, so every member returns the same result.
  *
  * Large ranges are read by `Steps` generators, and entries may be applied between steps (see `OpenRead` in `open-read.ts`).
- * Invariants (docs/internals/invariants.md): K6 (exact reads at retained revisions).
+ * Invariants: K6 (exact reads at retained revisions).
  */
 import { compareByteStrings, emptyBytes } from '../../base/bytes.ts';
 import { appendToList, type GrowingList, type Sequence } from '../../base/collections/paged-list.ts';

@@ -1,7 +1,7 @@
 /**
  * Validates and executes range requests, and enforces the response size limit. A client read sees exactly one revision, however many steps
  * it takes (see `OpenRead` in `open-read.ts`). It never sees later writes or a partly applied command.
- * Invariants (docs/internals/invariants.md): K4 (partly applied commands are invisible), K6 (exact reads at retained revisions).
+ * Invariants: K4 (partly applied commands are invisible), K6 (exact reads at retained revisions).
  */
 import { readBytesMax, responseBytesMax } from '../../base/limits.ts';
 import { PauseCounter, runToCompletion, type Steps } from '../../base/steps.ts';

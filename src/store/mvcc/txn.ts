@@ -2,7 +2,7 @@
  * Transactions (etcd: server/etcdserver/txn). A txn runs in three phases: the compares choose a branch at each nesting level, the chosen
  * operations are validated, and they are applied in one revision. As in etcd, the first two phases see the state before the txn. A txn is
  * also rejected if one operation deletes a key that a later one requires. The codec limits nesting to `txnDepthMax`.
- * Invariants (docs/internals/invariants.md): K6 (exact reads at retained revisions), L9 (the last put determines the lease), K2 (one
+ * Invariants: K6 (exact reads at retained revisions), L9 (the last put determines the lease), K2 (one
  * revision per modifying command).
  */
 import { unreachable } from '../../base/assert.ts';

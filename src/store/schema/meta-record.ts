@@ -1,7 +1,7 @@
 /**
  * The backend's meta record, which holds its format and the last applied entry. Format 3 is current. Format 2, from before release 0.1.0,
  * is only read. An unknown format is not corruption, and such a backend must be left unmodified.
- * Invariants (docs/internals/invariants.md): S7 (data is kept until durably replaced), D5 (formats are declared before use).
+ * Invariants: S7 (data is kept until durably replaced), D5 (formats are declared before use).
  *
  * All other records are the same in both formats. Format 2 did not support compaction.
  *
@@ -120,7 +120,7 @@ const META_KEY = Uint8Array.of(0);
 /**
  * Invalidates a backend by deleting its meta record. It then fails verification at startup, and the member requests a snapshot. This is
  * used when the state has diverged although its records are intact. `appliedIndex` is the backend's current index.
- * Invariants (docs/internals/invariants.md): D6 (diverged members stop serving).
+ * Invariants: D6 (diverged members stop serving).
  */
 export function invalidationBatch(appliedIndex: Index): BackendBatch {
   return { ops: [{ key: META_KEY, value: undefined }], appliedIndex };

@@ -1,7 +1,7 @@
 /**
  * The basis of the state digest, which members compare to detect corruption: the sum of the hashes of all backend records. It is updated
  * incrementally and does not depend on order, so it is equal on all members that have applied the same entries.
- * Invariants (docs/internals/invariants.md): D1 (replicas have identical state).
+ * Invariants: D1 (replicas have identical state).
  */
 import { addHash, hashBytes } from '../../base/binary/hash.ts';
 

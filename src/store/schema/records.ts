@@ -1,7 +1,7 @@
 /**
  * The backend schema. The first byte of a key is the record's family (type). Integers are big-endian, so that keys sort.
  * Every value ends with a CRC-32 of the key and body; adding it is called sealing. The layouts must not change; the tests
- * contain golden copies. Invariants (docs/internals/invariants.md): S2 (corrupt data is never used), D1 (replicas have identical state),
+ * contain golden copies. Invariants: S2 (corrupt data is never used), D1 (replicas have identical state),
  * D3 (replay is idempotent).
  *
  * The meta, version, alarm, auth and partial-write records are declared in the `*-record.ts` files of this folder.

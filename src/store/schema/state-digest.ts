@@ -1,7 +1,7 @@
 /**
  * Computes the state digest, the hash that members compare to detect corruption. It adds the hashes of all records (`RecordSum`) to a hash
  * of the counters, which `BackendMeta` describes. It excludes the applied index, so no-op entries do not change it.
- * Invariants (docs/internals/invariants.md): D1 (replicas have identical state).
+ * Invariants: D1 (replicas have identical state).
  */
 
 import { defineLayout } from '../../base/binary/layout.ts';

@@ -1,7 +1,7 @@
 /**
  * Verifies a complete backend or snapshot. It checks each record's checksum, order and layout, and finally that the records' hashes add up
  * to the digest (state hash) in the meta record. On corruption, callers discard the data and rebuild it from the log or from peers.
- * Invariants (docs/internals/invariants.md): D1 (replicas have identical state), S2 (corrupt data is never used), S7 (data is kept until
+ * Invariants: D1 (replicas have identical state), S2 (corrupt data is never used), S7 (data is kept until
  * durably replaced).
  */
 

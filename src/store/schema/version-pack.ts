@@ -1,6 +1,6 @@
 /**
  * Builds, parses, verifies and unpacks `RecordPack`s, which are buffers of consecutive length-prefixed version records.
- * Invariants (docs/internals/invariants.md): S2 (corrupt data is never used).
+ * Invariants: S2 (corrupt data is never used).
  */
 
 import { BufferView } from '../../base/binary/buffer-view.ts';

@@ -2,7 +2,7 @@
  * Accepts connections on the peer port. It performs the accepting side of the handshake, limits unauthenticated connections, and reads one
  * message connection per member. A new connection replaces the old one, whose remaining bytes are discarded. A message with the wrong
  * sender or recipient closes its connection.
- * Invariants (docs/internals/invariants.md): S6 (wrong data directories are rejected), S9 (unauthenticated peers cause no damage).
+ * Invariants: S6 (wrong data directories are rejected), S9 (unauthenticated peers cause no damage).
  *
  * Each side first sends a `Hello`, which names its boot: one start of a member, with a counter and a random token. On the wire, `ask` is a
  * bootstrap probe (a member without data asks whether it has run before), `look` a status request, `refusal` a rejection, and `marks` the

@@ -1,7 +1,7 @@
 /**
  * Before a member starts with an empty data directory, it probes its peers to learn whether it has run before. A member that has lost its
  * hard state must never return under its old id, or it could vote twice in one term.
- * Invariants (docs/internals/invariants.md): R13 (no participation after data loss), S6 (wrong data directories are rejected).
+ * Invariants: R13 (no participation after data loss), S6 (wrong data directories are rejected).
  *
  * A boot is one start of a member, counted from 1. Peers remember the highest that they have seen. On the wire a probe is called `ask`.
  */

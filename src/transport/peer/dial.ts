@@ -1,7 +1,7 @@
 /**
  * Dials a member and performs the dialing side of the handshake; `Acceptor` (`acceptor.ts`) is the other side. If the handshake fails at
  * one URL, the next is tried. The result is an open channel, a rejection or a failure. Network errors are never thrown.
- * Invariants (docs/internals/invariants.md): S6 (wrong data directories are rejected).
+ * Invariants: S6 (wrong data directories are rejected).
  *
  * On the wire, `ask` is a bootstrap probe (a member without data asks whether it has run before), `refusal` a rejection, and `marks` the
  * secrets with which members authenticate each other.

@@ -2,7 +2,7 @@
  * The bounded send queue for one member. It has two FIFO lanes, and a message's type selects one (`wire/message-types.ts`). Urgent
  * messages overtake bulk messages, so that heartbeats, renewals and health reports do not wait for replication. A bulk message is sent in
  * fragments (`Fragmenter`) if it is large for the link. A full queue rejects new messages, so the queued ones have no gaps.
- * Invariants (docs/internals/invariants.md): V13 (leases survive one faulty member).
+ * Invariants: V13 (leases survive one faulty member).
  */
 import { assert } from '../../base/assert.ts';
 import { peerFrameBytesMax, peerPartBytes, peerPartBytesMin } from '../../base/limits.ts';

@@ -1,7 +1,7 @@
 /**
  * The peer transport, the counterpart of etcd's rafthttp. It manages the list of peers, an outgoing `Link` to each, the `Acceptor` for
  * incoming connections, and snapshot streams. Call `listen`, then `probe` if the data directory is empty, then `start`, and finally
- * `close`. Invariants (docs/internals/invariants.md): S6 (wrong data directories are rejected).
+ * `close`. Invariants: S6 (wrong data directories are rejected).
  *
  * A boot is one start of a member, identified by a counter and a random boot token. Members remember each other's boots to detect a stale
  * or emptied data directory.

@@ -1,7 +1,7 @@
 /**
  * Sends and receives snapshots on a dedicated connection: a header, chunks, an end frame, and the receiver's confirmation that the snapshot
  * is verified and installed. Backpressure keeps a snapshot from filling memory or delaying heartbeats. An interrupted stream is discarded,
- * so a snapshot is installed completely or not at all. Invariants (docs/internals/invariants.md): R11 (atomic snapshot installation).
+ * so a snapshot is installed completely or not at all. Invariants: R11 (atomic snapshot installation).
  *
  * A snapshot consists of the backend's records. A pack (`RecordPack`) holds many key versions in one buffer. Error texts on the wire call a
  * snapshot an "image". Both ends handle one frame per event loop iteration, so a heartbeat waits for one frame at most.

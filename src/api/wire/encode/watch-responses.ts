@@ -1,7 +1,7 @@
 /**
  * A hand-written encoder for watch responses with events. Each event is encoded once and shared by all its watchers, in a bounded cache
  * (W12). The pending responses of a stream are written together. A property test compares the output with protobufjs, which also encodes
- * the responses without events. Invariants (docs/internals/invariants.md): W12 (slow watchers use bounded memory).
+ * the responses without events. Invariants: W12 (slow watchers use bounded memory).
  */
 import { watchCachedBatchBytesMax, watchEventCacheBytesMax } from '../../../base/limits.ts';
 import { runToCompletion } from '../../../base/steps.ts';

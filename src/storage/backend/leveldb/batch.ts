@@ -4,7 +4,7 @@
  *
  * A marker record identifies the range written ahead until the final write deletes it. After a crash in between, the next start deletes
  * that range. Release 0.1.0 does not know the marker and treats a backend that contains it as damaged.
- * Invariants (docs/internals/invariants.md): D3 (replay is idempotent), S1 (acknowledged writes survive power loss).
+ * Invariants: D3 (replay is idempotent), S1 (acknowledged writes survive power loss).
  */
 
 import type { Level } from 'level';

@@ -1,7 +1,7 @@
 /**
  * The LevelDB part of the backend: one synced batch at a time, and consistent reads for snapshots. `BackendVerifier`
  * (`store/schema/verifier.ts`) verifies the records. LevelDB's repair is never used, because its checks are too weak; a damaged backend is
- * rebuilt instead. Invariants (docs/internals/invariants.md): S1 (a write is synced before it resolves), D3 (a batch is atomic).
+ * rebuilt instead. Invariants: S1 (a write is synced before it resolves), D3 (a batch is atomic).
  */
 
 import { Level } from 'level';

@@ -1,7 +1,7 @@
 /**
  * Writes one version file: an append-only file of key versions, to which each write adds a run (a checksummed block, `runs.ts`). It
  * always creates a new file, because on a shared disk a suspended previous process may still write to an old one.
- * Invariants (docs/internals/invariants.md): S1 (acknowledged writes survive power loss).
+ * Invariants: S1 (acknowledged writes survive power loss).
  */
 import { constants } from 'node:fs';
 import { type FileHandle, open } from 'node:fs/promises';

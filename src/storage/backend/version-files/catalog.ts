@@ -2,7 +2,7 @@
  * The catalog is a set of LevelDB records that list the backend's version files, and the versions that compaction has swept (deleted) from
  * each. The records sort after the versions that LevelDB holds itself, and are not part of snapshots. A golden test freezes their
  * layouts. Each ends in a CRC-32, like those of `store/schema/records.ts`.
- * Invariants (docs/internals/invariants.md): S2 (corrupt data is never used), D3 (replay is idempotent).
+ * Invariants: S2 (corrupt data is never used), D3 (replay is idempotent).
  */
 
 import { defineLayout } from '../../../base/binary/layout.ts';

@@ -1,6 +1,6 @@
 /**
  * Reads the live key versions from the backend's version files. A file that is missing, short or unreadable counts as damage.
- * Invariants (docs/internals/invariants.md): S2 (corrupt data is never used).
+ * Invariants: S2 (corrupt data is never used).
  *
  * The files are append-only. A version that compaction has deleted (swept) stays in its file, and is skipped because the catalog lists it
  * (`catalog.ts`). Versions are returned in packs: consecutive records in one buffer.

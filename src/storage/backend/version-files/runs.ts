@@ -5,7 +5,7 @@
  *
  * The versions are length-prefixed records, as in a pack (`RecordPack`). The padding keeps a write off the pages of earlier ones, which a
  * power failure could damage.
- * Invariants (docs/internals/invariants.md): S2 (corrupt data is never used).
+ * Invariants: S2 (corrupt data is never used).
  */
 
 import { BufferView } from '../../../base/binary/buffer-view.ts';

@@ -1,7 +1,7 @@
 /**
  * Writes and merges a backend's version files, one change at a time. Data is synced before the catalog refers to it, the catalog is updated
  * in the same LevelDB batch as the rest of the backend, and files are deleted only after that batch. The object must not be used after a
- * failure. Invariants (docs/internals/invariants.md): S1 (acknowledged writes survive power loss), D3 (replay is idempotent).
+ * failure. Invariants: S1 (acknowledged writes survive power loss), D3 (replay is idempotent).
  *
  * Key versions (the entries of etcd's `key` bucket) are appended to these files in checksummed runs (`runs.ts`). The catalog in LevelDB
  * lists the files, and the versions that compaction has swept (deleted) from each. A merge rewrites files without those versions.

@@ -2,7 +2,7 @@
  * The allocator for key versions, which it appends to off-heap buffers called blocks (see `block.ts`). A version is identified by a uint32
  * address made of a block number and an offset. Versions are freed individually, but memory is reclaimed by block: when most of a block is
  * free, its remaining versions move to another (docs/decisions/0036).
- * Invariants (docs/internals/invariants.md): K6 (exact reads at retained revisions), S5 (growth stops before space runs out).
+ * Invariants: K6 (exact reads at retained revisions), S5 (growth stops before space runs out).
  */
 
 import { assert } from '../../../base/assert.ts';

@@ -1,7 +1,7 @@
 /**
  * Maps each key's slot, a small integer that identifies the key, to the addresses of its retained versions in `Blocks`, oldest first. The
  * table is off-heap. It uses four bytes for a key with one version and about eight for each further version. `KeyIndex`
- * (`store/mvcc/key-index.ts`) maps keys to slots. Invariants (docs/internals/invariants.md): D3 (replay is idempotent), K6 (exact reads at
+ * (`store/mvcc/key-index.ts`) maps keys to slots. Invariants: D3 (replay is idempotent), K6 (exact reads at
  * retained revisions), S5 (growth stops before space runs out).
  */
 import { assert } from '../../../base/assert.ts';

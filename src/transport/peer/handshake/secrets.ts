@@ -1,7 +1,7 @@
 /**
  * Authenticates members to each other, even without TLS. Each data directory has its own secret and stores those of the other members, in
  * the file MARKS. The acceptor proves its secret with an HMAC in its hello, and the dialer then sends the secrets that it knows.
- * Invariants (docs/internals/invariants.md): S9 (unauthenticated peers cause no damage).
+ * Invariants: S9 (unauthenticated peers cause no damage).
  *
  * The first secret presented for a listed member is trusted as that member's own. Members of release 0.1 have none.
  *

@@ -1,6 +1,6 @@
 /**
  * Validates the other side's hello before anything else is read, and decides which rejections are fatal. It detects data directories that
- * are stale, emptied or from another cluster. Invariants (docs/internals/invariants.md): S6 (wrong data directories are rejected).
+ * are stale, emptied or from another cluster. Invariants: S6 (wrong data directories are rejected).
  *
  * A boot is one start of a member, identified by a counter and a random boot token. The counter is stored in the data directory, so an old
  * copy repeats a number that peers have already seen.

@@ -1,6 +1,6 @@
 /**
  * Writes and parses the checksummed frames of the peer protocol. A corrupt frame is never accepted.
- * Invariants (docs/internals/invariants.md): S2 (corrupt data is never used), S3 (corrupt members are repaired or stop).
+ * Invariants: S2 (corrupt data is never used), S3 (corrupt members are repaired or stop).
  *
  * `crc32 u32le · length u32le · type u8 · body`
  *

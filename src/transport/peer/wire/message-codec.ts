@@ -1,7 +1,7 @@
 /**
  * Encodes and decodes every `PeerMessage`. A decoded message has valid types and ranges; Raft and the node validate its meaning. Malformed
  * input yields an error value and never throws. Entry payloads are copied at most once between socket and log.
- * Invariants (docs/internals/invariants.md): D6 (diverged members stop serving).
+ * Invariants: D6 (diverged members stop serving).
  *
  * The message types document their fields; start at `node/peer-message.ts`. A data format is a version of the stored data and of the
  * messages (`base/data-format.ts`). A `round` numbers the heartbeats that confirm leadership, and a `boot` the starts of a member.

@@ -1,7 +1,7 @@
 /**
  * Encodes and decodes the frames of a snapshot stream: header, chunks of records, packs of versions, and end. Decoders return undefined for
  * malformed input. The snapshot's own checksums and state hash verify the records (R11).
- * Invariants (docs/internals/invariants.md): R11 (atomic snapshot installation).
+ * Invariants: R11 (atomic snapshot installation).
  *
  * A pack (`RecordPack`) holds many key versions in one buffer.
  */
