@@ -1,6 +1,6 @@
 /**
- * The access level that each method requires when authentication is enabled. `ServiceMethods` accepts only the methods in this table, so
- * none can be served without a check.
+ * The access level that each method requires when authentication is enabled. `ServiceMethods` accepts only the methods
+ * in this table, so none can be served without a check.
  */
 import type { Method } from '../transport/rpc/service.ts';
 

@@ -1,7 +1,8 @@
 /**
- * Tracks whether this member has caught up with the leader (docs/decisions/0058). It may be behind after a start, after it was cut off, and
- * when a snapshot arrives. It has caught up once a read barrier completes in time. `guardCatchUp` (interceptors/catch-up.ts) delays or
- * refuses requests meanwhile. Invariants: K5 (serializable reads return real past states).
+ * Tracks whether this member has caught up with the leader (docs/decisions/0058). It may be behind after a start, after
+ * it was cut off, and when a snapshot arrives. It has caught up once a read barrier completes in time. `guardCatchUp`
+ * delays or refuses requests meanwhile.
+ * Invariants: K5 (serializable reads return real past states).
  */
 import type { Problem } from '../node/health/health.ts';
 import { type MemberId, NO_MEMBER } from '../raft/entry.ts';
@@ -12,23 +13,27 @@ import type { HostClock } from './host-clock.ts';
  * - `checking`: it does not know yet how far behind it is. Requests wait.
  * - `behind`: another member leads, and this one needs longer than requests should wait. They are refused.
  * - `isolated`: it cannot catch up, and serves what it can from its own state.
- * - `outOfSpace`: see `Member.lacksSpace`. It may fall behind for any length of time, so requests are refused, and watches and waits end.
+ * - `outOfSpace`: see `Member.lacksSpace`. It may fall behind for any length of time, so requests are refused, and
+ *   watches and waits end.
  */
 export type CatchUpPhase = 'current' | 'checking' | 'behind' | 'isolated' | 'outOfSpace';
 
 /** Time limits, in election timeouts. */
 const timeoutsMax = {
-  /** For the barrier. A member that stays this close to the leader can serve, so that sustained writes do not keep it out. */
+  /**
+   * For the barrier. A member that stays this close to the leader can serve, so that sustained writes do not keep it
+   * out.
+   */
   barrier: 3,
   /** For `checking`, from the first contact with the leader. */
   checking: 1,
   /** Without contact with a leader. Members that start together have one by then. */
   leaderless: 3,
-  /** For a leader that applies its own log. No other member would serve its clients sooner, so it never refuses them. */
+  /** For a leader applying its own log. No other member would serve its clients sooner, so it never refuses them. */
   leading: 10,
 };
 
-/** The parts of `Member` (member.ts) that show its progress. */
+/** The parts of `Member` that show its progress. */
 interface TrackedMember {
   barrier(ctx: { readonly timeoutMs: number; readonly signal: AbortSignal }): Promise<void>;
   status(): { readonly leader: MemberId; readonly isLeader: boolean };

@@ -1,6 +1,6 @@
 /**
- * Time and randomness for the services, behind an interface that tests replace. The node (Raft and the state machine) does not use it: each
- * iteration of the Raft loop is passed the time.
+ * Time and randomness for the services, behind an interface that tests replace. The node does not use it: each turn is
+ * passed the time.
  */
 
 export interface HostTimer {

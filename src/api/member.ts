@@ -1,10 +1,8 @@
 /**
- * The interface between the API services and the rest of a member, comparable to etcd's EtcdServer. `LocalMember` (server/local-member.ts)
- * implements it on top of the node, which runs Raft and the state machine. The member knows no wire format; it decides whether an operation
- * needs the log, a quorum round (a majority confirms the leader, as in ReadIndex) or only local state.
+ * The interface between the API services and the rest of a member, comparable to etcd's EtcdServer. `LocalMember`
+ * implements it on top of the node, which runs Raft and the state machine. The member knows no wire format; it decides
+ * whether an operation needs the log, a quorum round or only local state.
  * Invariants: D1 (replicas have identical state), D6 (diverged members stop serving).
- *
- * A turn is one iteration of the Raft loop. Long operations run in steps (base/steps.ts), and other work runs between the steps.
  */
 
 import type { Steps } from '../base/steps.ts';
@@ -26,7 +24,7 @@ import type { HostClock } from './host-clock.ts';
 import type { LeaseCallers } from './lease/callers.ts';
 import type { LostLeases } from './lease/lost-leases.ts';
 
-/** The parts of a request that the node needs: its user, its timeout, and a signal that aborts when the caller stops waiting. */
+/** What the node needs of a request: its user, timeout, and a signal that aborts when the caller stops waiting. */
 export interface RequestContext {
   readonly caller?: Caller | undefined;
   readonly timeoutMs: number | undefined;
@@ -43,8 +41,9 @@ export interface MemberEntry {
 }
 
 /**
- * The parts of this member's applied state that services may read. Installing a snapshot replaces the object, so do not keep it
- * across steps. Key reads always see complete revisions. Before any other read, wait for `Member.whenFullyApplied`.
+ * The parts of this member's applied state that services may read. Installing a snapshot replaces the object, so do not
+ * keep it across steps. Key reads always see complete revisions. Before any other read, wait for
+ * `Member.whenFullyApplied`.
  */
 export type MemberState = Pick<StateMachine, StateProperties | KeyReads | LeaseReads> & {
   readonly lessor: Pick<StateMachine['lessor'], 'count' | 'slotOf' | 'keyCountAt' | 'newestKeysOf'>;
@@ -116,27 +115,28 @@ export interface MemberOptions {
 }
 
 export interface Member {
-  /** Replicates a command and resolves once it is applied. Throws `UnavailableError`. A rejection by the state machine is an `Outcome`. */
+  /** Replicates a command and resolves once it is applied. Throws `UnavailableError`. A rejection is an `Outcome`. */
   propose(command: Command, ctx: RequestContext): Promise<Outcome>;
-  /** A linearizable read barrier: resolves when this member has applied everything committed before the call. Throws `UnavailableError`. */
+  /** Resolves when this member has applied everything committed before the call. Throws `UnavailableError`. */
   barrier(ctx: RequestContext): Promise<void>;
   /**
-   * Resolves when this member has applied the entries that it has just received, or after a few milliseconds. Returns undefined if there is
-   * nothing to wait for. It never fails and guarantees nothing, but lets a serializable read see a write that another member acknowledged.
+   * Resolves when this member has applied the entries that it has just received, or after a few milliseconds. Returns
+   * undefined if there is nothing to wait for. It never fails and guarantees nothing, but lets a serializable read see
+   * a write that another member acknowledged.
    */
   localBarrier(): Promise<void> | undefined;
   /**
-   * Resolves when the sweep, which deletes compacted versions in the background, has finished the compaction at `revision` in this member's
-   * memory and backend. May throw `UnavailableError`, in which case the compaction has still taken effect.
+   * Resolves when the sweep has finished the compaction at `revision` in this member's memory and backend. May throw
+   * `UnavailableError`, in which case the compaction has still taken effect.
    */
   waitForSweep(revision: number, ctx: RequestContext): Promise<void>;
-  /** Starts a batch of lease queries, whose replies arrive asynchronously. Start a new batch once the node has taken this one. */
+  /** Starts a batch of lease queries, whose replies arrive asynchronously. Start another once the node has taken it. */
   leaseQueries(ctx: RequestContext): LeaseQueryBatch;
   /** Queries the leader for a lease's TTL. Never rejects: a failure is an `unavailable` reply. */
   timeToLive(id: LeaseId, ctx: RequestContext): Promise<ClientLeaseResponse>;
   /**
-   * Whether this member was added as a learner and awaits promotion. A member added as a voter cannot vote until it is in sync either, but
-   * serves clients from the start. Read on every RPC.
+   * Whether this member was added as a learner and awaits promotion. A member added as a voter cannot vote until it is
+   * in sync either, but serves clients from the start. Read on every RPC.
    */
   readonly isLearner: boolean;
   /** Whether this member has caught up with the leader. */
@@ -148,22 +148,22 @@ export interface Member {
   /** The current term if this member is the leader, otherwise undefined. */
   readonly leadingTerm: number | undefined;
   /**
-   * The error for clients while this member's state must not be served, because it has diverged from its peers' (D6) or has yet to be
-   * received from one. Otherwise undefined.
+   * The error for clients while this member's state must not be served, because it has diverged from its peers' (D6) or
+   * has yet to be received from one. Otherwise undefined.
    */
   readonly suspendReason: 'corrupt' | 'noLeader' | undefined;
-  /** Calls `listener` each time `suspendReason` becomes set. It runs inside a turn of the node, so it must defer any real work. */
+  /** Calls `listener` each time `suspendReason` becomes set. It runs inside a turn, so it must defer any real work. */
   onSuspended(listener: () => void): void;
-  /** Whether broken peer links or a hung disk keep this member from serving, so that its clients should use another one. */
+  /** Whether broken peer links or a hung disk keep this member from serving, so its clients should use another one. */
   readonly isCutOff: boolean;
-  /** Whether this member is short of disk space or memory while a majority is not, so that its clients should use another one. */
+  /** Whether this member is short of disk space or memory while a majority is not, so clients should use another. */
   readonly lacksSpace: boolean;
   /** The disk and link problems that this member observes in itself and its peers. */
   problems(): readonly Problem[];
   readonly state: MemberState;
   /**
-   * Diagnostics for Lease/Explain: recent revocations, leader changes and stalls; the clients of each lease; and the results of pinging
-   * clients whose leases expired.
+   * Diagnostics for Lease/Explain: recent revocations, leader changes and stalls; the clients of each lease; and the
+   * results of pinging clients whose leases expired.
    */
   readonly leaseHistory: LeaseHistory;
   readonly leaseCallers: LeaseCallers;
@@ -177,7 +177,7 @@ export interface Member {
   members(): readonly MemberEntry[];
   status(): MemberStatus;
   header(): MemberHeader;
-  /** Returns a digest (hash) of the whole state. Call it after `whenFullyApplied`. Members at the same index have the same digest (D1). */
+  /** Returns a digest of the whole state. Call it after `whenFullyApplied`. It is equal at equal indexes (D1). */
   digest(): StateDigest;
   /** Transfers leadership. Resolves with true once `target` is the leader. */
   moveLeader(target: MemberId, ctx: RequestContext): Promise<boolean>;
@@ -185,9 +185,9 @@ export interface Member {
   defragment(ctx: RequestContext): Promise<void>;
   /** Opens a consistent snapshot of this member's applied state. */
   snapshot(ctx: RequestContext): Promise<MemberSnapshot>;
-  /** The remaining time of a freeze (an operator's suspension of lease expiry) as known to this member, or 0 if there is none. */
+  /** The remaining time of a freeze as known to this member, or 0 if there is none. */
   readonly frozenLeftMs: number;
-  /** Fetches a peer's encoded status report (`MemberReport` in api/cluster/look.ts). Resolves with undefined on timeout. */
+  /** Fetches a peer's encoded `MemberReport`. Resolves with undefined on timeout. */
   fetchReport(member: MemberId): Promise<Uint8Array | undefined>;
   /** Returns this member's most recent log messages, oldest first. */
   recentLines(): readonly RecentLine[];

@@ -1,6 +1,6 @@
 /**
- * Building blocks for RPC handlers: adapters that decode the request and encode the response, and `write`, which proposes a command to the
- * Raft log and returns its result.
+ * Building blocks for RPC handlers: adapters that decode the request and encode the response, and `write`, which
+ * proposes a command to the Raft log and returns its result.
  */
 
 import type { Metrics } from '../ops/metrics/metrics.ts';

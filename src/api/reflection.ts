@@ -1,6 +1,6 @@
 /**
- * gRPC server reflection, v1 and v1alpha, which have the same messages. Descriptors are built on the first request. An unknown name gets
- * an ErrorResponse, and the stream stays open.
+ * gRPC server reflection, v1 and v1alpha, which have the same messages. Descriptors are built on the first request. An
+ * unknown name gets an ErrorResponse, and the stream stays open.
  */
 
 import { type BidiStream, splitMethodName } from '../transport/rpc/service.ts';

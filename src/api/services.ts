@@ -1,8 +1,9 @@
 /**
  * The entry point of the client API: builds the table of RPC methods that the gRPC server and the JSON gateway serve.
  *
- * A request passes through the interceptors listed in `createServices`, which count, delay or reject it, but never change it. Its handler
- * then decodes it and calls the `Member`. To follow a LeaseGrant, continue in api/lease/service.ts.
+ * A request passes through the interceptors listed in `createServices`, which count, delay or reject it, but never
+ * change it. Its handler then decodes it and calls the `Member`. To follow a LeaseGrant, continue in
+ * api/lease/service.ts.
  */
 import type { Metrics } from '../ops/metrics/metrics.ts';
 import type { Method, ServiceTable } from '../transport/rpc/service.ts';

@@ -1,7 +1,8 @@
 /**
- * grpc-go estimates the bandwidth-delay product (BDP) with a PING that it sends on receiving data, unless one is outstanding. For small
- * responses this doubles the packets and wake-ups. So the acknowledgement is deferred until enough data has been sent for the estimate to
- * matter (docs/decisions/0055). grpc-go has no timeout for this PING, and checks liveness with another one.
+ * grpc-go estimates the bandwidth-delay product (BDP) with a PING that it sends on receiving data, unless one is
+ * outstanding. For small responses this doubles the packets and wake-ups. So the acknowledgement is deferred until
+ * enough data has been sent for the estimate to matter (docs/decisions/0055). grpc-go has no timeout for this PING, and
+ * checks liveness with another one.
  */
 import type { ControlFrames } from './control-frames.ts';
 import { hasPayload } from './frame-reader.ts';
@@ -9,13 +10,13 @@ import { flags } from './protocol.ts';
 
 /** The fixed payload of grpc-go's BDP PING, by which it is recognized. */
 const bdpPayload = Buffer.from([2, 4, 16, 16, 9, 14, 7, 7]);
-/** A quarter of the initial flow-control window. grpc-go enlarges a window only if two thirds of it arrive during one PING. */
+/** A quarter of the initial window. grpc-go enlarges a window only if two thirds of it arrive during one PING. */
 const sampleBytesMin = 16 * 1024;
 
 export class BdpPings {
   readonly #control: ControlFrames;
   #isDeferred = false;
-  /** Cleared for good by the first large write. Every late acknowledgement lowers the estimate, and the window would stop growing. */
+  /** Cleared for good by the first large write. Every late acknowledgement lowers the estimate, stalling the window. */
   #mayDefer = true;
   /** Bytes sent since the last acknowledgement. */
   #sentBytes = 0;
@@ -24,7 +25,7 @@ export class BdpPings {
     this.#control = control;
   }
 
-  /** Returns false if the caller must acknowledge this PING now. An acknowledgement that was deferred earlier is queued first. */
+  /** Returns false if the caller must acknowledge this PING now. Any deferred acknowledgement is queued first. */
   tryDefer(bytes: Uint8Array, from: number): boolean {
     if (this.#isDeferred) this.#queueDeferredAck();
     else if (this.#mayDefer && hasPayload(bytes, from, bdpPayload)) {
@@ -34,7 +35,7 @@ export class BdpPings {
     return this.#isDeferred;
   }
 
-  /** Counts bytes sent to the client. Once there are enough, it queues the deferred acknowledgement and returns true. */
+  /** Counts bytes sent to the client. Once there are enough, queues the deferred acknowledgement and returns true. */
   recordSent(count: number): boolean {
     this.#sentBytes += count;
     if (count >= sampleBytesMin) this.#mayDefer = false;

@@ -1,7 +1,7 @@
 /**
- * The server side of an HTTP/2 connection (RFC 9113), without I/O: it parses received bytes into requests and serializes responses. It
- * handles frame order, settings, pings and shutdown. A protocol error ends the stream or the connection, as the RFC specifies, and a flood
- * ends the connection (`FloodGuard`).
+ * The server side of an HTTP/2 connection (RFC 9113), without I/O: it parses received bytes into requests and
+ * serializes responses. It handles frame order, settings, pings and shutdown. A protocol error ends the stream or the
+ * connection, as the RFC specifies, and a flood ends the connection (`FloodGuard`).
  */
 
 import type { Account } from '../base/shared-limit.ts';
@@ -59,8 +59,8 @@ export class Connection implements FrameSink {
   }
 
   /**
-   * Parses received bytes and returns how many it consumed: all, unless there are more than `workMax` frames, where HEADERS and
-   * RST_STREAM count as several. `nowMs` comes from any monotonic clock.
+   * Parses received bytes and returns how many it consumed: all, unless there are more than `workMax` frames, where
+   * HEADERS and RST_STREAM count as several. `nowMs` comes from any monotonic clock.
    */
   read(chunk: Uint8Array, nowMs: number, workMax?: number): number {
     if (this.ended) return chunk.length;

@@ -1,7 +1,7 @@
 /**
- * Queues the control frames of a connection: SETTINGS, PING, WINDOW_UPDATE, RST_STREAM and GOAWAY. They are sent in order, ahead of all
- * responses. A few short DATA frames may be queued here too, because with a thousand streams, scheduling them in `SendQueue`
- * (`send-queue.ts`) costs more than sending them.
+ * Queues the control frames of a connection: SETTINGS, PING, WINDOW_UPDATE, RST_STREAM and GOAWAY. They are sent in
+ * order, ahead of all responses. A few short DATA frames may be queued here too, because with a thousand streams,
+ * scheduling them in `SendQueue` costs more than sending them.
  */
 import { connectionWindowBytes, controlBytesMax, headerListBytesMax, streamWindowBytes } from '../base/limits.ts';
 import { FrameWriter } from './frame-writer.ts';
@@ -12,21 +12,21 @@ const settingBytes = 6;
 const goAwayBytes = 8;
 const windowUpdateFrameBytes = frameHeaderBytes + 4;
 const initialBytes = 64;
-/** DATA frames are accepted only up to this queue size, because the limits on unsent responses do not count this queue. */
+/** DATA frames are accepted only up to this queue size, because the limits on unsent responses do not count it. */
 export const inlineDataBytesMax = 4_096;
 
 export class ControlFrames {
   readonly #frames = new FrameWriter(initialBytes);
 
   /**
-   * The queue is over its limit, because the client triggers control frames but does not read them. The server may need to update the
-   * windows of all open streams at once, so these frames do not count.
+   * The queue is over its limit, because the client triggers control frames but does not read them. The server may need
+   * to update the windows of all open streams at once, so these frames do not count.
    */
   isFull(streamCount: number): boolean {
     return this.#frames.length > controlBytesMax + streamCount * windowUpdateFrameBytes;
   }
 
-  /** Moves all frames to `out`, and grows it so that a stream can still write after them, even if every stream was reset. */
+  /** Moves all frames to `out`, and grows it so that a stream can write after them, even if every stream was reset. */
   moveTo(out: FrameWriter): void {
     if (this.#frames.length === 0) return;
     out.reserve(this.#frames.length + writeSpaceBytes);
@@ -68,7 +68,7 @@ export class ControlFrames {
     this.#begin(0, frameTypes.settings, flags.ack, 0);
   }
 
-  /** Queues a PING with the 8 bytes of `payload` that start at `from`. An acknowledgement echoes the payload that it acknowledges. */
+  /** Queues a PING with the 8 bytes of `payload` that start at `from`. An acknowledgement echoes the PING's payload. */
   queuePing(frameFlags: number, payload: Uint8Array, from = 0): void {
     this.#begin(8, frameTypes.ping, frameFlags, 0);
     this.#frames.writeBytes(payload, from, from + 8);

@@ -1,7 +1,7 @@
 /**
- * Rate-limits, per connection, actions that are cheap for a client but costly for the server: idle frames (those that carry no request
- * data, such as PING), SETTINGS and rapid resets. Exceeding a limit throws a `ConnectionError`, so the `count` methods may be called only
- * while received frames are being parsed.
+ * Rate-limits, per connection, actions that are cheap for a client but costly for the server: idle frames (those that
+ * carry no request data, such as PING), SETTINGS and rapid resets. Exceeding a limit throws a `ConnectionError`, so the
+ * `count` methods may be called only while received frames are being parsed.
  */
 import {
   cancelledCallsMax,

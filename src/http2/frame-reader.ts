@@ -1,6 +1,6 @@
 /**
- * Splits the bytes of a connection into frames (RFC 9113 §3.4, §4.1), parsing only the frame headers. Complete frames are passed on without
- * a copy, and an incomplete one is buffered.
+ * Splits the bytes of a connection into frames (RFC 9113 §3.4, §4.1), parsing only the frame headers. Complete frames
+ * are passed on without a copy, and an incomplete one is buffered.
  */
 import {
   ConnectionError,
@@ -38,8 +38,8 @@ export class FrameReader {
   }
 
   /**
-   * Returns the number of bytes consumed: all, unless their frames cost more than `workMax`. Throws a `ConnectionError`. Errors of the sink
-   * propagate.
+   * Returns the number of bytes consumed: all, unless their frames cost more than `workMax`. Throws a
+   * `ConnectionError`. Errors of the sink propagate.
    */
   push(chunk: Uint8Array, workMax = Number.POSITIVE_INFINITY): number {
     let workLeft = workMax;
@@ -67,7 +67,7 @@ export class FrameReader {
     return offset;
   }
 
-  /** Adds the missing bytes to the partial frame, and emits it when complete. Returns the offset at which the chunk continues. */
+  /** Adds the missing bytes to the partial frame, and emits it when complete. Returns where the chunk continues. */
   #continuePartial(chunk: Uint8Array, from: number): number {
     let offset = from;
     if (this.#partialBytes < frameHeaderBytes) {

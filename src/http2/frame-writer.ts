@@ -1,6 +1,6 @@
 /**
- * Writes frames into one reused buffer, so that all output of an event loop iteration is sent in one write. Callers check `freeBytes` or
- * call `reserve` first.
+ * Writes frames into one reused buffer, so that all output of an event loop iteration is sent in one write. Callers
+ * check `freeBytes` or call `reserve` first.
  */
 import { copyWords, toDataView } from '../base/binary/buffer-view.ts';
 import { allocLongLived } from '../base/bytes.ts';

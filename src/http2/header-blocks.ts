@@ -1,6 +1,6 @@
 /**
- * Assembles HEADERS and CONTINUATION frames into header blocks (RFC 9113 §6.2, §6.10) and passes their decoded fields to `Streams`.
- * Limits the bytes and frames of a block.
+ * Assembles HEADERS and CONTINUATION frames into header blocks (RFC 9113 §6.2, §6.10) and passes their decoded fields
+ * to `Streams`. Limits the bytes and frames of a block.
  */
 import { continuationsMax, headerBlockBytesMax } from '../base/limits.ts';
 import { readUint31 } from './frame-reader.ts';

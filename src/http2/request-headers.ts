@@ -1,6 +1,6 @@
 /**
- * Collects and validates the headers of a request (RFC 9113 §8.2, §8.3). Consecutive requests with an identical header block share one
- * `RequestHeaders` object.
+ * Collects and validates the headers of a request (RFC 9113 §8.2, §8.3). Consecutive requests with an identical header
+ * block share one `RequestHeaders` object.
  */
 import { headerListBytesMax } from '../base/limits.ts';
 import { type FieldSink, HpackDecoder } from './hpack/decoder.ts';

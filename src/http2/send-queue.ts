@@ -1,6 +1,6 @@
 /**
- * Schedules the output of a connection's streams round-robin, a few frames each. When the connection window reopens, streams with the least
- * to send go first, so that small responses do not wait behind large ones.
+ * Schedules the output of a connection's streams round-robin, a few frames each. When the connection window reopens,
+ * streams with the least to send go first, so that small responses do not wait behind large ones.
  */
 
 import type { FrameWriter } from './frame-writer.ts';
@@ -35,8 +35,8 @@ export class SendQueue {
   }
 
   /**
-   * Counts a stream that closed while queued. Such a stream is never dequeued if the client neither reads nor opens the window, so closed
-   * streams are removed once they may fill half of the queue.
+   * Counts a stream that closed while queued. Such a stream is never dequeued if the client neither reads nor opens the
+   * window, so closed streams are removed once they may fill half of the queue.
    */
   onStreamClosed(): void {
     if (++this.#closedCount <= closedMax || 2 * this.#closedCount <= this.size) return;

@@ -1,6 +1,7 @@
 /**
- * The server side of an HTTP/2 stream: its flow-control windows and its buffered response, which is either gRPC messages and a status, or
- * HTTP headers and a body. Received bytes go to a `StreamHandler`, which reports when it has consumed them.
+ * The server side of an HTTP/2 stream: its flow-control windows and its buffered response, which is either gRPC
+ * messages and a status, or HTTP headers and a body. Received bytes go to a `StreamHandler`, which reports when it has
+ * consumed them.
  */
 
 import { emptyBytes } from '../base/bytes.ts';
@@ -10,12 +11,9 @@ import type { FrameWriter } from './frame-writer.ts';
 import type { GrpcStatus, HpackEncoder, ResponseField } from './hpack/encoder.ts';
 import { flags, frameHeaderBytes, framePayloadBytesMax, frameTypes } from './protocol.ts';
 
-/**
- * Receives the events of a stream. `Call` (`src/transport/grpc/call.ts`) implements it for gRPC, and `Http2Exchange`
- * (`src/api/gateway/http2-exchange.ts`) for other requests.
- */
+/** Receives the events of a stream. `Call` implements it for gRPC, and `Http2Exchange` for other requests. */
 export interface StreamHandler {
-  /** Delivers `chunk[from, to)`, which the handler may retain. The handler calls `consume` when it has processed these bytes. */
+  /** Delivers `chunk[from, to)`, which the handler may retain. It calls `consume` when it has processed these bytes. */
   onData(chunk: Uint8Array, from: number, to: number): void;
   /** The client has sent END_STREAM. */
   onHalfClose(): void;
@@ -25,15 +23,15 @@ export interface StreamHandler {
   onDrain(): void;
 }
 
-/** The connection-level operations that a stream needs. `Streams` (`streams.ts`) implements them. */
+/** The connection-level operations that a stream needs. `Streams` implements them. */
 export interface StreamOwner {
   /** Send window that all streams share. */
   sendWindow: number;
   /** Queues the stream if it has something to send. */
   schedule(stream: Stream): void;
   /**
-   * Sends the first `bytes` of `view`, bypassing the send queue. Returns false if messages are queued or the connection window is too
-   * small.
+   * Sends the first `bytes` of `view`, bypassing the send queue. Returns false if messages are queued or the connection
+   * window is too small.
    */
   trySend(stream: Stream, view: DataView, bytes: number): boolean;
   /** Adjusts the number of buffered response bytes. `bytes` may be negative. */
@@ -84,7 +82,7 @@ export class Stream {
   sendWindow: number;
   /** Bytes received but not consumed. */
   unconsumedBytes = 0;
-  /** The message that is arriving in parts, which determines how far `consume` opens the window. The handler sets it. */
+  /** The message arriving in parts, which determines how far `consume` opens the window. The handler sets it. */
   upload: Upload | undefined;
   /** Body bytes still to come by `content-length`; undefined without one. */
   remainingBodyBytes: number | undefined;
@@ -102,7 +100,7 @@ export class Stream {
   #drainThreshold = -1;
   /** Includes a message that is partly written. */
   unsentMessages = 0;
-  /** The first unsent message, the length of the prefix to add (0 if it has one), and how much of both is already written. */
+  /** The first unsent message, the length of the prefix to add (0 if it has one), and how much of both is written. */
   #message: Uint8Array = emptyBytes;
   #prefix = 0;
   #messageOffset = 0;
@@ -132,7 +130,7 @@ export class Stream {
     this.#send(chunk, 0);
   }
 
-  /** Copies the first `bytes` of `view`, which hold length-prefixed messages, to the output. Returns false if they would have to wait. */
+  /** Copies the first `bytes` of `view` (prefixed messages) to the output. Returns false if they must wait. */
   trySend(view: DataView, bytes: number): boolean {
     const isOpen = this.headersSent && !this.closed && !this.ending;
     if (!isOpen || bytes > this.sendWindow || !this.#owner.trySend(this, view, bytes)) return false;

@@ -25,7 +25,7 @@ import type { RequestHeaders } from './request-headers.ts';
 import { SendQueue } from './send-queue.ts';
 import { Stream, type StreamOwner } from './stream.ts';
 
-/** Owns the socket and serves the requests. `GrpcConnection` (`src/transport/grpc/connection.ts`) implements it. */
+/** Owns the socket and serves the requests. `GrpcConnection` implements it. */
 export interface ConnectionHost {
   /** A request has arrived. The host must set the stream's handler or respond. */
   onRequest(stream: Stream, headers: RequestHeaders): void;
@@ -53,7 +53,7 @@ export class Streams implements StreamOwner {
   /** The highest id that the client has used, and the highest that the server has processed. */
   #lastUsedId = 0;
   lastProcessedId = 0;
-  /** Highest id that the server has reset. Frames on closed streams up to this id may have been in flight, and are discarded (§5.1). */
+  /** Highest id reset by the server. Frames on closed streams up to it may be in flight and are discarded (§5.1). */
   #highestResetId = 0;
   /** Streams with higher ids are refused, as announced in GOAWAY. */
   acceptedIdMax = int31Max;
@@ -64,7 +64,7 @@ export class Streams implements StreamOwner {
   #isThrottled = false;
   /** Received bytes that paused streams have not processed. */
   unconsumedBytes = 0;
-  /** Bytes of complete requests that wait for the member to admit them (`Admission` in `src/api/admission/admission.ts`). */
+  /** Bytes of complete requests that wait for admission. */
   #backlogBytes = 0;
   /** Response bytes not yet written into frames. */
   bufferedBytes = 0;
@@ -182,9 +182,9 @@ export class Streams implements StreamOwner {
   }
 
   /**
-   * Lowers or restores the initial window of streams. Otherwise each new stream could send a full window of a message that has to wait.
-   * Closing the connection window instead would also stop the uploads that must finish first, and all other requests. The client
-   * acknowledges each call.
+   * Lowers or restores the initial window of streams. Otherwise each new stream could send a full window of a message
+   * that has to wait. Closing the connection window instead would also stop the uploads that must finish first, and all
+   * other requests. The client acknowledges each call.
    */
   setThrottled(isThrottled: boolean): void {
     if (this.ended) return;
@@ -192,7 +192,8 @@ export class Streams implements StreamOwner {
     const initialBytes = isThrottled ? throttledStreamWindowBytes : streamWindowBytes;
     this.#control.queueSettings([[settingIds.initialWindowSize, initialBytes]]);
     this.#host.scheduleSend();
-    // The change also applies to open streams (§6.9.2). One that it leaves without a window would never trigger a refill.
+    // The change also applies to open streams (§6.9.2). One that it leaves without a window would never trigger a
+    // refill.
     for (const stream of this.#open.values()) if (this.#announcedWindow(stream) <= 0) this.#refillStreamWindow(stream);
   }
 
@@ -225,7 +226,8 @@ export class Streams implements StreamOwner {
   }
 
   trySend(stream: Stream, view: DataView, bytes: number): boolean {
-    // Queued messages go first. Those of this stream must stay in order, and those of other streams may be waiting for the window.
+    // Queued messages go first. Those of this stream must stay in order, and those of other streams may be waiting for
+    // the window.
     if (this.bufferedBytes > 0 || bytes > this.sendWindow || !this.#control.tryQueueData(stream.id, view, bytes)) {
       return false;
     }
@@ -250,7 +252,7 @@ export class Streams implements StreamOwner {
     else if (this.#lingering.push(stream) === 1) this.#host.onLingering();
   }
 
-  /** A reset on the server's own initiative. `FloodGuard` must not count it, because only `Connection.read` catches its errors. */
+  /** A reset that the server initiates. `FloodGuard` must not count it: only `Connection.read` catches its errors. */
   reset(stream: Stream, code: number): void {
     this.#remove(stream, 'aborted');
     this.#sendReset(stream.id, code);
@@ -320,8 +322,8 @@ export class Streams implements StreamOwner {
   }
 
   /**
-   * Bytes are credited on arrival, so that paused streams do not stall others, unless too many bytes are still unprocessed. Incomplete
-   * messages do not count as such, because they need the window to finish.
+   * Bytes are credited on arrival, so that paused streams do not stall others, unless too many bytes are still
+   * unprocessed. Incomplete messages do not count as such, because they need the window to finish.
    */
   #refillWindow(): void {
     if (this.#receiveWindow > connectionWindowBytes / 2) return;

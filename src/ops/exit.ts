@@ -1,6 +1,7 @@
 /**
- * Exits the process even if a thread hangs. `process.exit` waits for every libuv thread, so one stuck in a system call (a frozen disk, an
- * unresponsive DNS server) would keep the ports bound forever. A small child process therefore kills this one after a grace period.
+ * Exits the process even if a thread hangs. `process.exit` waits for every libuv thread, so one stuck in a system call
+ * (a frozen disk, an unresponsive DNS server) would keep the ports bound forever. A small child process therefore kills
+ * this one after a grace period.
  */
 import { spawn } from 'node:child_process';
 import { writeSync } from 'node:fs';
@@ -28,7 +29,7 @@ export function exitImmediately(code: number, log: Pick<Logger, 'flush'>, line?:
   process.exit(code);
 }
 
-/** Starts the child that kills this process. Has no effect on process 1 of a container, which only its runtime can kill. */
+/** Starts the child that kills this process. No effect on process 1 of a container, which only its runtime can kill. */
 function killIfStuck(): void {
   // The child's standard input closes when this process exits, so it never kills a later process with the same id.
   const kill = `process.stdin.resume(); setTimeout(() => process.kill(${process.pid}, 'SIGKILL'), ${graceMs}).unref()`;

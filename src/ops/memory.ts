@@ -1,19 +1,21 @@
 /**
- * Computes how much state this process can hold. Keys, values and leases are stored outside V8's heap, so the limit is the memory of the
- * host or container. `node/space/space.ts` decides which writes to reject.
+ * Computes how much state this process can hold. Keys, values and leases are stored outside V8's heap, so the limit is
+ * the memory of the host or container. `node/space/space.ts` decides which writes to reject.
  * Invariants: S5 (growth stops before space runs out).
  */
 import { availableMemory, memoryLimit } from '../platform/memory.ts';
 
 const mebibyte = 1024 * 1024;
-/** Fraction of memory for the state. The rest covers compacted key versions not yet freed, incoming snapshots and pending responses. */
+/** Fraction of memory for the state. The rest is for unfreed compacted versions, incoming snapshots and responses. */
 const quotaRatio = 0.6;
 /** Fraction of memory to keep free (the reserve), within the bounds below. */
 const reserveRatio = 0.05;
 const reserveBytesMin = 64 * mebibyte;
 const reserveBytesMax = 512 * mebibyte;
 
-/** Limits the configured quota to what fits in memory. An infinite quota stays infinite, but the reserve still applies. */
+/**
+ * Limits the configured quota to what fits in memory. An infinite quota stays infinite, but the reserve still applies.
+ */
 export function effectiveQuota(configuredBytes: number, limitBytes = memoryLimit()): number {
   return Number.isFinite(configuredBytes)
     ? Math.min(configuredBytes, Math.floor(limitBytes * quotaRatio))

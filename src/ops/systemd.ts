@@ -1,7 +1,8 @@
 /**
- * Reports this process's state to systemd, for units of `Type=notify`: a datagram to $NOTIFY_SOCKET (sd_notify(3)). systemd accepts it only
- * from the main process, unless the unit says `NotifyAccess=all`. Node has no datagram sockets for Unix paths, so an optional package sends
- * the datagram. Without that package we run `systemd-notify`, which works by default only as root.
+ * Reports this process's state to systemd, for units of `Type=notify`: a datagram to $NOTIFY_SOCKET (sd_notify(3)).
+ * systemd accepts it only from the main process, unless the unit says `NotifyAccess=all`. Node has no datagram sockets
+ * for Unix paths, so an optional package sends the datagram. Without that package we run `systemd-notify`, which works
+ * by default only as root.
  */
 import { spawn } from 'node:child_process';
 import { createRequire } from 'node:module';

@@ -1,7 +1,7 @@
 /**
- * Checks whether the remote host has acknowledged all data sent on a TCP connection. This distinguishes a paused client, whose kernel still
- * sends ACKs, from an unreachable one. Only Linux exposes this, in a table of all connections. A network failure affects hundreds of
- * clients at once, so queries share one read per second.
+ * Checks whether the remote host has acknowledged all data sent on a TCP connection. This distinguishes a paused
+ * client, whose kernel still sends ACKs, from an unreachable one. Only Linux exposes this, in a table of all
+ * connections. A network failure affects hundreds of clients at once, so queries share one read per second.
  */
 import { open } from 'node:fs/promises';
 import { setTimeout } from 'node:timers/promises';

@@ -1,16 +1,17 @@
 /**
- * Sets V8's memory flags. Call it only after the state is loaded: the code cache of Node's built-in modules requires the default flags, so
- * the worker threads that load the state would have to recompile those modules.
+ * Sets V8's memory flags. Call it only after the state is loaded: the code cache of Node's built-in modules requires
+ * the default flags, so the worker threads that load the state would have to recompile those modules.
  */
 import { setFlagsFromString } from 'node:v8';
 
 /** Other flags keep their defaults. Smaller semi-spaces and `--no-parallel-scavenge` do not shorten pauses. */
 export function setMemoryFlags(): void {
-  // V8 sizes the heap by its live data, which is small. With the default growth it would run a full GC every second under load.
+  // V8 sizes the heap by its live data, which is small. With the default growth it would run a full GC every second
+  // under load.
   setFlagsFromString('--heap-growing-percent=150');
   // Code that has not run for a while, such as an election's, would be compiled again when it is needed.
   setFlagsFromString('--no-flush-bytecode');
-  // After a burst, V8 may treat request objects as long-lived and allocate them in old space, where they retain everything they reference
-  // until the next full GC. The data that really is long-lived is off-heap.
+  // After a burst, V8 may treat request objects as long-lived and allocate them in old space, where they retain
+  // everything they reference until the next full GC. The data that really is long-lived is off-heap.
   setFlagsFromString('--no-allocation-site-pretenuring');
 }

@@ -1,6 +1,7 @@
 /**
- * Versions that we announce. The etcd versions have digits and dots only, as clients parse them (Patroni converts every part to a number).
- * kubeadm needs at least 3.5.24, and Go's clientv3 with `RejectOldCluster` needs at least the minor version before its own.
+ * Versions that we announce. The etcd versions have digits and dots only, as clients parse them (Patroni converts every
+ * part to a number). kubeadm needs at least 3.5.24, and Go's clientv3 with `RejectOldCluster` needs at least the minor
+ * version before its own.
  */
 import { release } from '../base/data-format.ts';
 

@@ -1,6 +1,7 @@
 /**
- * Keeps inherited pipes in blocking mode. Node sets O_NONBLOCK on a pipe at the first use of `process.stdout` or `process.stderr`, which
- * its own modules also make. That affects every process that shares the pipe, and most programs then fail with EAGAIN when it is full.
+ * Keeps inherited pipes in blocking mode. Node sets O_NONBLOCK on a pipe at the first use of `process.stdout` or
+ * `process.stderr`, which its own modules also make. That affects every process that shares the pipe, and most programs
+ * then fail with EAGAIN when it is full.
  */
 import { fstatSync, write } from 'node:fs';
 import { Writable } from 'node:stream';
@@ -12,8 +13,8 @@ const retryMs = 5;
 const writeAsync = promisify(write);
 
 /**
- * Replaces both streams, if they are pipes or sockets, with ones that write from the thread pool. A full pipe therefore stops no timer, but
- * does block `process.exit`. Call it before their first use.
+ * Replaces both streams, if they are pipes or sockets, with ones that write from the thread pool. A full pipe therefore
+ * stops no timer, but does block `process.exit`. Call it before their first use.
  */
 export function keepPipesBlocking(): void {
   if (process.platform === 'win32') return;

@@ -1,7 +1,7 @@
 /** The link between an embedded member's process and its application (`src/embed`), over Node's IPC channel. */
 import { rmSync } from 'node:fs';
 
-/** Set for an embedded member. Its value is a temporary directory to delete if the application ends first, or else empty. */
+/** Set for an embedded member: a temporary directory to delete if the application ends first, or else empty. */
 export const embeddedVariable = 'EMBEDDED_LEASEHOLD';
 
 export interface ReadyMessage {

@@ -8,7 +8,7 @@ type LockKind = 'POSIX' | 'FLOCK';
 
 const lsofTimeoutMs = 10_000;
 
-/** The id of the locking process; undefined if none is visible. `expectedPid`: the process that last recorded itself as the holder. */
+/** The locking PID; undefined if none is visible. `expectedPid`: the one that last recorded itself as the holder. */
 export async function lockingProcess(path: string, kind: LockKind, expectedPid?: string): Promise<string | undefined> {
   if (process.platform === 'linux') return findInLockTable(path, kind, expectedPid);
   if (process.platform === 'win32') return (await isOpenExclusively(path)) ? expectedPid : undefined;
@@ -16,8 +16,8 @@ export async function lockingProcess(path: string, kind: LockKind, expectedPid?:
 }
 
 /**
- * Searches /proc/locks, which omits the locks of other containers. On btrfs and overlayfs its device number differs from that of `stat`, so
- * a lock on the same inode also matches if `expectedPid` holds it.
+ * Searches /proc/locks, which omits the locks of other containers. On btrfs and overlayfs its device number differs
+ * from that of `stat`, so a lock on the same inode also matches if `expectedPid` holds it.
  */
 async function findInLockTable(path: string, kind: LockKind, expectedPid?: string): Promise<string | undefined> {
   const file = await stat(path).catch(() => undefined);

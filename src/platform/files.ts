@@ -1,4 +1,4 @@
-/** File operations whose behavior differs between Linux, macOS and Windows: durable writes, directory sync, rename and removal. */
+/** File operations that differ between Linux, macOS and Windows: durable writes, directory sync, rename and removal. */
 import { closeSync, constants, fsyncSync, openSync } from 'node:fs';
 import { open, rename, rm } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -9,8 +9,8 @@ const isWindows = process.platform === 'win32';
 export const hasUnixSockets: boolean = !isWindows;
 
 /**
- * Whether a write is durable only after `fsync`. On Linux, O_DSYNC is enough. Windows has no such flag, and on macOS it leaves the data in
- * the drive's cache, which Node's `fsync` flushes with F_FULLFSYNC.
+ * Whether a write is durable only after `fsync`. On Linux, O_DSYNC is enough. Windows has no such flag, and on macOS it
+ * leaves the data in the drive's cache, which Node's `fsync` flushes with F_FULLFSYNC.
  */
 export const needsSyncAfterWrite: boolean = process.platform !== 'linux';
 
@@ -23,7 +23,7 @@ export const directReadFlag: number = process.platform === 'linux' ? constants.O
 /** The `open` flag for a directory that will be synced. Windows flushes only handles with write access. */
 export const directorySyncFlag: number = isWindows ? constants.O_RDWR : constants.O_RDONLY;
 
-/** Rethrows an error from opening or syncing a directory, unless Windows does not support the operation on that directory. */
+/** Rethrows an error from opening or syncing a directory, unless Windows does not support that for the directory. */
 export function ignoreUnsupportedDirectorySync(error: unknown): undefined {
   if (!isWindowsError(error, ['EPERM', 'EACCES', 'EISDIR', 'EINVAL', 'ENOTSUP'])) throw error;
 }
@@ -67,7 +67,7 @@ export function syncDirectoryBlocking(path: string): void {
 const inUseRetryMs = 50;
 const inUseRetriesMax = 100;
 
-/** Windows refuses to replace or remove a file while a reader, such as a virus scanner, has it open. Retries for five seconds there. */
+/** Windows cannot replace or remove a file that a reader, such as a virus scanner, has open. Retries for 5 s there. */
 export async function retryWhileInUse(operation: () => Promise<void>): Promise<void> {
   for (let retries = 0; ; retries++) {
     try {
@@ -90,9 +90,9 @@ export function removePath(path: string): Promise<void> {
 }
 
 /**
- * Whether a LevelDB error message blames the environment (permissions, space, limits) rather than the stored data. Windows translates its
- * messages, so they cannot be matched reliably. There, every I/O error except a recognized missing file is attributed to the environment,
- * because intact data must never be treated as corrupt.
+ * Whether a LevelDB error message blames the environment (permissions, space, limits) rather than the stored data.
+ * Windows translates its messages, so they cannot be matched reliably. There, every I/O error except a recognized
+ * missing file is attributed to the environment, because intact data must never be treated as corrupt.
  */
 export function isEnvironmentError(message: string): boolean {
   if (isWindows) return message.startsWith('IO error') && !/cannot find|not found/i.test(message);

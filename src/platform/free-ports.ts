@@ -6,7 +6,7 @@ const host = '127.0.0.1';
 const portRangeStart = 12_000;
 const portRangeSize = 20_000;
 const allocatedPorts = new Set<number>();
-/** UDP sockets that reserve the most recent ports, so that other processes do not pick one while its member is not listening. */
+/** UDP sockets that reserve the latest ports, so that no other process picks one while its member is not listening. */
 const reservations: Socket[] = [];
 const reservationsMax = 64;
 
@@ -24,8 +24,8 @@ export async function freePorts(count: number): Promise<number[]> {
 }
 
 /**
- * Returns false if another process has reserved the port. The reservation uses a different port number, because a DNS server needs its own
- * for UDP.
+ * Returns false if another process has reserved the port. The reservation uses a different port number, because a DNS
+ * server needs its own for UDP.
  */
 function reservePort(port: number): Promise<boolean> {
   return new Promise((resolve) => {

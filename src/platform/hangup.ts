@@ -1,4 +1,4 @@
-/** Decides whether SIGHUP concerns this process. Node resets ignored signals at startup, so `nohup` has no effect by itself. */
+/** Decides whether SIGHUP applies here. Node resets ignored signals at startup, so `nohup` alone does nothing. */
 import { fstatSync, readSync, statSync } from 'node:fs';
 import { basename } from 'node:path';
 import { isatty } from 'node:tty';
@@ -9,7 +9,7 @@ export function usesTerminal(): boolean {
   return [0, 1, 2].some(isatty);
 }
 
-/** Most shells put their command in `_`. GNU's `nohup` also replaces a terminal on standard input with a write-only /dev/null. */
+/** Most shells put the command in `_`. GNU's `nohup` also replaces a terminal on stdin with a write-only /dev/null. */
 export function isUnderNohup(): boolean {
   if (process.platform === 'win32' || isatty(1) || isatty(2)) return false;
   if (basename(process.env['_'] ?? '') === 'nohup') return true;

@@ -3,7 +3,7 @@ import { freemem, totalmem } from 'node:os';
 import { join } from 'node:path';
 import { readKernelFile } from './proc.ts';
 
-/** Where each cgroup version keeps its figures. The soft limit of version 1 is only a reservation, so it is not listed. */
+/** Where each cgroup version keeps its figures. The soft limit of version 1 is only a reservation, and is omitted. */
 const cgroupVersions = {
   1: {
     mount: 'sys/fs/cgroup/memory',
@@ -26,15 +26,16 @@ export function memoryLimit(root = '/'): number {
 }
 
 /**
- * Bytes that this process can still allocate. Linux kills a process when memory runs out, so all processes count there. macOS and Windows
- * compress or page out other programs on demand, and a healthy Mac reports almost no free memory, so only this process counts there.
+ * Bytes that this process can still allocate. Linux kills a process when memory runs out, so all processes count there.
+ * macOS and Windows compress or page out other programs on demand, and a healthy Mac reports almost no free memory, so
+ * only this process counts there.
  */
 export function availableMemory(root = '/'): number {
   if (process.platform !== 'linux') return Math.max(0, totalmem() - process.memoryUsage.rss());
   return Math.min(freemem(), ...limitedCgroups(root).map(availableIn));
 }
 
-/** Returns those of this process's cgroup and its ancestors that have a limit. A container sees its own cgroup as the root. */
+/** Returns this process's cgroup and its ancestors, if limited. A container sees its own cgroup as the root. */
 function limitedCgroups(root: string): Cgroup[] {
   const membership = readKernelFile(join(root, 'proc/self/cgroup'));
   const version1Path = /^\d+:(?:\w+,)*memory(?:,\w+)*:(.*)$/m.exec(membership)?.[1];
@@ -52,7 +53,7 @@ function limitedCgroups(root: string): Cgroup[] {
   }).filter(({ limitBytes }) => limitBytes < machineBytes);
 }
 
-/** A cgroup's usage includes its page cache and its caches of file names and inodes, which the kernel reclaims on demand. */
+/** A cgroup's usage includes its caches of pages, file names and inodes, which the kernel reclaims on demand. */
 function availableIn({ directory, version, limitBytes }: Cgroup): number {
   const { usage, statPrefix } = cgroupVersions[version];
   const cacheLines = new RegExp(`^${statPrefix}(?:(?:in)?active_file|slab_reclaimable) (\\d+)$`, 'gm');

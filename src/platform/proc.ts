@@ -1,4 +1,4 @@
-/** Reads process and kernel information from /proc on Linux. Each function documents what it returns on other systems. */
+/** Reads process and kernel information from /proc on Linux. Each function documents what it returns elsewhere. */
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 
 const isLinux = process.platform === 'linux';

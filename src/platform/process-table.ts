@@ -1,4 +1,6 @@
-/** Lists the running processes of a Unix system: from `/proc` on Linux, and from `ps` elsewhere. Zombies are left out. */
+/**
+ * Lists the running processes of a Unix system: from `/proc` on Linux, and from `ps` elsewhere. Zombies are left out.
+ */
 import { execFileSync } from 'node:child_process';
 import { readdirSync } from 'node:fs';
 import { readKernelFile } from './proc.ts';
@@ -9,7 +11,7 @@ export interface ProcessInfo {
   readonly group: number;
   /** The Unix session ID. `ps` on macOS does not report it, so the process group is used instead. */
   readonly session: number;
-  /** The start time, which distinguishes processes with the same PID: clock ticks since boot (`/proc`), or Unix milliseconds (`ps`). */
+  /** The start time, which reveals a reused PID: clock ticks since boot (`/proc`), or Unix milliseconds (`ps`). */
   readonly started: number;
   /** Text that contains the initial environment, if this user may read it. */
   environment(): string;

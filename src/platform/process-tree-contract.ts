@@ -2,11 +2,11 @@
 
 /** Identifies a tree. It can be passed to another process. */
 export interface TreeId {
-  /** A random name. On Unix, descendants inherit it in their environment, which identifies them even after their parent exits. */
+  /** A random name. On Unix, descendants inherit it in their environment, which identifies even orphans. */
   readonly name: string;
   /** The process that starts the command. It is not part of the tree. */
   readonly owner: number;
-  /** The PID of the process that leads the Unix session (`setsid`) created for the command, if any. It is part of the tree. */
+  /** The PID of the leader of the Unix session (`setsid`) created for the command, if any. It is part of the tree. */
   readonly leader?: number | undefined;
   /** The command's PID; undefined until it has started. */
   readonly root?: number | undefined;
@@ -20,10 +20,7 @@ export interface TreeMember {
   readonly isDaemon: boolean;
 }
 
-/**
- * A command and all its descendants. Implemented by `UnixProcessTree` (`process-tree-unix.ts`) and `WindowsProcessTree`
- * (`process-tree-windows.ts`).
- */
+/** A command and all its descendants. Implemented by `UnixProcessTree` and `WindowsProcessTree`. */
 export interface ProcessTree {
   /** Finds the processes that are running now. */
   scan(): readonly TreeMember[];

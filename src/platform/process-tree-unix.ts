@@ -1,7 +1,7 @@
 /**
- * A process tree on Unix. A process group is not enough: a command on a terminal must stay in its caller's group, and programs such as
- * `timeout` and `setsid` leave theirs. A process is a member of the tree if its parent is, if a member created its Unix session, if its
- * environment contains the tree's random name, or if an earlier scan found it.
+ * A process tree on Unix. A process group is not enough: a command on a terminal must stay in its caller's group, and
+ * programs such as `timeout` and `setsid` leave theirs. A process is a member of the tree if its parent is, if a member
+ * created its Unix session, if its environment contains the tree's random name, or if an earlier scan found it.
  */
 import { type ProcessInfo, readProcessTable } from './process-table.ts';
 import { type ProcessTree, signalPid, type TreeId, type TreeMember } from './process-tree-contract.ts';
@@ -11,13 +11,13 @@ export class UnixProcessTree implements ProcessTree {
   readonly #readTable: typeof readProcessTable;
   /** The process that started the command. */
   #owner: ProcessInfo | undefined;
-  /** Members by PID, the oldest first. Before the first scan, only the PIDs of the command and its session leader are known. */
+  /** Members by PID, oldest first. Before the first scan, only the command and its session leader are known. */
   #members = new Map<number, Partial<ProcessInfo>>();
   /** Sessions that members created. An empty one is dropped, because its ID can be reused. */
   #sessions = new Set<number>();
   /**
-   * Sessions that the last scan dropped. A session can look empty if its last process forks and exits during a scan, so the next scan
-   * checks again.
+   * Sessions that the last scan dropped. A session can look empty if its last process forks and exits during a scan, so
+   * the next scan checks again.
    */
   #droppedSessions: readonly number[] = [];
 
@@ -52,7 +52,7 @@ export class UnixProcessTree implements ProcessTree {
     this.#signal('SIGKILL');
   }
 
-  /** Signals each process once. Whole groups are preferred, because that also reaches children created since the scan. */
+  /** Signals each process once. Whole groups are preferred, because they include children created since the scan. */
   #signal(signal: NodeJS.Signals): void {
     const targets = [...this.#members].map(([pid, { group = 0, session = 0 }]) =>
       group > 1 && this.#sessions.has(session) ? -group : pid,
@@ -86,7 +86,8 @@ export class UnixProcessTree implements ProcessTree {
     const known = this.#members.get(pid);
     if (known !== undefined && (known.started ?? started) === started) return true;
     if (this.#sessions.has(session)) return true;
-    // Reading an environment is slow, and a process older than the one that started the command cannot have inherited the name.
+    // Reading an environment is slow, and a process older than the one that started the command cannot have inherited
+    // the name.
     return started >= (this.#owner?.started ?? 0) && environment().includes(this.#id.name);
   }
 }

@@ -1,7 +1,7 @@
 /**
- * A process tree on Windows. `taskkill /T` reaches the descendants of a running process. The children of a process that has exited keep
- * its PID as their parent, so they are looked up in the process table. Reading the table starts PowerShell, and so is done only after the
- * command exits.
+ * A process tree on Windows. `taskkill /T` reaches the descendants of a running process. The children of a process that
+ * has exited keep its PID as their parent, so they are looked up in the process table. Reading the table starts
+ * PowerShell, and so is done only after the command exits.
  */
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
@@ -39,9 +39,13 @@ export class WindowsProcessTree implements ProcessTree {
     for (const pid of pids) signalPid(pid, 'SIGKILL');
   }
 
-  /** Windows reuses PIDs quickly, so a child counts only if it started after a member of the tree, and before that PID was reused. */
+  /**
+   * Windows reuses PIDs quickly, so a child counts only if it started after a member of the tree, and before that PID
+   * was reused.
+   */
   #update(): void {
-    // Check which members still run before reading the table, so that the table has all children of those that have exited.
+    // Check which members still run before reading the table, so that the table has all children of those that have
+    // exited.
     const inUse = new Set([...this.#members.keys()].filter((pid) => pid !== this.#root && signalPid(pid, 0)));
     const table = this.#readTable();
     const starts = new Map<number, number>(table.map(({ pid, started }) => [pid, started]));

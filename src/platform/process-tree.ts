@@ -14,7 +14,7 @@ export const stopSignals: readonly NodeJS.Signals[] = [
   isWindows ? 'SIGBREAK' : 'SIGQUIT',
 ];
 
-/** A tree is a command and its descendants. This variable lists the names of all trees that a process is in, as trees can be nested. */
+/** This variable lists the names of all trees that a process is in, as trees can be nested. */
 const treeVariable = 'LEASEHOLD_PROCESS_TREE';
 
 /** The environment with which to spawn the command. */
@@ -22,7 +22,7 @@ export function treeEnvironment(name: string, env: NodeJS.ProcessEnv): NodeJS.Pr
   return isWindows ? env : { ...env, [treeVariable]: `${env[treeVariable] ?? ''} ${name}`.trim() };
 }
 
-/** Whether to run the command in a new Unix session. Its descendants are then easier to find, but it loses the terminal. */
+/** Whether to run the command in a new Unix session. Descendants are then easier to find, but it loses the terminal. */
 export function needsSession(): boolean {
   return !isWindows && !hasControllingTerminal();
 }

@@ -1,6 +1,6 @@
 /**
- * Graceful shutdown of a member's process. On Windows, every signal that one process sends to another kills it at once, so a parent sends
- * a message over Node's IPC channel instead.
+ * Graceful shutdown of a member's process. On Windows, every signal that one process sends to another kills it at once,
+ * so a parent sends a message over Node's IPC channel instead.
  */
 import type { ChildProcess } from 'node:child_process';
 import { isUnderNohup, usesTerminal } from './hangup.ts';
@@ -32,7 +32,7 @@ export function sendSignal(child: ChildProcess, signal: NodeJS.Signals): void {
   else if (!isWindows || signal !== 'SIGCONT') child.kill(signal);
 }
 
-/** Whether the original parent has exited. Unix gives an orphan a new parent, while Windows keeps reporting the old id. */
+/** Whether the original parent has exited. Unix gives an orphan a new parent, while Windows reports the old id. */
 export function hasParentExited(parentPid: number): boolean {
   if (!isWindows) return process.ppid !== parentPid;
   try {

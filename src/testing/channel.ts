@@ -1,6 +1,6 @@
 /**
- * An in-memory `Channel` to one member. It connects on first use, reconnects after a loss, and backs off after a refused connection. Calls
- * behave as they do over gRPC.
+ * An in-memory `Channel` to one member. It connects on first use, reconnects after a loss, and backs off after a
+ * refused connection. Calls behave as they do over gRPC.
  */
 import { grpcPingAckMsMax, grpcPingMs } from '../base/limits.ts';
 import { onAbort } from '../client/abort.ts';
@@ -21,7 +21,7 @@ export interface ChannelSettings {
   onRequest(): void;
 }
 
-/** The bounds of the reconnection backoff, and the default wait for a ping's acknowledgement, as in client/transport/grpc-channel.ts. */
+/** The bounds of the backoff, and the default ping timeout, as in client/transport/grpc-channel.ts. */
 const backoffMsMin = 100;
 const backoffMsMax = 1_000;
 const pingTimeoutMsDefault = 4_000;

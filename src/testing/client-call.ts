@@ -1,6 +1,6 @@
 /**
- * The client side of an in-memory call. It waits for a connection if necessary. It finishes exactly once, with the member's status or with
- * the gRPC code for a lost connection, a deadline or a cancellation.
+ * The client side of an in-memory call. It waits for a connection if necessary. It finishes exactly once, with the
+ * member's status or with the gRPC code for a lost connection, a deadline or a cancellation.
  */
 import type { Timer } from '../client/clock.ts';
 import { CallFailure, grpcCodes } from '../client/errors.ts';

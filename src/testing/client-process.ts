@@ -67,7 +67,7 @@ export class ClientProcess {
     return client;
   }
 
-  // ── time ─────────────────────────────────────────────────────────────────────────────────────────────────────────────
+  // ── time ───────────────────────────────────────────────────────────────────────────────────────────────────────────
 
   /** Pauses the process, as SIGSTOP or a long garbage collection does: no timer runs and no message arrives. */
   pause(): void {
@@ -80,8 +80,8 @@ export class ClientProcess {
   }
 
   /**
-   * Ends a pause: everything that fell due or arrived meanwhile happens now, late. `first` chooses the order: timers first, as when Node
-   * wakes up in its timer phase, or messages first.
+   * Ends a pause: everything that fell due or arrived meanwhile happens now, late. `first` chooses the order: timers
+   * first, as when Node wakes up in its timer phase, or messages first.
    */
   resume({ first = 'timers' }: { readonly first?: ResumeOrder } = {}): void {
     this.#host.resume(first);
@@ -92,11 +92,11 @@ export class ClientProcess {
     this.#host.jumpWall(byMs);
   }
 
-  // ── network ──────────────────────────────────────────────────────────────────────────────────────────────────────────
+  // ── network ────────────────────────────────────────────────────────────────────────────────────────────────────────
 
   /**
-   * Cuts the link to a member. As with TCP, data sent meanwhile arrives after `heal`, unless either side has closed the connection by then.
-   * Use `disconnect` to drop the data.
+   * Cuts the link to a member. As with TCP, data sent meanwhile arrives after `heal`, unless either side has closed the
+   * connection by then. Use `disconnect` to drop the data.
    */
   cut(member: number, direction: Way = 'both'): void {
     const [outbound, inbound] = this.#links(member);

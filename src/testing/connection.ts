@@ -1,6 +1,6 @@
 /**
- * A simulated connection between a client process and a member. Each end detects a loss independently, or never. Messages are callbacks
- * that run at the other end, in order.
+ * A simulated connection between a client process and a member. Each end detects a loss independently, or never.
+ * Messages are callbacks that run at the other end, in order.
  */
 import type { Timer } from '../client/clock.ts';
 import type { Host } from './host.ts';
@@ -15,7 +15,7 @@ export interface PingTimes {
   readonly timeoutMs: number;
 }
 
-/** Accepts connections. `TestMember` (testing/member.ts) implements it. */
+/** Accepts connections. `TestMember` implements it. */
 export interface Acceptor {
   readonly host: Host;
   /** Returns undefined to refuse. */
@@ -119,7 +119,7 @@ export class ConnectionEnd {
     this.#awaitPingAck(this.host.monotonicMs(), timeoutMs);
   }
 
-  /** Drops the connection unless a message arrives in time. Checks once per ping interval, so that a long timeout delays no ping. */
+  /** Drops the connection unless a message arrives in time. Checks each interval, so a long timeout delays no ping. */
   #awaitPingAck(sentMs: number, remainingMs: number): void {
     const waitMs = Math.min(remainingMs, Math.max(1, this.#ping.intervalMs));
     this.#pingTimer = this.host.after(waitMs, () => {

@@ -1,6 +1,7 @@
 /**
- * Advances virtual time, one step at a time. A step is a callback on the `Timeline`, such as a timer or the delivery of a message. After
- * each step, all promises that can settle do so before the next. Time passes only while a caller waits for it.
+ * Advances virtual time, one step at a time. A step is a callback on the `Timeline`, such as a timer or the delivery of
+ * a message. After each step, all promises that can settle do so before the next. Time passes only while a caller waits
+ * for it.
  */
 import { LeaseError } from '../client/errors.ts';
 import type { Timeline } from './timeline.ts';
@@ -18,7 +19,7 @@ interface Waiter {
 
 /** The maximum number of steps at one instant. More indicate an infinite loop. */
 const stepsPerInstantMax = 1_000_000;
-/** The maximum number of consecutive quiet steps, which settle no promise (see `Timeline.markQuiet`), before yielding to the event loop. */
+/** The maximum number of consecutive quiet steps (`Timeline.markQuiet`) before yielding to the event loop. */
 const quietStepsMax = 1_000;
 /** How long, in real time, a call may be pending without virtual time advancing before a warning is emitted. */
 const warnAfterMs = 1_000;
@@ -47,7 +48,9 @@ export class Driver {
     });
   }
 
-  /** Advances time until the promise settles. After `withinMs` of virtual time, rejects with a `LeaseError` (`timeout`). */
+  /**
+   * Advances time until the promise settles. After `withinMs` of virtual time, rejects with a `LeaseError` (`timeout`).
+   */
   until<T>(promise: Promise<T>, withinMs: number): Promise<T> {
     return new Promise((resolve, reject) => {
       const waiter: Waiter = {
@@ -152,8 +155,8 @@ export class Driver {
 }
 
 /**
- * Resolves after all pending microtasks. It always takes exactly one event loop iteration, so work deferred to later iterations interleaves
- * with the steps deterministically.
+ * Resolves after all pending microtasks. It always takes exactly one event loop iteration, so work deferred to later
+ * iterations interleaves with the steps deterministically.
  */
 function flushMicrotasks(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve));

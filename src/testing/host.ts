@@ -1,6 +1,6 @@
 /**
- * A simulated process on its own machine, for a member or a client. It provides clocks and timers, and delivers incoming messages, which
- * are queued while the process is paused.
+ * A simulated process on its own machine, for a member or a client. It provides clocks and timers, and delivers
+ * incoming messages, which are queued while the process is paused.
  */
 import type { Prng } from '../base/prng.ts';
 import type { Clock, Timer } from '../client/clock.ts';
@@ -12,7 +12,7 @@ export type ResumeOrder = 'timers' | 'messages';
 /** Start of all wall clocks, about 2026-01-01. */
 const wallStartMs = 1_767_225_600_000;
 
-/** Up to this many cancelled timers always stay in the list. Most timers are cancelled, so they are removed in batches. */
+/** Up to this many cancelled timers always stay in the list. Most are cancelled, so they are removed in batches. */
 const cancelledKeptMax = 64;
 
 interface PendingTimer {
@@ -23,8 +23,8 @@ interface PendingTimer {
 
 export class Host implements Clock {
   /**
-   * Set for the hosts of clients, because `client.close()` may send requests. Virtual time must then pass, even if the test does not
-   * advance it.
+   * Set for the hosts of clients, because `client.close()` may send requests. Virtual time must then pass, even if the
+   * test does not advance it.
    */
   advanceUntil?: (work: Promise<void>, withinMs: number) => Promise<void>;
   readonly name: string;

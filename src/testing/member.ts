@@ -1,4 +1,4 @@
-/** One member of a test cluster: the node, services and disks of a real member, in a simulated process. It can be killed and restarted. */
+/** One member of a test cluster: the node, services and disks of a real member, in a restartable simulated process. */
 
 import { createServices } from '../api/services.ts';
 import { rpcError } from '../api/wire/errors.ts';
@@ -83,8 +83,8 @@ export class TestMember implements Acceptor {
   node: Node | undefined;
   #server: ServerContext | undefined;
   /**
-   * True if the current turn (one iteration of the Raft loop) applied an entry or sent a response. Either may settle promises, which
-   * `Driver` (testing/driver.ts) must then let run before time advances. `markQuiet` tells `Driver` that a turn did neither.
+   * True if the current turn applied an entry or sent a response. Either may settle promises, which `Driver` must then
+   * let run before time advances. `markQuiet` tells `Driver` that a turn did neither.
    */
   #hadEffects = false;
   readonly #connections = new Map<ConnectionEnd, Set<ServerCall>>();
@@ -191,7 +191,7 @@ export class TestMember implements Acceptor {
     });
   }
 
-  /** Runs one iteration of the Raft loop, unless the member has restarted since `boot`. */
+  /** Runs one turn, unless the member has restarted since `boot`. */
   turn(boot: number): void {
     this.host.receive(() => {
       this.#hadEffects = false;
@@ -212,7 +212,7 @@ export class TestMember implements Acceptor {
     return { name, endpoint, up: true, leads: raft.role === 'leader', term: raft.term, revision, appliedIndex, digest };
   }
 
-  // ── clients ──────────────────────────────────────────────────────────────────────────────────────────────────────────
+  // ── clients ────────────────────────────────────────────────────────────────────────────────────────────────────────
 
   accept(end: ConnectionEnd): DropListener | undefined {
     if (!this.up) return undefined;
@@ -252,15 +252,16 @@ export class TestMember implements Acceptor {
   }
 }
 
-/** Bounds of the random delays, in virtual time: before an iteration of the Raft loop, for a WAL fsync, and for a backend write. */
+/** Bounds of the random delays, in virtual time: before a turn, for a WAL fsync, and for a backend write. */
 const turnMsMax = 0.05;
 const syncMsMin = 0.2;
 const syncMsMax = 0.8;
 const backendWriteMsMax = 5;
 
 /**
- * Creates the in-memory `Ports` through which the node does all its I/O. Disk writes complete even while the member is paused, as a kernel
- * completes the writes of a stopped process. Results are dropped if the member has been killed since the request.
+ * Creates the in-memory `Ports` through which the node does all its I/O. Disk writes complete even while the member is
+ * paused, as a kernel completes the writes of a stopped process. Results are dropped if the member has been killed
+ * since the request.
  */
 function createMemberPorts(member: TestMember, { peers }: MemberEnvironment): Ports {
   const { boot, disks, prng } = member;

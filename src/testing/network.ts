@@ -1,6 +1,6 @@
 /**
- * The simulated network: one ordered link with a small delay for each direction between two processes. As with TCP, messages on a cut link
- * are queued and arrive after it is healed, unless the connection is lost by then.
+ * The simulated network: one ordered link with a small delay for each direction between two processes. As with TCP,
+ * messages on a cut link are queued and arrive after it is healed, unless the connection is lost by then.
  */
 import { Prng } from '../base/prng.ts';
 import type { Host } from './host.ts';

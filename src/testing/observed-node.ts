@@ -1,9 +1,9 @@
 /**
- * A `Node` (a member's Raft and state machine loop) that calls `onResponse` whenever it responds to a request.
+ * A `Node` that calls `onResponse` whenever it responds to a request.
  *
- * A response may settle a promise, whose callbacks must run before virtual time advances. `Driver` (testing/driver.ts) lets them run by
- * yielding to the event loop, which is slow. `TestMember` (testing/member.ts) uses `onResponse` to find the iterations of the Raft loop
- * that sent no response and applied no log entry. After those iterations, `Driver` need not yield.
+ * A response may settle a promise, whose callbacks must run before virtual time advances. `Driver` lets them run by
+ * yielding to the event loop, which is slow. `TestMember` uses `onResponse` to find the turns
+ * that sent no response and applied no log entry. After those turns, `Driver` need not yield.
  */
 
 import type { Input } from '../node/input.ts';

@@ -1,7 +1,7 @@
 /**
- * Simulated peer connections, one per pair of members. A connection breaks when a member is killed or unresponsive for too long, and is
- * restored when both are reachable. Snapshots are sent separately. Timeouts are those of the real peer transport. A member's `boot` counts
- * its starts; inputs addressed to an earlier boot are dropped.
+ * Simulated peer connections, one per pair of members. A connection breaks when a member is killed or unresponsive for
+ * too long, and is restored when both are reachable. Snapshots are sent separately. Timeouts are those of the real peer
+ * transport. Inputs addressed to an earlier boot are dropped.
  */
 import { Prng } from '../base/prng.ts';
 import type { PeerMessage } from '../node/peer-message.ts';

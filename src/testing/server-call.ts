@@ -1,6 +1,6 @@
 /**
- * The server side of an in-memory call. It has the same status codes, messages, backpressure, cancellation and deadlines as the real gRPC
- * server.
+ * The server side of an in-memory call. It has the same status codes, messages, backpressure, cancellation and
+ * deadlines as the real gRPC server.
  */
 
 import type { CallContext } from '../api/call-context.ts';
@@ -31,7 +31,7 @@ export interface ServerContext {
   readonly onBug: (error: unknown) => void;
 }
 
-/** The client's end (`ClientCall` in testing/client-call.ts), called over the connection. */
+/** The client's end (`ClientCall`), called over the connection. */
 export interface Caller {
   onMessage(message: Uint8Array): void;
   /** Undefined if the status is OK. */
@@ -135,7 +135,7 @@ export class ServerCall implements CallContext, Outgoing, Incoming {
     this.#finish();
   }
 
-  // ── Incoming ─────────────────────────────────────────────────────────────────────────────────────────────────────────
+  // ── Incoming ───────────────────────────────────────────────────────────────────────────────────────────────────────
 
   listen(sink: Sink): void {
     this.#sink = sink;
@@ -183,7 +183,7 @@ export class ServerCall implements CallContext, Outgoing, Incoming {
     else void this.#unary(callUnary(method.call, request, this));
   }
 
-  // ── Outgoing ─────────────────────────────────────────────────────────────────────────────────────────────────────────
+  // ── Outgoing ───────────────────────────────────────────────────────────────────────────────────────────────────────
 
   write(message: Uint8Array): boolean {
     if (this.#finished) return true;

@@ -1,7 +1,7 @@
 /**
- * `leasehold/client/testing`: tests without a server. A whole cluster runs in the test's own process. Its members are the real ones, with
- * disks and network in memory. Time passes only when the test advances it, so a lease of an hour expires at once, and always at the same
- * moment. The same seed and test give the same run on every machine.
+ * `leasehold/client/testing`: tests without a server. A whole cluster runs in the test's own process. Its members are
+ * the real ones, with disks and network in memory. Time passes only when the test advances it, so a lease of an hour
+ * expires at once, and always at the same moment. The same seed and test give the same run on every machine.
  *
  * ```ts
  * import { TestCluster } from 'leasehold/client/testing';
@@ -48,7 +48,10 @@ export interface TestClusterOptions {
   readonly seed?: number | bigint;
   /** The clock drift of each member, in order: 0.001 runs 0.1% fast. 0 by default. */
   readonly drifts?: readonly number[];
-  /** @internal Called with all members after each step, before promises settle. An exception rejects every wait for time to pass. */
+  /**
+   * @internal Called with all members after each step, before promises settle. An exception rejects every wait for time
+   * to pass.
+   */
   readonly look?: (members: readonly TestMember[]) => void;
 }
 
@@ -100,7 +103,7 @@ export class TestCluster implements AsyncDisposable {
     return cluster;
   }
 
-  // ── clients ──────────────────────────────────────────────────────────────────────────────────────────────────────────
+  // ── clients ────────────────────────────────────────────────────────────────────────────────────────────────────────
 
   /** The members' addresses for clients. */
   get endpoints(): readonly string[] {
@@ -112,14 +115,14 @@ export class TestCluster implements AsyncDisposable {
     return this.#defaultProcess.client(options);
   }
 
-  /** Creates a separate client process, into which faults can be injected. With a `drift` of 0.001, its clocks run 0.1% fast. */
+  /** Creates a separate client process for fault injection. With a `drift` of 0.001, its clocks run 0.1% fast. */
   process({ drift = 0 }: ProcessOptions = {}): ClientProcess {
     const name = `client${this.#processes.length}`;
     // Monotonic clocks of different machines are unrelated.
     return this.#createProcess(name, 1 + drift, new Prng(this.#seed, `start ${name}`).between(0, 1_000_000_000));
   }
 
-  // ── time ─────────────────────────────────────────────────────────────────────────────────────────────────────────────
+  // ── time ───────────────────────────────────────────────────────────────────────────────────────────────────────────
 
   /** The virtual clock, for application code that accepts a clock. */
   get clock(): Clock {
@@ -133,8 +136,9 @@ export class TestCluster implements AsyncDisposable {
   }
 
   /**
-   * Advances time until `work` settles, and returns its result. Rejects with a `LeaseError` (`timeout`) after `within` of virtual time,
-   * five minutes by default. It does not wait for real I/O, so virtual time may run out before a file or socket responds.
+   * Advances time until `work` settles, and returns its result. Rejects with a `LeaseError` (`timeout`) after `within`
+   * of virtual time, five minutes by default. It does not wait for real I/O, so virtual time may run out before a file
+   * or socket responds.
    */
   async until<T>(work: Promise<T> | (() => Promise<T>), { within }: { readonly within?: Duration } = {}): Promise<T> {
     this.#assertRunning();
@@ -147,7 +151,7 @@ export class TestCluster implements AsyncDisposable {
     return this.#timeline.fingerprint;
   }
 
-  // ── members ──────────────────────────────────────────────────────────────────────────────────────────────────────────
+  // ── members ────────────────────────────────────────────────────────────────────────────────────────────────────────
 
   /** Index of the leader; undefined if there is none. */
   get leader(): number | undefined {
@@ -207,7 +211,7 @@ export class TestCluster implements AsyncDisposable {
     this.#peers.onRecovery();
   }
 
-  // ── network between members ──────────────────────────────────────────────────────────────────────────────────────────
+  // ── network between members ────────────────────────────────────────────────────────────────────────────────────────
 
   /** Cuts the link between two members; clients still reach both. */
   cut(one: number, other: number): void {

@@ -1,6 +1,6 @@
 /**
- * Virtual time: a queue of steps (scheduled callbacks), ordered by time and then by insertion. It keeps a fingerprint of all steps that
- * have run, so that tests can check that two runs were identical.
+ * Virtual time: a queue of steps (scheduled callbacks), ordered by time and then by insertion. It keeps a fingerprint
+ * of all steps that have run, so that tests can check that two runs were identical.
  */
 import { hashBytes } from '../base/binary/hash.ts';
 import { heapPop, heapPush } from '../client/heap.ts';
@@ -47,7 +47,7 @@ export class Timeline {
   }
 
   /**
-   * Marks the running step as quiet: it settled no promise and started no asynchronous work, so `Driver` (testing/driver.ts) can run the
+   * Marks the running step as quiet: it settled no promise and started no asynchronous work, so `Driver` can run the
    * next step without yielding to the event loop.
    */
   markQuiet(): void {

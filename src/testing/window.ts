@@ -1,4 +1,4 @@
-/** Simulates HTTP/2 flow control for one direction of a stream. It counts unread bytes and applies backpressure to the sender. */
+/** Simulates HTTP/2 flow control for one direction of a stream. It counts unread bytes and applies backpressure. */
 
 /** The receiver reports its reads in units of at least this size. */
 const updateBytesMin = 16 * 1024;

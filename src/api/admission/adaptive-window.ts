@@ -1,17 +1,17 @@
 /**
- * Sizes the window of a `FairQueue` (api/admission/fair-queue.ts): the total cost of the requests that may be in flight. Costs are
- * estimates, so the window is corrected by measurement: a sample is the time from one admission until all work that was then in flight has
- * finished.
+ * Sizes the window of a `FairQueue`: the total cost of the requests that may be in flight. Costs are estimates, so the
+ * window is corrected by measurement: a sample is the time from one admission until all work that was then in flight
+ * has finished.
  */
 import type { HostClock } from '../host-clock.ts';
 
-/** Target for the time that the event loop is busy during a sample. Waiting for a disk or the network delays no other request. */
+/** Target for the event loop's busy time in a sample. Waiting for a disk or the network delays no other request. */
 const busyTargetMs = 50;
 /** Target for the whole duration of a sample, in case the bottleneck is another member. */
 const elapsedTargetMs = 2_500;
 const growthMax = 2;
 const shrinkMax = 4;
-/** A window that was not filled decays towards its initial size, since the next load may be of a more expensive kind. */
+/** A window that was not filled decays towards its initial size, since the next load may be more expensive. */
 const decay = 0.9;
 const resetAfterIdleMs = 1_000;
 

@@ -1,6 +1,7 @@
 /**
- * A member's admission state, shared by its client ports: the fair queues, the shared limits and the active clients (docs/decisions/0050).
- * Every `sampleIntervalMs`, it reports the heaviest clients to the metrics, resets all activity counters and forgets idle clients.
+ * A member's admission state, shared by its client ports: the fair queues, the shared limits and the active clients
+ * (docs/decisions/0050). Every `sampleIntervalMs`, it reports the heaviest clients to the metrics, resets all activity
+ * counters and forgets idle clients.
  */
 import { lockWaitersMax, pendingRequestBytesMax, waitingRequestsMax, watchersMax } from '../../base/limits.ts';
 import { SharedLimit } from '../../base/shared-limit.ts';
@@ -17,16 +18,17 @@ import { heaviestClients } from './heaviest-clients.ts';
 const sampleIntervalMs = 5_000;
 /** A queue's window limits its work in flight, in estimated microseconds of CPU time. */
 const writeWindow = { minUs: 500, initialUs: 5_000, maxUs: 200_000 };
-/** The minimum is high, because renewals have a known cost and must keep their throughput while other work slows the member down. */
+/** The minimum is high: renewals have a known cost and must keep their throughput when other work slows the member. */
 const renewalWindow = { minUs: 25_000, initialUs: 50_000, maxUs: 100_000 };
 /**
- * TTL queries and some renewals wait for a long command, and can fill that window. The renewals behind them must still reach the leader, or
- * their leases expire (L12). This is half of the queries that the node accepts.
+ * TTL queries and some renewals wait for a long command, and can fill that window. The renewals behind them must still
+ * reach the leader, or their leases expire (L12). This is half of the queries that the node accepts.
  */
 const renewalWindowWhileApplyingUs = (waitingRequestsMax / 2) * renewalCostUs;
 /**
- * Large reads are interleaved with other work, so their window only bounds memory. Each is charged the same nominal cost, and the window
- * holds 16 of them. The reads of a connection with little in flight bypass the window (see `FairQueue`).
+ * Large reads are interleaved with other work, so their window only bounds memory. Each is charged the same nominal
+ * cost, and the window holds 16 of them. The reads of a connection with little in flight bypass the window (see
+ * `FairQueue`).
  */
 const largeReadNominalUs = 100;
 const largeReadWindowUs = 16 * largeReadNominalUs;
@@ -75,19 +77,21 @@ export class Admission {
   /** Returns the client that made the RPC, and registers it if it is new. Call it after authentication. */
   getClient(ctx: CallContext): Client {
     const user = ctx.caller?.user ?? '';
-    // Connections on a Unix socket have the same address, so the `liveness` object, which is unique to a connection, identifies it.
+    // Connections on a Unix socket have the same address, so the `liveness` object, which is unique to a connection,
+    // identifies it.
     const connection = ctx.connection?.liveness ?? ctx.peer;
     return this.#clients.get(user)?.get(connection) ?? this.#add(user, connection, ctx.peer);
   }
 
-  /** Admits the TTL queries of one request. They wait in the queue of renewals, because both take the same path to the leader. */
+  /** Admits the TTL queries of one request. They queue with renewals, because both take the same path to the leader. */
   admitLeaseQueries<T>(ctx: CallContext, count: number, query: () => Promise<T>): Promise<T> {
     return this.renewals.run(this.getClient(ctx).renewals, Math.max(1, count) * renewalCostUs, query);
   }
 
   /**
-   * Admits a read, which keeps its ticket until the RPC ends because the result stays in memory while it is sent. Returns undefined if the
-   * read need not wait. The promise rejects if the RPC has ended or the member has stopped serving its state (`Member.suspendReason`).
+   * Admits a read, which keeps its ticket until the RPC ends because the result stays in memory while it is sent.
+   * Returns undefined if the read need not wait. The promise rejects if the RPC has ended or the member has stopped
+   * serving its state (`Member.suspendReason`).
    */
   admitLargeRead(ctx: CallContext): Promise<void> | undefined {
     if (hasCallEnded(ctx)) return Promise.reject(rpcError('canceled'));

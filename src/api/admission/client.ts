@@ -1,10 +1,10 @@
-/** Tracks the resources that one connection uses. A connection that carries the requests of several users counts as one client for each. */
+/** Tracks the resources of one connection. If it carries several users' requests, it counts as one client for each. */
 import type { Account, SharedLimit } from '../../base/shared-limit.ts';
 import { Flow } from './fair-queue.ts';
 
 export type Resource = 'request_bytes' | 'watchers' | 'lock_waiters';
 
-/** Counters for the metric of the heaviest clients. `Admission` (api/admission/admission.ts) reads and resets them every few seconds. */
+/** Counters for the metric of the heaviest clients. `Admission` reads and resets them every few seconds. */
 interface Activity {
   requests: number;
   bytes: number;
@@ -21,8 +21,8 @@ export class Client {
   /** Each `Flow` holds this client's tasks in a fair queue. */
   readonly writes: Flow;
   /**
-   * Deletions of the keys of abandoned Lock calls. They do not wait behind this client's writes: the client may retry on another member
-   * with the same key, which a late deletion would remove.
+   * Deletions of the keys of abandoned Lock calls. They do not wait behind this client's writes: the client may retry
+   * on another member with the same key, which a late deletion would remove.
    */
   readonly lockCleanups: Flow;
   readonly renewals: Flow;
@@ -31,7 +31,7 @@ export class Client {
   streams = 0;
   activity: Activity = { requests: 0, bytes: 0, costUs: 0, refused: 0 };
 
-  /** `owner` identifies the user, whose connections together get one share of each queue. It is undefined without authentication. */
+  /** `owner` is the user, whose connections get one share of each queue. Undefined without authentication. */
   constructor(user: string, address: string, limits: Readonly<Record<Resource, SharedLimit>>, owner?: object) {
     this.user = user;
     this.address = address;

@@ -1,11 +1,11 @@
 /**
- * Estimates of what requests cost in CPU time and in shared limits. Only their proportions matter, because `AdaptiveWindow`
- * (api/admission/adaptive-window.ts) adjusts the limit on their total from measured times.
+ * Estimates of what requests cost in CPU time and in shared limits. Only their proportions matter, because
+ * `AdaptiveWindow` adjusts the limit on their total from measured times.
  */
 
 const requestUs = 20;
 const bytesPerUs = 100;
-/** A txn is admitted before it is decoded, so its operations cannot be counted. Instead, up to this many of its bytes cost extra. */
+/** A txn is admitted before it is decoded, so instead of its operations, up to this many of its bytes cost extra. */
 const operationBytesMax = 4_096;
 const operationBytesPerUs = 10;
 

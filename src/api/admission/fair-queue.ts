@@ -1,7 +1,8 @@
 /**
- * Bounds the work in flight and shares it fairly (docs/decisions/0050). Tasks beyond that bound (the window) wait in one FIFO queue per
- * connection, and the queues are served by deficit round robin. A connection with little in flight bypasses the window, so it never waits
- * for a heavy one. Invariants: V3 (every call ends), V6 (pending work is bounded).
+ * Bounds the work in flight and shares it fairly (docs/decisions/0050). Tasks beyond that bound (the window) wait in
+ * one FIFO queue per connection, and the queues are served by deficit round robin. A connection with little in flight
+ * bypasses the window, so it never waits for a heavy one.
+ * Invariants: V3 (every call ends), V6 (pending work is bounded).
  */
 import { type Linked, LinkedQueue } from '../../base/collections/linked-queue.ts';
 import type { TaskOutcome } from '../call-context.ts';
@@ -11,7 +12,7 @@ import { AdaptiveWindow, type WindowSizes } from './adaptive-window.ts';
 
 /** The credit that each `Flow.owner` gets in each pass of the round robin. */
 const quantumUs = 500;
-/** Limits on work that bypasses the window. Active connections share the total, and each may always run one small task. */
+/** Limits on work bypassing the window. Active connections share the total, and each may always run one small task. */
 const bypassTotalUs = 1_000;
 const smallTaskUs = 100;
 /** Work admitted to the window in one iteration of the event loop. */
@@ -40,13 +41,13 @@ export interface FairQueueOptions {
 export class Flow implements Linked<Flow> {
   prevInQueue: Flow | undefined;
   nextInQueue: Flow | undefined;
-  /** Identifies the authenticated user, whose flows together get one share. Without a user, each flow has its own owner. */
+  /** The authenticated user, whose flows together get one share. Without a user, each flow has its own owner. */
   readonly owner: object;
   readonly waiting = new LinkedQueue<Ticket>();
   waitingCount = 0;
   inFlightUs = 0;
   creditUs = 0;
-  /** The longest time that a task was queued, for the client metrics. `Client.resetActivity` resets it every few seconds. */
+  /** The longest wait of a task, for the client metrics. `Client.resetActivity` resets it every few seconds. */
   longestWaitMs = 0;
 
   constructor(owner: object = {}) {
@@ -110,7 +111,10 @@ export class FairQueue {
     return this.#waitingCount;
   }
 
-  /** Starts the task now or later. `costUs` is its estimated CPU time, a positive integer. Returns whether it has started. */
+  /**
+   * Starts the task now or later. `costUs` is its estimated CPU time, a positive integer. Returns whether it has
+   * started.
+   */
   submit(flow: Flow, costUs: number, task: Task): boolean {
     const ticket = new Ticket(flow, costUs, task, this.#release);
     if (flow.waitingCount === 0 && this.#mayBypass(ticket)) this.#start(ticket, 0);
@@ -178,7 +182,8 @@ export class FairQueue {
     this.#waitingCount++;
     flow.waitingCount++;
     if (flow.waitingCount > 1) return;
-    // A flow that becomes backlogged loses any saved credit but keeps its debt. Without debt, it may start one task at its first turn.
+    // A flow that becomes backlogged loses any saved credit but keeps its debt. Without debt, it may start one task at
+    // its first turn.
     flow.creditUs = Math.min(flow.creditUs, 0) + 1;
     this.#backlogged.add(flow);
     this.#backloggedByOwner.set(flow.owner, this.#countOwnerFlows(flow) + 1);
@@ -235,8 +240,8 @@ export class FairQueue {
   }
 
   /**
-   * Times out queued tasks when nothing succeeds (V3). Without a quorum, the tasks in the window would otherwise have to time out before
-   * the queued tasks could even start.
+   * Times out queued tasks when nothing succeeds (V3). Without a quorum, the tasks in the window would otherwise have
+   * to time out before the queued tasks could even start.
    */
   #checkStall(): void {
     const { clock, stallTimeoutMs, isApplying } = this.#options;

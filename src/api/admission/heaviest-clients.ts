@@ -7,7 +7,7 @@ const reportedMax = 5;
 
 type Sum = (read: (client: Client) => number) => number;
 
-/** Each group is the connections of one user, or one connection. `intervalMs` is the time since their counters were reset. */
+/** Each group is one user's connections, or one connection. `intervalMs` is the time since the counters' reset. */
 export function heaviestClients(groups: readonly (readonly Client[])[], intervalMs: number): readonly ClientLoad[] {
   return groups
     .map((clients) => ({ clients, share: dominantShare(clients, intervalMs) }))

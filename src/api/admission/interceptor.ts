@@ -1,6 +1,7 @@
 /**
- * Applies admission control to every RPC (V6). A request counts against a shared limit while it is in memory, and writes wait in the fair
- * queue before they are decoded. A read queues only if it turns out to be large (`Admission.admitLargeRead`).
+ * Applies admission control to every RPC (V6). A request counts against a shared limit while it is in memory, and
+ * writes wait in the fair queue before they are decoded. A read queues only if it turns out to be large
+ * (`Admission.admitLargeRead`).
  * Invariants: V6 (pending work is bounded).
  */
 
@@ -34,7 +35,7 @@ const writeCosts: Readonly<Record<string, Cost>> = {
   '/v3electionpb.Election/Resign': requestCostUs,
 };
 
-/** These wait indefinitely, and are admitted by `LockQueues` (api/lock/queues.ts). */
+/** These wait indefinitely, and are admitted by `LockQueues`. */
 const lockMethods: readonly string[] = ['/v3lockpb.Lock/Lock', '/v3electionpb.Election/Campaign'];
 /** These stay open indefinitely, and count as watchers. */
 const watchMethods: readonly string[] = ['/v3electionpb.Election/Observe', '/grpc.health.v1.Health/Watch'];
@@ -96,7 +97,7 @@ function holdRequest(client: Client, ctx: CallContext, bytes: number, methodName
   onCallEnd(ctx, () => client.release(resource, weight));
 }
 
-/** A unary RPC, counted until the method replies even if the caller has left: canceling a request does not remove its work. */
+/** A unary RPC, counted until the method replies even if the caller has left: canceling it does not remove its work. */
 class PendingCall implements Task, Reply {
   readonly #call: Unary;
   readonly #request: Uint8Array;

@@ -1,6 +1,6 @@
 /**
- * Admission control for keep-alives. Taking a ticket (a place in the `FairQueue`) costs about as much as a renewal, so a busy stream takes
- * one ticket for many renewals.
+ * Admission control for keep-alives. Taking a ticket costs about as much as a renewal, so a busy stream takes one
+ * ticket for many renewals.
  */
 import type { TaskOutcome } from '../call-context.ts';
 import { renewalCostUs } from './costs.ts';

@@ -1,6 +1,7 @@
 /**
- * Runs bcrypt in worker threads. A hash takes about 0.1 s of CPU: too long for the event loop and libuv's threads, which write the log.
- * The threads have normal priority, because at a lower one logins starve on a busy host. The caller limits how many jobs run at once.
+ * Runs bcrypt in worker threads. A hash takes about 0.1 s of CPU: too long for the event loop and libuv's threads,
+ * which write the log. The threads have normal priority, because at a lower one logins starve on a busy host. The
+ * caller limits how many jobs run at once.
  */
 import { once } from 'node:events';
 import { createRequire } from 'node:module';

@@ -1,12 +1,13 @@
 /**
- * Issues and verifies JSON Web Tokens. They carry etcd's claims, so tokens from etcd or an external issuer with the same keys are accepted.
- * The signing algorithm comes from the member's configuration, never from the token.
+ * Issues and verifies JSON Web Tokens. They carry etcd's claims, so tokens from etcd or an external issuer with the
+ * same keys are accepted. The signing algorithm comes from the member's configuration, never from the token.
  *
- * The claims are `username`, `revision` (the auth revision at issue), `exp` (in seconds), `since` (the auth revision at which the user's
- * password was set) and `by` (a fingerprint of the cluster's token key, a random secret that is created when authentication is enabled).
+ * The claims are `username`, `revision` (the auth revision at issue), `exp` (in seconds), `since` (the auth revision at
+ * which the user's password was set) and `by` (a fingerprint of the cluster's token key, a random secret that is
+ * created when authentication is enabled).
  *
- * As in etcd, a token older than the last auth change is rejected. A token that this cluster issued, as `by` shows, survives such changes
- * unless the user's password is set or authentication is enabled again.
+ * As in etcd, a token older than the last auth change is rejected. A token that this cluster issued, as `by` shows,
+ * survives such changes unless the user's password is set or authentication is enabled again.
  */
 import { constants, createHmac, type KeyObject, sign, timingSafeEqual, verify } from 'node:crypto';
 import { promisify } from 'node:util';
@@ -42,7 +43,10 @@ export class Jwt {
   readonly #nowMs: () => number;
   /** Keyed by token, oldest first. */
   readonly #verified = new Map<string, VerifiedClaims>();
-  /** Tokens that expire at `#exp`, keyed by their signed text. A user that logs in twice in one second gets the same token. */
+  /**
+   * Tokens that expire at `#exp`, keyed by their signed text. A user that logs in twice in one second gets the same
+   * token.
+   */
   readonly #issued = new Map<string, Promise<string>>();
   #exp = 0;
   #lastSigning = Promise.resolve('');
@@ -55,7 +59,8 @@ export class Jwt {
   }
 
   /**
-   * Signs tokens in the thread pool, because RSA takes a millisecond or more, and one at a time, because the same threads write the log.
+   * Signs tokens in the thread pool, because RSA takes a millisecond or more, and one at a time, because the same
+   * threads write the log.
    */
   async issue({ revision, tokenKey }: AuthSettings, { name, since }: User): Promise<string> {
     if (this.#keys.signing === undefined) throw rpcError('tokenNotSigned');

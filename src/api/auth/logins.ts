@@ -37,7 +37,7 @@ export class Logins {
   readonly #tokens: Tokens;
   /** Addresses from which a login was attempted. */
   readonly #loginAddresses = new Set<string>();
-  /** Maps `host:port` to the host for recent callers. Otherwise each RPC would create a substring, which set lookups must hash again. */
+  /** The hosts of recent callers, by `host:port`. Otherwise each RPC would create and hash a substring. */
   readonly #addresses = new Map<string, string>();
   /** Undefined if this member issues simple tokens. */
   readonly #jwt: Jwt | undefined;
@@ -64,8 +64,9 @@ export class Logins {
   }
 
   /**
-   * Returns the address of a call without credentials, for the metric of clients that authentication would lock out. Undefined if a login
-   * was attempted from that address: while authentication is disabled, logins fail, so even clients with a password send no token.
+   * Returns the address of a call without credentials, for the metric of clients that authentication would lock out.
+   * Undefined if a login was attempted from that address: while authentication is disabled, logins fail, so even
+   * clients with a password send no token.
    */
   anonymousAddress(ctx: CallContext): string | undefined {
     if (ctx.certificateName !== undefined || extractToken(ctx) !== undefined) return undefined;
@@ -88,15 +89,15 @@ export class Logins {
   }
 
   /**
-   * Whether the call's token is for a password that this member has not applied yet. `since` is the auth revision at which the password was
-   * set.
+   * Whether the call's token is for a password that this member has not applied yet. `since` is the auth revision at
+   * which the password was set.
    */
   isTokenAhead(ctx: CallContext): boolean {
     const caller = this.identifyCaller(ctx);
     return typeof caller === 'object' && caller.since > this.#member.state.users.settings.revision;
   }
 
-  /** A function that restarts the TTL of a stream's token; undefined unless the stream was authenticated by a simple token. */
+  /** Restarts the TTL of a stream's token; undefined unless the stream was authenticated by a simple token. */
   tokenRefresher(ctx: CallContext): (() => void) | undefined {
     const token = ctx.caller === undefined ? undefined : extractToken(ctx);
     if (token === undefined || isJwt(token)) return undefined;
@@ -122,7 +123,7 @@ export class Logins {
     );
   }
 
-  /** Creates the replicated secret that signs simple tokens. AuthEnable normally does, but a restored cluster has users and no such key. */
+  /** Creates the replicated secret for simple tokens. AuthEnable normally does, but a restored cluster lacks it. */
   async #createTokenKey(ctx: CallContext): Promise<void> {
     const command = authChange('enable', { secret: randomBytes(32) });
     const outcome = await this.#member.propose(command, { ...ctx, caller: internalCaller });
@@ -151,9 +152,9 @@ export class Logins {
 }
 
 /**
- * Clients log in without a deadline when they resume a watch, often during an election. jetcd abandons the watch if that login fails, and
- * clientv3 abandons it if the error text exactly matches one of etcd's. This therefore waits for a leader. If none is elected, it appends a
- * suffix to the error text so that it does not match.
+ * Clients log in without a deadline when they resume a watch, often during an election. jetcd abandons the watch if
+ * that login fails, and clientv3 abandons it if the error text exactly matches one of etcd's. This therefore waits for
+ * a leader. If none is elected, it appends a suffix to the error text so that it does not match.
  */
 async function barrierThroughElection(member: Member, ctx: CallContext): Promise<void> {
   for (let attempt = 1; ; attempt++) {

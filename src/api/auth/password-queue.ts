@@ -1,6 +1,7 @@
 /**
- * Schedules password checks, round-robin by client address. Many services can share an address, so the number of logins from it does not
- * indicate an attack. The limits apply to guessing instead: many passwords for one user, or wrong passwords for many users.
+ * Schedules password checks, round-robin by client address. Many services can share an address, so the number of logins
+ * from it does not indicate an attack. The limits apply to guessing instead: many passwords for one user, or wrong
+ * passwords for many users.
  */
 import { rpcError } from '../wire/errors.ts';
 
@@ -8,10 +9,11 @@ import { rpcError } from '../wire/errors.ts';
 const waitingMax = 10_000;
 const waitingPerAddressMax = 2_000;
 /**
- * Limit on the pending checks from one address for one user. It applies to all users together once the address reaches `failedUsersMax`.
+ * Limit on the pending checks from one address for one user. It applies to all users together once the address reaches
+ * `failedUsersMax`.
  */
 const guessesMax = 8;
-/** An address is throttled after consecutive failures for this many different users. The count resets when it has no pending checks. */
+/** Consecutive failures for this many different users throttle an address until it has no pending checks. */
 const failedUsersMax = 32;
 const failingAddressesMax = 10_000;
 
@@ -49,7 +51,10 @@ export class PasswordQueue {
     this.#runningMax = runningMax;
   }
 
-  /** Runs `work` when its address is next; a result of false means a wrong password. Rejects with `too many requests` at a limit. */
+  /**
+   * Runs `work` when its address is next; a result of false means a wrong password. Rejects with `too many requests` at
+   * a limit.
+   */
   run<Result>({ address, user }: PasswordSource, work: () => Promise<Result>): Promise<Result> {
     const queue = this.#queues.get(address) ?? { address, waiting: [], failedUsers: new Set(), running: new Set() };
     if (this.#waitingCount >= waitingMax || isFull(queue, user)) return Promise.reject(rpcError('tooManyRequests'));

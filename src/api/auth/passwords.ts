@@ -1,4 +1,4 @@
-/** Hashes and checks passwords with bcrypt, like etcd, so that hashes can be migrated in both directions. Never stores a plain password. */
+/** Hashes and checks passwords with bcrypt, so hashes migrate to and from etcd. Never stores a plain password. */
 import { createHmac, randomBytes } from 'node:crypto';
 import { availableParallelism } from 'node:os';
 import { authLimits } from '../../state/auth/store.ts';
@@ -20,8 +20,8 @@ export class Passwords {
   readonly #threads = new BcryptThreads();
   readonly #queue = new PasswordQueue(Math.min(availableParallelism(), threadsMax));
   /**
-   * Checks in flight, by an HMAC of the credentials. A check outlives its RPC, so a client that retries after a timeout keeps its position
-   * in the queue.
+   * Checks in flight, by an HMAC of the credentials. A check outlives its RPC, so a client that retries after a timeout
+   * keeps its position in the queue.
    */
   readonly #pending = new Map<string, Promise<boolean>>();
   /** When checks succeeded, by the same HMAC. */
@@ -41,8 +41,8 @@ export class Passwords {
   async matches(hash: Uint8Array, password: string, source: PasswordSource): Promise<boolean> {
     if (!isValidPassword(password) || source.user.length > authLimits.nameBytesMax) return false;
     const text = Buffer.from(hash).toString('latin1');
-    // All unknown users have the empty hash. Without the name they would share one pending check, whose timing would reveal that they do
-    // not exist.
+    // All unknown users have the empty hash. Without the name they would share one pending check, whose timing would
+    // reveal that they do not exist.
     const digest = createHmac('sha256', this.#key)
       .update(JSON.stringify([source.user, text, password]))
       .digest('base64');

@@ -1,4 +1,4 @@
-/** etcd's Auth service: authentication and the management of users and roles. Passwords are hashed here, before anything is proposed. */
+/** etcd's Auth service: authentication, users and roles. Passwords are hashed here, before anything is proposed. */
 import { randomBytes } from 'node:crypto';
 import { emptyBytes } from '../../base/bytes.ts';
 import { root } from '../../state/auth/store.ts';

@@ -1,6 +1,7 @@
 /**
- * When simple tokens were last used on a stream, on any member. Members exchange this table so that a client can move its keep-alive stream
- * to another member without logging in again (docs/decisions/0048). It holds token ids, from which no token can be derived.
+ * When simple tokens were last used on a stream, on any member. Members exchange this table so that a client can move
+ * its keep-alive stream to another member without logging in again (docs/decisions/0048). It holds token ids, from
+ * which no token can be derived.
  *
  *     encoded, for each token:   id, 12 bytes · time since the last use, ms u48
  */
@@ -50,8 +51,8 @@ export class TokenActivity {
   }
 
   /**
-   * Merges another member's table. Its times are ages, which are subtracted from the time at which the request was sent. Network delay thus
-   * makes a use look older, and passing a record around never extends a token.
+   * Merges another member's table. Its times are ages, which are subtracted from the time at which the request was
+   * sent. Network delay thus makes a use look older, and passing a record around never extends a token.
    */
   async merge(request: () => Promise<Uint8Array>): Promise<void> {
     const requestedMs = this.#nowMs();

@@ -1,11 +1,13 @@
 /**
- * Simple tokens. Unlike etcd's they are signed instead of stored, so a login needs no log entry and a token survives a restart. A token
- * expires one TTL after it was issued or last used. A new password, or enabling authentication again, invalidates it at once. To detect a
- * new password, the token carries `since`: the auth revision at which the password was set.
+ * Simple tokens. Unlike etcd's they are signed instead of stored, so a login needs no log entry and a token survives a
+ * restart. A token expires one TTL after it was issued or last used. A new password, or enabling authentication again,
+ * invalidates it at once. To detect a new password, the token carries `since`: the auth revision at which the password
+ * was set.
  *
  *     base64url of   issue time, s u48 · since u48 · id, 12 bytes · HMAC-SHA-256 of the rest and the cluster id · name
  *
- * The id begins with the low 32 bits of the issuer's member ID, so that others can convert its time to their clocks. The rest is random.
+ * The id begins with the low 32 bits of the issuer's member ID, so that others can convert its time to their clocks.
+ * The rest is random.
  */
 import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto';
 import { compareBytes, emptyBytes } from '../../base/bytes.ts';
@@ -73,8 +75,8 @@ export class Tokens {
   }
 
   /**
-   * Returns the user and restarts the TTL; undefined if forged or expired. `Authorizer` (state/auth/authorizer.ts) checks that the password
-   * is still current.
+   * Returns the user and restarts the TTL; undefined if forged or expired. `Authorizer` checks that the password is
+   * still current.
    */
   read({ tokenKey }: AuthSettings, token: string): Caller | undefined {
     return this.#use(tokenKey, token)?.caller;

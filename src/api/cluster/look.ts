@@ -1,7 +1,7 @@
 /**
- * leasehold.v1.Cluster/Look: returns a status report from every member. The serving member collects the reports from its peers and caches
- * them for about a second, so that the cost does not grow with the number of clients. proto/leasehold/v1/cluster.proto documents
- * the fields.
+ * leasehold.v1.Cluster/Look: returns a status report from every member. The serving member collects the reports from
+ * its peers and caches them for about a second, so that the cost does not grow with the number of clients.
+ * proto/leasehold/v1/cluster.proto documents the fields.
  */
 import { emptyBytes } from '../../base/bytes.ts';
 import { lessorClockStepMsMax } from '../../base/limits.ts';
@@ -21,8 +21,8 @@ const cacheTtlMs = 900;
 /** Maximum number of leases that Lease/Soonest returns. */
 export const soonestMax = 100;
 /**
- * With up to this many leases, a follower serves Lease/Soonest by querying the TTL of each. With more, the leader's report lists those that
- * expire first.
+ * With up to this many leases, a follower serves Lease/Soonest by querying the TTL of each. With more, the leader's
+ * report lists those that expire first.
  */
 export const candidatesMax = 1_000;
 /** Maximum length of a log line's message, and of its fields. */
@@ -54,8 +54,8 @@ export function lookService({ member, headers, metrics }: Api): ServiceMethods {
 }
 
 /**
- * Encodes this member's report for a peer. It has two fields that clients do not get: `soonest`, the ids of the leases that expire next,
- * and `tokenActivity`, which says when auth tokens were last used (api/auth/token-activity.ts).
+ * Encodes this member's report for a peer. It has two fields that clients do not get: `soonest`, the ids of the leases
+ * that expire next, and `tokenActivity`, which says when auth tokens were last used (api/auth/token-activity.ts).
  */
 export async function encodeLocalReport(
   member: Member,
@@ -112,7 +112,7 @@ function buildReport(member: Member, metrics: Metrics): Sparse<MemberReport> {
     longestPauseMs: longestPauseMs(member),
     // The lease counters as recorded every five seconds.
     history: metrics.pastTotals,
-    // How much longer an operator has suspended lease expiry.
+    // The remaining time of a freeze.
     frozenLeftMs: Math.ceil(member.frozenLeftMs),
     roundTrips: [...metrics.peers.lastRoundTrips].map(([id, ms]) => ({
       member: toInt64(id),
@@ -124,7 +124,8 @@ function buildReport(member: Member, metrics: Metrics): Sparse<MemberReport> {
 
 function longestPauseMs({ leaseHistory }: Member): number {
   const recent = leaseHistory.incidents.filter(({ atMs }) => leaseHistory.hostMs - atMs <= pauseWindowMs);
-  // When the process pauses, only `lessorClockStepMsMax` of the pause counts against leases. The incident records the remainder.
+  // When the process pauses, only `lessorClockStepMsMax` of the pause counts against leases. The incident records the
+  // remainder.
   const pauses = recent.map((incident) => (incident.type === 'stalled' ? incident.ms + lessorClockStepMsMax : 0));
   return Math.round(Math.max(0, ...pauses));
 }

@@ -35,7 +35,8 @@ export function clusterService({ member, headers }: Api): ServiceMethods {
     try {
       return await change('remove', id, ctx);
     } catch (error) {
-      // A member never applies its own removal: the leader stops replicating to it, and it learns the result from a peer.
+      // A member never applies its own removal: the leader stops replicating to it, and it learns the result from a
+      // peer.
       const isSelf = (other: Int): boolean => BigInt.asUintN(64, toBigInt(other)) === member.header().memberId;
       if (!(error instanceof UnavailableError && member.isRemoved && isSelf(id))) throw error;
       const { header, members } = list();

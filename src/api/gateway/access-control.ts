@@ -1,5 +1,6 @@
 /**
- * Implements etcd's --host-whitelist, which protects plaintext HTTP against DNS rebinding, and --cors, which restricts the allowed origins.
+ * Implements etcd's --host-whitelist, which protects plaintext HTTP against DNS rebinding, and --cors, which restricts
+ * the allowed origins.
  */
 import type { HttpRequest, HttpResponse } from './exchange.ts';
 

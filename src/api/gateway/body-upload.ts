@@ -1,4 +1,4 @@
-/** Applies the `UploadBudget` (base/upload-budget.ts) to the JSON values of one request body, and pauses or resumes reading it. */
+/** Applies the `UploadBudget` to the JSON values of one request body, and pauses or resumes reading it. */
 import { smallMessageBytesMax } from '../../base/limits.ts';
 import { Upload, type UploadListener } from '../../base/upload-budget.ts';
 import type { HttpConnections, HttpRequest } from './exchange.ts';
@@ -29,7 +29,7 @@ export class BodyUpload implements UploadListener {
     this.onEvicted = options.onEvicted;
   }
 
-  /** Reports the buffered bytes of an incomplete value. Once a value of unknown size is large, it counts as the largest possible one. */
+  /** Reports the buffered bytes of an incomplete value. A large one of unknown size counts as the largest possible. */
   update(bufferedBytes: number): void {
     if (bufferedBytes === 0 || bufferedBytes === this.#upload?.bufferedBytes) return;
     const account = this.#connections.getUploadAccount(this.#request);

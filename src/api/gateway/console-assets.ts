@@ -1,6 +1,6 @@
 /**
- * Serves the static files of the web console, built from `src/console/`, with a strict Content Security Policy. The files are public. The
- * console gets its data from the JSON API, which authenticates the caller.
+ * Serves the static files of the web console, built from `src/console/`, with a strict Content Security Policy. The
+ * files are public. The console gets its data from the JSON API, which authenticates the caller.
  */
 import { readFile } from 'node:fs/promises';
 import { packageUrl } from '../../platform/package-files.ts';

@@ -1,7 +1,7 @@
 /**
- * Formats errors as JSON that clients of every etcd version understand. etcd 3.6 sends {"code","message"}, and earlier versions add
- * "error". On streams the error is wrapped in {"error":{…}}, where earlier versions use `grpc_code` and the HTTP status. The HTTP status
- * mapping is grpc-gateway's.
+ * Formats errors as JSON that clients of every etcd version understand. etcd 3.6 sends {"code","message"}, and earlier
+ * versions add "error". On streams the error is wrapped in {"error":{…}}, where earlier versions use `grpc_code` and
+ * the HTTP status. The HTTP status mapping is grpc-gateway's.
  */
 import { STATUS_CODES } from 'node:http';
 import { codes, type RpcError } from '../../transport/rpc/status.ts';

@@ -1,7 +1,6 @@
 /**
- * The interface between HTTP handlers and the server, implemented by `Http1Server` (api/gateway/http1-server.ts) with Node's HTTP classes,
- * and by `Http2Exchange` with `Http2Request` (api/gateway/http2-request.ts). The send budget (`SendBudget` in
- * transport/grpc/listener/send-budget.ts) limits the memory that is buffered for clients.
+ * The interface between HTTP handlers and the server, implemented by `Http1Server` with Node's HTTP classes, and by
+ * `Http2Exchange` with `Http2Request`.
  */
 import type { IncomingHttpHeaders, OutgoingHttpHeaders } from 'node:http';
 import type { Socket } from 'node:net';
@@ -16,7 +15,7 @@ export interface HttpRequest {
   on(event: 'end', listener: () => void): void;
   pause(): void;
   resume(): void;
-  /** Lets `upload` determine the flow-control window. HTTP/1.1 has none, so its request must be paused while an upload waits. */
+  /** Lets `upload` set the flow-control window. HTTP/1.1 has none, so its request must pause while an upload waits. */
   setUpload?(upload: Upload | undefined): void;
 }
 
@@ -36,9 +35,9 @@ export interface HttpResponse {
 export interface HttpConnections {
   /** Suspends the request timeout while the client waits for the server. */
   setWaiting(request: HttpRequest, isWaiting: boolean): void;
-  /** Calls `callback` if the client half-closes the connection while it waits for a response: it has most likely gone. */
+  /** Calls `callback` if the client half-closes the connection while awaiting a response: it has most likely gone. */
   onClientEnd(request: HttpRequest, callback: () => void): void;
-  /** Calls `callback` if the connection closes before the response is sent. Node notifies only the first of pipelined responses. */
+  /** Calls `callback` if the connection closes before the response is sent. Node tells only the first pipelined one. */
   onConnectionClose(request: HttpRequest, callback: () => void): void;
   /** Announces a large response, which is aborted if the client reads nothing for the request timeout. */
   beginLargeResponse(request: HttpRequest): void;

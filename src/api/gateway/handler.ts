@@ -1,6 +1,6 @@
 /**
- * Routes HTTP requests on the client port: /console, /health, /livez, /readyz, /version, /metrics, /debug/vars, /state (the applied index
- * and a hash of the state, for comparing members), and etcd's JSON gateway under /v3/ (`JsonApi`).
+ * Routes HTTP requests on the client port: /console, /health, /livez, /readyz, /version, /metrics, /debug/vars, /state
+ * (the applied index and a hash of the state, for comparing members), and etcd's JSON gateway under /v3/ (`JsonApi`).
  */
 
 import { promisify } from 'node:util';
@@ -35,7 +35,7 @@ const neverAborted = new AbortController().signal;
 const textType = 'text/plain; charset=utf-8';
 const jsonType = 'application/json';
 
-/** One handler serves HTTP/1.1 and HTTP/2, so both have the same routes, restrictions and limit on buffered request bodies. */
+/** One handler serves HTTP/1.1 and HTTP/2, so they share routes, restrictions and limit on buffered request bodies. */
 export function createHttpHandler(options: GatewayOptions): HttpHandler {
   const { onBug, guard } = options;
   return (request, response, connections) => {
@@ -149,7 +149,10 @@ function debugVarsPage(member: Member): Page {
 type Encoding = 'gzip' | 'identity';
 const metricsOfThisTick = new Map<Metrics, Partial<Record<Encoding, Promise<Page>>>>();
 
-/** Rendering takes milliseconds and one socket read may hold hundreds of requests, so the requests of one tick share the page. */
+/**
+ * Rendering takes milliseconds and one socket read may hold hundreds of requests, so the requests of one tick share the
+ * page.
+ */
 function metricsPage(metrics: Metrics, scheduler: Scheduler, encoding: Encoding): Promise<Page> {
   const pages = metricsOfThisTick.get(metrics) ?? {};
   metricsOfThisTick.set(metrics, pages);

@@ -1,6 +1,6 @@
 /**
- * The checks behind /health, /livez and /readyz (etcd: etcdhttp/health.go). /livez reports whether the process responds, and /readyz
- * whether it should receive requests.
+ * The checks behind /health, /livez and /readyz (etcd: etcdhttp/health.go). /livez reports whether the process
+ * responds, and /readyz whether it should receive requests.
  */
 
 import { NO_MEMBER } from '../../raft/entry.ts';
@@ -19,8 +19,8 @@ const linearizableRead: Check = async (member) => {
   if (member.catchUp.refusal !== undefined) return errorText(member.catchUp.refusal);
   try {
     await member.barrier({ timeoutMs: checkTimeoutMs, signal: AbortSignal.timeout(checkTimeoutMs) });
-    // etcd serves nothing before it has published its name and client URLs through Raft, so scripts expect a healthy member's name and URLs
-    // in the member list.
+    // etcd serves nothing before it has published its name and client URLs through Raft, so scripts expect a healthy
+    // member's name and URLs in the member list.
     return member.isPublished ? undefined : 'local member is not published yet';
   } catch (error) {
     return toRpcError(error, () => {}).message;
@@ -61,13 +61,14 @@ export async function runChecks(member: Member, names: readonly CheckName[]): Pr
 /** etcd's /health: returns why the member is unhealthy, or an empty string. `exclude` names alarms to ignore. */
 export async function checkHealth(member: Member, serializable: boolean, exclude: readonly string[]): Promise<string> {
   const status = member.status();
-  // Liveness probes use `serializable`. A restart does not repair a diverged history, and would interrupt the saving of its data.
+  // Liveness probes use `serializable`. A restart does not repair a diverged history, and would interrupt the saving of
+  // its data.
   if (serializable && status.hasDiverged === true) return '';
   const alarm = status.alarms.map(({ kind }) => alarmNames[kind]).find((name) => !exclude.includes(name));
   if (alarm !== undefined) return `ALARM ${alarm}`;
   if (serializable) return '';
-  // A corrupt disk must not fail the `serializable` check above. Liveness probes use that one and would restart the member, whose memory
-  // may hold the only intact copy of its data.
+  // A corrupt disk must not fail the `serializable` check above. Liveness probes use that one and would restart the
+  // member, whose memory may hold the only intact copy of its data.
   if (status.diskDamage !== undefined && !exclude.includes('DISK_DAMAGED')) return 'DISK_DAMAGED';
   if (status.leader === NO_MEMBER) return 'RAFT NO LEADER';
   const failure = await linearizableRead(member);

@@ -1,6 +1,6 @@
 /**
- * Adapts an HTTP request and response to the call interfaces of the services. When the call completes, fails, times out or loses its
- * client, its signal aborts once and nothing more is written.
+ * Adapts an HTTP request and response to the call interfaces of the services. When the call completes, fails, times out
+ * or loses its client, its signal aborts once and nothing more is written.
  */
 
 import type { OutgoingHttpHeaders } from 'node:http';
@@ -155,8 +155,7 @@ export class HttpCall implements CallContext, Outgoing {
       if (this.#hasEnded) return;
       if (next.done === true) break;
       const part = next.value;
-      // Parts are sent even beyond the limit on buffered output (`SendBudget` in transport/grpc/listener/send-budget.ts), or the response
-      // might never finish.
+      // Parts are sent even beyond the send budget, or the response might never finish.
       const withinBudget = this.connections.tryReserve(this.request, part.length);
       if (!this.#push(part) || !withinBudget) await this.whenWritable(withinBudget ? undefined : 0);
     }
@@ -195,8 +194,8 @@ export class HttpCall implements CallContext, Outgoing {
   }
 
   /**
-   * Some clients parse each HTTP chunk as one JSON value. Node 26 merges the writes of one tick into one chunk, unless the socket is
-   * already corked. The chunks of one tick still share a system call.
+   * Some clients parse each HTTP chunk as one JSON value. Node 26 merges the writes of one tick into one chunk, unless
+   * the socket is already corked. The chunks of one tick still share a system call.
    */
   #writeChunk(chunk: Buffer | string, written?: () => void): void {
     const { socket } = this.#response;
@@ -273,7 +272,7 @@ export class HttpCall implements CallContext, Outgoing {
     return Array.isArray(value) ? value[0] : value;
   }
 
-  /** Starts the timer for a Grpc-Timeout header, and returns the timeout. An invalid or expired timeout fails the call at once. */
+  /** Starts the timer for Grpc-Timeout, and returns its value. An invalid or expired one fails the call at once. */
   #startTimeout(): number | undefined {
     const header = this.request.headers['grpc-timeout'];
     if (header === undefined || header === '') return undefined;

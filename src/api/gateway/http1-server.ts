@@ -1,7 +1,7 @@
 /**
- * Serves HTTP/1.1 with Node's HTTP server, adding connection deadlines and the limit on buffered output (`SendBudget` in
- * transport/grpc/listener/send-budget.ts). A client must send a request within a time limit after it connects, and again after each
- * response. With pipelining, several requests may be open at once.
+ * Serves HTTP/1.1 with Node's HTTP server, adding connection deadlines and the send budget. A client must send a
+ * request within a time limit after it connects, and again after each response. With pipelining, several requests may
+ * be open at once.
  */
 import { createServer, type Server, type ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
@@ -13,7 +13,7 @@ import type { HttpConnections, HttpHandler, HttpRequest } from './exchange.ts';
 export interface HttpTimeouts {
   /** How long a connection may be idle between a response and the next request. */
   readonly idleMs?: number;
-  /** The timeout from the request headers to the response, suspended while an RPC runs. It also applies to a client that stops reading. */
+  /** From the request headers to the response, excluding the RPC. It also applies to a client that stops reading. */
   readonly requestMs?: number;
   /** The timeout for responses to a client that has half-closed the connection. */
   readonly halfClosedMs?: number;
@@ -49,7 +49,8 @@ export class Http1Server implements ProtocolServer, HttpConnections {
       (request, response) => handler(request, response, this),
     );
     this.#server.on('clientError', (_error, socket) => {
-      // After ALPN selects h2, valid HTTP/1.1 is tolerated for HAProxy's health checks. Anything else is an invalid connection preface.
+      // After ALPN selects h2, valid HTTP/1.1 is tolerated for HAProxy's health checks. Anything else is an invalid
+      // connection preface.
       const expectsHttp2 = 'alpnProtocol' in socket && socket.alpnProtocol === 'h2';
       if (socket.writable && !expectsHttp2) socket.end('HTTP/1.1 400 Bad Request\r\nConnection: close\r\n\r\n');
       else socket.destroy();
@@ -138,7 +139,7 @@ export class Http1Server implements ProtocolServer, HttpConnections {
     request.socket.destroy();
   }
 
-  /** Closes idle connections now, and the others after their last response. Node would do this only for a server that listens. */
+  /** Closes idle connections now, and the others after their last response. Node does so only if it listens. */
   drain(): void {
     this.#draining = true;
     for (const [socket, { open }] of this.#connections) if (open.size === 0) socket.destroy();
@@ -155,7 +156,7 @@ export class Http1Server implements ProtocolServer, HttpConnections {
     else connection.setTimeout(open.size > 0 ? this.#timeouts.requestMs : this.#timeouts.idleMs);
   }
 
-  /** While a response is being sent, the client times out only if it reads nothing, which the socket's own timeout detects. */
+  /** During a response, the client times out only if it reads nothing, which the socket's own timeout detects. */
   #onTimeout({ connection, open }: ConnectionState): void {
     const { socket } = connection;
     // Only the first response is being sent, so finished ones behind it are irrelevant.

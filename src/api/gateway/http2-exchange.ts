@@ -1,6 +1,6 @@
 /**
- * Serves a page or a JSON request on an HTTP/2 stream. Timeouts reset only that stream, because a proxy may carry the requests of many
- * clients, gRPC calls included, on one connection.
+ * Serves a page or a JSON request on an HTTP/2 stream. Timeouts reset only that stream, because a proxy may carry the
+ * requests of many clients, gRPC calls included, on one connection.
  */
 import { EventEmitter } from 'node:events';
 import type { OutgoingHttpHeaders } from 'node:http';
@@ -133,7 +133,7 @@ class Http2Exchange extends EventEmitter implements HttpResponse, HttpConnection
     if (this.#stream.ending) clearInterval(this.#timer);
   }
 
-  /** Resets the stream if its request is incomplete or its response is not being read. Watches and lock requests may wait indefinitely. */
+  /** Resets the stream if its request is incomplete or its response unread. Watches and locks may wait indefinitely. */
   #checkProgress(): void {
     const sentBytes = this.#writtenBytes - this.#stream.unsentBytes;
     const mayIdle = this.#clientWaits && !this.#isLarge;

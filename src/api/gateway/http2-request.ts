@@ -1,4 +1,4 @@
-/** The request of an HTTP/2 stream that is not a gRPC call. While it is paused, flow control limits how much of the body is buffered. */
+/** The request of an HTTP/2 stream other than gRPC. While it is paused, flow control limits the buffered body. */
 import { EventEmitter } from 'node:events';
 import type { IncomingHttpHeaders } from 'node:http';
 import type { Socket } from 'node:net';
@@ -81,7 +81,7 @@ export class Http2Request extends EventEmitter implements HttpRequest {
 /** Requests with identical header blocks share one `RequestHeaders`. They share its conversion too, to save memory. */
 const headersCache = new WeakMap<RequestHeaders, IncomingHttpHeaders>();
 
-/** The first value of a repeated field applies, as for gRPC metadata. `:authority` overrides `host` (RFC 9113 §8.3.1). */
+/** A repeated field's first value applies, as for gRPC metadata. `:authority` overrides `host` (RFC 9113 §8.3.1). */
 function toNodeHeaders(block: RequestHeaders): IncomingHttpHeaders {
   const cached = headersCache.get(block);
   if (cached !== undefined) return cached;

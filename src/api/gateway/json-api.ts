@@ -1,6 +1,7 @@
 /**
- * etcd's JSON gateway. A POST to /v3/… (or /v1/… for leasehold's own methods) invokes the gRPC method that declares this path in `proto/`.
- * The body must arrive before the HTTP request timeout, which is suspended while the method runs. Error texts match etcd's and gRPC's.
+ * etcd's JSON gateway. A POST to /v3/… (or /v1/… for leasehold's own methods) invokes the gRPC method that declares
+ * this path in `proto/`. The body must arrive before the HTTP request timeout, which is suspended while the method
+ * runs. Error texts match etcd's and gRPC's.
  */
 
 import { assert } from '../../base/assert.ts';
@@ -124,7 +125,7 @@ export class JsonApi {
     }
   }
 
-  /** Reads values and writes lines at the same time. Calls the method with the first value, or at the end of an empty body. */
+  /** Reads values and writes lines concurrently. Calls the method with the first value, or after an empty body. */
   #serveBidi(method: BidiStream, call: HttpCall, body: JsonBody): void {
     const { request } = call;
     let sink: Sink | undefined;

@@ -1,4 +1,4 @@
-/** Routes of the JSON gateway, read from the `google.api.http` options in `proto/`, so that there is no second table. */
+/** Routes of the JSON gateway, read from the `google.api.http` options in `proto/`, so there is no second table. */
 
 import type { Method, ServiceTable } from '../../transport/rpc/service.ts';
 import { declaredMethods, httpPaths, methodTypes } from '../wire/codec.ts';

@@ -1,7 +1,8 @@
 /**
- * Authenticates each RPC by its token or, without one, by its client certificate, and checks the method's `AccessLevel`. Key permissions
- * are checked where the keys are read or written. Errors have the form that etcd gives them for each service, because clients log in again
- * only when they recognize that form. Invariants: A1 (roles limit access).
+ * Authenticates each RPC by its token or, without one, by its client certificate, and checks the method's
+ * `AccessLevel`. Key permissions are checked where the keys are read or written. Errors have the form that etcd gives
+ * them for each service, because clients log in again only when they recognize that form.
+ * Invariants: A1 (roles limit access).
  */
 import { assert } from '../../base/assert.ts';
 import { deliver } from '../../transport/rpc/framed-messages.ts';
@@ -64,7 +65,8 @@ function guardUnary(call: Unary, guard: MethodGuard): Unary {
     guard.admission,
   );
   return (request, ctx, reply) => {
-    // Another member may have issued the token for a password that this one has not applied yet. A read barrier catches up first.
+    // Another member may have issued the token for a password that this one has not applied yet. A read barrier catches
+    // up first.
     const mustWait = member.state.authorizer.enabled && logins.isTokenAhead(ctx);
     if (mustWait) afterBarrier(request, ctx, reply);
     else checked(request, ctx, reply);
@@ -86,8 +88,9 @@ function guardBidi(call: BidiStream, guard: MethodGuard): BidiStream {
 }
 
 /**
- * Serves a watch stream without valid credentials. As in etcd, the stream stays open and each watcher is rejected in a response: jetcd logs
- * in again after such a response, but closes its watcher permanently after an error status. The stream has no access to keys or events.
+ * Serves a watch stream without valid credentials. As in etcd, the stream stays open and each watcher is rejected in a
+ * response: jetcd logs in again after such a response, but closes its watcher permanently after an error status. The
+ * stream has no access to keys or events.
  */
 function rejectWatchers(api: Api, error: AuthError, incoming: Incoming, outgoing: Outgoing): void {
   const rejection = { watchId: -1, created: true, canceled: true, cancelReason: goErrorText(error) };
@@ -122,8 +125,8 @@ function beforeEachRequest(incoming: Incoming, action: () => void): Incoming {
 
 function authenticateCall(guard: MethodGuard, ctx: CallContext): AuthFailure | undefined {
   const { name, level, member, logins, metrics } = guard;
-  // A member that still waits for a snapshot cannot know whether authentication is enabled. Status is still served: it reports that
-  // condition, and reveals no more than the metrics.
+  // A member that still waits for a snapshot cannot know whether authentication is enabled. Status is still served: it
+  // reports that condition, and reveals no more than the metrics.
   if (member.suspendReason === 'noLeader' && name !== '/etcdserverpb.Maintenance/Status') return 'noLeader';
   const address = logins.anonymousAddress(ctx);
   if (address !== undefined) metrics.access.countAnonymous(address);

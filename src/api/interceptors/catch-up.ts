@@ -1,7 +1,8 @@
 /**
- * Keeps clients away from a member that is catching up (`CatchUp` in api/catch-up.ts), without costing them a request
- * (docs/decisions/0058). New gRPC connections become ready late, so that load balancers choose other members. An RPC that arrives anyway is
- * refused in a way that its client retries, and its connection is shut down, so that the retry goes elsewhere.
+ * Keeps clients away from a member that is catching up (`CatchUp`), without costing them a request
+ * (docs/decisions/0058). New gRPC connections become ready late, so that load balancers choose other members. An RPC
+ * that arrives anyway is refused in a way that its client retries, and its connection is shut down, so that the retry
+ * goes elsewhere.
  * Invariants: K5 (serializable reads return real past states), V6 (pending work is bounded).
  */
 import { waitingBytesMax } from '../../base/limits.ts';
@@ -19,8 +20,8 @@ import { clientVersionKey, forwardsRenewals } from './guards.ts';
 const prefaceDelayMs = 1_000;
 
 /**
- * Returns undefined if a new HTTP/2 connection may be accepted at once. Otherwise the promise resolves when the member serves again, or
- * after `prefaceDelayMs`, so that operators can still query it.
+ * Returns undefined if a new HTTP/2 connection may be accepted at once. Otherwise the promise resolves when the member
+ * serves again, or after `prefaceDelayMs`, so that operators can still query it.
  */
 export function delayPreface({ catchUp, clock }: Member): Promise<void> | undefined {
   if (!catchUp.isInProgress) return undefined;
@@ -155,8 +156,8 @@ class HeldCalls {
 }
 
 /**
- * The one error after which every version of Go's clientv3 repeats a write, up to 100 times. gRPC itself repeats a refused stream only
- * once, and in Go only if the request is smaller than 256 KiB.
+ * The one error after which every version of Go's clientv3 repeats a write, up to 100 times. gRPC itself repeats a
+ * refused stream only once, and in Go only if the request is smaller than 256 KiB.
  */
 const clientv3RetryText = 'there is no connection available';
 
@@ -169,7 +170,7 @@ function refuse({ ctx, method, fail }: HeldCall, { refusal }: Member['catchUp'])
   );
 }
 
-/** Pauses a stream. Returns a function that resumes it, calls `start`, and delivers the requests that were read before the pause. */
+/** Pauses a stream. The returned function resumes it, calls `start`, and delivers requests read before the pause. */
 function pauseUntilStarted(incoming: Incoming, start: (resumed: Incoming) => void): () => void {
   let sink: Sink | undefined;
   const early: (() => void)[] = [];

@@ -1,6 +1,7 @@
 /**
- * Guards that reject an RPC before it reaches its method, or end an open stream: for an unsupported client or a learner (`guardClients`), a
- * missing leader (`guardLeader`), and a state that must not be served (`guardState`). etcd's counterpart is v3rpc/interceptor.go.
+ * Guards that reject an RPC before it reaches its method, or end an open stream: for an unsupported client or a learner
+ * (`guardClients`), a missing leader (`guardLeader`), and a state that must not be served (`guardState`). etcd's
+ * counterpart is v3rpc/interceptor.go.
  * Invariants: D6 (diverged members stop serving), V13 (leases survive one faulty member).
  */
 
@@ -101,8 +102,8 @@ const olderClient = /^3\.[345](\.|$)/;
 const ascii = /^[ -~]*$/;
 
 /**
- * Rejects RPCs whose client API version is not UTF-8, and those that a learner does not serve. A client that a learner rejects
- * tries another member only if it recognizes the status code, which etcd changed in 3.6.
+ * Rejects RPCs whose client API version is not UTF-8, and those that a learner does not serve. A client that a learner
+ * rejects tries another member only if it recognizes the status code, which etcd changed in 3.6.
  */
 export function guardClients(member: Member): Interceptor {
   const check = (name: string, ctx: CallContext, request?: Uint8Array): RpcError | undefined => {
@@ -134,9 +135,9 @@ const keepAliveMethod = '/etcdserverpb.Lease/LeaseKeepAlive';
 const leaderlessChecksMax = 3;
 
 /**
- * Implements the `hasleader: true` metadata. A member without a leader rejects such RPCs, and ends open streams with the same error after
- * three election timeouts. A member that is cut off (broken peer links or a hung disk keep it from serving) ends them with a timeout
- * instead, so that clients resume on another member.
+ * Implements the `hasleader: true` metadata. A member without a leader rejects such RPCs, and ends open streams with
+ * the same error after three election timeouts. A member that is cut off (broken peer links or a hung disk keep it from
+ * serving) ends them with a timeout instead, so that clients resume on another member.
  */
 export function guardLeader(member: Member): Interceptor {
   const isLeaderless = (): boolean => member.status().leader === NO_MEMBER;
@@ -170,8 +171,9 @@ export function guardLeader(member: Member): Interceptor {
 }
 
 /**
- * etcd notices a dead leader only after an election timeout, and admits the streams that its clients reopen in that time. Members here
- * notice it at once, but must admit them too: Go's client cancels a watch permanently on "no leader".
+ * etcd notices a dead leader only after an election timeout, and admits the streams that its clients reopen in that
+ * time. Members here notice it at once, but must admit them too: Go's client cancels a watch permanently on "no
+ * leader".
  */
 function lostLeaderRecently({ leaseHistory, options }: Member): boolean {
   const change = leaseHistory.incidents.findLast(({ type }) => type === 'leader');
@@ -179,14 +181,17 @@ function lostLeaderRecently({ leaseHistory, options }: Member): boolean {
 }
 
 /**
- * Makes gRPC retry on another member at once. After an ordinary error, Go's client waits half a second and may pick this member again,
- * until its leases have expired (V13).
+ * Makes gRPC retry on another member at once. After an ordinary error, Go's client waits half a second and may pick
+ * this member again, until its leases have expired (V13).
  */
 function redirect({ code, message }: RpcError): RpcError {
   return new TryAnotherMember(code, message);
 }
 
-/** The error of a keep-alive stream on a cut-off member. "No leader" would end the keep-alives of Go clients that set `hasleader`. */
+/**
+ * The error of a keep-alive stream on a cut-off member. "No leader" would end the keep-alives of Go clients that set
+ * `hasleader`.
+ */
 export function cutOffError(ctx: CallContext): RpcError {
   return rpcError(requiresLeader(ctx) ? 'timedOut' : 'noLeader');
 }
@@ -195,7 +200,7 @@ function requiresLeader(ctx: CallContext): boolean {
   return ctx.metadata.get(hasLeaderKey) === 'true';
 }
 
-/** Whether a member that has not caught up serves renewals. One that is out of space may never learn that a user was deleted (A1). */
+/** Whether a member that has not caught up serves renewals. One out of space may miss a user's deletion (A1). */
 export function forwardsRenewals({ catchUp, state }: Member): boolean {
   return catchUp.phase === 'checking' || (catchUp.phase === 'outOfSpace' && !state.users.enabled);
 }
@@ -204,12 +209,14 @@ export function forwardsRenewals({ catchUp, state }: Member): boolean {
 const credentialCheckIntervalMs = 1_000;
 
 /**
- * Guards the services that access keys and leases. If this member's state differs from that of the other members (D6), RPCs fail with
- * etcd's `corrupt cluster`, and so do open streams, which may have delivered wrong data. A member that still waits for a snapshot responds
- * with `no leader`. One that is out of space ends its streams, except as `forwardsRenewals` allows.
+ * Guards the services that access keys and leases. If this member's state differs from that of the other members (D6),
+ * RPCs fail with etcd's `corrupt cluster`, and so do open streams, which may have delivered wrong data. A member that
+ * still waits for a snapshot responds with `no leader`. One that is out of space ends its streams, except as
+ * `forwardsRenewals` allows.
  *
- * Also ends idle streams whose credentials are stale: the user was deleted, its password was set, or authentication was enabled. Clients
- * reopen them with a new token. Keep-alive streams are left to fail at their next request, with etcd's error.
+ * Also ends idle streams whose credentials are stale: the user was deleted, its password was set, or authentication was
+ * enabled. Clients reopen them with a new token. Keep-alive streams are left to fail at their next request, with etcd's
+ * error.
  */
 export function guardState(member: Member): Interceptor {
   const streams = new OpenStreams(() => member.clock.every(credentialCheckIntervalMs, checkCredentials));

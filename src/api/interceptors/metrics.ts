@@ -1,6 +1,6 @@
 /**
- * Records metrics for every RPC under the go-grpc-prometheus names that etcd's dashboards use. Also converts whatever a service throws into
- * an `RpcError`, so that no other error reaches a transport.
+ * Records metrics for every RPC under the go-grpc-prometheus names that etcd's dashboards use. Also converts whatever a
+ * service throws into an `RpcError`, so that no other error reaches a transport.
  */
 import type { AuthRejectionReason } from '../../ops/metrics/access.ts';
 import type { RpcMeter } from '../../ops/metrics/rpc.ts';
@@ -41,7 +41,7 @@ interface Meter extends RpcMeter {
   readonly onBug: (error: unknown) => void;
 }
 
-/** Adds metrics to every method. Also registers methods of `proto/` that are not served, so that every series exists from the start. */
+/** Adds metrics to every method. Also registers unserved methods of `proto/`, so all series exist from the start. */
 export function instrument(table: ServiceTable, api: Api): ServiceTable {
   const counted: Record<string, Method> = {};
   for (const [name, type] of declaredMethods()) {

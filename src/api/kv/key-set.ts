@@ -1,6 +1,6 @@
 /**
- * A set of key ranges with a membership test. The ranges stay sorted and merged, so that validating a txn of a hundred thousand operations
- * takes only as long as sorting them.
+ * A set of key ranges with a membership test. The ranges stay sorted and merged, so that validating a txn of a hundred
+ * thousand operations takes only as long as sorting them.
  */
 import { type ByteString, compareByteStrings } from '../../base/bytes.ts';
 
@@ -12,8 +12,8 @@ export interface KeyRange {
 
 export class KeySet {
   /**
-   * Runs of ranges, each ascending and without ranges that touch. A run has at least twice as many ranges as the next one, so that adding
-   * ranges one by one sorts each of them only a few times.
+   * Runs of ranges, each ascending and without ranges that touch. A run has at least twice as many ranges as the next
+   * one, so that adding ranges one by one sorts each of them only a few times.
    */
   #runs: (readonly KeyRange[])[] = [];
 

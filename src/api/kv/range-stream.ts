@@ -1,7 +1,7 @@
 /**
- * etcd 3.7's KV.RangeStream: sends a range in messages of moderate size. The result refers to immutable versions, so all messages show the
- * starting revision despite later writes and compactions. Each message is encoded only when the stream is writable, and its key count is
- * adapted to the size of the previous one.
+ * etcd 3.7's KV.RangeStream: sends a range in messages of moderate size. The result refers to immutable versions, so
+ * all messages show the starting revision despite later writes and compactions. Each message is encoded only when the
+ * stream is writable, and its key count is adapted to the size of the previous one.
  */
 
 import type { Sequence } from '../../base/collections/paged-list.ts';
@@ -38,8 +38,8 @@ export async function streamRange(
     throw rpcError('filteredStream');
   }
   const { result, revision } = await whenReadable(member, ctx, message.serializable, () => readRange(api, ctx, range));
-  // Stop counting as a large read before sending. The client may wait for its other reads before it consumes this stream, and those would
-  // deadlock if they were queued behind the stream.
+  // Stop counting as a large read before sending. The client may wait for its other reads before it consumes this
+  // stream, and those would deadlock if they were queued behind the stream.
   ctx.ticket?.release('succeeded');
   const header = headers.field(revision).bytes;
   const versions = getVersions(result);

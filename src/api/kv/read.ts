@@ -1,7 +1,7 @@
 /**
- * The read path. A read waits for a read barrier (etcd's ReadIndex wait), or a local one if serializable, and for its share of the
- * scheduler. It then runs in steps (base/steps.ts), so that a range of a million keys does not block other requests. It sees the
- * revision at which it began.
+ * The read path. A read waits for a read barrier, or a local one if serializable, and for its share of the scheduler.
+ * It then runs in steps, so that a range of a million keys does not block other requests. It sees the revision at which
+ * it began.
  */
 import type { Range } from '../../store/commands/command.ts';
 import type { RangeResult, TxnOpResult } from '../../store/commands/outcome.ts';
@@ -41,7 +41,7 @@ export function readRange(api: Api, ctx: CallContext, range: Range): Promise<Res
   });
 }
 
-/** Runs a read to completion, or throws its rejection. The first step runs synchronously, on the state that the caller has waited for. */
+/** Runs a read to completion, or throws its rejection. The first step runs synchronously, on the awaited state. */
 export async function readInSteps<T extends TxnOpResult>(
   { member, admission }: Api,
   ctx: CallContext,

@@ -1,8 +1,8 @@
 /**
- * etcd's KV service. Writes go through the Raft log. Reads, including read-only txns, wait for a read barrier and then read the applied
- * state (K4, K6). Serializable reads skip the barrier and return this member's state (K5).
- * Invariants: K4 (partly applied commands are invisible), K5 (serializable reads return real past states),
- * K6 (exact reads at retained revisions).
+ * etcd's KV service. Writes go through the Raft log. Reads, including read-only txns, wait for a read barrier and then
+ * read the applied state (K4, K6). Serializable reads skip the barrier and return this member's state (K5).
+ * Invariants: K4 (partly applied commands are invisible), K5 (serializable reads return real past states), K6 (exact
+ * reads at retained revisions).
  */
 
 import { extrasDataFormat } from '../../base/data-format.ts';
@@ -43,8 +43,8 @@ import { readInSteps, readRange, whenReadable } from './read.ts';
 import { checkDeleteRange, checkPut, checkRange, checkSimpleTxn, checkTxn, isSimpleTxn } from './validate.ts';
 
 /**
- * The request of leasehold.v1.KV/Txn, which also grants leases; its txn is left encoded. `shortcut` means that the client only wants to
- * save a LeaseGrant round trip, and calls LeaseGrant instead if the request is rejected.
+ * The request of leasehold.v1.KV/Txn, which also grants leases; its txn is left encoded. `shortcut` means that the
+ * client only wants to save a LeaseGrant round trip, and calls LeaseGrant instead if the request is rejected.
  */
 const leasedTxnRequest = wireType<{
   readonly txn: Uint8Array;
@@ -105,7 +105,8 @@ export function kvService(api: Api): ServiceMethods {
     // A short txn is proposed synchronously, so that a put that follows it on the connection does not overtake it.
     const { txn, readOnly, serializable } = parsed instanceof Promise ? await parsed : parsed;
     if (readOnly) {
-      // Admission control counted the txn as a write, because it was not decoded yet. Free its place in the write queue.
+      // Admission control counted the txn as a write, because it was not decoded yet. Free its place in the write
+      // queue.
       ctx.ticket?.release('unused');
       const read = await whenReadable(member, ctx, serializable, () =>
         readInSteps<TxnResult>(api, ctx, (state) => {
@@ -161,8 +162,8 @@ export function kvService(api: Api): ServiceMethods {
       }
       return response;
     }),
-    // With `physical`, the response waits until the compacted versions are gone from this member's memory and backend. Only defragmentation
-    // frees all their disk space.
+    // With `physical`, the response waits until the compacted versions are gone from this member's memory and backend.
+    // Only defragmentation frees all their disk space.
     '/etcdserverpb.KV/Compact': unary('Compaction', async (message, ctx, requestBytes) => {
       const revision = toNumber(message.revision);
       const compacted = await write(member, { type: 'compact', revision }, 'done', ctx, requestBytes);
@@ -173,15 +174,16 @@ export function kvService(api: Api): ServiceMethods {
 }
 
 /**
- * Whether a txn would create these leases exactly as `LeaseGrant` does: with the same TTLs, and without upgrading the data format. The
- * first use of a feature that etcd lacks, such as these leases, upgrades it to `extrasDataFormat` (docs/decisions/0037).
+ * Whether a txn would create these leases exactly as `LeaseGrant` does: with the same TTLs, and without upgrading the
+ * data format. The first use of a feature that etcd lacks, such as these leases, upgrades it to `extrasDataFormat`
+ * (docs/decisions/0037).
  */
 function isEquivalentToGrant({ state, options }: Member, leases: readonly NewLease[]): boolean {
   const isUpgraded = state.scalars.get('format') >= extrasDataFormat;
   return isUpgraded && leases.every(({ ttlMs }) => ttlMs >= options.minTtlSeconds * 1_000);
 }
 
-/** Runs the first step (base/steps.ts) at once, and the others interleaved with other requests. Rejects if the RPC ends meanwhile. */
+/** Runs the first step at once, and the others on the scheduler. Rejects if the RPC ends meanwhile. */
 function runRequestSteps<T>(member: Member, steps: Steps<T>, ctx: CallContext): MaybePromise<T> {
   const step = steps.next();
   if (step.done === true) return step.value;
@@ -197,7 +199,7 @@ function* whileCallIsOpen<T>(steps: Steps<T>, ctx: CallContext): Steps<T> {
   }
 }
 
-/** Validates and converts a txn in steps. The decoded message is dropped, because it takes several times as much memory. */
+/** Validates and converts a txn in steps. Drops the decoded message, which takes several times as much memory. */
 function* parseTxnInSteps(flat: FlatTxnRequest, opsMax: number): Steps<ParsedTxn> {
   const message = isFullyDecoded(flat) ? flat : yield* decodeNestedTxns(flat);
   yield* checkTxn(message, opsMax);
@@ -215,8 +217,8 @@ function* prepareLargeTxn(txn: Txn, state: MemberState): Steps<Txn> {
 }
 
 /**
- * Whether a read-only txn may be served from this member's local state: it has ranges, and all are serializable. A txn with only compares
- * goes through a barrier, whereas etcd serves it locally.
+ * Whether a read-only txn may be served from this member's local state: it has ranges, and all are serializable. A txn
+ * with only compares goes through a barrier, whereas etcd serves it locally.
  */
 function isSerializable(message: TxnRequest): boolean {
   const ops = [...message.success, ...message.failure];

@@ -1,7 +1,7 @@
 /**
- * Validates KV requests before anything is proposed, with etcd's errors in etcd's order (api/v3rpc/key.go). Invalid client input must be
- * rejected here, so that it never reaches an assertion. Large txns are validated in steps (base/steps.ts), so that other requests run in
- * between.
+ * Validates KV requests before anything is proposed, with etcd's errors in etcd's order (api/v3rpc/key.go). Invalid
+ * client input must be rejected here, so that it never reaches an assertion. Large txns are validated in steps, so that
+ * other requests run in between.
  */
 
 import { type ByteString, byteString } from '../../base/bytes.ts';
@@ -35,8 +35,8 @@ export function checkDeleteRange(message: DeleteRangeRequest): void {
 const keyLookupCost = 1 / 4;
 
 /**
- * Checks the number and depth of a txn's operations, each operation, and that no key is written twice. `opsMax` limits the compares and
- * each branch. The limit of a nested txn is reduced by the length of its parent's longest list.
+ * Checks the number and depth of a txn's operations, each operation, and that no key is written twice. `opsMax` limits
+ * the compares and each branch. The limit of a nested txn is reduced by the length of its parent's longest list.
  */
 export function* checkTxn(message: TxnRequest, opsMax: number): Steps<void> {
   const pauses = new PauseCounter(txnOpsPerStep);
@@ -47,7 +47,10 @@ export function* checkTxn(message: TxnRequest, opsMax: number): Steps<void> {
   }
 }
 
-/** Whether a txn has at most one operation per branch and no nested txn. Most txns do, and `checkSimpleTxn` checks them without steps. */
+/**
+ * Whether a txn has at most one operation per branch and no nested txn. Most txns do, and `checkSimpleTxn` checks them
+ * without steps.
+ */
 export function isSimpleTxn(flat: FlatTxnRequest): flat is FlatTxnRequest & TxnRequest {
   return flat.success.length <= 1 && flat.failure.length <= 1 && isFullyDecoded(flat);
 }
@@ -96,8 +99,9 @@ interface WriteSet {
 }
 
 /**
- * Collects the keys that `ops` write. Operations that can both run must not put the same key, or put and delete it. The two branches of a
- * nested txn never both run. As in etcd, a put in an earlier nested txn may overlap a delete in a later one.
+ * Collects the keys that `ops` write. Operations that can both run must not put the same key, or put and delete it. The
+ * two branches of a nested txn never both run. As in etcd, a put in an earlier nested txn may overlap a delete in a
+ * later one.
  */
 function* collectWrites(ops: readonly RequestOp[], pauses: PauseCounter): Steps<WriteSet> {
   let deletes = new KeySet();
@@ -159,7 +163,7 @@ function mergeDeletes(a: KeySet, b: KeySet): KeySet {
   return larger;
 }
 
-/** A delete "from key on" (range_end of one zero byte) counts as empty: etcd treats it so here, and accepts such a txn. */
+/** A delete "from key on" (range_end of one zero byte) counts as empty, as in etcd, which accepts such a txn. */
 function deletedRange({ request, requestDeleteRange }: RequestOp): KeyRange | undefined {
   if (request !== 'requestDeleteRange' || requestDeleteRange === null) return undefined;
   const { key, rangeEnd } = requestDeleteRange;

@@ -1,6 +1,7 @@
 /**
- * Records which clients renewed or revoked leases through this member, for Lease/Explain. The records are bounded and not replicated. Each
- * member records only its own clients, so a leader failure loses only the records of the leader's clients.
+ * Records which clients renewed or revoked leases through this member, for Lease/Explain. The records are bounded and
+ * not replicated. Each member records only its own clients, so a leader failure loses only the records of the leader's
+ * clients.
  */
 import { RecentIds } from '../../base/collections/recent-ids.ts';
 import type { LeaseId } from '../../store/commands/command.ts';

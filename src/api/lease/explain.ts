@@ -1,7 +1,7 @@
 /**
- * leasehold.v1.Lease/Explain: reports what this member knows about a lease, to diagnose why it expired or which client renews it. The
- * members' clocks differ, so an event's time (`agoMs`) is the number of milliseconds from the event to the response.
- * proto/leasehold/v1/lease.proto documents the fields.
+ * leasehold.v1.Lease/Explain: reports what this member knows about a lease, to diagnose why it expired or which client
+ * renews it. The members' clocks differ, so an event's time (`agoMs`) is the number of milliseconds from the event to
+ * the response. proto/leasehold/v1/lease.proto documents the fields.
  */
 import { emptyBytes, toBytes } from '../../base/bytes.ts';
 import type { Incident, RevocationRecord } from '../../node/lease-history.ts';
@@ -23,11 +23,11 @@ const incidentsMax = 100;
 const leaderTimeoutMs = 1_000;
 
 /**
- * Indexed by protobuf enum value. `emptied` means that a lease granted by a txn lost its last key. `frozen` and `thawed` are the start and
- * end of an operator's suspension of lease expiry.
+ * Indexed by protobuf enum value. `emptied` means that a lease granted by a txn lost its last key. `frozen` and
+ * `thawed` are the start and end of a freeze.
  */
 const causes: readonly (RevocationRecord['cause'] | undefined)[] = [undefined, 'expired', 'revoked', 'emptied'];
-/** `paused`: only the client's host acknowledged the ping. `unreachable`: not even the host did. `silent`: either of the two. */
+/** `paused`: only the client's host acknowledged the ping. `unreachable`: not even the host did. `silent`: either. */
 const clientStates: readonly ClientState[] = ['unknown', 'responsive', 'closed', 'paused', 'unreachable', 'silent'];
 /** `stalled`: this member's process was paused. `installed`: it installed a snapshot. */
 const incidentKinds: readonly Incident['type'][] = ['leader', 'stalled', 'installed', 'frozen', 'thawed'];
@@ -60,7 +60,7 @@ export function explainService({ member, headers }: Api): ServiceMethods {
   };
 }
 
-/** Returns the lease's granted and remaining TTL and its most recently attached key, or undefined if it does not exist. */
+/** Returns the lease's granted and remaining TTL and its last attached key, or undefined if it does not exist. */
 async function describeLiveLease(
   member: Member,
   id: LeaseId,
@@ -106,7 +106,7 @@ function describeRevocation(
   };
 }
 
-/** Describes the last renewal through this member, the result of pinging its client at expiry, and when that client recovered. */
+/** Describes the last renewal through this member, the ping of its client at expiry, and the client's recovery. */
 function describeRenewals(
   member: Member,
   id: LeaseId,

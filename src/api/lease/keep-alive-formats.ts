@@ -1,6 +1,6 @@
 /**
- * The two message formats of a keep-alive stream. etcd's LeaseKeepAlive has one lease per message and TTLs in whole seconds.
- * leasehold.v1.Lease/KeepAlive has many leases per message and TTLs in milliseconds.
+ * The two message formats of a keep-alive stream. etcd's LeaseKeepAlive has one lease per message and TTLs in whole
+ * seconds. leasehold.v1.Lease/KeepAlive has many leases per message and TTLs in milliseconds.
  * Invariants: L2 (ended leases stay ended), L3 (only confirmed leaders expire leases).
  */
 
@@ -57,7 +57,7 @@ export const batchKeepAliveFormat: KeepAliveFormat = {
   },
 };
 
-/** Returns the header of the oldest request, so that a response never confirms a lease at a revision after its revocation. */
+/** Returns the oldest request's header, so that no response confirms a lease at a revision after its revocation. */
 function earliestHeader(renewals: readonly Renewal[]): HeaderField {
   return renewals.reduce((first, each) => (each.header.revision < first.header.revision ? each : first)).header;
 }

@@ -1,8 +1,9 @@
 /**
- * Serves a keep-alive stream in either `KeepAliveFormat`. `RenewalBatcher` passes the renewals of all streams to the node in batches. A
- * renewal may have to wait: for the leader, for a log entry that clears the lease's checkpointed remaining TTL, or for a proposed expiry.
- * Such a wait does not delay other leases. Responses for one lease keep their order, and the responses of one turn (an iteration of the
- * Raft loop) are sent together. An unknown or expired lease gets TTL 0, and the stream stays open.
+ * Serves a keep-alive stream in either `KeepAliveFormat`. `RenewalBatcher` passes the renewals of all streams to the
+ * node in batches. A renewal may have to wait: for the leader, for a log entry that clears the lease's checkpointed
+ * remaining TTL, or for a proposed expiry. Such a wait does not delay other leases. Responses for one lease keep their
+ * order, and the responses of one turn are sent together. An unknown or expired lease gets TTL 0, and the stream stays
+ * open.
  * Invariants: L2 (ended leases stay ended), L3 (only confirmed leaders expire leases).
  */
 import { int64From } from '../../base/binary/int64.ts';
@@ -31,7 +32,7 @@ export class Renewal extends ClientLeaseQuery {
   /** The high and low 32 bits of the id. */
   readonly hi: number;
   readonly lo: number;
-  /** The response header, captured before the renewal, so that a successful response never has a revision after the lease's revocation. */
+  /** Captured before the renewal, so a successful response never has a revision after the lease's revocation. */
   readonly header: HeaderField;
   readonly permit: RenewalPermit;
   isComplete = false;
@@ -76,7 +77,7 @@ interface SharedState extends Api {
   readonly pendingMax: number;
   readonly batcher: RenewalBatcher;
   readonly delay: RenewalDelay;
-  /** Scratch state of the request being read. It is shared because, with a thousand streams, per-stream fields would miss the CPU cache. */
+  /** Scratch state of the request being read. With a thousand streams, per-stream fields would miss the CPU cache. */
   readonly request: { header: HeaderField | undefined; isAuthEnabled: boolean; receivedMs: number };
 }
 
@@ -93,7 +94,7 @@ class KeepAliveStream implements QuerySource, Sink, LeaseIdSink, Flushable, Task
   readonly #liveness: LeaseCaller['liveness'];
   readonly #client: Client;
   #permit: RenewalPermit | undefined;
-  /** Requests that each wait for a `RenewalPermit`, oldest first. Reading pauses meanwhile, so there is rarely more than one. */
+  /** Requests waiting for a `RenewalPermit`, oldest first. Reading pauses meanwhile, so more than one is rare. */
   #queued: Uint8Array[] | undefined;
   /** Renewals whose response has not been sent, oldest first. */
   #pending = noRenewals;
@@ -200,7 +201,7 @@ class KeepAliveStream implements QuerySource, Sink, LeaseIdSink, Flushable, Task
     this.#delayed = undefined;
   }
 
-  /** A user may renew a lease only if it may write all attached keys. The check yields to other requests only for thousands of keys. */
+  /** A user may renew a lease only if it may write all attached keys. The check yields only for thousands of keys. */
   #authorize(renewal: Renewal): void {
     const check = this.#shared.member.state.authorizer.checkLease(this.#ctx.caller, renewal.id, 'write');
     const onChecked = (denial: Denial | undefined): void => {

@@ -1,6 +1,6 @@
 /**
- * leasehold.v1.Lease/List: lists leases with their TTLs and keys, in pages. Any member can serve it: leases and keys come from its own
- * state, and the remaining TTLs from batched queries to the leader.
+ * leasehold.v1.Lease/List: lists leases with their TTLs and keys, in pages. Any member can serve it: leases and keys
+ * come from its own state, and the remaining TTLs from batched queries to the leader.
  */
 import { byteString } from '../../base/bytes.ts';
 import { keysPerStep, PauseCounter, type Steps } from '../../base/steps.ts';
@@ -62,7 +62,8 @@ function* filterReadable(
   const readable: FoundLease[] = [];
   const pauses = new PauseCounter(keysPerStep);
   for (const lease of leases) {
-    // Check the lease's current keys and also those to be returned, which may have moved to other leases since the search.
+    // Check the lease's current keys and also those to be returned, which may have moved to other leases since the
+    // search.
     const denial =
       (yield* authorizer.checkLease(caller, lease.id, 'read')) ?? (yield* authorizer.checkKeys(caller, lease.keys));
     if (denial === undefined) readable.push(lease);

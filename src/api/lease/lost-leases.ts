@@ -1,7 +1,7 @@
 /**
- * Diagnoses leases that expired although a client had been renewing them through this member. The client's connection is pinged
- * immediately, because the client may recover later. Neither a paused process nor a partitioned one responds, but the host of a paused
- * process still acknowledges TCP segments.
+ * Diagnoses leases that expired although a client had been renewing them through this member. The client's connection
+ * is pinged immediately, because the client may recover later. Neither a paused process nor a partitioned one responds,
+ * but the host of a paused process still acknowledges TCP segments.
  */
 import { type LeaseHistory, type RevocationRecord, revocationsMax } from '../../node/lease-history.ts';
 import type { LeaseId } from '../../store/commands/command.ts';
@@ -53,7 +53,7 @@ export class LostLeases {
   readonly #callers: LeaseCallers;
   readonly #clock: HostClock;
   readonly #isAcknowledged: TcpCheck;
-  /** Ring buffers indexed like the revocations in `LeaseHistory`. A revocation is any removal of a lease, including by expiry. */
+  /** Ring buffers indexed like the revocations in `LeaseHistory`. Those include expiries. */
   readonly #renewals: (LastRenewal | undefined)[] = [];
   readonly #probesByRevocation: (ClientProbe | undefined)[] = [];
   /** Outstanding probes, oldest first. */
@@ -87,8 +87,8 @@ export class LostLeases {
   }
 
   /**
-   * Returns up to `countMax` expired leases that had been renewed at least once and whose probes have finished or timed out, and the number
-   * omitted. Each lease is reported once.
+   * Returns up to `countMax` expired leases that had been renewed at least once and whose probes have finished or timed
+   * out, and the number omitted. Each lease is reported once.
    */
   takeDiagnosed(countMax: number): { readonly leases: readonly LostLease[]; readonly omitted: number } {
     const nowMs = this.#clock.nowMs();
@@ -174,7 +174,7 @@ export class LostLeases {
   }
 }
 
-/** Converts the time of a revocation to the member's clock. The history has its own, on which `history.hostMs` is the member's `monoMs`. */
+/** Converts the time of a revocation to the member's clock. `history.hostMs` corresponds to `history.monoMs`. */
 export function revocationTimeMs(history: LeaseHistory, { atMs }: RevocationRecord, nowMs: number): number {
   return (history.monoMs ?? nowMs) - (history.hostMs - atMs);
 }

@@ -1,12 +1,12 @@
 /**
- * Passes the renewals of many keep-alive streams to the node as one batch per iteration of the Raft loop, and flushes their responses in
- * one microtask. Most streams renew one lease at a time, and a batch and a microtask for each would cost more than the renewal. The node
- * treats a renewal as a lease *query*, because it normally needs no log entry.
+ * Passes the renewals of many keep-alive streams to the node as one batch per turn, and flushes their responses in one
+ * microtask. Most streams renew one lease at a time, and a batch and a microtask for each would cost more than the
+ * renewal. The node treats a renewal as a lease *query*, because it normally needs no log entry.
  */
 import type { ClientLeaseQuery, LeaseQueryBatch } from '../../node/requests/lease-query.ts';
 import type { Member, RequestContext } from '../member.ts';
 
-/** Batches are limited because the node processes each in a single iteration. */
+/** Batches are limited because the node processes each in a single turn. */
 const batchSizeMax = 256;
 
 const resolved = Promise.resolve();

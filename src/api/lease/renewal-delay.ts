@@ -1,6 +1,6 @@
 /**
- * Delays periodic renewals briefly, so that those of many clients share one quorum round, in which a majority confirms the leader before it
- * responds (docs/decisions/0054). A renewal is delayed before the node sees it, which is equivalent to network latency.
+ * Delays periodic renewals briefly, so that those of many clients share one quorum round (docs/decisions/0054). A
+ * renewal is delayed before the node sees it, which is equivalent to network latency.
  */
 import type { LeaseId } from '../../store/commands/command.ts';
 import type { HostClock } from '../host-clock.ts';
@@ -19,9 +19,9 @@ export interface PreviousRenewal {
 }
 
 /**
- * Whether a renewal comes from a client's timer and is not urgent. That is assumed if between 10 % and 45 % of the TTL have passed since
- * the previous one. The delayed renewal then still reaches the leader before half the TTL, when the leader would write the remaining TTL
- * to the log as a checkpoint.
+ * Whether a renewal comes from a client's timer and is not urgent. That is assumed if between 10 % and 45 % of the TTL
+ * have passed since the previous one. The delayed renewal then still reaches the leader before half the TTL, when the
+ * leader would write the remaining TTL to the log as a checkpoint.
  */
 export function isPeriodic(previous: PreviousRenewal | undefined, id: LeaseId, nowMs: number): boolean {
   if (previous?.id !== id || previous.grantedMs < ttlMsMin) return false;
@@ -38,7 +38,10 @@ export class RenewalDelay {
     this.#clock = clock;
   }
 
-  /** Calls `submit` at once if nothing was submitted in the last `renewalDelayMs`, and otherwise when that time has passed. */
+  /**
+   * Calls `submit` at once if nothing was submitted in the last `renewalDelayMs`, and otherwise when that time has
+   * passed.
+   */
   add(submit: () => void): void {
     if (this.#delayed !== undefined) this.#delayed.push(submit);
     else this.#release([submit]);

@@ -1,6 +1,6 @@
 /**
- * etcd's Lease service, and leasehold's own Grant, KeepAlive and Freeze. TTLs are whole seconds in etcd's messages, and milliseconds in
- * leasehold's and internally.
+ * etcd's Lease service, and leasehold's own Grant, KeepAlive and Freeze. TTLs are whole seconds in etcd's messages, and
+ * milliseconds in leasehold's and internally.
  *
  * Grants, revokes and freezes are commands in the Raft log. Keep-alives and TTL queries go to the primary lessor.
  */

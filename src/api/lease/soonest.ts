@@ -1,4 +1,4 @@
-/** leasehold.v1.Lease/Soonest: returns the leases that expire first. The response is bounded regardless of the number of leases. */
+/** leasehold.v1.Lease/Soonest: returns the leases that expire first. The response has a bounded size. */
 import { toBytes } from '../../base/bytes.ts';
 import type { LeaseId } from '../../store/commands/command.ts';
 import type { ServiceMethods } from '../access-levels.ts';
@@ -43,9 +43,9 @@ export function soonestService({ member, headers, admission }: Api): ServiceMeth
 }
 
 /**
- * Returns candidates for the leases that expire first. Only the leader knows the deadlines, so a follower fetches the leader's list, unless
- * there are few enough leases to query each. `exact` is false if the leader sent no list, so that the candidates are only the leases with
- * the shortest granted TTLs.
+ * Returns candidates for the leases that expire first. Only the leader knows the deadlines, so a follower fetches the
+ * leader's list, unless there are few enough leases to query each. `exact` is false if the leader sent no list, so that
+ * the candidates are only the leases with the shortest granted TTLs.
  */
 async function findCandidates(
   member: Member,

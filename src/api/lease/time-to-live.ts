@@ -1,6 +1,7 @@
 /**
- * etcd's LeaseTimeToLive. The TTL comes from the leader and the attached keys from this member's state, after a read barrier. The leader
- * needs no extra barrier: its own reply already waits for a majority to confirm its leadership and for all earlier commits to be applied.
+ * etcd's LeaseTimeToLive. The TTL comes from the leader and the attached keys from this member's state, after a read
+ * barrier. The leader needs no extra barrier: its own reply already waits for a majority to confirm its leadership and
+ * for all earlier commits to be applied.
  */
 
 import { keysPerStep, type Steps } from '../../base/steps.ts';
@@ -25,7 +26,8 @@ export function timeToLiveMethod({ member, headers, admission }: Api): Method {
     const ID = toInt64(id);
     // As in etcd, a lease that does not exist has TTL -1.
     if (ttl === undefined) return wire.LeaseTimeToLiveResponse.encode({ header, ID, TTL: -1 });
-    // Clients take a negative TTL for the end of the lease, but an overdue lease can be renewed until its expiry is proposed (L2).
+    // Clients take a negative TTL for the end of the lease, but an overdue lease can be renewed until its expiry is
+    // proposed (L2).
     const seconds = Math.max(0, Math.floor(ttl.remainingMs / 1000));
     return wire.LeaseTimeToLiveResponse.encode({ header, ID, TTL: seconds, grantedTTL: wholeSeconds(ttl.grantedMs) });
   };

@@ -1,11 +1,12 @@
 /**
- * Takes one Lock or Campaign RPC through its wait queue: as in etcd, the keys under the lock's prefix, ordered by create revision. A call
- * joins by creating its key, and holds the lock when that key is first. It uses callbacks because thousands may wait, and a suspended async
- * function costs a kilobyte. After a wait, success is reported only when the key is found to be first after a linearizable read barrier.
+ * Takes one Lock or Campaign RPC through its wait queue: as in etcd, the keys under the lock's prefix, ordered by
+ * create revision. A call joins by creating its key, and holds the lock when that key is first. It uses callbacks
+ * because thousands may wait, and a suspended async function costs a kilobyte. After a wait, success is reported only
+ * when the key is found to be first after a linearizable read barrier.
  *
- * Calls with the same lease share a key, on any member. Two rules keep the cleanup of one from releasing the lock of another
- * (docs/decisions/0016): a call succeeds only if the latest write of the key is its own, and the key of a failed call is deleted only if
- * the latest write is that call's.
+ * Calls with the same lease share a key, on any member. Two rules keep the cleanup of one from releasing the lock of
+ * another (docs/decisions/0016): a call succeeds only if the latest write of the key is its own, and the key of a
+ * failed call is deleted only if the latest write is that call's.
  * Invariants: A1 (roles limit access), F3 (one owner per lock), F10 (cleanup releases no lock).
  */
 
@@ -85,7 +86,8 @@ export class AcquireCall {
     const prefix = queuePrefix(name);
     // Only a write with a known outcome can be undone, so the member waits for it beyond the client's deadline.
     this.#ctx.timeoutMs = undefined;
-    // The cleanup of an earlier call may delete an existing key before this call has rewritten it. The call then joins again.
+    // The cleanup of an earlier call may delete an existing key before this call has rewritten it. The call then joins
+    // again.
     for (;;) {
       const { result, revision } = await this.#write(joinCommand(prefix, lease, value));
       const { candidate, created, first } = parseJoinResult(prefix, lease, result, revision);
@@ -108,8 +110,8 @@ export class AcquireCall {
   }
 
   /**
-   * Writes a key that another call wrote last, and returns its position. If the key is first, this call must succeed even if its client has
-   * gone: the other call may hold the lock, so the key must not be deleted.
+   * Writes a key that another call wrote last, and returns its position. If the key is first, this call must succeed
+   * even if its client has gone: the other call may hold the lock, so the key must not be deleted.
    */
   async #rewrite(value: Uint8Array | undefined): Promise<QueuePosition> {
     const candidate = this.#candidate as Candidate;
@@ -134,8 +136,8 @@ export class AcquireCall {
   };
 
   /**
-   * Checks the position through the scheduler, because one log entry may wake thousands of waiters. `confirmed` means that a barrier was
-   * passed since the key was found to be first.
+   * Checks the position through the scheduler, because one log entry may wake thousands of waiters. `confirmed` means
+   * that a barrier was passed since the key was found to be first.
    */
   #scheduleCheck(confirmed = false): void {
     this.#member.scheduler.runSoon('request', () => this.#checkPosition(confirmed), this.#ctx.peer).catch(this.#fail);
@@ -165,7 +167,10 @@ export class AcquireCall {
     }
   }
 
-  /** The caller may have lost a permission while it waited. It must still be allowed to read the queue and to write its key (A1). */
+  /**
+   * The caller may have lost a permission while it waited. It must still be allowed to read the queue and to write its
+   * key (A1).
+   */
   #checkPermissions(): void {
     const { prefix, key, createRevision } = this.#candidate as Candidate;
     const { authorizer } = this.#member.state;
@@ -173,7 +178,7 @@ export class AcquireCall {
     throwIfDenied(authorizer.checkTxn(this.#ctx.caller, leaveCommand(key, createRevision)));
   }
 
-  /** Waits for a read barrier. Returns false if there is no leader or the request timed out, so that the caller retries. */
+  /** Waits for a read barrier. Returns false without a leader or on a timeout, and the caller retries. */
   async #tryBarrier(): Promise<boolean> {
     try {
       await this.#member.barrier({ timeoutMs: undefined, signal: this.#ctx.signal });

@@ -1,6 +1,7 @@
 /**
- * Serves Election.Observe, which reports the successive winners of a client election in order (F5). They are read through a cursor only as
- * fast as the client consumes them, so a stalled client costs one cursor and one bounded buffer (W12).
+ * Serves Election.Observe, which reports the successive winners of a client election in order (F5). They are read
+ * through a cursor only as fast as the client consumes them, so a stalled client costs one cursor and one bounded
+ * buffer (W12).
  * Invariants: F5 (former election leaders cannot proclaim), W12 (slow watchers use bounded memory).
  */
 import { watchPullBytesMax } from '../../base/limits.ts';

@@ -1,7 +1,8 @@
 /**
- * Manages the Lock and Campaign RPCs waiting on this member: admission, server-granted leases and cleanup. An RPC that ends before it
- * acquires the lock deletes its key, unless another call has written it since, and revokes any lease that was granted for it. A member
- * that shuts down deletes no keys, so that clients can retry on another member and keep their position.
+ * Manages the Lock and Campaign RPCs waiting on this member: admission, server-granted leases and cleanup. An RPC that
+ * ends before it acquires the lock deletes its key, unless another call has written it since, and revokes any lease
+ * that was granted for it. A member that shuts down deletes no keys, so that clients can retry on another member and
+ * keep their position.
  * Invariants: F10 (cleanup releases no lock).
  */
 
@@ -40,7 +41,7 @@ interface AdmittedRpc {
   call?: AcquireCall;
 }
 
-/** The RPCs on this member that share one key. The last to end does the cleanup, so that one that fails does not end the others' wait. */
+/** The RPCs on this member that share one key. The last to end cleans up, so a failure ends no other's wait. */
 interface KeyUsage {
   calls: number;
   /** The last write of a call that failed; 0 if there is none, or a call that wrote later has succeeded. */
@@ -114,7 +115,7 @@ export class LockQueues {
     return result;
   }
 
-  /** No other RPC uses the new lease, so the cleanup revokes it. That deletes the key even if the outcome of the join is unknown. */
+  /** The new lease is not shared, so cleanup revokes it. That deletes the key even if the join's outcome is unknown. */
   async #joinWithNewLease(rpc: AdmittedRpc): Promise<AcquireResult> {
     const lease = await this.#api.admission.writes.run(rpc.client.writes, rpc.costUs, () => this.grant(rpc.ctx));
     let result: AcquireResult = 'gone';

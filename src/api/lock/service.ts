@@ -1,9 +1,8 @@
 /**
- * etcd's Lock and Election services, both built on `LockQueues`. The create revision of a lock's key is its fencing token (F1, F3).
- * "Leader" here means the client that won an election, not the Raft leader. Its key is the oldest and holds the proclaimed value, which a
- * former leader cannot change (F5).
- * Invariants: F1 (fencing tokens increase), F3 (one owner per lock), F5 (former election leaders cannot
- * proclaim).
+ * etcd's Lock and Election services, both built on `LockQueues`. The create revision of a lock's key is its fencing
+ * token (F1, F3). "Leader" here means the client that won an election, not the Raft leader. Its key is the oldest and
+ * holds the proclaimed value, which a former leader cannot change (F5).
+ * Invariants: F1 (fencing tokens increase), F3 (one owner per lock), F5 (former election leaders cannot proclaim).
  */
 
 import { emptyBytes } from '../../base/bytes.ts';

@@ -1,6 +1,7 @@
 /**
- * Maintenance.Alarm: lists, raises and disarms alarms (etcd: EtcdServer.Alarm). As in etcd, any member id is accepted, and a disarm affects
- * exactly that member and kind. Unlike in etcd, unknown kinds are never raised and unknown actions are rejected.
+ * Maintenance.Alarm: lists, raises and disarms alarms (etcd: EtcdServer.Alarm). As in etcd, any member id is accepted,
+ * and a disarm affects exactly that member and kind. Unlike in etcd, unknown kinds are never raised and unknown actions
+ * are rejected.
  */
 import type { AlarmKind } from '../../store/commands/command.ts';
 import type { RaisedAlarm } from '../../store/schema/alarm-record.ts';

@@ -71,14 +71,15 @@ export function maintenanceService(api: Api): ServiceMethods {
       return {};
     }),
     '/etcdserverpb.Maintenance/Hash': unary('Hash', async () => {
-      // The hash covers the whole state, including leases and alarms. It is equal on members with the same applied index (D1).
+      // The hash covers the whole state, including leases and alarms. It is equal on members with the same applied
+      // index (D1).
       await member.whenFullyApplied();
       const { digest, revision } = member.digest();
       return { header: headers.at(revision), hash: Number.parseInt(digest.slice(0, 8), 16) };
     }),
     '/etcdserverpb.Maintenance/Snapshot': snapshotMethod(api),
-    // Requests are validated as in etcd. Enabling is rejected because leasehold downgrades without preparation, so there is never anything
-    // to cancel.
+    // Requests are validated as in etcd. Enabling is rejected because leasehold downgrades without preparation, so
+    // there is never anything to cancel.
     '/etcdserverpb.Maintenance/Downgrade': unary('Downgrade', async (message, ctx) => {
       const action = downgradeActions[message.action];
       if (action === undefined) throw rpcError('unknownAction');

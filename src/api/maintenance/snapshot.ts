@@ -1,7 +1,7 @@
 /**
  * Maintenance.Snapshot: streams a snapshot file in chunks that carry the remaining size, followed by its SHA-256 (etcd:
- * v3rpc/maintenance.go). A chunk is read only when the stream is writable, so a slow client costs one chunk. The snapshot is released if
- * the client disconnects or stalls for too long.
+ * v3rpc/maintenance.go). A chunk is read only when the stream is writable, so a slow client costs one chunk. The
+ * snapshot is released if the client disconnects or stalls for too long.
  */
 import { createHash } from 'node:crypto';
 import { snapshotStallMsMax, snapshotStreamsMax } from '../../base/limits.ts';

@@ -1,6 +1,7 @@
 /**
- * Go's mutex and election wait by watching the key before theirs. After a reconnect they resume at the last revision that they were told,
- * and fail if that has been compacted. Such a watcher therefore gets progress notifications without asking, which those clients ignore.
+ * Go's mutex and election wait by watching the key before theirs. After a reconnect they resume at the last revision
+ * that they were told, and fail if that has been compacted. Such a watcher therefore gets progress notifications
+ * without asking, which those clients ignore.
  */
 import { byteString } from '../../base/bytes.ts';
 import { NO_SLOT } from '../../base/collections/id-table.ts';
@@ -13,7 +14,7 @@ export const lockWaitCheckMs = 1_000;
 /** A slash and a lease ID in hexadecimal. */
 const suffixBytesMax = 17;
 
-/** Whether Go's clientv3 watches, from a given revision, a single key whose name ends with the ID of an existing lease. */
+/** Whether Go's clientv3 watches, from a given revision, a single key whose name ends with an existing lease's ID. */
 export function isLockWait({ key, rangeEnd, startRevision }: WatchSpec, ctx: CallContext, { state }: Member): boolean {
   if (rangeEnd.length > 0 || startRevision === 0 || ctx.metadata.get(clientVersionKey) === undefined) return false;
   const id = /\/([0-9a-f]+)$/.exec(byteString(key.subarray(-suffixBytesMax)))?.[1];

@@ -1,4 +1,4 @@
-/** etcd's Watch service, and leasehold's variant that also reports why keys were deleted. Each RPC is served by a `WatchStream`. */
+/** etcd's Watch service, and leasehold's variant that also reports why keys were deleted. See `WatchStream`. */
 
 import { watchProgressMsDefault } from '../../base/limits.ts';
 import type { Method } from '../../transport/rpc/service.ts';

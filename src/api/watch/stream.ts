@@ -1,11 +1,12 @@
 /**
- * Serves one watch stream (etcd: v3rpc/watch.go). Each watcher is a cursor into the store's history. Its next events are read ("pulled")
- * from the `WatchHub` (state/watch/hub.ts) only while the client keeps reading, so a stalled client costs one cursor per watcher and one
- * bounded buffer (W12).
+ * Serves one watch stream (etcd: v3rpc/watch.go). Each watcher is a cursor into the store's history. Its next events
+ * are read ("pulled") from the `WatchHub` only while the client keeps reading, so a stalled client costs one cursor per
+ * watcher and one bounded buffer (W12).
  * Invariants: A1 (roles limit access), W4, W6, W9 (compaction is reported), W12.
  *
- * The `created` response precedes a watcher's events, and the events of one revision are sent together (W4). No header revision is ahead of
- * an undelivered event (W6), so for a watcher that starts in the past, the `created` response carries the revision before its start.
+ * The `created` response precedes a watcher's events, and the events of one revision are sent together (W4). No header
+ * revision is ahead of an undelivered event (W6), so for a watcher that starts in the past, the `created` response
+ * carries the revision before its start.
  */
 
 import { type Linked, LinkedQueue } from '../../base/collections/linked-queue.ts';
@@ -99,12 +100,12 @@ export class WatchStream {
   readonly #ctx: CallContext;
   readonly #client: Client;
   readonly #watchers = new StreamWatchers();
-  /** Watchers with events to pull, in round-robin order. While there are any, this stream is either blocked or scheduled. */
+  /** Watchers with events to pull, in round-robin order. While there are any, this stream is blocked or scheduled. */
   readonly #lagging = new LinkedQueue<StreamWatcher>();
   /** Responses with events that have been pulled but not yet sent. */
   readonly #responses = new WatchResponses();
   readonly #progressTimer: HostTimer;
-  /** The watchers for which `isLockWait` holds, each with the last revision that it was told. It is created for the first. */
+  /** The watchers for which `isLockWait` holds, each with the last revision that it was told. Created on demand. */
   #lockWaits: { readonly revisions: Map<StreamWatcher, number>; readonly timer: HostTimer } | undefined;
   /** The size of the requests that wait for the scheduler. */
   #queuedBytes = 0;
@@ -175,8 +176,8 @@ export class WatchStream {
   }
 
   /**
-   * Ends the whole stream with Unavailable, after which clients resume their watchers with a new auth token. They would never resume a
-   * canceled watcher.
+   * Ends the whole stream with Unavailable, after which clients resume their watchers with a new auth token. They would
+   * never resume a canceled watcher.
    */
   #endIfCredentialsAreStale(): boolean {
     const { authorizer } = this.#member.state;
@@ -231,7 +232,7 @@ export class WatchStream {
     this.#member.hub.cancel(watcher);
   }
 
-  /** Validates a create request in etcd's order, before the hub's own checks. Returns a cancel reason if it is invalid. */
+  /** Validates a create request in etcd's order, before the hub's own checks. Returns a cancel reason if invalid. */
   #checkCreate(spec: WatchSpec, requestedId: bigint): string | undefined {
     if (toKeyRange(spec) === undefined) return cancelReasons.emptyRange;
     if (requestedId !== 0n && this.#watchers.isTaken(requestedId)) return cancelReasons.duplicateId;
@@ -388,7 +389,7 @@ export class WatchStream {
     else this.#send({ watchId: noWatchId });
   }
 
-  /** Sends the periodic progress notification to watchers that requested it, are synced, and received no event since the last one. */
+  /** Sends periodic progress to watchers that requested it, are synced, and received no event since the last one. */
   *#notifyProgress(): Generator<void> {
     if (this.#isNotifyingProgress || this.#blocked) return;
     this.#isNotifyingProgress = true;

@@ -52,7 +52,7 @@ export function loadTypes(): protobuf.Root {
   return types;
 }
 
-/** Defines `FlatTxnRequest`, a `TxnRequest` whose nested txns stay encoded, for `decodeNestedTxns` (api/wire/txn-decode.ts). */
+/** Defines `FlatTxnRequest`, a `TxnRequest` whose nested txns stay encoded, for `decodeNestedTxns`. */
 function defineFlatTxn(types: protobuf.Root): void {
   const { fields, ...op } = types.lookupType('etcdserverpb.RequestOp').toJSON();
   const flatOp = { ...op, fields: { ...fields, requestTxn: { type: 'bytes', id: 4 } } };
@@ -76,7 +76,7 @@ function defineFlatTxn(types: protobuf.Root): void {
   });
 }
 
-/** Makes decoded messages store which field of a oneof is set. By default protobufjs scans all their keys on every access. */
+/** Makes decoded messages store which field of a oneof is set. protobufjs otherwise scans all keys on every access. */
 function cacheOneofCase(type: protobuf.Type, oneof: string): void {
   type OneofHolder = Record<string, unknown> & { chosen?: string };
   const choice = {

@@ -1,4 +1,4 @@
-/** Converts between protobuf messages and the state machine's commands, watches and results. Requests must have been validated first. */
+/** Converts between protobuf messages and the state machine's commands, watches and results. Requests must be valid. */
 
 import { emptyBytes, longLivedCopy, toBytes } from '../../base/bytes.ts';
 import { PauseCounter, type Steps } from '../../base/steps.ts';
@@ -81,7 +81,7 @@ export function toFlatTxn({ compare, success, failure }: TxnRequest): Txn {
   };
 }
 
-/** Converts any validated txn, yielding periodically (base/steps.ts). */
+/** Converts any validated txn, yielding periodically. */
 export function* convertTxn(message: TxnRequest, pauses = new PauseCounter(txnOpsPerStep)): Steps<Txn> {
   const compares = message.compare.map(toCompare);
   const success = yield* convertOps(message.success, pauses);
@@ -137,8 +137,8 @@ function toOperand(message: CompareMessage, target: CompareTarget): Compare['ope
 const firstKey = toBytes('\0');
 
 /**
- * As in etcd, an empty key means the smallest key, so that ("", "\0") covers everything. The keys are copied, so the request buffer is not
- * retained.
+ * As in etcd, an empty key means the smallest key, so that ("", "\0") covers everything. The keys are copied, so the
+ * request buffer is not retained.
  */
 export function toWatchSpec(message: WatchCreateRequest): WatchSpec {
   return {
@@ -162,8 +162,8 @@ export function keyValueMessage(kv: KeyValue): Sparse<KeyValueMessage> {
 }
 
 /**
- * Converts a TTL to etcd's whole seconds, rounding down so as never to overstate it. Less than a second becomes 0, which clients treat as
- * expired.
+ * Converts a TTL to etcd's whole seconds, rounding down so as never to overstate it. Less than a second becomes 0,
+ * which clients treat as expired.
  */
 export function wholeSeconds(ttlMs: number): number {
   return Math.floor(ttlMs / 1000);

@@ -1,16 +1,16 @@
 /**
- * All errors that a client can see: gRPC code and exact text (etcd's api/v3rpc/rpctypes/error.go; tests compare the texts that etcd has).
- * Internal texts are never sent.
+ * All errors that a client can see: gRPC code and exact text (etcd's api/v3rpc/rpctypes/error.go; tests compare the
+ * texts that etcd has). Internal texts are never sent.
  *
- * We differ from etcd on purpose: overload is ResourceExhausted (etcd: Unknown), and a member that cannot renew is Unavailable (etcd:
- * Unknown "not a primary lessor"), so that clients retry.
+ * We differ from etcd on purpose: overload is ResourceExhausted (etcd: Unknown), and a member that cannot renew is
+ * Unavailable (etcd: Unknown "not a primary lessor"), so that clients retry.
  */
 import type { UnavailableReason } from '../../node/requests/response.ts';
 import type { Denial } from '../../store/commands/caller.ts';
 import type { RejectionReason } from '../../store/commands/outcome.ts';
 import { type CodeName, RpcError, type TransportErrors } from '../../transport/rpc/status.ts';
 
-/** Reports that the node has no outcome for a request. It has no stack trace, because thousands may time out at once. */
+/** Reports that the node has no outcome for a request. It has no stack trace: thousands may time out at once. */
 export class UnavailableError extends Error {
   override readonly name = 'UnavailableError';
   readonly reason: UnavailableReason;
@@ -146,27 +146,27 @@ export function errorTable(): ReadonlyMap<ErrorName, readonly [CodeName, string]
 }
 
 /**
- * Converts a rejection by the state machine. `wrongTerm` occurs only for the leader's own commands, such as expiries, so a client should
- * never see it.
+ * Converts a rejection by the state machine. `wrongTerm` occurs only for the leader's own commands, such as expiries,
+ * so a client should never see it.
  */
 export function rejectionError(rejection: RejectionReason): RpcError {
   return rpcError(rejection === 'wrongTerm' ? 'internal' : rejection);
 }
 
-/** Returns the error for a request without an outcome. If the request may have taken effect, this is Unavailable with "timed out". */
+/** The error for a request without an outcome. If it may have taken effect, it is Unavailable with "timed out". */
 export function unavailableError(reason: UnavailableReason): RpcError {
   if (reason === 'overloaded') return rpcError('tooManyRequests');
   return rpcError(reason === 'unknown' ? 'timedOut' : reason);
 }
 
-/** Changes the code to Unknown. etcd's lock and election servers pass on the text of an inner error, but not its code. */
+/** Changes the code to Unknown. etcd's lock and election servers pass on an inner error's text, but not its code. */
 export function unknownError(error: RpcError): RpcError {
   return new RpcError('Unknown', error.message);
 }
 
 /**
- * Turns whatever a service threw into a status. An unexpected error is a bug: `onBug` gets it (the program exits there), and the client
- * sees only "internal error".
+ * Turns whatever a service threw into a status. An unexpected error is a bug: `onBug` gets it (the program exits
+ * there), and the client sees only "internal error".
  */
 export function toRpcError(error: unknown, onBug: (error: unknown) => void): RpcError {
   if (error instanceof RpcError) return error;

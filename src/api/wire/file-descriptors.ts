@@ -1,6 +1,7 @@
 /**
- * Builds a `google.protobuf.FileDescriptorProto` for each file in `proto/` from protobufjs's reflection. The result matches protoc's,
- * except that it omits comments and the `google.api.http` options and import, which only the JSON gateway needs.
+ * Builds a `google.protobuf.FileDescriptorProto` for each file in `proto/` from protobufjs's reflection. The result
+ * matches protoc's, except that it omits comments and the `google.api.http` options and import, which only the JSON
+ * gateway needs.
  */
 import protobuf from 'protobufjs';
 import descriptor from 'protobufjs/ext/descriptor.js';

@@ -1,6 +1,6 @@
 /**
- * Converts int64 and uint64 of the wire. Ids become bigints, as a double would lose bits. Revisions and TTLs become numbers clamped to the
- * safe range; our revisions never come near it, so comparisons with them stay right.
+ * Converts int64 and uint64 of the wire. Ids become bigints, as a double would lose bits. Revisions and TTLs become
+ * numbers clamped to the safe range; our revisions never come near it, so comparisons with them stay right.
  */
 import { high32, int64From, low32, uint64From } from '../../base/binary/int64.ts';
 

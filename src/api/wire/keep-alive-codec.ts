@@ -1,6 +1,6 @@
 /**
- * Hand-written codecs for keep-alive messages: etcd's, with one lease each, and leasehold's batches. Non-canonical encodings fall back to
- * protobufjs. A property test compares the two paths.
+ * Hand-written codecs for keep-alive messages: etcd's, with one lease each, and leasehold's batches. Non-canonical
+ * encodings fall back to protobufjs. A property test compares the two paths.
  */
 import { BufferView } from '../../base/binary/buffer-view.ts';
 import { FramedMessages } from '../../transport/rpc/framed-messages.ts';
@@ -33,7 +33,7 @@ export interface RenewalResult {
   readonly hi: number;
   readonly lo: number;
   readonly header: { readonly bytes: Uint8Array };
-  /** In the unit of the response: seconds in etcd's LeaseKeepAliveResponse, milliseconds in leasehold's KeepAliveResponse. */
+  /** Seconds in etcd's LeaseKeepAliveResponse, milliseconds in leasehold's KeepAliveResponse. */
   readonly wireTtl: number;
 }
 
@@ -48,7 +48,7 @@ export function readKeepAlive(bytes: Uint8Array, from: number, to: number, sink:
   else sink.onLeaseId(id.high | 0, id.low | 0);
 }
 
-/** Reads the ids of a leasehold.v1.KeepAliveRequest. Returns false unless they are one packed field of at most `idsMax` ids. */
+/** Reads the ids of a leasehold.v1.KeepAliveRequest. False unless they are one packed field of at most `idsMax` ids. */
 export function readKeepAliveBatch(bytes: Uint8Array, idsMax: number, sink: LeaseIdSink): boolean {
   if (bytes[0] !== idsTag) return false;
   let fieldLength = 0;
@@ -77,7 +77,10 @@ function countVarints(bytes: Uint8Array, start: number): number | undefined {
   return varintStart === bytes.length ? count : undefined;
 }
 
-/** Reads `count` varints that must fill the range exactly. Otherwise returns false, without passing the last one to the sink. */
+/**
+ * Reads `count` varints that must fill the range exactly. Otherwise returns false, without passing the last one to the
+ * sink.
+ */
 function readVarints(bytes: Uint8Array, start: number, end: number, count: number, sink: LeaseIdSink): boolean {
   let offset = start;
   for (let read = 1; read <= count; read++) {
@@ -120,13 +123,13 @@ function putLease(bytes: Uint8Array, offset: number, { hi, lo, wireTtl }: Renewa
   return putNumberField(bytes, putInt64Field(bytes, offset, 2, hi, lo), 3, wireTtl);
 }
 
-/** A LeaseKeepAliveResponse has the tag and length of its header, the header's four integer fields, and the fields `ID` and `TTL`. */
+/** A LeaseKeepAliveResponse has its header's tag, length and four integer fields, and the fields `ID` and `TTL`. */
 const responseBytesMax = 2 + (4 + 2) * (1 + varintSizeMax);
 /** A reusable buffer for one response, and the header that it currently contains. */
 const scratch = new BufferView(Buffer.alloc(grpcPrefixBytes + responseBytesMax));
 let scratchHeader: Uint8Array | undefined;
 
-/** Tries to send one LeaseKeepAliveResponse through `Outgoing.trySend`, without allocating. Returns whether it was sent. */
+/** Tries to send one LeaseKeepAliveResponse through `Outgoing.trySend`, without allocating. Returns true if sent. */
 export function trySendKeepAlive(result: RenewalResult, outgoing: Outgoing): boolean {
   const header = result.header.bytes;
   if (header !== scratchHeader) putCopy(scratch.bytes, grpcPrefixBytes, header);

@@ -1,6 +1,6 @@
 /**
- * Decodes a TxnRequest in steps (base/steps.ts), because nested txns may hold tens of thousands of operations. protobufjs cannot yield, so
- * it is given one level at a time, with the nested txns left as bytes.
+ * Decodes a TxnRequest in steps, because nested txns may hold tens of thousands of operations. protobufjs cannot yield,
+ * so it is given one level at a time, with the nested txns left as bytes.
  */
 import { txnDepthMax } from '../../base/limits.ts';
 import { PauseCounter, type Steps } from '../../base/steps.ts';

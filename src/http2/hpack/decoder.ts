@@ -32,7 +32,8 @@ export class HpackDecoder {
     let isAtStart = true;
     while (this.#offset < to) {
       const octet = bytes[this.#offset] as number;
-      // The high bits select an indexed field (1), a literal to index (01), another literal (000) or a table size update (001).
+      // The high bits select an indexed field (1), a literal to index (01), another literal (000) or a table size
+      // update (001).
       if (octet >= 0x80) sink.onField(this.#lookup(this.#readInteger(7)));
       else if (octet >= 0x40) {
         const field = this.#readLiteral(6);

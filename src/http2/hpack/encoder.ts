@@ -1,6 +1,6 @@
 /**
- * Encodes response header blocks in HPACK (RFC 7541 §6). The first response adds the common fields to the dynamic table, and later ones
- * refer to them by index. Blocks must therefore be sent in the order in which they are encoded.
+ * Encodes response header blocks in HPACK (RFC 7541 §6). The first response adds the common fields to the dynamic
+ * table, and later ones refer to them by index. Blocks must therefore be sent in the order in which they are encoded.
  */
 import { FrameWriter } from '../frame-writer.ts';
 import { flags, frameHeaderBytes, framePayloadBytesMax, frameTypes, headerTableBytesDefault } from '../protocol.ts';
@@ -37,7 +37,7 @@ export class HpackEncoder {
   #contentTypeIndexed = false;
   #statusIndexed = false;
 
-  /** Applies SETTINGS_HEADER_TABLE_SIZE. Any size below the default disables the dynamic table, from the next block on. */
+  /** Applies SETTINGS_HEADER_TABLE_SIZE. A size below the default disables the dynamic table from the next block on. */
   setTableSize(bytes: number): void {
     if (bytes >= headerTableBytesDefault || !this.#usesDynamicTable) return;
     this.#usesDynamicTable = false;

@@ -1,6 +1,6 @@
 /**
- * A request header field. It is validated (RFC 9113 §8.2, §8.3) on construction, so fields from the HPACK tables are not validated again
- * for each request.
+ * A request header field. It is validated (RFC 9113 §8.2, §8.3) on construction, so fields from the HPACK tables are
+ * not validated again for each request.
  */
 
 /** Fields that the server reads, all others, and invalid ones. */
@@ -42,7 +42,7 @@ const kindsByName: ReadonlyMap<string, FieldKind> = new Map<string, FieldKind>([
 const fieldOverheadBytes = 32;
 /** A lower-case token (RFC 9110 §5.6.2). Pseudo-header fields are matched by name. */
 const fieldName = /^[!#$%&'*+\-.^_`|~0-9a-z]+$/;
-/** RFC 9113 §8.2.1 also forbids surrounding whitespace, but gRPC clients send it in metadata, and gRPC servers strip it. */
+/** RFC 9113 §8.2.1 also forbids surrounding whitespace, but gRPC clients send it in metadata, and servers strip it. */
 const badValue = /[\0\n\r]/;
 
 export class HeaderField {

@@ -1,6 +1,6 @@
 /**
- * Decodes HPACK's Huffman code (RFC 7541 §5.2, appendix B), four bits at a time. The code is canonical, so the code lengths define it:
- * codes are assigned in order of length, then of symbol.
+ * Decodes HPACK's Huffman code (RFC 7541 §5.2, appendix B), four bits at a time. The code is canonical, so the code
+ * lengths define it: codes are assigned in order of length, then of symbol.
  */
 
 /** Symbols by code length in bits. 256 is EOS, which must not occur in a string. */

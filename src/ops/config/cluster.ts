@@ -1,7 +1,7 @@
 /**
- * Parses and validates the flags that define the initial members. Validation is strict, because members that start with different lists
- * never form a cluster. Errors are returned instead of thrown: these flags apply only at the first start, and only the data directory
- * shows whether this is the first start.
+ * Parses and validates the flags that define the initial members. Validation is strict, because members that start with
+ * different lists never form a cluster. Errors are returned instead of thrown: these flags apply only at the first
+ * start, and only the data directory shows whether this is the first start.
  */
 import { isIP } from 'node:net';
 import { ConfigError } from './error.ts';
@@ -23,7 +23,10 @@ export interface BootstrapConfig {
   readonly advertisePeerUrls: readonly string[];
   /** Why bootstrap must fail, in one line that names the flag and the fix. */
   readonly initialError: string | undefined;
-  /** Set if this member's listed and advertised URLs differ as text. Bootstrap fails unless they resolve to the same addresses. */
+  /**
+   * Set if this member's listed and advertised URLs differ as text. Bootstrap fails unless they resolve to the same
+   * addresses.
+   */
   readonly initialUrlMismatch?: UrlMismatch | undefined;
   /** Logged at bootstrap. */
   readonly initialWarnings: readonly string[];
@@ -82,7 +85,7 @@ function checkStrayCharacters(values: FlagValues, flagName: string): void {
   if (/\p{Cc}/u.test(text)) throw values.invalid(flagName, 'has a control character; remove it');
 }
 
-/** A single member may advertise an unreachable address. It only gets a warning to change it before the cluster grows. */
+/** A single member may advertise an unreachable address. It is only warned to change it before the cluster grows. */
 function checkReachable(urls: readonly ListenUrl[], hasPeers: boolean, sourceFlag: string): string[] {
   const reason = urls.map(unreachableReason).find((each) => each !== undefined);
   if (reason === undefined) return [];
@@ -91,8 +94,8 @@ function checkReachable(urls: readonly ListenUrl[], hasPeers: boolean, sourceFla
 }
 
 /**
- * Parses `n1=http://host:port,…`. A repeated name is one member with several URLs. With `isJoining`, names may be empty, as `etcdctl member
- * add` prints them for members that have not started.
+ * Parses `n1=http://host:port,…`. A repeated name is one member with several URLs. With `isJoining`, names may be
+ * empty, as `etcdctl member add` prints them for members that have not started.
  */
 export function parseInitialCluster(text: string, isJoining = false): readonly InitialMember[] {
   const members = new Map<string, string[]>();
@@ -119,7 +122,7 @@ function parseMember(part: string, isJoining: boolean): { readonly name: string;
   return { name: part.slice(0, equals).trim(), url };
 }
 
-/** Throws unless `members` has this member at its advertised URLs. Returns a mismatch if only DNS resolution can decide. */
+/** Throws unless `members` has this member at its advertised URLs. Returns a mismatch if only DNS can decide. */
 function checkListed(
   { name, peerUrls: advertised }: InitialMember,
   members: readonly InitialMember[],

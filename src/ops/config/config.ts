@@ -1,6 +1,7 @@
 /**
- * Builds a member's configuration from the command line, the environment and the configuration file (`FlagValues` defines their
- * precedence). Each error is reported in one line that names the flag and the fix, before anything is created.
+ * Builds a member's configuration from the command line, the environment and the configuration file (`FlagValues`
+ * defines their precedence). Each error is reported in one line that names the flag and the fix, before anything is
+ * created.
  */
 import { type ArgvError, type FlagSpec, type ParsedArgv, parseArgv, parseBool } from '../../base/argv.ts';
 import { streamsPerConnectionMax } from '../../base/limits.ts';
@@ -32,7 +33,7 @@ import { type Environment, FlagValues, splitList } from './values.ts';
 export interface MemberConfig extends Addresses, BootstrapConfig {
   readonly name: string;
   readonly dataDir: string;
-  /** `dataDir` before quotes or whitespace were stripped, if it had any. Earlier releases created directories with such names. */
+  /** `dataDir` before quotes or whitespace were stripped, if it had any. Earlier releases created such directories. */
   readonly rawDataDir: string | undefined;
   /** Which of --initial-cluster and --initial-cluster-token were set, with the source of each. */
   readonly initialFlagSources: ReadonlyMap<string, string>;
@@ -53,14 +54,14 @@ export interface MemberConfig extends Addresses, BootstrapConfig {
   /** Whether history is compacted before it would fill the quota, the disks or the memory. */
   readonly limitsHistory: boolean;
   readonly learnersMax: number;
-  /** A working member is removed only if a quorum of the others has been connected for this long (--strict-reconfig-check). */
+  /** A working member is removed only if a quorum of others has been connected this long (--strict-reconfig-check). */
   readonly steadyMs: number;
   readonly txnOpsMax: number;
   readonly requestBytesMax: number;
   readonly streamsMax: number;
   readonly requestTimeoutMs: number;
   readonly watchProgressMs: number;
-  /** Thresholds above which one iteration of the Raft loop (a turn) or a unary RPC is logged as slow. */
+  /** Thresholds above which a turn or a unary RPC is logged as slow. */
   readonly slowTurnMs: number;
   readonly slowRequestMs: number;
   /** Interval of background checks for damaged data files; 0 disables them. */

@@ -1,6 +1,6 @@
 /**
- * Reads --config-file in etcd's YAML or JSON format. Maps each key to a flag and each value to text, which is then parsed like a
- * command-line value.
+ * Reads --config-file in etcd's YAML or JSON format. Maps each key to a flag and each value to text, which is then
+ * parsed like a command-line value.
  */
 import { readFileSync } from 'node:fs';
 import type { Document, Node, Pair, YAMLMap } from 'yaml';

@@ -1,4 +1,4 @@
-/** Parses the numeric and duration flags that have special values or bounds. `warnings` collects a line for each value that is clamped. */
+/** Parses numeric and duration flags with special values or bounds. `warnings` gets a line per clamped value. */
 import { parseDurationMs, parseInteger } from '../../base/argv.ts';
 import { requestBytesLargest, watchProgressMsDefault, watchProgressMsMin } from '../../base/limits.ts';
 import { ConfigError } from './error.ts';
@@ -62,7 +62,7 @@ export type AutoCompactionRule =
   | { readonly mode: 'periodic'; readonly periodMs: number }
   | { readonly mode: 'revision'; readonly revisions: number };
 
-/** As in etcd, the retention is hours, a duration, or a number of revisions. Returns undefined for 0, which disables auto-compaction. */
+/** As in etcd, the retention is hours, a duration, or a number of revisions. 0 disables it, giving undefined. */
 export function readAutoCompaction(values: FlagValues): AutoCompactionRule | undefined {
   const mode = values.choice('auto-compaction-mode', ['periodic', 'revision']);
   const flag = 'auto-compaction-retention';

@@ -30,15 +30,15 @@ export function checkDataDir(dataDir: string): string | undefined {
 }
 
 /**
- * Chooses the data directory. Earlier releases kept quotes and whitespace from environment files in the directory's name (`rawDataDir`).
- * That directory is used if it contains a member and `dataDir` does not.
+ * Chooses the data directory. Earlier releases kept quotes and whitespace from environment files in the directory's
+ * name (`rawDataDir`). That directory is used if it contains a member and `dataDir` does not.
  */
 export function resolveDataDir({ dataDir, rawDataDir }: { dataDir: string; rawDataDir: string | undefined }): string {
   const hasMember = (path: string): boolean => existsSync(join(resolve(path), 'member'));
   return rawDataDir !== undefined && hasMember(rawDataDir) && !hasMember(dataDir) ? rawDataDir : dataDir;
 }
 
-/** Returns an error message if the member's data is in a directory whose name is `dataDir` with stray quotes or whitespace. */
+/** Returns an error message if the member's data is in a directory named `dataDir` with stray quotes or whitespace. */
 export function checkMisnamedDataDir(dataDir: string): string | undefined {
   const variants = [`"${dataDir}"`, `'${dataDir}'`, `${dataDir}\r`, `${dataDir} `, `"${dataDir}"\r`, `'${dataDir}'\r`];
   const found = variants.map((path) => resolve(path)).find((path) => existsSync(join(path, 'member')));

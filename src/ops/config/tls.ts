@@ -69,8 +69,8 @@ export function readTls(
   const outgoing = side === peerSide ? keyPairFiles(values, 'peer-client-') : undefined;
   const access = readAccess(values, side);
   const usesSrv = side === peerSide && values.text('discovery-srv') !== '' && listenUrls.some(({ secure }) => secure);
-  // DNS can name any host as a member. Without a CA file, etcd guards against this by requiring the discovery domain in each peer
-  // certificate. We lack that check, so we require a CA file.
+  // DNS can name any host as a member. Without a CA file, etcd guards against this by requiring the discovery domain in
+  // each peer certificate. We lack that check, so we require a CA file.
   if (usesSrv && access.caFile === undefined) {
     throw new ConfigError(
       'discovery-srv',
@@ -139,7 +139,7 @@ function allowList(values: FlagValues, flag: string): readonly string[] {
   throw new ConfigError(flag, 'has only empty names; list the allowed names, or leave the flag out');
 }
 
-/** As in etcd, a self-signed certificate only provides encryption. The other side of a connection is not authenticated. */
+/** As in etcd, a self-signed certificate only provides encryption. The other side is not authenticated. */
 function selfSignedTls(
   values: FlagValues,
   { prefix, folder }: Side,

@@ -1,4 +1,4 @@
-/** Parses and compares URLs in the forms that etcd accepts: `http://host:port`, `https://host:port` and `unix://path`. */
+/** Parses and compares URLs in etcd's forms: `http://host:port`, `https://host:port` and `unix://path`. */
 import { isIP } from 'node:net';
 import { hasUnixSockets } from '../../platform/files.ts';
 import { ConfigError } from './error.ts';

@@ -1,6 +1,6 @@
 /**
- * Looks up and parses flag values. The command line overrides `LEASEHOLD_*`, which overrides `ETCD_*`. A configuration file replaces
- * `ETCD_*` and etcd's command-line flags.
+ * Looks up and parses flag values. The command line overrides `LEASEHOLD_*`, which overrides `ETCD_*`. A configuration
+ * file replaces `ETCD_*` and etcd's command-line flags.
  */
 import { nearestName, parseBool, parseInteger } from '../../base/argv.ts';
 import { ConfigError } from './error.ts';
@@ -65,7 +65,7 @@ export class FlagValues {
     return this.#find(name)?.source ?? `--${name}`;
   }
 
-  /** If the value came from an environment variable and had quotes or whitespace stripped, its original text; else undefined. */
+  /** The original text of an environment variable that had quotes or whitespace stripped; otherwise undefined. */
   rawValue(name: string): string | undefined {
     const found = this.#find(name);
     const variable = found === undefined ? undefined : / \(from (\w+)\)$/.exec(found.source)?.[1];
@@ -103,7 +103,7 @@ export class FlagValues {
     return undefined;
   }
 
-  /** etcd silently ignores flags and variables if a file is used. We warn, because users may expect them to be combined. */
+  /** etcd silently ignores flags and variables if a file is used. We warn, because users may expect them to combine. */
   #overriddenByFile(): readonly string[] {
     if (this.#file === undefined) return [];
     const sources = memberFlags
@@ -133,11 +133,11 @@ function unquote(text: string): string {
   return quoted?.[2] === undefined ? trimmed : quoted[2].trim();
 }
 
-/** Variables that container images set, or that Kubernetes sets for a service such as leasehold, etcd or etcd-headless. */
+/** Variables that container images set, or that Kubernetes sets for a service like leasehold, etcd or etcd-headless. */
 const unrelatedVariables =
   /_(SERVICE_(HOST|PORT(_\w+)?)|PORT(_\d+_(TCP|UDP|SCTP)(_(PROTO|PORT|ADDR))?)?)$|^(LEASEHOLD|ETCD)_(VERSION|UNSUPPORTED_ARCH)$/;
 
-/** Unknown `LEASEHOLD_*` variables are probably typos. `ETCD_*` ones may belong to a container image, so they share one warning. */
+/** Unknown `LEASEHOLD_*` variables are likely typos. `ETCD_*` ones may be a container image's, and share a warning. */
 function unknownVariables(env: Environment): readonly string[] {
   const names = flagNames.map(variableName);
   const warnings: string[] = [];

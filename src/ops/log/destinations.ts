@@ -6,7 +6,7 @@ import { ConfigError } from '../config/error.ts';
 import type { LogSink } from './logger.ts';
 import { type GapFormatter, LogOutput } from './output.ts';
 
-/** Throws a `ConfigError` if a file cannot be written. `formatGap` formats the notice about lines that had to be dropped. */
+/** Throws a `ConfigError` if a file cannot be written. `formatGap` formats the notice about dropped lines. */
 export function openLogDestinations(names: readonly string[], formatGap: GapFormatter): LogSink {
   const destinations = [...new Set(names.length === 0 ? ['stderr'] : names.map(resolveDestination))];
   const sinks = destinations.map((destination) => openDestination(destination, formatGap));
@@ -20,7 +20,7 @@ export function openLogDestinations(names: readonly string[], formatGap: GapForm
   };
 }
 
-/** Returns `stdout`, `stderr` or an absolute path. `systemd/journal` means stderr, which systemd collects into its journal. */
+/** Returns `stdout`, `stderr` or an absolute path. `systemd/journal` means stderr, which systemd collects. */
 function resolveDestination(name: string): string {
   if (name === 'stdout') return name;
   return ['default', 'stderr', 'systemd/journal'].includes(name) ? 'stderr' : resolve(name);
@@ -28,8 +28,8 @@ function resolveDestination(name: string): string {
 
 function openDestination(destination: string, formatGap: GapFormatter): LogOutput {
   if (destination === 'stderr' || destination === 'stdout') {
-    // Node makes a pipe non-blocking when its stream is first accessed, so a full pipe then returns EAGAIN. The listener keeps errors of
-    // other writers from ending the process.
+    // Node makes a pipe non-blocking when its stream is first accessed, so a full pipe then returns EAGAIN. The
+    // listener keeps errors of other writers from ending the process.
     process[destination].on('error', () => {});
     return new LogOutput(destination === 'stdout' ? 1 : 2, formatGap);
   }

@@ -1,6 +1,6 @@
 /**
- * The member's logger. Writes one JSON object per line in etcd's format (`level`, `ts`, `caller`, `msg` and fields), or a human-readable
- * console format. Call `flush` before the process exits.
+ * The member's logger. Writes one JSON object per line in etcd's format (`level`, `ts`, `caller`, `msg` and fields), or
+ * a human-readable console format. Call `flush` before the process exits.
  */
 import type { GapFormatter } from './output.ts';
 

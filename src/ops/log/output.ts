@@ -1,6 +1,7 @@
 /**
- * Writes log lines to a file descriptor asynchronously, one batch at a time, and never throws. Lines that cannot be written (full disk,
- * closed pipe, stalled reader) are dropped and counted. The next successful write reports how many (the gap).
+ * Writes log lines to a file descriptor asynchronously, one batch at a time, and never throws. Lines that cannot be
+ * written (full disk, closed pipe, stalled reader) are dropped and counted. The next successful write reports how many
+ * (the gap).
  */
 import { write, writeSync } from 'node:fs';
 import { errorCode } from '../../platform/error-code.ts';
@@ -53,7 +54,8 @@ export class LogOutput {
     const endMs = performance.now() + flushMsMax;
     if (this.#writingSinceMs !== undefined) {
       if (performance.now() - this.#writingSinceMs > hangingMs) return;
-      // An asynchronous write is in flight, and its callback cannot run while we block. Wait briefly, and assume that the write succeeded.
+      // An asynchronous write is in flight, and its callback cannot run while we block. Wait briefly, and assume that
+      // the write succeeded.
       sleepSync(10);
       // The write may have failed, in which case a partial line still needs its newline.
       const endedMidLine = this.#endsMidLine;

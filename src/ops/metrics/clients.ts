@@ -58,7 +58,7 @@ export class ClientMetrics {
     }
   }
 
-  /** `Admission` (`src/api/admission/admission.ts`) calls this every five seconds, with the load that it measured in that period. */
+  /** `Admission` calls this every five seconds, with the load that it measured in that period. */
   recordSample(heaviest: readonly ClientLoad[]): void {
     this.heaviest = heaviest;
     // A client with few requests has only waited for something else, such as an election.

@@ -1,6 +1,7 @@
 /**
- * The metric types and their registry. Some events occur 100,000 times per second, and prom-client hashes labels and allocates for each.
- * We therefore have our own counters and histograms, which only add numbers, and convert them to prom-client's format at each scrape.
+ * The metric types and their registry. Some events occur 100,000 times per second, and prom-client hashes labels and
+ * allocates for each. We therefore have our own counters and histograms, which only add numbers, and convert them to
+ * prom-client's format at each scrape.
  */
 import { Counter, Gauge, type Metric, Registry } from 'prom-client';
 
@@ -22,7 +23,7 @@ export function powersOfTwo(first: number, count: number): number[] {
   return Array.from({ length: count }, (_, power) => first * 2 ** power);
 }
 
-/** The callbacks of the `observe…` methods run at each scrape. As in Prometheus's Go client, a `Vec` is a metric with labels. */
+/** `observe…` callbacks run at each scrape. As in Prometheus's Go client, a `Vec` is a metric with labels. */
 export class MetricRegistry extends Registry {
   /** prom-client needs only `name` and `get` of a metric. */
   add<T extends { readonly name: string; get(): Promise<CollectedMetric> }>(metric: T): T {

@@ -1,6 +1,6 @@
 /**
- * etcd's counters for store operations, watch streams and health checks. Some are also exported under etcd's older `etcd_debugging_mvcc_…`
- * names.
+ * etcd's counters for store operations, watch streams and health checks. Some are also exported under etcd's older
+ * `etcd_debugging_mvcc_…` names.
  */
 import { PauseCounter, type Steps } from '../../base/steps.ts';
 import type { Command } from '../../store/commands/command.ts';
@@ -41,8 +41,8 @@ export class EtcdCounters {
   }
 
   /**
-   * Counts the operations of an applied command. A large transaction is counted asynchronously. A `sweep` command removes a batch of
-   * compacted key versions, and reports their number as `touched`.
+   * Counts the operations of an applied command. A large transaction is counted asynchronously. A `sweep` command
+   * reports the number of removed versions as `touched`.
    */
   applied(type: Command['type'], result: Result): void {
     if (type === 'sweep' && result.type === 'done') this.#compactedVersions.add(result.touched);

@@ -1,6 +1,7 @@
 /**
- * The member's metrics registry, and its counters and histograms for leases. It uses etcd's names where they exist, so that etcd's
- * dashboards and alerts work. `src/server/monitoring/node-metrics.ts` adds the gauges that read the member's state at each scrape.
+ * The member's metrics registry, and its counters and histograms for leases. It uses etcd's names where they exist, so
+ * that etcd's dashboards and alerts work. `src/server/monitoring/node-metrics.ts` adds the gauges that read the
+ * member's state at each scrape.
  */
 import type { Scheduler } from '../../platform/scheduler.ts';
 import type { SlowRequestLog } from '../log/slow-requests.ts';

@@ -1,19 +1,19 @@
 /**
- * Renders the Prometheus text format as prom-client does, but in several event loop iterations (steps), because the whole page would block
- * for about 15 ms.
+ * Renders the Prometheus text format as prom-client does, but in steps, because the whole page would block for about 15
+ * ms.
  */
 
 import type { Registry } from 'prom-client';
 import type { Scheduler } from '../../platform/scheduler.ts';
 import { CounterVec, HistogramVec, MetricRegistry } from './collectors.ts';
 
-/** Rendering may yield after a metric of at least this many characters. The gauges of Raft and the store are shorter, so they share a step. */
+/** Rendering may yield after a metric this long. The gauges of Raft and the store are shorter and share a step. */
 const longTextMin = 1_000;
 /** The RPC counters by method and status alone have over a thousand series. */
 export const seriesPerStepMax = 128;
 /**
- * Node.js's metrics are slow to collect at first, so rendering may yield after them too. The event loop lag gauges are excluded: they share
- * one measurement, which a concurrent scrape would reset.
+ * Node.js's metrics are slow to collect at first, so rendering may yield after them too. The event loop lag gauges are
+ * excluded: they share one measurement, which a concurrent scrape would reset.
  */
 const slowNames = /^nodejs_(?!eventloop_lag)/;
 /** `# HELP` and `# TYPE`. */
@@ -33,7 +33,7 @@ export async function renderMetrics(registry: Registry, scheduler: Scheduler): P
   return `${texts.join('\n\n')}\n`;
 }
 
-/** Snapshots a metric and splits its series into one registry per step. Only `CounterVec` and `HistogramVec` have many series. */
+/** Copies a metric's series into one registry per step. Only `CounterVec` and `HistogramVec` have many series. */
 async function splitMetric(registry: Registry, name: string): Promise<readonly Registry[]> {
   const metric: unknown = registry.getSingleMetric(name);
   if (!(metric instanceof CounterVec || metric instanceof HistogramVec)) return [registry];

@@ -53,7 +53,7 @@ export class RpcMetrics {
   readonly #clientReceived: CounterSeries;
   readonly #clientSent: CounterSeries;
   readonly #slowRequestLog: SlowRequestLog | undefined;
-  /** A cache. The server requests the meters gradually at startup, because creating all at once would block the event loop. */
+  /** Shared by all client ports. */
   readonly #meters = new Map<string, RpcMeter>();
 
   constructor(registry: MetricRegistry, etcd: EtcdCounters, slowRequestLog?: SlowRequestLog) {
@@ -124,7 +124,7 @@ export class RpcMetrics {
 
 type VersionCounter = (version: string | undefined) => void;
 
-/** Counts RPCs by the clientv3 version that the client reports. The text is untrusted, so only a few well-formed versions become labels. */
+/** Counts RPCs by reported clientv3 version. The text is untrusted, so only a few well-formed ones become labels. */
 function versionCounter(counters: CounterVec, type: 'unary' | 'stream'): VersionCounter {
   const known = new Map<string | undefined, CounterSeries>();
   const addVersion = (version: string | undefined): CounterSeries => {

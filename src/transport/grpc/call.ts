@@ -1,9 +1,6 @@
 /**
- * One RPC on one HTTP/2 stream. It parses request messages, invokes the method, enforces the deadline, and queues response messages and the
- * status.
- *
- * The send budget (`SendBudget` in `listener/send-budget.ts`) limits the memory that is buffered for clients, and `UploadBudget`
- * (`src/base/upload-budget.ts`) that of incomplete requests.
+ * One RPC on one HTTP/2 stream. It parses request messages, invokes the method, enforces the deadline, and queues
+ * response messages and the status.
  */
 
 import { Upload, type UploadAccount, type UploadListener } from '../../base/upload-budget.ts';
@@ -42,7 +39,7 @@ export interface CallOptions {
   readonly certificatesNameUsers?: boolean;
 }
 
-/** The connection-level operations that an RPC needs. `GrpcConnection` (`connection.ts`) implements them. */
+/** The connection-level operations that an RPC needs. `GrpcConnection` implements them. */
 export interface CallConnection {
   /** `host:port`. */
   readonly name: string;
@@ -52,18 +49,18 @@ export interface CallConnection {
   readonly lastReadMs: number;
   /** When the client was last active, for diagnosing lost leases. It stays valid after the connection closes. */
   readonly liveness: ConnectionLiveness;
-  /** Charges `bytes` to the send budget, plus an overhead for each of the `pieces` that hold them. Returns false if they do not fit. */
+  /**
+   * Charges `bytes` to the send budget, plus an overhead for each of the `pieces` that hold them. Returns false if they
+   * do not fit.
+   */
   tryReserve(bytes: number, pieces?: number): boolean;
   readonly uploads: UploadAccount;
   /**
-   * Records that an RPC is refused so that the client retries it elsewhere. Returns false instead shortly after such a refusal, because a
-   * client that returns so soon probably has no other endpoint.
+   * Records that an RPC is refused so that the client retries it elsewhere. Returns false instead shortly after such a
+   * refusal, because a client that returns so soon probably has no other endpoint.
    */
   tryRedirect(): boolean;
-  /**
-   * Adjusts the number of request bytes that wait for the member to admit them (`Admission` in `src/api/admission/admission.ts`). `bytes`
-   * may be negative.
-   */
+  /** Adjusts the number of request bytes that wait for admission. `bytes` may be negative. */
   addBacklog(bytes: number): void;
   encodeStatusMessage(message: string): string;
   /** The send budget is nearly exhausted, so a further response would probably be rejected. */
@@ -249,7 +246,8 @@ export class Call
 
   fail(error: RpcError): void {
     if (this.#finished) return;
-    // A status after a partial message would look like a server bug to the client. Clients do not retry after ENHANCE_YOUR_CALM.
+    // A status after a partial message would look like a server bug to the client. Clients do not retry after
+    // ENHANCE_YOUR_CALM.
     if (this.isMidMessage) {
       this.#stream.reset(error.code === 'ResourceExhausted' ? errorCodes.enhanceYourCalm : errorCodes.cancel);
     }
@@ -289,8 +287,8 @@ export class Call
     this.#halfClosed = true;
     if (this.#paused || this.#pausedInput !== undefined) return;
     if (this.#sink === undefined) this.#endInput();
-    // Node's HTTP/2, and so grpc-js, half-closes a stream just before it resets it. Waiting for the reset keeps a cancellation from looking
-    // like a normal end.
+    // Node's HTTP/2, and so grpc-js, half-closes a stream just before it resets it. Waiting for the reset keeps a
+    // cancellation from looking like a normal end.
     else afterNextPoll(() => this.#endInput());
   }
 
@@ -396,7 +394,10 @@ export class Call
 
 let deferredCallbacks: (() => void)[] = [];
 
-/** Defers a callback until after the event loop's next poll phase. Callbacks run in batches, so that their output shares one write. */
+/**
+ * Defers a callback until after the event loop's next poll phase. Callbacks run in batches, so that their output shares
+ * one write.
+ */
 function afterNextPoll(callback: () => void): void {
   if (deferredCallbacks.push(callback) > 1) return;
   setImmediate(() => {

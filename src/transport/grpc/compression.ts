@@ -1,6 +1,7 @@
 /**
- * Gzip compression of gRPC messages, as in grpc-go (gRPC's compression.md). The size limit also applies after decompression. Large unary
- * responses are compressed in the thread pool. Large stream messages are sent uncompressed, which gRPC allows.
+ * Gzip compression of gRPC messages, as in grpc-go (gRPC's compression.md). The size limit also applies after
+ * decompression. Large unary responses are compressed in the thread pool. Large stream messages are sent uncompressed,
+ * which gRPC allows.
  */
 
 import { promisify } from 'node:util';

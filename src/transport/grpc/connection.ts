@@ -1,8 +1,6 @@
 /**
- * Connects a client's socket to an HTTP/2 `Connection`. It reads input, runs RPCs, and sends output in as few writes as possible.
- * `GrpcServer` (`server.ts`) decides when to write.
- *
- * The send budget (`SendBudget` in `listener/send-budget.ts`) limits the memory that is buffered for clients.
+ * Connects a client's socket to an HTTP/2 `Connection`. It reads input, runs RPCs, and sends output in as few writes as
+ * possible. `GrpcServer` decides when to write.
  */
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
@@ -46,8 +44,8 @@ export interface GrpcHost {
 }
 
 /**
- * A redirect refuses a stream so that the client tries another member. A client that sends another RPC within this time probably has no
- * other endpoint, and is not redirected again.
+ * A redirect refuses a stream so that the client tries another member. A client that sends another RPC within this time
+ * probably has no other endpoint, and is not redirected again.
  */
 const retryMsMax = 400;
 
@@ -67,7 +65,7 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
   #sendScheduled = false;
   #isPrefaceDelayed = false;
   #isGoingAway = false;
-  /** The unused part of a write buffer that the socket references. It counts against the send budget until the socket has drained. */
+  /** The unused part of a write buffer that the socket references. It counts against the send budget until 'drain'. */
   #pinnedBytes = 0;
   /** When input was last read, and when the last PING was sent, by `performance.now()`. */
   lastReadMs: number;
@@ -117,8 +115,8 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
   }
 
   /**
-   * Sends nothing until `delay` resolves or a request arrives. A gRPC client does not use a connection before it has the server's preface,
-   * whereas other HTTP/2 clients send their request at once.
+   * Sends nothing until `delay` resolves or a request arrives. A gRPC client does not use a connection before it has
+   * the server's preface, whereas other HTTP/2 clients send their request at once.
    */
   delayPreface(delay: Promise<void>): void {
     this.#isPrefaceDelayed = true;
@@ -184,7 +182,8 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
 
   /** Aborts the RPCs of a closed socket, a limited number per event loop iteration. */
   onClose(): void {
-    // This creates the tracker if there is none. Otherwise a late response could create one that never learns of the close.
+    // This creates the tracker if there is none. Otherwise a late response could create one that never learns of the
+    // close.
     this.liveness.markClosed();
     if (this.http2.streams.abort(abortsPerIterationMax)) setImmediate(() => this.onClose());
   }
@@ -256,7 +255,7 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
     this.idleSinceMs = performance.now();
   }
 
-  /** Parses a chunk. Returns false if it has so many frames that the rest is deferred to the next event loop iteration. */
+  /** Parses a chunk. Returns false if it has so many frames that the rest waits for the next event loop iteration. */
   #read(chunk: Buffer): boolean {
     const { streams } = this.http2;
     const { unconsumedBytes } = streams;

@@ -1,6 +1,6 @@
 /**
- * Tracks the deadlines of all RPCs with a single timer, which runs only while there are any. A deadline never fires early, and at most one
- * tick late.
+ * Tracks the deadlines of all RPCs with a single timer, which runs only while there are any. A deadline never fires
+ * early, and at most one tick late.
  */
 import { TimingWheel } from '../../base/collections/timing-wheel.ts';
 

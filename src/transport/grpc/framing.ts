@@ -1,6 +1,6 @@
 /**
- * Parses gRPC's length-prefixed messages (gRPC's PROTOCOL-HTTP2.md), usually without a copy. Also parses and encodes the values of gRPC's
- * headers.
+ * Parses gRPC's length-prefixed messages (gRPC's PROTOCOL-HTTP2.md), usually without a copy. Also parses and encodes
+ * the values of gRPC's headers.
  */
 
 import { statusTextBytesMax } from '../../base/limits.ts';
@@ -46,8 +46,8 @@ export class MessageReader {
   }
 
   /**
-   * Parses `chunk[from, to)` until the sink wants no more, and returns the offset at which it stopped. Throws an `RpcError` that ends the
-   * stream.
+   * Parses `chunk[from, to)` until the sink wants no more, and returns the offset at which it stopped. Throws an
+   * `RpcError` that ends the stream.
    */
   push(chunk: Uint8Array, from: number, to: number): number {
     let offset = from;

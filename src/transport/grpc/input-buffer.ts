@@ -1,6 +1,6 @@
 /**
- * Buffers request bytes that cannot be processed yet. They are copied, because a client may send single bytes, and a view of each would use
- * a hundred times the memory.
+ * Buffers request bytes that cannot be processed yet. They are copied, because a client may send single bytes, and a
+ * view of each would use a hundred times the memory.
  */
 
 const emptyBuffer = Buffer.allocUnsafe(0);
@@ -30,7 +30,8 @@ export class InputBuffer {
   }
 
   /**
-   * Passes the unread bytes to `reader`, which may retain them and returns the offset at which it stopped. Returns whether all were read.
+   * Passes the unread bytes to `reader`, which may retain them and returns the offset at which it stopped. Returns
+   * whether all were read.
    */
   read(reader: (bytes: Uint8Array, from: number, to: number) => number): boolean {
     this.#from = reader(this.#bytes, this.#from, this.#to);

@@ -1,7 +1,7 @@
 /**
- * Sends a large response without blocking other RPCs. It is encoded in chunks, interleaved with other clients' reads and no faster than
- * its client receives it, so only a few chunks are in memory. Compression runs in the thread pool. A very large response is sent
- * uncompressed, which gRPC allows.
+ * Sends a large response without blocking other RPCs. It is encoded in chunks, interleaved with other clients' reads
+ * and no faster than its client receives it, so only a few chunks are in memory. Compression runs in the thread pool. A
+ * very large response is sent uncompressed, which gRPC allows.
  */
 
 import { responsePartBytes, responseStallMsMax } from '../../base/limits.ts';
@@ -16,7 +16,7 @@ const bufferedBytesMax = 2 * responsePartBytes;
 /** Larger responses are not compressed, because that needs the whole response in memory. */
 const compressedBytesMax = 4 * 1024 * 1024;
 
-/** The RPC that the response belongs to. `Call` (`call.ts`) implements it. */
+/** The RPC that the response belongs to. `Call` implements it. */
 export interface ResponseTarget extends Outgoing {
   /** The client's address. */
   readonly peer: string;
@@ -24,7 +24,7 @@ export interface ResponseTarget extends Outgoing {
   readonly hasEnded: boolean;
   /** A message is only partly written. */
   isMidMessage: boolean;
-  /** `tryReserve` charges `bytes` to the send budget (`listener/send-budget.ts`), and returns false if they do not fit. */
+  /** `tryReserve` charges `bytes` to the send budget, and returns false if they do not fit. */
   readonly connection: { readonly options: { readonly scheduler: Scheduler }; tryReserve(bytes: number): boolean };
   failWith(name: TransportFailure): void;
   /** Resolves when at most `bytes` are buffered. */

@@ -1,6 +1,6 @@
 /**
- * Tracks when a client's connection was last active, which helps to explain why a lease was lost. A tracker outlives its connection, so
- * it releases the connection on close.
+ * Tracks when a client's connection was last active, which helps to explain why a lease was lost. A tracker outlives
+ * its connection, so it releases the connection on close.
  */
 import type { Socket } from 'node:net';
 import type { ConnectionLiveness } from '../rpc/service.ts';

@@ -1,6 +1,7 @@
 /**
- * Serves a `ServiceTable` as gRPC on the connections that `ClientListener` (`listener/client-listener.ts`) accepts, using this project's
- * HTTP/2 implementation (docs/decisions/0022). It routes requests, batches writes, and handles keepalive, idle timeouts and shutdown.
+ * Serves a `ServiceTable` as gRPC on the connections that `ClientListener` accepts, using this project's HTTP/2
+ * implementation (docs/decisions/0022). It routes requests, batches writes, and handles keepalive, idle timeouts and
+ * shutdown.
  */
 
 import { grpcIdleMsMax, grpcPingAckMsMax, grpcPingMs, streamsMax } from '../../base/limits.ts';
@@ -34,7 +35,7 @@ export interface GrpcServerOptions extends CallOptions {
   readonly delayPreface?: () => Promise<void> | undefined;
 }
 
-/** How many times connections are checked within the shortest of the ping interval, the ping timeout and the idle timeout. */
+/** How often connections are checked within the shortest of the ping interval, ping timeout and idle timeout. */
 const checksPerPeriod = 10;
 const checkMsMin = 5;
 
@@ -50,7 +51,7 @@ export class GrpcServer implements ProtocolServer, GrpcHost {
   readonly #writer = new FrameWriter(writerBytes);
   /** Connections with pending output, written together at the end of this event loop iteration. */
   #pendingSends: GrpcConnection[] = [];
-  /** Output waits until all sockets have been read. Batching reads and then writes keeps the TLS code in the CPU caches. */
+  /** Output waits until all sockets are read. Batching reads and then writes keeps the TLS code in the CPU caches. */
   #isReading = false;
   readonly #timer: NodeJS.Timeout;
 
@@ -74,7 +75,8 @@ export class GrpcServer implements ProtocolServer, GrpcHost {
       this.#connections.delete(connection);
       connection.onClose();
     });
-    // TLS may deliver the last bytes and EOF in one read. Pending output must be sent before the listener closes the socket.
+    // TLS may deliver the last bytes and EOF in one read. Pending output must be sent before the listener closes the
+    // socket.
     accepted.socket.prependOnceListener('end', () => connection.send(this.#writer));
     const delay = this.options.delayPreface?.();
     if (delay !== undefined) connection.delayPreface(delay);
@@ -82,8 +84,8 @@ export class GrpcServer implements ProtocolServer, GrpcHost {
   }
 
   /**
-   * Sends GOAWAY on every connection and lets open RPCs finish. After the grace period the listener destroys the remaining connections,
-   * whose clients see Unavailable and retry elsewhere.
+   * Sends GOAWAY on every connection and lets open RPCs finish. After the grace period the listener destroys the
+   * remaining connections, whose clients see Unavailable and retry elsewhere.
    */
   drain(): void {
     for (const connection of this.#connections) connection.http2.shutdown();

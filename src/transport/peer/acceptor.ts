@@ -1,12 +1,11 @@
 /**
- * Accepts connections on the peer port. It performs the accepting side of the handshake, limits unauthenticated connections, and reads one
- * message connection per member. A new connection replaces the old one, whose remaining bytes are discarded. A message with the wrong
- * sender or recipient closes its connection.
+ * Accepts connections on the peer port. It performs the accepting side of the handshake, limits unauthenticated
+ * connections, and reads one message connection per member. A new connection replaces the old one, whose remaining
+ * bytes are discarded. A message with the wrong sender or recipient closes its connection.
  * Invariants: S6 (wrong data directories are rejected), S9 (unauthenticated peers cause no damage).
  *
- * Each side first sends a `Hello`, which names its boot: one start of a member, with a counter and a random token. On the wire, `ask` is a
- * bootstrap probe (a member without data asks whether it has run before), `look` a status request, `refusal` a rejection, and `marks` the
- * secrets with which members authenticate each other.
+ * Each side first sends a `Hello`. On the wire, `ask` is a bootstrap probe, `look` a status request, `refusal` a
+ * rejection, and `marks` the peer secrets.
  */
 
 import { once } from 'node:events';
@@ -38,27 +37,27 @@ import type { Frame, FrameType } from './wire/frame.ts';
 import { decodePeerMessage } from './wire/message-codec.ts';
 
 export interface MessageEvents {
-  /** Called synchronously on arrival, in order per sender, except that urgent messages may overtake (see `Outbox` in `outbox.ts`). */
+  /** Called synchronously on arrival, in order per sender, except that urgent messages may overtake (see `Outbox`). */
   onMessage(message: PeerMessage): void;
   /** The connection from this member broke, or it restarted. If it was the leader, it may be down. */
   onLinkLost(member: MemberId): void;
 }
 
 export interface AcceptorOptions {
-  /** The encoded member list for a joining member, once a quorum has confirmed that it is current; undefined if that fails. */
+  /** The encoded member list for a joining member, once a quorum has confirmed it as current; undefined on failure. */
   readonly membersForJoiner?: () => Promise<Uint8Array | undefined>;
   /** Encodes this member's status for another member that requests it; at most a few KiB. */
   readonly report?: () => Promise<Uint8Array>;
   /**
-   * True while this member has nothing that the cluster could have acknowledged: an empty directory, or a first boot whose commit index is
-   * still that of the initial configuration. Sent in response to bootstrap probes.
+   * True while this member has nothing that the cluster could have acknowledged: an empty directory, or a first boot
+   * whose commit index is still that of the initial configuration. Sent in response to bootstrap probes.
    */
   readonly fresh: () => boolean;
   readonly snapshots: SnapshotReceiver;
   readonly events: MessageEvents;
 }
 
-/** Provided by `Peers` (`peers.ts`), which has the member list and the outgoing connections. */
+/** Provided by `Peers`, which has the member list and the outgoing connections. */
 export interface AcceptorEvents {
   /** The hosts of a member's peer URLs, or undefined if it is not in the local member list. */
   getHosts(member: MemberId): readonly string[] | undefined;
@@ -67,8 +66,8 @@ export interface AcceptorEvents {
   /** The member reports corrupt files on its disk. */
   onDiskDamage(member: MemberId): void;
   /**
-   * A member's message connection is open. `url` is its advertised peer URL, possibly empty, and `membershipVersion` the version of its member
-   * list.
+   * A member's message connection is open. `url` is its advertised peer URL, possibly empty, and `membershipVersion`
+   * the version of its member list.
    */
   onLinkUp(member: MemberId, url: string, membershipVersion: number): void;
   /** A connection was rejected. `member` is undefined if the dialer did not identify itself. */
@@ -85,7 +84,7 @@ interface IncomingConnection extends Pick<Hello, 'boot' | 'token'> {
   readonly duplicates: Map<bigint, number>;
 }
 
-/** Two processes on one shared directory overlap for fewer ping intervals than this, because the older one notices and exits. */
+/** Two processes on one directory overlap for fewer ping intervals than this: the older one notices and exits. */
 const duplicatePings = 3;
 const duplicatesMax = 16;
 
@@ -201,7 +200,8 @@ export class Acceptor {
       checkDialer(hello, this.#context.local) ?? this.#checkCertificate(socket, hello) ?? this.#checkProbe(hello);
     if (rejection?.reason === 'busy') return this.#reject(channel, hello, this.#checkCopy(hello) ?? rejection);
     if (rejection !== undefined) return this.#reject(channel, hello, rejection);
-    // A dialer with secrets sends them only after our hello has authenticated us. Other dialers get our hello after all checks.
+    // A dialer with secrets sends them only after our hello has authenticated us. Other dialers get our hello after all
+    // checks.
     const sendsHelloFirst = hello.purpose === 'ask' || proveIdentity(hello, this.#context) !== undefined;
     if (sendsHelloFirst) this.#sendHello(channel, hello);
     if (hello.purpose === 'ask') return this.#serveProbe(channel, hello.member);
@@ -217,8 +217,8 @@ export class Acceptor {
   }
 
   /**
-   * Rejects a second process of a member for good, once the first has answered a ping that was sent well after the second appeared. The
-   * second would otherwise take the member's place at its next restart, with old data (S6).
+   * Rejects a second process of a member for good, once the first has answered a ping that was sent well after the
+   * second appeared. The second would otherwise take the member's place at its next restart, with old data (S6).
    */
   #checkCopy({ member, token }: Hello): Rejection | undefined {
     const original = this.#incoming.get(member);
@@ -259,7 +259,7 @@ export class Acceptor {
     channel.write('hello', (writer) => writeHello(writer, response));
   }
 
-  /** Clients may have certificates from the same CA, so the certificate must also name a host of the member's peer URLs. */
+  /** Clients may have certificates from the same CA, so this one must also name a host of the member's peer URLs. */
   #checkCertificate(socket: Socket, { member, url }: Hello): Rejection | undefined {
     if (!(socket instanceof TLSSocket)) return undefined;
     // The dialer may be in a member list that is newer than ours. Only its advertised URL is known then.
@@ -270,8 +270,8 @@ export class Acceptor {
   }
 
   /**
-   * A probe asks whether we have seen the dialer before. Until the local data is loaded we would always say no, and so could admit a member
-   * that has lost its data (S6).
+   * A probe asks whether we have seen the dialer before. Until the local data is loaded we would always say no, and so
+   * could admit a member that has lost its data (S6).
    */
   #checkProbe(hello: Hello): Rejection | undefined {
     const { boot, self } = this.#context.local;
@@ -279,7 +279,7 @@ export class Acceptor {
     return newRejection('notReady', `member ${hex(self)} has not read its data yet`);
   }
 
-  /** Persists the member's boot before any message is read, then validates again, because a newer boot may have connected meanwhile. */
+  /** Persists the member's boot before reading messages, then validates again: a newer boot may have connected. */
   async #recordBoot(hello: Hello): Promise<Rejection | undefined> {
     return (await recordBoot(this.#context, hello)) ?? checkDialer(hello, this.#context.local);
   }
@@ -379,7 +379,8 @@ function proveIdentity(hello: Hello, { local, secrets }: PeerContext, reason?: R
 }
 
 /**
- * Reads and verifies the dialer's secrets, and stores the new ones. It runs before the dialer's boot is recorded or a message is read (S9).
+ * Reads and verifies the dialer's secrets, and stores the new ones. It runs before the dialer's boot is recorded or a
+ * message is read (S9).
  */
 async function authenticateDialer(
   channel: Channel,

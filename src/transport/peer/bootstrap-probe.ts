@@ -1,9 +1,9 @@
 /**
- * Before a member starts with an empty data directory, it probes its peers to learn whether it has run before. A member that has lost its
- * hard state must never return under its old id, or it could vote twice in one term.
+ * Before a member starts with an empty data directory, it probes its peers to learn whether it has run before. A member
+ * that has lost its hard state must never return under its old id, or it could vote twice in one term.
  * Invariants: R13 (no participation after data loss), S6 (wrong data directories are rejected).
  *
- * A boot is one start of a member, counted from 1. Peers remember the highest that they have seen. On the wire a probe is called `ask`.
+ * Peers remember the highest boot that they have seen. On the wire a probe is called `ask`.
  */
 import type { MemberId } from '../../raft/entry.ts';
 import { sleep } from './abort.ts';
@@ -36,9 +36,9 @@ export type StartDecision =
   | { readonly type: 'wait'; readonly text: string; readonly misconfigured: boolean };
 
 /**
- * Decides from the latest probe results. A member that any peer has seen must not start. Otherwise it may start if every peer has
- * responded, or if it forms a quorum with fresh peers. Any two quorums overlap, and no member of this quorum holds acknowledged data, so
- * the cluster is taken to be new.
+ * Decides from the latest probe results. A member that any peer has seen must not start. Otherwise it may start if
+ * every peer has responded, or if it forms a quorum with fresh peers. Any two quorums overlap, and no member of this
+ * quorum holds acknowledged data, so the cluster is taken to be new.
  */
 export function decideStart(
   self: MemberId,
@@ -85,7 +85,7 @@ export function decideStart(
   return { type: 'wait', text, misconfigured: configErrors.size > 0 };
 }
 
-/** For a member without data, the likely cause is different flags. The rejection's own advice is for members with data, and is dropped. */
+/** For a member without data, the likely cause is different flags. The rejection's advice assumes data, so drop it. */
 function describeFlagMismatch(peer: MemberId, rejectionText: string): string {
   const [cause] = rejectionText.split(';');
   const other = `member ${hex(peer)} was started with another --initial-cluster or --initial-cluster-token (${cause})`;
@@ -103,7 +103,7 @@ async function probePeer(context: PeerContext, peer: PeerEndpoints, signal: Abor
   return { type: 'response', ...response };
 }
 
-/** Probes until there is a decision. Returns undefined if `signal` aborts first. `onWaiting` receives each new reason for waiting. */
+/** Probes until decided. Returns undefined if `signal` aborts first. `onWaiting` gets each new reason for waiting. */
 export async function probeUntilDecided(
   context: PeerContext,
   peers: readonly PeerEndpoints[],

@@ -1,6 +1,7 @@
 /**
- * A framed connection between two members, with keepalive and backpressure. Frames are either pulled with `read` (handshakes, probes,
- * snapshots) or pushed to a `consume` callback (messages). A connection that stays silent is closed, even if TCP would wait forever.
+ * A framed connection between two members, with keepalive and backpressure. Frames are either pulled with `read`
+ * (handshakes, probes, snapshots) or pushed to a `consume` callback (messages). A connection that stays silent is
+ * closed, even if TCP would wait forever.
  */
 import type { Socket } from 'node:net';
 import { assert } from '../../base/assert.ts';
@@ -27,7 +28,10 @@ export class Channel {
   onDrain: (() => void) | undefined;
   /** Called with the round-trip time of each keepalive ping. */
   onRoundTrip: ((ms: number) => void) | undefined;
-  /** Resolves when reading and writing end, for any reason. A rejected connection stays open a little longer, to deliver its last frame. */
+  /**
+   * Resolves when reading and writing end, for any reason. A rejected connection stays open a little longer, to deliver
+   * its last frame.
+   */
   readonly stopped: Promise<void>;
   /** Resolves later, when the socket is closed. */
   readonly closed: Promise<void>;
@@ -36,7 +40,7 @@ export class Channel {
   /** The writer's buffer is small, so that unauthenticated connections use little memory. */
   readonly #writer = new FrameWriter(1024);
   readonly #parser = new FrameParser(peerFirstFrameBytesMax);
-  /** Joins the fragments (`part` frames) of a large frame. Undefined during the handshake, when the peer may not send any. */
+  /** Joins the fragments (`part` frames) of a large frame. Undefined during the handshake, when none are allowed. */
   #reassembler: Reassembler | undefined;
   readonly #window = new SendWindow();
   #closeReason: string | undefined;

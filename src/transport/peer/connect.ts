@@ -1,4 +1,4 @@
-/** Opens a connection to a member at any of its URLs. The next URL is tried when the previous one fails, or in parallel if it is slow. */
+/** Connects to a member at any of its URLs. The next is tried when one fails, or in parallel if it is slow. */
 import type { LookupAddress } from 'node:dns';
 import { connect, type LookupFunction, type Socket } from 'node:net';
 import type { TlsAcceptor } from '../tls/acceptor.ts';

@@ -1,10 +1,10 @@
 /**
- * Dials a member and performs the dialing side of the handshake; `Acceptor` (`acceptor.ts`) is the other side. If the handshake fails at
- * one URL, the next is tried. The result is an open channel, a rejection or a failure. Network errors are never thrown.
+ * Dials a member and performs the dialing side of the handshake; `Acceptor` is the other side. If the handshake fails
+ * at one URL, the next is tried. The result is an open channel, a rejection or a failure. Network errors are never
+ * thrown.
  * Invariants: S6 (wrong data directories are rejected).
  *
- * On the wire, `ask` is a bootstrap probe (a member without data asks whether it has run before), `refusal` a rejection, and `marks` the
- * secrets with which members authenticate each other.
+ * On the wire, `ask` is a bootstrap probe, `refusal` a rejection, and `marks` the peer secrets.
  */
 import { randomBytes } from 'node:crypto';
 import type { MemberId } from '../../raft/entry.ts';
@@ -23,16 +23,13 @@ import {
 } from './handshake/secrets.ts';
 import { type BootVerdict, checkAcceptor, checkFormat, type HandshakeContext, hex } from './handshake/validate.ts';
 
-/**
- * The durable record of other members' boots (S6). A boot is one start of a member, identified by a counter and a random token.
- * `storage/datadir/known-boots.ts` stores it.
- */
+/** The durable record of other members' boots (S6). `storage/datadir/known-boots.ts` stores it. */
 export interface KnownBoots {
   /** The highest boot seen; 0 if none. */
   highestBoot(member: MemberId): number;
   /** Compares a boot with the highest seen, by number and boot token. */
   check(member: MemberId, boot: number, token: bigint): BootVerdict;
-  /** Called for every connection of a member. Resolves when this boot and all earlier ones are on disk. Calls may overlap. */
+  /** Called for each member connection. Resolves when this boot and all earlier ones are on disk. Calls may overlap. */
   record(member: MemberId, boot: number, token: bigint): Promise<void>;
 }
 
@@ -40,14 +37,14 @@ export interface KnownBoots {
 export interface PeerContext extends DialOptions {
   readonly local: HandshakeContext;
   readonly knownBoots: KnownBoots;
-  /** Undefined before `Peers.start` (`peers.ts`), and if this member has no secret. */
+  /** Undefined before `Peers.start`, and if this member has no secret. */
   secrets(): PeerSecrets | undefined;
 }
 
 /**
- * A rejection at one of a member's URLs. `by` is the rejecting side. `isAuthenticated` means that it provably came from the dialed member
- * during the handshake, and only such a rejection can stop this member. A rejection after the handshake is never authenticated; if its
- * cause persists, the next handshake reports it again.
+ * A rejection at one of a member's URLs. `by` is the rejecting side. `isAuthenticated` means that it provably came from
+ * the dialed member during the handshake, and only such a rejection can stop this member. A rejection after the
+ * handshake is never authenticated; if its cause persists, the next handshake reports it again.
  */
 export interface DialRejection {
   readonly url: string;
@@ -94,7 +91,10 @@ export async function dial(
   return last;
 }
 
-/** Retries with protocol 1 for release 0.1. Such a member can read our messages only while our data directory is still in data format 1. */
+/**
+ * Retries with protocol 1 for release 0.1. Such a member can read our messages only while our data directory is still
+ * in data format 1.
+ */
 async function handshakeRelease01(
   context: PeerContext,
   peer: PeerEndpoints,

@@ -1,6 +1,7 @@
 /**
- * Tracks the URLs of one member, from the member list and from its handshake, and caches their DNS results. One lookup runs at a time and
- * is shared by all callers, however long it takes. The previous result is used while a lookup is slow or fails.
+ * Tracks the URLs of one member, from the member list and from its handshake, and caches their DNS results. One lookup
+ * runs at a time and is shared by all callers, however long it takes. The previous result is used while a lookup is
+ * slow or fails.
  */
 import type { LookupAddress } from 'node:dns';
 import { lookup } from 'node:dns/promises';
@@ -39,7 +40,10 @@ export class PeerEndpoints {
     if (previous !== undefined) this.#advertised = previous.#advertised;
   }
 
-  /** Updates the URLs without affecting an open connection. Returns false if the first URL differs, which requires a new instance. */
+  /**
+   * Updates the URLs without affecting an open connection. Returns false if the first URL differs, which requires a new
+   * instance.
+   */
   tryUpdate(address: PeerAddress): boolean {
     if (address.url !== this.#address.url) return false;
     this.#address = address;

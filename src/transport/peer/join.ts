@@ -1,6 +1,7 @@
 /**
- * Fetches the cluster id and member list for a newly added member that has no data directory yet. It knows neither the cluster's id nor its
- * own, so there is no handshake. The peer responds only after a quorum has confirmed that its member list is current.
+ * Fetches the cluster id and member list for a newly added member that has no data directory yet. It knows neither the
+ * cluster's id nor its own, so there is no handshake. The peer responds only after a quorum has confirmed that its
+ * member list is current.
  */
 
 import { onAbort } from './abort.ts';

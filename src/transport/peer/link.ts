@@ -1,12 +1,10 @@
 /**
- * The outgoing message connection to one member, which reconnects whenever it breaks. The peer's own link carries the other direction.
- * Messages are delivered at most once, and in order except that urgent ones may overtake (see `Outbox`). Any message may be lost, which
- * Raft tolerates.
+ * The outgoing message connection to one member, which reconnects whenever it breaks. The peer's own link carries the
+ * other direction. Messages are delivered at most once, and in order except that urgent ones may overtake (see
+ * `Outbox`). Any message may be lost, which Raft tolerates.
  *
- * While disconnected, up to `peerConnectingBytesMax` of messages wait for the next attempt. They are dropped if it fails, because stale
- * messages are of no use to a returning peer.
- *
- * A data format is a version of the stored data and of the messages (`base/data-format.ts`).
+ * While disconnected, up to `peerConnectingBytesMax` of messages wait for the next attempt. They are dropped if it
+ * fails, because stale messages are of no use to a returning peer.
  */
 import { peerConnectingBytesMax, peerQueueBytesMax, peerSocketBytesMax } from '../../base/limits.ts';
 import type { PeerMessage } from '../../node/peer-message.ts';
@@ -46,7 +44,7 @@ export interface LinkEvents {
 
 export class Link {
   readonly peer: PeerEndpoints;
-  /** Whether the member supports `health` messages, according to its last handshake; true before the first connection. */
+  /** Whether the member supports `health` messages, as of its last handshake; true before the first connection. */
   reportsHealth = true;
   /** Our `steadyClockMs` minus the member's, according to its last handshake. */
   clockOffsetMs = 0;
@@ -98,7 +96,7 @@ export class Link {
   }
 
   /**
-   * Queues a message. A microtask sends it together with the others from the same iteration of the Raft loop. Messages that the member does
+   * Queues a message. A microtask sends it together with the others from the same turn. Messages that the member does
    * not support are skipped and not counted.
    */
   send(message: PeerMessage): void {
@@ -210,7 +208,8 @@ export class Link {
     await channel.closed;
     this.#channel = undefined;
     this.#remoteHello = undefined;
-    // A short connection does not reset the backoff: a peer that closes each one at once must not be dialed in a tight loop.
+    // A short connection does not reset the backoff: a peer that closes each one at once must not be dialed in a tight
+    // loop.
     if (performance.now() - this.#connectedAtMs >= this.#context.timings.backoffMsMax) this.#failures = 0;
     this.#earlierBytes += channel.sentBytes;
   }

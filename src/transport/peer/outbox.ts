@@ -1,7 +1,8 @@
 /**
- * The bounded send queue for one member. It has two FIFO lanes, and a message's type selects one (`wire/message-types.ts`). Urgent
- * messages overtake bulk messages, so that heartbeats, renewals and health reports do not wait for replication. A bulk message is sent in
- * fragments (`Fragmenter`) if it is large for the link. A full queue rejects new messages, so the queued ones have no gaps.
+ * The bounded send queue for one member. It has two FIFO lanes, and a message's type selects one
+ * (`wire/message-types.ts`). Urgent messages overtake bulk messages, so that heartbeats, renewals and health reports do
+ * not wait for replication. A bulk message is sent in fragments (`Fragmenter`) if it is large for the link. A full
+ * queue rejects new messages, so the queued ones have no gaps.
  * Invariants: V13 (leases survive one faulty member).
  */
 import { assert } from '../../base/assert.ts';
@@ -99,7 +100,7 @@ class Lane {
   }
 }
 
-/** Returns one buffer spanning both if they are adjacent in memory, so that consecutive small messages become one write without a copy. */
+/** Joins buffers that are adjacent in memory, so consecutive small messages become one write without a copy. */
 function coalesce(last: Batch, frame: FrameBytes): Buffer | undefined {
   const [before] = last.pieces;
   const [after] = frame.pieces;
@@ -124,8 +125,8 @@ export class Outbox {
   }
 
   /**
-   * Encodes and queues the message. Returns false if its lane would exceed `bytesMax`, or the message is too large for the member.
-   * `reassembledBytesMax` is the largest message that the member accepts in fragments.
+   * Encodes and queues the message. Returns false if its lane would exceed `bytesMax`, or the message is too large for
+   * the member. `reassembledBytesMax` is the largest message that the member accepts in fragments.
    */
   push(message: PeerMessage, bytesMax: number, reassembledBytesMax: number): boolean {
     const lane = messageTypes[message.type].isUrgent ? this.#urgent : this.#bulk;
@@ -133,7 +134,7 @@ export class Outbox {
     return lane.push(message, reassembledBytesMax);
   }
 
-  /** Dequeues `bytesMax`, urgent messages first, including at most `bulkBytesMax` of bulk messages. Both are rounded up to frames. */
+  /** Dequeues `bytesMax`, urgent messages first, with at most `bulkBytesMax` of bulk ones. Both round up to frames. */
   take(bytesMax: number, bulkBytesMax = bytesMax): readonly FrameBytes[] {
     const frames: FrameBytes[] = [];
     for (let bytes = 0, bulkBytes = 0; bytes < bytesMax; ) {

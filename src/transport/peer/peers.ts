@@ -1,10 +1,10 @@
 /**
- * The peer transport, the counterpart of etcd's rafthttp. It manages the list of peers, an outgoing `Link` to each, the `Acceptor` for
- * incoming connections, and snapshot streams. Call `listen`, then `probe` if the data directory is empty, then `start`, and finally
- * `close`. Invariants: S6 (wrong data directories are rejected).
+ * The peer transport, the counterpart of etcd's rafthttp. It manages the list of peers, an outgoing `Link` to each, the
+ * `Acceptor` for incoming connections, and snapshot streams. Call `listen`, then `probe` if the data directory is
+ * empty, then `start`, and finally `close`.
+ * Invariants: S6 (wrong data directories are rejected).
  *
- * A boot is one start of a member, identified by a counter and a random boot token. Members remember each other's boots to detect a stale
- * or emptied data directory.
+ * Members remember each other's boots to detect a stale or emptied data directory.
  */
 
 import { assert } from '../../base/assert.ts';
@@ -52,7 +52,7 @@ export interface PeersOptions extends AcceptorOptions {
   readonly secrets?: () => PeerSecrets | undefined;
   /** This member's current peer URL. Others try it if they cannot reach the URL in their lists. */
   readonly url?: string;
-  /** Highest data format (`base/data-format.ts`) in this member's directory; 1 by default. Members that cannot read it are rejected. */
+  /** Highest data format in this member's directory; 1 by default. Members that cannot read it are rejected. */
   readonly dataFormat?: () => number;
   readonly events: PeerEvents;
   readonly timings?: PeerTimings;
@@ -91,8 +91,8 @@ export class Peers implements PeersPort {
   /** As given to `setPeers`. */
   #listed: readonly PeerAddress[] = [];
   /**
-   * Members that have connected with a newer member list, and are missing from ours. They are dialed at their advertised URL, or this
-   * member could never catch up from them.
+   * Members that have connected with a newer member list, and are missing from ours. They are dialed at their
+   * advertised URL, or this member could never catch up from them.
    */
   readonly #unlisted = new Map<MemberId, PeerAddress & { readonly membershipVersion: number }>();
 
@@ -141,7 +141,7 @@ export class Peers implements PeersPort {
     this.setPeers(options.peers);
   }
 
-  /** Listens on one more address and resolves with its port (0 selects a free one). Before `start`, no messages are accepted. */
+  /** Listens on one more address and resolves with its port (0 selects any). Before `start`, it takes no messages. */
   async listen(host: string, port: number, schemes?: Schemes): Promise<number> {
     const address = (await this.#acceptor.listen({ host, port }, schemes)).address();
     return typeof address === 'object' && address !== null ? address.port : port;
@@ -153,8 +153,8 @@ export class Peers implements PeersPort {
   }
 
   /**
-   * Decides whether a member with an empty data directory may start. Never resolves to `wait`; resolves to undefined if `close` comes
-   * first.
+   * Decides whether a member with an empty data directory may start. Never resolves to `wait`; resolves to undefined if
+   * `close` comes first.
    */
   probe(onWaiting: (text: string, misconfigured: boolean) => void): Promise<StartDecision | undefined> {
     assert(this.#context.local.boot === 0, 'S6: a member must probe before its first start');
@@ -190,8 +190,8 @@ export class Peers implements PeersPort {
   }
 
   /**
-   * Both directions must use a secret. Anyone can present one in the name of a member that has none, such as one of release 0.1, but the
-   * process at that member's address then sends no proof.
+   * Both directions must use a secret. Anyone can present one in the name of a member that has none, such as one of
+   * release 0.1, but the process at that member's address then sends no proof.
    */
   isAuthenticated(member: MemberId): boolean {
     return this.#acceptor.hasPresentedSecret(member) && this.#links.get(member)?.remoteHello?.proof !== undefined;

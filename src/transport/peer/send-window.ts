@@ -1,20 +1,22 @@
 /**
- * Flow control for bulk messages (`outbox.ts`). An urgent message cannot overtake what has been written to the socket, and on a slow link
- * the kernel and the network buffer seconds of data. Pings therefore follow the bulk data, and their pongs acknowledge it. The window,
- * which limits the unacknowledged bytes, is what the link delivers in one round trip plus `queueDelayMs`.
+ * Flow control for bulk messages (`outbox.ts`). An urgent message cannot overtake what has been written to the socket,
+ * and on a slow link the kernel and the network buffer seconds of data. Pings therefore follow the bulk data, and their
+ * pongs acknowledge it. The window, which limits the unacknowledged bytes, is what the link delivers in one round trip
+ * plus `queueDelayMs`.
  */
 import { peerPartBytesMin } from '../../base/limits.ts';
 
 /**
- * How long an urgent message waits behind bulk data on a saturated link. If half a round trip is longer, that applies, so that the window
- * can grow. With the default election timeout, it lies between the two thresholds of `node/health/slow-leader.ts`: a leader can
- * tell that its link is saturated, and that alone does not make it step down.
+ * How long an urgent message waits behind bulk data on a saturated link. If half a round trip is longer, that applies,
+ * so that the window can grow. With the default election timeout, it lies between the two thresholds of
+ * `node/health/slow-leader.ts`: a leader can tell that its link is saturated, and that alone does not make it step
+ * down.
  */
 const queueDelayMs = 150;
 const windowBytesMin = 2 * peerPartBytesMin;
-/** A ping follows this many bytes, or half the window if that is less. A ping after every small append would cost too much CPU. */
+/** A ping follows this many bytes, or half the window if that is less. One per small append would cost too much CPU. */
 const bytesPerPingMax = 32 * 1024;
-/** A long base round trip is measured again after this many times its length, because a full window hides that it has become shorter. */
+/** A long base round trip is remeasured after this many times its length: a full window hides that it shrank. */
 const roundTripsPerMeasurement = 20;
 
 interface Ping {
@@ -62,7 +64,7 @@ export class SendWindow {
     this.#pings.push({ sentMs: nowMs, sentBytes, inFlightBytes: sentBytes - this.#acknowledgedBytes });
   }
 
-  /** Acknowledges all pings up to the one sent at `sentMs`, because the peer may skip pongs. Returns whether there were any. */
+  /** Acknowledges all pings up to the one at `sentMs`, because the peer may skip pongs. True if there were any. */
   acknowledge(sentMs: number, nowMs: number): boolean {
     let ping: Ping | undefined;
     while (this.#pings[0] !== undefined && this.#pings[0].sentMs <= sentMs) ping = this.#pings.shift();

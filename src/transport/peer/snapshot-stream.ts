@@ -1,9 +1,10 @@
 /**
- * Sends and receives snapshots on a dedicated connection: a header, chunks, an end frame, and the receiver's confirmation that the snapshot
- * is verified and installed. Backpressure keeps a snapshot from filling memory or delaying heartbeats. An interrupted stream is discarded,
- * so a snapshot is installed completely or not at all. Invariants: R11 (atomic snapshot installation).
+ * Sends and receives snapshots on a dedicated connection: a header, chunks, an end frame, and the receiver's
+ * confirmation that the snapshot is verified and installed. Backpressure keeps a snapshot from filling memory or
+ * delaying heartbeats. An interrupted stream is discarded, so a snapshot is installed completely or not at all.
+ * Invariants: R11 (atomic snapshot installation).
  *
- * A snapshot consists of the backend's records. A pack (`RecordPack`) holds many key versions in one buffer. Error texts on the wire call a
+ * A snapshot consists of the backend's records. Error texts on the wire call a
  * snapshot an "image". Both ends handle one frame per event loop iteration, so a heartbeat waits for one frame at most.
  */
 
@@ -36,9 +37,9 @@ import {
   writeSnapshotRecords,
 } from './wire/snapshot-codec.ts';
 
-/** Stores incoming snapshots, one at a time (see `createSnapshotReceiver`). Each successful `begin` is followed by one `end` or `abort`. */
+/** Stores incoming snapshots, one at a time. Each successful `begin` is followed by one `end` or `abort`. */
 export interface SnapshotReceiver {
-  /** `dataFormat` is the version of the sender's stored data. An exception rejects the stream, and its message goes to the sender. */
+  /** `dataFormat` is the sender's. An exception rejects the stream, and its message goes to the sender. */
   begin(header: SnapshotHeader, dataFormat: number): void | Promise<void>;
   /** Chunks arrive in key order, each after the previous call has finished. */
   chunk(records: readonly RecordOrPack[]): void | Promise<void>;
@@ -182,7 +183,7 @@ export class SnapshotAcceptor {
     this.#receiver = receiver;
   }
 
-  /** Receives a stream from `member`, after the handshake. Resolves with the rejection, if any. The caller sends the response. */
+  /** Receives a stream from `member`, after the handshake. Resolves with the rejection, if any. The caller responds. */
   async run(channel: Channel, member: MemberId, dataFormat: number): Promise<Rejection | undefined> {
     const frame = await channel.read();
     if (frame === undefined) return newRejection('badMessage', channel.closeReason ?? 'closed');
@@ -229,7 +230,8 @@ export class SnapshotAcceptor {
     }
     try {
       await this.#receiver.end();
-      // Installing may be slow. Until the snapshot is confirmed, the sender retains the subsequent log and sends no other snapshot.
+      // Installing may be slow. Until the snapshot is confirmed, the sender retains the subsequent log and sends no
+      // other snapshot.
       await Promise.race([this.#receiver.settled(), channel.stopped]);
       return undefined;
     } catch (error) {

@@ -1,6 +1,7 @@
 /**
- * Fetches another member's status for the `Look` RPC, leasehold's overview of the cluster. It uses a separate connection, because the
- * connection for Raft messages may have megabytes queued. The status arrives in a `report` frame, and is opaque at this layer.
+ * Fetches another member's status for the `Look` RPC, leasehold's overview of the cluster. It uses a separate
+ * connection, because the connection for Raft messages may have megabytes queued. The status arrives in a `report`
+ * frame, and is opaque at this layer.
  */
 import { once, setMaxListeners } from 'node:events';
 import { onAbort } from './abort.ts';

@@ -6,7 +6,7 @@ export const defaultTimings = {
   connectMs: 5_000,
   /** Timeout for the handshake, on both sides, from the TCP connection on. */
   handshakeMs: peerHandshakeMsMax,
-  /** How long to wait for a connection before also trying the member's next URL, and for DNS before using the cached address. */
+  /** The wait for a connection before also trying the next URL, and for DNS before using the cached address. */
   fallbackDelayMs: 250,
   /** Interval of pings, in each direction. */
   pingMs: 1_000,

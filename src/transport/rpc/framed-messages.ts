@@ -1,7 +1,7 @@
 /**
- * Batches the small messages of one stream into a single buffer, each with its gRPC prefix (a flag and a length). This saves the transport
- * a call, a view and a copy per message. A message may end with bytes that other streams also send; these are passed as separate pieces
- * instead of being copied.
+ * Batches the small messages of one stream into a single buffer, each with its gRPC prefix (a flag and a length). This
+ * saves the transport a call, a view and a copy per message. A message may end with bytes that other streams also send;
+ * these are passed as separate pieces instead of being copied.
  */
 import type { ChunkedMessage } from './service.ts';
 import { grpcPrefixBytes, type Outgoing, type Sink } from './service.ts';

@@ -1,6 +1,6 @@
 /**
- * The interface between the services and a transport (gRPC or the JSON gateway). Services see method names and encoded messages; framing,
- * flow control and sockets belong to the transport.
+ * The interface between the services and a transport (gRPC or the JSON gateway). Services see method names and encoded
+ * messages; framing, flow control and sockets belong to the transport.
  */
 import type { RpcError } from './status.ts';
 import { toPromise, type Waiter } from './waiter.ts';
@@ -34,16 +34,19 @@ export interface RpcContext {
   /** Request metadata by lowercase name. For a repeated name, `get` returns the first value. */
   readonly metadata: { get(name: string): string | undefined };
   /**
-   * Aborts when the RPC ends for any reason: response, error, cancellation, deadline or lost connection. If the RPC failed, the abort
-   * reason is its `RpcError`.
+   * Aborts when the RPC ends for any reason: response, error, cancellation, deadline or lost connection. If the RPC
+   * failed, the abort reason is its `RpcError`.
    */
   readonly signal: AbortSignal;
-  /** Optional alternatives to `signal`, which costs as much to create as a short RPC. Use them through `hasCallEnded` and `onCallEnd`. */
+  /** Creating `signal` costs as much as a short RPC. `hasCallEnded` and `onCallEnd` use these instead, if present. */
   readonly hasEnded?: boolean;
   onEnd?(listener: (reason: unknown) => void): void;
   /** The client's timeout, less any time spent in the admission queue for writes; undefined without a deadline. */
   timeoutMs: number | undefined;
-  /** Reports that the request waits for admission or, with negative `bytes`, no longer does. The transport then slows the client down. */
+  /**
+   * Reports that the request waits for admission or, with negative `bytes`, no longer does. The transport then slows
+   * the client down.
+   */
   addBacklog?(bytes: number): void;
   /** The common name of the client certificate, if it may be used for authentication. */
   readonly certificateName?: string | undefined;
@@ -72,13 +75,19 @@ export type Unary = (request: Uint8Array, ctx: RpcContext, reply: Reply) => void
 
 /** The sending half of a stream. Does nothing after `end`, `fail` or the caller's cancel. */
 export interface Outgoing {
-  /** Sends one message. Returns false if the buffer is now full, in which case the caller should wait for `whenWritable`. */
+  /** Sends one message. Returns false if the buffer is now full, and the caller should wait for `whenWritable`. */
   write(message: Uint8Array): boolean;
   /** Like `write`, for `count` messages that already have their gRPC prefixes. The pieces may be split anywhere. */
   writeFramed?(pieces: readonly Uint8Array[], count: number): boolean;
-  /** Sends a copy of one short prefixed message, the first `byteCount` bytes of `framed`, if that needs no wait. Returns whether it did. */
+  /**
+   * Sends a copy of one short prefixed message, the first `byteCount` bytes of `framed`, if that needs no wait. Returns
+   * whether it did.
+   */
   trySend?(framed: DataView, byteCount: number): boolean;
-  /** Sends a large message in chunks as the client reads them, and resolves when all are encoded. Nothing else may be sent meanwhile. */
+  /**
+   * Sends a large message in chunks as the client reads them, and resolves when all are encoded. Nothing else may be
+   * sent meanwhile.
+   */
   writeLarge?(message: ChunkedMessage): Promise<void>;
   /** Resolves when the buffer has drained or the stream has ended. */
   whenWritable(): Promise<void>;
@@ -90,7 +99,10 @@ export interface Outgoing {
 /** Receives the requests of a stream. */
 export interface Sink {
   message(bytes: Uint8Array): void;
-  /** Like `message`, for `bytes[from, to)`. Transports prefer it, because creating a subarray costs more than handling a tiny message. */
+  /**
+   * Like `message`, for `bytes[from, to)`. Transports prefer it, because creating a subarray costs more than handling a
+   * tiny message.
+   */
   messageIn?(bytes: Uint8Array, from: number, to: number): void;
   end(): void;
 }
@@ -98,8 +110,8 @@ export interface Sink {
 /** The receiving half of a stream. */
 export interface Incoming {
   /**
-   * Must be called once, synchronously, when the stream opens. `end` reports the client's half-close; a cancellation only aborts the
-   * signal. An error thrown by the sink fails the RPC.
+   * Must be called once, synchronously, when the stream opens. `end` reports the client's half-close; a cancellation
+   * only aborts the signal. An error thrown by the sink fails the RPC.
    */
   listen(sink: Sink): void;
   /** Stops reading, to apply backpressure. A message that was already read from the socket may still be delivered. */
@@ -132,7 +144,7 @@ export function hasCallEnded(ctx: RpcContext): boolean {
   return ctx.hasEnded ?? ctx.signal.aborted;
 }
 
-/** Calls `listener` with the abort reason when the RPC ends. Avoids creating an AbortSignal if the transport allows it. */
+/** Calls `listener` with the abort reason when the RPC ends. Avoids creating an AbortSignal if the transport can. */
 export function onCallEnd(ctx: RpcContext, listener: (reason: unknown) => void): void {
   if (ctx.onEnd !== undefined) ctx.onEnd(listener);
   else ctx.signal.addEventListener('abort', () => listener(ctx.signal.reason));

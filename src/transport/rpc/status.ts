@@ -22,7 +22,7 @@ export const codes = {
 } as const;
 export type CodeName = keyof typeof codes;
 
-/** A gRPC status that is sent to the client unchanged. It has no stack trace, because it is a response rather than a bug. */
+/** A gRPC status that is sent to the client unchanged. It has no stack trace, because it is a response, not a bug. */
 export class RpcError extends Error {
   override readonly name = 'RpcError';
   readonly code: CodeName;
@@ -36,10 +36,10 @@ export class RpcError extends Error {
   }
 }
 
-/** Rejects a call that has not been processed and that another member may serve. gRPC asks the client to retry it there at once. */
+/** Rejects an unprocessed call that another member may serve. gRPC asks the client to retry it there at once. */
 export class TryAnotherMember extends RpcError {}
 
-/** The shared abort reason of ended RPCs. Without a reason, each signal would create an exception, which costs more than most RPCs. */
+/** The shared abort reason of ended RPCs. Otherwise each signal creates an exception, costing more than most RPCs. */
 export const callEnded = new Error('the call has ended');
 
 export type TransportFailure = 'deadlineExceeded' | 'tooManyRequests' | 'responseStalled';

@@ -1,6 +1,6 @@
 /**
- * Derives the client connection limit from the open file limit. Descriptors are reserved for storage and peers, because a member exits if
- * it cannot open its next WAL or backend file.
+ * Derives the client connection limit from the open file limit. Descriptors are reserved for storage and peers, because
+ * a member exits if it cannot open its next WAL or backend file.
  */
 import { connectionsMax } from '../../base/limits.ts';
 import { processLimit } from '../../platform/proc.ts';

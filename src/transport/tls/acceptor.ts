@@ -1,6 +1,6 @@
 /**
- * Performs the TLS handshakes of the client ports or the peer ports, including outgoing peer connections, and reloads their certificate
- * files.
+ * Performs the TLS handshakes of the client ports or the peer ports, including outgoing peer connections, and reloads
+ * their certificate files.
  */
 
 import { isIP, type Socket } from 'node:net';
@@ -52,7 +52,7 @@ export class TlsAcceptor {
   readonly #timer: NodeJS.Timeout;
   #reloading: Promise<void> = Promise.resolve();
 
-  /** Reads the files. Rejects with a `TlsConfigError`; if `strict`, also for a peer certificate that no member can accept. */
+  /** Rejects with a `TlsConfigError`; if `strict`, also for a peer certificate that no member accepts. */
   static async open(settings: TlsSettings, log: TlsLog, scheduler: Scheduler, strict = false): Promise<TlsAcceptor> {
     const material = await loadFirst(materialLoader(settings, strict));
     return new TlsAcceptor(settings, log, scheduler, material, await loadFirst(revocationLoader(settings)));
@@ -107,14 +107,15 @@ export class TlsAcceptor {
   }
 
   /**
-   * Starts TLS on a connection to the member at `host`. Calls back with the socket or an error text, and again with any later error. After
-   * an error the caller destroys `socket`.
+   * Starts TLS on a connection to the member at `host`. Calls back with the socket or an error text, and again with any
+   * later error. After an error the caller destroys `socket`.
    */
   dial(socket: Socket, host: string, callback: (secure: TLSSocket | string) => void): void {
     const name = isIP(host) === 0 && host !== '' ? { servername: host } : {};
     const rejectUnauthorized = this.#settings.selfSigned === undefined;
     const secure = connect({ secureContext: this.#material.value.outgoing, rejectUnauthorized, ...name, socket, host });
-    // This listener is never removed: an unhandled error would end the process, and one may come after the caller has given up.
+    // This listener is never removed: an unhandled error would end the process, and one may come after the caller has
+    // given up.
     secure.on('error', (error) => callback(`TLS: ${error.message}`));
     secure.once('secureConnect', () => {
       const reason = this.#policy.admit(secure, 'server');
@@ -179,8 +180,8 @@ export class TlsAcceptor {
       callback(secure);
       return;
     }
-    // Node cannot send a TLS alert at this point, and text would be a protocol error to a client that has not asked for it. Leasehold's own
-    // clients ask by offering `diagnosisProtocol` in ALPN.
+    // Node cannot send a TLS alert at this point, and text would be a protocol error to a client that has not asked for
+    // it. Leasehold's own clients ask by offering `diagnosisProtocol` in ALPN.
     const readsText = secure.alpnProtocol === diagnosisProtocol;
     this.#reject(secure, `certificate rejected: ${reason}`, readsText ? `${rejectionPrefix}${reason}\n` : undefined);
   }

@@ -1,6 +1,6 @@
 /**
- * Loads the ASN.1 packages on first use. Only creating certificates and reading CRLs needs them, and loading them would slow down every
- * start. The bundler does not follow `createRequire`, so they also stay outside the bundled programs.
+ * Loads the ASN.1 packages on first use. Only creating certificates and reading CRLs needs them, and loading them would
+ * slow down every start. The bundler does not follow `createRequire`, so they also stay outside the bundled programs.
  */
 import { createRequire } from 'node:module';
 import type * as Schema from '@peculiar/asn1-schema';

@@ -1,4 +1,4 @@
-/** Issues certificates with P-256 keys for CAs, members and clients. `@peculiar/asn1-x509` encodes them and `node:crypto` signs them. */
+/** Issues P-256 certificates for CAs, members and clients. `@peculiar/asn1-x509` encodes and `node:crypto` signs. */
 import {
   createHash,
   createPrivateKey,
@@ -163,7 +163,8 @@ function generalName(host: string): GeneralName {
   const { x509 } = asn1Packages;
   if (isIP(host) === 0) return new x509.GeneralName({ dNSName: host });
   if (isIP(host) === 4) return new x509.GeneralName({ iPAddress: host });
-  // `x509` misreads an IPv6 zone (%eth0) and the dotted form (::ffff:1.2.3.4). The URL parser rewrites the latter in hexadecimal.
+  // `x509` misreads an IPv6 zone (%eth0) and the dotted form (::ffff:1.2.3.4). The URL parser rewrites the latter in
+  // hexadecimal.
   return new x509.GeneralName({ iPAddress: new URL(`http://[${host.replace(/%.*/, '')}]`).hostname.slice(1, -1) });
 }
 

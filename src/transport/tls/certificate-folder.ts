@@ -1,6 +1,6 @@
 /**
- * The certificates of a cluster as files: a folder for each member and client, and `authority` for the CAs. Changes stay in memory until
- * `write`. Methods throw a `TlsConfigError` or a `PemError` (`src/client/transport/pem.ts`).
+ * The certificates of a cluster as files: a folder for each member and client, and `authority` for the CAs. Changes
+ * stay in memory until `write`. Methods throw a `TlsConfigError` or a `PemError`.
  */
 import type { X509Certificate } from 'node:crypto';
 import { existsSync, readdirSync } from 'node:fs';

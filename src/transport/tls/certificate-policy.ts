@@ -1,4 +1,4 @@
-/** Decides whether the certificate at the other end of a TLS connection is admitted, and closes connections when it is revoked. */
+/** Decides whether the other end's TLS certificate is admitted, and closes connections when it is revoked. */
 import type { X509Certificate } from 'node:crypto';
 import { isIP } from 'node:net';
 import type { DetailedPeerCertificate, TLSSocket } from 'node:tls';
@@ -19,7 +19,7 @@ export class CertificatePolicy {
     this.#hasAllowList = settings.hostsAllowed.length + settings.namesAllowed.length > 0;
   }
 
-  /** Admits the other end, which has `role`, or returns the reason not to. That end may read the reason, so it omits the allowed names. */
+  /** Admits the other end in `role`, or returns why not. That end may read the reason, so it omits allowed names. */
   admit(socket: TLSSocket, role: Role): string | undefined {
     const { requiresClientCert, crlFile, namesAllowed } = this.#settings;
     if (!requiresClientCert) return undefined;
@@ -57,8 +57,8 @@ export class CertificatePolicy {
     const matches = (host: string): boolean =>
       matchesHost(certificate, host) || (isIP(host) === 0 && certificate.checkHost(host) !== undefined);
     if (hosts.some(matches)) return true;
-    // etcd also accepts a certificate that names no host, or the address that the connection comes from. That would admit client
-    // certificates of the same CA, so this rule applies only if an allow list excludes those.
+    // etcd also accepts a certificate that names no host, or the address that the connection comes from. That would
+    // admit client certificates of the same CA, so this rule applies only if an allow list excludes those.
     if (!this.#hasAllowList) return false;
     return certificateHosts(certificate).length === 0 || matchesHost(certificate, socket.remoteAddress ?? '');
   }
@@ -74,7 +74,7 @@ export class CertificatePolicy {
   }
 }
 
-/** Every certificate that the other end has sent. OpenSSL may have verified a different path through them than `getChain` finds. */
+/** Every certificate that the other end sent. OpenSSL may have verified another path through them than `getChain`. */
 function* presentedCertificates(leaf: X509Certificate): Generator<X509Certificate> {
   for (let each: X509Certificate | undefined = leaf; each !== undefined; each = each.issuerCertificate) yield each;
 }

@@ -1,4 +1,4 @@
-/** Makes OpenSSL trust every certificate in a CA file, as Go does. By default it accepts only chains that end at a self-signed root. */
+/** Makes OpenSSL trust every certificate in a CA file, as Go does. By default chains must end at a self-signed root. */
 import type { SecureContext, SecureContextOptions, Server } from 'node:tls';
 
 /** Options that trust the given PEM certificates, or Node's CAs if there are none. */
@@ -7,8 +7,8 @@ export function trustOptions(ca: string | undefined): SecureContextOptions {
 }
 
 /**
- * `tls.Server` drops `allowPartialTrustChain` from its options (Node 20 to 26), so the flag is set on the context that it has created. If
- * Node renames that field, chains without a root are rejected; nothing more is accepted.
+ * `tls.Server` drops `allowPartialTrustChain` from its options (Node 20 to 26), so the flag is set on the context that
+ * it has created. If Node renames that field, chains without a root are rejected; nothing more is accepted.
  */
 export function setServerContext(server: Server, options: SecureContextOptions): void {
   server.setSecureContext(options);

@@ -1,6 +1,6 @@
 /**
- * Reads the serial numbers in certificate revocation lists (CRLs). Like etcd, members compare serial numbers only and keep using an
- * outdated CRL. Node's `crl` option would reject every client once the CRL's next update is due.
+ * Reads the serial numbers in certificate revocation lists (CRLs). Like etcd, members compare serial numbers only and
+ * keep using an outdated CRL. Node's `crl` option would reject every client once the CRL's next update is due.
  */
 import { setImmediate } from 'node:timers/promises';
 import { PemError, type PemSource, pemBlocks } from '../../client/transport/pem.ts';
@@ -15,8 +15,8 @@ export async function readRevokedSerials(source: PemSource): Promise<ReadonlySet
   const blocks = pemBlocks(source, 'X509 CRL').map(({ der }) => der);
   const data = Buffer.from(source.data);
   if (data.length === 0) throw new PemError(source, 'the file is empty; supply a CRL, which may have no entries');
-  // Bytes outside PEM blocks are ignored, so a DER list among them would silently revoke nothing. Such a list is recognized by these
-  // bytes, which start an OID in its issuer's name.
+  // Bytes outside PEM blocks are ignored, so a DER list among them would silently revoke nothing. Such a list is
+  // recognized by these bytes, which start an OID in its issuer's name.
   if (blocks.length > 0 && data.includes('06035504', 0, 'hex')) {
     throw new PemError(source, 'the file mixes PEM and DER; convert all CRLs to one format');
   }
@@ -48,7 +48,7 @@ function readSerial(entry: Element): bigint {
   return BigInt.asIntN(8 * bytes.length, parseSerial(bytes.toString('hex')));
 }
 
-/** RFC 5280, section 5.1: an optional version, the algorithm, the issuer, one or two times, and then the entries, if any. */
+/** RFC 5280 §5.1: an optional version, the algorithm, the issuer, one or two times, and then the entries, if any. */
 function readEntries(list: Element): Iterable<Element> {
   const isSequence = ({ encoded }: Element): boolean => encoded[0] === sequenceTag;
   const [body] = split(list.content);
@@ -69,7 +69,7 @@ interface Element {
   readonly content: Buffer;
 }
 
-/** Splits consecutive DER values without decoding them. `asn1js` can decode a whole CRL only at once, using kilobytes per entry. */
+/** Splits consecutive DER values without decoding them. `asn1js` decodes only a whole CRL, at kilobytes per entry. */
 function* split(bytes: Buffer): Generator<Element> {
   for (let offset = 0; offset < bytes.length; ) {
     const first = bytes[offset + 1] ?? 0;

@@ -19,7 +19,7 @@ export function describeReadError(error: unknown): string {
   return readErrors[code] ?? message;
 }
 
-/** Returns a function that reads the files. It yields the same object, or the same `TlsConfigError`, for as long as they are unchanged. */
+/** Returns a function that reads the files. It yields the same object or `TlsConfigError` while they are unchanged. */
 export function fileLoader<T>(paths: Paths, parse: (sources: Sources) => Promise<T>): () => Promise<T> {
   let last: { readonly files: readonly TlsFile[]; readonly result: Promise<T> } | undefined;
   return async () => {

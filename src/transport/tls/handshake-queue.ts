@@ -1,14 +1,14 @@
 /**
- * Paces TLS handshakes so that they do not delay lease renewals. Hundreds of clients may connect at once, for example after a restart, and
- * a handshake takes from half a millisecond to several, depending on its curve and key.
+ * Paces TLS handshakes so that they do not delay lease renewals. Hundreds of clients may connect at once, for example
+ * after a restart, and a handshake takes from half a millisecond to several, depending on its curve and key.
  */
 
 import type { Socket } from 'node:net';
 import type { Scheduler } from '../../platform/scheduler.ts';
 
 /**
- * Concurrent handshakes per client address. Their second messages may all arrive together, and each costs as much to process as the
- * ClientHello.
+ * Concurrent handshakes per client address. Their second messages may all arrive together, and each costs as much to
+ * process as the ClientHello.
  */
 const perAddressMax = 16;
 
@@ -28,7 +28,7 @@ export class HandshakeQueue {
     this.#scheduler = scheduler;
   }
 
-  /** Schedules `begin`, which is skipped if the socket closes first. The handshake counts until `done` is called or the socket closes. */
+  /** Schedules `begin` unless the socket closes first. The handshake counts until `done` or the socket closes. */
   add(socket: Socket, begin: (done: () => void) => void): void {
     const address = socket.remoteAddress ?? '';
     const queue = this.#byAddress.get(address) ?? { activeCount: 0, waiting: [] };

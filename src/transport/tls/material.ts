@@ -1,4 +1,4 @@
-/** Loads the certificates, keys, CAs and CRLs of the client ports or the peer ports, and verifies them before they are used. */
+/** Loads the certificates, keys, CAs and CRLs of the client or peer ports, and verifies them before they are used. */
 import { constants, type X509Certificate } from 'node:crypto';
 import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
@@ -33,7 +33,10 @@ interface OwnCertificate extends Identity {
   readonly context: SecureContext;
 }
 
-/** Returns a function that reloads changed files. If `strict`, a certificate that no member can accept is an error, not a warning. */
+/**
+ * Returns a function that reloads changed files. If `strict`, a certificate that no member can accept is an error, not
+ * a warning.
+ */
 export function materialLoader(settings: TlsSettings, strict: boolean): () => Promise<TlsMaterial> {
   const { prefix, certFile } = settings;
   const paths = {
@@ -52,7 +55,7 @@ export function materialLoader(settings: TlsSettings, strict: boolean): () => Pr
   };
 }
 
-/** Loads the revoked serial numbers. The CRL is loaded separately, so that a bad certificate cannot delay a revocation. */
+/** Loads the revoked serial numbers. The CRL is loaded separately, so a bad certificate cannot delay a revocation. */
 export function revocationLoader({ prefix, crlFile }: TlsSettings): () => Promise<ReadonlySet<bigint>> {
   return fileLoader({ [`${prefix || 'client-'}crl-file`]: crlFile }, async (sources) => {
     const [source] = sources.values();
@@ -104,8 +107,8 @@ function loadOwnCertificate(
 }
 
 /**
- * Returns warnings if others may reject a certificate of this member. Other members are assumed to have the same CA file and allowed names.
- * The CAs that clients trust are unknown.
+ * Returns warnings if others may reject a certificate of this member. Other members are assumed to have the same CA
+ * file and allowed names. The CAs that clients trust are unknown.
  */
 async function verifyOwn(own: OwnCertificate, role: Role, settings: TlsSettings, strict: boolean): Promise<string[]> {
   // Cipher suites restrict only the key type of the server.

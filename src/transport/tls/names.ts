@@ -23,7 +23,7 @@ export function isAllowed(
   return hostsAllowed.length === 0 || hostsAllowed.some((host) => matchesHost(certificate, host));
 }
 
-/** Stricter than `checkHost`, which also accepts the common name, `a*.example.com`, and any subdomain for `.example.com`. */
+/** Unlike this, `checkHost` also accepts the common name, `a*.example.com`, and any subdomain for `.example.com`. */
 export function matchesHost(certificate: X509Certificate, host: string): boolean {
   const address = host.replace(/^\[(.*)\]$/, '$1').replace(/^::ffff:(?=\d+\.)|%.*/gi, '');
   if (isIP(address) !== 0) return certificate.checkIP(address) !== undefined;

@@ -1,6 +1,6 @@
 /**
- * A certificate and its key in one file, as browsers import them (PKCS #12, RFC 7292). It uses old ciphers because every browser and system
- * reads them. Their weakness is harmless: the unencrypted key is stored beside the file.
+ * A certificate and its key in one file, as browsers import them (PKCS #12, RFC 7292). It uses old ciphers because
+ * every browser and system reads them. Their weakness is harmless: the unencrypted key is stored beside the file.
  */
 import { createCipheriv, createHash, createHmac, createPrivateKey, randomBytes, X509Certificate } from 'node:crypto';
 import type { AsnType } from 'asn1js';

@@ -1,4 +1,4 @@
-/** Files that are prepared in memory and then written together, so that an error does not leave a certificate without its key. */
+/** Files prepared in memory and then written together, so that no error leaves a certificate without its key. */
 import {
   chmodSync,
   chownSync,

@@ -1,6 +1,6 @@
 /**
- * Asks OpenSSL whether it accepts a certificate, and explains its errors. Node has no API for chain verification, so the check is a TLS
- * handshake in memory. It therefore applies exactly the rules of a real connection.
+ * Asks OpenSSL whether it accepts a certificate, and explains its errors. Node has no API for chain verification, so
+ * the check is a TLS handshake in memory. It therefore applies exactly the rules of a real connection.
  */
 import { X509Certificate } from 'node:crypto';
 import { duplexPair } from 'node:stream';
@@ -24,7 +24,7 @@ interface VerifyError {
   readonly reason?: string;
 }
 
-/** Verifies `options.cert` against `options.ca` for one role. Host names are not checked. Undefined: the certificate is accepted. */
+/** Verifies `options.cert` against `options.ca` for one role. Host names are not checked. Undefined if accepted. */
 export async function verifyCertificate(
   options: SecureContextOptions & { readonly cert: string },
   role: Role,

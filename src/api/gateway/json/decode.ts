@@ -1,8 +1,8 @@
 /**
- * Converts JSON to protobuf like etcd's gateway (protojson), with the same error texts. Field names may use either spelling, unknown names
- * are ignored, integers are exact and may be quoted, enums are names or numbers, and null means unset. As in etcd 3.4 and 3.5, bytes may be
- * a list of numbers and a field may occur twice. The input has passed `JsonScanner` (api/gateway/json/scanner.ts), so it has no syntax
- * errors.
+ * Converts JSON to protobuf like etcd's gateway (protojson), with the same error texts. Field names may use either
+ * spelling, unknown names are ignored, integers are exact and may be quoted, enums are names or numbers, and null means
+ * unset. As in etcd 3.4 and 3.5, bytes may be a list of numbers and a field may occur twice. The input has passed
+ * `JsonScanner`, so it has no syntax errors.
  */
 import { messageDepthMax } from '../../../base/limits.ts';
 import { rpcError } from '../../wire/errors.ts';

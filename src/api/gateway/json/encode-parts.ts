@@ -1,8 +1,10 @@
 /**
- * Encodes a large response as JSON incrementally. The text equals that of `protobufToJson`, but comes in parts of bounded size.
+ * Encodes a large response as JSON incrementally. The text equals that of `protobufToJson`, but comes in parts of
+ * bounded size.
  *
- * The input is a list of `Piece`s: encoded protobuf fields, a list of key-values (`found`), a nested message (`pieces`), or a list of
- * messages that are built on demand (`build`). A run is a slice of consecutive protobuf fields with the same number.
+ * The input is a list of `Piece`s: encoded protobuf fields, a list of key-values (`found`), a nested message
+ * (`pieces`), or a list of messages that are built on demand (`build`). A run is a slice of consecutive protobuf fields
+ * with the same number.
  */
 import protobuf from 'protobufjs';
 import { asBuffer } from '../../../base/bytes.ts';

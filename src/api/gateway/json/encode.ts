@@ -1,6 +1,6 @@
 /**
- * Prints messages as JSON, byte for byte like etcd's gateway (golang/protobuf's jsonpb): declared names in declared order, zeros omitted,
- * 64-bit numbers in quotes, bytes as base64, enums by name.
+ * Prints messages as JSON, byte for byte like etcd's gateway (golang/protobuf's jsonpb): declared names in declared
+ * order, zeros omitted, 64-bit numbers in quotes, bytes as base64, enums by name.
  */
 import { asBuffer } from '../../../base/bytes.ts';
 import { jsonResponseCharsMax } from '../../../base/limits.ts';

@@ -6,7 +6,10 @@ export function quoteGoByte(byte: number): string {
   return `'${escapeGoRune(byte, "'")}'`;
 }
 
-/** Characters that JSON must escape, those that Go escapes too for use in web pages, and lone surrogates, which are invalid. */
+/**
+ * Characters that JSON must escape, those that Go escapes too for use in web pages, and lone surrogates, which are
+ * invalid.
+ */
 // biome-ignore lint/suspicious/noControlCharactersInRegex: JSON must escape them
 const needsEscape = /[\x00-\x1f"\\<>&\u2028\u2029\ud800-\udfff]/;
 

@@ -1,7 +1,7 @@
 /**
- * Validates JSON incrementally and finds the end of each value, with the error texts of Go's encoding/json (scanner.go). It buffers nothing
- * and builds no values. `jsonToProtobuf` (api/gateway/json/decode.ts) reads the text afterwards, so that numbers keep every digit and
- * unused values are never built.
+ * Validates JSON incrementally and finds the end of each value, with the error texts of Go's encoding/json
+ * (scanner.go). It buffers nothing and builds no values. `jsonToProtobuf` reads the text afterwards, so that numbers
+ * keep every digit and unused values are never built.
  */
 import { jsonDepthMax } from '../../../base/limits.ts';
 import { quoteGoByte } from './go-quote.ts';

@@ -1,6 +1,6 @@
 /**
- * Describes the JSON of each message type, by reflection on the proto files. All names come from `proto/`, so a field added there is read
- * and printed without new code.
+ * Describes the JSON of each message type, by reflection on the proto files. All names come from `proto/`, so a field
+ * added there is read and printed without new code.
  */
 import protobuf from 'protobufjs';
 import { lookupType } from '../../wire/codec.ts';

@@ -1,7 +1,4 @@
-/**
- * Writes a large response into fixed-size chunks, whose buffers are pooled. A version is one stored revision of a key, which is sent as a
- * KeyValue.
- */
+/** Writes a large response into fixed-size chunks, whose buffers are pooled. */
 import { responsePartBytes } from '../../../base/limits.ts';
 import type { KeyVersion } from '../../../store/mvcc/memory/key-version.ts';
 import { VersionFields } from '../../../store/mvcc/memory/version-fields.ts';

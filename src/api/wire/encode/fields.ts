@@ -1,9 +1,11 @@
 /**
- * Primitives for writing the proto3 wire format. The `put` functions write into a buffer that must be large enough, and return the new
- * offset. Field numbers must be below 16, so that a tag is one byte. Fields with a zero value are omitted.
+ * Primitives for writing the proto3 wire format. The `put` functions write into a buffer that must be large enough, and
+ * return the new offset. Field numbers must be below 16, so that a tag is one byte. Fields with a zero value are
+ * omitted.
  *
- * A 64-bit integer is passed in one of three forms: a non-negative safe integer (`putNumberField`), a bigint (`putBigIntField`), or its
- * high and low 32 bits as two int32s, `hi` and `lo` (`putInt64Field`), which spares hot paths a bigint.
+ * A 64-bit integer is passed in one of three forms: a non-negative safe integer (`putNumberField`), a bigint
+ * (`putBigIntField`), or its high and low 32 bits as two int32s, `hi` and `lo` (`putInt64Field`), which spares hot
+ * paths a bigint.
  */
 import { high32, low32 } from '../../../base/binary/int64.ts';
 

@@ -27,13 +27,13 @@ export function putKeyValue(bytes: Uint8Array, start: number, kv: KeyValue): num
   return putBigIntField(bytes, offset, 6, kv.lease);
 }
 
-/** Encoded events of at least this size may be passed to sockets, which can retain them for a long time. Smaller ones are copied. */
+/** Encoded events of at least this size may go to sockets, which can retain them for long. Smaller ones are copied. */
 export const sharedBytesMin = 1024;
 const slabBytes = 32 * 1024;
 let slab = new ArrayBuffer(0);
 let slabUsed = 0;
 
-/** Encoded events are cached, so they must not pin slabs of Node's buffer pool. Small ones share a slab with events of similar lifetime. */
+/** Cached events must not pin slabs of Node's buffer pool. Small ones of similar lifetime share a slab. */
 function allocateEvent(length: number): Uint8Array {
   if (length >= sharedBytesMin) return Buffer.allocUnsafeSlow(length);
   if (slabUsed + length > slab.byteLength) [slab, slabUsed] = [new ArrayBuffer(slabBytes), 0];

@@ -1,6 +1,6 @@
 /**
- * Builds a `LargeResponse`, which is encoded while it is sent, from the result of a KV request. It consists of pieces, each one or more
- * protobuf fields. The literal numbers are the field numbers of etcd's rpc.proto.
+ * Builds a `LargeResponse`, which is encoded while it is sent, from the result of a KV request. It consists of pieces,
+ * each one or more protobuf fields. The literal numbers are the field numbers of etcd's rpc.proto.
  */
 import { PauseCounter, runToCompletion, type Steps } from '../../../base/steps.ts';
 import { isPlainPut, type TxnOpResult, type TxnResult, type VersionRefs } from '../../../store/commands/outcome.ts';
@@ -11,7 +11,7 @@ import { encodeKvResponse, InnerRevisions } from './responses.ts';
 /** Field numbers of ResponseOp. */
 const opFields = { range: 1, put: 2, deleteRange: 3, txn: 4 } as const;
 
-/** The number of a txn's inner responses that are built before yielding to other work (one step). */
+/** The number of a txn's inner responses that are built per step. */
 const responsesPerStep = 512;
 
 /** Returns undefined for a small result. `header` is a complete encoded field. */
@@ -40,8 +40,8 @@ export function encodeRangeStreamResponse(
 }
 
 /**
- * Whether the result refers to stored key versions (`found`) instead of holding copies, or has more inner responses than are built in one
- * step.
+ * Whether the result refers to stored key versions (`found`) instead of holding copies, or has more inner responses
+ * than are built in one step.
  */
 function isLarge(result: TxnOpResult): boolean {
   let visited = 0;

@@ -1,7 +1,7 @@
 /**
- * A large response that is encoded chunk by chunk while it is sent. It refers to immutable key versions instead of copying them. gRPC sends
- * the length first, so the versions are traversed twice, both times in steps between which other requests run. A property test compares the
- * output with that of the encoders for small responses.
+ * A large response that is encoded chunk by chunk while it is sent. It refers to immutable key versions instead of
+ * copying them. gRPC sends the length first, so the versions are traversed twice, both times in steps between which
+ * other requests run. A property test compares the output with that of the encoders for small responses.
  */
 
 import { assert } from '../../../base/assert.ts';

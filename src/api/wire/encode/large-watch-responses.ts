@@ -1,6 +1,6 @@
 /**
- * Builds the watch responses for a revision with many events, which are encoded while they are sent. A property test compares the output
- * with that of `WatchResponses`, which encodes all other revisions.
+ * Builds the watch responses for a revision with many events, which are encoded while they are sent. A property test
+ * compares the output with that of `WatchResponses`, which encodes all other revisions.
  */
 
 import { PauseCounter, type Steps } from '../../../base/steps.ts';
@@ -19,8 +19,8 @@ const eventsPerStep = 128;
 const deleteTypeField = numberField(1, 1);
 
 /**
- * Reads the events and builds their response, or none if there are no events. With `bytesMax`, the response is fragmented as by
- * `WatchResponses.addFragmented`.
+ * Reads the events and builds their response, or none if there are no events. With `bytesMax`, the response is
+ * fragmented as by `WatchResponses.addFragmented`.
  */
 export function* buildLargeWatchResponses(
   frame: ResponseFrame,
@@ -52,7 +52,7 @@ export function* buildLargeWatchResponses(
   return responses;
 }
 
-/** Sends responses, interleaved with other requests, until `isClosed` returns true. Returns the number of responses built. */
+/** Sends responses, interleaved with other requests, until `isClosed` returns true. Returns how many were built. */
 export async function sendLargeResponses(
   build: Steps<readonly LargeResponse[]>,
   outgoing: Outgoing,

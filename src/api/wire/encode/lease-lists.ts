@@ -1,4 +1,4 @@
-/** Encodes the Lease responses that contain long lists. The encoders yield periodically (base/steps.ts). */
+/** Encodes the Lease responses that contain long lists. The encoders yield periodically. */
 
 import type { Sequence } from '../../../base/collections/paged-list.ts';
 import { PauseCounter, type Steps } from '../../../base/steps.ts';

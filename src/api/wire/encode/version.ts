@@ -1,7 +1,4 @@
-/**
- * Encodes key versions as KeyValue fields, directly from their blocks: the buffers into which the store packs them
- * (store/mvcc/memory/block.ts).
- */
+/** Encodes key versions as KeyValue fields, directly from their blocks. */
 import { copyWords, wordCopyBytesMax } from '../../../base/binary/buffer-view.ts';
 import type { KeyVersion } from '../../../store/mvcc/memory/key-version.ts';
 import { VersionFields } from '../../../store/mvcc/memory/version-fields.ts';

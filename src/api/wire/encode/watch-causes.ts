@@ -1,6 +1,6 @@
 /**
- * Encodes the two fields that `leasehold.v1.Watch` adds to etcd's WatchResponse: for each event, why its key was deleted and which lease
- * expired or was revoked. They are omitted if no event of the response has a cause.
+ * Encodes the two fields that `leasehold.v1.Watch` adds to etcd's WatchResponse: for each event, why its key was
+ * deleted and which lease expired or was revoked. They are omitted if no event of the response has a cause.
  */
 import { PauseCounter, type Steps } from '../../../base/steps.ts';
 import type { DeleteInfo } from '../../../store/mvcc/delete-cause.ts';

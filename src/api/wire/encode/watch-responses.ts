@@ -1,7 +1,8 @@
 /**
- * A hand-written encoder for watch responses with events. Each event is encoded once and shared by all its watchers, in a bounded cache
- * (W12). The pending responses of a stream are written together. A property test compares the output with protobufjs, which also encodes
- * the responses without events. Invariants: W12 (slow watchers use bounded memory).
+ * A hand-written encoder for watch responses with events. Each event is encoded once and shared by all its watchers, in
+ * a bounded cache (W12). The pending responses of a stream are written together. A property test compares the output
+ * with protobufjs, which also encodes the responses without events.
+ * Invariants: W12 (slow watchers use bounded memory).
  */
 import { watchCachedBatchBytesMax, watchEventCacheBytesMax } from '../../../base/limits.ts';
 import { runToCompletion } from '../../../base/steps.ts';
@@ -14,7 +15,7 @@ import { encodeEventField, sharedBytesMin } from './key-value.ts';
 import { causeBytesMax, encodeCauses, noCauses } from './watch-causes.ts';
 
 /**
- * A batch: the events that one `WatchHub.pull` (state/watch/hub.ts) returned for a watcher, each encoded as an `events` field of
+ * A batch: the events that one `WatchHub.pull` returned for a watcher, each encoded as an `events` field of
  * WatchResponse with its tag and length.
  */
 export class EncodedEvents {
@@ -46,7 +47,7 @@ export class EncodedEvents {
 }
 
 const noEvents = new EncodedEvents([], []);
-/** With more entries, the cache would outlive V8's young generation, after which its buffers are more expensive to collect. */
+/** With more entries, the cache would outlive V8's young generation, after which its buffers cost more to collect. */
 const cachedEventsMax = 4_096;
 
 /** Caches encoded events for other watchers. All streams of a member share one instance. */
@@ -114,7 +115,7 @@ export function watchIdField(id: bigint): FieldBytes {
 
 /** The parts of a response other than its events. */
 export interface ResponseFrame {
-  /** From `ResponseHeaders.field` (api/header.ts). */
+  /** From `ResponseHeaders.field`. */
   readonly header: FieldBytes;
   /** From `watchIdField`. */
   readonly watchId: FieldBytes;
@@ -152,8 +153,9 @@ export class WatchResponses {
   }
 
   /**
-   * Adds a response, fragmented as in etcd (v3rpc/watch.go). It stays whole if it is smaller than `bytesMax` or has one event. Otherwise
-   * each fragment takes as many events as keep it below that size, but at least one. All but the last have `fragment` set.
+   * Adds a response, fragmented as in etcd (v3rpc/watch.go). It stays whole if it is smaller than `bytesMax` or has one
+   * event. Otherwise each fragment takes as many events as keep it below that size, but at least one. All but the last
+   * have `fragment` set.
    */
   addFragmented(frame: ResponseFrame, batch: EncodedEvents, bytesMax: number): void {
     const { pieces } = batch;

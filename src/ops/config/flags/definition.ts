@@ -8,8 +8,8 @@
 type FlagSupport = 'used' | 'ignored' | 'rejected';
 
 /**
- * A `switch` needs no value. A `duration` is text such as 7s, or nanoseconds in a configuration file. etcd itself ignores an `obsolete`
- * flag, whose value is optional.
+ * A `switch` needs no value. A `duration` is text such as 7s, or nanoseconds in a configuration file. etcd itself
+ * ignores an `obsolete` flag, whose value is optional.
  */
 type FlagKind = 'value' | 'switch' | 'duration' | 'obsolete';
 

@@ -1,6 +1,6 @@
 /**
- * etcd's feature gates: `--feature-gates=A=true,B=false`, and the switches of etcd 3.4 to 3.6 that became gates. None has an effect. A
- * value that differs from leasehold's behavior causes a warning.
+ * etcd's feature gates: `--feature-gates=A=true,B=false`, and the switches of etcd 3.4 to 3.6 that became gates. None
+ * has an effect. A value that differs from leasehold's behavior causes a warning.
  */
 import { parseBool } from '../../../base/argv.ts';
 import { ConfigError } from '../error.ts';

@@ -1,4 +1,4 @@
-/** The table of all server flags. It drives `--help` and the parsing of the command line, the environment and configuration files. */
+/** All server flags. They drive `--help` and the parsing of the command line, environment and configuration files. */
 import { leaseTtlSecondsMax, requestBytesMax, streamsPerConnectionMax, txnOpsMax } from '../../../base/limits.ts';
 import { type MemberFlag, namesAndAliases, used, usedSwitch } from './definition.ts';
 import { gateFlags } from './feature-gates.ts';

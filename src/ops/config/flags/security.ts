@@ -1,6 +1,6 @@
 /**
- * Flags for TLS, authentication and secure discovery. A flag that requests unsupported protection is rejected. One that only tunes it
- * causes a warning.
+ * Flags for TLS, authentication and secure discovery. A flag that requests unsupported protection is rejected. One that
+ * only tunes it causes a warning.
  */
 import { ignored, type MemberFlag, rejected, used, usedSwitch } from './definition.ts';
 

@@ -1,6 +1,6 @@
 /**
- * Flags of etcd 3.4 to 3.7 that leasehold does not use, with the reason for each. Values that match our behavior or etcd's default cause no
- * warning. TLS and authentication flags are in `securityFlags`.
+ * Flags of etcd 3.4 to 3.7 that leasehold does not use, with the reason for each. Values that match our behavior or
+ * etcd's default cause no warning. TLS and authentication flags are in `securityFlags`.
  */
 import { ignored, type MemberFlag, rejected } from './definition.ts';
 

@@ -1,7 +1,7 @@
 /**
- * Accepts connections on the client port. It performs TLS if configured, detects the protocol, and passes each socket to a `ProtocolServer`
- * with all its bytes still unread. It enforces the connection limit, connection deadlines, and the limits on buffered output (`SendBudget`)
- * and on incomplete requests (`UploadBudget`).
+ * Accepts connections on the client port. It performs TLS if configured, detects the protocol, and passes each socket
+ * to a `ProtocolServer` with all its bytes still unread. It enforces the connection limit, connection deadlines, and
+ * the limits on buffered output (`SendBudget`) and on incomplete requests (`UploadBudget`).
  */
 
 import { once } from 'node:events';
@@ -149,8 +149,8 @@ export class ClientListener {
   }
 
   /**
-   * Listens on one more address and returns it. Port 0 selects a free port. Rejects with the system's error, such as EADDRINUSE, leaving
-   * the other addresses open.
+   * Listens on one more address and returns it. Port 0 selects a free port. Rejects with the system's error, such as
+   * EADDRINUSE, leaving the other addresses open.
    */
   async listen(host: string, port: number): Promise<AddressInfo> {
     const address = (await this.#open({ host, port })).address();

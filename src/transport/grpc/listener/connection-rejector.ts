@@ -1,6 +1,6 @@
 /**
- * Rejects connections over the limit, giving the reason in an HTTP/1.1 503 response or an HTTP/2 GOAWAY, which clients show in their
- * errors. Only a few sockets are kept open for this, briefly. The others are destroyed at once.
+ * Rejects connections over the limit, giving the reason in an HTTP/1.1 503 response or an HTTP/2 GOAWAY, which clients
+ * show in their errors. Only a few sockets are kept open for this, briefly. The others are destroyed at once.
  */
 import type { Socket } from 'node:net';
 import { FrameWriter } from '../../../http2/frame-writer.ts';
@@ -12,7 +12,7 @@ import { detectProtocol } from './detect-protocol.ts';
 /** Rejected sockets that stay open are limited to this fraction of the connection limit, and to `lingeringMax`. */
 const lingeringShare = 1 / 16;
 const lingeringMax = 100;
-/** gRPC clients reconnect without backoff once they receive the server's preface, so the preface and the GOAWAY are delayed. */
+/** gRPC clients reconnect without backoff once they receive the server's preface, so it and the GOAWAY are delayed. */
 const goAwayAfterMs = 1_000;
 const lingerMsMax = 2_000;
 

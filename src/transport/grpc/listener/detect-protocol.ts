@@ -11,8 +11,8 @@ const preface = Buffer.from(prefaceText);
 const prefaceMethod = 'PRI';
 
 /**
- * Protocol of the first bytes; undefined if there are too few. HTTP/2 needs the whole preface and the header of a SETTINGS frame. The
- * caller closes a connection that does not send them in time.
+ * Protocol of the first bytes; undefined if there are too few. HTTP/2 needs the whole preface and the header of a
+ * SETTINGS frame. The caller closes a connection that does not send them in time.
  */
 export function detectProtocol(bytes: Buffer): DetectedProtocol | undefined {
   if (bytes[0] === tlsHandshake) return 'tls';

@@ -1,9 +1,8 @@
 /**
- * The interface between `ClientListener` (`client-listener.ts`), which manages sockets and deadlines, and the HTTP/1.1 and HTTP/2 servers
+ * The interface between `ClientListener`, which manages sockets and deadlines, and the HTTP/1.1 and HTTP/2 servers
  * (docs/decisions/0017).
  *
- * `Http1Server` (`src/api/gateway/http1-server.ts`) and `GrpcServer` (`src/transport/grpc/server.ts`) implement `ProtocolServer`. The send
- * budget (`SendBudget` in `send-budget.ts`) limits the memory that is buffered for clients.
+ * `Http1Server` and `GrpcServer` implement `ProtocolServer`.
  */
 import type { Socket } from 'node:net';
 import type { UploadAccount } from '../../../base/upload-budget.ts';
@@ -11,20 +10,23 @@ import type { UploadAccount } from '../../../base/upload-budget.ts';
 /** A connection whose protocol is known. */
 export interface AcceptedConnection {
   /**
-   * A plaintext or established TLS socket. None of its bytes have been consumed, and it has an 'error' listener. An HTTP/1.1 socket stays
-   * open when the client half-closes it.
+   * A plaintext or established TLS socket. None of its bytes have been consumed, and it has an 'error' listener. An
+   * HTTP/1.1 socket stays open when the client half-closes it.
    */
   readonly socket: Socket;
   /**
-   * Makes the connection time out `ms` from now. Pass Infinity if the server detects dead clients itself. Until the first call, the
-   * deadline is `firstRequestMsMax` after the connection was accepted.
+   * Makes the connection time out `ms` from now. Pass Infinity if the server detects dead clients itself. Until the
+   * first call, the deadline is `firstRequestMsMax` after the connection was accepted.
    */
   setTimeout(ms: number): void;
   /** Sets a callback that runs once at the deadline. Without one, the connection is destroyed. */
   onTimeout(callback: (() => void) | undefined): void;
   /** Registers the connection with the send budget. `count` returns its buffered bytes, and is called rarely. */
   trackBufferedBytes(count: () => number): void;
-  /** Charges `bytes` to the send budget. Returns false if they do not fit, in which case the response should be rejected. */
+  /**
+   * Charges `bytes` to the send budget. Returns false if they do not fit, in which case the response should be
+   * rejected.
+   */
   tryReserve(bytes: number): boolean;
   /** The send budget is nearly exhausted, so a further response would probably be rejected. */
   readonly full: boolean;

@@ -1,11 +1,11 @@
 /**
- * Limits the memory of unsent responses, per connection and in total. A response that exceeds its connection's limit is rejected. When the
- * total is exceeded, the connections with the most unsent bytes are destroyed. Bytes are counted exactly only when an estimate reaches a
- * limit.
+ * Limits the memory of unsent responses, per connection and in total. A response that exceeds its connection's limit is
+ * rejected. When the total is exceeded, the connections with the most unsent bytes are destroyed. Bytes are counted
+ * exactly only when an estimate reaches a limit.
  */
 
 export interface BudgetedConnection {
-  /** The last result of `bufferedBytes` plus all bytes admitted since. It starts at 0, and only `SendBudget` changes it. */
+  /** The last result of `bufferedBytes` plus all bytes admitted since. It starts at 0; only `SendBudget` changes it. */
   estimatedBytes: number;
   /** Counts its buffered bytes exactly. */
   bufferedBytes(): number;
@@ -38,7 +38,10 @@ export class SendBudget {
     this.#connections.delete(connection);
   }
 
-  /** Charges `bytes`, or returns false if they do not fit. They always fit an empty buffer. It may destroy connections, even this one. */
+  /**
+   * Charges `bytes`, or returns false if they do not fit. They always fit an empty buffer. It may destroy connections,
+   * even this one.
+   */
   admit(connection: BudgetedConnection, bytes: number): boolean {
     const { perConnectionBytesMax, bytesMax } = this.#limits;
     const estimate = connection.estimatedBytes + bytes;

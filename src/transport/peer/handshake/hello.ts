@@ -1,15 +1,16 @@
 /**
- * Encodes and decodes the hello, the first frame in each direction. It identifies the sender, its cluster and its boot (one start of a
- * member), and states the purpose of the connection and the sender's capabilities. `validate.ts` checks the values.
+ * Encodes and decodes the hello, the first frame in each direction. It identifies the sender, its cluster and its boot,
+ * and states the purpose of the connection and the sender's capabilities. `validate.ts` checks the values.
  *
- *     protocol 1   magic · protocol varint · clusterId u64 · member u64 · target u64 · boot varint · token u64 · purpose u8
+ *     protocol 1   magic · protocol varint · clusterId u64 · member u64 · target u64 · boot varint · token u64
+ *                  · purpose u8
  *     protocol 2   the above · oldestFormat, newestFormat, dataFormat varints · url text · release text
- *     optional     reassembledBytesMax varint · membershipVersion varint · challenge u64 · proof text · servesStatus bool
- *                  · earlierTokens (count varint, each u64) · acceptsPacks, reportsHealth, acceptsDamageReports,
- *                  readsAppliedTerm bools · clockMs varint · readsDurableIndex bool
+ *     optional     reassembledBytesMax varint · membershipVersion varint · challenge u64 · proof text
+ *                  · servesStatus bool · earlierTokens (count varint, each u64) · acceptsPacks, reportsHealth,
+ *                  acceptsDamageReports, readsAppliedTerm bools · clockMs varint · readsDurableIndex bool
  *
- * A protocol 2 hello may end before any optional field. Missing fields are zero, empty or false, except that `membershipVersion` is 1. Readers
- * ignore unknown trailing fields, so adding one does not need a new protocol version.
+ * A protocol 2 hello may end before any optional field. Missing fields are zero, empty or false, except that
+ * `membershipVersion` is 1. Readers ignore unknown trailing fields, so adding one does not need a new protocol version.
  */
 import { newestDataFormat, oldestDataFormat, release } from '../../../base/data-format.ts';
 import { peerReassembledBytesMax } from '../../../base/limits.ts';
@@ -31,16 +32,16 @@ const releaseBytesMax = 64;
 const proofBytesMax = 64;
 
 /**
- * What a connection is for. Messages and snapshots flow only from dialer to acceptor. `ask` is a bootstrap probe (a member without data
- * asks whether it has run before), `join` a new member's request for the member list, `look` a status request, and `damage` a report of
- * corrupt files. The names are input to `computeProof` in `secrets.ts`, so they must not change.
+ * What a connection is for. Messages and snapshots flow only from dialer to acceptor. `ask` is a bootstrap probe,
+ * `join` a new member's request for the member list, `look` a status request, and `damage` a report of corrupt files.
+ * The names are input to `computeProof`, so they must not change.
  */
 const purposes = ['messages', 'snapshot', 'ask', 'join', 'look', 'damage'] as const;
 export type Purpose = (typeof purposes)[number];
 
 /** A member's version, capabilities and address. */
 export interface PeerInfo {
-  /** The range of data formats (`base/data-format.ts`) that the program reads. */
+  /** The range of data formats that the program reads. */
   readonly oldestFormat: number;
   readonly newestFormat: number;
   /** Highest format in its data directory. */
@@ -74,10 +75,11 @@ export interface Hello extends PeerInfo {
   /** How often the sender has started; 0 if it has no data yet. */
   readonly boot: number;
   /**
-   * The boot token, chosen at random on each start. It distinguishes copies of a data directory that reach the same `boot`; 0n if not sent.
+   * The boot token, chosen at random on each start. It distinguishes copies of a data directory that reach the same
+   * `boot`; 0n if not sent.
    */
   readonly token: bigint;
-  /** The tokens of recent boots, newest first. They reveal a copied data directory that was started more often than the original. */
+  /** Recent boot tokens, newest first. They reveal a copied data directory with more starts than the original. */
   readonly earlierTokens?: readonly bigint[] | undefined;
   readonly purpose: Purpose;
   /** A random value, sent by a dialer that has a peer secret (`secrets.ts`). */
@@ -86,9 +88,9 @@ export interface Hello extends PeerInfo {
   readonly proof?: string | undefined;
   /** The sender accepts a connection with the purpose `look`, and responds with its status. */
   readonly servesStatus?: boolean | undefined;
-  /** It reads the frame `snapshotPack`, which carries many key versions in one buffer. */
+  /** It reads the frame `snapshotPack`. */
   readonly acceptsPacks?: boolean | undefined;
-  /** It accepts a connection with the purpose `damage`, which reports that the dialer found corrupt files on its disk. */
+  /** It accepts a connection with the purpose `damage`, which reports corrupt files on the dialer's disk. */
   readonly acceptsDamageReports?: boolean | undefined;
   /** It sends and reads the message `health`. */
   readonly reportsHealth?: boolean | undefined;

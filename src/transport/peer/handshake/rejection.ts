@@ -37,7 +37,7 @@ export type RejectionReason = (typeof reasons)[number];
 export interface Rejection {
   readonly reason: RejectionReason;
   readonly text: string;
-  /** Authenticates the rejecting member; see `computeProof` in `secrets.ts`. */
+  /** Authenticates the rejecting member; see `computeProof`. */
   readonly proof?: string | undefined;
 }
 
@@ -58,8 +58,9 @@ export function newRejection(reason: RejectionReason, text: string): Rejection {
 }
 
 /**
- * Translates a rejection for release 0.1, which lacks the newer reasons. That release also exits on `clusterMismatch`, although the
- * rejecting side may be the misconfigured one. Except in a bootstrap probe, such a member therefore gets `wrongTarget`, and retries.
+ * Translates a rejection for release 0.1, which lacks the newer reasons. That release also exits on `clusterMismatch`,
+ * although the rejecting side may be the misconfigured one. Except in a bootstrap probe, such a member therefore gets
+ * `wrongTarget`, and retries.
  */
 export function forRelease01(rejection: Rejection, isProbe: boolean): Rejection {
   if (rejection.reason === 'dataFormat') return { ...rejection, reason: 'protocolVersion' };

@@ -1,11 +1,12 @@
 /**
- * Authenticates members to each other, even without TLS. Each data directory has its own secret and stores those of the other members, in
- * the file MARKS. The acceptor proves its secret with an HMAC in its hello, and the dialer then sends the secrets that it knows.
+ * Authenticates members to each other, even without TLS. Each data directory has its own secret and stores those of the
+ * other members, in the file MARKS. The acceptor proves its secret with an HMAC in its hello, and the dialer then sends
+ * the secrets that it knows.
  * Invariants: S9 (unauthenticated peers cause no damage).
  *
  * The first secret presented for a listed member is trusted as that member's own. Members of release 0.1 have none.
  *
- * Stored and wire names call a secret a "mark". A boot is one start of a member, identified by a counter and a random boot token.
+ * Stored and wire names call a secret a "mark".
  */
 import { createHmac, timingSafeEqual } from 'node:crypto';
 import type { MemberId } from '../../../raft/entry.ts';
@@ -18,7 +19,7 @@ import { type HandshakeContext, hex } from './validate.ts';
 /** Secrets by member, as 32 hexadecimal digits each. */
 export type SecretMap = ReadonlyMap<MemberId, string>;
 
-/** The secrets that this member stores. `PeerSecretsFile` (`src/storage/datadir/peer-secrets.ts`) implements it. */
+/** The secrets that this member stores. `PeerSecretsFile` implements it. */
 export interface PeerSecrets {
   /** The first entry is this member's own. */
   readonly known: SecretMap;
@@ -33,8 +34,8 @@ const secretBytes = 16;
 /** Computes the acceptor's HMAC over the dialer's hello and, for a rejection, its reason. */
 export function computeProof(secret: string, dialerHello: Hello, reason: RejectionReason | '' = ''): string {
   const { clusterId, member, target, boot, token, purpose, challenge } = dialerHello;
-  // `checkBoot` in `validate.ts` returns `staleBoot`, which stops the dialer, if its earlier boot tokens contradict the acceptor's record.
-  // The proof covers them, or an attacker could alter them in transit and obtain a genuine fatal rejection.
+  // `checkBoot` returns `staleBoot`, which stops the dialer, if its earlier boot tokens contradict the acceptor's
+  // record. The proof covers them, or an attacker could alter them in transit and obtain a genuine fatal rejection.
   const earlier = reason === 'staleBoot' ? (dialerHello.earlierTokens ?? []) : [];
   const input = [clusterId, member, target, boot, token, purpose, challenge, reason, ...earlier].join(' ');
   return createHmac('sha256', secret)
@@ -44,8 +45,8 @@ export function computeProof(secret: string, dialerHello: Hello, reason: Rejecti
 }
 
 /**
- * Whether the acceptor sent no proof although its secret is known, as after a downgrade to a release without secrets. It may also be an
- * impostor, so callers record neither its boot nor its URL.
+ * Whether the acceptor sent no proof although its secret is known, as after a downgrade to a release without secrets.
+ * It may also be an impostor, so callers record neither its boot nor its URL.
  */
 export function hasLostSecret(dialerHello: Hello, { proof }: Hello, secrets: PeerSecrets | undefined): boolean {
   return proof === undefined && secrets?.known.has(dialerHello.target) === true;
@@ -65,10 +66,10 @@ export function checkProof(
 }
 
 /**
- * Whether a rejection comes from the dialed member. Until another member's secret is known, any responder at its address is trusted. After
- * that, a member whose secret is unknown is trusted only for `emptyReturn` (this member has lost its data). The secrets were lost with that
- * data, so the claim cannot be verified, and ignoring it could let this member vote twice. That rejection stops a member only on its first
- * boot (`isFatal` in `validate.ts`).
+ * Whether a rejection comes from the dialed member. Until another member's secret is known, any responder at its
+ * address is trusted. After that, a member whose secret is unknown is trusted only for `emptyReturn` (this member has
+ * lost its data). The secrets were lost with that data, so the claim cannot be verified, and ignoring it could let this
+ * member vote twice. That rejection stops a member only on its first boot (`isFatal`).
  */
 export function isAuthenticRejection(
   dialerHello: Hello,
@@ -82,9 +83,9 @@ export function isAuthenticRejection(
 }
 
 /**
- * Authenticates a dialer. `presented` is undefined if it has no secrets. `remoteHello` is the hello that the member sent on our outgoing
- * connection, if that is open. A member whose secret is known may present none after a downgrade. It is then accepted only if the process
- * that we dialed has no secret either and reports the same boot.
+ * Authenticates a dialer. `presented` is undefined if it has no secrets. `remoteHello` is the hello that the member
+ * sent on our outgoing connection, if that is open. A member whose secret is known may present none after a downgrade.
+ * It is then accepted only if the process that we dialed has no secret either and reports the same boot.
  */
 export function checkSecrets(
   { member, boot, token }: Hello,

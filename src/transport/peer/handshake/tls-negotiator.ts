@@ -1,6 +1,6 @@
 /**
- * The first stage of an incoming peer connection. It distinguishes TLS from plaintext by the first bytes, runs the TLS handshake, and
- * limits the sockets in this stage.
+ * The first stage of an incoming peer connection. It distinguishes TLS from plaintext by the first bytes, runs the TLS
+ * handshake, and limits the sockets in this stage.
  */
 import type { Socket } from 'node:net';
 import { unauthenticatedPeersPerAddressMax } from '../../../base/limits.ts';

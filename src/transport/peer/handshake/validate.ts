@@ -1,9 +1,9 @@
 /**
- * Validates the other side's hello before anything else is read, and decides which rejections are fatal. It detects data directories that
- * are stale, emptied or from another cluster. Invariants: S6 (wrong data directories are rejected).
+ * Validates the other side's hello before anything else is read, and decides which rejections are fatal. It detects
+ * data directories that are stale, emptied or from another cluster.
+ * Invariants: S6 (wrong data directories are rejected).
  *
- * A boot is one start of a member, identified by a counter and a random boot token. The counter is stored in the data directory, so an old
- * copy repeats a number that peers have already seen.
+ * The boot counter is stored in the data directory, so an old copy repeats a number that peers have already seen.
  */
 import { releaseOfDataFormat } from '../../../base/data-format.ts';
 import type { MemberId } from '../../../raft/entry.ts';
@@ -22,13 +22,13 @@ export interface ConnectedBoot {
 export interface HandshakeContext {
   readonly clusterId: bigint;
   readonly self: MemberId;
-  /** How often this member has started. It is 0 while the member has no data, and only exchanges bootstrap probes (`ask`). */
+  /** How often this member has started. It is 0 while it has no data and only exchanges bootstrap probes (`ask`). */
   readonly boot: number;
   /** The random token of this boot. */
   readonly token: bigint;
   /** The tokens of previous boots. */
   readonly earlierTokens?: Hello['earlierTokens'];
-  /** Highest data format (`base/data-format.ts`) in our data directory; it can rise at runtime. */
+  /** Highest data format in our data directory; it can rise at runtime. */
   readonly dataFormat: number;
   /** The values to send in a hello. */
   readonly info: PeerInfo;
@@ -45,9 +45,10 @@ export interface HandshakeContext {
 export type BootVerdict = 'new' | 'same' | 'older';
 
 /**
- * Whether a rejection must stop this member, because it was removed or could contradict its earlier votes and acknowledgements. Other
- * rejections never stop a member with data, because the rejecting side may be the misconfigured one. An emptied directory restarts the boot
- * counter, so `emptyReturn` (the member has lost its data) cannot be true of a later boot.
+ * Whether a rejection must stop this member, because it was removed or could contradict its earlier votes and
+ * acknowledgements. Other rejections never stop a member with data, because the rejecting side may be the misconfigured
+ * one. An emptied directory restarts the boot counter, so `emptyReturn` (the member has lost its data) cannot be true
+ * of a later boot.
  */
 export function isFatal(reason: RejectionReason, boot: number): boolean {
   return reason === 'staleBoot' || reason === 'removed' || (reason === 'emptyReturn' && boot <= 1);
@@ -87,7 +88,7 @@ function checkIdentity(hello: Hello, local: HandshakeContext): Rejection | undef
   return checkMember(hello, local) ?? checkFormat(hello, local);
 }
 
-/** The member list with the higher version (`membershipVersion`) decides, because the local list may lag behind the addition of a member. */
+/** The higher `membershipVersion` decides, because the local list may lag behind the addition of a member. */
 function checkMember({ member, membershipVersion }: Hello, local: HandshakeContext): Rejection | undefined {
   if (local.isMember(member) || membershipVersion > local.info.membershipVersion) return undefined;
   if (membershipVersion === local.info.membershipVersion) {
@@ -113,8 +114,9 @@ export function checkFormat(hello: PeerInfo & Pick<Hello, 'member'>, local: Hand
 export const replaceMemberAdvice = 'or remove this member and add a new one (docs/OPERATING.md#changing-members)';
 
 /**
- * Rejects a boot below the highest seen, the same boot with another token, and a higher boot whose `earlierTokens` contradict the token
- * recorded for the highest seen. In each case the member last ran from a different data directory (S6).
+ * Rejects a boot below the highest seen, the same boot with another token, and a higher boot whose `earlierTokens`
+ * contradict the token recorded for the highest seen. In each case the member last ran from a different data directory
+ * (S6).
  */
 function checkBoot(hello: Hello, local: HandshakeContext): Rejection | undefined {
   const { member, boot, token } = hello;
@@ -133,8 +135,8 @@ function checkBoot(hello: Hello, local: HandshakeContext): Rejection | undefined
 }
 
 /**
- * Rejects a second boot while the first is still connected, which indicates a copied data directory. A member that restarted would have
- * closed its connections.
+ * Rejects a second boot while the first is still connected, which indicates a copied data directory. A member that
+ * restarted would have closed its connections.
  */
 function checkDuplicateProcess(hello: Hello, local: HandshakeContext): Rejection | undefined {
   const connected = local.connectedBoot(hello.member);

@@ -1,7 +1,7 @@
 /**
- * Reads the output of `ByteWriter` (`byte-writer.ts`) from untrusted bytes, with bounds checks. After the first failure every read returns
- * a zero value, so a decoder needs to check `ok` only at its end and in loops. It never throws, and never allocates based on a length in
- * the input.
+ * Reads the output of `ByteWriter` from untrusted bytes, with bounds checks. After the first failure every read returns
+ * a zero value, so a decoder needs to check `ok` only at its end and in loops. It never throws, and never allocates
+ * based on a length in the input.
  */
 
 import { uint64From } from '../../../base/binary/int64.ts';
@@ -55,7 +55,10 @@ export class ByteReader {
     return value === 1;
   }
 
-  /** One of `values`, encoded as its index in one byte. An invalid index marks the input as malformed and yields the first value. */
+  /**
+   * One of `values`, encoded as its index in one byte. An invalid index marks the input as malformed and yields the
+   * first value.
+   */
   oneOf<T>(values: readonly T[]): T {
     const value = values[this.u8()];
     if (value === undefined) this.fail();
@@ -127,7 +130,8 @@ export class ByteReader {
   }
 
   /**
-   * Reads a length and then that many elements. Each takes at least `elementBytesMin` bytes, so an impossible length is rejected up front.
+   * Reads a length and then that many elements. Each takes at least `elementBytesMin` bytes, so an impossible length is
+   * rejected up front.
    */
   list<T>(elementBytesMin: number, read: (reader: ByteReader) => T): T[] {
     const length = this.varint();

@@ -1,7 +1,7 @@
 /**
- * Encodes the primitive values of the peer protocol: little-endian numbers, LEB128 varints and byte strings. Small values are copied into a
- * slab (a buffer shared by consecutive messages), and large byte arrays are passed on by reference. A message is therefore a list of
- * buffers, its pieces.
+ * Encodes the primitive values of the peer protocol: little-endian numbers, LEB128 varints and byte strings. Small
+ * values are copied into a slab (a buffer shared by consecutive messages), and large byte arrays are passed on by
+ * reference. A message is therefore a list of buffers, its pieces.
  */
 
 import { assert } from '../../../base/assert.ts';

@@ -1,6 +1,6 @@
 /**
- * Splits large frames into fragments and reassembles them, so that a heartbeat waits for at most one fragment. Other frames may come
- * between fragments, but the fragments of two frames are never interleaved.
+ * Splits large frames into fragments and reassembles them, so that a heartbeat waits for at most one fragment. Other
+ * frames may come between fragments, but the fragments of two frames are never interleaved.
  *
  * A fragment's body is `remaining bytes u32le · data`. The concatenated data is `type u8 · body` of the original frame.
  *
@@ -11,7 +11,7 @@ import { decodeFrameType, type Frame, type FrameBytes, FrameWriter, seal, typeOf
 
 const remainingFieldBytes = 4;
 
-/** Splits one frame. Fragments are built on demand, because checksumming them all at once would block the event loop. */
+/** Splits one frame. Fragments are built on demand: checksumming them all at once would block the event loop. */
 export class Fragmenter {
   /** The writer's buffer is small, because large data is passed by reference. */
   readonly #writer = new FrameWriter(1024);

@@ -18,7 +18,7 @@ export const frameHeaderBytes = 9;
 const lengthOffset = 4;
 export const typeOffset = 8;
 
-/** The frame types and their numbers on the wire. The names must not change either, because error texts sent to peers contain them. */
+/** The frame types and their numbers on the wire. The names are fixed too: error texts sent to peers contain them. */
 const typeNumbers = {
   hello: 1,
   /** Why the connection is rejected (`../handshake/rejection.ts`). */
@@ -41,7 +41,7 @@ const typeNumbers = {
   marks: 13,
   /** A member's status (`../status.ts`). */
   report: 14,
-  /** Like `snapshotChunk`, but with many key versions in one buffer instead of separate records. */
+  /** Like `snapshotChunk`, but with packs instead of separate records. */
   snapshotPack: 15,
 } as const;
 export type FrameType = keyof typeof typeNumbers;
@@ -54,7 +54,7 @@ export function decodeFrameType(number: number | undefined): FrameType | undefin
   return typeNames[number ?? 0];
 }
 
-/** Holds a fragment that arrived in several socket reads. All parsers share it, because `Reassembler` copies each fragment at once. */
+/** Holds a fragment that arrived in several reads. All parsers share it, because `Reassembler` copies it at once. */
 const fragmentBuffer = new ScratchBuffer(2 * peerPartBytes);
 
 /** A complete frame. The body of a fragment is valid only until any parser returns another frame. */
@@ -62,8 +62,8 @@ export interface Frame {
   readonly type: FrameType;
   readonly body: Buffer;
   /**
-   * The body occupies most of its underlying buffer. If false, the body should be copied, because retaining it would keep a whole
-   * socket read in memory.
+   * The body occupies most of its underlying buffer. If false, the body should be copied, because retaining it would
+   * keep a whole socket read in memory.
    */
   readonly owned: boolean;
 }
@@ -71,7 +71,7 @@ export interface Frame {
 /** These errors are permanent, because the start of the next frame is unknown. */
 export type FrameError = 'frame too large' | 'frame checksum differs' | 'unknown frame type';
 
-/** One or more whole frames, as the buffers to write in order, and their total size. All of them go to the same connection. */
+/** One or more whole frames, as the buffers to write in order, and their total size. All go to the same connection. */
 export interface FrameBytes {
   readonly pieces: readonly Buffer[];
   readonly bytes: number;
@@ -93,7 +93,7 @@ export class FrameWriter {
     return frame.bytes > peerFrameBytesMax ? undefined : seal(frame);
   }
 
-  /** Builds a frame of any length without its checksum. Pass it to `seal` or to a `Fragmenter` (`fragments.ts`). */
+  /** Builds a frame of any length without its checksum. Pass it to `seal` or to a `Fragmenter`. */
   unsealed(type: FrameType, fill: (writer: ByteWriter) => void): FrameBytes {
     this.#writer.begin(frameHeaderBytes);
     fill(this.#writer);
@@ -118,8 +118,8 @@ export function seal(frame: FrameBytes): FrameBytes {
 }
 
 /**
- * Splits a byte stream into frames, however it arrives. `push` each socket read, then call `next` until it returns undefined. Buffers only
- * received bytes: an announced length allocates nothing.
+ * Splits a byte stream into frames, however it arrives. `push` each socket read, then call `next` until it returns
+ * undefined. Buffers only received bytes: an announced length allocates nothing.
  */
 export class FrameParser {
   /** Maximum size of a frame, header included. Small until the handshake is over. */

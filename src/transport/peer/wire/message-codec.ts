@@ -1,10 +1,10 @@
 /**
- * Encodes and decodes every `PeerMessage`. A decoded message has valid types and ranges; Raft and the node validate its meaning. Malformed
- * input yields an error value and never throws. Entry payloads are copied at most once between socket and log.
+ * Encodes and decodes every `PeerMessage`. A decoded message has valid types and ranges; Raft and the node validate its
+ * meaning. Malformed input yields an error value and never throws. Entry payloads are copied at most once between
+ * socket and log.
  * Invariants: D6 (diverged members stop serving).
  *
- * The message types document their fields; start at `node/peer-message.ts`. A data format is a version of the stored data and of the
- * messages (`base/data-format.ts`). A `round` numbers the heartbeats that confirm leadership, and a `boot` the starts of a member.
+ * The message types document their fields; start at `node/peer-message.ts`.
  */
 import { asBuffer, longLivedCopy } from '../../../base/bytes.ts';
 import type {
@@ -154,7 +154,7 @@ function writeReplies(writer: ByteWriter, message: ForwardReplies): void {
   }
 }
 
-/** A cheap estimate of the encoded size, which counts against a queue's limit. The numbers are typical sizes of the fixed fields. */
+/** A cheap estimate of the encoded size, for a queue's limit. The numbers are typical sizes of the fixed fields. */
 export function estimateMessageBytes(message: PeerMessage): number {
   let bytes = 64;
   if (message.type === 'append') for (const entry of message.entries) bytes += 24 + entry.payload.byteLength;
@@ -167,8 +167,8 @@ export function estimateMessageBytes(message: PeerMessage): number {
 }
 
 /**
- * Decodes one message. If the body is `owned` (it fills most of its underlying buffer), payloads are views into it. Otherwise they are
- * copied, so that a 100-byte log entry does not retain a 64 KiB socket read.
+ * Decodes one message. If the body is `owned` (it fills most of its underlying buffer), payloads are views into it.
+ * Otherwise they are copied, so that a 100-byte log entry does not retain a 64 KiB socket read.
  */
 export function decodePeerMessage(body: Buffer, owned: boolean): DecodedMessage {
   const type = typesByTag[body[0] ?? 0];
@@ -312,7 +312,7 @@ function readHealth(reader: ByteReader, envelope: Pick<HealthReport, 'from' | 't
 
 const digestBytes = 16;
 
-/** Messages added in data format 2: the comparison of state hashes, called digests (D6), and the remaining TTLs for a new leader. */
+/** Messages added in data format 2: the comparison of digests (D6), and the remaining TTLs for a new leader. */
 type Format2Message = DigestMessage | TtlTransfer;
 
 function writeFormat2(writer: ByteWriter, message: Format2Message): void {

@@ -5,15 +5,16 @@ interface MessageType {
   /** Its number on the wire, which never changes. */
   readonly tag: number;
   /**
-   * The data format (a version of the stored data and of the messages, see `base/data-format.ts`) that introduced it. It is never sent to a
-   * member that reads only older formats, whose decoder would end the connection.
+   * The data format that introduced it. It is never sent to a member that reads only older formats, whose decoder would
+   * end the connection.
    */
   readonly dataFormat: number;
   /**
-   * It overtakes the other messages, which are called bulk. Those carry log entries, commands or the TTLs of all leases, and can occupy a
-   * link for seconds. Everything that a renewal needs is urgent, and so are the health reports that judge its path. No urgent message
-   * depends on an earlier append: a heartbeat's commit index never exceeds the entries that the receiver is known to have, and the receiver
-   * of a durable index, read index or digest request waits until it has that entry.
+   * It overtakes the other messages, which are called bulk. Those carry log entries, commands or the TTLs of all
+   * leases, and can occupy a link for seconds. Everything that a renewal needs is urgent, and so are the health reports
+   * that judge its path. No urgent message depends on an earlier append: a heartbeat's commit index never exceeds the
+   * entries that the receiver is known to have, and the receiver of a durable index, read index or digest request waits
+   * until it has that entry.
    */
   readonly isUrgent: boolean;
 }

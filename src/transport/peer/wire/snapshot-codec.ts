@@ -1,9 +1,7 @@
 /**
- * Encodes and decodes the frames of a snapshot stream: header, chunks of records, packs of versions, and end. Decoders return undefined for
- * malformed input. The snapshot's own checksums and state hash verify the records (R11).
+ * Encodes and decodes the frames of a snapshot stream: header, chunks of records, packs of versions, and end. Decoders
+ * return undefined for malformed input. The snapshot's own checksums and state hash verify the records (R11).
  * Invariants: R11 (atomic snapshot installation).
- *
- * A pack (`RecordPack`) holds many key versions in one buffer.
  */
 
 import { BufferView } from '../../../base/binary/buffer-view.ts';
@@ -48,7 +46,7 @@ export function writeSnapshotRecords(writer: ByteWriter, records: readonly Backe
   }
 }
 
-/** Copies the body unless it is `owned` (it fills most of its underlying buffer), so that the records do not retain other data. */
+/** Copies the body unless it is `owned`, so that the records do not retain other data. */
 export function readSnapshotRecords(body: Buffer, owned: boolean): readonly BackendRecord[] | undefined {
   const reader = new ByteReader(owned ? body : Buffer.from(body));
   const records = reader.list(2, () => ({ key: reader.bytes(), value: reader.bytes() }));
