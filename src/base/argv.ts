@@ -1,6 +1,6 @@
 /**
- * Parses command lines as etcd's programs do: `--flag value`, `--flag=value`, `-f value` and boolean flags without a value. `--` ends the
- * flags. The parser prints nothing and returns errors as values.
+ * Parses command lines as etcd's programs do: `--flag value`, `--flag=value`, `-f value` and boolean flags without a
+ * value. `--` ends the flags. The parser prints nothing and returns errors as values.
  */
 
 export interface FlagSpec {
@@ -130,7 +130,7 @@ export function parseDurationMs(text: string): number | undefined {
   return parts.reduce((sum, [, count, unit = '']) => sum + Number(count) * (unitMs[unit] ?? 0), 0);
 }
 
-/** Parses an integer as Go's flag package does: `0x…`, `0o…`, `0b…`, `_` between digits, and a sign. Returns undefined if invalid. */
+/** Parses an integer as Go's flag package does (`0x…`, `0o…`, `0b…`, `_`, a sign), or returns undefined. */
 export function parseInteger(text: string): number | undefined {
   const [, sign, digits = ''] =
     /^([+-]?)(0[xX][\da-fA-F]+|0[oO][0-7]+|0[bB][01]+|\d+)$/.exec(text.replace(/(\w)_(?=\w)/g, '$1')) ?? [];

@@ -1,6 +1,6 @@
 /**
- * Byte strings and memory allocation. The core represents a key as a `ByteString`: a JavaScript string with one byte per code unit
- * (Latin-1). V8 stores it compactly, it works as a `Map` key, and `<` compares two of them in byte order.
+ * Byte strings and memory allocation. The core represents a key as a `ByteString`: a JavaScript string with one byte
+ * per code unit (Latin-1). V8 stores it compactly, it works as a `Map` key, and `<` compares two of them in byte order.
  */
 
 /** Convert with `byteString` and `toBytes`. */
@@ -38,22 +38,26 @@ export function asBuffer(bytes: Uint8Array): Buffer {
 export const emptyBytes: Uint8Array = new Uint8Array(0);
 
 /**
- * Allocates zeroed memory for the state or a loaded log. It is a `SharedArrayBuffer` because V8 does not count those as external memory.
- * More than 64 MB of external memory triggers repeated garbage collections.
+ * Allocates zeroed memory for the state or a loaded log. It is a `SharedArrayBuffer` because V8 does not count those as
+ * external memory. More than 64 MB of external memory triggers repeated garbage collections.
  */
 export function allocStateMemory(byteCount: number): SharedArrayBuffer {
   return new SharedArrayBuffer(byteCount);
 }
 
 /**
- * Like `allocStateMemory`, for large allocations that are freed again. V8 maps growable buffers directly and returns their pages to the OS,
- * whereas malloc retains freed memory. Give views an explicit length, because length-tracking views are slow.
+ * Like `allocStateMemory`, for large allocations that are freed again. V8 maps growable buffers directly and returns
+ * their pages to the OS, whereas malloc retains freed memory. Give views an explicit length, because length-tracking
+ * views are slow.
  */
 export function allocStatePages(byteCount: number): SharedArrayBuffer {
   return new SharedArrayBuffer(byteCount, { maxByteLength: byteCount });
 }
 
-/** Allocates uninitialized memory outside Node's 8 KiB buffer pool, where one small buffer would keep a whole slab alive. */
+/**
+ * Allocates uninitialized memory outside Node's 8 KiB buffer pool, where one small buffer would keep a whole slab
+ * alive.
+ */
 export function allocLongLived(count: number): Buffer {
   return Buffer.allocUnsafeSlow(count);
 }

@@ -1,7 +1,7 @@
 /**
- * The data format is a single version number for everything that a release writes to disk, to the log and to peers. A member's IDENTITY
- * file records the highest format that its directory may contain, and is updated before any such data is written. A release that does not
- * support the format rejects the directory without modifying it.
+ * The data format is a single version number for everything that a release writes to disk, to the log and to peers. A
+ * member's IDENTITY file records the highest format that its directory may contain, and is updated before any such data
+ * is written. A release that does not support the format rejects the directory without modifying it.
  */
 
 export const release = '0.4.0';
@@ -27,42 +27,39 @@ export const dataFormats: readonly DataFormat[] = [
   { number: 6, release: '0.3.0', allows: 'revision bumps in the log' },
 ];
 
-/** Required once the backend has been migrated from an older backend format. Releases before 0.1.0 would delete a migrated backend. */
+/** Required once the backend is migrated from an older backend format. Releases before 0.1.0 would delete it. */
 export const migratedBackendDataFormat = 2;
 
-/** Required for membership changes. Release 0.1.0 rejects a message with a membership change, and stops if its log has one. */
+/** Required for membership changes. Release 0.1.0 rejects a message with one, and stops if its log has one. */
 export const membershipDataFormat = 2;
 
 /** Required for users and roles. A member that cannot read them would not enforce authentication. */
 export const usersDataFormat = 3;
 
 /**
- * Required for the "extras" that etcd lacks: delete causes, leases granted by txns, and freezes (suspensions of lease expiry). The state
- * records when they were enabled (docs/decisions/0037).
+ * Required for the "extras" that etcd lacks: delete causes, leases granted by txns, and freezes. The state records when
+ * they were enabled (docs/decisions/0037).
  */
 export const extrasDataFormat = 4;
 
-/**
- * Required for a backend with version files, which store key versions outside LevelDB (see `VersionFiles` in
- * `storage/backend/version-files/version-files.ts`). It affects only the local disk (docs/decisions/0041).
- */
+/** Required for a backend with version files. It affects only the local disk (docs/decisions/0041). */
 export const versionFilesDataFormat = 5;
 
 /**
- * Required for the `bump` command, which skips to a higher revision, and for a restored backend that awaits one. Only recovered clusters
- * use it (docs/decisions/0053).
+ * Required for the `bump` command and for a restored backend that awaits one. Only recovered clusters use it
+ * (docs/decisions/0053).
  */
 export const bumpDataFormat = 6;
 
 /**
- * Whether version files may be written. Writing them raises the directory to format 5. Formats 4 and 5 came in the same release, so from
- * format 4 on, every release that can open the directory also reads version files.
+ * Whether version files may be written. Writing them raises the directory to format 5. Formats 4 and 5 came in the same
+ * release, so from format 4 on, every release that can open the directory also reads version files.
  */
 export function allowsVersionFiles(format: number): boolean {
   return format >= extrasDataFormat;
 }
 
-/** Returns the format that peers must support if the local directory has `format`. Version files do not affect peers. */
+/** The format that peers must support if the local directory has `format`. Version files do not affect peers. */
 export function sharedDataFormat(format: number): number {
   return format === versionFilesDataFormat ? extrasDataFormat : format;
 }
@@ -86,8 +83,8 @@ export function releaseOfDataFormat(format: number): string | undefined {
 }
 
 /**
- * Builds the error message for an unsupported format. `kind` names the kind of format, `newest` is its highest supported number, and
- * `writer` is the release that wrote the data, if known.
+ * Builds the error message for an unsupported format. `kind` names the kind of format, `newest` is its highest
+ * supported number, and `writer` is the release that wrote the data, if known.
  */
 export function unknownFormatMessage(kind: string, format: number, newest: number, writer?: string): string {
   const writerName =

@@ -1,39 +1,40 @@
 /**
- * User-visible limits, and limits that several modules share. Each name includes its unit, and each limit is covered by a test. A turn is
- * one iteration of the Raft loop (`node/node.ts`), unless a comment names the event loop. A shared limit applies to all clients together:
- * when it is nearly reached, the clients that use the most are rejected first (`SharedLimit`).
- *
- * A command is an operation in a Raft entry (`store/commands/command.ts`). The backend is the on-disk copy of the applied state.
+ * User-visible limits, and limits that several modules share. Each name includes its unit, and each limit is covered by
+ * a test. A shared limit applies to all clients together: when it is nearly reached, the clients that use the most are
+ * rejected first (`SharedLimit`).
  */
 
 /** Payload bytes of one Raft entry. A larger batch of commands is split into several entries. */
 export const entryPayloadBytesMax = 1024 * 1024;
-/** Bytes of uncommitted entries above which the leader replies `busy`. It fits the largest request plus other traffic. */
+/** Bytes of uncommitted entries above which the leader replies `busy`. It fits the largest request plus others. */
 export const uncommittedBytesMax = 128 * 1024 * 1024;
 /** Entry payload bytes in one append message. */
 export const appendBytesMax = 1024 * 1024;
 /**
- * Bytes of uncommitted entries above which the leader does not announce its durable index. Linearizable reads wait for announced entries,
- * and a link of 1 Mbit/s carries this many in a second.
+ * Bytes of uncommitted entries above which the leader does not announce its durable index. Linearizable reads wait for
+ * announced entries, and a link of 1 Mbit/s carries this many in a second.
  */
 export const announcedBytesMax = 128 * 1024;
 /** Unacknowledged appends to one follower. */
 export const appendsInFlightMax = 256;
 /**
- * Committed payload bytes applied per turn, unless a single entry is larger. This is enough to expire a thousand leases, which blocks the
- * event loop for about 5 ms, or two to four times as long on shared cores.
+ * Committed payload bytes applied per turn, unless a single entry is larger. This is enough to expire a thousand
+ * leases, which blocks the event loop for about 5 ms, or two to four times as long on shared cores.
  */
 export const applyBytesPerTurnMax = 16 * 1024;
-/** Payload bytes of one entry of leader-generated commands, unless a single command is larger. It lets the entry be applied in one turn. */
+/** Payload bytes of one entry of the leader's own commands, so that one turn applies it. One command may exceed it. */
 export const leaderEntryBytesMax = 16 * 1024;
-/** Payload bytes of decoded entries that a follower keeps until they are committed; entries beyond it are decoded again. */
+/** Payload bytes of decoded entries that a follower keeps until they are committed; others are decoded again. */
 export const decodedBytesMax = 8 * 1024 * 1024;
-/** To batch input, a turn is delayed while each event loop iteration brings more, for at most this many iterations and this long. */
+/**
+ * To batch input, a turn is delayed while each event loop iteration brings more, for at most this many iterations and
+ * this long.
+ */
 export const turnPollsMax = 4;
 export const turnGatherMsMax = 1;
 /**
- * Group commit: clients that get responses together tend to send their next commands together, so the leader waits up to this long to
- * propose those commands in one entry.
+ * Group commit: clients that get responses together tend to send their next commands together, so the leader waits up
+ * to this long to propose those commands in one entry.
  */
 export const gatherMsMax = 1;
 /** Turns after which the group commit wait ends, in case the clock does not advance. */
@@ -53,23 +54,23 @@ export const logWaitingBytesMax = 256 * 1024 * 1024;
 export const logWaitingEntriesMax = 1_000_000;
 
 /**
- * Interval between comparisons of the members' digests (hashes of their state): while entries are being applied or a reply is missing, and
+ * Interval between comparisons of the members' digests: while entries are being applied or a reply is missing, and
  * while the cluster is idle.
  */
 export const digestCompareEveryMs = 5_000;
 export const digestCompareIdleMs = 60_000;
 /**
- * To avoid spreading corruption, a new leader sends no snapshot until a majority reports the same digest as its own. After this long, it is
- * enough that no report contradicts its digest.
+ * To avoid spreading corruption, a new leader sends no snapshot until a majority reports the same digest as its own.
+ * After this long, it is enough that no report contradicts its digest.
  */
 export const unverifiedSnapshotDelayMs = 2_000;
 /**
- * Interval between checksum verifications of the keys in memory, and key versions verified per heartbeat interval. A million versions take
- * minutes.
+ * Interval between checksum verifications of the keys in memory, and key versions verified per heartbeat interval. A
+ * million versions take minutes.
  */
 export const memoryCheckEveryMs = 600_000;
 export const memoryCheckVersionsMax = 500;
-/** Interval between log messages about a digest mismatch without a majority, and about each kind of invalid peer message. */
+/** Logging interval for a digest mismatch without a majority, and for each kind of invalid peer message. */
 export const mismatchLogEveryMs = 60_000;
 
 /** Default and largest value of --max-request-bytes. */
@@ -80,8 +81,8 @@ export const receiveSlackBytes = 512 * 1024;
 /** Operations in one list of a txn, as etcd's --max-txn-ops. */
 export const txnOpsMax = 128;
 /**
- * Nesting depth of txns, including the outermost. It bounds every recursion over a txn. etcd allows the same depth with its default
- * --max-txn-ops, because each level reduces the operations allowed in the next.
+ * Nesting depth of txns, including the outermost. It bounds every recursion over a txn. etcd allows the same depth with
+ * its default --max-txn-ops, because each level reduces the operations allowed in the next.
  */
 export const txnDepthMax = 129;
 /** Nesting depth of protobuf messages. Each txn uses two levels, and the innermost operations a few more. */
@@ -90,29 +91,26 @@ export const messageDepthMax = 2 * txnDepthMax + 4;
 export const leaseTtlSecondsMax = 9_000_000_000;
 
 /**
- * Live leases. Their table uses up to 1 GB. This also bounds slots (row numbers in that table): a snapshot with a higher slot is rejected
- * before the table is allocated.
+ * Live leases. Their table uses up to 1 GB. This also bounds slots: a snapshot with a higher slot is rejected before
+ * the table is allocated.
  */
 export const leasesMax = 2 ** 24;
-/** Leases in one command that expires them, checkpoints them (records their remaining TTLs) or clears their checkpoints. */
+/** Leases in one `expire`, `checkpoint` or `clear` command. */
 export const leasesPerCommandMax = 1_000;
 /** Keys deleted by one `expire` command, unless a single lease has more. */
 export const expireKeysPerCommandMax = 4_000;
-/** `expire` commands per turn, and full ones that are proposed and not yet applied. The latter limit grows while it delays expiry. */
+/** `expire` commands per turn, and full ones in flight. The latter limit grows while it delays expiry. */
 export const expireCommandsInFlightMax = 8;
 /** Leases checkpointed per second. */
 export const checkpointLeasesPerSecondMax = 10_000;
-/** Interval between checkpoint batches. Each batch is as large as the rate limit allows, because every entry has a fixed cost. */
+/** Interval between checkpoint batches. Each is as large as the rate allows, because an entry has a fixed cost. */
 export const checkpointEveryMs = 100;
-/** Rows of the lease table that a newly elected leader scans at a time to assign deadlines. */
+/** Slots of the lease table that a newly elected leader scans at a time to assign deadlines. */
 export const promotionSliceLeasesMax = 10_000;
-/**
- * A longer gap between two turns is treated as a process stall. The clock that triggers lease expiry then advances by only this much, and
- * counts the rest a little later, so that renewals sent during the stall can be handled first.
- */
+/** A longer gap between two turns is a stall (see `LessorClock`). */
 export const lessorClockStepMsMax = 250;
 
-/** Changes examined by one `sweep` command, which removes a batch of the versions that a compaction made obsolete. */
+/** Changes examined by one `sweep` command. */
 export const sweepChangesMax = 1_000;
 /** Record bytes that one `sweep` command removes, unless a single record is larger. */
 export const sweepBytesMax = 1024 * 1024;
@@ -126,11 +124,11 @@ export const backendFlushBytesMax = 1024 * 1024;
 /** Backend operations built and passed to LevelDB per event loop iteration. Each takes 1 to 2 µs. */
 export const backendOpsPerStepMax = 250;
 
-/** Requests from this member's clients that wait for a command's result, a ReadIndex confirmation or a leader election. */
+/** Requests from this member's clients that wait for a command's result, a round or a leader election. */
 export const waitingRequestsMax = 100_000;
-/** Total command bytes of waiting requests. One command is charged at most a quarter of this limit, so it cannot exclude all others. */
+/** Command bytes of waiting requests. One command is charged at most a quarter, so it cannot exclude all others. */
 export const waitingBytesMax = 64 * 1024 * 1024;
-/** Bytes of urgent, and of bulk messages, queued to one peer before more are dropped. One message is charged at most half of this limit. */
+/** Bytes of urgent, and of bulk messages, queued to a peer before more are dropped. Each is charged at most half. */
 export const peerQueueBytesMax = 64 * 1024 * 1024;
 /** Size of one frame of the protocol between members. */
 export const peerFrameBytesMax = 8 * 1024 * 1024;
@@ -141,22 +139,28 @@ export const peerPartBytesMin = 4 * 1024;
 /** Size of a reassembled frame. An entry may be twice as large as its request. */
 export const peerReassembledBytesMax = 2 * requestBytesLargest + receiveSlackBytes;
 
-/** Shared limit on the bytes of requests in progress or queued on one member. Each request counts 4 KiB more than its size. */
+/** Shared limit on the bytes of requests in progress or queued on one member. Each counts 4 KiB extra. */
 export const pendingRequestBytesMax = 320 * 1024 * 1024;
-/** Received bytes that may wait on one HTTP/2 connection, for admission or on paused streams, before flow control stops the client. */
+/**
+ * Received bytes that may wait on one HTTP/2 connection, for admission or on paused streams, before flow control stops
+ * the client.
+ */
 export const connectionBacklogBytesMax = 32 * 1024 * 1024;
 /** A request message of at most this size never waits for a reservation (`UploadBudget`). */
 export const smallMessageBytesMax = 16 * 1024;
 /** Bytes reserved for larger messages that are arriving or wait for admission, per connection and per client port. */
 export const uploadBytesPerConnectionMax = 8 * 1024 * 1024;
 export const uploadBytesMax = 64 * 1024 * 1024;
-/** Bytes of incomplete messages without a reservation, per client port. Beyond it, the one that has been silent the longest fails. */
+/**
+ * Bytes of incomplete messages without a reservation, per client port. Beyond it, the one that has been silent the
+ * longest fails.
+ */
 export const unreservedUploadBytesMax = 256 * 1024 * 1024;
-/** Shared limit on waiting Lock and Campaign requests on one member. A request is charged 1, plus 1 per 16 KiB of its size. */
+/** Shared limit on waiting Lock and Campaign requests on one member. Each costs 1, plus 1 per 16 KiB of its size. */
 export const lockWaitersMax = 12_500;
 /**
- * Attempts, one election timeout apart, to delete the key of a cancelled Lock or Campaign request. After that, the key remains until its
- * lease expires or is revoked.
+ * Attempts, one election timeout apart, to delete the key of a cancelled Lock or Campaign request. After that, the key
+ * remains until its lease expires or is revoked.
  */
 export const queueLeaveAttemptsMax = 5;
 
@@ -186,8 +190,8 @@ export const forwardBatchesRememberedMax = 1_024;
 export const watchRevisionsPerPullMax = 4_096;
 
 /**
- * Size of a WAL segment. It is small because a new member zero-fills two segments, three members may share a host, and the log is deleted
- * in whole segments. Each rollover costs two extra syncs.
+ * Size of a WAL segment. It is small because a new member zero-fills two segments, three members may share a host, and
+ * the log is deleted in whole segments. Each rollover costs two extra syncs.
  */
 export const walSegmentBytes = 16 * 1024 * 1024;
 /** Zeros written and synced at a time when preallocating a segment. This bounds the delay for concurrent WAL syncs. */
@@ -207,9 +211,9 @@ export const peerSocketBytesMax = 256 * 1024;
 /** Payload bytes of one frame of a snapshot stream, unless a single record is larger. */
 export const snapshotFrameBytesMax = 256 * 1024;
 
-/** `clear` commands, which remove the checkpoints of renewed leases, proposed and not yet applied. */
+/** `clear` commands proposed and not yet applied. */
 export const clearCommandsInFlightMax = 64;
-/** Leases that one turn moves or examines in the timer wheel for expiry or checkpoints. The next turn continues at once. */
+/** Leases that one turn moves or examines in the timer wheel for expiry or checkpoints. The next continues at once. */
 export const leaseMovesPerTurnMax = 20_000;
 /** Leases examined in one search of the timer wheel for the next expiry deadline. */
 export const deadlineScanSlotsMax = 64;
@@ -218,14 +222,17 @@ export const deadlineScanSlotsMax = 64;
 export const keepAlivesPerStreamMax = 10_000;
 /** Leases per message of leasehold's batched keep-alive stream, in either direction. */
 export const leasesPerKeepAliveMax = 1_000;
-/** Approximate event bytes read for one watcher at a time. A stream serves its unsynced watchers round-robin in batches of this size. */
+/**
+ * Approximate event bytes read for one watcher at a time. A stream serves its unsynced watchers round-robin in batches
+ * of this size.
+ */
 export const watchPullBytesMax = 256 * 1024;
 /** Default and minimum interval of watch progress notifications. */
 export const watchProgressMsDefault = 600_000;
 export const watchProgressMsMin = 100;
 /**
- * Largest batch of events that is cached for other watchers. Larger batches are read and encoded per watcher, because the cached batch
- * stays in memory until it is replaced.
+ * Largest batch of events that is cached for other watchers. Larger batches are read and encoded per watcher, because
+ * the cached batch stays in memory until it is replaced.
  */
 export const watchCachedBatchBytesMax = 1024 * 1024;
 /** Bytes of encoded events cached for other watchers of the same events. */
@@ -233,8 +240,8 @@ export const watchEventCacheBytesMax = 8 * 1024 * 1024;
 /** Timeout for a connection's first complete request (HTTP/1.1), or for its preface and settings (HTTP/2). */
 export const firstRequestMsMax = 10_000;
 /**
- * HTTP/1.1 timeouts. The first applies between requests. The second applies from request headers to response, and to a response that the
- * client does not read.
+ * HTTP/1.1 timeouts. The first applies between requests. The second applies from request headers to response, and to a
+ * response that the client does not read.
  */
 export const httpIdleMsMax = 130_000;
 export const httpRequestMsMax = 60_000;
@@ -244,14 +251,14 @@ export const httpHalfClosedMsMax = 5_000;
 export const grpcIdleMsMax = 300_000;
 export const grpcGoawayMsMax = 2_000;
 /**
- * HTTP/2 receive windows: the initial window of a stream, that window while uploads of its connection wait, the window of a stream whose
- * message has a reservation, and the window of a connection.
+ * HTTP/2 receive windows: the initial window of a stream, that window while uploads of its connection wait, the window
+ * of a stream whose message has a reservation, and the window of a connection.
  */
 export const streamWindowBytes = 128 * 1024;
 export const throttledStreamWindowBytes = 1024;
 export const reservedStreamWindowBytes = 1024 * 1024;
 export const connectionWindowBytes = 4 * 1024 * 1024;
-/** Decoded size of a request's headers as HPACK counts it, encoded size of a header block, and frames per header block. */
+/** Decoded size of request headers as HPACK counts it, encoded size of a header block, and frames per block. */
 export const headerListBytesMax = 64 * 1024;
 export const headerBlockBytesMax = 64 * 1024;
 export const continuationsMax = 64;
@@ -262,7 +269,10 @@ export const settingsPerSecondMax = 100;
 /** RPCs that a client may cancel before they get a response: burst size and rate. */
 export const cancelledCallsMax = 10_000;
 export const cancelledCallsPerSecondMax = 1_000;
-/** Bytes of unsent replies to PING, SETTINGS and other control frames per HTTP/2 connection. It fits the replies to one socket read. */
+/**
+ * Bytes of unsent replies to PING, SETTINGS and other control frames per HTTP/2 connection. It fits the replies to one
+ * socket read.
+ */
 export const controlBytesMax = 96 * 1024;
 /** Bytes written to a client socket that the kernel has not yet accepted. Further responses wait in their streams. */
 export const clientSocketBytesMax = 256 * 1024;
@@ -271,8 +281,8 @@ export const statusTextBytesMax = 4_096;
 /** Encoded size of a gRPC status message to a client that has reached its limit of unread responses. */
 export const statusTextCongestedBytesMax = 256;
 /**
- * Bytes of unread responses and of input on paused streams, per connection (a single response may exceed it) and in total. When the total
- * is exceeded, one connection is closed.
+ * Bytes of unread responses and of input on paused streams, per connection (a single response may exceed it) and in
+ * total. When the total is exceeded, one connection is closed.
  */
 export const unreadBytesPerConnectionMax = 64 * 1024 * 1024;
 export const unreadBytesMax = 256 * 1024 * 1024;
@@ -287,8 +297,8 @@ export const largeChunkBytesMin = 16 * 1024;
 /** Bytes read from one peer connection per event loop iteration. Node would read up to 2 MiB. */
 export const peerReadBytesPerIterationMax = 512 * 1024;
 /**
- * Size of the keys and values in the response to a write, and to a read, including the overhead per key that the storage quota charges. The
- * quota alone does not bound it, because a txn can request the same range many times.
+ * Size of the keys and values in the response to a write, and to a read, including the overhead per key that the
+ * storage quota charges. The quota alone does not bound it, because a txn can request the same range many times.
  */
 export const responseBytesMax = 640 * 1024 * 1024;
 export const readBytesMax = 2 ** 31 - 1;
@@ -304,7 +314,10 @@ export const walWriteBytesMax = 2 * 1024 * 1024;
 /** Messages the Raft core holds until a write is on disk; beyond it the oldest are dropped, as on a lossy network. */
 export const heldMessagesMax = 1_024;
 
-/** Records read from the backend at a time. The LevelDB binding creates their buffers synchronously, at 3 to 10 µs per record. */
+/**
+ * Records read from the backend at a time. The LevelDB binding creates their buffers synchronously, at 3 to 10 µs per
+ * record.
+ */
 export const backendScanRecordsMax = 250;
 /** Work per turn when loading a received snapshot. The unit is the cost of loading one small record. */
 export const snapshotStepsPerTurnMax = 500;
@@ -315,11 +328,11 @@ export const snapshotRetryMsMax = 30_000;
 /** Received snapshot bytes written in one synced batch to the temporary backend that holds them until installation. */
 export const snapshotStageBytesMax = 4 * 1024 * 1024;
 /**
- * Free disk space reserved for deletes, revokes and expiry. It fits the next WAL segment (16 MiB), the current and next backend write
- * (about 1 MiB each), and the temporary output of a LevelDB compaction (26 MiB).
+ * Free disk space reserved for deletes, revokes and expiry. It fits the next WAL segment (16 MiB), the current and next
+ * backend write (about 1 MiB each), and the temporary output of a LevelDB compaction (26 MiB).
  */
 export const diskReserveBytes = 64 * 1024 * 1024;
-/** How long there must be room to spare before a shortage of disk space or memory, or the alarm of a full quota, ends. */
+/** How long there must be room to spare before a shortage of disk space or memory, or a full quota's alarm, ends. */
 export const shortageEndMs = 5_000;
 /** Elements of one list in a peer message: bounds the memory that a small frame can make a member allocate. */
 export const peerListElementsMax = 1024 * 1024;
@@ -333,7 +346,7 @@ export const jsonBytesPerMessageByteMax = 2;
 export const jsonDepthMax = 10_000;
 /** Active alarms. etcd has no limit, and accepts an alarm for any member id. */
 export const alarmsMax = 256;
-/** Concurrent snapshot downloads. Each holds a read snapshot of the backend, which prevents LevelDB from deleting old files. */
+/** Concurrent snapshot downloads. Each holds a read snapshot of the backend, which pins LevelDB's old files. */
 export const snapshotStreamsMax = 2;
 /** A snapshot stream ends if its client reads nothing for this long. */
 export const snapshotStallMsMax = 60_000;

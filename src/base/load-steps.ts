@@ -1,6 +1,6 @@
 /**
- * Splits loops over large arrays into steps, so that a member keeps serving while it loads a snapshot. Each step yields its cost in work
- * units. One unit is the cost of loading one backend record of less than 512 bytes.
+ * Splits loops over large arrays into steps, so that a member keeps serving while it loads a snapshot. Each step yields
+ * its cost in work units. One unit is the cost of loading one backend record of less than 512 bytes.
  */
 
 /** An item is one array element that needs a little work, such as a key to compare. */

@@ -1,6 +1,7 @@
 /**
- * A seeded pseudorandom generator (sfc32). It is the deterministic core's only source of randomness, so a node's behaviour depends only on
- * its inputs and seed. Fork one stream per purpose, so that using one does not affect the others.
+ * A seeded pseudorandom generator (sfc32). It is the deterministic core's only source of randomness, so a node's
+ * behaviour depends only on its inputs and seed. Fork one stream per purpose, so that using one does not affect the
+ * others.
  */
 
 export class Prng {

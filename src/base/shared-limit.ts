@@ -1,6 +1,6 @@
 /**
- * A limit that all clients share, such as the number of watchers. Near the limit it rejects heavy clients (those that use much of it) and
- * keeps the rest for light ones. It never revokes what a client has acquired (docs/decisions/0050).
+ * A limit that all clients share, such as the number of watchers. Near the limit it rejects heavy clients (those that
+ * use much of it) and keeps the rest for light ones. It never revokes what a client has acquired (docs/decisions/0050).
  *
  * Each connection has an account, and accounts are grouped by user or address.
  * Invariants: V6 (pending work is bounded).
@@ -105,8 +105,8 @@ export class SharedLimit {
 }
 
 /**
- * A client is light if it uses at most half of an equal share of the free capacity. If every new client takes that much, the free capacity
- * falls only with the square root of their number.
+ * A client is light if it uses at most half of an equal share of the free capacity. If every new client takes that
+ * much, the free capacity falls only with the square root of their number.
  */
 function isLight(used: number, free: number, competitors: number): boolean {
   return 2 * competitors * used <= free;

@@ -22,7 +22,7 @@ export interface SnapshotFileHeader {
   readonly term: number;
   /** The store's revision at that entry. */
   readonly revision: number;
-  /** The hash of the whole state, as 32 hexadecimal digits; Maintenance.Hash returns the first 8. */
+  /** The digest, as 32 hexadecimal digits; Maintenance.Hash returns the first 8. */
   readonly digest: string;
   /** Number of key versions. */
   readonly versions: number;

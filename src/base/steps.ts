@@ -1,8 +1,7 @@
 /**
- * Cooperative scheduling for long computations. They are written as generators (`Steps`) that yield about once per millisecond, so that the
- * caller can do other work between steps. Short computations never yield. The caller decides when to resume.
- *
- * A turn is one iteration of the Raft loop (`node/node.ts`), and may run several steps.
+ * Long computations are written as generators (`Steps`) that yield about once per millisecond, so that the caller can
+ * do other work. A *step* is the work between two yields. Short computations never yield. The caller decides when to
+ * resume.
  */
 
 import { type GrowingList, PagedList, type Sequence } from './collections/paged-list.ts';
@@ -16,7 +15,7 @@ export const applyStepsPerTurnMax = 8;
 /** The first steps after startup are smaller, because V8 has not yet compiled their code. */
 export const coldSteps = 64;
 export const changesPerColdStep = 8;
-/** No new step starts once this much time has passed since the turn began. The counts above do not bound the time of unoptimized code. */
+/** The time budget of a turn's steps, and of the scheduler. Counts do not bound the time of unoptimized code. */
 export const stepsMsMax = 1.5;
 
 /** Returns the cost of copying, hashing or comparing a value, relative to a value of less than 2 KiB. */
@@ -25,8 +24,8 @@ export function valueCost(bytes: number): number {
 }
 
 /**
- * A resumable computation, in which `yield` lets other work run. A read may yield `storeNotNeeded` once its remaining steps only process
- * what it has collected, so that the removal of compacted versions need not wait for it (`store/mvcc/open-read.ts`).
+ * A resumable computation, in which `yield` lets other work run. A read may yield `storeNotNeeded` once its remaining
+ * steps only process what it has collected, so that a sweep need not wait for it (`store/mvcc/open-read.ts`).
  */
 export type Steps<T> = Generator<'storeNotNeeded' | undefined, T, void>;
 
@@ -62,7 +61,7 @@ export class PauseCounter {
   }
 }
 
-/** Returns a stably sorted copy. `newList` creates the storage for long results. `weight` is the relative cost of one comparison. */
+/** Returns a stably sorted copy. `newList` stores long results. `weight` is the relative cost of a comparison. */
 export function* sortInSteps<T>(
   items: Sequence<T>,
   compare: (a: T, b: T) => number,

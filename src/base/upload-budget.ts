@@ -1,9 +1,9 @@
 /**
  * Bounds the memory of partly received request messages, and decides which of them may continue (docs/decisions/0059).
  *
- * A large message continues only with a reservation for its whole size, so it can always be completed. The others wait, in one FIFO queue
- * per connection, and the connections are served round-robin. What a client sends without a reservation, as flow control always permits up
- * to the initial window, counts against a second limit.
+ * A large message continues only with a reservation for its whole size, so it can always be completed. The others wait,
+ * in one FIFO queue per connection, and the connections are served round-robin. What a client sends without a
+ * reservation, as flow control always permits up to the initial window, counts against a second limit.
  * Invariants: V6 (pending work is bounded).
  */
 import { type Linked, LinkedQueue } from './collections/linked-queue.ts';
@@ -24,7 +24,7 @@ export interface UploadListener {
   onEvicted(): void;
 }
 
-/** A connection loses its reservations if less than this fraction of them arrives between two calls of `UploadBudget.tick`. */
+/** A connection loses its reservations if less than this fraction of them arrives between two ticks of the budget. */
 const progressMin = 1 / 32;
 
 /**
@@ -69,7 +69,7 @@ export class Upload implements Linked<Upload> {
     this.account.budget.complete(this);
   }
 
-  /** A request keeps its reservation while it waits for admission, so that clients upload no faster than the member processes. */
+  /** A request keeps its reservation until admission, so that clients upload no faster than the member processes. */
   setQueued(isQueued: boolean): void {
     this.#isQueued = isQueued;
     this.release();
@@ -81,7 +81,7 @@ export class Upload implements Linked<Upload> {
   }
 }
 
-/** The uploads of one connection. It needs no cleanup once they are released. Only `UploadBudget` may change the fields. */
+/** The uploads of one connection. It needs no cleanup once they are released. Only `UploadBudget` may modify it. */
 export class UploadAccount implements Linked<UploadAccount> {
   prevInQueue: UploadAccount | undefined;
   nextInQueue: UploadAccount | undefined;
@@ -95,8 +95,8 @@ export class UploadAccount implements Linked<UploadAccount> {
   /** True from when an upload has to wait, until a tick finds the congestion gone. */
   isThrottled = false;
   /**
-   * It has lost its reservations, and sent nothing since. It gets no new ones, because a paused client would otherwise collect a window for
-   * each of its uploads, and use them all when it resumes.
+   * It has lost its reservations, and sent nothing since. It gets no new ones, because a paused client would otherwise
+   * collect a window for each of its uploads, and use them all when it resumes.
    */
   isSuspended = false;
   #onThrottle: ((isThrottled: boolean) => void) | undefined;
@@ -106,8 +106,8 @@ export class UploadAccount implements Linked<UploadAccount> {
   }
 
   /**
-   * Sets a callback for changes of `isThrottled`. It is also called on suspension, and must then make a live client send something. It must
-   * not call the budget.
+   * Sets a callback for changes of `isThrottled`. It is also called on suspension, and must then make a live client
+   * send something. It must not call the budget.
    */
   onThrottle(callback: (isThrottled: boolean) => void): void {
     this.#onThrottle = callback;
@@ -139,7 +139,10 @@ export class UploadBudget {
   #unreservedBytes = 0;
   /** The uploads in the states `unreserved` and `waiting`. The one that has been silent the longest comes first. */
   readonly #unreserved = new LinkedQueue<Upload>();
-  /** Accounts that wait for the total to fall. One that is suspended or at its own limit leaves, and rejoins when that changes. */
+  /**
+   * Accounts that wait for the total to fall. One that is suspended or at its own limit leaves, and rejoins when that
+   * changes.
+   */
   readonly #contenders = new LinkedQueue<UploadAccount>();
   /** Includes every account that is throttled or is receiving with a reservation. */
   readonly #active = new Set<UploadAccount>();
@@ -227,7 +230,7 @@ export class UploadBudget {
     if (upload.isWaiting) account.setThrottled(true);
   }
 
-  /** Grants reservations in order, until one does not fit. `newcomer` has not waited yet, so its listener is not called. */
+  /** Grants reservations in order until one does not fit. `newcomer` has not waited, so its listener is not called. */
   #dispatch(newcomer?: Upload): void {
     const { perConnectionBytesMax, reservedBytesMax } = this.#limits;
     for (let account = this.#contenders.first; account !== undefined; account = this.#contenders.first) {

@@ -1,7 +1,7 @@
 /**
- * A deterministic in-memory backend with fault injection, for the simulator and tests. Completed batches count as being on disk.
- * Invariants: S1 (a batch is on disk when `done` is called), S2 (corrupt data is never used), D3 (a batch
- * is atomic).
+ * A deterministic in-memory backend with fault injection, for the simulator and tests. Completed batches count as being
+ * on disk.
+ * Invariants: S1 (a batch is on disk when `done` is called), S2 (corrupt data is never used), D3 (a batch is atomic).
  */
 import { assert } from '../base/assert.ts';
 import { type ByteString, byteString, compareByteStrings, toBytes } from '../base/bytes.ts';
@@ -48,7 +48,7 @@ export class MemoryBackend implements Backend {
     pending.done(this.#failure);
   }
 
-  /** Fails the current write and all later ones (S4). `isPersisted` determines whether its records are on disk after a restart. */
+  /** Fails the current write and all later ones (S4). `isPersisted` says whether its records survive a restart. */
   failWrite(error: Error, isPersisted: boolean): void {
     const pending = this.#takePending();
     if (this.#failure === undefined && isPersisted) this.#apply(pending.ops);
@@ -56,7 +56,7 @@ export class MemoryBackend implements Backend {
     pending.done(this.#failure);
   }
 
-  /** Simulates a power failure. The pending batch is randomly kept or lost as a whole, and its `done` is never called. */
+  /** Simulates power loss. The pending batch is randomly kept or lost as a whole, and its `done` is never called. */
   crash(prng: Prng): void {
     const pending = this.#pending;
     this.#pending = undefined;

@@ -1,6 +1,6 @@
 /**
- * An in-memory directory with realistic crash behavior: unsynced writes may be kept, lost or torn, and unsynced directory entries may be
- * lost.
+ * An in-memory directory with realistic crash behavior: unsynced writes may be kept, lost or torn, and unsynced
+ * directory entries may be lost.
  */
 import { assert } from '../base/assert.ts';
 import type { Prng } from '../base/prng.ts';
@@ -23,8 +23,8 @@ type NameChange = { readonly name: string; readonly file: MemoryFile | undefined
 /** The probabilities that a crash loses a page of an unsynced write. One is picked per write. */
 const LOSS_CHANCES = [0, 0.5, 1] as const;
 /**
- * Contents of a lost page after a crash: its previous bytes (`old`), a mix of old and new `sectors`, `zeros` or `noise`. The last two also
- * destroy bytes that were synced earlier.
+ * Contents of a lost page after a crash: its previous bytes (`old`), a mix of old and new `sectors`, `zeros` or
+ * `noise`. The last two also destroy bytes that were synced earlier.
  */
 const LOSSES = ['old', 'sectors', 'zeros', 'noise'] as const;
 
@@ -64,7 +64,7 @@ export class MemoryFiles {
     file.unsynced = [];
   }
 
-  /** Power loss: each page of an unsynced write is kept, torn or damaged; each unsynced name change is kept or dropped. */
+  /** Power loss: each page of an unsynced write is kept, torn or damaged; an unsynced name change is kept or lost. */
   crash(prng: Prng): void {
     for (const change of this.#unsyncedNames) if (prng.chance(0.5)) this.#apply(change);
     this.#unsyncedNames = [];

@@ -1,10 +1,8 @@
 /**
- * A deterministic in-memory WAL for simulations, with the same encoding and recovery as `FsWal` (`storage/wal/fs-wal.ts`). A write is
- * durable once `completeSync` is called; a crash before that may leave any part of it.
- * Invariants: S1 (acknowledged writes survive power loss), R6 (persist before sending), R13 (no
- * participation after data loss).
- *
- * `WalTail` plans the steps (file operations) of each write. The spare is the next segment, created in advance.
+ * A deterministic in-memory WAL for simulations, with the same encoding and recovery as `FsWal`. A write is durable
+ * once `completeSync` is called; a crash before that may leave any part of it.
+ * Invariants: S1 (acknowledged writes survive power loss), R6 (persist before sending), R13 (no participation after
+ * data loss).
  */
 import { assert } from '../base/assert.ts';
 import type { Prng } from '../base/prng.ts';
@@ -96,7 +94,7 @@ export class MemoryWal implements Wal {
     return this.#tail.sizeBytes + (this.#spare === undefined ? 0 : this.#tail.spare.sizeBytes);
   }
 
-  /** `completeSync` or `failSync` ends the write, unless a crash comes first. Once one write has failed, all later ones fail too. */
+  /** `completeSync` or `failSync` ends the write, unless a crash comes first. After a failure, all writes fail. */
   write(group: WriteGroup, done: WriteCallback): void {
     assert(!this.#isClosed, 'the log must be reopened after a crash');
     assert(this.#pending === undefined, 'WAL writes must not overlap');
@@ -115,7 +113,7 @@ export class MemoryWal implements Wal {
     done(this.#failure);
   }
 
-  /** Fails the pending write and all later ones (S4), and calls its `done`. Any part of the write may be on disk, as after a crash. */
+  /** Fails the pending write and all later ones (S4), and calls its `done`. Any part of the write may be on disk. */
   failSync(error: Error, prng: Prng): void {
     const { steps, done } = this.#takePending();
     this.#interruptSteps(steps, prng);

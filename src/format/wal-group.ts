@@ -1,14 +1,16 @@
 /**
- * The format of a WAL write group, the data of one synced write: a header, entry records, and a second copy of a changed vote.
+ * The format of a WAL write group, the data of one synced write: a header, entry records, and a second copy of a
+ * changed vote.
  * Invariants: R6 (term and vote are one record, stored twice), S2 (corrupt data is never used).
  *
- * A group starts at a sector boundary, so its header lies within one sector. The header records the end of the log before the group (the
- * base) and the hard state after it, so any group can start a segment. CRCs are chained: each record's CRC is seeded with the previous one,
- * and the header holds the chain's value before and after the group. If the term or vote changed, a separate sector after the records holds
- * the *vote copy*, which preserves the vote if the rest of the last group is damaged.
+ * A group starts at a sector boundary, so its header lies within one sector. The header records the end of the log
+ * before the group (the base) and the hard state after it, so any group can start a segment. CRCs are chained: each
+ * record's CRC is seeded with the previous one, and the header holds the chain's value before and after the group. If
+ * the term or vote changed, a separate sector after the records holds the *vote copy*, which preserves the vote if the
+ * rest of the last group is damaged.
  *
- * *Fillers* are empty groups that pad a write to the end of its last page. Each records where its write begins, so a filler after an
- * invalid group shows whether that group was torn or was followed by later writes.
+ * *Fillers* are empty groups that pad a write to the end of its last page. Each records where its write begins, so a
+ * filler after an invalid group shows whether that group was torn or was followed by later writes.
  */
 
 import { assert } from '../base/assert.ts';
@@ -61,14 +63,14 @@ const voteRecord = defineLayout({
 const FLAG_SEAL = 1;
 const FLAG_VOTE_COPY = 2;
 const FLAG_FILLED = 4;
-/** The bits above the flags hold a filler's distance in sectors from the start of its write. They are 0 in other groups. */
+/** The bits above the flags hold a filler's distance in sectors from the start of its write, and otherwise 0. */
 const FILLER_DISTANCE_SHIFT = 8;
 /** A record stores its entry's kind as the position in this list, from 1. Only append to it. */
 const ENTRY_KINDS = ['empty', 'commands', 'configuration'] as const;
 
 /** The fields of a group's header, apart from sizes and checksums. */
 export interface GroupFields {
-  /** The CRC of the segment's header, which seeds this header's CRC; see `segmentKey` in `wal-segment.ts`. */
+  /** The segment's `segmentKey`. */
   readonly key: number;
   readonly segment: number;
   /** The offset in the segment. It detects misdirected writes. */
@@ -126,7 +128,7 @@ export interface EncodedWrite {
   readonly nextNumber: number;
 }
 
-/** Encodes a group, zero-padded to whole sectors. If `fields.filled` is set, fillers follow up to the end of the page. */
+/** Encodes a group, zero-padded to whole sectors. With `fields.filled`, fillers follow up to the end of the page. */
 export function encodeGroup(fields: GroupFields, entries: readonly Entry[], buffer?: ScratchBuffer): EncodedWrite {
   const sizeBytes = groupSizeBytes(entries, fields.voteCopy);
   assert(sizeBytes < 0x1_0000_0000, 'a group must be below 4 GiB');
@@ -163,9 +165,9 @@ export function encodeGroup(fields: GroupFields, entries: readonly Entry[], buff
 }
 
 /**
- * Writes fillers into the zeroed part of `bytes` that begins at `start`. `fields` describes the first filler, except for its offset.
- * `offset` is the position of `bytes` in the segment. Where possible a filler takes two sectors, like a group with a vote copy, so that
- * fewer are needed.
+ * Writes fillers into the zeroed part of `bytes` that begins at `start`. `fields` describes the first filler, except
+ * for its offset. `offset` is the position of `bytes` in the segment. Where possible a filler takes two sectors, like a
+ * group with a vote copy, so that fewer are needed.
  */
 export function encodeFillers(bytes: Buffer, start: number, fields: GroupFields, offset: number): EncodedWrite {
   let { number, chainBefore: chain } = fields;
@@ -214,7 +216,7 @@ function writeHeaderChecksums(bytes: Buffer, start: number, chainAfter: number, 
   );
 }
 
-/** Decodes the group header at `start`, if its magic and CRC are valid for this segment and the group fits in the file. */
+/** Decodes the group header at `start`, if its magic and CRC are valid for this segment and the group fits. */
 export function decodeGroupHeader(file: Uint8Array, start: number, key: number): GroupHeader | undefined {
   const bytes = asBuffer(file);
   if (start + SECTOR_BYTES > bytes.length || bytes.readUInt32LE(start + groupHeader.magic) !== GROUP_MAGIC) {
@@ -259,7 +261,7 @@ export function decodeGroupHeader(file: Uint8Array, start: number, key: number):
   };
 }
 
-/** Decodes the entries of the group at `start`. Returns undefined if any record is damaged. Payloads are views of `file`. */
+/** Returns the entries of the group at `start`, or undefined if a record is damaged. Payloads are views of `file`. */
 export function decodeEntries(file: Uint8Array, start: number, header: GroupHeader): Entry[] | undefined {
   const bytes = asBuffer(file);
   let chain = crc32Range(bytes, start + groupHeader.crcStart, start + groupHeader.chainEnd, header.chainBefore);

@@ -1,15 +1,13 @@
 /**
- * Recovers a log from the contents of its segment files. It distinguishes a torn last write from damage, and finds where writing continues.
- * The caller does all I/O. Invariants: S1, S2, S6, R6, R13.
+ * Recovers a log from the contents of its segment files. It distinguishes a torn last write from damage, and finds
+ * where writing continues. The caller does all I/O.
+ * Invariants: S1, S2, S6, R6, R13.
  *
- * A group is written to its own pages, and only after the previous group is synced, so only the last group can be torn. An invalid group
- * that is followed by a valid one or by a used segment is damage, as is any inconsistency. An invalid last group is dropped as torn. A
- * flipped bit there is indistinguishable from a torn write, which is the format's one ambiguity. So that this cannot lose a vote, the
- * dropped group's term and vote, which are stored twice, are kept if either copy is valid. Its commit index may cover dropped entries, and
- * is not kept.
- *
- * A group is the data of one synced write (`wal-group.ts`). A seal is the empty group that ends a full segment, and the spare is the
- * preallocated next segment.
+ * A group is written to its own pages, and only after the previous group is synced, so only the last group can be torn.
+ * An invalid group that is followed by a valid one or by a used segment is damage, as is any inconsistency. An invalid
+ * last group is dropped as torn. A flipped bit there is indistinguishable from a torn write, which is the format's one
+ * ambiguity. So that this cannot lose a vote, the dropped group's term and vote, which are stored twice, are kept if
+ * either copy is valid. Its commit index may cover dropped entries, and is not kept.
  */
 import { assert } from '../base/assert.ts';
 import { asBuffer } from '../base/bytes.ts';
@@ -82,9 +80,9 @@ export class WalRecovery {
   #base: LogBase | undefined;
   #last: LogBase = { index: 0, term: 0 };
   #hardState: HardState = { term: 0, vote: 0n, commit: 0 };
-  /** The random number that all segments of one log share. */
+  /** See `SegmentHeader.salt`. */
   #salt: bigint | undefined;
-  /** The CRC of the current segment's header, which seeds the CRCs of its group headers. */
+  /** The current segment's `segmentKey`. */
   #key = 0;
   #lastSegment = 0;
   #sealed = false;
@@ -93,7 +91,10 @@ export class WalRecovery {
   #chain = 0;
   /** The oldest segment needed, as recorded in the last accepted group. */
   #firstSegment = 0;
-  /** The last segment with entries at or below the log's base. That is valid only in a segment that an interrupted trim left behind. */
+  /**
+   * The last segment with entries at or below the log's base. That is valid only in a segment that an interrupted trim
+   * left behind.
+   */
   #lastLeftoverSegment = 0;
   #lastWrite: LastWrite | undefined;
   #header: Buffer = Buffer.alloc(0);
@@ -106,7 +107,10 @@ export class WalRecovery {
     this.#retain = retain;
   }
 
-  /** Consumes the next segment file in name order, in steps. Entries may refer to `bytes`, so it must not change. Stop after any damage. */
+  /**
+   * Consumes the next segment file in name order, in steps. Entries may refer to `bytes`, so it must not change. Stop
+   * after any damage.
+   */
   *feed(name: string, bytes: Uint8Array): Generator<undefined, WalDamage | undefined> {
     const number = parseSegmentName(name);
     assert(number !== undefined && number > this.#lastSegment, 'segments must be fed in order');
@@ -215,7 +219,7 @@ export class WalRecovery {
       const problem = this.#accept(header, entries, info);
       if (problem !== undefined) return damageAt(name, position, problem);
       position += header.sizeBytes;
-      // A filler, an empty group that pads a write, extends the last write. Any other group begins a new one.
+      // A filler extends the last write. Any other group begins a new one.
       this.#lastWrite =
         header.writeOffset < header.offset && this.#lastWrite !== undefined
           ? { ...this.#lastWrite, end: position }
@@ -268,8 +272,8 @@ export class WalRecovery {
   }
 
   /**
-   * Handles the lack of a valid group at `position`: the log ends here unless a later write follows. `badGroup` is the group's header, if
-   * that is valid.
+   * Handles the lack of a valid group at `position`: the log ends here unless a later write follows. `badGroup` is the
+   * group's header, if that is valid.
    */
   #endLogAt(name: string, file: Buffer, position: number, badGroup: GroupHeader | undefined): WalDamage | undefined {
     if (this.#base === undefined || (badGroup !== undefined && this.#lastWrite === undefined)) {
@@ -287,7 +291,7 @@ export class WalRecovery {
     return undefined;
   }
 
-  /** A segment after the log's end must be unused: a segment is opened only after the seal of the previous one is synced. */
+  /** A segment after the log's end must be unused: a segment is opened only after the previous seal is synced. */
   #checkSpare(name: string, number: number, file: Buffer, key: number): WalDamage | undefined {
     const current = this.#segments.at(-1)?.number ?? 0;
     const isBlank = findDataEnd(file, SECTOR_BYTES) === SECTOR_BYTES;
@@ -300,8 +304,8 @@ export class WalRecovery {
 }
 
 /**
- * Payloads are views that keep their whole segment in memory. This copies those from position `from` onward if they fill less than half of
- * `file`.
+ * Payloads are views that keep their whole segment in memory. This copies those from position `from` onward if they
+ * fill less than half of `file`.
  */
 export function* copyIfSparse(entries: Entry[], from: number, file: Uint8Array): Generator<undefined, void> {
   const segmentEntries = entries.slice(from);

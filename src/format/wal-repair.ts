@@ -1,13 +1,12 @@
 /**
- * Plans the writes that repair the end of a log after recovery. A *repair journal* makes them atomic: it is a file with every byte that
- * they write to pages of synced groups. If a power failure interrupts the repair, the next start replays the journal.
- * Invariants: S1 (acknowledged writes survive power loss), S4 (the last write is repeated, because data read
- * after a failed sync may exist only in the page cache), R6 (persist before sending).
+ * Plans the writes that repair the end of a log after recovery. A *repair journal* makes them atomic: it is a file with
+ * every byte that they write to pages of synced groups. If a power failure interrupts the repair, the next start
+ * replays the journal.
+ * Invariants: S1 (acknowledged writes survive power loss), S4 (the last write is repeated, because data read after a
+ * failed sync may exist only in the page cache), R6 (persist before sending).
  *
- * The journal is named like a segment that no log ever reaches. A release that does not know about journals therefore reports a missing
- * segment, instead of mistaking an interrupted repair for a torn write.
- *
- * `wal-group.ts` defines groups (one per synced write), fillers (padding) and seals (the end of a segment).
+ * The journal is named like a segment that no log ever reaches. A release that does not know about journals therefore
+ * reports a missing segment, instead of mistaking an interrupted repair for a torn write.
  */
 
 import { crc32 } from '../base/binary/crc.ts';
@@ -77,7 +76,8 @@ export function planRepairs(tail: WalTail, end: RecoveredEnd): RepairStep[] {
   }
   const writes = steps.filter((step) => step.type === 'write');
   const repairs: RepairStep[] = [...steps.filter((step) => step.type === 'create'), planJournal(writes), ...writes];
-  // Zero the remains of a torn write, unless the segment was just sealed. Their pages hold no valid data, so they need no journal.
+  // Zero the remains of a torn write, unless the segment was just sealed. Their pages hold no valid data, so they need
+  // no journal.
   if (tail.segment === segment && dirtyEnd > tail.position) {
     const bytes = Buffer.alloc(dirtyEnd - tail.position);
     repairs.push({ type: 'write', segment, offset: tail.position, bytes });
@@ -90,7 +90,7 @@ export function lacksFillersOnly({ group }: LastWrite, segment: number, position
   return group.filled && group.segment === segment && position < roundUpToPage(group.offset + group.sizeBytes);
 }
 
-/** Decodes the repairs in a journal, which must be applied before recovery. An incomplete journal means that no repair had begun. */
+/** Decodes a journal's repairs, to apply before recovery. An incomplete journal means that no repair had begun. */
 export function decodeRepairJournal(file: Buffer): RepairStep[] {
   if (file.length < journalHeader.size || !file.subarray(0, JOURNAL_MAGIC.length).equals(JOURNAL_MAGIC)) {
     return [removeJournal];

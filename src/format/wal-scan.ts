@@ -1,13 +1,10 @@
 /**
- * Examines the bytes after a segment's last valid group. They are zeros, the remains of one torn write, or proof that later groups were
- * written. Invariants: R13 (an invalid group before a valid one is damage), R6 (either valid copy preserves
- * a vote).
+ * Examines the bytes after a segment's last valid group. They are zeros, the remains of one torn write, or proof that
+ * later groups were written.
+ * Invariants: R13 (an invalid group before a valid one is damage), R6 (either valid copy preserves a vote).
  *
- * Any sectors of a torn write may survive, so the only valid sectors after a torn group are its own fillers and vote copy. A filler
- * identifies its write by the page in which it begins, and no two writes begin in the same page.
- *
- * `wal-group.ts` defines groups (one per synced write), fillers (empty groups that pad a write) and vote copies (a second
- * record of the term and vote).
+ * Any sectors of a torn write may survive, so the only valid sectors after a torn group are its own fillers and vote
+ * copy. A filler identifies its write by the page in which it begins, and no two writes begin in the same page.
  */
 import type { HardState } from '../raft/entry.ts';
 import { decodeGroupHeader, decodeVoteCopy, type GroupHeader } from './wal-group.ts';
@@ -36,7 +33,7 @@ export interface TrailingData {
 /** The end of the log, and the expected values of the next group. */
 export interface EndOfLog {
   readonly position: number;
-  /** The CRC of the segment's header, which seeds the CRCs of its group headers. */
+  /** The segment's `segmentKey`. */
   readonly key: number;
   readonly nextGroup: number;
   /** The running CRC after the last valid group. The next group stores it as `chainBefore`. */
@@ -65,7 +62,8 @@ export function scanTrailingData(file: Buffer, end: EndOfLog): TrailingData {
       continue;
     }
     const copy = decodeVoteCopy(file, offset, end.key);
-    // A lower number belongs to a torn group whose vote is saved already: a crash came before the repair that zeroes its bytes.
+    // A lower number belongs to a torn group whose vote is saved already: a crash came before the repair that zeroes
+    // its bytes.
     if (copy === undefined || copy.number < end.nextGroup) continue;
     if (copy.number !== end.nextGroup || copy.chainBefore !== end.chain) {
       return { dirtyEnd, vote, laterGroup: copy.number };
@@ -75,7 +73,10 @@ export function scanTrailingData(file: Buffer, end: EndOfLog): TrailingData {
   return { dirtyEnd, vote, laterGroup: undefined };
 }
 
-/** Whether the segment holds any part of a group: a nonzero byte in the sector of its first group, or a later header or vote copy. */
+/**
+ * Whether the segment holds any part of a group: a nonzero byte in the sector of its first group, or a later header or
+ * vote copy.
+ */
 export function isInUse(file: Buffer, key: number): boolean {
   if (findDataEnd(file.subarray(0, 2 * SECTOR_BYTES), SECTOR_BYTES) > SECTOR_BYTES) return true;
   const dirtyEnd = findDataEnd(file, SECTOR_BYTES);
@@ -88,9 +89,9 @@ export function isInUse(file: Buffer, key: number): boolean {
 }
 
 /**
- * Restores the segment's header if only its first write was torn: the two share a page, so a power failure may damage both. Returns the
- * file unchanged if anything was written later. The previous segment must be sealed (marked as continued), which proves that this one
- * belongs to the log.
+ * Restores the segment's header if only its first write was torn: the two share a page, so a power failure may damage
+ * both. Returns the file unchanged if anything was written later. The previous segment must be sealed, which proves
+ * that this one belongs to the log.
  */
 export function restoreHeader(file: Buffer, header: SegmentHeader, nextGroup: number, chain: number): Buffer {
   if (file.length < 2 * PAGE_BYTES || file.length % SECTOR_BYTES !== 0) return file;

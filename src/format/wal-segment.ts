@@ -1,15 +1,16 @@
 /**
- * The format of a WAL segment file: its name, its header and its alignment rules. Invariants: S2 (corrupt
- * data is never used), S6 (wrong data directories are rejected), R13 (no participation after data loss).
+ * The format of a WAL segment file: its name, its header and its alignment rules.
+ * Invariants: S2 (corrupt data is never used), S6 (wrong data directories are rejected), R13 (no participation after
+ * data loss).
  *
- * A segment has a fixed size and is zero-filled at creation, so that normal writes change no file metadata. Sector 0 is the header, which
- * is written before the file is renamed into place and never changes. Groups (the data of one synced write each) follow at sector
- * boundaries. The header's CRC is the segment's *key*: it seeds the CRC of every group header in the file, so that data from another
- * segment or log is never mistaken for a group of this one.
+ * A segment has a fixed size and is zero-filled at creation, so that normal writes change no file metadata. Sector 0 is
+ * the header, which is written before the file is renamed into place and never changes. Groups follow at sector
+ * boundaries. The header's CRC is the segment's *key*: it seeds the CRC of every group header in the file, so that data
+ * from another segment or log is never mistaken for a group of this one.
  *
- * Drives and page caches write whole 4 KiB pages, and a power failure may damage a whole page. Each write therefore starts at a page
- * boundary and is padded to the next boundary, so that it never shares a page with an earlier write. The exception is a segment's first
- * write, which follows the header; the header can be recomputed.
+ * Drives and page caches write whole 4 KiB pages, and a power failure may damage a whole page. Each write therefore
+ * starts at a page boundary and is padded to the next boundary, so that it never shares a page with an earlier write.
+ * The exception is a segment's first write, which follows the header; the header can be recomputed.
  */
 
 import { assert } from '../base/assert.ts';
@@ -29,7 +30,6 @@ export const WAL_FORMAT = 1;
 export interface WalIdentity {
   readonly clusterId: bigint;
   readonly memberId: MemberId;
-  /** Increases whenever a snapshot install or a repair replaces the member's WAL and backend. */
   readonly generation: number;
 }
 
@@ -42,7 +42,7 @@ export interface SegmentHeader extends WalIdentity {
   readonly sizeBytes: number;
 }
 
-/** The location and description of damage to a log. It is returned, not thrown, so that the caller decides how to react. */
+/** The location and description of damage to a log. It is returned, not thrown, so the caller decides how to react. */
 export interface WalDamage {
   readonly type: 'damage';
   /** Name of the segment file, without directory. */
@@ -57,7 +57,7 @@ export function damageAt(file: string, offset: number, description: string): Wal
 
 /** One file operation. Steps run in order, each synced before the next begins. */
 export type WalStep = CreateStep | WriteStep;
-/** Durably creates a file of `header` (any initial bytes) and zeros up to `sizeBytes`. It replaces any file of that name. */
+/** Durably creates a file of `header` (any initial bytes) and zeros up to `sizeBytes`. It replaces an existing file. */
 export type CreateStep = Readonly<{ type: 'create'; segment: number; sizeBytes: number; header: Buffer }>;
 /** Overwrites bytes within an existing file. */
 export type WriteStep = Readonly<{ type: 'write'; segment: number; offset: number; bytes: Buffer }>;
@@ -149,8 +149,8 @@ export function decodeSegmentHeader(file: Uint8Array): SegmentHeader | string {
 }
 
 /**
- * Explains why this is not segment `number` of this member's log, or returns undefined if it is. `salt` is the salt of the log's other
- * segments, if known.
+ * Explains why this is not segment `number` of this member's log, or returns undefined if it is. `salt` is the salt of
+ * the log's other segments, if known.
  */
 export function findSegmentMismatch(
   header: SegmentHeader,
@@ -180,7 +180,7 @@ export function writeUint53(buffer: Buffer, value: number, offset: number): void
   buffer.writeUInt32LE(Math.floor(value / 0x1_0000_0000), offset + 4);
 }
 
-/** Reverses `writeUint53`. A number beyond the safe integers loses its lowest bits; callers compare it and reject it. */
+/** Undoes `writeUint53`. A number beyond the safe integers loses its lowest bits; callers compare it and reject it. */
 export function readUint53(buffer: Buffer, offset: number): number {
   return buffer.readUInt32LE(offset + 4) * 0x1_0000_0000 + buffer.readUInt32LE(offset);
 }

@@ -1,18 +1,19 @@
 /**
- * The append position of a log. It tracks the segments, group numbers and CRC chain, and plans the file operations for each write, which
- * `FsWal` (`storage/wal/fs-wal.ts`) or `MemoryWal` (`memory-wal.ts`) executes.
- * Invariants: S1 (a segment is sealed only after its successor is durable, and deleted only after a synced
- * group records that it is no longer needed), R6 (persist before sending).
+ * The append position of a log. It tracks the segments, group numbers and CRC chain, and plans the file operations for
+ * each write, which `FsWal` or `MemoryWal` executes.
+ * Invariants: S1 (a segment is sealed only after its successor is durable, and deleted only after a synced group
+ * records that it is no longer needed), R6 (persist before sending).
  *
  * A rollover has three steps, each synced before the next:
  * 1. Create the next segment. It usually exists already, as the spare.
  * 2. Seal the current segment. From then on, a missing successor is damage.
  * 3. Write the group to the new segment.
  *
- * To trim the log, `dropUpTo` determines the oldest segment still needed, and the next group records its number. Once that group is synced,
- * older files may be deleted, oldest first. Recovery can therefore tell a trimmed log from one that lost its first file.
+ * To trim the log, `dropUpTo` determines the oldest segment still needed, and the next group records its number. Once
+ * that group is synced, older files may be deleted, oldest first. Recovery can therefore tell a trimmed log from one
+ * that lost its first file.
  *
- * A group is the data of one synced write (`wal-group.ts`), a seal is an empty final group, and the spare is a preallocated segment.
+ * A *seal* is an empty final group, and the *spare* is the preallocated next segment.
  */
 import { assert } from '../base/assert.ts';
 import { ScratchBuffer } from '../base/binary/scratch-buffer.ts';
@@ -48,13 +49,13 @@ export interface SegmentInfo {
 /** The state of a `WalTail`, created by `freshTail` or by recovery. */
 export interface TailState {
   readonly identity: WalIdentity;
-  /** A random number in every segment header. It distinguishes two logs with the same identity. */
+  /** See `SegmentHeader.salt`. */
   readonly salt: bigint;
   /** Size of new segments, unless a group needs more. */
   readonly segmentBytes: number;
   /** Segments in use, ascending; the last one is written to. */
   readonly segments: SegmentInfo[];
-  /** The CRC of the last segment's header, which seeds the CRCs of its group headers. */
+  /** The last segment's `segmentKey`. */
   key: number;
   /** Offset of the next group: after the header or at the start of a page, unless the last write was cut short. */
   position: number;
@@ -84,7 +85,7 @@ export function freshTail(identity: WalIdentity, salt: bigint, base: LogBase, se
   };
 }
 
-/** Plans writes, and advances as if each plan had succeeded. If a step fails, neither the log nor this object may be used again (S4). */
+/** Plans writes, and advances as if each had succeeded. After a failure, neither it nor the log may be used (S4). */
 export class WalTail {
   readonly #state: TailState;
   /** The oldest segment needed, as recorded in the last planned group. */
@@ -131,8 +132,8 @@ export class WalTail {
   }
 
   /**
-   * Returns the steps that write the group. Its entries replace the log from `entries[0].index` onward. The steps' buffers are valid until
-   * the next call.
+   * Returns the steps that write the group. Its entries replace the log from `entries[0].index` onward. The steps'
+   * buffers are valid until the next call.
    */
   plan(group: WriteGroup): WalStep[] {
     const state = this.#state;
@@ -157,8 +158,8 @@ export class WalTail {
   }
 
   /**
-   * Fills the last page of a log whose last write was cut short or came from an older release, or seals the segment if no space for a seal
-   * would remain. `page` is the page's contents before `position`, and is written again.
+   * Fills the last page of a log whose last write was cut short or came from an older release, or seals the segment if
+   * no space for a seal would remain. `page` is the page's contents before `position`, and is written again.
    */
   planRestOfPage(page: Buffer): WalStep[] {
     const state = this.#state;
@@ -179,7 +180,8 @@ export class WalTail {
     let lowestIndex: Index = Number.POSITIVE_INFINITY;
     for (const info of state.segments.toReversed()) {
       lowestIndex = Math.min(lowestIndex, info.lowestIndex);
-      // The log cannot begin at a segment whose base entry was overwritten later, because the term recorded for that base is wrong.
+      // The log cannot begin at a segment whose base entry was overwritten later, because the term recorded for that
+      // base is wrong.
       if (info.base.index > index || lowestIndex <= info.base.index) continue;
       state.firstSegment = Math.max(state.firstSegment, info.number);
       return;
@@ -187,8 +189,8 @@ export class WalTail {
   }
 
   /**
-   * Call when the last plan is on disk: forgets and returns the segments that may be deleted, oldest first. Sync the directory after each
-   * deletion, so that no gap can remain.
+   * Call when the last plan is on disk: forgets and returns the segments that may be deleted, oldest first. Sync the
+   * directory after each deletion, so that no gap can remain.
    */
   takeDroppable(): number[] {
     const { segments } = this.#state;

@@ -1,10 +1,7 @@
 /**
- * Applies the lease commands: grant, revoke, expire, checkpoint and clear. The last three come from the primary, and skip any lease whose
- * stamp has changed since they were proposed. Invariants: L2, L5, L6, L8, L10.
- *
- * A slot is a lease's row in the table, and a stamp is its version number, which changes at each grant and cleared checkpoint (see
- * `lessor.ts`). Large commands return `Steps`, generators that yield so that the node can do other work in between. In a result, `touched`
- * counts the leases that were changed.
+ * Applies the lease commands: grant, revoke, expire, checkpoint and clear. The last three come from the primary, and
+ * skip any lease whose stamp has changed since they were proposed.
+ * Invariants: L2, L5, L6, L8, L10.
  */
 import { assert } from '../base/assert.ts';
 import { NO_SLOT } from '../base/collections/id-table.ts';
@@ -30,7 +27,7 @@ const TTL_MS_MAX = leaseTtlSecondsMax * 1000;
 type RevokeCause = 'expired' | 'revoked';
 
 export interface Revocation {
-  /** `emptied` means that a key-bound lease (see `txn-leases.ts`) lost its last key. */
+  /** `emptied` means that a key-bound lease lost its last key. */
   readonly cause: RevokeCause | 'emptied';
   readonly keyCount: number;
   /** The revision that deleted its keys, or 0 if it had none. */
@@ -38,8 +35,8 @@ export interface Revocation {
 }
 
 /**
- * Receives lease changes while an entry is applied. `onRevoked` is called before the removal, whatever its cause, while the slot can still
- * be read. The other methods are called after the change.
+ * Receives lease changes while an entry is applied. `onRevoked` is called before the removal, whatever its cause, while
+ * the slot can still be read. The other methods are called after the change.
  */
 export interface LeaseObserver {
   onGranted(slot: number): void;
@@ -50,7 +47,7 @@ export interface LeaseObserver {
 
 type Observer = LeaseObserver | undefined;
 
-/** Grants a lease. The API layer has already chosen the id and clamped the TTL, so id 0 or a TTL out of bounds is rejected. */
+/** Grants a lease. The API layer has chosen the id and clamped the TTL, so id 0 or a TTL out of bounds is rejected. */
 export function applyGrant(lessor: Lessor, { id, ttlMs }: Grant, observer: Observer): GrantResult | Rejection {
   const rejection = validateGrant(lessor, { id, ttlMs });
   if (rejection !== undefined) return rejectWith(rejection);
@@ -68,7 +65,7 @@ export function validateGrant(lessor: Lessor, { id, ttlMs }: NewLease, count = 1
   return lessor.count + count > leasesMax ? 'noSpace' : undefined;
 }
 
-/** Applies a client's revoke, regardless of the stamp: deletes the lease and its keys in one revision, in steps if it has many. */
+/** Applies a client's revoke, whatever the stamp. Deletes the lease and its keys in one revision, in steps if many. */
 export function applyRevoke(
   lessor: Lessor,
   kv: KvStore,

@@ -1,7 +1,7 @@
 /**
- * Tracks the keys attached to each lease, as a doubly linked list of key slots. The columns store slot + 1, so that 0 means none.
+ * Tracks the keys attached to each lease, as a doubly linked list of key slots. The columns store slot + 1, so that 0
+ * means none.
  *
- * A slot is the row number of a lease in `Lessor` (`lessor.ts`), or of a key in `KeyTable`.
  * Invariants: L9 (the last put determines the lease).
  */
 import { assert } from '../base/assert.ts';

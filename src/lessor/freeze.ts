@@ -1,7 +1,7 @@
 /**
- * Applies the commands of a freeze, a period requested by an operator during which no lease expires. The state has no clock, so the leader
- * periodically records the remaining duration (`LeaderTasks` in `src/node/leader/leader-tasks.ts`). Members restart their
- * countdown only when the stored duration changes, so a freeze that would store the same value is lengthened by 1 ms.
+ * Applies the commands of a freeze, a period requested by an operator during which no lease expires. The state has no
+ * clock, so the leader periodically records the remaining duration (`LeaderTasks`). Members restart their countdown
+ * only when the stored duration changes, so a freeze that would store the same value is lengthened by 1 ms.
  * Invariants: L17 (no expiry during a freeze).
  */
 import type { Freeze, FreezeCheckpoint } from '../store/commands/command.ts';
@@ -16,8 +16,8 @@ export function isFrozen(scalars: Scalars): boolean {
 }
 
 /**
- * Starts or restarts a freeze, or ends it if `forMs` is 0. The scalar `frozenMs` stores the remaining duration, not the elapsed one. In the
- * result, `touched` is 1 if the command had an effect.
+ * Starts or restarts a freeze, or ends it if `forMs` is 0. The scalar `frozenMs` stores the remaining duration, not the
+ * elapsed one. In the result, `touched` is 1 if the command had an effect.
  */
 export function applyFreeze(scalars: Scalars, { forMs }: Freeze): DoneResult {
   const beforeMs = scalars.get('frozenMs');
@@ -27,8 +27,8 @@ export function applyFreeze(scalars: Scalars, { forMs }: Freeze): DoneResult {
 }
 
 /**
- * Stores the remaining duration of a freeze, unless it has ended or restarted since the command was proposed. `beforeMs` is the stored
- * duration that the leader saw then, and `leftMs` the new one.
+ * Stores the remaining duration of a freeze, unless it has ended or restarted since the command was proposed.
+ * `beforeMs` is the stored duration that the leader saw then, and `leftMs` the new one.
  */
 export function applyFreezeCheckpoint(scalars: Scalars, { beforeMs, leftMs }: FreezeCheckpoint): DoneResult {
   const isCurrent = isFrozen(scalars) && scalars.get('frozenMs') === beforeMs && leftMs < beforeMs;

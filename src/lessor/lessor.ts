@@ -1,12 +1,13 @@
 /**
  * The lessor manages leases, like etcd's server/lease package. It has two parts.
  *
- * `Lessor`, in this file, is the replicated lease table: ids, TTLs, checkpoints and attached keys. It has no clock and changes only when a
- * committed command is applied (`apply.ts`), so it is the same on every member.
+ * `Lessor`, in this file, is the replicated lease table: ids, TTLs, checkpoints and attached keys. It has no clock and
+ * changes only when a committed command is applied (`apply.ts`), so it is the same on every member.
  *
- * `Primary`, in `primary/`, renews and expires leases while this member is the leader. It keeps the deadlines in memory, so a renewal
- * normally needs no log entry. It never changes the table itself, but proposes commands: `expire` revokes leases that are due,
- * `checkpoint` stores a remaining TTL for the next leader, and `clear` removes that checkpoint when the lease is renewed.
+ * `Primary`, in `primary/`, renews and expires leases while this member is the leader. It keeps the deadlines in
+ * memory, so a renewal normally needs no log entry. It never changes the table itself, but proposes commands: `expire`
+ * revokes leases that are due, `checkpoint` stores a remaining TTL for the next leader, and `clear` removes that
+ * checkpoint when the lease is renewed.
  *
  * Where to find etcd's operations:
  *
@@ -14,20 +15,19 @@
  * - Revoke: `applyRevoke` deletes the keys, then calls `Lessor.revoke`.
  * - Attach, Detach: `Lessor.attach`, `Lessor.detach`.
  * - Renew: `Primary.renew`. The response waits until a quorum has confirmed the leader.
- * - Checkpoint: `CheckpointScheduler` (`primary/checkpoints.ts`) proposes it, and `Lessor.checkpoint` stores it.
+ * - Checkpoint: `CheckpointScheduler` proposes it, and `Lessor.checkpoint` stores it.
  * - Promote, Demote: `Primary.promote`, `Primary.demote`.
- * - The expiry loop: a timer wakes the Raft loop at the next deadline, `Primary.decide` calls `Expiry.findExpiredLeases`
- *   (`primary/expiry.ts`), and `applyExpire` later revokes them.
+ * - The expiry loop: a timer wakes the Raft loop at the next deadline, `Primary.decide` calls
+ *   `Expiry.findExpiredLeases`, and `applyExpire` later revokes them.
  *
- * A *slot* is the row of a lease in typed-array columns, and is reused after a revoke. A million leases take about 32 MB, plus 20 MB with
- * keys and checkpoints, and add no garbage collection work.
+ * A *slot* is the row of a lease in typed-array columns, and is reused after a revoke. A million leases take about 32
+ * MB, plus 20 MB with keys and checkpoints, and add no garbage collection work.
  *
- * A *stamp* is a lease's version number, which changes when the id is granted or its checkpoint is cleared. The primary's commands carry
- * the stamp, so a stale command cannot affect a later version.
+ * A *stamp* is a lease's version number, which changes when the id is granted or its checkpoint is cleared. The
+ * primary's commands carry the stamp, so a stale command cannot affect a later version.
  *
- * A *key-bound* lease is granted by a transaction and revoked with its last key (`txn-leases.ts`).
- *
- * See docs/internals/lease-protocol.md. Invariants: L5, L6, L8, L9, L10.
+ * See docs/internals/lease-protocol.md.
+ * Invariants: L5, L6, L8, L9, L10.
  */
 import { assert } from '../base/assert.ts';
 import { toBytes } from '../base/bytes.ts';
@@ -71,14 +71,14 @@ export class Lessor implements LeaseAttachments {
   /** Key-bound leases that have lost their last key since `takeEmptied`. */
   readonly #emptied: LeaseId[] = [];
   readonly #pages = new LeasePages();
-  /** The running checksum of all live leases. It is part of the state digest, which members compare to detect corruption. */
+  /** The running checksum of all live leases. It is part of the state digest. */
   readonly sum = new RecordSum();
   /** A buffer for encoding one lease for the checksum. */
   readonly #scratch = Buffer.alloc(leaseLayout.size);
 
   /**
-   * `seed` randomizes the id hash table and may differ between members. It must be secret from clients, which could otherwise choose
-   * colliding ids.
+   * `seed` randomizes the id hash table and may differ between members. It must be secret from clients, which could
+   * otherwise choose colliding ids.
    */
   constructor(seed?: number, keys = new KeyTable()) {
     this.#ids = new IdTable(seed);
@@ -164,14 +164,14 @@ export class Lessor implements LeaseAttachments {
     return this.keyCountAt(slot) > 1 ? runToCompletion(this.readKeysInSteps(slot)) : this.#attached.newestAt(slot, 1);
   }
 
-  /** Like `keysAt`, but yields periodically so that other work can run. No key may be attached or detached meanwhile. */
+  /** Like `keysAt`, in steps. No key may be attached or detached meanwhile. */
   readKeysInSteps(slot: number): Steps<Sequence<KeyVersion>> {
     return this.#attached.readSorted(slot);
   }
 
   // ── changes, called only while a command is applied ──
 
-  /** Creates a lease with a new stamp and returns its slot. The id must be unused. A key-bound lease is revoked with its last key. */
+  /** Creates a lease with a new stamp and returns its slot. The id must be unused. */
   grant(id: LeaseId, ttlMs: number, isKeyBound = false): number {
     const grantedMs = isKeyBound ? ttlMs + KEY_BOUND_FLAG : ttlMs;
     this.#lastStamp += 1;
@@ -195,7 +195,7 @@ export class Lessor implements LeaseAttachments {
     this.#ids.remove(slot);
   }
 
-  /** Stores the remaining TTL of a lease, from which the next primary continues. It must be between 1 and the granted TTL (L6). */
+  /** Stores a lease's remaining TTL for the next primary. It must be between 1 and the granted TTL (L6). */
   checkpoint(slot: number, remainingMs: number): void {
     assert(remainingMs >= 1 && remainingMs <= this.grantedMsAt(slot), 'L6: 1 <= remaining <= granted must hold');
     this.#update(slot, this.stampAt(slot), remainingMs);
@@ -226,7 +226,7 @@ export class Lessor implements LeaseAttachments {
     if (this.isKeyBoundAt(slot) && this.keyCountAt(slot) === 0) this.#emptied.push(this.idAt(slot));
   }
 
-  /** Returns the key-bound leases that lost their last key since the previous call. They may have gained another since. */
+  /** Returns the key-bound leases that lost their last key since the last call. They may have gained another since. */
   takeEmptied(): readonly LeaseId[] {
     return this.#emptied.length === 0 ? this.#emptied : this.#emptied.splice(0);
   }
@@ -252,7 +252,7 @@ export class Lessor implements LeaseAttachments {
     return this.#pages.snapshot(this.#writeLiveAt);
   }
 
-  /** Loads a page from the backend. Pages must come in ascending order. Returns false if a lease is invalid or a duplicate. */
+  /** Loads a page from the backend. Pages must ascend. Returns false if a lease is invalid or a duplicate. */
   restore({ firstSlot, slots, bytes }: LeasePage): boolean {
     let offset = leasePageHeader.size;
     for (let i = 0; i < LEASES_PER_PAGE; i++) {

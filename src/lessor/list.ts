@@ -1,6 +1,6 @@
 /**
- * Lists leases, or the keys of a lease, with generators (`Steps`) that yield so that commands can be applied meanwhile. A listing restarts
- * if the lessor changes while it is paused, so its result is consistent. A slot is a lease's row in the table.
+ * Lists leases, or the keys of a lease, in steps, so that commands can be applied meanwhile. A listing restarts if the
+ * lessor changes while it is paused, so its result is consistent.
  * Invariants: L10 (unique lease IDs).
  */
 

@@ -1,6 +1,6 @@
 /**
- * Tracks which pages of leases must be written to the backend. A page is one record that holds the leases of adjacent slots (rows of
- * `Lessor` in `lessor.ts`). New leases mostly take adjacent slots, so many grants dirty few pages.
+ * Tracks which pages of leases must be written to the backend. A page is one record that holds the leases of adjacent
+ * slots. New leases mostly take adjacent slots, so many grants dirty few pages.
  * Invariants: D3 (replay is idempotent).
  */
 import { assert } from '../base/assert.ts';

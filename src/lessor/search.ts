@@ -1,6 +1,7 @@
 /**
- * Searches leases page by page, ordered by unsigned id. Each page is a separate scan, which yields so that leases can be granted and
- * revoked meanwhile. A lease that is never revoked keeps its slot (its row in `Lessor`) and id, so it is returned exactly once.
+ * Searches leases page by page, ordered by unsigned id. Each page is a separate scan, which yields so that leases can
+ * be granted and revoked meanwhile. A lease that is never revoked keeps its slot and id, so it is returned exactly
+ * once.
  * Invariants: L15 (each lease is listed once).
  */
 import { NO_SLOT } from '../base/collections/id-table.ts';
@@ -25,9 +26,9 @@ export interface LeaseSearch {
 export interface FoundLease {
   readonly id: LeaseId;
   readonly keyCount: number;
-  /** Whether the lease is key-bound, that is, revoked with its last key. The field has the name used in the API. */
+  /** Whether the lease is key-bound. The field has the name used in the API. */
   readonly withItsKeys: boolean;
-  /** Up to `keysMax` of the lease's keys, in ascending order. If the search has an interval, only keys in that interval. */
+  /** Up to `keysMax` of the lease's keys, in ascending order. If the search has an interval, only keys in it. */
   readonly keys: readonly KeyVersion[];
 }
 

@@ -1,6 +1,7 @@
 /**
- * Leases that a transaction grants for its own puts. Each is granted only if a put in the chosen branch refers to it. They are *key-bound*:
- * they are revoked with their last key, because overwriting the key would otherwise leave the lease behind until it expires.
+ * Leases that a transaction grants for its own puts. Each is granted only if a put in the chosen branch refers to it.
+ * They are *key-bound*: they are revoked with their last key, because overwriting the key would otherwise leave the
+ * lease behind until it expires.
  * Invariants: L18 (transaction-created leases end with their keys).
  */
 import { assert } from '../base/assert.ts';
@@ -49,7 +50,7 @@ export class TxnLeases implements DeclaredLeases {
   }
 }
 
-/** Revokes the key-bound leases that lost their last key in the command just applied, unless they are gone or have a key again. */
+/** Revokes the key-bound leases that lost their last key in this command, unless they are gone or have a key again. */
 export function revokeEmptiedLeases(lessor: Lessor, observer: LeaseObserver | undefined): void {
   for (const id of lessor.takeEmptied()) {
     const slot = lessor.slotOf(id);

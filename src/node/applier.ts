@@ -1,8 +1,7 @@
 /**
- * Applies committed entries in a bounded number of steps per turn, because heartbeats must continue while a command changes a million keys.
- * While an entry is partly applied, the node only exchanges peer messages and renews leases.
+ * Applies committed entries in a bounded number of steps per turn, because heartbeats must continue while a command
+ * changes a million keys. While an entry is partly applied, the node only exchanges peer messages and renews leases.
  *
- * A turn is one iteration of the Raft loop, and a step is the work between two yields of a `Steps` generator.
  * Invariants: L19 (unrelated entries never delay renewals).
  */
 
@@ -76,7 +75,7 @@ export class Applier {
     }
   }
 
-  /** Restores the normal step size after the last cold step. Short entries, which never yield, run other code and do not count. */
+  /** Restores the step size after the cold steps. Short entries, which never yield, run other code and do not count. */
   #countColdStep(): void {
     if (--this.#coldStepsLeft === 0 && this.#machine !== undefined) this.#machine.changesPerStep = changesPerStep;
   }

@@ -1,7 +1,7 @@
 /**
- * Decides when the applied state is flushed to the backend and how far the log is compacted. The backend never runs ahead of the WAL, and
- * the log is compacted only up to a *completed* backend write. Invariants: S1 (acknowledged writes survive
- * power loss), D3 (replay is idempotent), V6 (pending work is bounded).
+ * Decides when the applied state is flushed to the backend and how far the log is compacted. The backend never runs
+ * ahead of the WAL, and the log is compacted only up to a *completed* backend write. Invariants: S1 (acknowledged
+ * writes survive power loss), D3 (replay is idempotent), V6 (pending work is bounded).
  */
 
 import { assert } from '../base/assert.ts';
@@ -22,7 +22,10 @@ import type { Ports } from './ports.ts';
 
 /** The log is no longer retained for a member that has been silent this long. Loading a snapshot can take seconds. */
 const silentTicksMax = 100;
-/** Entries up to this fraction of the state's size are retained for a lagging member. They catch it up much faster than a snapshot. */
+/**
+ * Entries up to this fraction of the state's size are retained for a lagging member. They catch it up much faster than
+ * a snapshot.
+ */
 const retainedLogRatio = 1 / 8;
 /** The minimum size counted per entry, because small entries use far more memory than their payload. */
 const entryBytesMin = 1_024;
@@ -46,7 +49,7 @@ export class BackendWriter {
   #invalidation: 'none' | 'wanted' | 'done' = 'none';
   /** The index of each snapshot being sent. The entries above that index must be retained. */
   readonly #pins = new Map<MemberId, Index>();
-  /** The index of each delivered snapshot. After loading the snapshot, its receiver needs the entries above that index. */
+  /** The index of each delivered snapshot. After loading it, its receiver needs the entries above that index. */
   readonly #delivered = new Map<MemberId, Index>();
 
   constructor(raft: Raft, ports: Ports, backendIndex: Index, trailingEntriesMax = logTrailingEntriesMax) {
@@ -76,8 +79,8 @@ export class BackendWriter {
   }
 
   /**
-   * Starts a backend write if none is in flight and one is due, which is after one second or 1 MiB of changes. When disk space is low it is
-   * due immediately, because the log can be compacted only afterwards.
+   * Starts a backend write if none is in flight and one is due, which is after one second or 1 MiB of changes. When
+   * disk space is low it is due immediately, because the log can be compacted only afterwards.
    */
   flush(machine: StateMachine, nowMs: ActiveTime, diskLow: boolean): void {
     if (this.#writing) return;
@@ -107,8 +110,8 @@ export class BackendWriter {
   }
 
   /**
-   * Completes a write and compacts the log, keeping a tail so that slow members need no snapshot. When disk space is low the tail is
-   * dropped too, because deletes, revokes and expiry need the space (S5).
+   * Completes a write and compacts the log, keeping a tail so that slow members need no snapshot. When disk space is
+   * low the tail is dropped too, because deletes, revokes and expiry need the space (S5).
    */
   onWritten(appliedIndex: Index, diskLow: boolean): void {
     assert(this.#writing && appliedIndex >= this.#backendIndex, 'S1: backend writes must complete singly, in order');
@@ -176,7 +179,7 @@ export class BackendWriter {
     this.#ports.wal.dropUpTo(upTo);
   }
 
-  /** Returns the index after which the log is retained so that restarting or slow members need no snapshot of a large state. */
+  /** The index after which the log is retained so that restarting or slow members need no snapshot of a large state. */
   #retainForLagging(tailBase: Index): Index {
     const bytesMax = Math.min(logWaitingBytesMax, this.#stateBytes * retainedLogRatio);
     const lowestIndex = this.#raft.indexBeforeTail(Math.floor(bytesMax / entryBytesMin), bytesMax);
@@ -186,8 +189,9 @@ export class BackendWriter {
   }
 
   /**
-   * Returns the index after which the log is retained for members that received a snapshot. Otherwise a member that loads for longer than
-   * the tail lasts would need one snapshot after another. Forgets the members that are down, have caught up or are too far behind.
+   * Returns the index after which the log is retained for members that received a snapshot. Otherwise a member that
+   * loads for longer than the tail lasts would need one snapshot after another. Forgets the members that are down, have
+   * caught up or are too far behind.
    */
   #retainForSnapshots(tailBase: Index): Index {
     const { followers } = this.#raft.status();

@@ -1,7 +1,8 @@
 /**
- * Decodes and validates the commands in appends and forwarded batches before they reach Raft, to which payloads are opaque. Large messages
- * are decoded over several iterations (turns) of the Raft loop, and later ones wait in order. The commands of an entry are cached until it
- * is applied. Invariants: D1 (replicas have identical state), D4 (all releases decode commands identically).
+ * Decodes and validates the commands in appends and forwarded batches before they reach Raft, to which payloads are
+ * opaque. Large messages are decoded over several turns, and later ones wait in order. The commands of an entry are
+ * cached until it is applied.
+ * Invariants: D1 (replicas have identical state), D4 (all releases decode commands identically).
  */
 import { emptyBytes } from '../base/bytes.ts';
 import { decodedBytesMax } from '../base/limits.ts';
@@ -14,7 +15,7 @@ import { largeTxnBytes, precomputeGrowth } from '../store/quota.ts';
 import type { ForwardCommands } from './peer-message.ts';
 
 interface CachedEntry {
-  /** Both fields are cleared on eviction, because a `Map` keeps deleted values alive through young-generation collections. */
+  /** Eviction clears both fields, because a `Map` keeps deleted values alive through young-generation collections. */
   payload: Uint8Array;
   commands: readonly OriginatedCommand[] | undefined;
 }
@@ -35,7 +36,7 @@ export class CommandDecoder {
   #waiting: (Append | ForwardCommands)[] = [];
   #steps: Steps<DecodedMessage | undefined> | undefined;
 
-  /** `valueBytes` returns the length of a key's value. `onMalformed` is called for each message with an invalid command. */
+  /** `valueBytes` returns a key's value length. `onMalformed` is called for each message with an invalid command. */
   constructor(
     valueBytes: (key: Uint8Array) => number = () => 0,
     onMalformed: (from: MemberId, reason: string) => void = () => undefined,
@@ -50,8 +51,8 @@ export class CommandDecoder {
   }
 
   /**
-   * Queues `message`, or continues without one, and returns the messages that are now fully decoded. An append with an invalid command is
-   * dropped as if lost, because a committed invalid command would crash every member at every start.
+   * Queues `message`, or continues without one, and returns the messages that are now fully decoded. An append with an
+   * invalid command is dropped as if lost, because a committed invalid command would crash every member at every start.
    */
   decode(message?: Append | ForwardCommands): readonly DecodedMessage[] {
     if (message !== undefined) {
@@ -84,7 +85,7 @@ export class CommandDecoder {
     return commands;
   }
 
-  /** Also computes how much each large transaction adds to the state, so that the quota check need not do that in one step. */
+  /** Also computes how much each large transaction adds to the state, so that the quota check stays short. */
   *#decodeForwarded(message: ForwardCommands): Steps<DecodedMessage> {
     const commands = yield* decodeForwarded(message.commands);
     if (commands.includes(undefined)) this.#onMalformed(message.from, 'an invalid forwarded command');

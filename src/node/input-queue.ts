@@ -1,7 +1,8 @@
 /**
- * Queues the node's inputs in order. Each turn (iteration of the Raft loop) takes a bounded amount of work. While a *long command*, one
- * that takes several turns, is being applied, only inputs that do not touch the state machine are taken. Lease queries and their responses
- * have a separate queue, which every turn serves. Invariants: L19 (unrelated entries never delay renewals).
+ * Queues the node's inputs in order. Each turn takes a bounded amount of work. While a *long command*, one that takes
+ * several turns, is being applied, only inputs that do not touch the state machine are taken. Lease queries and their
+ * responses have a separate queue, which every turn serves.
+ * Invariants: L19 (unrelated entries never delay renewals).
  */
 import { inputsPerTurnMax } from '../base/limits.ts';
 import type { Input } from './input.ts';
@@ -17,7 +18,7 @@ export class InputQueue {
   readonly #perTurnMax: number;
   #inputs: Input[] = [];
   readonly #leaseInputs: Input[] = [];
-  /** The number of leading inputs known to touch the state. This avoids rescanning them in each turn of a long command. */
+  /** The number of leading inputs known to touch the state. They are not rescanned in each turn of a long command. */
   #scanned = 0;
   #largeBytes = 0;
 
@@ -43,7 +44,7 @@ export class InputQueue {
     this.#largeBytes += largeWriteBytes(input);
   }
 
-  /** Takes the inputs for one turn: at least one, and more up to the work limit. Each query in a batch counts towards it. */
+  /** Takes the inputs for one turn: at least one, and more up to the work limit. Each query in a batch counts. */
   take(): readonly Input[] {
     // Draining the backlog of a long command can take seconds, during which heartbeats must continue.
     return this.#scanned > 0
@@ -83,7 +84,7 @@ export class InputQueue {
   }
 }
 
-/** Returns the size of a large write, and otherwise 0. `growth`, the data that a transaction adds, is set only on large ones. */
+/** Returns the size of a large write, and otherwise 0. `growth` is set only on large transactions. */
 function largeWriteBytes(input: Input): number {
   if (input.type !== 'propose') return 0;
   const { command } = input;
@@ -94,8 +95,8 @@ function largeWriteBytes(input: Input): number {
 }
 
 /**
- * Estimates the cost of an input. Size is ignored: taking large writes more slowly would make them pile up in this queue, which has no size
- * limit. `LargeWriteThrottle` (`src/server/large-write-throttle.ts`) holds them back before they are queued.
+ * Estimates the cost of an input. Size is ignored: taking large writes more slowly would make them pile up in this
+ * queue, which has no size limit. `LargeWriteThrottle` holds them back before they are queued.
  */
 function estimateWork(input: Input): number {
   if (input.type === 'leaseQueries') return input.count;

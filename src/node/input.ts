@@ -1,4 +1,4 @@
-/** The events that drive a node. They are queued, and a turn (one iteration of the Raft loop) handles them in order. */
+/** The events that drive a node. They are queued, and a turn handles them in order. */
 
 import type { Index, MemberId } from '../raft/entry.ts';
 import type { SnapshotHeader } from '../raft/message.ts';
@@ -10,7 +10,7 @@ import type { LeaseQueryBatch } from './requests/lease-query.ts';
 import type { BarrierResponse, ClientLeaseResponse, ProposalResponse } from './requests/response.ts';
 
 export type Input =
-  /** `NodeOptions.tickMs` (`options.ts`) has passed. Ticks missed during a stall are not delivered. */
+  /** `NodeOptions.tickMs` has passed. Ticks missed during a stall are not delivered. */
   | { readonly type: 'tick' }
   | { readonly type: 'message'; readonly message: PeerMessage }
   /** The connection from `member` broke. This is only a hint: an election still requires a pre-vote. */
@@ -23,9 +23,9 @@ export type Input =
       readonly timeoutMs: number;
       readonly reply: (response: ProposalResponse) => void;
     }
-  /** Linearizable read barrier: `reply` is called once this member has applied everything committed at the time of the request. */
+  /** A read barrier: `reply` is called once this member has applied everything committed before the request. */
   | { readonly type: 'barrier'; readonly timeoutMs: number; readonly reply: (response: BarrierResponse) => void }
-  /** Calls `reply` once this member has applied what it can commit with the messages that it has received. It contacts no member. */
+  /** Calls `reply` once this member has applied what it can commit with the messages so far. It contacts no member. */
   | { readonly type: 'localBarrier'; readonly timeoutMs: number; readonly reply: () => void }
   /** Calls `reply` once the versions compacted at `revision` are gone from this member's memory and backend. */
   | {

@@ -1,6 +1,7 @@
 /**
- * Lets a member with an empty data directory find its identity in the cluster's member list. The list is read linearizably, because a
- * single member may not know yet that the joining member has become a voter, and a voter must not start empty.
+ * Lets a member with an empty data directory find its identity in the cluster's member list. The list is read
+ * linearizably, because a single member may not know yet that the joining member has become a voter, and a voter must
+ * not start empty.
  * Invariants: R16 (new voters catch up first).
  */
 
@@ -8,7 +9,7 @@ import type { Membership } from '../raft/confchange/membership.ts';
 import type { MemberId } from '../raft/entry.ts';
 import type { Node } from './node.ts';
 
-/** Calls `reply` with the payload of the latest applied member list, read linearizably; undefined if none completes in time. */
+/** Calls `reply` with the latest applied member list's payload, read linearizably; undefined on timeout. */
 export function readMembership(node: Node, timeoutMs: number, reply: (members: Uint8Array | undefined) => void): void {
   node.enqueue({
     type: 'barrier',
@@ -21,7 +22,8 @@ export function readMembership(node: Node, timeoutMs: number, reply: (members: U
 export interface JoinStatus {
   readonly member: MemberId;
   /**
-   * Whether it may start with an empty directory. A voter may not, because quorums rely on the entries and votes that it has stored (R13).
+   * Whether it may start with an empty directory. A voter may not, because quorums rely on the entries and votes that
+   * it has stored (R13).
    */
   readonly mayStartEmpty: boolean;
 }

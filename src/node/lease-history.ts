@@ -1,6 +1,7 @@
 /**
- * Remembers recent lease revocations and cluster incidents, so that `leasectl why` can explain why a lease is gone. A revocation is
- * recorded when it is applied, because a proposed expiry may still be dropped. The history is bounded and is lost at a restart.
+ * Remembers recent lease revocations and cluster incidents, so that `leasectl why` can explain why a lease is gone. A
+ * revocation is recorded when it is applied, because a proposed expiry may still be dropped. The history is bounded and
+ * is lost at a restart.
  * Invariants: L16 (accurate records of ended leases).
  */
 import { Float64Column, Int32Column, Uint8Column } from '../base/collections/columns.ts';
@@ -20,7 +21,7 @@ const causes: readonly Revocation['cause'][] = ['expired', 'revoked', 'emptied']
 export interface RevocationRecord extends Revocation {
   readonly id: LeaseId;
   readonly grantedMs: number;
-  /** When the revocation was applied, on the `LeaseHistory.hostMs` clock, or 0 if the entry was replayed from before this member started. */
+  /** When the revocation was applied, as `LeaseHistory.hostMs`, or 0 for an entry replayed from before this boot. */
   readonly atMs: number;
   /** The time from the lease's deadline to its revocation, or 0 unless this member expired the lease as the leader. */
   readonly lateMs: number;
@@ -31,7 +32,7 @@ export type Incident =
   | { readonly type: 'leader'; readonly member: MemberId; readonly atMs: number }
   /** This member was stalled for `ms`, until `atMs`. */
   | { readonly type: 'stalled'; readonly ms: number; readonly atMs: number }
-  /** A freeze began: an operator suspended lease expiry. */
+  /** A freeze began. */
   | { readonly type: 'frozen'; readonly atMs: number }
   /** A freeze ended after `ms`. */
   | { readonly type: 'thawed'; readonly ms: number; readonly atMs: number }
@@ -39,7 +40,7 @@ export type Incident =
   | { readonly type: 'installed'; readonly atMs: number };
 
 export class LeaseHistory {
-  /** `LessorClock.hostMs` at the last turn (iteration of the Raft loop). */
+  /** `LessorClock.hostMs` at the last turn. */
   hostMs = 0;
   /** The same instant on the monotonic clock that the API layer reads. Undefined before the first turn. */
   monoMs: number | undefined;

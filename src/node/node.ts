@@ -1,27 +1,30 @@
 /**
- * The node is one cluster member without its I/O. It connects Raft, the state machine and the lessor, as `EtcdServer` does in etcd.
+ * The node is one cluster member without its I/O. It connects Raft, the state machine and the lessor, as `EtcdServer`
+ * does in etcd.
  *
- * It is deterministic. Requests, messages and I/O completions enter as an `Input`, disk writes and messages leave through `Ports`, and the
- * host passes in the time. The server, the simulator and the tests therefore run the same code. A client's response goes to the callback
- * in its input, and reads use `machine` directly.
+ * It is deterministic. Requests, messages and I/O completions enter as an `Input`, disk writes and messages leave
+ * through `Ports`, and the host passes in the time. The server, the simulator and the tests therefore run the same
+ * code. A client's response goes to the callback in its input, and reads use `machine` directly.
  *
- * The host calls `turn` whenever the node asks for it. These calls form the *Raft loop*, which is distinct from Node.js's event loop. A
- * *turn* is one synchronous iteration of the Raft loop:
+ * The host calls `turn` whenever the node asks for it. These calls form the *Raft loop*, which is distinct from
+ * Node.js's event loop. A *turn* is one synchronous iteration of the Raft loop:
  *
  * 1. Handle queued inputs: ticks, peer messages, client requests and I/O completions.
  * 2. Request one quorum round for all new reads and lease renewals that need one.
- * 3. Propose the waiting commands, or forward them to the leader. The leader first proposes its own, such as lease expiry.
+ * 3. Propose the waiting commands, or forward them to the leader. The leader first proposes its own, such as lease
+ *    expiry.
  * 4. Process Raft's `Ready`: send messages and start a WAL write.
  * 5. Apply committed entries, and respond to the clients that wait for them.
  * 6. Flush the applied state to the backend if that is due.
  *
- * The work per turn is bounded. A large command is applied in steps over many turns, during which only Raft traffic and lease renewals are
- * served (L19).
+ * The work per turn is bounded. A large command is applied in steps over many turns, during which only Raft traffic and
+ * lease renewals are served (L19).
  *
  * Every write, such as a lease grant, passes through these methods:
  *
  * 1. `#admitCommand` queues it in `Proposals`, where it waits for its outcome.
- * 2. `#submit` has `Proposer` append it to the Raft log. A follower forwards it instead, and the leader receives it in `#handleDecoded`.
+ * 2. `#submit` has `Proposer` append it to the Raft log. A follower forwards it instead, and the leader receives it in
+ *    `#handleDecoded`.
  * 3. `#processReady` sends the entry to the followers and to the WAL.
  * 4. `#applyEntry` runs the committed entry through the state machine, and responds to the client.
  * 5. `#finishTurn` has `BackendWriter` store the changes.
@@ -33,9 +36,6 @@
  * - `corruption/`: detection and repair of diverged state.
  * - `health/`: detection of slow disks and partial network failures.
  * - `space/`: the quota, and the reactions to a full disk or low memory.
- *
- * A *round* is a ReadIndex heartbeat exchange that confirms the leader. A *boot* is one run of a member's process. A *freeze* is a period
- * in which an operator has suspended lease expiry. Ids such as L19 refer to docs/internals/invariants.md.
  */
 
 import { unreachable } from '../base/assert.ts';
@@ -87,7 +87,7 @@ export interface NodeStatus {
   readonly primary: PrimaryStats;
   /** The total duration of this process's stalls. */
   readonly stalledMs: number;
-  /** The elapsed and remaining time of a freeze, during which no lease expires. Both are 0 without one. */
+  /** The elapsed and remaining time of a freeze. Both are 0 without one. */
   readonly frozenForMs: number;
   readonly frozenLeftMs: number;
 }
@@ -174,7 +174,7 @@ export class Node {
     this.#wake();
   }
 
-  /** The number of queued inputs, which `TurnLoop` (`src/server/turn-loop.ts`) uses to detect load. */
+  /** The number of queued inputs, which `TurnLoop` uses to detect load. */
   get queued(): number {
     return this.queue.length;
   }
@@ -236,7 +236,8 @@ export class Node {
       if (this.space.isNearQuota) this.raft.requireLeaderCommit();
     }
     this.#proposer.membershipChanges.advance(this.#machine);
-    // Installing a snapshot requires that no WAL write is in flight. Under steady load, that holds only here, before `takeReady`.
+    // Installing a snapshot requires that no WAL write is in flight. Under steady load, that holds only here, before
+    // `takeReady`.
     this.#installer.proceed(this.#machine, this.#backendWriter.writing);
   }
 
@@ -286,7 +287,7 @@ export class Node {
     yield* this.watchHub.advanceInSteps();
   }
 
-  /** Ends a turn that left no entry partly applied: completes reads, flushes the backend and schedules the next turn. */
+  /** Ends a turn that left no entry partly applied: completes reads, flushes the backend and schedules the next. */
   #finishTurn(didApply: boolean, nowMs: ActiveTime): void {
     this.#clients.onApplied(this.#machine, this.#backendWriter.backendIndex);
     this.#proposer.finishTurn(nowMs);
@@ -307,7 +308,7 @@ export class Node {
     return this.#leaderTasks.primary.term;
   }
 
-  /** Returns the deadline of the lease in `slot`, its row in the lease table, or 0 if it is unknown. Only the primary knows deadlines. */
+  /** Returns the deadline of the lease in `slot` or 0 if it is unknown. Only the primary knows deadlines. */
   deadlineMsOf(slot: number): LeaseTime {
     return this.#leaderTasks.primary.deadlineMsOf(slot);
   }
@@ -473,7 +474,7 @@ export class Node {
     this.#leaseResponder.send(this.#leaderTasks.takeResponses(), this.raft.term);
   }
 
-  /** Switches to an installed snapshot (R11). The outcomes of skipped commands are unknown, and watchers continue from their revision. */
+  /** Switches to an installed snapshot (R11). Skipped commands have unknown outcomes. Watchers keep their revision. */
   #finishInstall(nowMs: ActiveTime): void {
     const machine = this.#installer.finishInstall();
     this.#backendWriter.onSnapshotInstalled(machine.appliedIndex);
@@ -482,7 +483,7 @@ export class Node {
     this.corruptionChecker.onSnapshotInstalled(machine);
   }
 
-  /** Frees the current state because memory cannot also hold the snapshot. Clients are rejected until it is installed. */
+  /** Frees the state because memory cannot also hold the snapshot. Clients are rejected until it is installed. */
   #dropStateForSnapshot(index: Index, nowMs: ActiveTime): void {
     if (this.raft.role === 'leader' || this.raft.isHalted || index <= this.raft.commit) return;
     this.corruptionChecker.suspend('noLeader');

@@ -1,8 +1,4 @@
-/**
- * A node's parameters: its identity, its timeouts, and the state found on disk.
- *
- * A turn is one iteration of the Raft loop. A large command is applied in bounded steps, a few in each turn.
- */
+/** A node's parameters: its identity, its timeouts, and the state found on disk. */
 
 import type { PrimaryOptions } from '../lessor/primary/primary.ts';
 import type { Entry, MemberId } from '../raft/entry.ts';
@@ -13,7 +9,7 @@ import type { MemoryCheckOptions } from './corruption/memory-check-scheduler.ts'
 
 export interface NodeOptions extends Pick<PrimaryOptions, 'observeLag' | 'observeMargin'> {
   readonly member: MemberId;
-  /** The boot number, which increases at every start of this member. Together with `member`, it identifies the origin of commands. */
+  /** A *boot* is one run of a member's process. Its number increases at every start. */
   readonly boot: number;
   /** Whether this is the first start of a founding member of the cluster. */
   readonly isNew?: boolean;
@@ -23,7 +19,10 @@ export interface NodeOptions extends Pick<PrimaryOptions, 'observeLag' | 'observ
   readonly ticksPerRaftTick: number;
   /** Election timeout in Raft ticks; at least 5 heartbeats, as in etcd. */
   readonly electionTicks: number;
-  /** Seeds the election jitter and the hash table of lease ids, the node's only uses of randomness. It must be secret from clients. */
+  /**
+   * Seeds the election jitter and the hash table of lease ids, the node's only uses of randomness. It must be secret
+   * from clients.
+   */
   readonly seed: bigint;
   /** The state size above which growth is rejected (etcd's --quota-backend-bytes), or infinity. */
   readonly quotaBytes: number;
@@ -33,15 +32,15 @@ export interface NodeOptions extends Pick<PrimaryOptions, 'observeLag' | 'observ
   readonly learnersMax?: number;
   /** The number of entries retained below the backend's index. With few, every slow member needs a snapshot. */
   readonly logTrailingEntriesMax?: number;
-  /** The payload limit of one append; the default is in `limits.ts`. A low limit makes a log conflict span several appends. */
+  /** An append's payload limit; see `base/limits.ts`. A low limit makes a log conflict span several appends. */
   readonly appendBytesMax?: number | undefined;
-  /** Interval and step size of checks of the state in memory; the defaults are in `limits.ts`. */
+  /** Interval and step size of checks of the state in memory; the defaults are in `base/limits.ts`. */
   readonly memoryCheck?: MemoryCheckOptions;
-  /** Size of the steps in which commands are applied and keys are read, and how many of them one turn takes; for tests. */
+  /** Size of the steps in which commands are applied and keys are read, and how many one turn takes; for tests. */
   readonly steps?: StepSizes;
   /** The number of initial apply steps that are kept small while V8 has yet to compile the code. */
   readonly coldSteps?: number;
-  /** Receives every applied entry, after its effects and before its replies: for metrics and the simulator's checkers. */
+  /** Receives every applied entry, after its effects and before its replies: for metrics and the simulator. */
   readonly observe?: (entry: Entry, commands: readonly AppliedCommand[]) => void;
 }
 
@@ -62,7 +61,7 @@ export interface NodeInitialState {
 /** Bounds how stale the node's clock is between turns. Shorter ticks cost CPU time on an idle member. */
 const tickMsMax = 50;
 
-/** Returns the longest suitable tick. Expiry does not wait for ticks, because the node sets a timer for the next deadline. */
+/** Returns the longest suitable tick. Expiry does not wait for ticks, as the node sets a timer for each deadline. */
 export function tickOptions(heartbeatMs: number): Pick<NodeOptions, 'tickMs' | 'ticksPerRaftTick'> {
   const ticksPerRaftTick = Math.ceil(heartbeatMs / tickMsMax);
   return { tickMs: heartbeatMs / ticksPerRaftTick, ticksPerRaftTick };

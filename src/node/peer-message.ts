@@ -1,9 +1,9 @@
 /**
- * The messages between members: Raft messages, forwarded requests, digests and health reports. A forwarded request names a term. Only the
- * leader of that term accepts it, and it is never forwarded again.
+ * The messages between members: Raft messages, forwarded requests, digests and health reports. A forwarded request
+ * names a term. Only the leader of that term accepts it, and it is never forwarded again.
  *
- * `boot` counts the starts of the forwarding member. Sequence numbers begin again at each start, so responses echo it. A digest is a
- * checksum of a member's whole state. Invariants: D6 (diverged members stop serving).
+ * Sequence numbers begin again in each boot, so responses echo the forwarding member's `boot`.
+ * Invariants: D6 (diverged members stop serving).
  */
 
 import type { LeaseResponse } from '../lessor/primary/primary.ts';
@@ -12,7 +12,7 @@ import type { Index, MemberId, Term } from '../raft/entry.ts';
 import type { Envelope, Message } from '../raft/message.ts';
 import type { LeaseId } from '../store/commands/command.ts';
 
-/** Commands that a follower forwards for its clients, each with its sequence number. `batch` increases within one boot of the sender. */
+/** Commands that a follower forwards, each with its sequence number. `batch` increases within the sender's boot. */
 export interface ForwardCommands extends Envelope {
   readonly type: 'forwardCommands';
   readonly boot: number;
@@ -20,7 +20,7 @@ export interface ForwardCommands extends Envelope {
   readonly commands: readonly Uint8Array[];
 }
 
-/** The leader rejected these commands, because its queue is full, it has no space, or a membership change is invalid. */
+/** The leader rejected these commands: its queue is full, it has no space, or a membership change is invalid. */
 export interface ForwardRejection extends Envelope {
   readonly type: 'forwardRejection';
   readonly boot: number;
@@ -42,7 +42,7 @@ export interface ForwardQueries extends Envelope {
   readonly queries: readonly PeerQuery[];
 }
 
-/** The response to a `PeerQuery`. `unavailable` means that its receiver does not lead in that term, and that it should be retried. */
+/** The response to a `PeerQuery`. `unavailable` means that its receiver does not lead in that term, so retry it. */
 export type PeerResponse = { readonly seq: number } & (LeaseResponse | { readonly type: 'unavailable' });
 export interface ForwardReplies extends Envelope {
   readonly type: 'forwardReplies';
@@ -58,8 +58,8 @@ export function isForward(message: PeerMessage): message is Forward {
 }
 
 /**
- * A chunk of remaining TTLs (encoded by `leader/ttl-transfer.ts`), sent to the successor in a leadership transfer. `index` and `entryTerm`
- * identify the sender's last log entry.
+ * A chunk of remaining TTLs (encoded by `leader/ttl-transfer.ts`), sent to the successor in a leadership transfer.
+ * `index` and `entryTerm` identify the sender's last log entry.
  */
 export interface TtlTransfer extends Envelope {
   readonly type: 'ttlTransfer';
@@ -68,7 +68,7 @@ export interface TtlTransfer extends Envelope {
   readonly leases: Uint8Array;
 }
 
-/** The leader asks for the digest of the state right after `index` (D6). Members at that index, or that reach it later, reply. */
+/** The leader asks for the digest right after `index` (D6). Members at that index, or that reach it later, reply. */
 export interface DigestRequest extends Envelope {
   readonly type: 'digestRequest';
   readonly index: Index;
@@ -83,8 +83,8 @@ export interface DigestResponse extends Envelope {
 }
 
 /**
- * Reports a digest for `index` that differs from the receiver's. If `agreed` is set, a majority of the voters has it and the receiver is
- * corrupt. Otherwise the receiver should check its own memory.
+ * Reports a digest for `index` that differs from the receiver's. If `agreed` is set, a majority of the voters has it
+ * and the receiver is corrupt. Otherwise the receiver should check its own memory.
  */
 export interface DigestMismatch extends Envelope {
   readonly type: 'digestMismatch';
@@ -100,7 +100,7 @@ export function isDigestMessage(message: PeerMessage): message is DigestMessage 
   return message.type === 'digestRequest' || message.type === 'digestResponse' || message.type === 'digestMismatch';
 }
 
-/** A member's view of its own health, sent to every peer several times per election timeout. Times are whole milliseconds. */
+/** A member's own health, sent to every peer several times per election timeout. Times are whole milliseconds. */
 export interface HealthReport extends Envelope {
   readonly type: 'health';
   /** The sender's leader if that responds to it, the sender if it leads, otherwise `NO_MEMBER`. */
@@ -120,14 +120,14 @@ export interface HealthReport extends Envelope {
   readonly isCoolingDown: boolean;
   /** The receiver should send its own report at once. */
   readonly wantsResponse: boolean;
-  /** The term of the sender's last applied entry. It and `space` are omitted if either member runs a release before 0.4.0. */
+  /** The term of the sender's last applied entry. It and `space` are omitted if either member predates 0.4.0. */
   readonly appliedTerm?: number | undefined;
   readonly space?: SpaceStatus | undefined;
 }
 
 export type Shortage = 'disk' | 'memory';
 
-/** The shortage and the capacities are those of `LocalSpace` (`space/local-space.ts`). */
+/** The shortage and the capacities are those of `LocalSpace`. */
 export interface SpaceStatus {
   readonly shortage: Shortage | undefined;
   readonly capacityBytes: number;

@@ -1,6 +1,6 @@
 /**
- * The interfaces through which a node performs I/O. The server (`src/server/host-ports.ts`), the simulator and the tests each implement
- * them. No call blocks: its result arrives later as an `Input` (`input.ts`).
+ * The interfaces through which a node performs I/O. The server (`src/server/host-ports.ts`), the simulator and the
+ * tests each implement them. No call blocks: its result arrives later as an `Input`.
  * Invariants: D6 (diverged members stop serving).
  */
 
@@ -19,30 +19,30 @@ export interface Ports {
   readonly snapshots: SnapshotsPort;
   /** Reports a diagnostic to the operator. */
   report(diagnostic: Diagnostic): void;
-  /** Requests a turn (a call of `Node.turn` in `node.ts`) as soon as possible. Called at most once between two turns. */
+  /** Requests a turn as soon as possible. Called at most once between two turns. */
   wake(): void;
   /**
-   * Requests a turn after this delay. An earlier turn repeats the request if needed. If the host ignores it, the work waits for the next
-   * tick.
+   * Requests a turn after this delay. An earlier turn repeats the request if needed. If the host ignores it, the work
+   * waits for the next tick.
    */
   wakeIn(delayMs: number): void;
-  /** Whether the turn has used up its time, so that stepwise work should yield. Without this method, only step counts limit a turn. */
+  /** Whether the turn has used up its time, so that stepwise work should yield. By default, only steps are counted. */
   turnIsLong?(): boolean;
 }
 
-/** An event concerning state corruption (D6), diverged history (R17), an invalid message, space or this member's latency. */
+/** An event about state corruption (D6), diverged history (R17), an invalid message, space or this member's latency. */
 export type Diagnostic =
-  /** The state checksum (digest) of `member` differs from the majority's. `peerMismatch` is reported by the leader. */
+  /** The digest of `member` differs from the majority's. `peerMismatch` is reported by the leader. */
   | ({ readonly type: 'peerMismatch' | 'localMismatch' } & Mismatch)
   /** The state in memory does not match its checksums. It is discarded only if another member can replace it. */
   | { readonly type: 'memoryCorrupt'; readonly stateDiscarded: boolean }
   /** A snapshot replaced the corrupt state, and this member serves again. */
   | { readonly type: 'repaired' }
-  /** The log of `leader` contradicts this member's history. The host must record that durably (see `NodeInitialState.hasDiverged`). */
+  /** The log of `leader` contradicts our history. The host must store that durably (`NodeInitialState.hasDiverged`). */
   | { readonly type: 'historyDiverged'; readonly leader: MemberId; readonly reason: string }
   /** A peer's message was dropped. A `conflict` is reported in this way only if its sender is not authenticated. */
   | ({ readonly type: 'invalidMessage' } & InvalidMessage)
-  /** This member gives up leadership because of its latency: `diskMs` per WAL write, plus `linkMs` for a round trip to a majority. */
+  /** This member is too slow to lead: `diskMs` per WAL write, plus `linkMs` for a round trip to a majority. */
   | { readonly type: 'slowLeader'; readonly diskMs: number; readonly linkMs: number }
   /** This member gives up leadership because a follower has applied the entries of earlier terms first. */
   | { readonly type: 'laggingLeader' }
@@ -65,29 +65,29 @@ export interface BackendPort {
 export interface PeersPort {
   /** The message may be lost, and is dropped when the peer's queue is full. */
   send(to: MemberId, message: PeerMessage): void;
-  /** Sets the members to connect to: those of the latest and of the applied configuration. The version is that of the latest. */
+  /** Sets the members to connect to: those of the latest and the applied configuration. The version is the latest's. */
   configure?(members: readonly MemberDescriptor[], membershipVersion: number): void;
-  /** The highest data format that a member supports, or undefined if it is not connected. Without this method, all formats are assumed. */
+  /** The highest data format that a member supports, or undefined if it is not connected. Defaults to all formats. */
   supportedFormat?(member: MemberId): number | undefined;
-  /** Whether a member has been connected long enough to count towards the quorum when another is removed. Defaults to true. */
+  /** Whether a member has been connected long enough to count towards the quorum in a removal. Defaults to true. */
   isSteady?(member: MemberId): boolean;
   /** Whether a member has proved its identity with its secret (S9). Defaults to true. */
   isAuthenticated?(member: MemberId): boolean;
   /** False for a member whose release exchanges no health reports. Without this method, no member does. */
   reportsHealth?(member: MemberId): boolean;
-  /** Whether a member is connected, and its release reads the message `durableIndex`. Without this method, none does. */
+  /** Whether a member is connected, and its release reads `durableIndex`. Without this method, none does. */
   readsDurableIndex?(member: MemberId): boolean;
 }
 
 export interface SnapshotsPort {
   /**
-   * Streams a snapshot of the backend to a member, on a separate connection. The header's metadata must come from the same iterator as the
-   * records. Completes with a `snapshotSent` input.
+   * Streams a snapshot of the backend to a member, on a separate connection. The header's metadata must come from the
+   * same iterator as the records. Completes with a `snapshotSent` input.
    */
   send(to: MemberId, term: number): void;
   /**
-   * Replaces the backend with the received snapshot and the WAL with `log`. Both take effect atomically, when the data directory's IDENTITY
-   * file is replaced. Completes with a `snapshotInstalled` input.
+   * Replaces the backend with the received snapshot and the WAL with `log`. Both take effect atomically, when the data
+   * directory's IDENTITY file is replaced. Completes with a `snapshotInstalled` input.
    */
   install(header: SnapshotHeader, log: WriteGroup): void;
   /** Discards a rejected snapshot. If it is corrupt, `corruption` describes how. */

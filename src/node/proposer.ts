@@ -1,6 +1,6 @@
 /**
- * Batches the waiting requests once per turn (iteration of the Raft loop). The leader packs commands into log entries and proposes them. A
- * follower forwards commands and lease queries to the leader.
+ * Batches the waiting requests once per turn. The leader packs commands into log entries and proposes them. A follower
+ * forwards commands and lease queries to the leader.
  * Invariants: L4 (timely expiry), L19 (unrelated entries never delay renewals).
  */
 
@@ -21,16 +21,16 @@ import type { ClientRequests } from './requests/client-requests.ts';
 import type { LeaseQueries } from './requests/lease-queries.ts';
 import type { Proposal, Proposals } from './requests/proposals.ts';
 
-/** The limit per turn, applied separately to forwarded and local commands, because each byte is copied several times. */
+/** The limit per turn, separately for forwarded and local commands, because each byte is copied several times. */
 const packedBytesPerTurnMax = entryPayloadBytesMax / 2;
 /**
- * The primary proposes no client command while more committed entries than this wait to be applied. The clients of faster followers would
- * otherwise extend that backlog without limit, and every expiry waits for it (L4).
+ * The primary proposes no client command while more committed entries than this wait to be applied. The clients of
+ * faster followers would otherwise extend that backlog without limit, and every expiry waits for it (L4).
  */
 const applyBacklogEntriesMax = 4;
 /**
- * The commands that a follower may commit before the leader. The others, such as changes to alarms and permissions, affect how the leader
- * treats the client's next request (docs/decisions/0066).
+ * The commands that a follower may commit before the leader. The others, such as changes to alarms and permissions,
+ * affect how the leader treats the client's next request (docs/decisions/0066).
  */
 const followerCommitTypes: ReadonlySet<Command['type']> = new Set([
   'put',
@@ -49,7 +49,7 @@ export class Proposer {
   readonly #boot: number;
   readonly #raft: Raft;
   readonly #ports: Ports;
-  /** The last batch number. It increases within a boot (one run of the process), so the leader can detect duplicates. */
+  /** The last batch number. It increases within a boot, so the leader can detect duplicates. */
   #batch = 0;
   /** Clients' commands applied in this turn. */
   #appliedCommands = 0;
@@ -77,8 +77,9 @@ export class Proposer {
   }
 
   /**
-   * Proposes the leader's own commands, then the forwarded ones, then those of local clients. Clients' commands enter the log only here,
-   * so none gets ahead of an expiry that fell due during a long command, or takes the room that a refused one needs (L4).
+   * Proposes the leader's own commands, then the forwarded ones, then those of local clients. Clients' commands enter
+   * the log only here, so none gets ahead of an expiry that fell due during a long command, or takes the room that a
+   * refused one needs (L4).
    */
   propose(leaderTerm: Term, leaderTasks: LeaderTasks, nowMs: ActiveTime): void {
     if (!this.#proposeLeaderCommands(leaderTasks.decide(this.#ports.peers), leaderTasks)) return;
@@ -92,8 +93,7 @@ export class Proposer {
   }
 
   /**
-   * Sends only what renewals need while an entry is applied in part: a leader's `clear` commands, which remove lease checkpoints, or a
-   * follower's queries (L19).
+   * Sends only what renewals need while an entry is applied in part: a leader's clears, or a follower's queries (L19).
    */
   submitForRenewals(leaderTasks: LeaderTasks, nowMs: ActiveTime): void {
     if (leaderTasks.leaderTerm === undefined) this.#forwardQueries(nowMs);
@@ -146,7 +146,7 @@ export class Proposer {
     this.#ports.peers.send(to, { type: 'forwardQueries', from: this.#member, to, term, boot: this.#boot, queries });
   }
 
-  /** Proposes commands up to the turn's limit, in entries of at most `bytesMax`. Returns how many leading items were consumed. */
+  /** Proposes commands up to the turn's limit, in entries of at most `bytesMax`. Returns how many it consumed. */
   #proposeAll(items: readonly OutgoingCommand[], leaderTasks: LeaderTasks, bytesMax = entryPayloadBytesMax): number {
     let consumed = 0;
     for (let packedBytes = 0; consumed < items.length; ) {
@@ -173,7 +173,10 @@ export class Proposer {
     return consumed;
   }
 
-  /** Returns as many items as fit in one entry or message, and at least one. Stops before an item that an older release may not decode. */
+  /**
+   * Returns as many items as fit in one entry or message, and at least one. Stops before an item that an older release
+   * may not decode.
+   */
   #nextBatch<T extends OutgoingCommand>(items: readonly T[], start: number, bytesMax: number): readonly T[] {
     let bytes = 0;
     let end = start;

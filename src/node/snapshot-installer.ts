@@ -1,8 +1,8 @@
 /**
- * Installs a received snapshot. It is first loaded into a new state machine, over several iterations (turns) of the Raft loop. Once no
- * write is outstanding, it replaces the backend and the log on disk, and then the node's state. A newer snapshot supersedes one whose
- * installation has not begun. Invariants: R11 (atomic snapshot installation), R17
- * (conflicting histories are kept apart).
+ * Installs a received snapshot. It is first loaded into a new state machine, over several turns. Once no write is
+ * outstanding, it replaces the backend and the log on disk, and then the node's state. A newer snapshot supersedes one
+ * whose installation has not begun.
+ * Invariants: R11 (atomic snapshot installation), R17 (conflicting histories are kept apart).
  */
 import { assert } from '../base/assert.ts';
 import { snapshotStepsPerTurnMax } from '../base/limits.ts';
@@ -63,7 +63,7 @@ export class SnapshotInstaller {
     this.#loading = { header, steps: loadStateInSteps(records, this.#seed), isWaiting: false };
   }
 
-  /** Call once per turn, with the current state. The installation waits until neither the backend nor the WAL has a write in flight. */
+  /** Call once per turn, with the current state. The installation waits until no backend or WAL write is in flight. */
   proceed(current: StateMachine, backendWriting: boolean): void {
     this.#loadSlice();
     if (backendWriting || this.#loaded === undefined || this.#raft.writeOutstanding) return;

@@ -1,7 +1,8 @@
 /**
- * Detects that a leader's log contradicts this member's history. Raft rules that out, so it proves that a voter has forgotten what it
- * acknowledged, for example after its machine was reverted to a snapshot. The checks hold for any message of the current leader, however
- * late it arrives, because a leader has all committed entries and never truncates its log.
+ * Detects that a leader's log contradicts this member's history. Raft rules that out, so it proves that a voter has
+ * forgotten what it acknowledged, for example after its machine was reverted to a snapshot. The checks hold for any
+ * message of the current leader, however late it arrives, because a leader has all committed entries and never
+ * truncates its log.
  * Invariants: R4 (leaders have all committed entries), R17 (conflicting histories are kept apart).
  */
 import { compareBytes } from '../base/bytes.ts';
@@ -10,8 +11,9 @@ import type { Entry, Index, Term } from './entry.ts';
 import type { Append } from './message.ts';
 
 /**
- * Describes why a log that has `term` at `index` cannot contain our committed entries, or returns undefined if it can. Terms never decrease
- * along a log, so the nearest committed entry that is still known also gives a bound for compacted and for later indexes.
+ * Describes why a log that has `term` at `index` cannot contain our committed entries, or returns undefined if it can.
+ * Terms never decrease along a log, so the nearest committed entry that is still known also gives a bound for compacted
+ * and for later indexes.
  */
 export function findTermConflict({ log, commit }: Core, index: Index, term: Term): string | undefined {
   const nearest = Math.min(Math.max(index, log.base.index), commit);
@@ -30,7 +32,8 @@ export function findAppendConflict(core: Core, { prevIndex, prevTerm, entries }:
     if (index > log.lastIndex) break;
     const conflict = findTermConflict(core, index, term);
     if (conflict !== undefined) return conflict;
-    // A voter that has forgotten its vote can elect a second leader in one term. Then only the contents of the entries differ.
+    // A voter that has forgotten its vote can elect a second leader in one term. Then only the contents of the entries
+    // differ.
     if (
       index > log.base.index &&
       log.term(index) === term &&
@@ -42,7 +45,7 @@ export function findAppendConflict(core: Core, { prevIndex, prevTerm, entries }:
   return undefined;
 }
 
-/** The payloads of configurations are not compared, because each founding member encodes the first one from its own flags. */
+/** Configuration payloads are not compared, because each founding member encodes the first one from its own flags. */
 function isSameEntry(a: Entry, b: Entry): boolean {
   return a.kind === b.kind && (a.kind !== 'commands' || compareBytes(a.payload, b.payload) === 0);
 }

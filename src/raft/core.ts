@@ -1,6 +1,6 @@
 /**
- * The state of one Raft member (`raft` in etcd-io/raft) and the operations that all roles share: queueing messages, stepping down,
- * appending entries and tracking the WAL write in flight.
+ * The state of one Raft member (`raft` in etcd-io/raft) and the operations that all roles share: queueing messages,
+ * stepping down, appending entries and tracking the WAL write in flight.
  * Invariants: R1 (one leader per term), R6 (persist before sending), R7 (committed entries are durable).
  */
 import { assert } from '../base/assert.ts';
@@ -30,16 +30,15 @@ import type { Progress } from './progress.ts';
 import { hasQuorum, isVoter } from './quorum.ts';
 import type { InvalidKind, InvalidMessage, RaftInitialState, RaftOptions, ReadState, Role } from './types.ts';
 
-/** A follower's request for a read index: its boot number, which counts its starts, and the number of the request within that boot. */
+/** A follower's request for a read index. `context` numbers the requests within a boot. */
 type ReadIndexRequest = Pick<RoundRequest, 'boot' | 'context'>;
 
-/** A heartbeat exchange in progress, by which a quorum confirms the leader (`read-index.ts`). */
 export interface RoundInFlight {
   /** Replies that echo this number or a later one were sent after the round began. */
   readonly number: number;
   /** The read index when the round began. */
   readonly index: Index;
-  /** The number of this member's last ReadIndex request (see `ReadTickets`) that the round confirms, or 0. */
+  /** This member's last ticket that the round confirms, or 0. */
   readonly upTo: number;
   /** The followers' requests that the round confirms. */
   readonly requests: ReadonlyMap<MemberId, ReadIndexRequest>;
@@ -52,13 +51,13 @@ export interface Leadership {
   readonly followers: Map<MemberId, Progress>;
   /** The index of the first entry of this term. No round begins until it is committed (R12). */
   readonly termStart: Index;
-  /** The last entry that the leader must commit before any follower does: the first of its term, a configuration, or one the node chose. */
+  /** The last entry that the leader must commit first: its term's first, a configuration, or one the node chose. */
   leaderCommitIndex: Index;
   /** The highest index announced as durable, up to which a follower may have committed (`follower-commit.ts`). */
   announced: Index;
   /** Ticks since the election. */
   ticks: number;
-  /** The two latest samples of the last log index, taken every `electionTicks`. A follower that has the older index is in sync. */
+  /** The last two samples of the last index, taken every `electionTicks`. A follower with the older one is in sync. */
   syncGoals: readonly [Index, Index];
   heartbeatElapsed: number;
   uncommittedBytes: number;
@@ -86,7 +85,8 @@ export class ReadTickets {
   /** A leader change has invalidated tickets, and no `Ready` has reported that yet. */
   lost = false;
   /**
-   * The number of the last request sent. Each retry gets a new one, so any from `firstContext` to `context` means the request in flight.
+   * The number of the last request sent. Each retry gets a new one, so any from `firstContext` to `context` means the
+   * request in flight.
    */
   context = 0;
   firstContext = 0;
@@ -138,10 +138,10 @@ export class Core {
   applying: Index;
   readonly log: RaftLog;
   configurations: Configurations;
-  /** Set while the applied state is lost or corrupt. Invariant: such a member neither leads nor applies entries (R10). */
+  /** Set while the applied state is lost or corrupt. Invariant: the member neither leads nor applies entries (R10). */
   needsSnapshot: boolean;
   installing: PendingInstall | undefined = undefined;
-  /** Set once this member's history has diverged. Invariant: it then takes no part in Raft, and its log does not change (R17). */
+  /** Set once our history has diverged. Invariant: it then takes no part in Raft, and its log is fixed (R17). */
   isHalted = false;
   /** The last term whose election a leadership transfer started. It is only for the log. */
   transferTerm = 0;
@@ -150,7 +150,10 @@ export class Core {
 
   electionElapsed = 0;
   randomizedElectionTimeout = 0;
-  /** The remaining ticks during which pre-votes repeat quickly. Set to an election timeout when the connection to the leader breaks. */
+  /**
+   * The remaining ticks during which pre-votes repeat quickly. Set to an election timeout when the connection to the
+   * leader breaks.
+   */
   fastCampaignTicks = 0;
   /** The votes received in this member's pre-vote or election, if one is in progress. */
   votes: Map<MemberId, boolean> | undefined = undefined;
@@ -158,7 +161,7 @@ export class Core {
   leadership: Leadership | undefined = undefined;
   readonly tickets = new ReadTickets();
 
-  /** Versions of the term and vote: current, submitted to the WAL, and synced. #hardDurable <= #hardWritten <= #hardVersion. */
+  /** Versions of the term and vote: current, written, and synced. #hardDurable <= #hardWritten <= #hardVersion. */
   #hardVersion = 0;
   #hardWritten = 0;
   #hardDurable = 0;
@@ -200,8 +203,8 @@ export class Core {
       'R13: the restored log must hold all unapplied entries',
     );
     this.resetElectionTimer();
-    // Halve the first timeout, so that members that start together elect a leader sooner. An existing leader is not disrupted: its
-    // heartbeats arrive well before that, and pre-vote protects it.
+    // Halve the first timeout, so that members that start together elect a leader sooner. An existing leader is not
+    // disrupted: its heartbeats arrive well before that, and pre-vote protects it.
     this.randomizedElectionTimeout = Math.ceil(this.randomizedElectionTimeout / 2);
   }
 
@@ -250,7 +253,7 @@ export class Core {
     return [...voters, ...learners].filter((member) => member !== this.id);
   }
 
-  /** Counts a message that no correct peer could have sent, and keeps it for the node to report. Changes no other state. */
+  /** Counts a message that no correct peer could have sent, and keeps it for the node to report. Does nothing else. */
   dropInvalid(kind: InvalidKind, from: MemberId, reason: string): void {
     this.invalidMessages++;
     this.lastInvalidReason = reason;
@@ -259,7 +262,7 @@ export class Core {
     }
   }
 
-  /** Queues a message. It is released once the current hard state and the log up to `requiredIndex` are durable (R6). */
+  /** Queues a message. It is sent once the current hard state and the log up to `requiredIndex` are durable (R6). */
   send(message: Message, requiredIndex: Index = 0): void {
     this.#outbox.push({ message, term: this.term, hardVersion: this.#hardVersion, requiredIndex });
   }
@@ -299,7 +302,10 @@ export class Core {
     this.#hardVersion++;
   }
 
-  /** Becomes a follower, in a newer term or the current one. If it already was one and `leader` is unknown, its timer keeps running. */
+  /**
+   * Becomes a follower, in a newer term or the current one. If it already was one and `leader` is unknown, its timer
+   * keeps running.
+   */
   becomeFollower(term: Term, leader: MemberId): void {
     const wasFollower = this.role === 'follower';
     if (term > this.term) {
@@ -313,7 +319,7 @@ export class Core {
     if (!wasFollower || leader !== NO_MEMBER) this.resetElectionTimer();
   }
 
-  /** Sets the known leader. A change invalidates all outstanding ReadIndex requests (tickets). */
+  /** Sets the known leader. A change invalidates all outstanding tickets. */
   setLeader(leader: MemberId): void {
     if (leader === this.leader) return;
     this.leader = leader;
@@ -353,7 +359,7 @@ export class Core {
     this.commit = index;
   }
 
-  /** Returns the next WAL write, unless one is outstanding. A change of the commit index alone is saved with the next write. */
+  /** Returns the next WAL write, unless one is outstanding. A new commit index alone is saved with the next write. */
   takeWrite(): WriteGroup | undefined {
     if (this.writeOutstanding) return undefined;
     const hardChanged = this.#hardVersion > this.#hardWritten;
@@ -363,7 +369,8 @@ export class Core {
     const hardState: HardState | undefined =
       hardChanged || commit > this.#commitWritten ? { term: this.term, vote: this.vote, commit } : undefined;
     this.#commitWritten = Math.max(this.#commitWritten, commit);
-    // Allow one election timeout per WAL segment written. A large entry counts twice, because its new segment is zero-filled first.
+    // Allow one election timeout per WAL segment written. A large entry counts twice, because its new segment is
+    // zero-filled first.
     const timeoutsMax = Math.max(1, (2 * (entries[0]?.payload.length ?? 0)) / walSegmentBytes);
     this.#hardWritten = this.#hardVersion;
     this.#writing = { hardVersion: this.#hardVersion, ticksMax: timeoutsMax * this.electionTicks };
@@ -399,8 +406,8 @@ export class Core {
   }
 
   /**
-   * Returns the next committed entries, up to the byte limit of one `Ready` (`types.ts`). They are all durable locally, so the backend
-   * never runs ahead of the log. Returns none while a snapshot is needed.
+   * Returns the next committed entries, up to the byte limit of one `Ready`. They are all durable locally, so the
+   * backend never runs ahead of the log. Returns none while a snapshot is needed.
    */
   takeCommitted(): readonly Entry[] {
     if (!this.hasCommitted) return [];

@@ -1,7 +1,8 @@
 /**
- * Leader election with pre-vote. A member votes once per term, and only for an up-to-date log (Raft thesis §3.4, §3.6.1, §9.6). A follower
- * with an active leader ignores vote requests (§4.2.3), except during a leadership transfer. A candidate requests and counts votes only
- * once its own vote is durable. A broken connection to the leader starts a pre-vote immediately (docs/decisions/0025).
+ * Leader election with pre-vote. A member votes once per term, and only for an up-to-date log (Raft thesis §3.4,
+ * §3.6.1, §9.6). A follower with an active leader ignores vote requests (§4.2.3), except during a leadership transfer.
+ * A candidate requests and counts votes only once its own vote is durable. A broken connection to the leader starts a
+ * pre-vote immediately (docs/decisions/0025).
  * Invariants: R1, R4, R6, R10, V1, V5, V11.
  */
 
@@ -20,9 +21,9 @@ export function tickElection(core: Core): void {
 }
 
 /**
- * Forgets the leader and starts a pre-vote, because the connection to it broke. The leader may still be alive, in which case the other
- * members do not respond. Pre-votes repeat quickly for one election timeout. A second break in that time waits for a tick, so an unstable
- * connection causes at most one pre-vote per tick.
+ * Forgets the leader and starts a pre-vote, because the connection to it broke. The leader may still be alive, in which
+ * case the other members do not respond. Pre-votes repeat quickly for one election timeout. A second break in that time
+ * waits for a tick, so an unstable connection causes at most one pre-vote per tick.
  */
 export function handleLeaderUnreachable(core: Core): void {
   core.setLeader(NO_MEMBER);
@@ -34,7 +35,10 @@ export function handleLeaderUnreachable(core: Core): void {
   becomePreCandidate(core);
 }
 
-/** Whether this member is the leader or has heard from it within an election timeout. If so, it grants no vote in a newer term. */
+/**
+ * Whether this member is the leader or has heard from it within an election timeout. If so, it grants no vote in a
+ * newer term.
+ */
 export function hasActiveLeader(core: Core): boolean {
   return core.leader !== NO_MEMBER && (core.role === 'leader' || core.electionElapsed < core.electionTicks);
 }
@@ -45,7 +49,8 @@ export function handlePreVote(core: Core, message: PreVote): void {
   if (granted && shouldYieldTo(core, message)) yieldCampaign(core);
   const term = granted ? message.term : core.term;
   core.send({ type: 'preVoteReply', from: core.id, to: message.from, term, granted });
-  // The sender's log is older than ours. The sender may have ignored our pre-vote while it still had a leader, so repeat the pre-vote.
+  // The sender's log is older than ours. The sender may have ignored our pre-vote while it still had a leader, so
+  // repeat the pre-vote.
   const unanswered = core.role === 'preCandidate' && core.votes?.has(message.from) === false;
   if (!granted && message.term === core.term + 1 && unanswered) sendPreVote(core, message.from);
 }
@@ -58,7 +63,7 @@ export function handlePreVoteReply(core: Core, message: PreVoteReply): void {
   tallyVotes(core);
 }
 
-/** Handles a vote request. `Raft.step` (`raft.ts`) has already adopted its term. */
+/** Handles a vote request. `Raft.step` has already adopted its term. */
 export function handleVote(core: Core, message: Vote): void {
   const canVote = core.vote === NO_MEMBER && core.leader === NO_MEMBER;
   const granted = (core.vote === message.from || canVote) && isElectable(core, message);
@@ -72,7 +77,8 @@ export function handleVote(core: Core, message: Vote): void {
 export function handleVoteReply(core: Core, message: VoteReply): void {
   const { votes } = core;
   if (core.role !== 'candidate' || votes === undefined) return;
-  // Vote requests are sent only once our own vote is durable. A rejection that arrives earlier responds to a request of an older term.
+  // Vote requests are sent only once our own vote is durable. A rejection that arrives earlier responds to a request of
+  // an older term.
   if (!core.hardStateDurable) {
     if (message.granted) core.dropInvalid('malformed', message.from, 'an unsolicited vote');
     return;
@@ -85,7 +91,7 @@ export function handleVoteReply(core: Core, message: VoteReply): void {
   if (!isDuplicate && !message.granted && isStillCandidate) campaignSoon(core);
 }
 
-/** Campaigns at the leader's request (Raft thesis §3.10). There is no pre-vote, and members may vote despite an active leader. */
+/** Campaigns at the leader's request (Raft thesis §3.10). It skips pre-vote, and overrides an active leader. */
 export function handleTimeoutNow(core: Core, message: TimeoutNow): void {
   if (core.role === 'follower' && core.leader === message.from && core.promotable) becomeCandidate(core, 'transfer');
 }
@@ -99,8 +105,8 @@ export function maybeCountOwnVote(core: Core): void {
 }
 
 /**
- * Whether a candidate's log is up to date. A log that ends before our commit index lacks committed entries, whatever its last term. Such a
- * candidate could win only if its history had diverged from ours (R17).
+ * Whether a candidate's log is up to date. A log that ends before our commit index lacks committed entries, whatever
+ * its last term. Such a candidate could win only if its history had diverged from ours (R17).
  */
 function isElectable({ log, commit }: Core, { lastIndex, lastTerm }: PreVote | Vote): boolean {
   return lastIndex >= commit && log.isUpToDate(lastIndex, lastTerm);
@@ -121,15 +127,15 @@ function sendPreVote(core: Core, to: MemberId): void {
   core.send({ type: 'preVote', from: core.id, to, term: core.term + 1, lastIndex, lastTerm });
 }
 
-/** Schedules the next pre-vote within a third of an election timeout, at random so that members do not campaign simultaneously. */
+/** Schedules the next pre-vote within a third of an election timeout, at random so that campaigns do not collide. */
 function campaignSoon(core: Core): void {
   core.electionElapsed = 0;
   core.randomizedElectionTimeout = 1 + Math.floor((core.random() * core.electionTicks) / 3);
 }
 
 /**
- * Breaks the tie between simultaneous pre-votes, which would otherwise all succeed and split the vote. The member with the older log yields
- * or, if the logs are equal, the one with the lower id.
+ * Breaks the tie between simultaneous pre-votes, which would otherwise all succeed and split the vote. The member with
+ * the older log yields or, if the logs are equal, the one with the lower id.
  */
 function shouldYieldTo(core: Core, { from, lastIndex, lastTerm }: PreVote): boolean {
   if (core.role !== 'preCandidate') return false;

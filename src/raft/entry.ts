@@ -21,7 +21,7 @@ export interface Entry {
   readonly payload: Uint8Array;
 }
 
-/** State that must be on disk before a member sends messages. One record, so that term and vote are never saved separately. */
+/** State that must be on disk before a member sends messages. One record, so that term and vote are saved together. */
 export interface HardState {
   readonly term: Term;
   /** The member voted for in `term`; `NO_MEMBER` without a vote. */
@@ -30,15 +30,15 @@ export interface HardState {
   readonly commit: Index;
 }
 
-/** The last compacted entry, which directly precedes the log's first entry. Index and term are 0 if nothing was compacted. */
+/** The last compacted entry, which directly precedes the log's first entry. It is (0, 0) if nothing was compacted. */
 export interface LogBase {
   readonly index: Index;
   readonly term: Term;
 }
 
 /**
- * The contents of one write, synced together. Entries may overwrite a suffix of the log: they replace everything from `entries[0].index`
- * on.
+ * The contents of one write, synced together. Entries may overwrite a suffix of the log: they replace everything from
+ * `entries[0].index` on.
  */
 export interface WriteGroup {
   readonly hardState: HardState | undefined;

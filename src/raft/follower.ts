@@ -1,8 +1,9 @@
 /**
- * Handles appends and heartbeats on a follower (Raft thesis §3.5). The log is truncated only at a conflict, and an acknowledgement is held
- * back until its entries are durable. An append that conflicts with this member's history is dropped and reported (`conflict.ts`).
+ * Handles appends and heartbeats on a follower (Raft thesis §3.5). The log is truncated only at a conflict, and an
+ * acknowledgement is held back until its entries are durable. An append that conflicts with this member's history is
+ * dropped and reported (`conflict.ts`).
  *
- * The log's *base* is its last compacted entry. Responses echo `round`, by which the leader confirms reads (`read-index.ts`).
+ * Responses echo `round`, by which the leader confirms reads (`read-index.ts`).
  * Invariants: R3, R5, R6, R7, R9, R17.
  */
 
@@ -47,9 +48,9 @@ export function handleHeartbeat(core: Core, message: Heartbeat): void {
     if (message.commit > core.log.lastIndex) {
       const reason = `this member acknowledged index ${message.commit}, but its log ends at ${core.log.lastIndex}`;
       core.dropInvalid('lostEntries', message.from, reason);
-      // The leader sends only a commit index that we acknowledged in its term, so crash recovery has discarded the end of our log as a torn
-      // write, or our directory was reverted. The leader never lowers our match index within a term and would not resend those entries, so
-      // request a snapshot instead.
+      // The leader sends only a commit index that we acknowledged in its term, so crash recovery has discarded the end
+      // of our log as a torn write, or our directory was reverted. The leader never lowers our match index within a
+      // term and would not resend those entries, so request a snapshot instead.
       core.send({ type: 'heartbeatReply', from, to: message.from, term, round: 0, needsSnapshot: true });
       return;
     }

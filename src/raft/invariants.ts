@@ -1,6 +1,6 @@
 /**
- * Checks the Raft state at every `takeReady`, also in production. A failure indicates a bug: the process exits and recovers from its log.
- * Only what a single member can observe is checked.
+ * Checks the Raft state at every `takeReady`, also in production. A failure indicates a bug: the process exits and
+ * recovers from its log. Only what a single member can observe is checked.
  * Invariants: R1, R3, R6, R7, R8, R9, R10, R11, R15, S1.
  */
 import { assert } from '../base/assert.ts';

@@ -1,9 +1,9 @@
 /**
- * Log replication on the leader: `propose` appends an entry, `broadcastAppend` sends it, `handleAppendReply` records who has it, and
- * `maybeCommit` commits it. Appends are sent in parallel with the leader's own fsync, so it counts itself only up to its last durable
- * entry. Only entries of the current term are committed by counting replicas; older ones are committed with them (Raft thesis §3.6.2).
+ * Log replication on the leader: `propose` appends an entry, `broadcastAppend` sends it, `handleAppendReply` records
+ * who has it, and `maybeCommit` commits it. Appends are sent in parallel with the leader's own fsync, so it counts
+ * itself only up to its last durable entry. Only entries of the current term are committed by counting replicas; older
+ * ones are committed with them (Raft thesis §3.6.2).
  *
- * A *round* is a numbered heartbeat exchange for ReadIndex (`read-index.ts`).
  * Invariants: R2, R7, R8, R9, R10, R12, R14, R15, R17, V2.
  */
 import { assert } from '../base/assert.ts';
@@ -47,7 +47,7 @@ export function becomeLeader(core: Core): void {
   core.appendEmpty();
 }
 
-/** Whether the next configuration may be appended: an entry of our term and the latest configuration are committed (R15). */
+/** Whether a configuration may be appended: an entry of our term and the latest configuration are committed (R15). */
 export function canChangeConfiguration(core: Core): boolean {
   return core.ownTermCommitted && core.configurations.latestIndex <= core.commit;
 }
@@ -69,7 +69,7 @@ export function propose(core: Core, kind: EntryKind, payload: Uint8Array): Propo
   return { type: 'accepted', term: core.term, index };
 }
 
-/** Updates the followers for a newly appended configuration. At most one voter changes, so the old and new majorities overlap. */
+/** Updates followers for an appended configuration. At most one voter changes, so old and new majorities overlap. */
 function switchToConfig(core: Core, leadership: Leadership, before: Configuration): void {
   const { configuration, log } = core;
   assert(countVoterChanges(before, configuration) <= 1, 'R15: a configuration must change by at most one voter');
@@ -84,7 +84,7 @@ function switchToConfig(core: Core, leadership: Leadership, before: Configuratio
   if (leadership.round !== undefined) maybeCompleteRound(core, leadership.round);
 }
 
-/** Advances the leader's timers for snapshots, transfer and heartbeats. Steps down if no quorum is active (CheckQuorum). */
+/** Advances the timers for snapshots, transfer and heartbeats. Steps down if no quorum is active (CheckQuorum). */
 export function tickLeader(core: Core, leadership: Leadership): void {
   for (const progress of leadership.followers.values()) {
     progress.silentTicks++;
@@ -122,7 +122,8 @@ export function handleAppendReply(core: Core, leadership: Leadership, message: A
   receiveAck(core, message.from, message.round);
   if (!message.accepted) {
     const probeIndex = core.log.findConflictByTerm(message.hintIndex, message.hintTerm);
-    // Resend the last entry that seems to match, unless it is compacted, so that the follower can compare its contents (R17).
+    // Resend the last entry that seems to match, unless it is compacted, so that the follower can compare its contents
+    // (R17).
     progress.maybeDecrTo(message.match, probeIndex > core.log.base.index ? probeIndex : probeIndex + 1);
     return;
   }
@@ -140,7 +141,10 @@ export function handleAppendReply(core: Core, leadership: Leadership, message: A
   }
 }
 
-/** Marks the follower active. Retries an append from before the last heartbeat that is still unacknowledged, since it may be lost. */
+/**
+ * Marks the follower active. Retries an append from before the last heartbeat that is still unacknowledged, since it
+ * may be lost.
+ */
 export function handleHeartbeatReply(core: Core, leadership: Leadership, message: HeartbeatReply): void {
   const progress = leadership.followers.get(message.from);
   if (progress === undefined) return;
@@ -149,13 +153,15 @@ export function handleHeartbeatReply(core: Core, leadership: Leadership, message
   if (!progress.hasUnacknowledged || progress.stalledIntervals === 0) return;
   progress.stalledIntervals = 0;
   if (progress.state === 'probe') progress.paused = false;
-  // The follower accepts this empty append if all earlier ones arrived. Otherwise its rejection shows where to continue.
+  // The follower accepts this empty append if all earlier ones arrived. Otherwise its rejection shows where to
+  // continue.
   else if (core.log.term(progress.next - 1) !== undefined) sendAppend(core, leadership, message.from, progress, []);
 }
 
 /**
- * Returns a follower to probing, because the messages in flight were lost with the connection. A probe is repeated at the same index. The
- * match index may still be 0, and starting there would replace the follower's log with a snapshot without ever comparing it (R17).
+ * Returns a follower to probing, because the messages in flight were lost with the connection. A probe is repeated at
+ * the same index. The match index may still be 0, and starting there would replace the follower's log with a snapshot
+ * without ever comparing it (R17).
  */
 export function handleFollowerUnreachable(leadership: Leadership, member: MemberId): void {
   const progress = leadership.followers.get(member);

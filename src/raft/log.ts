@@ -1,7 +1,7 @@
 /**
- * The in-memory Raft log: the entries above the *base*, which is the last compacted entry. It tracks how far they have been submitted to
- * the WAL (`written`) and synced (`persisted`). Truncation lowers both, and also the last index of the write in flight, so a completing
- * write never marks a replaced entry as durable.
+ * The in-memory Raft log: the entries above its `LogBase`. It tracks how far they have been submitted to the WAL
+ * (`written`) and synced (`persisted`). Truncation lowers both, and also the last index of the write in flight, so a
+ * completing write never marks a replaced entry as durable.
  * Invariants: R3 (log matching), R6 (persist before sending), R9 (callers truncate only at a conflict).
  */
 import { assert } from '../base/assert.ts';
@@ -57,14 +57,15 @@ export class RaftLog {
     return this.#entries[index - this.#base.index - 1]?.term;
   }
 
-  /** Whether a log with this last entry is at least as up to date as this log: by term, then by index (Raft thesis §3.6.1). */
+  /** Whether a log with this last entry is at least as up to date as ours: by term, then index (Raft thesis §3.6.1). */
   isUpToDate(lastIndex: Index, lastTerm: Term): boolean {
     return lastTerm > this.lastTerm || (lastTerm === this.lastTerm && lastIndex >= this.lastIndex);
   }
 
   /**
-   * The highest index ≤ `index` whose term is ≤ `term`: the most that a log with (`index`, `term`) can share with this one. Skips a whole
-   * conflicting term in one step (etcd raft/log.go findConflictByTerm). Returns `index` itself if it is below the base.
+   * The highest index ≤ `index` whose term is ≤ `term`: the most that a log with (`index`, `term`) can share with this
+   * one. Skips a whole conflicting term in one step (etcd raft/log.go findConflictByTerm). Returns `index` itself if it
+   * is below the base.
    */
   findConflictByTerm(index: Index, term: Term): Index {
     let high = Math.min(index, this.lastIndex);
@@ -80,7 +81,7 @@ export class RaftLog {
     return low;
   }
 
-  /** Returns the entries `from` … `to` that fit in `bytesMax` payload bytes, and always the first. `from` must be above the base. */
+  /** The entries `from` … `to` within `bytesMax` payload bytes, and always the first. `from` must be above the base. */
   slice(from: Index, to = this.lastIndex, bytesMax = Number.POSITIVE_INFINITY): Entry[] {
     assert(from > this.#base.index, 'a slice must begin above the compacted entries');
     const start = from - this.#base.index - 1;
@@ -125,7 +126,7 @@ export class RaftLog {
     }
   }
 
-  /** Removes all entries from `index` on. The caller appends their replacements at once, which overwrite them on disk too. */
+  /** Removes all entries from `index` on. The caller appends their replacements at once, overwriting them on disk. */
   truncateFrom(index: Index): void {
     assert(index > this.#base.index && index <= this.lastIndex, 'a truncation must begin within the log');
     this.#bytes -= totalPayloadBytes(this.#entries.splice(index - this.#base.index - 1));
@@ -157,7 +158,7 @@ export class RaftLog {
     this.#base = to;
   }
 
-  /** Starts the log at an installed snapshot's `base`. Later entries stay if this log held (`base.index`, `base.term`). */
+  /** Starts the log at an installed snapshot's `base`. Later entries stay if it held (`base.index`, `base.term`). */
   restore(base: LogBase): void {
     const kept = this.term(base.index) === base.term ? this.#entries.slice(base.index - this.#base.index) : [];
     this.#base = base;

@@ -1,7 +1,6 @@
 /**
- * The Raft messages, as immutable values. The peer transport encodes them, and `validateMessage` checks each one on arrival.
- *
- * A quorum *round* is a numbered heartbeat exchange for ReadIndex (`read-index.ts`). `boot` counts the starts of a member.
+ * The Raft messages, as immutable values. The peer transport encodes them, and `validateMessage` checks each one on
+ * arrival.
  */
 
 import type { Configuration } from './confchange/membership.ts';
@@ -46,9 +45,9 @@ export interface Append extends Envelope {
   readonly round: number;
 }
 /**
- * The response to an append (MsgAppResp). If accepted, the sender's log matches the leader's up to `match` and is durable. If rejected, the
- * sender lacks the previous entry, and the hint is the index and term at which to retry. `needsSnapshot` means that the sender has lost its
- * state.
+ * The response to an append (MsgAppResp). If accepted, the sender's log matches the leader's up to `match` and is
+ * durable. If rejected, the sender lacks the previous entry, and the hint is the index and term at which to retry.
+ * `needsSnapshot` means that the sender has lost its state.
  */
 export interface AppendReply extends Envelope {
   readonly type: 'appendReply';
@@ -71,7 +70,10 @@ export interface HeartbeatReply extends Envelope {
   readonly round: number;
   readonly needsSnapshot: boolean;
 }
-/** The leader's log is durable up to `index`, and the receiver's copy completes a quorum (`follower-commit.ts`). It has no response. */
+/**
+ * The leader's log is durable up to `index`, and the receiver's copy completes a quorum (`follower-commit.ts`). It has
+ * no response.
+ */
 export interface DurableIndex extends Envelope {
   readonly type: 'durableIndex';
   readonly index: Index;
@@ -80,13 +82,13 @@ export interface DurableIndex extends Envelope {
 export interface TimeoutNow extends Envelope {
   readonly type: 'timeoutNow';
 }
-/** Requests a read index for reads that arrived before it was sent (MsgReadIndex). `context` is unique within the sender's `boot`. */
+/** Requests a read index for earlier reads (MsgReadIndex). `context` is unique within the sender's `boot`. */
 export interface RoundRequest extends Envelope {
   readonly type: 'roundRequest';
   readonly boot: number;
   readonly context: number;
 }
-/** A quorum was still in the leader's term when the request with this `boot` and `context` was sent. `index` is the read index. */
+/** A quorum was still in the leader's term when request (`boot`, `context`) was sent. `index` is the read index. */
 export interface RoundReply extends Envelope {
   readonly type: 'roundReply';
   readonly boot: number;

@@ -1,5 +1,6 @@
 /**
- * A follower's replication progress as the leader sees it (after etcd's raft/tracker/progress.go). It is in one of three states:
+ * A follower's replication progress as the leader sees it (after etcd's raft/tracker/progress.go). It is in one of
+ * three states:
  *
  * - `probe`: one append at a time is sent until the logs match.
  * - `replicate`: appends are pipelined, up to a window.
@@ -14,13 +15,13 @@ import type { Index } from './entry.ts';
 export type ProgressState = 'probe' | 'replicate' | 'snapshot';
 
 /**
- * The stages of sending a snapshot: `wanted` (to be requested from the node), `inFlight`, and `settling` (a pause in which the follower
- * installs it, or before a retry).
+ * The stages of sending a snapshot: `wanted` (to be requested from the node), `inFlight`, and `settling` (a pause in
+ * which the follower installs it, or before a retry).
  */
 export type SnapshotStreamState = 'none' | 'wanted' | 'inFlight' | 'settling';
 
 export class Progress {
-  /** The index up to which the follower's durable log matches the leader's. Invariant: never decreases within a term (R9). */
+  /** How far the follower's durable log matches the leader's. Invariant: never decreases within a term (R9). */
   #match: Index = 0;
   /** The index of the next entry to send. Invariant: match < next <= the leader's lastIndex + 1 (R9). */
   #next: Index;
@@ -29,7 +30,10 @@ export class Progress {
   #inFlight: { readonly index: Index; readonly bytes: number }[] = [];
   #inFlightBytes = 0;
 
-  /** Set while a probe is unacknowledged. No append is sent until its response arrives or a heartbeat response shows that it was lost. */
+  /**
+   * Set while a probe is unacknowledged. No append is sent until its response arrives or a heartbeat response shows
+   * that it was lost.
+   */
   paused = false;
   /** Whether the follower has responded in this term. */
   hasResponded = false;
@@ -48,7 +52,7 @@ export class Progress {
   settleTicks = 0;
   /** The index of the last snapshot sent, or 0 if sending failed. */
   snapshotIndex: Index = 0;
-  /** Whether the follower reported that it lost its state. It accepts entries but applies none until it installs a snapshot. */
+  /** Whether the follower reported that it lost its state. It accepts entries but applies none before a snapshot. */
   needsSnapshot = false;
   /** Whether the follower is slow and would not be a much faster leader than this member. */
   isSlow = false;
@@ -89,7 +93,7 @@ export class Progress {
     this.#inFlightBytes += bytes;
   }
 
-  /** Records that the follower has everything up to `index`. Returns false for a late or repeated reply, which never lowers `match`. */
+  /** Raises `match` to `index`. Returns false for a late or repeated reply, which never lowers it. */
   maybeUpdate(index: Index): boolean {
     let ackedCount = 0;
     for (const append of this.#inFlight) {
@@ -106,8 +110,8 @@ export class Progress {
   }
 
   /**
-   * Handles the rejection of the append after `rejected` by probing at `retryAt`. Returns false if the rejection is stale: it concerns an
-   * acknowledged entry or an earlier probe.
+   * Handles the rejection of the append after `rejected` by probing at `retryAt`. Returns false if the rejection is
+   * stale: it concerns an acknowledged entry or an earlier probe.
    */
   maybeDecrTo(rejected: Index, retryAt: Index): boolean {
     if (this.#state === 'snapshot' || rejected <= this.#match || rejected >= this.#next) return false;
@@ -142,14 +146,14 @@ export class Progress {
     if (this.stream === 'wanted' || this.stream === 'settling') this.stream = 'none';
   }
 
-  /** Records that sending a snapshot has ended, and waits `ticks` for the follower's response before probing or retrying. */
+  /** Records that sending a snapshot has ended, and waits `ticks` for a response before probing or retrying. */
   finishStream(snapshotIndex: Index, ticks: number): void {
     this.stream = 'settling';
     this.snapshotIndex = snapshotIndex;
     this.settleTicks = ticks;
   }
 
-  /** Counts down the `settling` pause. When it ends, probes for the follower's position or requests another snapshot. */
+  /** Counts down the `settling` pause. Then probes for the follower's position or requests another snapshot. */
   tickStream(): void {
     if (this.stream !== 'settling' || --this.settleTicks > 0) return;
     this.stream = 'none';

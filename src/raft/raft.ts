@@ -3,7 +3,8 @@
  *
  * This module performs no I/O and reads no clock. The node drives it in a loop:
  *
- * 1. Pass in events: `tick` for time, `step` for a peer's message, `propose` for a new entry, `readIndex` for a linearizable read.
+ * 1. Pass in events: `tick` for time, `step` for a peer's message, `propose` for a new entry, `readIndex` for a
+ *    linearizable read.
  * 2. Call `takeReady`, then send its messages, start its WAL write and apply its committed entries.
  * 3. Call `persisted` when that write has been synced.
  *
@@ -19,15 +20,16 @@
  *
  * The main differences from etcd-io/raft:
  *
- * - The parts of a `Ready` can be processed concurrently, because votes and acknowledgements are held back until they are durable. The
- *   leader replicates an entry while it writes its own copy, and every member applies an entry only once it is on its own disk.
+ * - The parts of a `Ready` can be processed concurrently, because votes and acknowledgements are held back until they
+ *   are durable. The leader replicates an entry while it writes its own copy, and every member applies an entry only
+ *   once it is on its own disk.
  * - A follower's commit index can be ahead of the leader's.
  * - PreVote and CheckQuorum are always enabled, and a broken connection to the leader starts a pre-vote immediately.
  * - A configuration takes effect when it is appended, not when it is applied. There is no joint consensus.
  * - Followers do not forward proposals here. The node does that.
  * - An invalid message from a peer is dropped and reported to the node. Assertions are reserved for local bugs.
  *
- * Ids such as R7 refer to docs/internals/invariants.md, and "Raft thesis" to Diego Ongaro's dissertation.
+ * "Raft thesis" refers to Diego Ongaro's dissertation.
  */
 import { assert, unreachable } from '../base/assert.ts';
 import type { Configuration } from './confchange/membership.ts';
@@ -197,7 +199,7 @@ export class Raft {
     return this.#core.invalid.shift();
   }
 
-  /** Leaves the protocol for good, because our history has diverged (R17). Entries that are already committed are still applied. */
+  /** Leaves the protocol for good, because our history has diverged (R17). Committed entries are still applied. */
   halt(): void {
     const core = this.#core;
     core.becomeFollower(core.term, NO_MEMBER);
@@ -216,8 +218,8 @@ export class Raft {
   }
 
   /**
-   * Appends an entry if this member is the leader. A configuration also requires `canChangeConfiguration`. An accepted entry may still fail
-   * to commit.
+   * Appends an entry if this member is the leader. A configuration also requires `canChangeConfiguration`. An accepted
+   * entry may still fail to commit.
    */
   propose(kind: EntryKind, payload: Uint8Array): ProposeResult {
     return propose(this.#core, kind, payload);
@@ -230,8 +232,8 @@ export class Raft {
   }
 
   /**
-   * Requests a quorum's confirmation of the leader. Returns a ticket, which a later `Ready.readState` confirms, or undefined if no leader
-   * is known. Tickets are increasing numbers.
+   * Requests a quorum's confirmation of the leader. Returns a ticket, which a later `Ready.readState` confirms, or
+   * undefined if no leader is known.
    */
   readIndex(): number | undefined {
     return requestReadIndex(this.#core);
@@ -262,14 +264,15 @@ export class Raft {
     configurations.compact(upTo);
   }
 
-  /** Returns the lowest index, not below the base, that is followed by at most `entriesMax` entries and `bytesMax` payload bytes. */
+  /** The lowest index, not below the base, followed by at most `entriesMax` entries and `bytesMax` payload bytes. */
   indexBeforeTail(entriesMax: number, bytesMax: number): Index {
     return this.#core.log.indexBeforeTail(entriesMax, bytesMax);
   }
 
   /**
-   * Begins to install a saved and verified snapshot. Returns the complete log to store with it, or undefined if the snapshot is rejected
-   * (old term, not newer than the commit index, or a write is outstanding). Blocks all other writes until `finishInstall`.
+   * Begins to install a saved and verified snapshot. Returns the complete log to store with it, or undefined if the
+   * snapshot is rejected (old term, not newer than the commit index, or a write is outstanding). Blocks all other
+   * writes until `finishInstall`.
    */
   beginInstall(header: SnapshotHeader): WriteGroup | undefined {
     return beginInstall(this.#core, header);
@@ -285,7 +288,10 @@ export class Raft {
     return peerHasState(this.#core);
   }
 
-  /** Declares the applied state invalid (D6). The member steps down, and applies nothing until a snapshot covers all applied entries. */
+  /**
+   * Declares the applied state invalid (D6). The member steps down, and applies nothing until a snapshot covers all
+   * applied entries.
+   */
   discardState(): void {
     discardState(this.#core);
   }
@@ -295,7 +301,7 @@ export class Raft {
     reportSnapshot(this.#core, to, index, ok);
   }
 
-  /** Starts a leadership transfer to `target`, or to the best follower for `NO_MEMBER`. Returns false if it cannot start. */
+  /** Starts a transfer to `target`, or to the best follower for `NO_MEMBER`. Returns false if it cannot start. */
   transferLeader(target: MemberId): boolean {
     return beginTransfer(this.#core, target);
   }
@@ -316,7 +322,7 @@ export class Raft {
     return this.#core.transferTerm === this.term;
   }
 
-  /** Whether this member leads, and the follower acknowledges no entries because it is silent or waits for a snapshot. */
+  /** Whether this member leads, and the follower acknowledges no entries because it is silent or awaits a snapshot. */
   isStalled(member: MemberId): boolean {
     const progress = this.#core.leadership?.followers.get(member);
     return progress !== undefined && (progress.state === 'snapshot' || progress.silentTicks > this.#core.electionTicks);
@@ -344,7 +350,7 @@ export class Raft {
     return Math.max(0, Math.min(commit, log.persisted) - applying);
   }
 
-  /** Returns the pending work, if any, without committed entries unless `mayApply` is set. Call it once per iteration of the Raft loop. */
+  /** Returns the pending work, if any, without committed entries unless `mayApply` is set. Call it once per turn. */
   takeReady(mayApply = true): Ready | undefined {
     const core = this.#core;
     const roundsLost = takeTicketsLost(core.tickets);
@@ -366,7 +372,7 @@ export class Raft {
     return getStatus(this.#core);
   }
 
-  /** Adopts a newer term, and responds to an older one with ours (Raft thesis §3.3). Returns true if the message should be handled. */
+  /** Adopts a newer term, and responds to an older one with ours (Raft thesis §3.3). Returns whether to continue. */
   #handleTerm(message: Message): boolean {
     const core = this.#core;
     // A pre-vote names a future term; neither the request nor a grant changes any member's term.

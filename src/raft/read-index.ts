@@ -1,14 +1,15 @@
 /**
- * Batched ReadIndex (Raft thesis §6.4). A *round* of heartbeats proves that a quorum was still in the leader's term after a request
- * arrived.
+ * Batched ReadIndex (Raft thesis §6.4). A *round* of heartbeats proves that a quorum was still in the leader's term
+ * after a request arrived.
  *
- * 1. Each request gets a ticket, an increasing number. All requests before a `takeReady` share one round. One round is in flight while the
+ * 1. Each request gets a ticket. All requests before a `takeReady` share one round. One round is in flight while the
  *    next collects requests.
  * 2. A round has a number, unique in its term. Heartbeats and appends carry the newest number, and responses echo it.
- * 3. A response counts only if it echoes the round's number or a later one. Others were sent before the round began (etcd-raft #397).
+ * 3. A response counts only if it echoes the round's number or a later one. Others were sent before the round began
+ *    (etcd-raft #397).
  *
- * A follower sends a `roundRequest` with its boot number, which counts its starts, and a unique context, so it can discard responses meant
- * for an earlier boot. If it forms a quorum with the leader, as in a cluster of three, the request replaces the round.
+ * A follower sends a `roundRequest` with its boot and a unique context, so it can discard responses meant for an
+ * earlier boot. If it forms a quorum with the leader, as in a cluster of three, the request replaces the round.
  * Invariants: R12 (a quorum confirms linearizable reads), R17 (conflicting histories are kept apart).
  */
 import { assert } from '../base/assert.ts';
@@ -27,8 +28,8 @@ export function requestReadIndex(core: Core): number | undefined {
 }
 
 /**
- * Returns true once after a leader change has invalidated tickets. Tickets issued since then are dropped too, because the node repeats all
- * its requests.
+ * Returns true once after a leader change has invalidated tickets. Tickets issued since then are dropped too, because
+ * the node repeats all its requests.
  */
 export function takeTicketsLost(tickets: ReadTickets): boolean {
   if (!tickets.lost) return false;
@@ -66,7 +67,7 @@ export function beginRound(core: Core): void {
   maybeCompleteRound(core, leadership.round);
 }
 
-/** The highest index that any member can have committed in this term. A follower may be ahead of the leader (`follower-commit.ts`). */
+/** The highest index that any member can have committed in this term. A follower may be ahead of the leader. */
 function currentReadIndex(core: Core, leadership: Leadership): Index {
   return Math.max(core.commit, leadership.announced);
 }
@@ -87,8 +88,9 @@ export function tickReadIndex(core: Core): void {
 }
 
 /**
- * Returns the read index for a request that `from` sent in the leader's term, or undefined if it needs a round. The request proves that
- * its sender was still in this term after its clients' requests arrived, which is enough if the two members are a quorum.
+ * Returns the read index for a request that `from` sent in the leader's term, or undefined if it needs a round. The
+ * request proves that its sender was still in this term after its clients' requests arrived, which is enough if the two
+ * members are a quorum.
  */
 export function readIndexWithoutRound(core: Core, from: MemberId): Index | undefined {
   const { leadership } = core;
@@ -96,7 +98,7 @@ export function readIndexWithoutRound(core: Core, from: MemberId): Index | undef
   return isQuorumOfTwo(core.configuration, core.id, from) ? currentReadIndex(core, leadership) : undefined;
 }
 
-/** Responds to a follower's request, or queues it for a round. It then replaces an older one whose round has not begun. */
+/** Responds to a follower's request, or queues it for a round. It replaces an older one whose round has not begun. */
 export function handleRoundRequest(core: Core, { from, boot, context }: RoundRequest): void {
   const index = readIndexWithoutRound(core, from);
   if (index === undefined) core.leadership?.pendingRequests.set(from, { boot, context });
@@ -104,8 +106,9 @@ export function handleRoundRequest(core: Core, { from, boot, context }: RoundReq
 }
 
 /**
- * Handles the leader's response, ignoring it if it is stale. If we have already applied the read index, no append needs to arrive before
- * the read is served, so our history is checked here. The entry at the read index has the leader's term.
+ * Handles the leader's response, ignoring it if it is stale. If we have already applied the read index, no append needs
+ * to arrive before the read is served, so our history is checked here. The entry at the read index has the leader's
+ * term.
  */
 export function handleRoundReply(core: Core, message: RoundReply): void {
   const { tickets } = core;

@@ -1,7 +1,7 @@
 /**
- * Restores a member from a snapshot. This file decides whether the snapshot is new enough and which entries are kept; the node does the
- * I/O. Nothing is written, appended or applied between `beginInstall` and `finishInstall`. Invariants: R11
- * (the commit and applied indexes never decrease, and a matching log suffix is kept).
+ * Restores a member from a snapshot. This file decides whether the snapshot is new enough and which entries are kept;
+ * the node does the I/O. Nothing is written, appended or applied between `beginInstall` and `finishInstall`.
+ * Invariants: R11 (the commit and applied indexes never decrease, and a matching log suffix is kept).
  */
 import { assert } from '../base/assert.ts';
 import { Configurations } from './confchange/configurations.ts';
@@ -13,7 +13,7 @@ import type { SnapshotHeader } from './message.ts';
 import { pickTransferee } from './transfer.ts';
 import { validateSnapshotHeader } from './validate.ts';
 
-/** Returns the log to store with the snapshot, or undefined if the snapshot is invalid, of an old term or not new enough. */
+/** Returns the log to store with the snapshot, or undefined if that is invalid, of an old term or not new enough. */
 export function beginInstall(core: Core, header: SnapshotHeader): WriteGroup | undefined {
   if (core.isHalted) return undefined;
   const rejection = validateSnapshotHeader(header, core.id);
@@ -34,7 +34,8 @@ export function beginInstall(core: Core, header: SnapshotHeader): WriteGroup | u
     core.dropInvalid('conflict', header.from, conflict);
     return undefined;
   }
-  // A member that has lost its state also accepts a snapshot below its commit index, provided that it leaves no gap before the log.
+  // A member that has lost its state also accepts a snapshot below its commit index, provided that it leaves no gap
+  // before the log.
   if (core.needsSnapshot ? index < log.base.index : index <= commit) return undefined;
   // The snapshot must still cover every applied entry, so that none is applied twice by this process.
   if (core.needsSnapshot && index < core.applying) return undefined;
@@ -43,7 +44,10 @@ export function beginInstall(core: Core, header: SnapshotHeader): WriteGroup | u
   return { hardState: core.beginInstall(header, Math.max(commit, index)), entries };
 }
 
-/** Only the current leader's snapshot shows that our history has diverged. A deposed leader may be the one whose history has (R17). */
+/**
+ * Only the current leader's snapshot shows that our history has diverged. A deposed leader may be the one whose history
+ * has (R17).
+ */
 export function reportSnapshotConflict(core: Core, { from, term }: SnapshotHeader, reason: string): void {
   const isFromLeader = term > core.term || (term === core.term && !hasOtherLeader(core, from));
   core.dropInvalid(isFromLeader ? 'conflict' : 'contradiction', from, reason);
@@ -56,8 +60,8 @@ export function peerHasState(core: Core): boolean {
 }
 
 /**
- * Declares the applied state invalid (D6). The log is intact, so the member still votes and acknowledges entries while it waits for a
- * snapshot. A leader steps down and asks the best follower, if there is one, to campaign.
+ * Declares the applied state invalid (D6). The log is intact, so the member still votes and acknowledges entries while
+ * it waits for a snapshot. A leader steps down and asks the best follower, if there is one, to campaign.
  */
 export function discardState(core: Core): void {
   const { leadership, id: from, term } = core;

@@ -1,7 +1,7 @@
 /**
- * Leadership transfer (Raft thesis §3.10). The leader stops accepting proposals, lets the transferee catch up, and sends it `timeoutNow`.
- * The transfer is aborted after an election timeout. A leader whose disk is stuck starts a transfer itself, unless all followers are slow
- * too. Invariants: R14 (no commands during leadership transfer).
+ * Leadership transfer (Raft thesis §3.10). The leader stops accepting proposals, lets the transferee catch up, and
+ * sends it `timeoutNow`. The transfer is aborted after an election timeout. A leader whose disk is stuck starts a
+ * transfer itself, unless all followers are slow too. Invariants: R14 (no commands during leadership transfer).
  */
 
 import type { Core, Leadership } from './core.ts';
@@ -10,8 +10,8 @@ import type { Progress } from './progress.ts';
 import { isVoter } from './quorum.ts';
 
 /**
- * Starts a transfer to `target`, or to the best follower for `NO_MEMBER`. Returns false if this member is not the leader or the target
- * cannot take over.
+ * Starts a transfer to `target`, or to the best follower for `NO_MEMBER`. Returns false if this member is not the
+ * leader or the target cannot take over.
  */
 export function beginTransfer(core: Core, target: MemberId): boolean {
   const { leadership } = core;
@@ -27,7 +27,7 @@ export function beginTransfer(core: Core, target: MemberId): boolean {
   return true;
 }
 
-/** Tells the target to campaign once it holds our whole log. Called when it acknowledges entries and at every heartbeat interval. */
+/** Tells the target to campaign once it holds our whole log. Called when it acknowledges entries and at heartbeats. */
 export function maybeSendTimeoutNow(core: Core): void {
   const { leadership, id, term } = core;
   if (leadership === undefined || leadership.leadTransferee === NO_MEMBER) return;
@@ -36,9 +36,9 @@ export function maybeSendTimeoutNow(core: Core): void {
 }
 
 /**
- * Aborts a transfer after an election timeout, and starts one if the disk is stuck. Aborting appends an empty entry, which puts the
- * transferee's log behind ours in case `timeoutNow` was already sent. It also invalidates the lease TTLs sent to the transferee (see
- * `RemainingTtls` in `src/lessor/primary/remaining-ttls.ts`).
+ * Aborts a transfer after an election timeout, and starts one if the disk is stuck. Aborting appends an empty entry,
+ * which puts the transferee's log behind ours in case `timeoutNow` was already sent. It also invalidates the lease TTLs
+ * sent to the transferee (see `RemainingTtls`).
  */
 export function tickTransfer(core: Core, leadership: Leadership): void {
   if (leadership.leadTransferee !== NO_MEMBER && ++leadership.transferElapsed >= core.electionTicks) {
@@ -51,7 +51,7 @@ function hasFastSuccessor(core: Core, leadership: Leadership): boolean {
   return leadership.followers.get(pickTransferee(core, leadership) ?? NO_MEMBER)?.isSlow === false;
 }
 
-/** The best follower that can take over. Prefers a working connection, then a follower that is not slow, then the longest log. */
+/** The best follower that can take over. Prefers a working connection, then not being slow, then the longest log. */
 export function pickTransferee(core: Core, leadership: Leadership): MemberId | undefined {
   let best: MemberId | undefined;
   let bestRank = -1;

@@ -1,4 +1,4 @@
-/** The inputs and outputs of `Raft` (`raft.ts`): its settings, the state recovered from disk, and the `Ready` that it returns. */
+/** The inputs and outputs of `Raft`: its settings, the state recovered from disk, and the `Ready` that it returns. */
 
 import type { Configuration } from './confchange/membership.ts';
 import type { Entry, Index, MemberId, Term, WriteGroup } from './entry.ts';
@@ -13,7 +13,7 @@ export type Role = 'follower' | 'preCandidate' | 'candidate' | 'leader';
 
 export interface RaftOptions {
   readonly id: MemberId;
-  /** The boot number, which increases at every start of this member. */
+  /** Must increase at every start of this member. */
   readonly boot: number;
   /** Shortest election timeout, in ticks; the longest is just under twice that. etcd's default is 10. */
   readonly electionTicks: number;
@@ -28,11 +28,11 @@ export interface RaftOptions {
 }
 
 export interface RaftInitialState extends LoadedLog {
-  /** The configuration at `base`, or a later one from the backend. The log's configuration entries apply on top of it. */
+  /** The configuration at `base`, or a later one from the backend. The log's configuration entries apply on top. */
   readonly configuration: Configuration;
   /** The backend's applied index. Invariant: applied >= base.index, unless `needsSnapshot`. */
   readonly applied: Index;
-  /** Set if the backend is lost and the log does not begin at 1. The member then needs a snapshot to campaign or apply entries. */
+  /** The backend is lost and the log does not begin at 1. The member then needs a snapshot to campaign or apply. */
   readonly needsSnapshot: boolean;
 }
 
@@ -57,18 +57,18 @@ export interface InvalidMessage {
 export type ProposeResult =
   | { readonly type: 'accepted'; readonly term: Term; readonly index: Index }
   | { readonly type: 'notLeader'; readonly leader: MemberId }
-  /** Too many bytes are uncommitted, a transfer or configuration change is in progress, or the disk is stuck. Retry later. */
+  /** Too many bytes are uncommitted, a transfer or configuration change is running, or the disk is stuck. Retry. */
   | { readonly type: 'busy' };
 
 /**
- * Confirms every ticket (a number returned by `Raft.readIndex` in `raft.ts`) up to and including `upTo`: a quorum was in the leader's term
- * after each of these tickets was issued.
+ * Confirms every ticket up to and including `upTo`: a quorum was in the leader's term after each of these tickets was
+ * issued.
  */
 export interface ReadState {
   readonly upTo: number;
   /**
-   * The read index, which covers all that any member had committed when the confirmation began. Its entry may still be replaced, so a read
-   * waits until this member has applied either that index or an entry of a term after `term`.
+   * The read index, which covers all that any member had committed when the confirmation began. Its entry may still be
+   * replaced, so a read waits until this member has applied either that index or an entry of a term after `term`.
    */
   readonly index: Index;
   readonly term: Term;
@@ -83,7 +83,9 @@ export interface Ready {
   /** Newly committed entries, in log order, each returned once. */
   readonly committed: readonly Entry[];
   readonly readState: ReadState | undefined;
-  /** Set after a change of term or leader. Earlier tickets that this `Ready` does not confirm must be requested again. */
+  /**
+   * Set after a change of term or leader. Earlier tickets that this `Ready` does not confirm must be requested again.
+   */
   readonly roundsLost: boolean;
   /** The members to send a snapshot to. Call `reportSnapshot` once for each, whether sending succeeds or fails. */
   readonly snapshotsWanted: readonly MemberId[];

@@ -1,6 +1,6 @@
 /**
- * Validates messages from peers, so that later code never asserts on peer input. Conflicts with committed entries depend on the local log
- * and are detected in `conflict.ts`.
+ * Validates messages from peers, so that later code never asserts on peer input. Conflicts with committed entries
+ * depend on the local log and are detected in `conflict.ts`.
  * Invariants: R1 (one leader per term), R3 (log matching), R5 (members apply identical entries).
  */
 import { peerReassembledBytesMax } from '../base/limits.ts';
@@ -54,7 +54,7 @@ export function validateSnapshotHeader(header: SnapshotHeader, self: MemberId): 
   return isValidConfiguration(header.meta.configuration) ? undefined : 'a snapshot with an impossible configuration';
 }
 
-/** Accepts senders outside our configuration, because they may belong to a newer one. The handshake rejects other clusters. */
+/** Accepts senders outside our configuration, as they may be in a newer one. The handshake rejects other clusters. */
 function validateEnvelope({ from, to, term }: Envelope, self: MemberId): string | undefined {
   if (to !== self) return 'addressed to another member';
   if (from === self || from === NO_MEMBER) return 'an invalid sender';

@@ -1,7 +1,7 @@
 /**
- * The active alarms and the commands that they block (etcd: alarm store, applierV3Capped, applierV3Corrupt). Alarms are replicated, so
- * every member rejects the same commands at apply time. Such an alarm stays active until it is disarmed. The NOSPACE alarms that
- * members show for a real lack of space are not stored (see `node/space/space.ts`).
+ * The active alarms and the commands that they block (etcd: alarm store, applierV3Capped, applierV3Corrupt). Alarms are
+ * replicated, so every member rejects the same commands at apply time. Such an alarm stays active until it is disarmed.
+ * The NOSPACE alarms that members show for a real lack of space are not stored (see `node/space/space.ts`).
  * Invariants: S5 (growth stops before space runs out), D1 (replicas have identical state).
  */
 import { alarmsMax } from '../base/limits.ts';
@@ -83,8 +83,8 @@ function compareAlarms(a: RaisedAlarm, b: RaisedAlarm): number {
 }
 
 /**
- * Whether a CORRUPT alarm blocks the command. As in etcd, keys and leases cannot change and nothing expires, but lease checkpoints and
- * keep-alives continue.
+ * Whether a CORRUPT alarm blocks the command. As in etcd, keys and leases cannot change and nothing expires, but lease
+ * checkpoints and keep-alives continue.
  */
 function isBlockedWhenCorrupt(command: Command): boolean {
   return command.type === 'txn' ? !isReadOnly(command) : commandTraits[command.type].isBlockedWhenCorrupt;

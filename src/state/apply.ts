@@ -1,6 +1,6 @@
 /**
- * Dispatches each command to the part of the state that applies it, and defines error precedence: permissions, then alarms, then the
- * command's own checks. Commands that may touch many keys return `Steps`, a generator that the caller can pause. `commands/command.ts`
+ * Dispatches each command to the part of the state that applies it, and defines error precedence: permissions, then
+ * alarms, then the command's own checks. Commands that may touch many keys return `Steps`. `store/commands/command.ts`
  * describes the commands that etcd lacks, such as `sweep`, `bump` and `freeze`.
  * Invariants: A2 (unauthorized commands change nothing).
  */
@@ -56,7 +56,8 @@ export function* applyCommands(
   const applied: AppliedCommand[] = [];
   let pausedAt = index.work;
   for (const proposal of commands) {
-    // `index.work` grows with each key read or written. Add one per command, so that commands without keys also lead to a pause.
+    // `index.work` grows with each key read or written. Add one per command, so that commands without keys also lead to
+    // a pause.
     index.work += 1;
     if (index.work - pausedAt > changesPerStep) {
       pausedAt = index.work;
@@ -94,12 +95,12 @@ function dispatch(
       raiseFormat(scalars, extrasDataFormat);
       return applyTxn(kv, command, new TxnLeases(lessor, command.leases, observer));
     case 'expire':
-      // No lease may expire during a freeze, but the leader may have proposed this command before it applied the freeze.
+      // No lease may expire during a freeze, but the leader may have proposed this command before it applied the
+      // freeze.
       if (isFrozen(scalars)) return { type: 'done', touched: 0 };
       return command.term === term ? applyExpire(lessor, kv, command, observer) : rejectWith('wrongTerm');
     case 'checkpoint':
       return command.term === term ? applyCheckpoint(lessor, command, observer) : rejectWith('wrongTerm');
-    // Clears the checkpointed TTLs of renewed leases.
     case 'clear':
       return command.term === term ? applyClear(lessor, command, observer) : rejectWith('wrongTerm');
     case 'publish':
@@ -123,7 +124,6 @@ function dispatch(
     case 'freeze':
       raiseFormat(scalars, extrasDataFormat);
       return applyFreeze(scalars, command);
-    // Records the remaining duration of a freeze, which is a suspension of lease expiry.
     case 'frozen':
       return applyFreezeCheckpoint(scalars, command);
     default:
@@ -164,7 +164,7 @@ function* applyDeleteRange(kv: KvStore, command: DeleteRange): Steps<Result | Re
   return reason === undefined ? yield* kv.deleteRange(command) : rejectWith(reason);
 }
 
-/** Removes txn-granted leases that have no keys left, commits the revision and builds the outcome. */
+/** Removes key-bound leases that have no keys left, commits the revision and builds the outcome. */
 function finishCommand({ lessor, kv }: StateParts, result: Result | Rejection, observer?: LeaseObserver): Outcome {
   revokeEmptiedLeases(lessor, observer);
   kv.revisions.commit();

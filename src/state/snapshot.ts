@@ -1,6 +1,6 @@
 /**
- * A snapshot of the in-memory state as backend records. It stays readable while later entries are applied. Its meta record carries the
- * digest, a sum of hashes computed when the records were written. `BackendVerifier` (`schema/verifier.ts`) rehashes the records, and so
+ * A snapshot of the in-memory state as backend records. It stays readable while later entries are applied. Its meta
+ * record carries the digest, computed when the records were written. `BackendVerifier` rehashes the records, and so
  * detects any that were corrupted in memory since.
  * Invariants: D3 (replay is idempotent), S10 (safe disk repair from memory).
  */
@@ -30,7 +30,7 @@ export class StateSnapshot {
     this.#trailing = trailing.toSorted((a, b) => compareBytes(a.key, b.key));
   }
 
-  /** All records in key order, in chunks that each take little time to build and may be empty. Their memory is not reused. */
+  /** All records in key order, in chunks that are quick to build and may be empty. Their memory is not reused. */
   *chunks(): Generator<RecordOrPack[]> {
     yield [this.#meta];
     yield* toChunks(this.#leases.records());

@@ -1,6 +1,7 @@
 /**
- * Builds a state machine from the records of a backend or snapshot. Records are added incrementally, so the caller can do other work in
- * between. The loader verifies order, checksums, references and the digest, a hash of the whole state, and returns corruption as a value.
+ * Builds a state machine from the records of a backend or snapshot. Records are added incrementally, so the caller can
+ * do other work in between. The loader verifies order, checksums, references and the digest, and returns corruption as
+ * a value.
  * Invariants: D3 (replay is idempotent), S2 (corrupt data is never used).
  */
 
@@ -38,7 +39,7 @@ export class StateLoader {
     return this.#verifier.format;
   }
 
-  /** Adds the next record or pack (a buffer of consecutive version records), in key order. Does not retain its memory. */
+  /** Adds the next record or pack, in key order. Does not retain its memory. */
   add(item: RecordOrPack): BackendCorruption | undefined {
     if (!(item instanceof RecordPack)) return this.#addRecord(item);
     const corruption = this.#verifier.check(item);
@@ -67,7 +68,7 @@ export class StateLoader {
     return undefined;
   }
 
-  /** Adds the next versions from a `VersionPartLoader` (`version-part.ts`), and takes ownership of their memory. */
+  /** Adds the next versions from a `VersionPartLoader`, and takes ownership of their memory. */
   addPart({ versions, sum }: VersionPart): void {
     this.#versions.adopt(versions);
     this.#verifier.sums.version.addSum(RecordSum.fromHex(sum));
@@ -94,8 +95,8 @@ export class StateLoader {
 }
 
 /**
- * Loads a state machine. Each step yields its work units, or 0 if the next record is not available yet. The caller may abandon it at any
- * step.
+ * Loads a state machine. Each step yields its work units, or 0 if the next record is not available yet. The caller may
+ * abandon it at any step.
  */
 export function* loadStateInSteps(
   records: RecordStream,

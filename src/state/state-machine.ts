@@ -1,15 +1,16 @@
 /**
  * The replicated state machine. It applies committed Raft entries in order and returns one outcome per command.
  *
- * The state consists of the keys (`KvStore`), leases (`Lessor`), users and roles (`AuthStore`), alarms, member attributes and a few
- * scalars. `apply.ts` dispatches each command to one of them. Applying is deterministic (D1, D2): it uses no clock, configuration,
- * randomness or I/O. The proposer puts any value that depends on those, such as a password hash, into the command.
+ * The state consists of the keys (`KvStore`), leases (`Lessor`), users and roles (`AuthStore`), alarms, member
+ * attributes and a few scalars. `apply.ts` dispatches each command to one of them. Applying is deterministic (D1, D2):
+ * it uses no clock, configuration, randomness or I/O. The proposer puts any value that depends on those, such as a
+ * password hash, into the command.
  *
- * All state is in memory. Each part queues a backend record for every change, and the node periodically flushes them with
- * `takeBackendBatch`. At startup, `StateLoader` (`load/state-loader.ts`) rebuilds the state from the backend, and the log after it is
- * replayed. The hashes of all records add up to a digest, which members compare to detect corruption.
+ * All state is in memory. Each part queues a backend record for every change, and the node periodically flushes them
+ * with `takeBackendBatch`. At startup, `StateLoader` rebuilds the state from the backend, and the log after it is
+ * replayed.
  *
- * Long operations are generators (`Steps`), so that a large txn or range does not block heartbeats.
+ * Long operations run in steps, so that a large txn or range does not block heartbeats.
  *
  * Invariants: L2, L5, L6, L8, L10, L13, K2, K6, D1, D3, S2, S5.
  */
@@ -90,7 +91,8 @@ export class StateMachine {
     this.#sums = [lessor.sum, ...this.#queues.map(({ sum }) => sum)];
   }
 
-  // ── position, size, digest ───────────────────────────────────────────────────────────────────────────────────────────
+  // ── position, size, digest
+  // ───────────────────────────────────────────────────────────────────────────────────────────
 
   get appliedIndex(): Index {
     return this.#appliedIndex;
@@ -120,7 +122,7 @@ export class StateMachine {
     return this.#revisions.compacted;
   }
 
-  /** The last compaction and its sweep, which removes the obsolete versions in batches. */
+  /** The last compaction and its sweep. */
   get compaction(): Compaction {
     return this.#kv.compaction;
   }
@@ -144,7 +146,7 @@ export class StateMachine {
     return this.#kv.liveBytes + this.lessor.sizeBytes + this.users.sizeBytes;
   }
 
-  /** Returns the hash of the state as 32 hexadecimal digits. It excludes the applied index, so equal states have equal digests (D1). */
+  /** Returns the `stateDigest`. */
   digest(): string {
     return stateDigest(this.#sums, this.#counters());
   }
@@ -165,7 +167,8 @@ export class StateMachine {
     return { index: this.#appliedIndex, digest: this.digest() };
   }
 
-  // ── reads ────────────────────────────────────────────────────────────────────────────────────────────────────────────
+  // ── reads
+  // ────────────────────────────────────────────────────────────────────────────────────────────────────────────
 
   /** Events by revision, for watchers. */
   get history(): History {
@@ -217,7 +220,10 @@ export class StateMachine {
   /** Computes etcd's HashKV at `revision`, or at the current revision if it is 0. */
   readonly hashKv = (revision: number): Steps<KvHash | Rejection> => hashKv(this.#kv, revision);
 
-  /** Starts a new check of the keys in memory, replacing any previous one. Returns undefined if another part of the state is corrupt. */
+  /**
+   * Starts a new check of the keys in memory, replacing any previous one. Returns undefined if another part of the
+   * state is corrupt.
+   */
   startMemoryCheck(): MemoryCheck | undefined {
     if (!this.#smallStores.every(({ matchesDigest }) => matchesDigest)) return undefined;
     const kv = this.#kv;
@@ -225,7 +231,8 @@ export class StateMachine {
     return kv.memoryCheck;
   }
 
-  // ── backend ──────────────────────────────────────────────────────────────────────────────────────────────────────────
+  // ── backend
+  // ──────────────────────────────────────────────────────────────────────────────────────────────────────────
 
   /** Approximate size of the next backend batch, or 0 if nothing was applied since the last one. */
   get pendingBackendBytes(): number {
@@ -234,12 +241,16 @@ export class StateMachine {
     return metaRecordBytes + this.lessor.pendingBackendBytes + queuedBytes;
   }
 
-  /** Returns the changes since the last batch plus the meta record, or undefined if nothing was applied. Valid until the next call. */
+  /**
+   * Returns the changes since the last batch plus the meta record, or undefined if nothing was applied. Valid until the
+   * next call.
+   */
   takeBackendBatch(): BackendBatch | undefined {
     if (this.#appliedIndex === this.#lastBatch.index) return undefined;
     assert(this.isBetweenEntries, 'D3: a backend batch must hold whole entries');
     const { appliedIndex } = this;
-    // A batch that exceeds one write names its first new key version, so that a partly written batch can be undone after a crash.
+    // A batch that exceeds one write names its first new key version, so that a partly written batch can be undone
+    // after a crash.
     const newFrom =
       this.pendingBackendBytes > backendWriteBytesMax ? revisionStartKey(this.#lastBatch.revision + 1) : undefined;
     const meta = this.#metaRecord();
@@ -276,15 +287,16 @@ export class StateMachine {
 
   readonly restoreKeys = (loaded: LoadedVersions, sum: RecordSum) => this.#kv.restore(loaded, sum);
 
-  // ── apply ────────────────────────────────────────────────────────────────────────────────────────────────────────────
+  // ── apply
+  // ────────────────────────────────────────────────────────────────────────────────────────────────────────────
 
   apply(entry: Entry, observer?: LeaseObserver, commands?: readonly OriginatedCommand[]): readonly AppliedCommand[] {
     return runToCompletion(this.applyInSteps(entry, observer, commands));
   }
 
   /**
-   * Applies the next log entry, and returns the outcome of each command in order. Between steps, the state may be used only to read keys.
-   * Pass `commands` if the entry is already decoded.
+   * Applies the next log entry, and returns the outcome of each command in order. Between steps, the state may be used
+   * only to read keys. Pass `commands` if the entry is already decoded.
    */
   *applyInSteps(
     entry: Entry,
@@ -309,8 +321,8 @@ export class StateMachine {
 }
 
 /**
- * Applies a configuration entry by dropping the attributes and alarms of removed members. The initial configuration has no effect, to match
- * release 0.1.0 (D1). Returns a copy of the payload, which must outlive the log's buffer.
+ * Applies a configuration entry by dropping the attributes and alarms of removed members. The initial configuration has
+ * no effect, to match release 0.1.0 (D1). Returns a copy of the payload, which must outlive the log's buffer.
  */
 function applyConfiguration({ members, alarms }: StateParts, payload: Uint8Array): Uint8Array {
   const membership = decodeMembership(payload);

@@ -1,8 +1,9 @@
 /**
- * The backend interface: an ordered map of opaque records that mirrors the applied state. It can be rebuilt, so a damaged backend is
- * replaced. `DiskBackend` (`storage/backend/backend.ts`) and `MemoryBackend` (`memory-backend.ts`) implement it, and
- * `store/schema/records.ts` encodes the records. Invariants: S1 (acknowledged writes survive power loss),
- * S2 (corrupt data is never used), D3 (replay is idempotent), R11 (atomic snapshot installation).
+ * The backend interface: an ordered map of opaque records that mirrors the applied state. It can be rebuilt, so a
+ * damaged backend is replaced. `DiskBackend` and `MemoryBackend` implement it, and `store/schema/records.ts` encodes
+ * the records.
+ * Invariants: S1 (acknowledged writes survive power loss), S2 (corrupt data is never used), D3 (replay is idempotent),
+ * R11 (atomic snapshot installation).
  */
 
 import type { WriteCallback } from '../raft/wal.ts';
@@ -17,7 +18,7 @@ export interface BackendRecord {
   readonly value: Uint8Array;
 }
 
-/** One record, or a pack of consecutive records in one buffer. Only key versions are packed. */
+/** One record or a pack. Only key versions are packed. */
 export type RecordOrPack = BackendRecord | RecordPack;
 
 /** Records in key order. An undefined item means that the next record has not been read from disk yet. */
@@ -31,21 +32,21 @@ export interface BackendOp {
   readonly freedBytes?: number;
 }
 
-/** An ordered list of operations that can be iterated repeatedly. They may be created on demand, so avoid retaining them. */
+/** A list of operations that can be iterated repeatedly. They may be created on demand, so do not keep them. */
 export interface BackendOps extends Iterable<BackendOp> {
   readonly length: number;
   /** Yields the same operations, with new versions grouped into packs. */
   packed?(): Iterable<BackendOp | RecordPack>;
 }
 
-/** An atomic write: after a crash it is found whole or not at all. `ops` include the meta record (applied index, hash of the state). */
+/** An atomic write: after a crash it is found whole or not at all. `ops` include the meta record. */
 export interface BackendBatch {
   readonly ops: BackendOps;
   /** Once this batch is on disk, the backend reflects every entry up to here. */
   readonly appliedIndex: number;
   /**
-   * Set on a batch that is too large for one write. All records from this key to the end of its family (the keys with the same first byte)
-   * are new. They may be written ahead of the others, provided that no reader sees them before the batch is complete.
+   * Set on a batch that is too large for one write. All records from this key to the end of its family are new. They
+   * may be written ahead of the others, provided that no reader sees them before the batch is complete.
    */
   readonly newFrom?: Uint8Array | undefined;
 }

@@ -11,13 +11,13 @@ import type { KeyVersion } from './mvcc/memory/key-version.ts';
 /** Per-version overhead counted against the quota. It approximates the memory used. */
 export const versionQuotaBytes = 64;
 /**
- * The overhead that etcd assumes for a put when it checks the quota. It must not change: it also counts towards the response size limit,
- * which is checked at apply time, so members with different values would diverge.
+ * The overhead that etcd assumes for a put when it checks the quota. It must not change: it also counts towards the
+ * response size limit, which is checked at apply time, so members with different values would diverge.
  */
 export const chargedVersionBytes = 256;
 export const leaseQuotaBytes = 64;
 
-/** Txns of at least this size are encoded and measured in steps (see `base/steps.ts`), including those that a follower forwards. */
+/** Txns of at least this size are encoded and measured in steps, including those that a follower forwards. */
 export const largeTxnBytes = 16 * 1024;
 const opsPerStep = 256;
 
@@ -27,7 +27,7 @@ export function mayGrowState(command: Command): boolean {
   return command.success.some(adds) || command.failure.some(adds);
 }
 
-/** Bytes that the command may add; for a txn, the larger branch. 0 for commands that never grow the state on a client's behalf. */
+/** Bytes that the command may add; for a txn, the larger branch. 0 for those that never grow the state for a client. */
 export function growthBytes(command: Command): number {
   switch (command.type) {
     case 'grant':
@@ -67,8 +67,9 @@ function branchGrowthBytes(ops: readonly TxnOp[]): number {
 }
 
 /**
- * Bytes of existing values that the command writes again (`ignore_value`); for a txn, the larger branch. `valueBytes` returns the length of
- * a key's value. etcd does not count them: there, a few bytes of request can grow the state by a mebibyte.
+ * Bytes of existing values that the command writes again (`ignore_value`); for a txn, the larger branch. `valueBytes`
+ * returns the length of a key's value. etcd does not count them: there, a few bytes of request can grow the state by a
+ * mebibyte.
  */
 export function rewrittenBytes(command: Command | TxnOp, valueBytes: (key: Uint8Array) => number): number {
   if (command.type === 'put') return command.ignoreValue ? valueBytes(command.key) : 0;

@@ -1,6 +1,7 @@
 /**
- * Named integers in the replicated state. Only nonzero values have a backend record, so a state without them has the same digest (state
- * hash) as in older releases. Those releases never see a scalar's record, because the commands that create one require a newer data format.
+ * Named integers in the replicated state. Only nonzero values have a backend record, so a state without them has the
+ * same digest as in older releases. Those releases never see a scalar's record, because the commands that create one
+ * require a newer data format.
  * Invariants: D1 (replicas have identical state).
  */
 
@@ -13,12 +14,9 @@ import { SmallStore } from './schema/small-store.ts';
 const ids = {
   /** The state's data format, or 0 if it is below `extrasDataFormat`, the first format that has scalars. */
   format: 1,
-  /**
-   * The remaining time of a freeze, during which an operator has suspended lease expiry, or 0 if there is none. The state has no clock, so
-   * the leader periodically lowers the value through the log (see `lessor/freeze.ts`).
-   */
+  /** The remaining time of a freeze, or 0 if there is none. */
   frozenMs: 2,
-  /** 1 in a state restored from a backup, until a `bump` command has moved it to a higher revision (see `mvcc/bump.ts`). */
+  /** 1 in a state restored from a backup, until a `bump` command has moved it to a higher revision. */
   bumpPending: 3,
 } as const;
 

@@ -1,6 +1,6 @@
 /**
- * A `Buffer` paired with a `DataView`, for reading many small fields. It caches the backing memory, because most of the cost of
- * `Buffer.subarray` is the native call that fetches it.
+ * A `Buffer` paired with a `DataView`, for reading many small fields. It caches the backing memory, because most of the
+ * cost of `Buffer.subarray` is the native call that fetches it.
  */
 
 type BufferClass = new (memory: ArrayBufferLike, offset: number, length: number) => Buffer;
@@ -43,8 +43,8 @@ export function ensureCapacity(buffer: BufferView, byteCount: number): BufferVie
 export const wordCopyBytesMax = 768;
 
 /**
- * Copies bytes and returns the target offset after them. It moves eight bytes at a time as doubles until it meets a NaN, whose bits V8 may
- * change. It copies the rest as integers. `| 0` avoids overflow checks.
+ * Copies bytes and returns the target offset after them. It moves eight bytes at a time as doubles until it meets a
+ * NaN, whose bits V8 may change. It copies the rest as integers. `| 0` avoids overflow checks.
  */
 export function copyWords(from: DataView, start: number, length: number, to: DataView, at: number): number {
   const end = (at + length) | 0;

@@ -1,6 +1,6 @@
 /**
- * Computes a 32-bit CRC for any polynomial, 16 bytes at a time ("slicing-by-16"). For speed, all tables share one array and the input is
- * read through a DataView.
+ * Computes a 32-bit CRC for any polynomial, 16 bytes at a time ("slicing-by-16"). For speed, all tables share one array
+ * and the input is read through a DataView.
  */
 
 export const tableLength = 256;

@@ -1,6 +1,6 @@
 /**
- * CRC-32 with the zlib polynomial. It detects corruption, not forgery. This is the only file of the deterministic core that may import
- * `node:zlib`, whose `crc32` is a pure function. Invariants: S2 (corrupt data is never used).
+ * CRC-32 with the zlib polynomial. It detects corruption, not forgery. This is the only file of the deterministic core
+ * that may import `node:zlib`, whose `crc32` is a pure function. Invariants: S2 (corrupt data is never used).
  */
 import { crc32 as zlibCrc32 } from 'node:zlib';
 import type { BufferView } from './buffer-view.ts';

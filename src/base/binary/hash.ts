@@ -1,6 +1,7 @@
 /**
- * A fast, non-cryptographic hash for the state digest, which members compare to detect corruption. The result is four 32-bit words
- * (lanes). The algorithm must never change: members compare its results and store them on disk. The tests contain golden values.
+ * A fast, non-cryptographic hash for the state digest, which members compare to detect corruption. The result is four
+ * 32-bit words (lanes). The algorithm must never change: members compare its results and store them on disk. The tests
+ * contain golden values.
  * Invariants: D1 (replicas have identical state).
  */
 import { readInt32LE } from '../bytes.ts';
@@ -24,7 +25,8 @@ export function addHash(bytes: Uint8Array, start: number, end: number, lanes: Ui
   let at = start | 0;
   if (view !== undefined || length >= viewBytesMin) {
     const words = view ?? new DataView(bytes.buffer, bytes.byteOffset, end);
-    // The same rounds as below, with `rotate` inlined by hand because V8's inlining budget runs out. `| 0` avoids overflow checks.
+    // The same rounds as below, with `rotate` inlined by hand because V8's inlining budget runs out. `| 0` avoids
+    // overflow checks.
     for (const last = (end - 16) | 0; at <= last; at = (at + 16) | 0) {
       a ^= Math.imul(words.getInt32(at, true), 0x85ebca6b);
       a = Math.imul(((a << 13) | (a >>> 19)) + b, 0x9e3779b1);

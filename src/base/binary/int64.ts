@@ -1,6 +1,6 @@
 /**
- * Converts between 64-bit bigints and their int32 halves. Larger values are truncated to 64 bits. It uses typed arrays because V8 inlines
- * their accesses; a `DataView` is two to five times slower for bigints.
+ * Converts between 64-bit bigints and their int32 halves. Larger values are truncated to 64 bits. It uses typed arrays
+ * because V8 inlines their accesses; a `DataView` is two to five times slower for bigints.
  */
 
 const signed = new BigInt64Array(1);

@@ -1,4 +1,4 @@
-/** Compares keys inside larger buffers. It creates no subarrays, because loading the backend compares millions of keys. */
+/** Compares keys inside larger buffers without subarrays, because loading the backend compares millions of keys. */
 import { BufferView, copyWords, ensureCapacity } from './buffer-view.ts';
 
 /** Number of equal bytes at the start of `a[aStart, +length)` and `b[bStart, +length)`. */

@@ -1,9 +1,12 @@
-/** A reusable buffer for short-lived data. It avoids allocations, because V8 marks its whole heap after every 64 MiB of new buffers. */
+/** A reusable buffer for short-lived data, because V8 marks its whole heap after every 64 MiB of new buffers. */
 
 export class ScratchBuffer {
   readonly #bytesMax: number;
   #buffer = Buffer.alloc(0);
-  /** The last view returned. The next request usually has the same size, and creating a view costs as much as filling a small one. */
+  /**
+   * The last view returned. The next request usually has the same size, and creating a view costs as much as filling a
+   * small one.
+   */
   #last = this.#buffer;
 
   /** Buffers larger than `bytesMax` are not reused. */

@@ -1,8 +1,8 @@
 /**
- * A map for short-lived entries with ascending numeric keys, such as pending requests and open streams. After enough deletions, V8's `Map`
- * allocates a new table in the old generation and leaves the values in the previous one, which keeps them alive until a full garbage
- * collection. On Node 26, a `Map` costs three members 11 % more CPU time in etcd's `benchmark put` with 1,000 clients,
- * and 19 % more in `benchmark lease-keepalive` with 100.
+ * A map for short-lived entries with ascending numeric keys, such as pending requests and open streams. After enough
+ * deletions, V8's `Map` allocates a new table in the old generation and leaves the values in the previous one, which
+ * keeps them alive until a full garbage collection. On Node 26, a `Map` costs three members 11 % more CPU time in
+ * etcd's `benchmark put` with 1,000 clients, and 19 % more in `benchmark lease-keepalive` with 100.
  */
 import { assert } from '../assert.ts';
 

@@ -1,7 +1,7 @@
 /**
- * Growable numeric arrays indexed by slot, the small integer that a table assigns to an item such as a key or a lease. A column consists of
- * fixed-size chunks that are allocated on first write, so growth copies nothing, and unwritten ranges use no memory and read as 0. Each
- * element type has its own class because shared code would be polymorphic and make V8 box doubles.
+ * Growable numeric arrays indexed by slot. A column consists of fixed-size chunks that are allocated on first write, so
+ * growth copies nothing, and unwritten ranges use no memory and read as 0. Each element type has its own class because
+ * shared code would be polymorphic and make V8 box doubles.
  */
 import { allocStateMemory } from '../bytes.ts';
 

@@ -1,10 +1,10 @@
 /**
  * Maps int64 ids to slots. A slot is a small, dense integer that is reused after its id is removed.
  *
- * The table uses open addressing over typed arrays, so an id costs about 17 bytes and no garbage collection work. A cell holds a slot and
- * four bits of the id's hash, so a lookup usually reads one cell and one id. Removal shifts cells back instead of leaving tombstones.
- * Rehashing is incremental, because moving a million ids at once would stall the member. Ids are passed as bigints or as two int32 halves,
- * never as doubles.
+ * The table uses open addressing over typed arrays, so an id costs about 17 bytes and no garbage collection work. A
+ * cell holds a slot and four bits of the id's hash, so a lookup usually reads one cell and one id. Removal shifts cells
+ * back instead of leaving tombstones. Rehashing is incremental, because moving a million ids at once would stall the
+ * member. Ids are passed as bigints or as two int32 halves, never as doubles.
  */
 
 import { assert } from '../assert.ts';
@@ -29,7 +29,10 @@ const cellsPerPage = 1_024;
 export class IdTable {
   /** See `SLOT_MASK`. An empty cell is 0. Growth starts when half of the cells are occupied. */
   #cells = new Int32Array(16);
-  /** During growth, the array that will replace `#cells`. It contains the slots below `#rehashedSlots`, which is 0 at other times. */
+  /**
+   * During growth, the array that will replace `#cells`. It contains the slots below `#rehashedSlots`, which is 0 at
+   * other times.
+   */
   #nextCells = this.#cells;
   #rehashedSlots = 0;
   /** Number of cells of `#nextCells` whose memory pages have been written once (see `#touchPage`). */
@@ -81,8 +84,8 @@ export class IdTable {
   }
 
   /**
-   * Adds an id in a given slot, at or above `slotCount`, to copy another table. Skipped slots are free. Returns false and changes nothing
-   * if the id exists.
+   * Adds an id in a given slot, at or above `slotCount`, to copy another table. Skipped slots are free. Returns false
+   * and changes nothing if the id exists.
    */
   restoreHalves(slot: number, hi: number, lo: number): boolean {
     assert(slot >= this.#slotCount, 'id-table: slots must be restored in ascending order');
@@ -181,8 +184,8 @@ export class IdTable {
   }
 
   /**
-   * The first write to each page of a new array causes a page fault. Rehashing writes to random cells and would take them all in a burst,
-   * so each insertion touches one page before rehashing starts.
+   * The first write to each page of a new array causes a page fault. Rehashing writes to random cells and would take
+   * them all in a burst, so each insertion touches one page before rehashing starts.
    */
   #touchPage(): void {
     this.#nextCells[this.#touchedCells] = 0;
@@ -197,7 +200,7 @@ export class IdTable {
     this.#cells = this.#nextCells;
   }
 
-  /** Rehashes in slot order, for locality. A restored table may have far more slots than ids, so the step size scales with that ratio. */
+  /** Rehashes in slot order, for locality. The step scales with the slots per id, which a restore can make many. */
   #rehashStep(): void {
     const slotsPerId = Math.ceil((2 * this.#slotCount) / this.#cells.length - 0.5);
     const isFull = this.#size * 4 >= this.#cells.length * 3;
@@ -228,7 +231,7 @@ function encodeCell(hash: number, slot: number): number {
   return (hash & ~SLOT_MASK) | (slot + 1);
 }
 
-/** Both halves affect every low bit, so consecutive ids and ids that differ only in the high half spread equally well. */
+/** Both halves affect every low bit, so consecutive ids and ids differing only in the high half spread equally well. */
 export function hashId(hi: number, lo: number, seed: number): number {
   let hash = Math.imul(lo ^ seed, 0x2c1b3c6d);
   hash = Math.imul(hash ^ (hash >>> 16) ^ hi, seed | 1);

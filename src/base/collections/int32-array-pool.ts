@@ -1,6 +1,7 @@
 /**
- * A pool of fixed-length arrays carved from large slabs. Ten million keys need 50,000 arrays, and a full garbage collection visits every
- * array that has its own buffer. Released arrays are reused; memory is freed only with the pool.
+ * A pool of fixed-length arrays carved from large slabs. Ten million keys need 50,000 arrays, and a full garbage
+ * collection visits every array that has its own buffer. Released arrays are reused; memory is freed only with the
+ * pool.
  */
 import { allocStateMemory, allocStatePages } from '../bytes.ts';
 

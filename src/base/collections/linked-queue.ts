@@ -1,6 +1,6 @@
 /**
- * An intrusive FIFO queue that supports removal from the middle. An item can be in at most one queue. A `Set` that constantly fills and
- * empties would allocate tables in V8's old generation and cause full garbage collections.
+ * An intrusive FIFO queue that supports removal from the middle. An item can be in at most one queue. A `Set` that
+ * constantly fills and empties would allocate tables in V8's old generation and cause full garbage collections.
  */
 
 /** The links are managed by the queue, and are undefined while the item is not queued. */

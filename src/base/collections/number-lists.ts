@@ -1,17 +1,17 @@
 /**
- * Stores many mostly short lists of uint32 values in a few large arrays. A million single-element lists use 8 MB and cause no garbage
- * collection work. A list is identified by a positive integer handle. Handle 0 is the empty list.
+ * Stores many mostly short lists of uint32 values in a few large arrays. A million single-element lists use 8 MB and
+ * cause no garbage collection work. A list is identified by a positive integer handle. Handle 0 is the empty list.
  */
 import { assert } from '../assert.ts';
 import { allocStateMemory } from '../bytes.ts';
 
-/** The low bits of a handle hold its size class plus 1. A list of class n has 2^(n + 1) cells: its length, then its values. */
+/** A handle's low bits hold its size class plus 1. A class n list has 2^(n + 1) cells: its length, then its values. */
 const CLASS_BITS = 5;
 const CLASS_MASK = 31;
 /** A chunk has 2^14 cells. Larger lists get a chunk each. */
 const CHUNK_BITS = 14;
 
-/** All lists of one size class. A list is identified by its index in the class, which is the high bits of its handle. */
+/** All lists of one size class. A list is identified by its index in the class, the high bits of its handle. */
 class SizeClass {
   readonly #cellBits: number;
   /** Log2 of the number of lists per chunk. */

@@ -1,7 +1,7 @@
 /**
- * A queue of uint32 values with stable indexes. It consists of chunks, so growth copies nothing and dropped chunks can be freed. A full
- * chunk whose values ascend in small increments, as the addresses of key versions in `History` (`store/mvcc/history.ts`) usually do, is
- * packed (delta-encoded) to about half its size, unless a slice already refers to it.
+ * A queue of uint32 values with stable indexes. It consists of chunks, so growth copies nothing and dropped chunks can
+ * be freed. A full chunk whose values ascend in small increments, as the addresses of key versions in `History` usually
+ * do, is packed (delta-encoded) to about half its size, unless a slice already refers to it.
  */
 import { allocStateMemory } from '../bytes.ts';
 import type { List } from './paged-list.ts';
@@ -13,7 +13,10 @@ const CHUNK_LENGTH = 1 << CHUNK_BITS;
 const GROUP_BITS = 5;
 const GROUP_LENGTH = 1 << GROUP_BITS;
 
-/** A packed chunk (`Uint16Array`) holds each value's delta from the first of its group, followed by the two halves of each base. */
+/**
+ * A packed chunk (`Uint16Array`) holds each value's delta from the first of its group, followed by the two halves of
+ * each base.
+ */
 type Chunk = Uint32Array | Uint16Array;
 
 export class NumberQueue {
@@ -47,8 +50,8 @@ export class NumberQueue {
   }
 
   /**
-   * The last chunk is never packed. Its memory is reused after packing, because discarded memory from `allocStateMemory` triggers no
-   * garbage collection and would linger.
+   * The last chunk is never packed. Its memory is reused after packing, because discarded memory from
+   * `allocStateMemory` triggers no garbage collection and would linger.
    */
   #addChunk(): void {
     const full = this.#chunks.at(-1) as Uint32Array | undefined;

@@ -19,7 +19,7 @@ export class PairSort {
     this.#spare = spare;
   }
 
-  /** Sorts [from, to), skipping bytes that are equal in all keys. Yields the cost of each step, so that the caller can pause. */
+  /** Sorts [from, to), skipping bytes that are equal in all keys. Yields the cost of each step. */
   *sort(from: number, to: number): Generator<number, void> {
     let [source, target] = [this.#pairs, this.#spare];
     let differing = 0;

@@ -1,10 +1,10 @@
 /**
- * A hash table from keys to slots, using open addressing over typed arrays. A 4-byte cell holds a slot and four bits of the key's hash, so
- * a lookup usually compares only one key. The table consists of segments that grow and split independently (extendible hashing), which
- * avoids long rehashing pauses.
+ * A hash table from keys to slots, using open addressing over typed arrays. A 4-byte cell holds a slot and four bits of
+ * the key's hash, so a lookup usually compares only one key. The table consists of segments that grow and split
+ * independently (extendible hashing), which avoids long rehashing pauses.
  *
- * A slot is the small integer that identifies a key. The keys themselves are stored by `KeyTable` (`store/mvcc/memory/key-table.ts`), which
- * implements `KeyMatcher`. Invariants: S5 (growth stops before space runs out).
+ * The keys themselves are stored by `KeyTable`, which implements `KeyMatcher`.
+ * Invariants: S5 (growth stops before space runs out).
  */
 
 import { assert } from '../assert.ts';
@@ -106,7 +106,7 @@ export class SlotHashTable {
     this.#directory = directory;
   }
 
-  /** Removes an existing slot. Shifts later cells back instead of leaving a tombstone, so churn does not slow lookups. */
+  /** Removes a used slot. Shifts later cells back instead of leaving a tombstone, so churn does not slow lookups. */
   delete(slot: number): void {
     const hash = this.#hashes.get(slot);
     const segment = this.#segmentFor(hash);
@@ -137,7 +137,8 @@ export class SlotHashTable {
       this.#addToDirectory(newSegment(2 * cells.length, stride), first);
     } else {
       if (stride === this.#directory.length) this.#directory = this.#directory.concat(this.#directory);
-      // Reuse the segment as one of the halves. Discarded memory from `allocStateMemory` triggers no garbage collection and would linger.
+      // Reuse the segment as one of the halves. Discarded memory from `allocStateMemory` triggers no garbage collection
+      // and would linger.
       cells = cells.slice();
       segment.cells.fill(0);
       segment.size = 0;
@@ -183,8 +184,8 @@ function put(segment: Segment, hash: number, slot: number): void {
 }
 
 /**
- * HalfSipHash-1-3, which is fast for short keys and resists collision attacks while the seed is secret. Passing a `view` of the same memory
- * makes it faster. The results are never stored, and each member has its own seed.
+ * HalfSipHash-1-3, which is fast for short keys and resists collision attacks while the seed is secret. Passing a
+ * `view` of the same memory makes it faster. The results are never stored, and each member has its own seed.
  */
 function hashKey(key: Uint8Array, start: number, length: number, seed: number, view?: DataView): number {
   const words = length >>> 2;

@@ -1,4 +1,4 @@
-/** A leaf of `SlotTree` (`slot-tree.ts`). It holds slots, the small integers that identify keys, in key order. */
+/** A leaf of `SlotTree`. It holds slots in key order. */
 import type { ByteString } from '../bytes.ts';
 import type { Int32ArrayPool } from './int32-array-pool.ts';
 
@@ -6,11 +6,11 @@ export const LEAF_MAX = 256;
 /** Beyond this distance from the last insertion, binary search reads fewer keys than exponential search. */
 const nearMax = 16;
 
-/** Gives the tree access to the key of each slot. `KeyTable` (`store/mvcc/memory/key-table.ts`) implements it. */
+/** Gives the tree access to the key of each slot. `KeyTable` implements it. */
 export interface SlotKeys {
   /**
-   * Returns 0 if the slot's key equals `key`. Otherwise returns the common prefix length plus 1, negated if the slot's key is smaller. The
-   * first `knownPrefix` bytes are assumed to be equal.
+   * Returns 0 if the slot's key equals `key`. Otherwise returns the common prefix length plus 1, negated if the slot's
+   * key is smaller. The first `knownPrefix` bytes are assumed to be equal.
    */
   compare(slot: number, key: ByteString, knownPrefix: number): number;
   keyAt(slot: number): ByteString;
@@ -36,8 +36,8 @@ export class Leaf {
   }
 
   /**
-   * Like `searchLeaf`, for an insertion. Each key read is a cache miss, so while keys arrive nearly in order, this searches exponentially
-   * from the last insertion.
+   * Like `searchLeaf`, for an insertion. Each key read is a cache miss, so while keys arrive nearly in order, this
+   * searches exponentially from the last insertion.
    */
   searchForInsert(keys: SlotKeys, key: ByteString): number {
     const { slots, size } = this;
@@ -73,8 +73,8 @@ export class Leaf {
   }
 
   /**
-   * Inserts a slot into a full leaf, moving half of the slots to the empty leaf `right`. During sequential insertion only the new slot
-   * moves, so leaves stay full.
+   * Inserts a slot into a full leaf, moving half of the slots to the empty leaf `right`. During sequential insertion
+   * only the new slot moves, so leaves stay full.
    */
   split(right: Leaf, at: number, slot: number): void {
     const cut = at === LEAF_MAX && this.#isAscending ? LEAF_MAX : LEAF_MAX >>> 1;

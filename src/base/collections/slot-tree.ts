@@ -1,7 +1,7 @@
 /**
- * A B+tree of slots, the small integers that identify keys, in key order. Branches store their subtree size, so lookup, insertion, deletion
- * and counting a range all take O(log n). Leaves hold only slot numbers and the caller stores the keys, so ten million keys need only about
- * 50,000 heap objects.
+ * A B+tree of slots in key order. Branches store their subtree size, so lookup, insertion, deletion and counting a
+ * range all take O(log n). Leaves hold only slot numbers and the caller stores the keys, so ten million keys need only
+ * about 50,000 heap objects.
  */
 import { assert } from '../assert.ts';
 import type { ByteString } from '../bytes.ts';
@@ -55,7 +55,7 @@ export class SlotTree {
     return this.#root;
   }
 
-  /** Appends the slots in [from, to). Their keys must be ascending and greater than all existing keys. Reads only one key per leaf. */
+  /** Appends the slots in [from, to), whose keys must ascend from above all existing keys. Reads one key per leaf. */
   append(from: number, to: number): void {
     for (let slot = from; slot < to; ) {
       slot += fillLast(this.#root, slot, to);
@@ -129,8 +129,8 @@ export class SlotTree {
   }
 
   /**
-   * Moves slots from a full leaf to a sibling, and returns whether it did. With nearly sequential keys, always splitting would leave many
-   * leaves half empty.
+   * Moves slots from a full leaf to a sibling, and returns whether it did. With nearly sequential keys, always
+   * splitting would leave many leaves half empty.
    */
   #tryRebalance(branch: Branch, at: number): boolean {
     const child = branch.children[at] as TreeNode;

@@ -1,12 +1,13 @@
 /**
- * A lazy hierarchical timing wheel that tracks a due time for each slot (a small integer). It is built for a million slots that are
- * postponed repeatedly: postponing is one array write, and the slot moves only when the wheel reaches its old bucket. The caller supplies
- * the time. The wheel never moves backwards, and rounds up to
- * whole milliseconds so that no slot is returned early.
+ * A lazy hierarchical timing wheel that tracks a due time for each slot. It is built for a million slots that are
+ * postponed repeatedly: postponing is one array write, and the slot moves only when the wheel reaches its old bucket.
+ * The caller supplies the time. The wheel never moves backwards, and rounds up to whole milliseconds so that no slot is
+ * returned early.
  *
- * There are four levels of 256 buckets (1 ms, 256 ms, 65.5 s and 4.66 h wide) and one list of due slots. Slots more than 2^32 ms ahead wait
- * in the farthest bucket and are rescheduled from there. Buckets are circular doubly linked lists stored in two columns. Nodes below
- * `SENTINELS` are list heads, and the others are slots. A slot keeps its due time after `take`, so it can be put back.
+ * There are four levels of 256 buckets (1 ms, 256 ms, 65.5 s and 4.66 h wide) and one list of due slots. Slots more
+ * than 2^32 ms ahead wait in the farthest bucket and are rescheduled from there. Buckets are circular doubly linked
+ * lists stored in two columns. Nodes below `SENTINELS` are list heads, and the others are slots. A slot keeps its due
+ * time after `take`, so it can be put back.
  */
 import { assert } from '../assert.ts';
 import { Float64Column, Int32Column, Uint8Column } from './columns.ts';
@@ -86,14 +87,15 @@ export class TimingWheel<Deadline extends number = number, Reading extends numbe
   }
 
   /**
-   * Moves slots due at `clockMs` into the due list, in order of time to the millisecond. Stops after about `movesMax` moves; returns
-   * false if work is left, and continues there at the next call.
+   * Moves slots due at `clockMs` into the due list, in order of time to the millisecond. Stops after about `movesMax`
+   * moves; returns false if work is left, and continues there at the next call.
    */
   advance(clockMs: Reading, movesMax: number): boolean {
     const end = Math.floor(clockMs);
     let moves = 0;
     while (this.#cursor <= end) {
-      // Cascade: move the slots of each bucket that starts now to lower levels, highest first. This can resume after any move.
+      // Cascade: move the slots of each bucket that starts now to lower levels, highest first. This can resume after
+      // any move.
       for (let level = LEVELS - 1; level >= 0; level--) {
         const width = WIDTHS[level] as number;
         if (this.#cursor % width !== 0) continue;
@@ -125,9 +127,10 @@ export class TimingWheel<Deadline extends number = number, Reading extends numbe
   }
 
   /**
-   * Returns the first millisecond up to `untilMs` at which a slot is due or a higher bucket cascades. Returns undefined if there is none.
-   * The search gives up after `scanMax` postponed slots, and then returns the time that it has reached plus `lateMsMax`, the delay that the
-   * caller tolerates. Call it right after `advance` has returned true for the current time.
+   * Returns the first millisecond up to `untilMs` at which a slot is due or a higher bucket cascades. Returns undefined
+   * if there is none. The search gives up after `scanMax` postponed slots, and then returns the time that it has
+   * reached plus `lateMsMax`, the delay that the caller tolerates. Call it right after `advance` has returned true for
+   * the current time.
    */
   nextDue(untilMs: Reading, scanMax: number, lateMsMax = 0): number | undefined {
     let scanned = 0;

@@ -1,7 +1,7 @@
 /**
- * Converts users and roles to and from etcd's buckets: the settings in `auth`, and `authpb.User` and `authpb.Role` messages keyed by name.
- * Both systems store passwords as bcrypt hashes. The token signing key is omitted, because anyone with a backup could use it to forge
- * tokens.
+ * Converts users and roles to and from etcd's buckets: the settings in `auth`, and `authpb.User` and `authpb.Role`
+ * messages keyed by name. Both systems store passwords as bcrypt hashes. The token signing key is omitted, because
+ * anyone with a backup could use it to forge tokens.
  */
 import { emptyBytes } from '../../base/bytes.ts';
 import { accessTypes } from '../../store/commands/auth-change.ts';
@@ -54,7 +54,7 @@ function encodeUser({ name, hash, roles, withoutPassword }: User): Buffer {
   ]);
 }
 
-/** `since` is the auth revision at which the password was set. etcd does not store it, so the file's auth revision is used. */
+/** etcd does not store `User.since`, so the file's auth revision is used. */
 function readUser(name: string, bytes: Buffer, since: number): User | undefined {
   const fields = decodeFields(bytes);
   if (fields === undefined) return undefined;

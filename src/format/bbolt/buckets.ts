@@ -45,8 +45,8 @@ export function versionItem(content: VersionContent): BucketItem {
 const storageVersion = '3.7.0';
 
 /**
- * Encodes the `meta` bucket. `meta.sweep` is set while compacted versions are still being removed. The compaction is then only marked as
- * scheduled, and etcd resumes it.
+ * Encodes the `meta` bucket. `meta.sweep` is set while compacted versions are still being removed. The compaction is
+ * then only marked as scheduled, and etcd resumes it.
  */
 export function metaItems(meta: BackendMeta): readonly BucketItem[] {
   const { appliedIndex, appliedTerm, compactRevision, sweep } = meta;
@@ -58,7 +58,7 @@ export function metaItems(meta: BackendMeta): readonly BucketItem[] {
   return items.map(([name, value]) => [Buffer.from(name), value]);
 }
 
-/** Returns the first ID in a lease page, a backend record that holds many leases. The ID is unsigned, as in etcd's order. */
+/** Returns the first ID in a lease page. The ID is unsigned, as in etcd's order. */
 export function firstLeaseId(page: LeasePage): bigint {
   return page.bytes.readBigUInt64BE(leasePageHeader.size + leaseLayout.idHigh);
 }
@@ -66,7 +66,7 @@ export function firstLeaseId(page: LeasePage): bigint {
 /** The length of a lease's key, and the maximum length of its value. */
 export const leaseItemBytes = { key: 8, value: 25 } as const;
 
-/** Collects and sorts the leases with IDs in [from, to), using 40 bytes each. The backend does not store leases in ID order. */
+/** Collects and sorts the leases with IDs in [from, to), using 40 bytes each. The backend's order is not by ID. */
 export class LeaseRange {
   readonly #from: bigint;
   readonly #to: bigint;
@@ -96,7 +96,7 @@ export class LeaseRange {
     }
   }
 
-  /** Returns the indexes of the leases in ID order. The sort is stable, so it sorts by the lower half of the IDs, then by the upper. */
+  /** Returns the leases' indexes in ID order, by a stable sort on the lower half of the IDs and then on the upper. */
   *sort(): Generator<number, Int32Array> {
     const count = this.#count;
     const [keys, order] = [new Int32Array(count), new Int32Array(count)];
@@ -112,8 +112,8 @@ export class LeaseRange {
   }
 
   /**
-   * Encodes the lease with an index from `sort`. TTLs are rounded up to seconds, so that no lease expires early. `withKeys` marks a lease
-   * that is revoked with its last key; the backend stores that flag in the granted TTL.
+   * Encodes the lease with an index from `sort`. TTLs are rounded up to seconds, so that no lease expires early.
+   * `withKeys` marks a key-bound lease; the backend stores that flag in the granted TTL.
    */
   itemAt(i: number): BucketItem {
     const id = int64From(this.#highs.get(i), this.#lows.get(i));

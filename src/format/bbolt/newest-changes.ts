@@ -1,6 +1,7 @@
 /**
- * Tracks the newest change of each live key while the `key` bucket of an etcd file is read. A change's index is its position in that
- * bucket. Keys are stored off-heap, because a `Map` is limited to 2^24 entries and the default quota allows more.
+ * Tracks the newest change of each live key while the `key` bucket of an etcd file is read. A change's index is its
+ * position in that bucket. Keys are stored off-heap, because a `Map` is limited to 2^24 entries and the default quota
+ * allows more.
  */
 import { allocStateMemory } from '../../base/bytes.ts';
 import { Float64Column, Int32Column } from '../../base/collections/columns.ts';

@@ -1,6 +1,6 @@
 /**
- * Reads the buckets of a bbolt file. It checks that pages lie within the file and that keys ascend, so that a damaged file causes an
- * `EtcdFileError` and never an endless loop.
+ * Reads the buckets of a bbolt file. It checks that pages lie within the file and that keys ascend, so that a damaged
+ * file causes an `EtcdFileError` and never an endless loop.
  */
 import { type ByteString, byteString, compareBytes } from '../../base/bytes.ts';
 import {

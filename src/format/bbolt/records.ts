@@ -1,6 +1,6 @@
 /**
- * Encodes and decodes etcd's revision keys and its `mvccpb.KeyValue` and `leasepb.Lease` messages. Decoders return undefined for malformed
- * input, and skip unknown fields.
+ * Encodes and decodes etcd's revision keys and its `mvccpb.KeyValue` and `leasepb.Lease` messages. Decoders return
+ * undefined for malformed input, and skip unknown fields.
  */
 import { defineLayout } from '../../base/binary/layout.ts';
 import { emptyBytes } from '../../base/bytes.ts';
@@ -20,7 +20,7 @@ export interface StoredLease {
   readonly ttlSeconds: number;
   /** The time that the lease had left at its last checkpoint, or 0 if it has none. */
   readonly remainingSeconds: number;
-  /** A leasehold extension: the lease is revoked with its last key. etcd ignores and preserves the field. */
+  /** A leasehold extension: the lease is key-bound. etcd ignores and preserves the field. */
   readonly withKeys: boolean;
 }
 
@@ -53,7 +53,7 @@ export function encodeKeyValue(kv: KeyValue): Buffer {
   return encodeMessage([key, createRevision, modRevision, version, value, lease]);
 }
 
-/** Returns the encoded length of a message, from the lengths of its byte fields and the values of its integer fields. */
+/** The encoded length of a message, from the lengths of its byte fields and the values of its integer fields. */
 export function messageLength(byteLengths: readonly number[], integers: readonly (number | bigint)[]): number {
   let length = 0;
   for (const size of byteLengths) if (size > 0) length += 1 + varintBytes(size) + size;

@@ -1,6 +1,6 @@
 /**
- * Extracts the current state from an etcd database: the newest value of each key, the leases, and the users, or its whole history. A
- * key whose lease is missing is detached, as etcd does at its next start.
+ * Extracts the current state from an etcd database: the newest value of each key, the leases, and the users, or its
+ * whole history. A key whose lease is missing is detached, as etcd does at its next start.
  */
 import { leasesMax, leaseTtlSecondsMax } from '../../base/limits.ts';
 import { type LeaseId, NO_LEASE } from '../../store/commands/command.ts';
@@ -18,7 +18,7 @@ export interface RestoredLease {
   readonly grantedMs: number;
   /** The remaining TTL at the last checkpoint, or 0 for the full TTL. */
   readonly remainingMs: number;
-  /** Whether the lease is revoked with its last key. */
+  /** Whether the lease is key-bound. */
   readonly withKeys: boolean;
 }
 
@@ -90,8 +90,8 @@ export class EtcdState {
   }
 
   /**
-   * The versions that remain when the last compaction is complete, oldest first. etcd may have removed some changes of the compacted
-   * revision, so the others are numbered again.
+   * The versions that remain when the last compaction is complete, oldest first. etcd may have removed some changes of
+   * the compacted revision, so the others are numbered again.
    */
   *history(): Generator<KeyVersion> {
     const isKept = this.#findValuesAtCompaction();

@@ -1,6 +1,7 @@
 /**
- * Writes a bbolt file sequentially, without buffering it. The meta pages at the start record the file's size, so a first pass counts pages
- * from the item lengths (`TreeSize`), and a second pass encodes them (`TreeWriter`). No page is unused, which etcd's tools check.
+ * Writes a bbolt file sequentially, without buffering it. The meta pages at the start record the file's size, so a
+ * first pass counts pages from the item lengths (`TreeSize`), and a second pass encodes them (`TreeWriter`). No page is
+ * unused, which etcd's tools check.
  */
 import { assert } from '../../base/assert.ts';
 import {
@@ -26,7 +27,10 @@ interface PageItem {
   readonly child?: number;
 }
 
-/** Ends a page before the item that would overfill it. All pages but the last have at least two items, using overflow pages if needed. */
+/**
+ * Ends a page before the item that would overfill it. All pages but the last have at least two items, using overflow
+ * pages if needed.
+ */
 class PageSplitter {
   #items = 0;
   #bytes = pageHeader.size;
@@ -91,8 +95,8 @@ export class TreeSize {
 const pagesPerPart = 1_024;
 
 /**
- * The first key and page number of each node on one level of a tree. There can be hundreds of thousands, so they are stored in parts to
- * avoid long copies.
+ * The first key and page number of each node on one level of a tree. There can be hundreds of thousands, so they are
+ * stored in parts to avoid long copies.
  */
 class TreeLevel {
   readonly #parts: LevelPart[] = [];
@@ -132,7 +136,7 @@ class LevelPart {
   }
 }
 
-/** Encodes the pages of a bucket's tree, as `TreeSize` counted them. Each page is valid until the next one is requested. */
+/** Encodes the pages of a bucket's tree, as `TreeSize` counted them. Each page is valid until the next is taken. */
 export class TreeWriter {
   /** Reused for all pages without overflow, because new buffers would accumulate faster than they are collected. */
   readonly #buffer = Buffer.alloc(pageBytes);
@@ -147,8 +151,8 @@ export class TreeWriter {
   }
 
   /**
-   * Adds an item, which is retained until its page is full. Returns a page if one was completed. Pass `valueBytes` if `TreeSize` counted a
-   * larger value.
+   * Adds an item, which is retained until its page is full. Returns a page if one was completed. Pass `valueBytes` if
+   * `TreeSize` counted a larger value.
    */
   add(key: Uint8Array, value: Uint8Array, valueBytes = value.length): Buffer | undefined {
     return this.#add({ key, value }, key.length + valueBytes, pageFlags.leaf);

@@ -1,12 +1,10 @@
 /**
- * Schedules checkpoints, which write the remaining TTL of leases to the log so that a leader failure does not restart the TTL of an
- * unrenewed lease. Safety does not depend on them. A lease that is renewed on time is never checkpointed. 10,000 unrenewed one-minute
- * leases cost 0.9 MB of log and 0.25 s of CPU.
+ * Schedules checkpoints, which write the remaining TTL of leases to the log so that a leader failure does not restart
+ * the TTL of an unrenewed lease. Safety does not depend on them. A lease that is renewed on time is never checkpointed.
+ * 10,000 unrenewed one-minute leases cost 0.9 MB of log and 0.25 s of CPU.
  *
- * Invariants: L6 (a checkpoint is within bounds and never increases between renewals), L7 (each lease stays
- * scheduled, exactly once).
- *
- * A slot is a lease's row in the table, and a stamp is its version number (see `../lessor.ts`). A turn is one iteration of the Raft loop.
+ * Invariants: L6 (a checkpoint is within bounds and never increases between renewals), L7 (each lease stays scheduled,
+ * exactly once).
  */
 
 import { TimingWheel } from '../../base/collections/timing-wheel.ts';
@@ -21,14 +19,14 @@ import type { PrimaryLimits } from './limits.ts';
 import { addMs, DISTANT_PAST, type DueTime, type LeaseTime, laterOf } from './time.ts';
 
 /**
- * The interval between two checkpoints of a lease. Each member deducts the time since it applied a checkpoint (`RemainingTtls` in
- * `remaining-ttls.ts`), so further checkpoints help only a member that applied it late or has restarted.
+ * The interval between two checkpoints of a lease. Each member deducts the time since it applied a checkpoint
+ * (`RemainingTtls`), so further checkpoints help only a member that applied it late or has restarted.
  */
 export function checkpointIntervalMs(grantedMs: number): number {
   return Math.max(5_000, grantedMs / 20);
 }
 
-/** The time from a renewal to the first checkpoint. Clients renew after a third of the TTL, so a healthy lease never reaches it. */
+/** The time from a renewal to the first checkpoint. A healthy lease is renewed earlier, at a third of its TTL. */
 export function firstCheckpointDelayMs(grantedMs: number): number {
   return grantedMs / 2;
 }
@@ -68,7 +66,7 @@ export class CheckpointScheduler {
     this.#schedule(slot, addMs(receiptMs, firstCheckpointDelayMs(this.#table.grantedMsAt(slot))));
   }
 
-  /** Postpones the checkpoint while a renewal is pending, because the renewal would need another log entry to remove it. */
+  /** Postpones the checkpoint while a renewal is pending, because the renewal would have to wait for a clear. */
   postpone(slot: number, receiptMs: LeaseTime): void {
     if (this.#wheel.has(slot)) {
       this.#wheel.postpone(slot, addMs(receiptMs, firstCheckpointDelayMs(this.#table.grantedMsAt(slot))));
@@ -76,8 +74,8 @@ export class CheckpointScheduler {
   }
 
   /**
-   * Schedules a lease at promotion. If the previous leader transferred its deadline, the checkpoint is due at half the TTL. Otherwise the
-   * last renewal is unknown, and the checkpoint is due within one checkpoint interval.
+   * Schedules a lease at promotion. If the previous leader transferred its deadline, the checkpoint is due at half the
+   * TTL. Otherwise the last renewal is unknown, and the checkpoint is due within one checkpoint interval.
    */
   onPromoted(slot: number, leaseMs: LeaseTime, deadlineMs: LeaseTime | undefined): void {
     const grantedMs = this.#table.grantedMsAt(slot);
@@ -86,7 +84,7 @@ export class CheckpointScheduler {
     this.#schedule(slot, isKnown ? laterOf(leaseMs, addMs(deadlineMs, -firstCheckpointDelayMs(grantedMs))) : soonMs);
   }
 
-  /** Repeats all checkpoints, because a restarted member has forgotten when it applied them. Each `decide` handles a batch of slots. */
+  /** Repeats all checkpoints for `Primary.repeatCheckpoints`. Each `decide` handles a batch of slots. */
   repeatAll(dueMs: DueTime): void {
     this.#repeatFrom = 0;
     this.#repeatTo = this.#table.slotCount;
@@ -119,8 +117,12 @@ export class CheckpointScheduler {
       this.#wheel.set(slot, addMs(dueMs, checkpointIntervalMs(grantedMs)));
       const deadlineMs = this.#expiry.deadlineMsOf(slot);
       if (deadlineMs <= dueMs + limits.checkpointRemainingMsMin || this.#decisions.has(slot)) continue;
+      // Measured from `dueMs`, this is too long by any stall that does not count yet. That is safe (L1), and this
+      // leader keeps its deadline (L4). But if it crashes before the next checkpoint, its successor expires the lease
+      // that much later.
       const remainingMs = checkpointRemainingMs(deadlineMs, dueMs, grantedMs);
-      // A checkpoint is useful only if it shortens the TTL at the next promotion, and it must not increase between renewals (L6).
+      // A checkpoint is useful only if it shortens the TTL at the next promotion, and it must not increase between
+      // renewals (L6).
       const knownMs = this.#table.remainingMsAt(slot) || grantedMs;
       if (remainingMs >= knownMs) continue;
       const stamp = this.#table.stampAt(slot);

@@ -1,11 +1,10 @@
 /**
- * Batches `clear` commands, which remove the checkpoint of a lease so that its renewal can be acknowledged. Renewals are not logged, so a
- * new leader would otherwise continue from the old checkpoint and expire the renewed lease early. The renewal may be acknowledged as soon
- * as the clear is committed, because every later leader applies the clear before setting deadlines.
- * Invariants: L6 (checkpoints never add lease time), L8 (outdated lease commands are ignored),
- * L19 (unrelated entries never delay renewals).
- *
- * A slot is a lease's row in the table, and a stamp is its version number (see `../lessor.ts`).
+ * Batches `clear` commands, which remove the checkpoint of a lease so that its renewal can be acknowledged. Renewals
+ * are not logged, so a new leader would otherwise continue from the old checkpoint and expire the renewed lease early.
+ * The renewal may be acknowledged as soon as the clear is committed, because every later leader applies the clear
+ * before setting deadlines.
+ * Invariants: L6 (checkpoints never add lease time), L8 (outdated lease commands are ignored), L19 (unrelated entries
+ * never delay renewals).
  */
 import { NO_SLOT } from '../../base/collections/id-table.ts';
 import type { Index, Term } from '../../raft/entry.ts';
@@ -17,7 +16,6 @@ import type { PrimaryLimits } from './limits.ts';
 /** The clears of one term. */
 export class ClearBatcher {
   readonly #table: LeaseTable;
-  /** The commands issued for each lease and not yet applied. */
   readonly #decisions: PendingDecisions;
   /** The slots that need a clear and are not yet part of a command. */
   readonly #requested = new Set<number>();

@@ -1,17 +1,19 @@
 /**
- * Derives three clocks from one reading of the host's monotonic clock per iteration (turn) of the Raft loop. They differ in how they treat
- * a stall of this process, which is the part of a gap between two readings that exceeds `lessorClockStepMsMax`. `time.ts` defines them.
+ * Derives three clocks from one reading of the host's monotonic clock per turn. They differ in how they treat a stall
+ * of this process, which is the part of a gap between two readings that exceeds `lessorClockStepMsMax`. `time.ts`
+ * defines them.
  *
- * `dueMs` is `leaseMs` less the stalls that do not count yet. Each counts after at most `stallGraceMsMax` on the `nowMs` clock, so the lag
- * does not accumulate, however often the process stalls (L4). A freeze, in which an operator suspends expiry, stops `leaseMs` and `dueMs`,
- * so every lease keeps its remaining TTL. That is equivalent to a slow clock, which cannot expire a lease early (L1).
+ * `dueMs` is `leaseMs` less the stalls that do not count yet. Each counts after at most `stallGraceMsMax` on the
+ * `nowMs` clock, so the lag does not accumulate, however often the process stalls (L4). A freeze stops `leaseMs` and
+ * `dueMs`, so every lease keeps its remaining TTL. That is equivalent to a slow clock, which cannot expire a lease
+ * early (L1).
  * Invariants: L1 (no early expiry), L4 (timely expiry), L12 (renewed leases survive leader pauses).
  */
 
 import { lessorClockStepMsMax } from '../../base/limits.ts';
 import { type ActiveTime, addMs, type DueTime, type LeaseTime, TIME_ZERO } from './time.ts';
 
-/** A stall counts towards expiry after this fraction of the gap between the readings, but after `stallGraceMsMax` at the latest. */
+/** A stall counts towards expiry after this fraction of its gap, but after `stallGraceMsMax` at the latest. */
 const stallGraceRatio = 1 / 4;
 const stallGraceMsMax = 1_000;
 
@@ -28,7 +30,7 @@ export class LessorClock {
   #nowMs: ActiveTime = TIME_ZERO;
   #leaseMs: LeaseTime = TIME_ZERO;
   #dueMs: DueTime = TIME_ZERO;
-  /** The stalls that `dueMs` does not include yet. There are at most four, because each advances `nowMs` by `lessorClockStepMsMax`. */
+  /** The stalls not yet in `dueMs`. There are at most four, as each advances `nowMs` by `lessorClockStepMsMax`. */
   #stalls: Stall[] = [];
   /** The remaining duration of the freeze in the replicated state, and when this member first saw that value. */
   #freezeRemainingMs = 0;
@@ -37,8 +39,8 @@ export class LessorClock {
   #frozenAtMs = 0;
 
   /**
-   * Advances to a reading of the monotonic clock, in fractional milliseconds, and returns `nowMs`. `frozenMs` is the replicated remaining
-   * duration of a freeze.
+   * Advances to a reading of the monotonic clock, in fractional milliseconds, and returns `nowMs`. `frozenMs` is the
+   * replicated remaining duration of a freeze.
    */
   advance(monoMs: number, frozenMs = 0): ActiveTime {
     // A clock that goes back (it must not) only delays deadlines.

@@ -1,8 +1,7 @@
 /**
  * All arithmetic on lease deadlines. TTLs are whole milliseconds. A clock may run
  * fast by up to ρ = 1/500, so deadlines are extended by that fraction. Reported remaining TTLs exclude the extension.
- * Invariants: L1 (no early expiry), L3 (only confirmed leaders expire leases), L6 (checkpoints never add
- * lease time).
+ * Invariants: L1 (no early expiry), L3 (only confirmed leaders expire leases), L6 (checkpoints never add lease time).
  */
 import { addMs, type DueTime, type LeaseTime } from './time.ts';
 
@@ -24,10 +23,7 @@ export function timeToLiveMs(deadlineMs: LeaseTime, leaseMs: LeaseTime): number 
   return Math.floor(removeDriftMs(deadlineMs - leaseMs));
 }
 
-/**
- * The remaining time for a checkpoint or a transfer: rounded up, at least 1 ms, at most the granted TTL (L6). Measured
- * from a `DueTime`, it is longer by the stalls that do not count yet, which cannot expire a lease early.
- */
+/** The remaining time for a checkpoint or a transfer: rounded up, at least 1 ms, at most the granted TTL (L6). */
 export function checkpointRemainingMs(deadlineMs: LeaseTime, fromMs: LeaseTime | DueTime, grantedMs: number): number {
   return Math.min(grantedMs, Math.max(1, Math.ceil(removeDriftMs(deadlineMs - fromMs))));
 }

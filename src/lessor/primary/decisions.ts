@@ -1,10 +1,8 @@
 /**
- * Tracks the commands in flight for each lease. A *decision* is the primary's choice to expire, checkpoint or clear a lease. It is pending
- * from the moment it is made, before it is proposed, until it is applied or dropped, and it concerns one stamp. A lease has at most one
- * (L7), except that a clear or an expire may follow a checkpoint.
+ * Tracks the commands in flight for each lease. A *decision* is the primary's choice to expire, checkpoint or clear a
+ * lease. It is pending from the moment it is made, before it is proposed, until it is applied or dropped, and it
+ * concerns one stamp. A lease has at most one (L7), except that a clear or an expire may follow a checkpoint.
  *
- * A clear removes a checkpoint. A slot is a lease's row in the table, and a stamp is the lease's version number, which changes when the id
- * is granted or its checkpoint is cleared (see `../lessor.ts`).
  * Invariants: L2 (ended leases stay ended), L7 (failover adds bounded lease time).
  */
 import { assert } from '../../base/assert.ts';
@@ -76,17 +74,18 @@ export class PendingDecisions {
 }
 
 /**
- * Clients' revokes, proposed by this leader in this term and not yet applied. Kept by id, as the lease itself may not be applied yet.
- * Renewals wait for them, because a follower may already have applied a revoke and reported its success (L2). Expiry ignores them.
+ * Clients' revokes, proposed by this leader in this term and not yet applied. Kept by id, as the lease itself may not
+ * be applied yet. Renewals wait for them, because a follower may already have applied a revoke and reported its success
+ * (L2). Expiry ignores them.
  */
 export class PendingRevokes {
-  /** For each revoke, oldest first: the `arrival` (see `LeaseQuery` in `query-queue.ts`) of the last query before it. */
+  /** For each revoke, oldest first: the `LeaseQuery.arrival` of the last query before it. */
   readonly #arrivals = new Map<LeaseId, number[]>();
   #term: Term | undefined;
 
   /**
-   * Whether a revoke was proposed before this query arrived. Later revokes are ignored, because a stream of unauthorized
-   * ones could otherwise block renewals forever.
+   * Whether a revoke was proposed before this query arrived. Later revokes are ignored, because a stream of
+   * unauthorized ones could otherwise block renewals forever.
    */
   precedes(id: LeaseId, arrival: number): boolean {
     return this.#arrivals.size > 0 && (this.#arrivals.get(id)?.[0] ?? arrival) < arrival;

@@ -1,11 +1,8 @@
 /**
- * The expiry loop: keeps lease deadlines in a timer wheel and turns those that have passed into `expire` commands. Deadlines are created at
- * a promotion or grant, only ever extended, and discarded at demotion (L3).
- * Invariants: L1 (no lease expires early), L4 (timely expiry), L12 (a waiting renewal keeps its lease),
- * L14 (deadline order, bounded batches).
- *
- * A slot is a lease's row in the table, and a stamp is its version number (see `../lessor.ts`).
- * A *decision* is a command for a lease that the primary has issued but not yet applied.
+ * The expiry loop: keeps lease deadlines in a timer wheel and turns those that have passed into `expire` commands.
+ * Deadlines are created at a promotion or grant, only ever extended, and discarded at demotion (L3).
+ * Invariants: L1 (no lease expires early), L4 (timely expiry), L12 (a waiting renewal keeps its lease), L14 (deadline
+ * order, bounded batches).
  */
 
 import { assert } from '../../base/assert.ts';
@@ -18,11 +15,11 @@ import type { LeaseTable } from './lease-table.ts';
 import type { PrimaryLimits } from './limits.ts';
 import { type DueTime, type LeaseTime, laterOf } from './time.ts';
 
-/** A renewed lease keeps its old position in the wheel. If `nextDueMs` has to skip too many of them, its result may be this late. */
+/** A renewed lease keeps its place in the wheel. If `nextDueMs` skips too many, its result may be this late. */
 const lateMsMax = 20;
 /**
- * The limit on commands in flight lets clients' writes proceed during a mass expiry. It doubles at this interval for as long as it delays a
- * lease, because clients could otherwise create leases faster than they expire (L4).
+ * The limit on commands in flight lets clients' writes proceed during a mass expiry. It doubles at this interval for as
+ * long as it delays a lease, because clients could otherwise create leases faster than they expire (L4).
  */
 const limitDoublingMs = 1_000;
 
@@ -41,12 +38,15 @@ export class Expiry {
   /** Oldest first. */
   readonly #inFlight: CommandInFlight[] = [];
   #isBehind = false;
-  /** Since when every `findExpiredLeases` has left due leases for a later call, or undefined if the last one left none. */
+  /** Since when every `findExpiredLeases` has left due leases for a later call, or undefined if the last left none. */
   #throttledSinceMs: DueTime | undefined;
   /** Slots whose pending decision was removed. The next `findExpiredLeases` puts them back in the wheel. */
   #requeued: number[] = [];
 
-  /** A lease for which `hasWaitingRenewal` holds does not expire. The caller must `track` it again when it acknowledges the renewal. */
+  /**
+   * A lease for which `hasWaitingRenewal` holds does not expire. The caller must `track` it again when it acknowledges
+   * the renewal.
+   */
   constructor(
     table: LeaseTable,
     decisions: PendingDecisions,
@@ -59,7 +59,7 @@ export class Expiry {
     this.#wheel = new TimingWheel(dueMs);
   }
 
-  /** Whether more leases may be due than the last `findExpiredLeases` examined, so that it should be called again without delay. */
+  /** Whether more leases may be due than the last `findExpiredLeases` examined, so it must run again at once. */
   get isBehind(): boolean {
     return this.#isBehind;
   }
@@ -108,8 +108,8 @@ export class Expiry {
   }
 
   /**
-   * Runs one iteration of the expiry loop. Returns commands for the leases that are due at `dueMs`, in deadline order and within `limits`.
-   * From now on, renewals of those leases are blocked until the command is applied or dropped.
+   * Runs one iteration of the expiry loop. Returns commands for the leases that are due at `dueMs`, in deadline order
+   * and within `limits`. From now on, renewals of those leases are blocked until the command is applied or dropped.
    */
   findExpiredLeases(term: Term, dueMs: DueTime, limits: PrimaryLimits): Expire[] {
     this.#restoreRequeued();
@@ -161,7 +161,7 @@ export class Expiry {
     }
   }
 
-  /** Selects slots for one command, in deadline order; a lease with more keys than a command may delete gets its own. */
+  /** Selects slots for one command, in deadline order; a lease with more keys than a command allows gets its own. */
   #takeBatch(dueMs: DueTime, limits: PrimaryLimits): number[] {
     const slots: number[] = [];
     let keyCount = 0;
@@ -169,7 +169,8 @@ export class Expiry {
       const slot = this.#wheel.peekDue(dueMs);
       if (slot < 0) break;
       if (!this.#decisions.mayClearOrExpire(slot) || this.#hasWaitingRenewal(slot)) {
-        // `requeue` puts the slot back when the pending command is applied, and `track` when the renewal is acknowledged.
+        // `requeue` puts the slot back when the pending command is applied, and `track` when the renewal is
+        // acknowledged.
         this.#wheel.take(slot);
         continue;
       }

@@ -1,4 +1,4 @@
-/** The limits on the lease commands that the leader proposes. They are a parameter so that tests can reach them with a few leases. */
+/** Limits on the primary's commands. They are a parameter so that tests can reach them with a few leases. */
 import {
   checkpointLeasesPerSecondMax,
   clearCommandsInFlightMax,

@@ -1,4 +1,4 @@
-/** Finds the leases that will expire first, for display to operators. A slot is a lease's row in the table. */
+/** Finds the leases that will expire first, for display to operators. */
 import { PauseCounter, type Steps } from '../../base/steps.ts';
 import type { LeaseId } from '../../store/commands/command.ts';
 import type { LeaseTable } from './lease-table.ts';
@@ -6,7 +6,10 @@ import type { LeaseTable } from './lease-table.ts';
 /** The scan yields to other work after this many slots, which take about 0.1 ms. */
 const slotsPerStep = 8_192;
 
-/** Returns up to `countMax` leases in deadline order. Those without a known deadline come last, by checkpointed or else granted TTL. */
+/**
+ * Returns up to `countMax` leases in deadline order. Those without a known deadline come last, by checkpointed or else
+ * granted TTL.
+ */
 export function* findNextToExpire(
   table: LeaseTable,
   primary: { deadlineMsOf(slot: number): number },

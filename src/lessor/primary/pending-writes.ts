@@ -1,8 +1,8 @@
 /**
- * Tracks the keys that this leader's unapplied entries may put or delete. A key-bound lease is revoked with its last key (L18), so those
- * entries could revoke it. If one of its keys is untouched, the lease survives, and its renewal need not wait (L2, L19).
- * Invariants: L2 (ended leases stay ended), L18 (transaction-created leases end with their keys),
- * L19 (unrelated entries never delay renewals).
+ * Tracks the keys that this leader's unapplied entries may put or delete. Those entries could revoke a key-bound lease
+ * (L18). If one of its keys is untouched, the lease survives, and its renewal need not wait (L2, L19).
+ * Invariants: L2 (ended leases stay ended), L18 (transaction-created leases end with their keys), L19 (unrelated
+ * entries never delay renewals).
  */
 import { type ByteString, byteString } from '../../base/bytes.ts';
 import { valueCost } from '../../base/steps.ts';
@@ -11,7 +11,10 @@ import type { Command, DeleteRange, Put, TxnOp } from '../../store/commands/comm
 import { containsInterval, mergeIntervals, type Ranges } from '../../store/mvcc/intervals.ts';
 import { type Interval, toInterval } from '../../store/mvcc/key-index.ts';
 
-/** Limits the tracked operations to bound memory and sorting time; a long key counts as several. Beyond it, all keys count as written. */
+/**
+ * Limits the tracked operations to bound memory and sorting time; a long key counts as several. Beyond it, all keys
+ * count as written.
+ */
 export const pendingWritesMax = 2_000;
 
 interface Write {

@@ -1,16 +1,13 @@
 /**
- * The primary lessor, which runs on the leader. It renews leases, expires those that are not renewed, and checkpoints remaining TTLs.
+ * The primary lessor, which runs on the leader. It renews leases, expires those that are not renewed, and checkpoints
+ * remaining TTLs.
  *
- * It only reads the replicated lease table, and discards its deadlines at demotion. On a follower it only maintains `remainingTtls`, from
- * which a promotion starts. The node supplies the time, confirmed quorum rounds and applied entries, and proposes the commands that
- * `decide` returns.
+ * It only reads the replicated lease table, and discards its deadlines at demotion. On a follower it only maintains
+ * `remainingTtls`, from which a promotion starts. The node supplies the time, confirmed quorum rounds and applied
+ * entries, and proposes the commands that `decide` returns.
  *
- * Invariants: L1, L2, L3, L11, L12, L13 (it decides only while promoted, in its own term), L14 (a waiting
- * query delays no other lease), L19.
- *
- * A *round* is a ReadIndex heartbeat exchange that confirms the leader. A *clear* is a command that removes a lease's checkpoint. A *turn*
- * is one iteration of the Raft loop. A *query* is a renewal or a time-to-live request. A *slot* is a lease's row in the table, and a
- * *stamp* is its version number. A *key-bound* lease is revoked with its last key.
+ * Invariants: L1, L2, L3, L11, L12, L13 (it decides only while promoted, in its own term), L14 (a waiting query delays
+ * no other lease), L19.
  */
 
 import { assert } from '../../base/assert.ts';
@@ -35,7 +32,7 @@ export interface PrimaryOptions {
   readonly graceMs: number;
   /** Receives, for each expired lease, the milliseconds from its deadline until this member applied the expiry. */
   readonly observeLag?: (lagMs: number) => void;
-  /** Receives, for each renewal of a lease with a known deadline, its remaining time, at least 0, and its granted TTL, in milliseconds. */
+  /** Receives the remaining time, at least 0, and the granted TTL at each renewal of a lease with a known deadline. */
   readonly observeMargin?: (remainingMs: number, grantedMs: number) => void;
 }
 
@@ -53,8 +50,8 @@ export interface PrimaryStats {
 }
 
 /**
- * The response to a query. `gone` means that the lease does not exist. For a renewal, `remainingMs` is the granted TTL. For a time-to-live
- * query, it is negative if the lease is due but not yet revoked.
+ * The response to a query. `gone` means that the lease does not exist. For a renewal, `remainingMs` is the granted TTL.
+ * For a time-to-live query, it is negative if the lease is due but not yet revoked.
  */
 export type LeaseResponse =
   | { readonly type: 'alive'; readonly grantedMs: number; readonly remainingMs: number }
@@ -71,7 +68,6 @@ export type PrimaryCommand = Expire | Checkpoint | Clear;
 /** Created at promotion and discarded at demotion, so that nothing carries over to another term (L3). */
 interface LeaderState {
   readonly term: Term;
-  /** The commands issued for each lease and not yet applied. */
   readonly decisions: PendingDecisions;
   readonly expiry: Expiry;
   readonly checkpoints: CheckpointScheduler;
@@ -82,7 +78,7 @@ interface LeaderState {
   readonly unvisited: { start: number; readonly end: number };
 }
 
-/** A key-bound lease survives the unapplied entries if one of its keys is not written by them. This many keys are checked. */
+/** A key-bound lease survives the unapplied entries if they leave one of its keys alone. This many keys are checked. */
 const keysExaminedMax = 8;
 
 /** One per node. `Key` identifies the caller and is opaque here. */
@@ -114,9 +110,10 @@ export class Primary<Key> {
   }
 
   /**
-   * Makes this member the primary. Each lease continues with the TTL transferred by the previous leader, or else its checkpoint, or else
-   * its full TTL. Call it when the first entry of the leader's own term is applied, not at the election (L3), and then call
-   * `continuePromotion` every turn until it returns true. `before` is the last entry of an earlier term.
+   * Makes this member the primary. Each lease continues with the TTL transferred by the previous leader, or else its
+   * checkpoint, or else its full TTL. Call it when the first entry of the leader's own term is applied, not at the
+   * election (L3), and then call `continuePromotion` every turn until it returns true. `before` is the last entry of an
+   * earlier term.
    */
   promote(term: Term, before: LogEnd, leaseMs: LeaseTime, dueMs: DueTime): void {
     assert(this.#leaderState === undefined, 'L3: a primary must be demoted before it is promoted again');
@@ -168,8 +165,8 @@ export class Primary<Key> {
   }
 
   /**
-   * Stops being the primary, and discards all deadlines, decisions and queries. Returns the keys of the waiting queries, which the caller
-   * must fail as unavailable. Safe to call at any time, even before promotion.
+   * Stops being the primary, and discards all deadlines, decisions and queries. Returns the keys of the waiting
+   * queries, which the caller must fail as unavailable. Safe to call at any time, even before promotion.
    */
   demote(): Key[] {
     this.#revokes.clear();
@@ -210,7 +207,7 @@ export class Primary<Key> {
     return this.#leaderState?.expiry.deadlineMsOf(slot) ?? TIME_ZERO;
   }
 
-  /** Records when a checkpoint was applied, to deduct the elapsed time at promotion. Call it on every member, promoted or not. */
+  /** Records when a checkpoint was applied, to deduct the elapsed time at promotion. Call it on every member. */
   onCheckpointed(slot: number, leaseMs: LeaseTime): void {
     this.remainingTtls.onCheckpointed(slot, leaseMs);
     const remainingMs = this.#table.remainingMsAt(slot);
@@ -222,7 +219,7 @@ export class Primary<Key> {
     assert(this.#table.remainingMsAt(slot) === 0, 'L6: a cleared lease must have no checkpoint');
   }
 
-  /** Completes an applied command, whether or not it had an effect. Call it after `onRevoked` etc. Ignores commands of other terms. */
+  /** Completes an applied command, even without effect. Call it after `onRevoked` etc. Ignores other terms. */
   onCommandApplied(command: PrimaryCommand): void {
     const leaderState = this.#leaderState;
     if (leaderState === undefined || command.term !== leaderState.term) return;
@@ -276,8 +273,9 @@ export class Primary<Key> {
   }
 
   /**
-   * Returns the remaining TTL of every lease, for a leadership transfer. After sending them, the member must acknowledge no renewal until
-   * it has committed another entry, which invalidates the TTLs. The successor could otherwise use a TTL from before the renewal (L7).
+   * Returns the remaining TTL of every lease, for a leadership transfer. After sending them, the member must
+   * acknowledge no renewal until it has committed another entry, which invalidates the TTLs. The successor could
+   * otherwise use a TTL from before the renewal (L7).
    */
   *exportTtls(leaseMs: LeaseTime): Generator<RemainingTtl> {
     for (let slot = 0; slot < this.#table.slotCount; slot++) {
@@ -288,7 +286,7 @@ export class Primary<Key> {
     }
   }
 
-  /** Repeats all checkpoints, because a restarted member has forgotten when it applied them and cannot deduct the elapsed time. */
+  /** Repeats all checkpoints, because a restarted member cannot deduct the time since it applied them. */
   repeatCheckpoints(dueMs: DueTime): void {
     this.#leaderState?.checkpoints.repeatAll(dueMs);
   }
@@ -301,8 +299,8 @@ export class Primary<Key> {
   }
 
   /**
-   * Queues a renewal. `takeResponses` acknowledges it once a quorum has confirmed the leader. The deadline is extended immediately, which
-   * is always safe, so that the lease does not expire while the renewal waits.
+   * Queues a renewal. `takeResponses` acknowledges it once a quorum has confirmed the leader. The deadline is extended
+   * immediately, which is always safe, so that the lease does not expire while the renewal waits.
    */
   renew(query: LeaseQuery<Key>): void {
     this.#queries.push(query);
@@ -320,12 +318,12 @@ export class Primary<Key> {
     leaderState.checkpoints.postpone(slot, query.receiptMs);
   }
 
-  /** Records that a quorum confirmed all tickets (see `Raft.readIndex`) up to `upTo` in this term, with read index `index`. */
+  /** Records that a quorum confirmed all tickets up to `upTo` in this term, with read index `index`. */
   confirmRound(upTo: number, index: Index): void {
     this.#queries.confirmRound(upTo, index);
   }
 
-  /** Returns the responses that can be sent now, in order. The caller must have just checked that it still leads in this term. */
+  /** Returns the responses to send now, in order. The caller must have just seen that it still leads in this term. */
   takeResponses(leaseMs: LeaseTime): AddressedResponse<Key>[] {
     const leaderState = this.#leaderState;
     if (leaderState === undefined) return [];
@@ -338,9 +336,9 @@ export class Primary<Key> {
   }
 
   /**
-   * Responds to a query unless an unapplied command or a checkpoint could contradict the response (docs/internals/lease-protocol.md). A
-   * quorum has already confirmed the leader after the query was sent. Returns undefined if the query must wait, in which case all
-   * conditions are checked again later.
+   * Responds to a query unless an unapplied command or a checkpoint could contradict the response
+   * (docs/internals/lease-protocol.md). A quorum has already confirmed the leader after the query was sent. Returns
+   * undefined if the query must wait, in which case all conditions are checked again later.
    */
   #tryRespond(leaderState: LeaderState, query: LeaseQuery<Key>, leaseMs: LeaseTime): LeaseResponse | undefined {
     const { id, kind, receiptMs } = query;
@@ -359,13 +357,14 @@ export class Primary<Key> {
       this.#queries.block(slot, query);
       return undefined;
     }
-    // The wait for an entry may have used up the TTL, and the client may not renew again before it has this response (L12).
+    // The wait for an entry may have used up the TTL, and the client may not renew again before it has this response
+    // (L12).
     return this.#acknowledge(leaderState, slot, query.hasWaited === true ? leaseMs : receiptMs, grantedMs);
   }
 
   /**
-   * Acknowledges a renewal for which `#mayRenew` holds. Neither this leader nor a later one expires the lease until its full TTL has passed
-   * since `receiptMs` (L1).
+   * Acknowledges a renewal for which `#mayRenew` holds. Neither this leader nor a later one expires the lease until its
+   * full TTL has passed since `receiptMs` (L1).
    */
   #acknowledge(leaderState: LeaderState, slot: number, receiptMs: LeaseTime, grantedMs: number): LeaseResponse {
     this.#startTtl(leaderState, slot, receiptMs);
@@ -383,8 +382,8 @@ export class Primary<Key> {
   }
 
   /**
-   * Whether no pending command revokes or shortens the lease and no checkpoint is in force. Requests a clear if a checkpoint is the
-   * obstacle.
+   * Whether no pending command revokes or shortens the lease and no checkpoint is in force. Requests a clear if a
+   * checkpoint is the obstacle.
    */
   #mayRenew(leaderState: LeaderState, slot: number, { id, arrival = 0 }: LeaseQuery<Key>): boolean {
     if (this.#revokes.precedes(id, arrival)) return false;
@@ -419,8 +418,9 @@ export class Primary<Key> {
   // ── expiry and checkpoints ──
 
   /**
-   * Returns the commands to propose now: clears, then checkpoints, then expires for deadlines up to `dueMs`, which must not be in the
-   * future. Call it every turn while promoted. Each command must be either proposed or passed to `onProposalDropped`.
+   * Returns the commands to propose now: clears, then checkpoints, then expires for deadlines up to `dueMs`, which must
+   * not be in the future. Call it every turn while promoted. Each command must be either proposed or passed to
+   * `onProposalDropped`.
    */
   decide(dueMs: DueTime, limits: PrimaryLimits = defaultPrimaryLimits): PrimaryCommand[] {
     this.#dueMs = dueMs;
@@ -433,8 +433,9 @@ export class Primary<Key> {
   }
 
   /**
-   * Keeps the search for due leases up to date. Call it in the turns without a `decide`: each call does a bounded amount of work, and a
-   * member that applies one long command after another decides too rarely to keep up with many leases (L4).
+   * Keeps the search for due leases up to date. Call it in the turns without a `decide`: each call does a bounded
+   * amount of work, and a member that applies one long command after another decides too rarely to keep up with many
+   * leases (L4).
    */
   findDueLeases(dueMs: DueTime): void {
     if (!this.#isPromoting()) this.#leaderState?.expiry.advance(dueMs);

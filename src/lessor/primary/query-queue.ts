@@ -1,8 +1,8 @@
 /**
- * Queues renewals and time-to-live queries at the primary. A query waits for a quorum round, the ReadIndex heartbeat exchange that
- * confirms the leader, unless its follower has confirmed the leader by forwarding it. `Primary` (`primary.ts`) may then *defer* it until
- * its read index is applied, or *block* it while a command for its lease is pending. A waiting query delays no other lease, and the
- * confirmed renewals of one lease keep their order.
+ * Queues the primary's *queries*: renewals and time-to-live requests. A query waits for a round, unless its follower
+ * has confirmed the leader by forwarding it. `Primary` may then *defer* it until its read index is applied, or *block*
+ * it while a command for its lease is pending. A waiting query delays no other lease, and the confirmed renewals of one
+ * lease keep their order.
  * Invariants: L14 (expiry in bounded batches).
  */
 
@@ -17,11 +17,11 @@ export interface LeaseQuery<Key> {
   readonly key: Key;
   readonly kind: 'keepAlive' | 'timeToLive';
   readonly id: LeaseId;
-  /** The number of a ReadIndex request made after the query arrived. It is never lower than that of an earlier query. */
+  /** Issued after the query arrived. It is never lower than that of an earlier query. */
   readonly ticket: number;
   /** The arrival time. */
   readonly receiptMs: LeaseTime;
-  /** The read index of its round, which the queue sets. A query that arrives with one needs no round, and its ticket is ignored. */
+  /** The read index of its round, set by the queue. A query that arrives with one needs no round or ticket. */
   readIndex?: Index | undefined;
   /** Its position in the order of arrival, from 1, which the queue sets. */
   arrival?: number;
@@ -34,7 +34,10 @@ export function isCaughtUp({ readIndex }: LeaseQuery<unknown>, applied: Index): 
   return readIndex !== undefined && readIndex <= applied;
 }
 
-/** A read index may stay uncommitted while queries keep arriving. This is more than the clients of three members can have waiting. */
+/**
+ * A read index may stay uncommitted while queries keep arriving. This is more than the clients of three members can
+ * have waiting.
+ */
 const deferredMax = 4 * waitingRequestsMax;
 
 /** The queries of one member while it leads. */
@@ -50,7 +53,7 @@ export class QueryQueue<Key> {
   /** The leases with deferred renewals that were granted since the last `takeReady`. */
   readonly #granted = new Set<LeaseId>();
   #arrivals = 0;
-  /** Blocked queries in order, by the lease's slot (its row in `Lessor` in `src/lessor/lessor.ts`). */
+  /** Blocked queries in order, by the lease's slot. */
   readonly #blocked = new Map<number, LeaseQuery<Key>[]>();
   /** Queries that were unblocked and must be examined again. */
   #unblocked: LeaseQuery<Key>[] = [];
@@ -90,7 +93,7 @@ export class QueryQueue<Key> {
     this.#unconfirmed = this.#unconfirmed.slice(count);
   }
 
-  /** Takes the queries to examine now: all unblocked ones, then a bounded number of deferred and newly confirmed ones. */
+  /** Takes the queries to examine: all unblocked ones, then a bounded number of deferred and newly confirmed ones. */
   takeReady(applied: Index): LeaseQuery<Key>[] {
     if (this.#granted.size > 0) this.#resumeGranted();
     const unblocked = this.#unblocked;
@@ -129,7 +132,10 @@ export class QueryQueue<Key> {
     return this.#start < this.#queue.length || (first !== undefined && isCaughtUp(first, applied));
   }
 
-  /** Holds a query until its read index is applied. Beyond the limit it is dropped, and its member resends it or lets it time out (V6). */
+  /**
+   * Holds a query until its read index is applied. Beyond the limit it is dropped, and its member resends it or lets it
+   * time out (V6).
+   */
   defer(query: LeaseQuery<Key>): void {
     if (this.#deferred.length >= deferredMax) return;
     query.hasWaited = true;
@@ -137,7 +143,7 @@ export class QueryQueue<Key> {
     if (query.kind === 'keepAlive') this.#deferredRenewals.set(query.id, query);
   }
 
-  /** Resumes the renewals that waited for this grant, because a long command may lie between it and their read index (L19). */
+  /** Resumes the renewals waiting for this grant, as a long command may lie between it and their read index (L19). */
   onGranted(id: LeaseId): void {
     if (this.hasDeferredRenewal(id)) this.#granted.add(id);
   }

@@ -1,17 +1,16 @@
 /**
- * Counts down remaining TTLs on every member's own clock, so that a new leader can continue where the previous one stopped. The log
- * contains no timestamps, so this state is in memory only. It has two sources.
+ * Counts down remaining TTLs on every member's own clock, so that a new leader can continue where the previous one
+ * stopped. The log contains no timestamps, so this state is in memory only. It has two sources.
  *
- * Checkpoints: the member remembers when it applied each one. A renewal must first clear the checkpoint through the log, so a checkpoint
- * that still exists proves that no renewal was acknowledged since. All time since then can be deducted, whichever member led.
+ * Checkpoints: the member remembers when it applied each one. A renewal must first clear the checkpoint through the
+ * log, so a checkpoint that still exists proves that no renewal was acknowledged since. All time since then can be
+ * deducted, whichever member led.
  *
- * Leadership transfer: the old leader sends the remaining TTL of every lease, and acknowledges no renewal until it has committed another
- * entry. The values are therefore valid only for a successor whose log ends where the sender's did.
+ * Leadership transfer: the old leader sends the remaining TTL of every lease, and acknowledges no renewal until it has
+ * committed another entry. The values are therefore valid only for a successor whose log ends where the sender's did.
  *
- * Invariants: L1 (no early expiry), L7 (failover adds bounded lease time). `test/model` checks both rules in
- * every order of events.
- *
- * A slot is a lease's row in the table, and a stamp is its version number (see `../lessor.ts`).
+ * Invariants: L1 (no early expiry), L7 (failover adds bounded lease time). `test/model` checks both rules in every
+ * order of events.
  */
 
 import { Float64Column } from '../../base/collections/columns.ts';
@@ -65,7 +64,7 @@ export class RemainingTtls {
     }
   }
 
-  /** Discards the transferred TTLs unless the sender's log ended at `before`, this member's last entry when it was elected. */
+  /** Discards the transferred TTLs unless the sender's log ended at `before`, this member's last entry at election. */
   validateTransfer(before: LogEnd): void {
     if (this.#transferEnd?.index !== before.index || this.#transferEnd.term !== before.term) {
       this.#transferEnd = undefined;

@@ -1,11 +1,12 @@
 /**
- * Detects and repairs a state that has diverged from the other members'. Each member reports its digest (a checksum of its whole state) to
- * the leader, where `DigestComparison` compares them. A member that is notified of a mismatch first verifies it against its own report. If
- * it is confirmed, or if the member finds its own memory corrupt, it stops serving and leading, invalidates its backend and waits for a
- * snapshot. A mismatch also raises the member's CORRUPT alarm, which an operator must disarm.
+ * Detects and repairs a state that has diverged from the other members'. Each member reports its digest to the leader,
+ * where `DigestComparison` compares them. A member that is notified of a mismatch first verifies it against its own
+ * report. If it is confirmed, or if the member finds its own memory corrupt, it stops serving and leading, invalidates
+ * its backend and waits for a snapshot. A mismatch also raises the member's CORRUPT alarm, which an operator must
+ * disarm.
  *
- * A member whose *history* conflicts with the leader's log stops serving too, but is not repaired: its state is valid, and may be the only
- * copy of acknowledged writes. It raises no alarm in the log, so the other members keep serving.
+ * A member whose *history* conflicts with the leader's log stops serving too, but is not repaired: its state is valid,
+ * and may be the only copy of acknowledged writes. It raises no alarm in the log, so the other members keep serving.
  * Invariants: D6 (diverged members stop serving), R17 (conflicting histories are kept apart), S9.
  */
 
@@ -25,8 +26,8 @@ import { DigestComparison, type DigestReport, type Mismatch } from './digest-com
 import { type MemoryCheckOptions, MemoryCheckScheduler } from './memory-check-scheduler.ts';
 
 /**
- * The error that clients get while service is suspended: `corrupt` if the state is wrong or the history has diverged, `noLeader` if the
- * state was lost or freed for a snapshot.
+ * The error that clients get while service is suspended: `corrupt` if the state is wrong or the history has diverged,
+ * `noLeader` if the state was lost or freed for a snapshot.
  */
 export type SuspendReason = 'corrupt' | 'noLeader';
 
@@ -103,8 +104,9 @@ export class CorruptionChecker {
   }
 
   /**
-   * Reports the messages that Raft has dropped, and halts if one proves that our history has diverged. Only an authenticated member can
-   * prove that. Call it after the inputs of a turn, before any read is confirmed or snapshot installed.
+   * Reports the messages that Raft has dropped, and halts if one proves that our history has diverged. Only an
+   * authenticated member can prove that. Call it after the inputs of a turn, before any read is confirmed or snapshot
+   * installed.
    */
   handleInvalidMessages(nowMs: ActiveTime): void {
     for (let invalid = this.#raft.takeInvalid(); invalid !== undefined; invalid = this.#raft.takeInvalid()) {
@@ -171,7 +173,7 @@ export class CorruptionChecker {
     else this.#ports.peers.send(to, { type: 'digestResponse', from: this.#raft.id, to, term, ...report });
   }
 
-  /** Handles the leader's notice that our digest differs. It is ignored unless we sent a different digest for the same index and term. */
+  /** Handles the leader's notice that our digest differs, if we did send a different one for that index and term. */
   #verifyOwnMismatch({ term, index, digest: other, agreed }: DigestMismatch): void {
     const report = this.#lastReport;
     if (report === undefined || report.term !== term || report.index !== index || report.digest === other) return;
@@ -194,8 +196,8 @@ export class CorruptionChecker {
   }
 
   /**
-   * Continues the memory check. It recomputes the checksums from the data, so a failure proves a local fault without a comparison. A
-   * failure raises no alarm. The state is kept, even if corrupt, when no other member has one.
+   * Continues the memory check. It recomputes the checksums from the data, so a failure proves a local fault without a
+   * comparison. A failure raises no alarm. The state is kept, even if corrupt, when no other member has one.
    */
   #checkMemory(machine: StateMachine, nowMs: ActiveTime): void {
     if (!this.#isMemoryCorrupt) {
@@ -225,8 +227,8 @@ export class CorruptionChecker {
   }
 
   /**
-   * Stops retrying the alarms that are raised. This runs after every entry. Otherwise we could miss an alarm that the next entry disarms,
-   * and raise it again.
+   * Stops retrying the alarms that are raised. This runs after every entry. Otherwise we could miss an alarm that the
+   * next entry disarms, and raise it again.
    */
   #pruneRaisedAlarms(machine: StateMachine): void {
     if (this.#alarms.size === 0) return;

@@ -1,11 +1,11 @@
 /**
- * Compares the members' state digests (checksums of the whole state) on the leader (D6). The leader periodically picks an index, and every
- * member reports its digest there. This is one *round*, unrelated to Raft's quorum rounds. A member is corrupt if its digest differs from
- * that of a majority of the voters. If no digest has a majority, the dispute is reported and the comparison is repeated.
- * `CorruptionChecker` (`checker.ts`) acts on the results.
+ * Compares the members' digests on the leader (D6). The leader periodically picks an index, and every member reports
+ * its digest there. This is one *round*, unrelated to Raft's quorum rounds. A member is corrupt if its digest differs
+ * from that of a majority of the voters. If no digest has a majority, the dispute is reported and the comparison is
+ * repeated. `CorruptionChecker` acts on the results.
  *
- * There are no false positives: all reports of a round are for the same index and entry term under one leader, and members that applied the
- * same entries have the same digest (D1).
+ * There are no false positives: all reports of a round are for the same index and entry term under one leader, and
+ * members that applied the same entries have the same digest (D1).
  * Invariants: D1 (replicas have identical state), D6 (diverged members stop serving).
  */
 
@@ -16,8 +16,8 @@ import { hasQuorum, isMember } from '../../raft/quorum.ts';
 import type { Raft } from '../../raft/raft.ts';
 
 /**
- * The time from the start of a round until a dispute is reported, or until a round with a mismatch is repeated in case its notification was
- * lost.
+ * The time from the start of a round until a dispute is reported, or until a round with a mismatch is repeated in case
+ * its notification was lost.
  */
 export const compareRetryMs = 2_000;
 
@@ -58,7 +58,7 @@ interface TermState {
   readonly sinceMs: ActiveTime;
   /** Start of the last round; undefined before the first. */
   roundStartMs: ActiveTime | undefined;
-  /** `agreed` if a majority has our digest, `contradicted` if digests differ and ours has no majority, and otherwise `open`. */
+  /** `agreed` if a majority has our digest, `contradicted` if digests differ and ours has no majority, else `open`. */
   ownStatus: 'open' | 'agreed' | 'contradicted';
   /** The members that have reported a different digest since ours became `contradicted`. */
   readonly dissenters: Set<MemberId>;
@@ -134,10 +134,10 @@ export class DigestComparison {
   }
 
   /**
-   * Whether a snapshot can be sent without risking that a corrupt state spreads to a majority. That requires that a majority has our
-   * digest, or that we have led for `unverifiedSnapshotDelayMs`. The timeout is needed because a majority may never report: release 0.1
-   * sends no digests, and neither does a member that waits for a snapshot. While our digest is contradicted, the timeout counts only if
-   * no competing state is left.
+   * Whether a snapshot can be sent without risking that a corrupt state spreads to a majority. That requires that a
+   * majority has our digest, or that we have led for `unverifiedSnapshotDelayMs`. The timeout is needed because a
+   * majority may never report: release 0.1 sends no digests, and neither does a member that waits for a snapshot. While
+   * our digest is contradicted, the timeout counts only if no competing state is left.
    */
   maySendSnapshot(nowMs: ActiveTime): boolean {
     const termState = this.#termState;
@@ -178,7 +178,7 @@ export class DigestComparison {
     return undefined;
   }
 
-  /** The time from the last round to the next. It is longest if all members reported the same digest for `lastIndex`. */
+  /** The time between rounds. It is longest if all members reported the same digest for `lastIndex`. */
   #intervalMs(lastIndex: Index): number {
     const round = this.#round;
     if (round === undefined) return 0;

@@ -1,6 +1,6 @@
 /**
- * Schedules the verification of the in-memory state against its running checksums (`MemoryCheck`). It runs in small steps, periodically and
- * whenever members report different checksums.
+ * Schedules the verification of the in-memory state against its running checksums (`MemoryCheck`). It runs in small
+ * steps, periodically and whenever members report different checksums.
  */
 
 import { memoryCheckEveryMs, memoryCheckVersionsMax } from '../../base/limits.ts';

@@ -1,13 +1,13 @@
 /**
- * Detects that a received snapshot does not continue this member's state. A snapshot beyond the end of our log has no entry that Raft could
- * compare, but it contains the history of the keys.
+ * Detects that a received snapshot does not continue this member's state. A snapshot beyond the end of our log has no
+ * entry that Raft could compare, but it contains the history of the keys.
  * Invariants: R17 (conflicting histories are kept apart), D1 (replicas have identical state).
  */
 
 import type { StateMachine } from '../../state/state-machine.ts';
 import type { KeyVersion } from '../../store/mvcc/memory/key-version.ts';
 
-/** Describes the conflict, if there is one. Only our latest revision is compared, and only if neither state has compacted it. */
+/** Describes the conflict, if any. Only our latest revision is compared, and only if neither state compacted it. */
 export function findSnapshotConflict(ours: StateMachine, snapshot: StateMachine): string | undefined {
   const { revision } = ours;
   if (snapshot.appliedIndex < ours.appliedIndex) return undefined;

@@ -1,4 +1,4 @@
-/** Measures the latency of a sequence of writes, including the unfinished one. `Health` (`health.ts`) samples it for each report. */
+/** Measures the latency of a sequence of writes, including the unfinished one. `Health` samples it for each report. */
 import { type ActiveTime, TIME_ZERO } from '../../lessor/primary/time.ts';
 
 /** The disk counts as slow between writes if this many writes in a row were slow. */
@@ -40,9 +40,10 @@ export class DiskLatency {
   }
 
   /**
-   * Returns the largest of three durations: the longest write since the previous call, the age of the unfinished write, and the shortest of
-   * the last `recentWrites` writes. The third keeps a consistently slow disk from appearing fast while it is idle. If the
-   * unfinished write directly follows another, the third is that one's duration, so that a busy disk does not appear fast either.
+   * Returns the largest of three durations: the longest write since the previous call, the age of the unfinished write,
+   * and the shortest of the last `recentWrites` writes. The third keeps a consistently slow disk from appearing fast
+   * while it is idle. If the unfinished write directly follows another, the third is that one's duration, so that a
+   * busy disk does not appear fast either.
    */
   takeSample(nowMs: ActiveTime): number {
     const isBackToBack = this.#startedMs === this.#finishedMs;

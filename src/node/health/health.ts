@@ -1,10 +1,12 @@
 /**
- * Detects partial failures, which Raft alone tolerates without serving every client: one-way links, slow links, and slow or hung disks. All
- * members exchange health reports, followers too, so each can tell whether a fault is its own or the leader's (docs/decisions/0049).
+ * Detects partial failures, which Raft alone tolerates without serving every client: one-way links, slow links, and
+ * slow or hung disks. All members exchange health reports, followers too, so each can tell whether a fault is its own
+ * or the leader's (docs/decisions/0049).
  *
- * The reports lead to three actions, so that clients keep their leases while a majority is healthy. A member that is cut off fails
- * requests, so that its clients try another. A slow or lagging leader gives up leadership. Followers replace a leader that does not
- * respond to them. Safety depends on none of them. Invariants: V13 (leases survive one faulty member).
+ * The reports lead to three actions, so that clients keep their leases while a majority is healthy. A member that is
+ * cut off fails requests, so that its clients try another. A slow or lagging leader gives up leadership. Followers
+ * replace a leader that does not respond to them. Safety depends on none of them. Invariants: V13 (leases survive one
+ * faulty member).
  */
 
 import type { LessorClock } from '../../lessor/primary/clock.ts';
@@ -22,8 +24,9 @@ import { type Latency, SlowLeaderDetector } from './slow-leader.ts';
 import { SlownessDetector } from './slowness.ts';
 
 /**
- * These names appear in metrics, logs and the API. `unreachable`: none of the member's reports arrive. `one_way_link`: they arrive, but it
- * does not receive ours. `hung_disk`: a write is overdue. `cut_off`: see `Health.isCutOff`. `full_disk` and `low_memory`: a shortage.
+ * These names appear in metrics, logs and the API. `unreachable`: none of the member's reports arrive. `one_way_link`:
+ * they arrive, but it does not receive ours. `hung_disk`: a write is overdue. `cut_off`: see `Health.isCutOff`.
+ * `full_disk` and `low_memory`: a shortage.
  */
 export const problemKinds = [
   'slow_disk',
@@ -45,9 +48,15 @@ export interface Problem {
 
 /** A follower applies nothing while its disk hangs. After this many election timeouts it counts as cut off. */
 const hungFollowerTimeouts = 3;
-/** A member whose links work again, but slowly, stays cut off this many election timeouts. Clients must not return to a marginal link. */
+/**
+ * A member whose links work again, but slowly, stays cut off this many election timeouts. Clients must not return to a
+ * marginal link.
+ */
 const recoveryTimeouts = 3;
-/** A successor must apply the writes in flight first, so a new leader that is behind by fewer election timeouts than this stays. */
+/**
+ * A successor must apply the writes in flight first, so a new leader that is behind by fewer election timeouts than
+ * this stays.
+ */
 const behindTimeouts = 1 / 3;
 /** A backend write can be large or wait for a repair, so it counts as hung only after this time. */
 const backendWriteMsMax = 60_000;
@@ -109,8 +118,8 @@ export class Health {
   }
 
   /**
-   * Call on every tick. `isApplying` means that a long command is being applied. A leadership transfer would not help then, because the new
-   * leader must apply it too.
+   * Call on every tick. `isApplying` means that a long command is being applied. A leadership transfer would not help
+   * then, because the new leader must apply it too.
    */
   tick(isApplying: boolean): void {
     const { hostMs } = this.#clock;
@@ -146,8 +155,9 @@ export class Health {
   }
 
   /**
-   * A new leader serves nothing until it has applied the entries of earlier terms. It therefore hands over to a follower that has applied
-   * them already. Elections compare only logs, and a member that has returned under load can have the log long before it has applied it.
+   * A new leader serves nothing until it has applied the entries of earlier terms. It therefore hands over to a
+   * follower that has applied them already. Elections compare only logs, and a member that has returned under load can
+   * have the log long before it has applied it.
    */
   #yieldIfBehind({ from, appliedTerm, space }: HealthReport): void {
     const raft = this.#raft;
@@ -161,7 +171,7 @@ export class Health {
     if (raft.transferLeader(from)) this.#ports.report({ type: 'laggingLeader' });
   }
 
-  /** Reacts to any message from a peer, which may send a probe or start a pre-vote. Returns false if the message must be dropped. */
+  /** Any peer message may trigger a probe or a pre-vote. Returns false if the message must be dropped. */
   admit(message: PeerMessage): boolean {
     if (this.isCutOff) this.#probe(message.from);
     if (message.type === 'preVote') this.#leaderMonitor.onPreVote(this.#peers);
@@ -242,7 +252,7 @@ export class Health {
     );
   }
 
-  /** Whether this member can reach neither its leader nor a majority, or cannot reach a leader that serves another member. */
+  /** Whether this member reaches neither its leader nor a majority, or cannot reach a leader that serves others. */
   #isPartitioned(): boolean {
     const { id, leader, configuration } = this.#raft;
     const isReachable = (member: MemberId): boolean => this.#peers.get(member)?.isReachable ?? true;

@@ -1,7 +1,7 @@
 /**
- * Replaces a leader that a majority cannot use. Raft waits for heartbeats to stop, but they keep arriving from a leader that receives
- * nothing, or whose links delay every message. Such a leader cannot announce a transfer in time either, so its followers decide: they
- * ignore it and start a pre-vote, which still needs a majority.
+ * Replaces a leader that a majority cannot use. Raft waits for heartbeats to stop, but they keep arriving from a leader
+ * that receives nothing, or whose links delay every message. Such a leader cannot announce a transfer in time either,
+ * so its followers decide: they ignore it and start a pre-vote, which still needs a majority.
  * Invariants: V13 (leases survive one faulty member).
  */
 
@@ -11,7 +11,10 @@ import type { Raft } from '../../raft/raft.ts';
 import type { HealthReport, PeerMessage } from '../peer-message.ts';
 import { type PeerHealth, reportsPerTimeout } from './peer-health.ts';
 
-/** Without a new leader after this many calls of `check`, a follower accepts the old one again, before its clients' requests fail. */
+/**
+ * Without a new leader after this many calls of `check`, a follower accepts the old one again, before its clients'
+ * requests fail.
+ */
 const ignoreIntervals = 3;
 /** The further calls of `check` before the follower tries again to replace the leader. */
 const retryIntervals = reportsPerTimeout;
@@ -37,7 +40,7 @@ export class LeaderMonitor {
     if (from === this.#raft.leader && term === this.#raft.term && leader !== from) this.#raft.reportUnreachable(from);
   }
 
-  /** Joins another follower's attempt if our own timeout is near. Followers time out at different times, but must act together. */
+  /** Joins another follower's attempt if our own timeout is near. Timeouts differ, but followers must act together. */
   onPreVote(peers: ReadonlyMap<MemberId, PeerHealth>): void {
     if (peers.get(this.#raft.leader)?.isTimely === false) this.#attemptIfAgreed(peers);
   }

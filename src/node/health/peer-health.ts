@@ -1,10 +1,10 @@
 /**
- * What this member knows about one peer from its health reports. Each report echoes the timestamp of the last report that its sender
- * received, as in NTP, which shows that both directions work and gives the round-trip time. That time includes the wait for both event
- * loops, so a member that lacks CPU looks like a member with slow links.
+ * What this member knows about one peer from its health reports. Each report echoes the timestamp of the last report
+ * that its sender received, as in NTP, which shows that both directions work and gives the round-trip time. That time
+ * includes the wait for both event loops, so a member that lacks CPU looks like a member with slow links.
  *
- * Silence is counted in this member's report intervals, and a pause of this process ends only one interval, so it does not make the peer
- * look unreachable.
+ * Silence is counted in this member's report intervals, and a pause of this process ends only one interval, so it does
+ * not make the peer look unreachable.
  */
 import type { HealthReport, Shortage } from '../peer-message.ts';
 import { SlownessDetector, slowThresholdMs } from './slowness.ts';
@@ -27,7 +27,8 @@ export class PeerHealth {
   /** An echo is *usable* if its round trip is below an election timeout, which suffices to forward a renewal. */
   #intervalsWithoutUsableEcho = 0;
   /**
-   * An echo is *timely* below a third of an election timeout. A leader needs timely echoes, because one renewal can take five round trips.
+   * An echo is *timely* below a third of an election timeout. A leader needs timely echoes, because one renewal can
+   * take five round trips.
    */
   #intervalsWithoutTimelyEcho = 0;
   #wasLastEchoFast = true;

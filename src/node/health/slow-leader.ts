@@ -1,6 +1,7 @@
 /**
- * Makes a leader give up leadership when it stays much slower than a majority of the members. A member's latency is that of its disk plus
- * its round trip to a majority, which together bound how fast it could commit as the leader. A long backlog on a full link counts too.
+ * Makes a leader give up leadership when it stays much slower than a majority of the members. A member's latency is
+ * that of its disk plus its round trip to a majority, which together bound how fast it could commit as the leader. A
+ * long backlog on a full link counts too.
  * Invariants: V13 (leases survive one faulty member).
  */
 
@@ -14,17 +15,21 @@ import { type PeerHealth, reportsPerTimeout, slownessRatio } from './peer-health
 import { SlownessDetector, slowThresholdMs } from './slowness.ts';
 
 /**
- * Client load follows the leader, so it can slow down the successor too. For 600 election timeouts after a transfer, the whole cluster
- * therefore uses a higher threshold, which only a latency that endangers leases exceeds.
+ * Client load follows the leader, so it can slow down the successor too. For 600 election timeouts after a transfer,
+ * the whole cluster therefore uses a higher threshold, which only a latency that endangers leases exceeds.
  */
 const cooldownIntervals = 600 * reportsPerTimeout;
 const cooldownThresholdFactor = 2.5;
 /**
- * A transfer fails if the successor cannot catch up within an election timeout, as behind a congested link. A leader that is still too slow
- * within this many intervals of starting it steps down instead, and its followers elect one of themselves.
+ * A transfer fails if the successor cannot catch up within an election timeout, as behind a congested link. A leader
+ * that is still too slow within this many intervals of starting it steps down instead, and its followers elect one of
+ * themselves.
  */
 const stepDownIntervals = 3 * reportsPerTimeout;
-/** A bulk import saturates any link, so a backlog counts only if it delays commits by more than this many election timeouts. */
+/**
+ * A bulk import saturates any link, so a backlog counts only if it delays commits by more than this many election
+ * timeouts.
+ */
 const backlogTimeouts = 2;
 
 export interface Latency {

@@ -1,7 +1,8 @@
 /**
- * Distinguishes sustained latency from a spike with a cumulative sum (CUSUM): each sample adds the amount by which it exceeds a threshold,
- * and each sample below the threshold subtracts twice the difference. The higher the latency, the sooner the sum reaches its limit. With
- * the default election timeout, 900 ms is detected in about one second and 200 ms in six, while a single delay of 900 ms is ignored.
+ * Distinguishes sustained latency from a spike with a cumulative sum (CUSUM): each sample adds the amount by which it
+ * exceeds a threshold, and each sample below the threshold subtracts twice the difference. The higher the latency, the
+ * sooner the sum reaches its limit. With the default election timeout, 900 ms is detected in about one second and 200
+ * ms in six, while a single delay of 900 ms is ignored.
  */
 
 export class SlownessDetector {

@@ -1,6 +1,6 @@
 /**
- * Measures how long a new entry waits behind the leader's backlog of uncommitted entries, as on a link with little bandwidth. It times one
- * entry at a time.
+ * Measures how long a new entry waits behind the leader's backlog of uncommitted entries, as on a link with little
+ * bandwidth. It times one entry at a time.
  */
 
 import { type ActiveTime, TIME_ZERO } from '../../lessor/primary/time.ts';

@@ -1,11 +1,12 @@
 /**
- * Queues the commands that followers forward to the leader. Each batch is accepted at most once, and only in the term that it names.
- * Batches for another term are ignored; the sender retries when it applies an entry of a newer term (see `Proposals` in
- * `src/node/requests/proposals.ts`). Invariants: K3 (commands apply at most once).
+ * Queues the commands that followers forward to the leader. Each batch is accepted at most once, and only in the term
+ * that it names. Batches for another term are ignored; the sender retries when it applies an entry of a newer term (see
+ * `Proposals`).
+ * Invariants: K3 (commands apply at most once).
  *
- * Only the leader of that term can safely reject a batch. A member never leads the same term again after a restart, so the leader remembers
- * every batch that it accepted, and knows that a new batch was not proposed in the term. Any other member could reject a duplicate of a
- * batch that was proposed.
+ * Only the leader of that term can safely reject a batch. A member never leads the same term again after a restart, so
+ * the leader remembers every batch that it accepted, and knows that a new batch was not proposed in the term. Any other
+ * member could reject a duplicate of a batch that was proposed.
  */
 import { forwardBatchesRememberedMax, forwardedBytesMax, forwardedCommandsMax } from '../../base/limits.ts';
 import { runToCompletion } from '../../base/steps.ts';
@@ -21,7 +22,7 @@ export interface OutgoingCommand {
   readonly command: Command;
 }
 
-/** The batch numbers received from one boot (process run) of a member, within a window below the highest. */
+/** The batch numbers received from one boot of a member, within a window below the highest. */
 interface SeenBatches {
   readonly boot: number;
   highest: number;
@@ -51,8 +52,8 @@ export class ForwardQueue {
   }
 
   /**
-   * Accepts a new batch for the current term. `commands` are its decoded commands. Returns the rejections to send if the queue is full or
-   * `noSpace` applies (S5). Ignores commands that are malformed or whose origin (member and boot) is not the sender.
+   * Accepts a new batch for the current term. `commands` are its decoded commands. Returns the rejections to send if
+   * the queue is full or `noSpace` applies (S5). Ignores commands that are malformed or whose origin is not the sender.
    */
   accept(
     message: ForwardCommands,
@@ -87,8 +88,8 @@ export class ForwardQueue {
   }
 
   /**
-   * Records the batch. Returns false for a repeated batch, one of an older boot, or one below the remembered window. Removed members are
-   * forgotten when a new sender appears. Any later batch of theirs could be a repeated one.
+   * Records the batch. Returns false for a repeated batch, one of an older boot, or one below the remembered window.
+   * Removed members are forgotten when a new sender appears. Any later batch of theirs could be a repeated one.
    */
   #markSeen({ from, boot, batch }: ForwardCommands): boolean {
     let seen = this.#seen.get(from);
@@ -123,10 +124,7 @@ function countedBytes({ encoded }: OutgoingCommand): number {
   return Math.min(encoded.length, forwardedBytesMax / 4);
 }
 
-/**
- * Whether only the leader may create the command. Such commands are never forwarded (L13). Of those named below, `sweep`
- * removes compacted key versions, `raise` upgrades the data format, and `frozen` records how much longer lease expiry is suspended.
- */
+/** Whether only the leader may create the command. Such commands are never forwarded (L13). */
 function isLeaderOnly(command: Command): boolean {
   return isPrimaryCommand(command) || command.type === 'sweep' || command.type === 'raise' || command.type === 'frozen';
 }

@@ -1,13 +1,10 @@
 /**
- * Connects the primary lessor to Raft, and collects the commands that the leader proposes on its own. The primary is promoted once the
- * first entry of the leader's term is applied, and demoted as soon as the role or term changes.
+ * Connects the primary lessor to Raft, and collects the commands that the leader proposes on its own. The primary is
+ * promoted once the first entry of the leader's term is applied, and demoted as soon as the role or term changes.
  * Invariants: L3 (only confirmed leaders expire leases), L13 (expiry applies only in its term).
  *
- * Besides the primary's, those commands are compaction steps (`sweep`), upgrades of the data format (`raise`), and the countdown
- * (`frozen`) of a *freeze*, a period in which an operator has suspended lease expiry (L17).
- *
- * A *query* is a renewal or a time-to-live request. Most wait for a *round* of ReadIndex heartbeats, and a *ticket* is the number of the
- * ReadIndex request. A *turn* is one iteration of the Raft loop. A *slot* is a lease's row in the table, and a *stamp* its version number.
+ * Besides the primary's, those commands are sweeps, upgrades of the data format (`raise`), and the countdown (`frozen`)
+ * of a freeze (L17).
  */
 
 import { NO_SLOT } from '../../base/collections/id-table.ts';
@@ -41,7 +38,7 @@ import { CommitDelay } from './commit-delay.ts';
 import { SweepScheduler } from './sweep-scheduler.ts';
 import { decodeTtls, encodeTtls } from './ttl-transfer.ts';
 
-/** Identifies a query by the member that sent it (possibly this one), how often that member has started, and a sequence number. */
+/** Identifies a query by its sender, which may be this member. */
 export type QueryKey = Origin;
 
 /** A received query; it is its own key, so that a renewal costs only one object. */
@@ -76,13 +73,14 @@ type LeaseClock = Omit<LessorClock, 'advance'>;
 /** All lease checkpoints are repeated when a follower rejoins, but at most once in this interval. */
 const repeatIntervalMs = 1_000;
 /**
- * A renewal of a checkpointed lease waits for two commits, those of the checkpoint and of its clear. Behind a backlog, a lease is therefore
- * checkpointed only if it has this many commit delays left (V13). The margin allows for a backlog that is still growing.
+ * A renewal of a checkpointed lease waits for two commits, those of the checkpoint and of its clear. Behind a backlog,
+ * a lease is therefore checkpointed only if it has this many commit delays left (V13). The margin allows for a backlog
+ * that is still growing.
  */
 const checkpointCommitDelays = 10;
-/** With more leases, transferring TTLs costs more time than it saves. Leases without a checkpoint then restart their TTL. */
+/** With more leases, transferring TTLs costs more than it saves. Leases without a checkpoint then restart their TTL. */
 const transferredLeasesMax = 100_000;
-/** How often the remaining duration of a freeze is logged. A restarted member may end the freeze late by up to this much. */
+/** How often the remaining duration of a freeze is logged. A restarted member may end it late by up to this much. */
 const freezeCheckpointIntervalMs = 10_000;
 /** The delay before a `frozen` or `raise` command is considered again, in case it was lost or not yet possible. */
 const retryMs = 100;
@@ -101,14 +99,14 @@ export class LeaderTasks {
   #inbox: ReceivedQuery[] = [];
   readonly #clock: LeaseClock;
   readonly #leaseHistory: LeaseHistory;
-  /** The last log index when TTLs were sent to a successor. No renewal is acknowledged until a later entry is committed (L7). */
+  /** The last index when TTLs were sent to a successor. No renewal is acknowledged until a later entry commits (L7). */
   #ttlsSentAt: Index | undefined;
-  /** `Raft.rejoinCount` at the last repeat of checkpoints, or undefined if they have not been repeated since the promotion. */
+  /** `Raft.rejoinCount` at the last repeat of checkpoints, or undefined if there was none since the promotion. */
   #rejoinCount: number | undefined;
   #nextRepeatMs: DueTime = TIME_ZERO;
   /**
-   * `Lessor.lastStamp` before the current entry, so leases that the entry grants have a higher stamp. A transaction may name an existing
-   * lease without granting it, and must not restart that lease's TTL (L4).
+   * `Lessor.lastStamp` before the current entry, so leases that the entry grants have a higher stamp. A transaction may
+   * name an existing lease without granting it, and must not restart that lease's TTL (L4).
    */
   #stampBefore = 0;
   /** Whether an entry applied since the last `decide` may allow further commands. */
@@ -150,8 +148,8 @@ export class LeaderTasks {
   }
 
   /**
-   * Whether no member can have newer alarms: this member is the primary and has applied up to its commit index. Only then may an alarm
-   * reject a command before it is proposed, because elsewhere the alarm may already be disarmed.
+   * Whether no member can have newer alarms: this member is the primary and has applied up to its commit index. Only
+   * then may an alarm reject a command before it is proposed, because elsewhere the alarm may already be disarmed.
    */
   get hasLatestState(): boolean {
     return this.#isPrimary() && this.#machine.appliedIndex === this.#raft.commit;
@@ -179,8 +177,8 @@ export class LeaderTasks {
   }
 
   /**
-   * Demotes the primary if leadership was lost, and returns the queries to fail as unavailable. Call it before using the primary whenever
-   * the time or role may have changed.
+   * Demotes the primary if leadership was lost, and returns the queries to fail as unavailable. Call it before using
+   * the primary whenever the time or role may have changed.
    */
   syncRole(): readonly QueryKey[] {
     this.#leaseHistory.observe(this.#raft.leader, this.#clock);
@@ -193,7 +191,7 @@ export class LeaderTasks {
     return [...waiting, ...unticketed];
   }
 
-  /** Call after every entry. The primary is promoted at the first entry of its term (L3). `termBefore` is the previous entry's term. */
+  /** Call after every entry, to promote at the term's first (L3). `termBefore` is the previous entry's term. */
   finishEntryAndMaybePromote(entry: Entry, termBefore: Term): void {
     this.#stampBefore = this.#machine.lessor.lastStamp;
     if (this.leaderTerm === undefined || entry.term !== this.leaderTerm || this.primary.term === this.leaderTerm) {
@@ -204,16 +202,18 @@ export class LeaderTasks {
     this.#isPromoting = true;
     // Applying the entries of earlier terms may have taken longer than the TTL of a renewal that arrived in time (L12).
     for (const query of this.#inbox) query.receiptMs = leaseMs;
-    // A restarted follower has forgotten when it applied each lease checkpoint, and cannot deduct the elapsed time. Repeat them all once.
+    // A restarted follower has forgotten when it applied each lease checkpoint, and cannot deduct the elapsed time.
+    // Repeat them all once.
     this.#rejoinCount = undefined;
     this.#nextRepeatMs = dueMs;
   }
 
-  /** Sends the remaining TTL of every lease to the transferee, ahead of `timeoutNow`, at most once per last log index. */
+  /** Sends every lease's remaining TTL to the transferee, ahead of `timeoutNow`, at most once per last log index. */
   sendTtls(to: MemberId, ports: Pick<Ports, 'peers'>): void {
     const { term, lastIndex: index } = this.#raft;
     const entryTerm = this.#raft.termAt(index);
-    // Sending pauses renewals until a later entry commits. Aborting a transfer appends that entry, so do not send after the abort.
+    // Sending pauses renewals until a later entry commits. Aborting a transfer appends that entry, so do not send after
+    // the abort.
     if (this.primary.term !== term || this.#raft.leadTransferee !== to) return;
     const { lessor } = this.#machine;
     if (lessor.count > transferredLeasesMax) return;
@@ -242,8 +242,8 @@ export class LeaderTasks {
   }
 
   /**
-   * Queues a follower's queries, which need no round if the two members are a quorum (R12). Responds with `unavailable` if this member does
-   * not lead in their term.
+   * Queues a follower's queries, which need no round if the two members are a quorum (R12). Responds with `unavailable`
+   * if this member does not lead in their term.
    */
   receiveQueries({ from, term, boot, queries }: ForwardQueries, ports: Pick<Ports, 'peers'>): void {
     if (this.leaderTerm === term) {
@@ -288,8 +288,8 @@ export class LeaderTasks {
   }
 
   /**
-   * Returns the leader's own commands to propose now, which count as in flight from here on. Nothing expires during a CORRUPT alarm or a
-   * freeze.
+   * Returns the leader's own commands to propose now, which count as in flight from here on. Nothing expires during a
+   * CORRUPT alarm or a freeze.
    */
   decide(peers: Ports['peers']): Command[] {
     const { term } = this.primary;
@@ -328,7 +328,7 @@ export class LeaderTasks {
     return { ...defaultPrimaryLimits, checkpointRemainingMsMin: checkpointCommitDelays * delayMs };
   }
 
-  /** Returns the command, if due, that lowers the stored duration of a freeze from `beforeMs` to `leftMs`. At 0, the freeze ends. */
+  /** Returns the command, if due, that lowers the stored duration of a freeze to `leftMs`. At 0, the freeze ends. */
   #checkpointFreeze(): Command | undefined {
     const beforeMs = this.#machine.scalars.get('frozenMs');
     if (beforeMs === 0 || this.#clock.hostMs < this.#nextFreezeCheckMs) return undefined;
@@ -339,8 +339,9 @@ export class LeaderTasks {
   }
 
   /**
-   * Returns the command that upgrades a new cluster to this release's data format, once all members are connected and support it. An
-   * existing cluster is upgraded only by the first command that needs the format, and can be downgraded until then (docs/decisions/0037).
+   * Returns the command that upgrades a new cluster to this release's data format, once all members are connected and
+   * support it. An existing cluster is upgraded only by the first command that needs the format, and can be downgraded
+   * until then (docs/decisions/0037).
    */
   #upgradeFormat(peers: Ports['peers'], nowMs: ActiveTime): Command | undefined {
     const format = extrasDataFormat;
@@ -365,7 +366,7 @@ export class LeaderTasks {
     this.primary.onProposed(command, this.#raft.lastIndex, this.leaderTerm);
   }
 
-  /** Handles an applied command, successful or not. `tookSeveralTurns` is set if it succeeded in an entry that took more than one turn. */
+  /** Handles any applied command. `tookSeveralTurns` is set if it succeeded in an entry that took several turns. */
   onCommandApplied(command: Command, tookSeveralTurns = false): void {
     // The TTL began in an earlier turn, but the client cannot renew until it gets this response. Restart the TTL.
     for (const id of tookSeveralTurns ? grantedLeaseIds(command) : []) {

@@ -1,7 +1,8 @@
 /**
- * Delivers the responses to renewals and time-to-live queries: to local clients and, in batches, to the members that forwarded them.
+ * Delivers the responses to renewals and time-to-live queries: to local clients and, in batches, to the members that
+ * forwarded them.
  *
- * A response names the boot (process run) that sent the query, because sequence numbers start again after a restart.
+ * A response names the boot that sent the query, because sequence numbers start again after a restart.
  */
 
 import type { AddressedResponse, LeaseResponse } from '../../lessor/primary/primary.ts';

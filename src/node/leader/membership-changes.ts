@@ -1,11 +1,13 @@
 /**
- * Handles membership changes. Requests reach the leader as commands, each at most once. It queues them, validates each against the latest
- * membership, and proposes one configuration entry at a time. A member added as a voter starts as a learner. The leader promotes it once it
- * has caught up, and transfers leadership before its own removal. On every member, this also keeps the transport's peer list current.
- * Invariants: K3 (commands apply at most once), R15 (one voter change at a time), D5 (formats are declared
- * before use), V12 (membership changes eventually take effect).
+ * Handles membership changes. Requests reach the leader as commands, each at most once. It queues them, validates each
+ * against the latest membership, and proposes one configuration entry at a time. A member added as a voter starts as a
+ * learner. The leader promotes it once it has caught up, and transfers leadership before its own removal. On every
+ * member, this also keeps the transport's peer list current.
+ * Invariants: K3 (commands apply at most once), R15 (one voter change at a time), D5 (formats are declared before use),
+ * V12 (membership changes eventually take effect).
  *
- * It also rejects commands that need a newer data format than some member's release supports, with the reason `oldMember`.
+ * It also rejects commands that need a newer data format than some member's release supports, with the reason
+ * `oldMember`.
  */
 import { membershipDataFormat, oldestDataFormat } from '../../base/data-format.ts';
 import { applyConfChange, type ChangeContext, nextAutoPromotion } from '../../raft/confchange/changer.ts';
@@ -52,7 +54,7 @@ export class MembershipChanges {
   #commonFormat = oldestDataFormat;
   /** Commands to reject in the next call of `advance`, because a member cannot decode them. */
   #unsupported: Pick<ChangeRequest, 'origin' | 'term'>[] = [];
-  /** As of the last call of `advance`: the latest configuration in the log, and the applied membership, encoded and decoded. */
+  /** As of the last `advance`: the latest configuration in the log, and the applied membership, encoded and decoded. */
   #latest: Configuration | undefined;
   #appliedBytes: Uint8Array | undefined;
   #applied: Membership | undefined;
@@ -72,17 +74,20 @@ export class MembershipChanges {
     this.#queue.push({ change, origin, caller, term: this.#raft.term, transferAttempted: false });
   }
 
-  /** Fails the first command of a forwarded batch if `leader` is too old to decode it. The leader would drop the command silently. */
+  /** Fails the first command of a forwarded batch if `leader` is too old to decode it, and would drop it silently. */
   onForwarded({ command, seq, sentTerm }: Proposal, leader: MemberId): void {
     if (this.#lacksFormat(leader, dataFormatOfCommand(command))) this.#proposals.reject([seq], sentTerm, 'oldMember');
   }
 
-  /** Whether some member may be unable to decode the command. It must then start a batch, because only the first command is checked. */
+  /**
+   * Whether some member may be unable to decode the command. It must then start a batch, because only the first command
+   * is checked.
+   */
   needsFormatCheck(command: Command): boolean {
     return command.type === 'changeMember' || dataFormatOfCommand(command) > this.#commonFormat;
   }
 
-  /** Returns true if a member cannot decode the command, which then must not enter the log. `advance` sends the rejection. */
+  /** Whether a member cannot decode the command, which then must not enter the log. `advance` sends the rejection. */
   rejectIfUnsupported(command: Command, encoded: Uint8Array): boolean {
     if (!this.needsFormatCheck(command)) return false;
     const format = dataFormatOfCommand(command);
@@ -93,7 +98,7 @@ export class MembershipChanges {
     return true;
   }
 
-  /** Proposes the next change if this member is the leader, and updates the peer list. Call it once per iteration of the Raft loop. */
+  /** Proposes the next change if this member is the leader, and updates the peer list. Call it once per turn. */
   advance(machine: StateMachine): void {
     this.#commonFormat = Math.max(oldestDataFormat, machine.scalars.get('format'));
     if (machine.configuration !== this.#appliedBytes) this.#applied = decodeMembership(machine.configuration);
@@ -189,8 +194,9 @@ export class MembershipChanges {
   }
 
   /**
-   * Passes the union of the applied and the latest membership to the transport. An unapplied removal may still be truncated, and a quorum
-   * may need members whose addition is not applied yet. If both are unknown, the transport keeps its initial list.
+   * Passes the union of the applied and the latest membership to the transport. An unapplied removal may still be
+   * truncated, and a quorum may need members whose addition is not applied yet. If both are unknown, the transport
+   * keeps its initial list.
    */
   #updatePeers(): void {
     const members = new Map(this.#applied?.members.map((member) => [member.id, member]));

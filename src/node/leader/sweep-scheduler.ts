@@ -1,6 +1,6 @@
 /**
- * Schedules `sweep` commands, each of which removes a bounded part of the versions that a compaction made obsolete. They are proposed one
- * at a time, with pauses for other work. Sweeps are idempotent, and a new leader continues from the replicated position of the last one.
+ * Schedules sweeps. They are proposed one at a time, with pauses for other work. Sweeps are idempotent, and a new
+ * leader continues from the replicated position of the last one.
  */
 
 import { sweepBytesMax, sweepChangesMax, sweepEveryMs } from '../../base/limits.ts';

@@ -1,6 +1,4 @@
-/**
- * Encodes the remaining TTLs that a leader sends to its successor (see `RemainingTtls` in `src/lessor/primary/remaining-ttls.ts`).
- */
+/** Encodes the remaining TTLs that a leader sends to its successor (see `RemainingTtls`). */
 import { defineLayout } from '../../base/binary/layout.ts';
 import { asBuffer } from '../../base/bytes.ts';
 import { NO_SLOT } from '../../base/collections/id-table.ts';

@@ -1,7 +1,8 @@
 /**
- * Holds the pending requests of this member's clients in four queues: proposals, read barriers (linearizable reads), lease queries and
- * waits for a compaction. It passes on the events that concern several queues, such as timeouts, leader changes and shutdown.
- * Every request gets a response. Invariants: V3 (every call ends).
+ * Holds the pending requests of this member's clients in four queues: proposals, read barriers, lease queries and waits
+ * for a compaction. It passes on the events that concern several queues, such as timeouts, leader changes and shutdown.
+ * Every request gets a response.
+ * Invariants: V3 (every call ends).
  */
 
 import type { ActiveTime } from '../../lessor/primary/time.ts';
@@ -67,7 +68,7 @@ export class ClientRequests {
     return true;
   }
 
-  /** Makes one ReadIndex request for all new read barriers and lease queries, and gives them its number (the ticket). */
+  /** Makes one ReadIndex request for all new read barriers and lease queries, and gives them its ticket. */
   requestRound(raft: Raft, leaderTasks: LeaderTasks, nowMs: ActiveTime): void {
     if (leaderTasks.leaderTerm !== undefined) {
       for (const query of this.leaseQueries.takeUnsent(leaderTasks.leaderTerm, nowMs)) {
@@ -103,7 +104,7 @@ export class ClientRequests {
     this.compactionWaits.expire(nowMs);
   }
 
-  /** Fails the requests that clients can safely retry elsewhere, because this member has been unable to serve for `cutOffMs`. */
+  /** Fails the requests that clients can safely retry elsewhere, because this member could not serve for `cutOffMs`. */
   failWhileCutOff(cutOffMs: number, nowMs: ActiveTime): void {
     this.reads.failWhileCutOff(nowMs);
     this.leaseQueries.failWhileCutOff(cutOffMs, nowMs);

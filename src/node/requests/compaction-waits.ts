@@ -1,6 +1,6 @@
 /**
- * Holds requests with etcd's `CompactionRequest.physical` until the compacted versions are gone from this member's memory and backend.
- * Other members may lag, and LevelDB shrinks its files later. Invariants: V3 (every call ends).
+ * Holds requests with etcd's `CompactionRequest.physical` until the compacted versions are gone from this member's
+ * memory and backend. Other members may lag, and LevelDB shrinks its files later. Invariants: V3 (every call ends).
  */
 
 import { waitingRequestsMax } from '../../base/limits.ts';

@@ -1,6 +1,7 @@
 /**
- * Tracks the renewals and time-to-live queries of this member's clients until the leader responds. They change no replicated state, so
- * they are safely resent after a change of leader or term, and a renewed TTL then starts when the resent query arrives.
+ * Tracks the renewals and time-to-live queries of this member's clients until the leader responds. They change no
+ * replicated state, so they are safely resent after a change of leader or term, and a renewed TTL then starts when the
+ * resent query arrives.
  * Invariants: V3 (every call ends).
  */
 
@@ -22,8 +23,8 @@ export class LeaseQueries {
   readonly #pending = new AscendingMap<ClientLeaseQuery>();
   #unsent: ClientLeaseQuery[] = [];
   /**
-   * Queries rejected by a member that is not the leader. They are retried at the next tick or leader change, because immediate retries
-   * could loop forever.
+   * Queries rejected by a member that is not the leader. They are retried at the next tick or leader change, because
+   * immediate retries could loop forever.
    */
   #rejected: ClientLeaseQuery[] = [];
   #seq = 0;
@@ -118,8 +119,8 @@ export class LeaseQueries {
   }
 
   /**
-   * Fails queries that have timed out. Queries to a remote leader can be lost, so those without a response are resent after a quarter of
-   * an election timeout, or a whole one under load.
+   * Fails queries that have timed out. Queries to a remote leader can be lost, so those without a response are resent
+   * after a quarter of an election timeout, or a whole one under load.
    */
   expire(nowMs: ActiveTime, hasLeader: boolean, isLeaderRemote: boolean): void {
     const resendMs = this.#pending.size <= lightLoadQueriesMax ? this.#electionTimeoutMs / 4 : this.#electionTimeoutMs;
@@ -141,9 +142,9 @@ export class LeaseQueries {
   }
 
   /**
-   * Fails the queries that get no prompt response, so that their clients try another member (V13). This member has been cut off from the
-   * cluster for `cutOffMs`. As in etcd, renewals fail with "no leader" only after three election timeouts, because that error ends the
-   * sessions of Go clients that require a leader.
+   * Fails the queries that get no prompt response, so that their clients try another member (V13). This member has been
+   * cut off from the cluster for `cutOffMs`. As in etcd, renewals fail with "no leader" only after three election
+   * timeouts, because that error ends the sessions of Go clients that require a leader.
    */
   failWhileCutOff(cutOffMs: number, nowMs: ActiveTime): void {
     const reason = cutOffMs < 3 * this.#electionTimeoutMs ? 'timedOut' : 'noLeader';

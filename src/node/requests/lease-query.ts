@@ -1,6 +1,6 @@
 /**
- * A client's renewal or time-to-live query, and batches of them. Callers subclass the query to add their own state, so that a renewal
- * allocates only one object.
+ * A client's renewal or time-to-live query, and batches of them. Callers subclass the query to add their own state, so
+ * that a renewal allocates only one object.
  */
 
 import { type ActiveTime, TIME_ZERO } from '../../lessor/primary/time.ts';
@@ -18,7 +18,7 @@ export class ClientLeaseQuery implements PeerQuery {
   readonly kind: 'keepAlive' | 'timeToLive';
   readonly id: LeaseId;
   readonly source: QuerySource;
-  /** The fields from here on belong to `LeaseQueries` (`lease-queries.ts`). */
+  /** The fields from here on belong to `LeaseQueries`. */
   seq = 0;
   /** When the request times out. This is not the lease's deadline. */
   deadlineMs: ActiveTime = TIME_ZERO;
@@ -35,7 +35,7 @@ export class ClientLeaseQuery implements PeerQuery {
   }
 }
 
-/** An `Input` (`src/node/input.ts`) with queries that share a timeout. Queries can be added until the node takes the batch. */
+/** An `Input` with queries that share a timeout. Queries can be added until the node takes the batch. */
 export class LeaseQueryBatch {
   readonly type = 'leaseQueries';
   readonly timeoutMs: number;

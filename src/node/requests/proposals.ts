@@ -1,11 +1,11 @@
 /**
- * Tracks the commands of this member's clients from submission to outcome. `Proposer` (`src/node/proposer.ts`) sends them. Each command
- * carries its *origin*: the member, its boot number (how often it has started) and a sequence number. A member can therefore respond to
- * its own clients when it applies the command, without a message from the leader.
+ * Tracks the commands of this member's clients from submission to outcome. `Proposer` sends them. Each command carries
+ * its `Origin`, so a member can respond to its own clients when it applies the command, without a message from the
+ * leader.
  *
- * A command is either unsent, or sent to the leader of one term, which may have proposed it. Once an entry of a newer term is applied, no
- * entry of the older term can follow, so its remaining commands are safely sent again. Invariants: K3 (at
- * most once), V3 (every request gets a response).
+ * A command is either unsent, or sent to the leader of one term, which may have proposed it. Once an entry of a newer
+ * term is applied, no entry of the older term can follow, so its remaining commands are safely sent again.
+ * Invariants: K3 (at most once), V3 (every request gets a response).
  */
 
 import { assert } from '../../base/assert.ts';
@@ -28,7 +28,7 @@ export interface Proposal {
   readonly seq: number;
   readonly command: Command;
   readonly encoded: Uint8Array;
-  /** The size counted against `waitingBytesMax`. The encoded size is capped, so that one huge command does not fill the queue. */
+  /** The size counted against `waitingBytesMax`. It is capped, so that one huge command does not fill the queue. */
   readonly countedBytes: number;
   readonly reply: (response: ProposalResponse) => void;
   deadlineMs: ActiveTime;
@@ -62,8 +62,8 @@ export class Proposals {
   }
 
   /**
-   * Queues a command, or rejects it if too many are waiting. `rewrittenBytes` is the size of existing values that it writes again (puts
-   * with `ignoreValue`), which counts towards the limit like its own size.
+   * Queues a command, or rejects it if too many are waiting. `rewrittenBytes` is the size of existing values that it
+   * writes again (puts with `ignoreValue`), which counts towards the limit like its own size.
    */
   submit(
     command: Command,
@@ -101,7 +101,7 @@ export class Proposals {
     return this.#unsent;
   }
 
-  /** Fails the unsent commands for which this member, as the leader of `term`, has no space. Each is checked once per term. */
+  /** Fails the unsent commands for which this leader of `term` has no space. Each is checked once per term. */
   checkSpace(term: Term, hasSpace: (command: Command) => boolean): void {
     this.#unsent = this.#unsent.filter((proposal) => {
       if (proposal.spaceTerm === term || hasSpace(proposal.command)) proposal.spaceTerm = term;
@@ -118,8 +118,8 @@ export class Proposals {
   }
 
   /**
-   * Fails commands that the leader of `term` rejected. They are not retried, because a duplicate of the rejection could then fail a command
-   * that was proposed (K3).
+   * Fails commands that the leader of `term` rejected. They are not retried, because a duplicate of the rejection could
+   * then fail a command that was proposed (K3).
    */
   reject(seqs: readonly number[], term: Term, reason: ForwardRejection['reason']): void {
     for (const seq of seqs) {
@@ -139,7 +139,7 @@ export class Proposals {
     this.#complete(proposal, { type: 'outcome', outcome });
   }
 
-  /** Requeues the commands sent in terms before `term`. Now that an entry of `term` is applied, they can never commit. */
+  /** Requeues the commands sent in terms before `term`. Once an entry of `term` is applied, they can never commit. */
   onTermApplied(term: Term, nowMs: ActiveTime): void {
     for (const proposal of this.#waiting.values()) {
       if (proposal.sentTerm === UNSENT || proposal.sentTerm >= term) continue;

@@ -1,6 +1,7 @@
 /**
- * Tracks the linearizable reads of this member's clients (ReadIndex, Raft thesis §6.4). A barrier is reached when a quorum has confirmed a
- * round of heartbeats that began after the request, *and* this member has applied the round's read index (see `ReadState`).
+ * Tracks the linearizable reads of this member's clients (ReadIndex, Raft thesis §6.4). A barrier is reached when a
+ * quorum has confirmed a round of heartbeats that began after the request, *and* this member has applied the round's
+ * read index (see `ReadState`).
  * Invariants: R12 (a quorum confirms linearizable reads), K1 (strict serializability).
  */
 
@@ -28,7 +29,7 @@ type FailureCheck = (barrier: Barrier) => 'timedOut' | 'noLeader' | undefined;
 
 export class ReadBarriers {
   readonly #electionTimeoutMs: number;
-  /** Barriers without a ticket, the increasing number from `Raft.readIndex` (`src/raft/raft.ts`) that a later round confirms. */
+  /** Barriers without a ticket. */
   #queued: Barrier[] = [];
   /** Barriers with a ticket, ascending. */
   #inFlight: TicketedBarriers[] = [];
@@ -93,7 +94,7 @@ export class ReadBarriers {
     this.#inFlight = [];
   }
 
-  /** An entry of a later term follows all that was committed before it, even if the log no longer reaches a read index. */
+  /** An entry of a later term follows everything committed before it, even if the log ends before a read index. */
   appliedTo(index: Index, term: Term): void {
     if (this.#confirmed.length === 0) return;
     const isReached = (group: ConfirmedBarriers): boolean => group.index <= index || group.term < term;
@@ -118,7 +119,7 @@ export class ReadBarriers {
     this.#failTicketed(timeout);
   }
 
-  /** Call while this member is cut off from the cluster. Fails barriers after an election timeout, so that clients try another member. */
+  /** Call while cut off. Fails barriers after an election timeout, so that clients try another member. */
   failWhileCutOff(nowMs: ActiveTime): void {
     this.#failTicketed(({ queuedAtMs }) => (nowMs - queuedAtMs < this.#electionTimeoutMs ? undefined : 'noLeader'));
   }

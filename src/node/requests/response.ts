@@ -20,7 +20,7 @@ export type UnavailableReason =
   /** This member is shutting down. The request may still take effect. */
   | 'stopped';
 
-/** The reason why a member rejects all requests: it is shutting down, its state is corrupt, or it is waiting for a snapshot. */
+/** Why a member rejects all requests: it is shutting down, its state is corrupt, or it is waiting for a snapshot. */
 export type RejectReason = 'stopped' | 'corrupt' | 'noLeader';
 
 interface Unavailable {

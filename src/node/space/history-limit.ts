@@ -1,7 +1,8 @@
 /**
- * Compacts the oldest history before it would make the cluster reject writes. *Live data* is what remains after a compaction at the current
- * revision, and *history* is the rest of the state. The leader begins when history fills 90 % of the room that live data leaves, and
- * compacts in small steps until it fills 80 %. Invariants: S12 (history never stops writes).
+ * Compacts the oldest history before it would make the cluster reject writes. *Live data* is what remains after a
+ * compaction at the current revision, and *history* is the rest of the state. The leader begins when history fills 90 %
+ * of the room that live data leaves, and compacts in small steps until it fills 80 %. Invariants: S12 (history never
+ * stops writes).
  */
 
 import { sweepChangesMax } from '../../base/limits.ts';
@@ -19,7 +20,10 @@ const quotaRatioMin = 0.05;
 const capacityRoomBytesMin = 16 * mebibyte;
 /** Free space varies by this much under a steady load, as WAL segments are created and removed. */
 const capacityMarginBytes = 32 * mebibyte;
-/** A capacity counts once it has not been exceeded for this long. Memory use has brief peaks, and freed space is measured late. */
+/**
+ * A capacity counts once it has not been exceeded for this long. Memory use has brief peaks, and freed space is
+ * measured late.
+ */
 const capacityPeriodMs = 5_000;
 const changesPerCompactionMax = 4 * sweepChangesMax;
 
@@ -85,7 +89,7 @@ export class HistoryLimit {
     return { type: 'compact', revision: Math.min(revisionMax, revision) };
   }
 
-  /** Call when a `compact` command was applied, rejected, or could not be proposed. A repeated or late one does no harm. */
+  /** Call when a `compact` was applied, rejected, or could not be proposed. A repeated or late one does no harm. */
   onCommandEnded(): void {
     this.#isCommandInFlight = false;
   }

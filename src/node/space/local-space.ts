@@ -1,6 +1,6 @@
 /**
- * This member's own disk space and memory, as the host measures them. It keeps a *reserve* of each for deletes, revokes and expiry, and has
- * a *shortage* when less than that is free. Invariants: S5 (growth stops before space runs out).
+ * This member's own disk space and memory, as the host measures them. It keeps a *reserve* of each for deletes, revokes
+ * and expiry, and has a *shortage* when less than that is free. Invariants: S5 (growth stops before space runs out).
  */
 
 import { shortageEndMs, walSegmentBytes } from '../../base/limits.ts';
@@ -17,7 +17,7 @@ export class LocalSpace {
   shortage: Shortage | undefined;
   /** The state size at which a shortage would begin, if nothing else changed. */
   capacityBytes = Number.POSITIVE_INFINITY;
-  /** Like `capacityBytes`, but leaves room on the disk for the second copy of the state that a snapshot or a repair needs. */
+  /** Like `capacityBytes`, but leaves disk space for the second copy of the state that a snapshot or a repair needs. */
   safeCapacityBytes = Number.POSITIVE_INFINITY;
   /** The same for an otherwise empty disk. No other program can change it. */
   diskCapacityBytes = Number.POSITIVE_INFINITY;

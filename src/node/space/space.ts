@@ -1,10 +1,12 @@
 /**
- * Decides what a lack of space means for the cluster (docs/decisions/0062). Members exchange their `SpaceStatus` in health reports, and
- * every decision follows from the latest ones. Nothing is replicated, so nothing outlasts its cause.
+ * Decides what a lack of space means for the cluster (docs/decisions/0062). Members exchange their `SpaceStatus` in
+ * health reports, and every decision follows from the latest ones. Nothing is replicated, so nothing outlasts its
+ * cause.
  *
- * While a majority has room, a member with a shortage gives up leadership and sends its clients elsewhere. The leader rejects commands that
- * grow the state only if no majority has room, or the quota is full. Members then show a NOSPACE alarm. Deletes, revokes and expiry always
- * pass. Invariants: S5 (growth stops before space runs out), S12 (history never stops writes).
+ * While a majority has room, a member with a shortage gives up leadership and sends its clients elsewhere. The leader
+ * rejects commands that grow the state only if no majority has room, or the quota is full. Members then show a NOSPACE
+ * alarm. Deletes, revokes and expiry always pass. Invariants: S5 (growth stops before space runs out), S12 (history
+ * never stops writes).
  */
 
 import { shortageEndMs } from '../../base/limits.ts';
@@ -31,9 +33,9 @@ const ampleQuotaBytes = 16 * 1024 * 1024;
 const clearMarginRatio = 0.05;
 /** After this many election timeouts without another command that does not fit, that share alone is enough. */
 const rejectionTimeouts = 60;
-/** The share of the disk reserve by which a member may exceed its capacity for replication that the majority does not need. */
+/** The share of the disk reserve by which a member may exceed its capacity for replication that no majority needs. */
 const overshootRatio = 1 / 2;
-/** Report intervals in which a member with a new shortage still receives entries, so that the requests of its clients complete. */
+/** Report intervals in which a member with a new shortage still receives entries, so that its clients' requests end. */
 const drainIntervals = 3;
 /** Election timeouts between the starts of two leadership transfers. */
 const transferIntervalTimeouts = 3;
@@ -116,7 +118,7 @@ export class Space {
     if (this.local.shortage !== shortage) this.#health.sendReports();
   }
 
-  /** Call after `Health` has received the report. A follower adopts the leader's alarm, and keeps it if it is elected. */
+  /** Call after `Health` has received the report. A follower adopts the leader's alarm, and keeps it if elected. */
   onHealthReport({ from, term, space }: HealthReport): void {
     if (from === this.#raft.leader && term === this.#raft.term) this.#rejectedBytes = space?.rejectedBytes ?? 0;
     this.#updateMajority();
@@ -145,8 +147,8 @@ export class Space {
   }
 
   /**
-   * Returns whether there is space for the command. A follower leaves that to the leader. An operator's alarm counts only if `isLatest`,
-   * meaning that no member has newer alarms.
+   * Returns whether there is space for the command. A follower leaves that to the leader. An operator's alarm counts
+   * only if `isLatest`, meaning that no member has newer alarms.
    */
   admit(command: Command, isLatest: boolean): boolean {
     const newBytes = this.#raft.role === 'leader' ? growthBytes(command) : 0;
@@ -189,7 +191,10 @@ export class Space {
     this.#blockingMembers = this.#hasMajorityRoom ? [] : configuration.voters.filter(hasShortage);
   }
 
-  /** A member that cannot store entries for another reason has no room either. One that exchanges no reports is assumed to have it. */
+  /**
+   * A member that cannot store entries for another reason has no room either. One that exchanges no reports is assumed
+   * to have it.
+   */
   #hasRoom(member: MemberId): boolean {
     if (member === this.#raft.id) return this.local.shortage === undefined;
     const peer = this.#health.peers.get(member);

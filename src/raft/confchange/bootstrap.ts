@@ -1,6 +1,6 @@
 /**
- * Derives the initial membership, the member ids and the cluster id of a new cluster. Entry 1 of every log contains the initial membership
- * and is byte-identical on all members.
+ * Derives the initial membership, the member ids and the cluster id of a new cluster. Entry 1 of every log contains the
+ * initial membership and is byte-identical on all members.
  * Invariants: R10 (quorums use the latest configuration), D1 (replicas have identical state).
  */
 import { assert } from '../../base/assert.ts';
@@ -57,7 +57,7 @@ export function validateInitialMembers(members: readonly MemberDescriptor[]): st
   return undefined;
 }
 
-/** Computes the cluster id and entry 1 for a list accepted by `validateInitialMembers`. The order of `members` does not matter. */
+/** Computes the cluster id and entry 1 for a list accepted by `validateInitialMembers`, in any order. */
 export function initialMembership(token: string, members: readonly MemberDescriptor[]): InitialMembership {
   const error = validateInitialMembers(members);
   assert(error === undefined, `R10: the initial members must be valid, but ${error}`);
@@ -67,12 +67,12 @@ export function initialMembership(token: string, members: readonly MemberDescrip
   return { clusterId: hash64(['cluster', token, ...lines]), membership, payload: encodeMembership(membership) };
 }
 
-/** The *configured* id is the one computed from the command-line flags. A restored cluster's new id keeps these bits of it. */
+/** The *configured* id is computed from the command-line flags. A restored cluster's new id keeps these bits of it. */
 const configuredIdMask = 0xffffn;
 
 /**
- * Combines a restored cluster's own id with the id derived from the flags, so that `matchesConfiguredId` recognizes the same flags at later
- * starts.
+ * Combines a restored cluster's own id with the id derived from the flags, so that `matchesConfiguredId` recognizes the
+ * same flags at later starts.
  */
 export function restoredClusterId(ownId: bigint, configuredId: bigint): bigint {
   return (ownId & ~configuredIdMask) | (configuredId & configuredIdMask) || 1n;

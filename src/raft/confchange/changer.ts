@@ -1,6 +1,7 @@
 /**
- * Validates a membership change and computes the resulting membership. A change adds or removes at most one voter. Every new member starts
- * as a learner, so a mistyped URL or a machine that never starts cannot cost the quorum. The checks are etcd's, in a fixed order.
+ * Validates a membership change and computes the resulting membership. A change adds or removes at most one voter.
+ * Every new member starts as a learner, so a mistyped URL or a machine that never starts cannot cost the quorum. The
+ * checks are etcd's, in a fixed order.
  * Invariants: R15 (one voter change at a time), R16 (new voters catch up first).
  */
 import { assert, unreachable } from '../../base/assert.ts';
@@ -28,7 +29,7 @@ export interface ChangeContext {
   readonly learnersMax: number;
 }
 
-/** Returns the membership after `change`, or the reason for rejecting it. `origin` identifies the request for its response. */
+/** Returns the membership after `change`, or why it is rejected. `origin` identifies the request for its response. */
 export function applyConfChange(
   membership: Membership,
   change: MemberChange,
@@ -137,8 +138,8 @@ function hasAvailableQuorum(
 }
 
 /**
- * Accepts `http://host:port`, `https://host:port` and `unix://path` of bounded length. Members dial every accepted URL, so `parsePeerUrl`
- * must accept it too.
+ * Accepts `http://host:port`, `https://host:port` and `unix://path` of bounded length. Members dial every accepted URL,
+ * so `parsePeerUrl` must accept it too.
  */
 function isPeerUrl(url: string): boolean {
   if (url.length > 1_000) return false;

@@ -1,6 +1,6 @@
 /**
- * Tracks the active configuration, which is that of the latest *appended* configuration entry, committed or not (Raft thesis §4.1).
- * Truncating the log also discards the configurations in the removed suffix.
+ * Tracks the active configuration, which is that of the latest *appended* configuration entry, committed or not (Raft
+ * thesis §4.1). Truncating the log also discards the configurations in the removed suffix.
  * Invariants: R10 (quorums use the latest configuration).
  */
 import { assert } from '../../base/assert.ts';
@@ -10,7 +10,7 @@ import { type Configuration, decodeMembership, type Membership } from './members
 interface IndexedConfiguration {
   readonly from: Index;
   readonly configuration: Configuration;
-  /** Absent at the log's base (its last compacted entry), because a snapshot header contains only the configuration. */
+  /** Absent at the log's base, because a snapshot header contains only the configuration. */
   readonly membership?: Membership;
 }
 

@@ -1,7 +1,7 @@
 /** Membership change requests and the reasons for rejecting them, shared by Raft, the commands and the API. */
 import type { MemberId } from '../entry.ts';
 
-/** `add` creates a learner that the leader promotes once it has caught up. `addLearner` creates one that waits for `promote`. */
+/** `add` creates a learner that the leader promotes once in sync. `addLearner` creates one that awaits `promote`. */
 export type MemberAction = (typeof memberActions)[number];
 /** Peers exchange indexes into this list, so only append to it. */
 export const memberActions = ['add', 'addLearner', 'remove', 'update', 'promote'] as const;
@@ -26,7 +26,7 @@ export const changeRejections = [
   'learnerNotReady',
   /** A promotion would leave no available quorum, or a removal would leave no voter. */
   'notEnoughStarted',
-  /** A removal would leave no healthy quorum, or the member to remove is the leader and could not transfer its leadership. */
+  /** A removal would leave no healthy quorum, or the member to remove is the leader and its transfer failed. */
   'unhealthy',
   /** A connected member runs a release that cannot read changed member lists. */
   'oldMember',

@@ -33,8 +33,8 @@ export interface MemberDescriptor {
 }
 
 /**
- * Identifies the request behind a change: the member that received it, that member's boot (start counter), and a sequence number (0 if the
- * leader initiated it).
+ * Identifies the request behind a change: the member that received it, that member's boot, and a sequence number (0 if
+ * the leader initiated it).
  */
 export interface ChangeOrigin {
   readonly member: MemberId;
@@ -120,7 +120,7 @@ export function membershipVersion(membership: Membership | undefined): number {
   return membership?.change?.number ?? 1;
 }
 
-/** The on-disk format version (`base/data-format.ts`) that a directory needs before it holds this membership (D5). */
+/** The data format that a directory needs before it holds this membership (D5). */
 export function dataFormatOfMembership({ change }: Membership): number {
   return change === undefined ? oldestDataFormat : membershipDataFormat;
 }

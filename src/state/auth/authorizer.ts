@@ -1,6 +1,7 @@
 /**
- * Checks a caller's permissions. Both branches of a txn are checked, including nested txns. Commands are checked at apply time, so all
- * members agree, and reads are checked when they execute. The `check` methods return undefined if access is allowed.
+ * Checks a caller's permissions. Both branches of a txn are checked, including nested txns. Commands are checked at
+ * apply time, so all members agree, and reads are checked when they execute. The `check` methods return undefined if
+ * access is allowed.
  * Invariants: A1 (roles limit access), A2 (unauthorized commands change nothing).
  */
 import { unreachable } from '../../base/assert.ts';
@@ -23,7 +24,10 @@ const cachedLeaseKeysMin = 64;
 export class Authorizer {
   readonly #users: AuthStore;
   readonly #lessor: Lessor;
-  /** For leases with many keys, permission ranges known to cover all of them. Invalidated when another user may have attached a key. */
+  /**
+   * For leases with many keys, permission ranges known to cover all of them. Invalidated when another user may have
+   * attached a key.
+   */
   readonly #leaseCache = new Map<LeaseId, Ranges>();
 
   constructor(users: AuthStore, lessor: Lessor) {
@@ -36,8 +40,8 @@ export class Authorizer {
   }
 
   /**
-   * Returns the caller to record in a proposal. With authentication disabled there is none, so releases that predate authentication can
-   * still decode the entry.
+   * Returns the caller to record in a proposal. With authentication disabled there is none, so releases that predate
+   * authentication can still decode the entry.
    */
   proposalCaller(caller: Caller | undefined): Caller | undefined {
     return this.#users.enabled ? caller : undefined;
@@ -104,8 +108,8 @@ export class Authorizer {
   }
 
   /**
-   * Returns the caller's user, or undefined if the caller is internal or authentication is disabled. `since` is the auth revision at which
-   * the password was set, so a mismatch means that the caller logged in with an earlier password.
+   * Returns the caller's user, or undefined if the caller is internal or authentication is disabled. A mismatch of
+   * `since` means that the caller logged in with an earlier password.
    */
   resolveUser(caller: Caller | undefined): User | Denial | undefined {
     if (!this.#users.enabled) return undefined;

@@ -1,6 +1,6 @@
 /**
- * The replicated users, roles and auth settings (etcd: server/auth/store.go). Changes are validated in the same order as in etcd.
- * `Authorizer` (`authorizer.ts`) checks permissions against this store.
+ * The replicated users, roles and auth settings (etcd: server/auth/store.go). Changes are validated in the same order
+ * as in etcd. `Authorizer` checks permissions against this store.
  */
 import { unreachable } from '../../base/assert.ts';
 import { byteString, compareBytes, emptyBytes } from '../../base/bytes.ts';
@@ -25,7 +25,7 @@ import { SmallStore } from '../../store/schema/small-store.ts';
 /** The name of the superuser and of its role. The role can be granted without being created. */
 export const root = 'root';
 
-/** Exceeding any of these is reported as `tooManyUsers`. A role's size (`roleQuotaBytes`) is limited because it is one record. */
+/** Exceeding any gives `tooManyUsers`. A role's size (`roleQuotaBytes`) is limited because it is one record. */
 export const authLimits = {
   usersMax: 100_000,
   rolesMax: 10_000,
@@ -79,7 +79,7 @@ export class AuthStore extends SmallStore {
     return sortNames([...this.#roles.keys()]);
   }
 
-  /** Returns the union of the permissions of the user's roles. The object's identity changes whenever the permissions do. */
+  /** Returns the union of the user's role permissions. The object's identity changes whenever the permissions do. */
   effectivePermissions(user: User): UserPermissions {
     const cached = this.#permissionCache.get(user.name);
     if (cached !== undefined) return cached;
@@ -136,14 +136,15 @@ export class AuthStore extends SmallStore {
   }
 
   #enable(tokenKey: Uint8Array): DoneResult | Rejection {
-    // A restored cluster may have authentication enabled but no key to sign auth tokens. Its first login proposes `enable` to set one.
+    // A restored cluster may have authentication enabled but no key to sign auth tokens. Its first login proposes
+    // `enable` to set one.
     if (this.enabled && this.#settings.tokenKey.length > 0) return ignored;
     const user = this.#users.get(root);
     if (user === undefined) return rejectWith('rootUserMissing');
     if (!user.roles.includes(root)) return rejectWith('rootRoleMissing');
     this.#putSettings({ ...this.#settings, enabled: true, tokenKey: Uint8Array.from(tokenKey) });
-    // The authorizer's lease cache was not maintained while authentication was disabled. It compares the ranges in `#permissionCache` by
-    // identity, so replacing them invalidates its entries.
+    // The authorizer's lease cache was not maintained while authentication was disabled. It compares the ranges in
+    // `#permissionCache` by identity, so replacing them invalidates its entries.
     this.#permissionCache.clear();
     return done;
   }

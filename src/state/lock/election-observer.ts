@@ -1,7 +1,8 @@
 /**
- * Observes an election, like etcd's concurrency.Election.Observe. It reports the current leader (the winning candidate, not the Raft
- * leader) and then every value of every leader, in revision order. It watches the leader's key. When that key is deleted, it finds the
- * oldest key as of that revision, so a slow reader misses no leader. If that revision has been compacted, it skips to the current leader.
+ * Observes an election, like etcd's concurrency.Election.Observe. It reports the current leader (the winning candidate,
+ * not the Raft leader) and then every value of every leader, in revision order. It watches the leader's key. When that
+ * key is deleted, it finds the oldest key as of that revision, so a slow reader misses no leader. If that revision has
+ * been compacted, it skips to the current leader.
  * Invariants: F5 (former election leaders cannot proclaim).
  */
 import { compareBytes, emptyBytes } from '../../base/bytes.ts';
@@ -27,10 +28,7 @@ export interface ObserveResult {
   readonly more: boolean;
 }
 
-/**
- * The applied state (`StateMachine` in `state/state-machine.ts`). Pass the member's current instance at every pull, as a snapshot replaces
- * it.
- */
+/** The applied state (`StateMachine`). Pass the member's current instance at every pull, as a snapshot replaces it. */
 export interface ElectionState {
   readonly revision: number;
   openRange(range: Range): OpenRead<RangeResult | Rejection>;
@@ -62,7 +60,7 @@ export class ElectionObserver {
     this.#wake = wake;
   }
 
-  /** Returns about `bytesMax` of updates. The first call must follow a read barrier (ReadIndex), and returns the current leader. */
+  /** Returns about `bytesMax` of updates. The first call must follow a read barrier, and returns the current leader. */
   pull(state: ElectionState, bytesMax: number): ObserveResult {
     if (this.#watcher === undefined) return this.#findLeader(state);
     const result = this.#hub.pull(this.#watcher, bytesMax);

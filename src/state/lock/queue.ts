@@ -1,11 +1,11 @@
 /**
- * The wait queue of a lock or election, as in etcd's clientv3/concurrency. Among the keys `<name>/<lease>`, the oldest is the owner, and
- * its create revision is the fencing token. This file builds the commands that join and leave a queue, and implements waiting. The API and
- * the simulator propose those commands.
+ * The wait queue of a lock or election, as in etcd's clientv3/concurrency. Among the keys `<name>/<lease>`, the oldest
+ * is the owner, and its create revision is the fencing token. This file builds the commands that join and leave a
+ * queue, and implements waiting. The API and the simulator propose those commands.
  *
- * Keys join only at the end, so a later owner has a greater token. A former owner's write therefore fails, both in a txn that compares its
- * token and at a resource that has seen a greater one. A wait succeeds only if one state has the waiter's key and no older key. Proclaiming
- * and resigning require the token. Invariants: F1, F2, F3, F4, F5, F10.
+ * Keys join only at the end, so a later owner has a greater token. A former owner's write therefore fails, both in a
+ * txn that compares its token and at a resource that has seen a greater one. A wait succeeds only if one state has the
+ * waiter's key and no older key. Proclaiming and resigning require the token. Invariants: F1, F2, F3, F4, F5, F10.
  */
 import { assert } from '../../base/assert.ts';
 import { emptyBytes, toBytes } from '../../base/bytes.ts';
@@ -17,8 +17,8 @@ import type { WatchHub } from '../watch/hub.ts';
 import type { Watcher, WatchSpec } from '../watch/watcher.ts';
 
 /**
- * The queue's view of the applied state (`StateMachine` in `state/state-machine.ts`). Pass the member's current instance at every call, as
- * a snapshot replaces it.
+ * The queue's view of the applied state (`StateMachine`). Pass the member's current instance at every call, as a
+ * snapshot replaces it.
  */
 export interface QueueState {
   readonly revision: number;
@@ -85,8 +85,8 @@ export function parseJoinResult(prefix: Uint8Array, lease: LeaseId, result: TxnR
 }
 
 /**
- * Builds a txn that writes the candidate's key again if it still exists, and reads the oldest key. The key keeps its position, and without
- * `value` also its value. Its new mod revision makes every earlier `abandonCommand` fail.
+ * Builds a txn that writes the candidate's key again if it still exists, and reads the oldest key. The key keeps its
+ * position, and without `value` also its value. Its new mod revision makes every earlier `abandonCommand` fail.
  */
 export function rewriteCommand(
   { prefix, key, createRevision }: Candidate,
@@ -134,8 +134,8 @@ export function modRevisionOf(state: QueueState, { key }: Candidate): number | u
 }
 
 /**
- * Waits for a candidate to become the owner. It watches only its own key and its predecessor, so a release wakes two waiters rather than
- * the whole queue.
+ * Waits for a candidate to become the owner. It watches only its own key and its predecessor, so a release wakes two
+ * waiters rather than the whole queue.
  */
 export class QueueWaiter {
   readonly #hub: WatchHub;
@@ -151,8 +151,8 @@ export class QueueWaiter {
   }
 
   /**
-   * Returns the candidate's position. If it becomes 'first' after waiting, the caller must pass a read barrier (ReadIndex) and check again
-   * before responding, because the local state may be stale and the key already deleted (F3).
+   * Returns the candidate's position. If it becomes 'first' after waiting, the caller must pass a read barrier and
+   * check again before responding, because the local state may be stale and the key already deleted (F3).
    */
   check(state: QueueState): QueuePosition {
     this.close();
@@ -189,7 +189,7 @@ export class QueueWaiter {
   }
 }
 
-/** Builds a watch on one key, or on a whole queue if `rangeEnd` is set. A `startRevision` of 0 means the next revision. */
+/** Builds a watch on one key, or on a whole queue if `rangeEnd` is set. A `startRevision` of 0 means the next one. */
 export function queueWatchSpec(
   key: Uint8Array,
   rangeEnd: Uint8Array,

@@ -1,13 +1,12 @@
 /**
- * Delivers applied revisions to watchers. `advanceInSteps` runs after each apply and only wakes them. `pull` then reads events from the
- * history at the reader's pace, so a slow reader neither delays apply nor causes buffering (W12). Streams, encoding and progress timers
- * belong to the API layer.
+ * Delivers applied revisions to watchers. `advanceInSteps` runs after each apply and only wakes them. `pull` then reads
+ * events from the history at the reader's pace, so a slow reader neither delays apply nor causes buffering (W12).
+ * Streams, encoding and progress timers belong to the API layer.
  *
- * Events are ordered (W1), unique (W2), gapless (W3), atomic per revision (W4) and resumable (W5). Filters and ranges (W7) and prev_kv (W8)
- * are honoured, and compaction is reported (W9). Only applied events at or after the start revision are delivered (W10), and only watchers
- * whose range matches are woken (W11).
+ * Events are ordered (W1), unique (W2), gapless (W3), atomic per revision (W4) and resumable (W5). Filters and ranges
+ * (W7) and prev_kv (W8) are honoured, and compaction is reported (W9). Only applied events at or after the start
+ * revision are delivered (W10), and only watchers whose range matches are woken (W11).
  *
- * As in etcd, a watcher is synced if it has no events left to read. Long scans are `Steps` generators, which the caller can pause.
  * Invariants: W1, W2, W3, W4, W5, W6, W7, W8, W9, W10, W11, W12.
  */
 
@@ -30,8 +29,8 @@ export type WatchRejection =
 
 export type PullResult =
   /**
-   * The events of complete revisions up to and including `revision`, in order. `events` may be empty. Pull again while the watcher is
-   * unsynced and the stream has capacity.
+   * The events of complete revisions up to and including `revision`, in order. `events` may be empty. Pull again while
+   * the watcher is unsynced and the stream has capacity.
    */
   | { readonly type: 'events'; readonly revision: number; readonly events: readonly EventView[] }
   /** A single large revision, which must be read in steps. It may contain no matching events. */
@@ -45,7 +44,7 @@ interface EventBatch {
   readonly next: number;
 }
 
-/** A batch and everything that it depends on. The compact revision is included because compaction may hide previous values. */
+/** A batch and all that it depends on. The compact revision counts because compaction may hide previous values. */
 interface CachedRead {
   readonly watcher: Watcher;
   readonly first: number;
@@ -66,13 +65,13 @@ export class WatchHub {
   readonly #ranges = new RangeIndex<Watcher>();
   readonly #watchers = new AscendingMap<Watcher>();
   #lastId = 0;
-  /** Lets many watchers of one prefix share one scan and one event list, which the response encoder recognizes by identity. */
+  /** Lets many watchers of one prefix share one scan and one event list, which the encoder recognizes by identity. */
   #lastRead: CachedRead | undefined;
   /** Events delivered since this hub was created. */
   delivered = 0;
   /** Number of watchers with events to pull. */
   unsyncedCount = 0;
-  /** True while unsynced watchers remain to be woken. Until then, a stream cannot assume that its watchers are synced. */
+  /** Set while unsynced watchers remain to be woken. Until then, a stream cannot assume its watchers are synced. */
   waking = false;
   /** Changes scanned per step. A revision with more changes is read in steps. Tests lower it. */
   scansPerStep = scansPerStep;
@@ -94,8 +93,9 @@ export class WatchHub {
   }
 
   /**
-   * Registers a watcher. If it starts at a past revision, it is unsynced and the caller must pull without waiting for `wake`. `wake` is
-   * called while entries are applied, so it may only set a flag. It may be called again once a pull has synced the watcher.
+   * Registers a watcher. If it starts at a past revision, it is unsynced and the caller must pull without waiting for
+   * `wake`. `wake` is called while entries are applied, so it may only set a flag. It may be called again once a pull
+   * has synced the watcher.
    */
   watch(spec: WatchSpec, wake: (watcher: Watcher) => void): Watcher | WatchRejection {
     const range = toKeyRange(spec);
@@ -120,7 +120,7 @@ export class WatchHub {
     this.#ranges.remove(watcher.range, watcher);
   }
 
-  /** Whether the watcher has pulled all its events up to the hub's revision (only then may progress be reported, W6). */
+  /** Whether the watcher is synced. Only then may progress be reported (W6). */
   isSynced(watcher: Watcher): boolean {
     return !watcher.isUnsynced;
   }
@@ -130,8 +130,8 @@ export class WatchHub {
   }
 
   /**
-   * Wakes the synced watchers that match the new revisions. Call it after each applied entry, because a later entry may compact those
-   * revisions. Watchers may be added, cancelled and pulled between steps.
+   * Wakes the synced watchers that match the new revisions. Call it after each applied entry, because a later entry may
+   * compact those revisions. Watchers may be added, cancelled and pulled between steps.
    */
   *advanceInSteps(): Steps<void> {
     const from = this.#revision + 1;
@@ -185,8 +185,8 @@ export class WatchHub {
   }
 
   /**
-   * The next events, about `bytesMax` of them but at least one whole revision (W4). Reads at most `watchRevisionsPerPullMax` revisions, so
-   * that one long history does not delay other watchers.
+   * The next events, about `bytesMax` of them but at least one whole revision (W4). Reads at most
+   * `watchRevisionsPerPullMax` revisions, so that one long history does not delay other watchers.
    */
   pull(watcher: Watcher, bytesMax: number): PullResult {
     assert(!watcher.cancelled, 'W10: a cancelled watcher must not be pulled');
@@ -270,9 +270,9 @@ export class WatchHub {
   }
 
   /**
-   * Switches to the history of an installed snapshot, and wakes the watchers that may have missed events. They resume at their position, or
-   * get `compacted` on their next pull. If the old state was corrupt, the revision may decrease, and every watcher is woken because the
-   * events it received are invalid.
+   * Switches to the history of an installed snapshot, and wakes the watchers that may have missed events. They resume
+   * at their position, or get `compacted` on their next pull. If the old state was corrupt, the revision may decrease,
+   * and every watcher is woken because the events it received are invalid.
    */
   replaceHistory(history: History, wasCorrupt = false): void {
     if (wasCorrupt) this.#revision = Math.min(this.#revision, history.revision);
@@ -304,7 +304,7 @@ export class WatchHub {
   }
 }
 
-/** Approximate size of an event on the wire, with a fixed estimate for its numeric fields and tags. It is only used to bound a pull. */
+/** An event's size on the wire, with a fixed estimate for its numeric fields and tags. It only bounds a pull. */
 export function eventBytes({ kv, prevKv }: EventView): number {
   const prevBytes = prevKv === undefined ? 0 : prevKv.key.length + prevKv.value.length + 32;
   return kv.key.length + kv.value.length + 48 + prevBytes;

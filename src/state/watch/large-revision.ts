@@ -1,8 +1,7 @@
 /**
- * Reads a revision with many changes in steps (see `base/steps.ts`), so that it does not block other work. Such revisions come from prefix
+ * Reads a revision with many changes in steps, so that it does not block other work. Such revisions come from prefix
  * deletions, large txns and revoked or expired leases. They are still delivered atomically.
- * Invariants: W4 (a revision's events arrive together), W7 (only matching events), W8 (exact previous
- * values).
+ * Invariants: W4 (a revision's events arrive together), W7 (only matching events), W8 (exact previous values).
  */
 
 import type { List } from '../../base/collections/paged-list.ts';

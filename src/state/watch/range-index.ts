@@ -1,6 +1,7 @@
 /**
- * Finds the watchers whose range contains a key. Single keys are in a map. Ranges are in an interval tree: an AVL tree ordered by lower
- * bound, in which each node stores the highest upper bound of its subtree. A lookup costs O(log n + matches).
+ * Finds the watchers whose range contains a key. Single keys are in a map. Ranges are in an interval tree: an AVL tree
+ * ordered by lower bound, in which each node stores the highest upper bound of its subtree. A lookup costs O(log n +
+ * matches).
  * Invariants: W7 (only matching events), W12 (slow watchers use bounded memory).
  */
 import { assert } from '../../base/assert.ts';

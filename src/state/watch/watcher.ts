@@ -1,13 +1,13 @@
 /**
- * A watcher's request and read position. A watcher is a cursor over the history rather than a queue, so a slow reader uses no extra memory.
- * `WatchHub` (`hub.ts`) delivers its events.
+ * A watcher's request and read position. A watcher is a cursor over the history rather than a queue, so a slow reader
+ * uses no extra memory. `WatchHub` delivers its events.
  * Invariants: W7 (only matching events), W8 (exact previous values).
  */
 import { type ByteString, byteString } from '../../base/bytes.ts';
 import type { KvEvent } from '../../store/mvcc/events.ts';
 import type { Interval } from '../../store/mvcc/key-index.ts';
 
-/** A watch request for [key, rangeEnd). An empty `rangeEnd` selects only `key`, and a single zero byte selects all keys from `key` on. */
+/** A watch request. `key` and `rangeEnd` are as for `toInterval`. */
 export interface WatchSpec {
   readonly key: Uint8Array;
   readonly rangeEnd: Uint8Array;
@@ -39,8 +39,9 @@ const noSpan: MatchSpan = { revision: 0, from: 0, to: 0 };
 /**
  * A registered watch. Only `WatchHub` creates watchers and modifies their fields.
  *
- * A synced watcher has pulled all its events up to the hub's revision, and `nextRevision` is only a lower bound for future events. For an
- * unsynced watcher, `nextRevision` is the first unread revision, and its consumer must call `WatchHub.pull`.
+ * A synced watcher has pulled all its events up to the hub's revision, and `nextRevision` is only a lower bound for
+ * future events. For an unsynced watcher, `nextRevision` is the first unread revision, and its consumer must call
+ * `WatchHub.pull`.
  */
 export class Watcher {
   readonly spec: WatchSpec;
@@ -53,7 +54,10 @@ export class Watcher {
   isUnsynced: boolean;
   cancelled = false;
   id = 0;
-  /** Set by `WatchHub.advanceInSteps`: the first and last new revision that match, and the index range of the matches in the first. */
+  /**
+   * Set by `WatchHub.advanceInSteps`: the first and last new revision that match, and the index range of the matches in
+   * the first.
+   */
   firstMatch = 0;
   lastMatch = 0;
   matchFrom = 0;
@@ -80,7 +84,8 @@ export class Watcher {
   commitMatches(): boolean {
     const { firstMatch, lastMatch } = this;
     this.firstMatch = 0;
-    // The hub pauses while it matches, so the watcher may have been cancelled or have pulled these revisions in the meantime.
+    // The hub pauses while it matches, so the watcher may have been cancelled or have pulled these revisions in the
+    // meantime.
     if (this.cancelled || lastMatch < this.nextRevision) return false;
     this.lastRevision = lastMatch;
     if (this.isUnsynced) return false;

@@ -1,7 +1,7 @@
 /**
- * The command that changes users or roles, or enables or disables authentication, and its log encoding. The proposer computes password
- * hashes and the token key (which signs auth tokens), because applying a command must be deterministic and fast. Commands never contain
- * plaintext passwords.
+ * The command that changes users or roles, or enables or disables authentication, and its log encoding. The proposer
+ * computes password hashes and the token key, because applying a command must be deterministic and fast. Commands never
+ * contain plaintext passwords.
  */
 import { emptyBytes } from '../../base/bytes.ts';
 import { type Tuple, text } from './msgpack.ts';

@@ -1,13 +1,14 @@
 /**
- * Encodes and decodes commands and entry payloads. The proposer encodes a command once, and the same bytes are forwarded, logged and
- * applied. The encoding must be identical in every release, because the log is hashed and replayed; the tests contain golden copies.
- * Encoding clamps client-supplied values, so every encoded command can be decoded.
+ * Encodes and decodes commands and entry payloads. The proposer encodes a command once, and the same bytes are
+ * forwarded, logged and applied. The encoding must be identical in every release, because the log is hashed and
+ * replayed; the tests contain golden copies. Encoding clamps client-supplied values, so every encoded command can be
+ * decoded.
  * Invariants: D1 (replicas have identical state), D2 (deterministic apply).
  *
  *     command  [member u64, boot, seq, kind, …fields]
  *     entry    format u8 (`entryFormats`), then for each command its length u32 and its bytes
  *
- * The first three fields are the `Origin`: the proposing member, the number of times it has started, and a sequence number.
+ * The first three fields are the `Origin`.
  */
 import { assert } from '../../base/assert.ts';
 import { allocLongLived, asBuffer } from '../../base/bytes.ts';
@@ -21,13 +22,13 @@ import { encodeTxnInSteps, readCommand, readOrigin, readStrings } from './tuples
 
 export { encodeCommand } from './tuples.ts';
 
-/** Commands or txn operations processed per step, that is, between two yields of a `Steps` generator. */
+/** Commands or txn operations processed per step. */
 const opsPerStep = 384;
 const LENGTH_BYTES = 4;
 
 /**
- * Encodes the fields of a large txn in advance. A txn that fits in one step is left as is, because the pre-encoded bytes are an extra copy
- * that lives until the response.
+ * Encodes the fields of a large txn in advance. A txn that fits in one step is left as is, because the pre-encoded
+ * bytes are an extra copy that lives until the response.
  */
 export function* preEncodeTxn(txn: Txn): Steps<Txn> {
   const { compares, success, failure } = txn;
@@ -87,7 +88,7 @@ export function packCommands(encoded: readonly Uint8Array[]): Uint8Array {
   return payload;
 }
 
-/** Decodes a committed entry. Every member validates entries on receipt with `decodePayload`, so a malformed payload here is a bug. */
+/** Decodes a committed entry. `decodePayload` validated it on receipt, so a malformed payload here is a bug. */
 export function* unpackCommandsInSteps(payload: Uint8Array): Steps<OriginatedCommand[]> {
   const commands = yield* decodePayload(payload);
   if (typeof commands === 'string') assert(false, commands);

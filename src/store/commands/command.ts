@@ -1,7 +1,7 @@
 /**
- * The commands of the state machine. Applying them depends on no clock or configuration: the proposer enforces its own settings (minimum
- * TTL, limits, quota) and puts the resulting values into the command. Invariants: L6 (checkpoints never add
- * lease time), L8 (outdated lease commands are ignored), L13 (expiry applies only in its term).
+ * The commands of the state machine. Applying them depends on no clock or configuration: the proposer enforces its own
+ * settings (minimum TTL, limits, quota) and puts the resulting values into the command. Invariants: L6 (checkpoints
+ * never add lease time), L8 (outdated lease commands are ignored), L13 (expiry applies only in its term).
  */
 
 import type { MemberChange } from '../../raft/confchange/member-change.ts';
@@ -15,8 +15,8 @@ export type LeaseId = bigint;
 export const NO_LEASE: LeaseId = 0n;
 
 /**
- * Identifies a proposal, so that the proposing member can respond to its client at apply time. `boot` counts that member's starts, and
- * `seq` increases within a boot. Leader-generated commands use seq 0, because no client waits for them.
+ * Identifies a proposal, so that the proposing member can respond to its client at apply time. `seq` increases within a
+ * boot. Leader-generated commands use seq 0, because no client waits for them.
  */
 export interface Origin {
   readonly member: MemberId;
@@ -25,8 +25,8 @@ export interface Origin {
 }
 
 /**
- * A lease and its stamp, a number drawn from a replicated counter. `Grant` and `Clear` assign a new stamp, which invalidates commands
- * proposed for the old one (L8).
+ * A lease and its stamp, which is drawn from a replicated counter. `Grant` and `Clear` assign a new stamp, which
+ * invalidates commands proposed for the old one (L8).
  */
 export interface StampedLease {
   readonly id: LeaseId;
@@ -39,7 +39,7 @@ export interface Grant {
   /** The granted TTL, 1 … 9e12 ms; the proposer clamps and checks it. */
   readonly ttlMs: number;
 }
-/** A lease that a txn grants if a put in the executed branch refers to it. It is removed with its last key. */
+/** A key-bound lease that a txn grants if a put in the executed branch refers to it. */
 export type NewLease = Omit<Grant, 'type'>;
 export interface Revoke {
   readonly type: 'revoke';
@@ -54,7 +54,7 @@ export interface Put {
   readonly ignoreValue: boolean;
   readonly ignoreLease: boolean;
 }
-/** The range is [key, rangeEnd). An empty `rangeEnd` selects only `key`, and a single zero byte selects all keys from `key` on. */
+/** `key` and `rangeEnd` are as for `toInterval`. */
 export interface DeleteRange {
   readonly type: 'deleteRange';
   readonly key: Uint8Array;
@@ -68,7 +68,7 @@ export interface Range {
   readonly rangeEnd: Uint8Array;
   /** 0 means no limit. */
   readonly limit: number;
-  /** 0 means the current revision. So does a negative value, except in a txn (see `checkTxnRange` in `store/mvcc/reads.ts`). */
+  /** 0 means the current revision. So does a negative value, except in a txn (see `checkTxnRange`). */
   readonly revision: number;
   readonly sortOrder: 'none' | 'ascend' | 'descend';
   readonly sortTarget: 'key' | 'version' | 'create' | 'mod' | 'value';
@@ -90,7 +90,7 @@ export interface Compare {
   readonly operand: number | bigint | Uint8Array;
 }
 export type TxnOp = Put | DeleteRange | Range | Txn;
-/** All compares, including those of nested txns, see the state before the command. Nesting is limited to `txnDepthMax`. */
+/** All compares, including nested ones, see the state before the command. Nesting is limited to `txnDepthMax`. */
 export interface Txn {
   readonly type: 'txn';
   readonly compares: readonly Compare[];
@@ -104,28 +104,29 @@ export interface Txn {
   readonly growth?: Growth;
 }
 
-/** Avoids spread syntax, which would give each object its own V8 hidden class and slow down all code that reads txns. */
+/** Avoids spread syntax, which would give each object its own hidden class and slow down all code that reads txns. */
 export function withLeases({ compares, success, failure }: Txn, leases: readonly NewLease[]): Txn {
   return { type: 'txn', compares, success, failure, leases };
 }
 
-/** What a txn adds to the storage quota: its new key versions, and the existing values that its `ignore_value` puts copy. */
+/** What a txn adds to the quota: its new key versions, and the existing values that its `ignore_value` puts copy. */
 export interface Growth {
   readonly newBytes: number;
   readonly rewrittenBytes: number;
 }
 /**
- * Expires leases, as decided by the Raft leader. Leases whose stamp has changed are skipped (L8). Each lease's keys are deleted in their
- * own revision.
+ * Expires leases, as decided by the Raft leader. Leases whose stamp has changed are skipped (L8). Each lease's keys are
+ * deleted in their own revision.
  */
 export interface Expire {
   readonly type: 'expire';
-  /** The Raft term in which the leader found the leases expired. The command is rejected in an entry of any other term (L13). */
+  /** The term in which the leader found the leases expired. An entry of any other term rejects the command (L13). */
   readonly term: number;
   readonly leases: readonly StampedLease[];
 }
 /**
- * Records the remaining TTL of unrenewed leases. `remainingMs` is a duration between 1 and the granted TTL (L6). `term` is as in `Expire`.
+ * Records the remaining TTL of unrenewed leases. `remainingMs` is a duration between 1 and the granted TTL (L6). `term`
+ * is as in `Expire`.
  */
 export interface Checkpoint {
   readonly type: 'checkpoint';
@@ -133,8 +134,8 @@ export interface Checkpoint {
   readonly leases: readonly (StampedLease & { readonly remainingMs: number })[];
 }
 /**
- * Clears the checkpoints of renewed leases and gives them new stamps. The renewals may be acknowledged only afterwards, because until then
- * a new leader would resume from the shorter, checkpointed TTL. `term` is as in `Expire`.
+ * Clears the checkpoints of renewed leases and gives them new stamps. The renewals may be acknowledged only afterwards,
+ * because until then a new leader would resume from the shorter, checkpointed TTL. `term` is as in `Expire`.
  */
 export interface Clear {
   readonly type: 'clear';
@@ -158,14 +159,14 @@ export interface Alarm {
   readonly kind: AlarmKind;
 }
 
-/** Makes revisions below `revision` unavailable to reads and watches. `Sweep` commands then remove the obsolete versions. */
+/** Makes revisions below `revision` unavailable to reads and watches. Sweeps then remove the obsolete versions. */
 export interface Compact {
   readonly type: 'compact';
   readonly revision: number;
 }
 /**
- * Removes obsolete versions after a compaction, up to but excluding the change (`revision`, `sub`). Naming a position rather than a count
- * makes it idempotent. The leader proposes sweeps until the compaction is complete.
+ * Removes obsolete versions after a compaction, up to but excluding the change (`revision`, `sub`). Naming a position
+ * rather than a count makes it idempotent. The leader proposes sweeps until the compaction is complete.
  */
 export interface Sweep {
   readonly type: 'sweep';
@@ -174,18 +175,18 @@ export interface Sweep {
   readonly sub: number;
 }
 
-/** Changes the membership. The leader converts it to a Raft configuration entry. In an ordinary log entry it has no effect. */
+/** Changes the membership. The leader converts it to a Raft configuration entry. In other entries it has no effect. */
 export interface ChangeMember extends MemberChange {
   readonly type: 'changeMember';
 }
 
 /**
- * Raises the state's data format, after which deletions record their cause. The leader of a new cluster proposes it. In an upgraded
- * cluster, the first command that needs the format raises it instead (docs/decisions/0037).
+ * Raises the state's data format, after which deletions record their cause. The leader of a new cluster proposes it. In
+ * an upgraded cluster, the first command that needs the format raises it instead (docs/decisions/0037).
  */
 export interface RaiseFormat {
   readonly type: 'raise';
-  /** A number from `dataFormats` in `base/data-format.ts`. */
+  /** A number from `dataFormats`. */
   readonly format: number;
 }
 
@@ -202,15 +203,15 @@ export interface Freeze {
 /** Records the remaining time of a `Freeze`. The leader proposes it periodically, because the state has no clock. */
 export interface FreezeCheckpoint {
   readonly type: 'frozen';
-  /** The remaining duration stored in the state when this was proposed. The command is ignored if that value has changed since. */
+  /** The stored duration when this was proposed. The command is ignored if that value has changed since. */
   readonly beforeMs: number;
   /** The new remaining duration. 0 ends the freeze. */
   readonly leftMs: number;
 }
 
 /**
- * Moves the store to a higher revision and compacts all history. A member proposes it during a recovery, so that lost revisions, which
- * clients may hold as fencing tokens, are not issued again.
+ * Moves the store to a higher revision and compacts all history. A member proposes it during a recovery, so that lost
+ * revisions, which clients may hold as fencing tokens, are not issued again.
  */
 export interface Bump {
   readonly type: 'bump';

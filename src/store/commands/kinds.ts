@@ -1,6 +1,7 @@
 /**
- * The log tag, traits and required data format of each kind of command. A command is never sent to a member that does not support its
- * format. Invariants: D4 (all releases decode commands identically), D5 (formats are declared before use).
+ * The log tag, traits and required data format of each kind of command. A command is never sent to a member that does
+ * not support its format. Invariants: D4 (all releases decode commands identically), D5 (formats are declared before
+ * use).
  *
  * `command.ts` describes the commands, and `base/data-format.ts` the data and entry formats.
  */
@@ -16,31 +17,24 @@ export const KIND = {
   txn: 5,
   expire: 6,
   checkpoint: 7,
-  /** Clears the checkpointed TTLs of renewed leases. */
   clear: 8,
-  /** Sets a member's name and client URLs. */
   publish: 9,
   range: 10,
   compact: 11,
   alarm: 12,
-  /** Removes a batch of the key versions that a compaction made obsolete. */
   sweep: 13,
   changeMember: 14,
   authChange: 15,
   // 16 and 17 are the caller tags below.
-  /** Raises the state's data format. */
   raise: 18,
-  /** Suspends or resumes lease expiry. */
   freeze: 19,
-  /** Records the remaining duration of a freeze. */
   frozen: 20,
   /** A txn that also grants leases. */
   txnWithLeases: 21,
-  /** Skips to a higher revision during a recovery. */
   bump: 22,
 } as const;
 /**
- * These tags are followed by a caller (the authenticated user) and then the command's kind. `CALLER_TAG_EXTRAS` is used for kinds above 17,
+ * These tags are followed by a caller and then the command's kind. `CALLER_TAG_EXTRAS` is used for kinds above 17,
  * which need the newer `withExtras` format, so that the first tag of a command always determines its entry format.
  */
 export const CALLER_TAG = 16;
@@ -74,7 +68,7 @@ export const commandTraits: Readonly<Record<Command['type'], CommandTraits>> = {
   bump: { isInternal: true, isBlockedWhenCorrupt: false },
 };
 
-/** Returns the entry format that a command requires, given the first tag after the fields that identify its proposer. */
+/** Returns the entry format that a command requires, given the first tag after its origin. */
 export function requiredEntryFormat(firstTag: number): number {
   // Only members propose a bump, so it has no caller tag and its kind is always the first tag.
   if (firstTag >= KIND.bump) return entryFormats.withBump;
@@ -87,7 +81,8 @@ export function commandKind(command: Command): keyof typeof KIND {
 }
 
 /**
- * Returns the data format that members must support for this command. `changeMember` is special because it becomes a configuration entry.
+ * Returns the data format that members must support for this command. `changeMember` is special because it becomes a
+ * configuration entry.
  */
 export function dataFormatOfCommand(command: Command): number {
   const kind = commandKind(command);

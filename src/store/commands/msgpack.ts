@@ -1,6 +1,6 @@
 /**
- * Encodes tuples (msgpack arrays) with msgpackr, and normalizes values so that `TupleReader` (`tuple-reader.ts`) accepts them. The
- * bytes are stored and hashed, so the library's version is pinned and the tests contain golden copies.
+ * Encodes tuples (msgpack arrays) with msgpackr, and normalizes values so that `TupleReader` accepts them. The bytes
+ * are stored and hashed, so the library's version is pinned and the tests contain golden copies.
  */
 import { Packr } from 'msgpackr/pack';
 

@@ -1,6 +1,6 @@
 /**
- * The outcomes of commands. Every member computes the same outcome at apply time. The API layer maps each rejection reason to etcd's status
- * code and message.
+ * The outcomes of commands. Every member computes the same outcome at apply time. The API layer maps each rejection
+ * reason to etcd's status code and message.
  */
 import type { Sequence } from '../../base/collections/paged-list.ts';
 import type { ChangeRejection } from '../../raft/confchange/member-change.ts';
@@ -35,9 +35,9 @@ export type RejectionReason =
   | 'roleNotFound'
   | 'roleNotGranted'
   | 'permissionNotGranted'
-  /** A permission's range is invalid, or the change would remove the root user or its role while authentication is enabled. */
+  /** A permission's range is invalid, or the change would remove the root user or its role while auth is enabled. */
   | 'badAuthChange'
-  /** Any limit on users, roles, permissions or name length is exceeded (`authLimits` in `state/auth/store.ts`). */
+  /** Any limit on users, roles, permissions or name length is exceeded (`authLimits`). */
   | 'tooManyUsers'
   /** Authorization errors. */
   | Denial
@@ -61,13 +61,13 @@ export interface VersionRefs {
 }
 
 /**
- * In all result types, large lists of keys and values are copied on each access rather than stored. Most members have no client to respond
- * to, and the responses of a single entry could exceed the available memory.
+ * In all result types, large lists of keys and values are copied on each access rather than stored. Most members have
+ * no client to respond to, and the responses of a single entry could exceed the available memory.
  */
 export interface RangeResult {
   readonly type: 'range';
   readonly kvs: readonly KeyValue[];
-  /** In every result type, `found` is set only if the result exceeds about 4 KiB. The key-values are then copied from it on access. */
+  /** In every result type, this is set only above about 4 KiB. The key-values are then copied from it on access. */
   readonly found?: VersionRefs;
   readonly more: boolean;
   /** Number of keys in the range, regardless of the limit. */
@@ -97,8 +97,8 @@ export interface GrantResult {
   readonly ttlMs: number;
 }
 /**
- * The result of a command that returns no data. `touched` counts the leases, members or alarms that it changed, or the compacted versions
- * that a `sweep` command removed.
+ * The result of a command that returns no data. `touched` counts the leases, members or alarms that it changed, or the
+ * compacted versions that a `sweep` command removed.
  */
 export interface DoneResult {
   readonly type: 'done';
@@ -118,7 +118,7 @@ export interface AppliedCommand {
   readonly outcome: Outcome;
 }
 
-/** Whether the result is a put without a previous value, or a txn with only one such put. This is the common case for writes. */
+/** Whether the result is a put without a previous value, or a txn with only one such put. Most writes are. */
 export function isPlainPut(result: Result): boolean {
   const put = result.type === 'txn' && result.responses.length === 1 ? result.responses[0] : result;
   return put?.type === 'put' && put.found === undefined && put.prevKv === undefined;

@@ -1,6 +1,7 @@
 /**
- * Decodes a tuple (a msgpack array) value by value, and checks each type and length. It accepts only the forms that `msgpack.ts` writes.
- * msgpackr's decoder does not fit here: it cannot pause within a large transaction, and it builds any value before that can be checked.
+ * Decodes a tuple (a msgpack array) value by value, and checks each type and length. It accepts only the forms that
+ * `msgpack.ts` writes. msgpackr's decoder does not fit here: it cannot pause within a large transaction, and it builds
+ * any value before that can be checked.
  */
 
 import { BufferView } from '../../base/binary/buffer-view.ts';
@@ -37,7 +38,7 @@ export class Cursor extends BufferView {
     return at;
   }
 
-  /** Returns a view of [start, at). It reuses the last key's view if the bytes are equal, because txns often repeat a key. */
+  /** Returns a view of [start, at). It reuses the last key's view if equal, because txns often repeat a key. */
   keyFrom(start: number): Uint8Array {
     const { view, at } = this;
     const shift = this.#keyStart - start;

@@ -1,8 +1,8 @@
 /**
- * Converts commands to and from msgpack tuples, which defines the order of their fields in the log. Decoders treat their input as
- * untrusted, and throw `MalformedCommand` unless it is exactly one valid command.
+ * Converts commands to and from msgpack tuples, which defines the order of their fields in the log. Decoders treat
+ * their input as untrusted, and throw `MalformedCommand` unless it is exactly one valid command.
  *
- * `command.ts` explains the commands and their fields. Large txns are converted by `Steps` generators, which the caller can pause.
+ * `command.ts` explains the commands and their fields.
  */
 import { unreachable } from '../../base/assert.ts';
 import { txnDepthMax } from '../../base/limits.ts';
@@ -47,7 +47,6 @@ const shortTxnBytes = 2_048;
 /** The returned bytes are never overwritten. */
 export function encodeCommand({ origin, command, caller }: OriginatedCommand): Uint8Array {
   const kind = KIND[commandKind(command)];
-  // `boot` counts the proposing member's starts, and `seq` its proposals. `since` is the auth revision of the caller's password.
   const tuple: Tuple[number][] = [uint64(origin.member), int(origin.boot), int(origin.seq)];
   if (caller !== undefined) {
     tuple.push(kind > CALLER_TAG ? CALLER_TAG_EXTRAS : CALLER_TAG, text(caller.user), int(caller.since));
@@ -116,7 +115,6 @@ function commandFields(command: Command): Tuple {
       return [...opTuple(command).slice(1), ...newLeaseFields(command)];
     case 'expire':
     case 'clear':
-      // `clear` removes lease checkpoints. A stamp is a lease's version number, which detects stale commands.
       return [int(command.term), command.leases.flatMap(({ id, stamp }) => [int64(id), int(stamp)])];
     case 'checkpoint':
       return [
@@ -140,10 +138,8 @@ function commandFields(command: Command): Tuple {
     case 'bump':
       return [int(command.revision), Number(command.onlyIfPending)];
     case 'freeze':
-      // How long to suspend lease expiry, the requester, and the reason.
       return [int(command.forMs), text(command.by), text(command.why)];
     case 'frozen':
-      // The remaining duration of a freeze: the expected stored value, and its replacement.
       return [int(command.beforeMs), int(command.leftMs)];
     default:
       return unreachable(command);
@@ -282,7 +278,7 @@ function readRange(fields: TupleReader): Range {
   };
 }
 
-/** `depth` is 1 for the outermost txn. It never yields, but counts each operation in `pauses`, so that the caller yields sooner. */
+/** `depth` is 1 for the outermost txn. It never yields, but counts operations in the caller's `pauses`. */
 function readTxn(fields: TupleReader, depth: number, pauses: PauseCounter): Txn {
   const compares = readCompares(fields, depth);
   const read = (op: TupleReader): TxnOp => {

@@ -1,10 +1,10 @@
 /**
- * Applies the `bump` command, which moves the store to a higher revision and compacts everything below it. It corresponds to etcdutl's
- * --bump-revision with --mark-compacted (docs/decisions/0053). Invariants: K2 (one revision per modifying
- * command), K6 (exact reads at retained revisions), D1 (replicas have identical state), S8 (restores get new IDs and revisions).
+ * Applies the `bump` command, which moves the store to a higher revision and compacts everything below it. It
+ * corresponds to etcdutl's --bump-revision with --mark-compacted (docs/decisions/0053).
+ * Invariants: K2 (one revision per modifying command), K6 (exact reads at retained revisions), D1 (replicas have
+ * identical state), S8 (restores get new IDs and revisions).
  *
- * Revisions serve as fencing tokens, so a cluster restored from a backup must skip those issued after the backup. Compacting has two parts
- * here: `compact` hides the old revisions, and a sweep removes their versions (see `compaction.ts`).
+ * Revisions serve as fencing tokens, so a cluster restored from a backup must skip those issued after the backup.
  */
 import { emptyBytes, toBytes } from '../../base/bytes.ts';
 import { runToCompletion, type Steps } from '../../base/steps.ts';
@@ -16,8 +16,8 @@ import type { VersionContent } from './memory/key-version.ts';
 import type { Position } from './revision.ts';
 
 /**
- * The proposer normally derives the new revision from its clock. If that is behind the revision or far in the future, it adds this
- * increment instead, which exceeds the revisions that a cluster is expected to write between backups.
+ * The proposer normally derives the new revision from its clock. If that is behind the revision or far in the future,
+ * it adds this increment instead, which exceeds the revisions that a cluster is expected to write between backups.
  */
 export const fixedBump = 1_000_000_000;
 /** Leaves 10^15 revisions below 2^53. */

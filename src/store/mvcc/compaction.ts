@@ -1,13 +1,14 @@
 /**
- * Decides which versions a compaction removes, and when. The `compact` command only advances the compacted revision. `sweep` commands then
- * walk the history in small batches and remove obsolete versions. Because sweeps go through the log, all members have the same state after
- * every entry, and no entry takes long (docs/decisions/0013).
+ * Decides which versions a compaction removes, and when. The `compact` command only advances the compacted revision.
+ * `sweep` commands then walk the history in small batches and remove obsolete versions. Because sweeps go through the
+ * log, all members have the same state after every entry, and no entry takes long (docs/decisions/0013).
  *
- * As in etcd, each key retains its value at the compacted revision and all later versions. The compacted revision also retains its
- * tombstones, so a watch that starts there misses nothing. Invariants: K6 (exact reads at retained
- * revisions), D1 (replicas have identical state), W3 (no skipped events), W9 (no watches below the compacted revision).
+ * As in etcd, each key retains its value at the compacted revision and all later versions. The compacted revision also
+ * retains its tombstones, so a watch that starts there misses nothing.
+ * Invariants: K6 (exact reads at retained revisions), D1 (replicas have identical state), W3 (no skipped events), W9
+ * (no watches below the compacted revision).
  *
- * A change is one put or delete, at a position (revision, sub). A slot is a key's index in `KeyTable`.
+ * A change is one put or delete, at a position (revision, sub).
  */
 
 import { PauseCounter, type Steps } from '../../base/steps.ts';
@@ -19,7 +20,7 @@ import type { KeyTable } from './memory/key-table.ts';
 import type { KeySlot, KeyVersion } from './memory/key-version.ts';
 import { FIRST_REVISION, isBefore, type Position, type Revisions } from './revision.ts';
 
-/** Implemented by `KvStore` (`kv-store.ts`). */
+/** Implemented by `KvStore`. */
 export interface CompactableStore {
   readonly revisions: Revisions;
   readonly history: History;
@@ -38,7 +39,7 @@ export class Compaction {
     this.#kv = kv;
   }
 
-  /** The next change that a sweep examines, at or below the compacted revision; undefined if nothing is left to sweep. */
+  /** The next change that a sweep examines, at or below the compacted revision; undefined if none is left. */
   get position(): Position | undefined {
     return this.#position;
   }
@@ -94,8 +95,8 @@ export class Compaction {
   }
 
   /**
-   * Returns the end position for the next sweep, or undefined if none is needed. A sweep covers at least one change, and stops after
-   * `changesMax` changes or `bytesMax` of removed records.
+   * Returns the end position for the next sweep, or undefined if none is needed. A sweep covers at least one change,
+   * and stops after `changesMax` changes or `bytesMax` of removed records.
    */
   next(changesMax: number, bytesMax: number): Position | undefined {
     const from = this.#position;
@@ -115,8 +116,8 @@ export class Compaction {
   }
 
   /**
-   * Returns the lowest revision above the compacted one whose changes, with those before it, make `bytes` of the quota obsolete. Stops at
-   * the current revision, or after `changesMax` changes.
+   * Returns the lowest revision above the compacted one whose changes, with those before it, make `bytes` of the quota
+   * obsolete. Stops at the current revision, or after `changesMax` changes.
    */
   revisionThatFrees(bytes: number, changesMax: number): number {
     const { history, revisions } = this.#kv;
@@ -146,7 +147,7 @@ export class Compaction {
     return true;
   }
 
-  /** Visits the keys changed in [from, to), up to the compacted revision. Returns the position of the first unvisited change. */
+  /** Visits the keys changed in [from, to), up to the compacted revision. Returns the first unvisited position. */
   #walk(from: Position, to: Position, visit: (slot: KeySlot) => void): Position {
     let { revision, sub } = from;
     const { history, revisions } = this.#kv;

@@ -1,6 +1,6 @@
 /**
- * Why a key was deleted. A tombstone stores the cause in its create revision field, and the expired or revoked lease in its lease field.
- * Both are 0 in tombstones written before the state reached `extrasDataFormat`, the data format that introduced causes.
+ * Why a key was deleted. A tombstone stores the cause in its create revision field, and the expired or revoked lease in
+ * its lease field. Both are 0 in tombstones written before the state reached `extrasDataFormat`.
  * Invariants: W13 (deletions report their cause).
  */
 import type { LeaseId } from '../commands/command.ts';

@@ -17,20 +17,20 @@ export interface EventView {
   readonly deleteInfo?: DeleteInfo;
 }
 
-/** Implemented by `History` (`history.ts`). */
+/** Implemented by `History`. */
 interface VersionSource {
   readonly keys: KeyTable;
   readonly revisions: Revisions;
 }
 
 /**
- * Returns the key's value at the revision before the change, as etcd does for prev_kv. Returns undefined if the key did not exist, that
- * revision is compacted, or the change creates the key.
+ * Returns the key's value at the revision before the change, as etcd does for prev_kv. Returns undefined if the key did
+ * not exist, that revision is compacted, or the change creates the key.
  */
 export function prevValue({ keys, revisions }: VersionSource, change: KeyVersion): KeyVersion | undefined {
   const { modRevision } = change;
-  // At or below the compacted revision, earlier versions are unavailable and the key may have been removed, in which case another key may
-  // have reused its slot (its index in `KeyTable`).
+  // At or below the compacted revision, earlier versions are unavailable and the key may have been removed, in which
+  // case another key may have reused its slot.
   if (modRevision <= revisions.compacted || change.createRevision === modRevision) return undefined;
   return keys.valueAt(change.slot, modRevision - 1);
 }
@@ -86,7 +86,7 @@ export class KvEvent {
     return previous === undefined ? undefined : toKeyValue(previous);
   }
 
-  /** The event as delivered to watchers. Equal calls return the same object, so that its encoded form can be shared too. */
+  /** The event as delivered to watchers. Equal calls return the same object, so that its encoding can be shared too. */
   view(withPrevKv: boolean): EventView {
     const { kv } = this;
     this.#withoutPrevKv ??= toEventView(this.#version, kv, undefined);

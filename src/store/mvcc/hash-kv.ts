@@ -1,6 +1,6 @@
 /**
- * Implements etcd's HashKV. The hash covers all versions ever written up to a revision, including compacted ones, so it does not depend on
- * the progress of sweeps, which remove compacted versions in batches. The hash is a sum of per-version hashes, so the hash at the current
+ * Implements etcd's HashKV. The hash covers all versions ever written up to a revision, including compacted ones, so it
+ * does not depend on the progress of sweeps. The hash is a sum of per-version hashes, so the hash at the current
  * revision is maintained incrementally, and those at older revisions are computed by subtracting later changes.
  */
 

@@ -1,6 +1,6 @@
 /**
- * Indexes changes by revision, for watchers and historical hashes. Watchers are cursors over this index, so nothing is queued per watcher.
- * Changes below the compacted revision are hidden, but remain until a sweep, the batched cleanup after a compaction, removes them.
+ * Indexes changes by revision, for watchers and historical hashes. Watchers are cursors over this index, so nothing is
+ * queued per watcher. Changes below the compacted revision are hidden, but remain until a sweep removes them.
  * Invariants: W3 (no skipped events), W9 (no watches below the compacted revision).
  */
 import { assert } from '../../base/assert.ts';
@@ -24,14 +24,14 @@ const arrayChangesMax = 64;
 export class History {
   readonly keys: KeyTable;
   readonly revisions: Revisions;
-  /** The addresses in `Blocks` (`memory/blocks.ts`) of all changes, in (revision, sub) order. */
+  /** The addresses in `Blocks` of all changes, in (revision, sub) order. */
   readonly #addresses = new NumberQueue();
   /** For each revision from `#baseRevision` on, the index of its first change, modulo 2^32. */
   readonly #revisionStarts = new NumberQueue();
   #baseRevision = FIRST_REVISION;
   /** The oldest retained revision. */
   #firstRevision = FIRST_REVISION;
-  /** The `sub` of the first retained change of `#firstRevision`. It is nonzero if the state was loaded in the middle of a sweep. */
+  /** The `sub` of the first retained change of `#firstRevision`. Nonzero if the state was loaded during a sweep. */
   #firstSub = 0;
   /** Recently created events: many watchers read the same revisions at about the same time. */
   #eventCache = new Map<number, readonly KvEvent[]>();
@@ -84,7 +84,8 @@ export class History {
   }
 
   /**
-   * Appends the changes [from, to) of a run, a batch of versions loaded from the backend. They must follow the last change without a gap.
+   * Appends the changes [from, to) of a run, a batch of versions loaded from the backend. They must follow the last
+   * change without a gap.
    */
   restore({ addresses, startsRevision, base }: VersionRun, from: number, to: number): void {
     for (let at = from; at < to; at++) {
@@ -100,7 +101,7 @@ export class History {
     }
   }
 
-  /** Returns the index in `#addresses` of a retained revision's first change, or the end index for a future revision. */
+  /** The index in `#addresses` of a retained revision's first change, or the end index for a future revision. */
   #indexOf(revision: number): number {
     const { start, end } = this.#addresses;
     return revision > this.#lastRevision()
@@ -153,7 +154,7 @@ export class History {
     }
   }
 
-  /** Called when all watchers are synced, or the cache is full. Clearing early keeps events from being promoted to V8's old generation. */
+  /** Called when all watchers are synced, or the cache is full. It keeps events out of V8's old generation. */
   clearEventCache(): void {
     if (this.#eventCache.size > 0) this.#eventCache = new Map();
     this.#eventCacheBytes = 0;

@@ -1,6 +1,6 @@
 /**
- * Represents the keys that a user may read or write as sorted intervals. Permissions and requests are both converted by `toInterval`, so
- * they interpret a range in the same way.
+ * Represents the keys that a user may read or write as sorted intervals. Permissions and requests are both converted by
+ * `toInterval`, so they interpret a range in the same way.
  */
 import { compareByteStrings } from '../../base/bytes.ts';
 import type { Permission } from '../schema/auth-record.ts';

@@ -1,8 +1,8 @@
 /**
- * The ordered index of keys, like etcd's treeIndex. A key is live if its newest version is a value, and dead if it is a tombstone. Live and
- * dead keys are in separate trees, so reads at the current revision never scan deleted keys.
+ * The ordered index of keys, like etcd's treeIndex. A key is live if its newest version is a value, and dead if it is a
+ * tombstone. Live and dead keys are in separate trees, so reads at the current revision never scan deleted keys.
  *
- * The trees hold slots. A slot is a key's index in `KeyTable`, which stores the key's versions.
+ * The trees hold the slots of `KeyTable`.
  * Invariants: K2 (one revision per modifying command), K6 (exact reads at retained revisions).
  */
 
@@ -24,7 +24,7 @@ export interface Interval {
   readonly to: ByteString | undefined;
 }
 
-/** Converts a request's range. An empty `rangeEnd` selects only `key`, and a single zero byte selects all keys from `key` on. */
+/** Converts a request's range. An empty `rangeEnd` selects only `key`, and one zero byte all keys from `key` on. */
 export function toInterval(key: ByteString, rangeEnd: ByteString): Interval {
   if (rangeEnd === '') return { from: key, to: `${key}\0` };
   return { from: key, to: rangeEnd === '\0' ? undefined : rangeEnd };
@@ -71,10 +71,10 @@ export class KeyIndex {
   readonly #dead: SlotTree;
   /** The keys of locks and elections, by create revision. */
   readonly queues = new QueueCache();
-  /** A running count of work, used to decide when to yield. Writing a value of less than 2 KiB adds 1, and a read adds less. */
+  /** A running count of work, to decide when to yield. Writing a value below 2 KiB adds 1, and a read adds less. */
   work = 0;
 
-  /** `seed` is the hash seed (see `SlotHashTable` in `base/collections/slot-hash-table.ts`). */
+  /** `seed` is the hash seed (see `SlotHashTable`). */
   constructor(keys: KeyTable, seed = 0) {
     this.keys = keys;
     this.#live = new SlotTree(keys);
@@ -223,8 +223,9 @@ export class KeyIndex {
 }
 
 /**
- * Whether `next` may follow `previous` in a key's history. It must be later, and either have the next version number or be a tombstone
- * after a value. A key's oldest retained version must be its first put, unless it is at or below the compacted revision.
+ * Whether `next` may follow `previous` in a key's history. It must be later, and either have the next version number or
+ * be a tombstone after a value. A key's oldest retained version must be its first put, unless it is at or below the
+ * compacted revision.
  */
 export function isValidSuccessor(
   previous: KeyVersion | undefined,

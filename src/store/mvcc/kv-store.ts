@@ -1,19 +1,19 @@
 /**
  * The multi-version key-value store, the counterpart of etcd's server/storage/mvcc.
  *
- * Every put or delete appends an immutable version, identified by (revision, sub). A delete appends a tombstone. Unlike in etcd, all
- * retained versions are in memory, so reads never touch the disk:
+ * Every put or delete appends an immutable version, identified by (revision, sub). A delete appends a tombstone. Unlike
+ * in etcd, all retained versions are in memory, so reads never touch the disk:
  *
- * - `Blocks` (`memory/blocks.ts`) stores the versions off-heap and gives each a 32-bit address.
- * - `KeyTable` (`memory/key-table.ts`) gives each key a slot (a small integer) and lists the addresses of its versions.
+ * - `Blocks` stores the versions off-heap and gives each a 32-bit address.
+ * - `KeyTable` gives each key a slot and lists the addresses of its versions.
  * - `KeyIndex` maps keys to slots, by hash for point lookups and by B+tree for ranges.
  * - `History` lists the addresses in revision order, for watchers.
  * - `Compaction` decides which old versions to remove.
  *
- * All writes go through `KvStore`, which updates these structures, attaches keys to leases and queues the backend records. Callers must
- * validate a request first. An invalid one fails an assertion before anything changes.
- * Invariants: K2 (one revision per modifying command), K6 (exact reads at retained revisions), L5 (revokes
- * delete keys atomically), L9 (the last put determines the lease).
+ * All writes go through `KvStore`, which updates these structures, attaches keys to leases and queues the backend
+ * records. Callers must validate a request first. An invalid one fails an assertion before anything changes.
+ * Invariants: K2 (one revision per modifying command), K6 (exact reads at retained revisions), L5 (revokes delete keys
+ * atomically), L9 (the last put determines the lease).
  */
 import { assert } from '../../base/assert.ts';
 import { emptyBytes } from '../../base/bytes.ts';
@@ -41,7 +41,7 @@ import type { MemoryCheck } from './memory-check.ts';
 import { isSmallResult, toKeyValue, toKeyValues, withLazyKvs } from './results.ts';
 import type { Revisions } from './revision.ts';
 
-/** A deterministic error from the state machine. It becomes a failed `Outcome` (`store/commands/outcome.ts`). */
+/** A deterministic error from the state machine. It becomes a failed `Outcome`. */
 export interface Rejection {
   readonly type: 'rejected';
   readonly reason: RejectionReason;
@@ -62,7 +62,7 @@ export class KvStore {
   readonly history: History;
   /** Pending backend writes, and the sum of the hashes of all retained versions, which goes into the state digest. */
   readonly records = new WriteQueue();
-  /** The sum of the hashes of all versions removed by sweeps, the batched cleanup after a compaction. HashKV includes them. */
+  /** The sum of the hashes of all versions removed by sweeps. HashKV includes them. */
   readonly swept = new RecordSum();
   readonly compaction: Compaction;
   /** The current or most recent scan for versions that were corrupted in memory. */
@@ -104,7 +104,8 @@ export class KvStore {
     return this.index.live(key)?.valueLength ?? 0;
   }
 
-  // ── checks ───────────────────────────────────────────────────────────────────────────────────────────────────────────
+  // ── checks
+  // ───────────────────────────────────────────────────────────────────────────────────────────────────────────
 
   isLeaseMissing(put: Put): boolean {
     return put.lease !== NO_LEASE && this.#lessor.slotOf(put.lease) === NO_SLOT;
@@ -119,7 +120,8 @@ export class KvStore {
     return this.needsKey(put) && this.index.live(put.key) === undefined;
   }
 
-  // ── effects ──────────────────────────────────────────────────────────────────────────────────────────────────────────
+  // ── effects
+  // ──────────────────────────────────────────────────────────────────────────────────────────────────────────
 
   /** Applies a validated put: its lease must exist, and so must its key if required. */
   put(put: Put, { newest, hash } = this.index.seek(put.key)): PutResult {
@@ -167,7 +169,7 @@ export class KvStore {
     return withLazyKvs({ type: 'deleteRange', deleted }, 'prevKvs', found);
   }
 
-  /** Deletes a live key, given its newest version. The cause is recorded only if the state's data format supports it. */
+  /** Deletes a live key, given its newest version. The cause is recorded only if the data format supports it. */
   delete(newest: KeyVersion, cause: DeleteCause = deleteCauses.deleted, lease: LeaseId = NO_LEASE): void {
     const recordsCause = this.#scalars.get('format') >= extrasDataFormat;
     const content: VersionContent = {
@@ -183,7 +185,7 @@ export class KvStore {
     this.records.putVersion(this.#add(newest, content));
   }
 
-  /** Adds the only change of the revision that a `bump` command has skipped to (see `createBumpMarker` in `bump.ts`). */
+  /** Adds the only change of the revision that a `bump` command has skipped to (see `createBumpMarker`). */
   addMarker(marker: VersionContent): void {
     this.records.putVersion(this.#add(undefined, marker));
   }
@@ -236,7 +238,7 @@ export class KvStore {
     return version;
   }
 
-  /** Adopts loaded versions and the sum of their hashes. Returns false if they are inconsistent. Yields each step's cost. */
+  /** Adopts loaded versions and the sum of their hashes. Returns false if they are inconsistent. Yields work units. */
   *restore(loaded: LoadedVersions, sum: RecordSum): Generator<number, boolean> {
     const loader = new KeyLoader(loaded, this.history, this.index, this.#lessor);
     if (!(yield* loader.load(this.compaction.start))) return false;

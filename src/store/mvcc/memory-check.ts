@@ -1,8 +1,8 @@
 /**
- * Detects corruption of keys in memory by rehashing all versions in steps and comparing the result with the running digest, the sum of the
- * hashes that were computed as the versions were written. Comparing digests between members is not enough, because a flipped bit in a
- * stored value does not change the running digest. Leases need no scan: a lease is rehashed when it changes or is removed, which exposes
- * corruption. Invariants: D6 (diverged members stop serving).
+ * Detects corruption of keys in memory by rehashing all versions in steps and comparing the result with the running
+ * digest. Comparing digests between members is not enough, because a flipped bit in a stored value does not change the
+ * running digest. Leases need no scan: a lease is rehashed when it changes or is removed, which exposes corruption.
+ * Invariants: D6 (diverged members stop serving).
  */
 
 import { BufferView, ensureCapacity } from '../../base/binary/buffer-view.ts';
@@ -37,8 +37,8 @@ export class MemoryCheck {
   }
 
   /**
-   * Hashes about `versionsMax` key versions, counting each 2 KiB of a value as one more. Returns undefined until the scan is complete, and
-   * then whether the versions are intact.
+   * Hashes about `versionsMax` key versions, counting each 2 KiB of a value as one more. Returns undefined until the
+   * scan is complete, and then whether the versions are intact.
    */
   step(versionsMax: number): boolean | undefined {
     const { keys } = this.#index;
@@ -64,8 +64,8 @@ export class MemoryCheck {
   }
 
   /**
-   * Called before compaction removes a version. The expected sum still includes it, so it is hashed now unless the scan has already passed
-   * it.
+   * Called before compaction removes a version. The expected sum still includes it, so it is hashed now unless the scan
+   * has already passed it.
    */
   onSwept(version: KeyVersion): void {
     const { key, modRevision, sub } = version;

@@ -1,7 +1,6 @@
 /**
- * A client read that runs in steps (see `base/steps.ts`) while entries are being applied. It sees a single revision, because versions are
- * immutable and only a sweep, the cleanup after a compaction, removes them. A sweep first calls `drain` on every open read below the
- * compacted revision.
+ * A client read that runs in steps while entries are being applied. It sees a single revision, because versions are
+ * immutable and only a sweep removes them. A sweep first calls `drain` on every open read below the compacted revision.
  * Invariants: K4 (partly applied commands are invisible), K6 (exact reads at retained revisions).
  */
 import type { Steps } from '../../base/steps.ts';
@@ -14,7 +13,7 @@ export class OpenRead<T> {
   readonly #steps: Steps<T>;
   #result: { readonly value: T } | undefined;
 
-  /** Runs the first step, which fixes the revision. `openReads` is the store's set of open reads, and `current` is its revision. */
+  /** Runs the first step, which fixes the revision. `openReads` and the revision `current` are the store's. */
   constructor(openReads: Set<OpenRead<unknown>>, read: Range | Txn, current: number, steps: Steps<T>) {
     this.revision = oldestRevision(read, current);
     this.#openReads = openReads;

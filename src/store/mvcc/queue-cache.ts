@@ -1,8 +1,9 @@
 /**
- * Caches the keys of lock and election prefixes in create revision order. Each of thousands of waiters queries the oldest key and its own
- * predecessor, which would otherwise scan the whole prefix. The cache is not replicated and does not affect results.
+ * Caches the keys of lock and election prefixes in create revision order. Each of thousands of waiters queries the
+ * oldest key and its own predecessor, which would otherwise scan the whole prefix. The cache is not replicated and does
+ * not affect results.
  *
- * A queue is the list for one prefix. It refers to each key by its slot, the key's index in `KeyTable`.
+ * A queue is the list for one prefix. It refers to each key by its slot.
  * Invariants: K6 (exact reads at retained revisions).
  */
 import { assert } from '../../base/assert.ts';

@@ -1,8 +1,8 @@
 /**
- * Selects and sorts the keys of a RangeRequest, as etcd does. Filters apply first, then sorting, then the limit. The count covers all keys
- * in the range. Ties are broken by key, so every member returns the same result.
+ * Selects and sorts the keys of a RangeRequest, as etcd does. Filters apply first, then sorting, then the limit. The
+ * count covers all keys in the range. Ties are broken by key, so every member returns the same result.
  *
- * Large ranges are read by `Steps` generators, and entries may be applied between steps (see `OpenRead` in `open-read.ts`).
+ * Large ranges are read in steps, and entries may be applied between them (see `OpenRead`).
  * Invariants: K6 (exact reads at retained revisions).
  */
 import { compareByteStrings, emptyBytes } from '../../base/bytes.ts';
@@ -41,7 +41,7 @@ export function defaultRange(key: Uint8Array, rangeEnd: Uint8Array = emptyBytes)
   };
 }
 
-/** A queue is the keys under the prefix of a lock or election. Up to this length, it is scanned rather than cached. */
+/** Up to this length, a queue is scanned rather than cached. */
 const shortQueueKeys = 16;
 const versionsMovedPerStep = 4_096;
 /** Comparing this many value bytes costs as much as one ordinary comparison. */
@@ -50,8 +50,8 @@ const valueBytesPerCompare = 512;
 const topLimitMax = 16;
 
 /**
- * Selects the range at `revision`, which must be neither compacted nor in the future. Except for `LATEST_REVISION`, a revision is
- * stable between steps until compaction removes its versions.
+ * Selects the range at `revision`, which must be neither compacted nor in the future. Except for `LATEST_REVISION`, a
+ * revision is stable between steps until compaction removes its versions.
  */
 export function* selectRange(kv: KvStore, range: Range, revision: number): Steps<Selection> {
   const { index, revisions, keysPerStep } = kv;
@@ -98,8 +98,9 @@ export function* selectRange(kv: KvStore, range: Range, revision: number): Steps
 }
 
 /**
- * Counts the keys at a past revision by adjusting the current count for later changes. This speeds up pagination, where every page is read
- * at one revision and reports the number of remaining keys. Returns undefined if a scan is cheaper, or while a command is partly applied.
+ * Counts the keys at a past revision by adjusting the current count for later changes. This speeds up pagination, where
+ * every page is read at one revision and reports the number of remaining keys. Returns undefined if a scan is cheaper,
+ * or while a command is partly applied.
  */
 function* countAtRevision(kv: KvStore, interval: Interval, revision: number): Steps<number | undefined> {
   const { index, history, keysPerStep } = kv;
@@ -194,7 +195,7 @@ interface Collector {
   /** Number of further versions needed, or infinity. */
   readonly remaining: number;
   add(version: KeyVersion): void;
-  /** Returns the versions in the requested order, in steps if necessary. Call it once, because it may reorder them in place. */
+  /** Returns the versions in the requested order, in steps if necessary. Call it once: it may reorder them in place. */
   finish(): Sequence<KeyVersion> | Steps<Sequence<KeyVersion>>;
 }
 
@@ -242,7 +243,7 @@ class ListCollector implements Collector {
   }
 }
 
-/** Keeps only the first `limit` versions in sort order. This finds a lock's next owner among thousands of keys without sorting them. */
+/** Keeps only the first `limit` versions in sort order. This finds a lock's next owner without a full sort. */
 class TopCollector implements Collector {
   readonly remaining = Number.POSITIVE_INFINITY;
   readonly #limit: number;

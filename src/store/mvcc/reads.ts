@@ -1,6 +1,6 @@
 /**
- * Validates and executes range requests, and enforces the response size limit. A client read sees exactly one revision, however many steps
- * it takes (see `OpenRead` in `open-read.ts`). It never sees later writes or a partly applied command.
+ * Validates and executes range requests, and enforces the response size limit. A client read sees exactly one revision,
+ * however many steps it takes (see `OpenRead`). It never sees later writes or a partly applied command.
  * Invariants: K4 (partly applied commands are invisible), K6 (exact reads at retained revisions).
  */
 import { readBytesMax, responseBytesMax } from '../../base/limits.ts';
@@ -23,8 +23,8 @@ function checkRange({ revisions }: KvStore, range: Range): RejectionReason | und
 }
 
 /**
- * Like `checkRange`, inside a txn. As in etcd, a negative revision counts as compacted there, except for -1 in a store that was never
- * compacted.
+ * Like `checkRange`, inside a txn. As in etcd, a negative revision counts as compacted there, except for -1 in a store
+ * that was never compacted.
  */
 export function checkTxnRange(kv: KvStore, range: Range): RejectionReason | undefined {
   return range.revision < 0 && range.revision < kv.revisions.compacted ? 'compacted' : checkRange(kv, range);
@@ -74,8 +74,8 @@ export function* checkResponseSize(
   ops: readonly (Range | DeleteRange)[],
   defaultRevision: number,
 ): Steps<RejectionReason | undefined> {
-  // Only a command that is being applied reads at `LATEST_REVISION`. Its limit must not change, or members that run different releases
-  // would reject different commands and diverge.
+  // Only a command that is being applied reads at `LATEST_REVISION`. Its limit must not change, or members that run
+  // different releases would reject different commands and diverge.
   const bytesMax = defaultRevision === LATEST_REVISION ? responseBytesMax : readBytesMax;
   // Fast path: no operation can return more than the whole store.
   if (ops.length * kv.responseBytes <= bytesMax) return undefined;

@@ -1,4 +1,4 @@
-/** Builds the key-value lists of results. Small results hold copies. Large results refer to the stored versions and copy on access. */
+/** Builds the key-value lists of results. Small ones hold copies. Large ones refer to versions and copy on access. */
 import { emptyBytes } from '../../base/bytes.ts';
 import type { KeyValue, VersionRefs } from '../commands/outcome.ts';
 import { responseSize } from '../quota.ts';
@@ -16,10 +16,7 @@ export function isSmallResult(versions: Iterable<KeyVersion>): boolean {
   return true;
 }
 
-/**
- * Copies the key and value, because views would keep alive the whole buffer (`Block` in `memory/block.ts`) that the version shares with
- * others.
- */
+/** Copies the key and value, because views would keep alive the whole block that the version shares with others. */
 export function toKeyValue(version: KeyVersion, withValue = true): KeyValue {
   const key = Buffer.allocUnsafe(version.keyLength);
   version.copyKey(key, 0);
@@ -42,7 +39,7 @@ interface LazyFields {
   readonly prevKv: KeyValue;
 }
 
-/** The getters are shared because V8 creates a hidden class for each distinct getter, and frees it only in a full collection. */
+/** Shared because V8 creates a hidden class for each distinct getter, and frees it only in a full collection. */
 const getters: { readonly [Name in keyof LazyFields]: (this: { readonly found: VersionRefs }) => LazyFields[Name] } = {
   kvs() {
     return toKeyValues(this.found);
@@ -56,8 +53,8 @@ const getters: { readonly [Name in keyof LazyFields]: (this: { readonly found: V
 };
 
 /**
- * Attaches the version references to a result, plus a getter `name` that copies them. Only the getter is enumerable, so the data appears
- * once when the result is printed or compared.
+ * Attaches the version references to a result, plus a getter `name` that copies them. Only the getter is enumerable, so
+ * the data appears once when the result is printed or compared.
  */
 export function withLazyKvs<const Result extends object, Name extends keyof LazyFields>(
   result: Result,

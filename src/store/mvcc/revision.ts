@@ -1,6 +1,6 @@
 /**
- * Tracks the store's revision. It increases by one with every command that changes a key, and otherwise only by a `bump` command, which
- * skips revisions during a recovery. The changes of one command share a main revision and are numbered from 0 by `sub`, as in etcd.
+ * Tracks the store's revision. It increases by one with every command that changes a key, and otherwise only by a
+ * `bump` command. The changes of one command share a main revision and are numbered from 0 by `sub`, as in etcd.
  * Invariants: K2 (one revision per modifying command), K6 (exact reads at retained revisions).
  */
 import { assert } from '../../base/assert.ts';
@@ -20,7 +20,7 @@ export function isBefore(a: Position, b: Position): boolean {
   return a.revision < b.revision || (a.revision === b.revision && a.sub < b.sub);
 }
 
-/** Returns the same number as a V8 small integer if possible. The result of floating-point arithmetic would be boxed in 16 bytes. */
+/** Returns the same number as a V8 small integer if possible. A floating-point result would be boxed in 16 bytes. */
 function toSmi(number: number): number {
   const short = number | 0;
   return short === number ? short : number;

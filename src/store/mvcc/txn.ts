@@ -1,9 +1,10 @@
 /**
- * Transactions (etcd: server/etcdserver/txn). A txn runs in three phases: the compares choose a branch at each nesting level, the chosen
- * operations are validated, and they are applied in one revision. As in etcd, the first two phases see the state before the txn. A txn is
- * also rejected if one operation deletes a key that a later one requires. The codec limits nesting to `txnDepthMax`.
- * Invariants: K6 (exact reads at retained revisions), L9 (the last put determines the lease), K2 (one
- * revision per modifying command).
+ * Transactions (etcd: server/etcdserver/txn). A txn runs in three phases: the compares choose a branch at each nesting
+ * level, the chosen operations are validated, and they are applied in one revision. As in etcd, the first two phases
+ * see the state before the txn. A txn is also rejected if one operation deletes a key that a later one requires. The
+ * codec limits nesting to `txnDepthMax`.
+ * Invariants: K6 (exact reads at retained revisions), L9 (the last put determines the lease), K2 (one revision per
+ * modifying command).
  */
 import { unreachable } from '../../base/assert.ts';
 import { byteString, compareBytes } from '../../base/bytes.ts';
@@ -35,7 +36,7 @@ type LeafOp = Put | DeleteRange | Range;
 type ChosenOp = LeafOp | ChosenBranch;
 
 /**
- * Applies a txn atomically, in steps (see `base/steps.ts`) if necessary. Unlike in etcd, a txn may carry `leases`, each of which is granted
+ * Applies a txn atomically, in steps if necessary. Unlike in etcd, a txn may carry `leases`, each of which is granted
  * if an executed put refers to it. The caller commits the revision.
  */
 export function applyTxn(
@@ -46,7 +47,7 @@ export function applyTxn(
   return trySinglePut(kv, txn, leases) ?? new TxnExecutor(kv, LATEST_REVISION, leases).run(txn);
 }
 
-/** The fast path for one put guarded by at most one successful single-key compare. Otherwise does nothing and returns undefined. */
+/** The fast path for one put guarded by at most one successful single-key compare. Otherwise only returns undefined. */
 function trySinglePut(
   kv: KvStore,
   { compares, success }: Txn,
@@ -87,7 +88,7 @@ function isRange(op: TxnOp): boolean {
   return op.type === 'range';
 }
 
-/** The work charged for a multi-key range, where a small put costs 1. It is the worst case of finding a lock's oldest key. */
+/** The cost of a multi-key range, where a small put costs 1. It is the worst case of finding a lock's oldest key. */
 const rangeWork = 48;
 /** The work charged for selecting or validating an operation, and for checking it against one earlier delete. */
 const checkWork = 1 / 8;
@@ -135,8 +136,8 @@ class TxnExecutor {
   }
 
   /**
-   * Whether a compare holds for every key in its range. If there are none, a value compare fails and other targets compare as 0. That is
-   * why "create revision = 0" means that the key does not exist.
+   * Whether a compare holds for every key in its range. If there are none, a value compare fails and other targets
+   * compare as 0. That is why "create revision = 0" means that the key does not exist.
    */
   *#compareRange(compare: Compare): Steps<boolean> {
     const { index } = this.#kv;
@@ -166,8 +167,8 @@ class TxnExecutor {
   }
 
   /**
-   * Returns the error of the first invalid operation, if any. Collects deleted ranges in `deleted`, and operations that can return many
-   * keys in `rangeOps`.
+   * Returns the error of the first invalid operation, if any. Collects deleted ranges in `deleted`, and operations that
+   * can return many keys in `rangeOps`.
    */
   *#validate(
     { ops }: ChosenBranch,
@@ -217,8 +218,8 @@ class TxnExecutor {
 }
 
 /**
- * Returns the error of an invalid operation, and records what later steps need: a delete adds its range to `deleted`, and a put marks the
- * lease that it refers to in `leases`.
+ * Returns the error of an invalid operation, and records what later steps need: a delete adds its range to `deleted`,
+ * and a put marks the lease that it refers to in `leases`.
  */
 function checkOp(
   kv: KvStore,

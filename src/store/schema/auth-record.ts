@@ -1,6 +1,6 @@
 /**
- * The backend records of users and roles. None exist before the first auth change, so clusters without users keep the same backend and
- * state hash as in older releases. The layouts must not change; the tests contain golden copies.
+ * The backend records of users and roles. None exist before the first auth change, so clusters without users keep the
+ * same backend and digest as in older releases. The layouts must not change; the tests contain golden copies.
  *
  *     settings  05 00        | [enabled, revision, token key]
  *     user      05 01 name   | [hash, without password, since, roles…]
@@ -34,7 +34,7 @@ export interface User {
   readonly hash: Uint8Array;
   /** The user was created without a password. As in etcd, setting one later has no effect. */
   readonly withoutPassword: boolean;
-  /** The auth revision at which the password was set. Credentials that carry another value (`Caller.since` in `caller.ts`) are stale. */
+  /** The auth revision at which the password was set. Credentials with another `Caller.since` are stale. */
   readonly since: number;
   /** Ascending. */
   readonly roles: readonly string[];

@@ -1,6 +1,6 @@
 /**
- * A backend record whose value directly follows its key in one buffer, so that it can be read and checksummed without copies or extra
- * views.
+ * A backend record whose value directly follows its key in one buffer, so that it can be read and checksummed without
+ * copies or extra views.
  */
 
 import type { BufferView } from '../../base/binary/buffer-view.ts';

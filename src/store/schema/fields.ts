@@ -1,4 +1,4 @@
-/** Field encodings shared by all backend records. A record consists of a key, a body and a checksum. Integers are big-endian. */
+/** Field encodings shared by all backend records. A record is a key, a body and a checksum. Integers are big-endian. */
 
 /** Size of the checksum at the end of every record. */
 export const CRC_BYTES = 4;
@@ -13,7 +13,7 @@ export function rawRecord(key: Uint8Array, body: Uint8Array): RawRecord {
   return { bytes: Buffer.concat([key, body, Buffer.alloc(CRC_BYTES)]), keyLength: key.length };
 }
 
-/** Writes a signed or unsigned 32-bit integer. It is several times faster than `Buffer`'s methods, which check their arguments. */
+/** Writes a signed or unsigned 32-bit integer. Several times faster than `Buffer`'s methods, which check arguments. */
 export function writeWord(bytes: Buffer, value: number, at: number): void {
   bytes[at] = value >>> 24;
   bytes[at + 1] = value >>> 16;

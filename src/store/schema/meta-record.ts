@@ -1,6 +1,6 @@
 /**
- * The backend's meta record, which holds its format and the last applied entry. Format 3 is current. Format 2, from before release 0.1.0,
- * is only read. An unknown format is not corruption, and such a backend must be left unmodified.
+ * The backend's meta record, which holds its format and the last applied entry. Format 3 is current. Format 2, from
+ * before release 0.1.0, is only read. An unknown format is not corruption, and such a backend must be left unmodified.
  * Invariants: S7 (data is kept until durably replaced), D5 (formats are declared before use).
  *
  * All other records are the same in both formats. Format 2 did not support compaction.
@@ -43,16 +43,13 @@ export interface BackendMeta {
   readonly revision: number;
   /** -1 if the store was never compacted. */
   readonly compactRevision: number;
-  /** Position of the sweep, which removes obsolete versions in batches after a compaction; undefined if nothing is left to sweep. */
+  /** Position of the sweep; undefined if nothing is left to sweep. */
   readonly sweep: Position | undefined;
   /** Sum of the hashes of the version records removed by sweeps, 32 hexadecimal digits. */
   readonly swept: string;
-  /**
-   * The newest lease stamp issued. Stamps are serial numbers that detect stale lease commands (see `StampedLease` in
-   * `store/commands/command.ts`).
-   */
+  /** The newest lease stamp issued. */
   readonly stamps: number;
-  /** The hash of the whole state, from `StateMachine.digest()` (`state/state-machine.ts`). */
+  /** See `stateDigest`. */
   readonly digest: string;
   /** The payload of the last applied configuration entry; empty before the first. */
   readonly configuration: Uint8Array;
@@ -89,7 +86,7 @@ export function metaRecord(meta: BackendMeta): RawRecord {
   return { bytes, keyLength: META_KEY.length };
 }
 
-/** Decodes the key and body in `bytes[0, end)`, whose checksum has been verified. Returns an error message if they are invalid. */
+/** Decodes the key and body in `bytes[0, end)`, after the checksum test. Returns an error message if invalid. */
 export function decodeMeta(bytes: Buffer, end: number): MetaRecord | UnknownRecord | string {
   if (end < metaHeader.formatEnd) return 'a meta record of the wrong size';
   const format = bytes.readUInt16BE(metaHeader.format);
@@ -118,8 +115,9 @@ export function decodeMeta(bytes: Buffer, end: number): MetaRecord | UnknownReco
 const META_KEY = Uint8Array.of(0);
 
 /**
- * Invalidates a backend by deleting its meta record. It then fails verification at startup, and the member requests a snapshot. This is
- * used when the state has diverged although its records are intact. `appliedIndex` is the backend's current index.
+ * Invalidates a backend by deleting its meta record. It then fails verification at startup, and the member requests a
+ * snapshot. This is used when the state has diverged although its records are intact. `appliedIndex` is the backend's
+ * current index.
  * Invariants: D6 (diverged members stop serving).
  */
 export function invalidationBatch(appliedIndex: Index): BackendBatch {

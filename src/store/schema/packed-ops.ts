@@ -1,6 +1,6 @@
 /**
- * A list of backend operations in which new key versions are grouped into packs, buffers of consecutive records (`RecordPack`). They are
- * unpacked only if iterated individually.
+ * A list of backend operations in which new key versions are grouped into packs. They are unpacked only if iterated
+ * individually.
  */
 import type { BackendOp, BackendOps } from '../backend.ts';
 import { RecordPack } from './record-pack.ts';

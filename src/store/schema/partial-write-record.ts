@@ -1,6 +1,6 @@
 /**
- * A marker record that exists only while a large batch is being written to the backend in parts. It holds the key at which the batch's new
- * records start, so that `dropPartialBatch` (`storage/backend/leveldb/batch.ts`) can delete them after a crash. Release 0.1.0 treats a
+ * A marker record that exists only while a large batch is being written to the backend in parts. It holds the key at
+ * which the batch's new records start, so that `dropPartialBatch` can delete them after a crash. Release 0.1.0 treats a
  * backend with this marker as corrupt.
  */
 import type { BackendRecord } from '../backend.ts';

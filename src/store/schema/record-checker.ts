@@ -33,9 +33,9 @@ export class RecordChecker {
 }
 
 /**
- * A backend record whose checksum is computed lazily, into a copy, when its bytes are requested. `RecordChecker` accepts it without a
- * check, because it was just encoded or was covered by a checksum over many records. The copy is needed because, in the underlying buffer,
- * the four checksum bytes belong to other data or are out of bounds.
+ * A backend record whose checksum is computed lazily, into a copy, when its bytes are requested. `RecordChecker`
+ * accepts it without a check, because it was just encoded or was covered by a checksum over many records. The copy is
+ * needed because, in the underlying buffer, the four checksum bytes belong to other data or are out of bounds.
  */
 export class UnsealedRecord extends ContiguousRecord {
   override get value(): Buffer {

@@ -1,9 +1,11 @@
 /**
- * A pack holds consecutive backend records in one buffer, so that they are copied as a unit to a file of key versions
- * (`backend/version-files/`), and from there to another member. The enclosing file or message has one checksum for all of them. The layout
- * is frozen; `size` is big-endian.
+ * A pack holds consecutive backend records in one buffer, so that they are copied as a unit to a version file, and from
+ * there to another member. The enclosing file or message has one checksum for all of them. The layout is frozen; `size`
+ * is big-endian.
  *
- *     (size u32 · key · value without its checksum) for each record        `size` covers all three, which equals the unpacked record's size
+ *     (size u32 · key · value without its checksum) for each record
+ *
+ * `size` covers all three, which equals the unpacked record's size.
  */
 import type { BufferView } from '../../base/binary/buffer-view.ts';
 
@@ -11,7 +13,7 @@ export const SIZE_BYTES = 4;
 
 export class RecordPack {
   readonly buffer: BufferView;
-  /** The pack is `buffer.bytes[start, end)`. Its creator must check that `count` records, at least one, fill this range exactly. */
+  /** The pack is `buffer.bytes[start, end)`. Its creator checks that `count` records, at least one, fill it exactly. */
   readonly start: number;
   readonly end: number;
   readonly count: number;

@@ -1,6 +1,6 @@
 /**
- * The basis of the state digest, which members compare to detect corruption: the sum of the hashes of all backend records. It is updated
- * incrementally and does not depend on order, so it is equal on all members that have applied the same entries.
+ * The basis of the state digest: the sum of the hashes of all backend records. It is updated incrementally and does not
+ * depend on order, so it is equal on all members that have applied the same entries.
  * Invariants: D1 (replicas have identical state).
  */
 import { addHash, hashBytes } from '../../base/binary/hash.ts';
@@ -10,7 +10,7 @@ export class RecordSum {
   readonly lanes = new Uint32Array(4);
   readonly #hash = new Uint32Array(4);
 
-  /** Adds a record. `bytes[start, end)` is its key and body without the checksum. Passing a `view` of the same memory is faster. */
+  /** Adds a record. `bytes[start, end)` is its key and body without the checksum. A `view` of `bytes` is faster. */
   add(bytes: Uint8Array, start: number, end: number, view?: DataView): void {
     addHash(bytes, start, end, this.lanes, view);
   }

@@ -1,8 +1,8 @@
 /**
- * The backend schema. The first byte of a key is the record's family (type). Integers are big-endian, so that keys sort.
- * Every value ends with a CRC-32 of the key and body; adding it is called sealing. The layouts must not change; the tests
- * contain golden copies. Invariants: S2 (corrupt data is never used), D1 (replicas have identical state),
- * D3 (replay is idempotent).
+ * The backend schema. The first byte of a key is the record's family (type). Integers are big-endian, so that keys
+ * sort. Every value ends with a CRC-32 of the key and body; adding it is called sealing. The layouts must not change;
+ * the tests contain golden copies. Invariants: S2 (corrupt data is never used), D1 (replicas have identical state), D3
+ * (replay is idempotent).
  *
  * The meta, version, alarm, auth and partial-write records are declared in the `*-record.ts` files of this folder.
  */
@@ -33,18 +33,15 @@ const memberKey = defineLayout({ family: 1, id: 8 });
 /** The key of the meta record, and that of the alarms, is only the family. */
 const FAMILY_BYTES = 1;
 /**
- * Leases are stored in pages because, with one record each, loading a million takes 8 to 10 CPU seconds. A larger page would make changing
- * a single lease more expensive.
+ * Leases are stored in pages because, with one record each, loading a million takes 8 to 10 CPU seconds. A larger page
+ * would make changing a single lease more expensive.
  */
 export const LEASES_PER_PAGE = 32;
 /** The leases follow in slot order. */
 export const leasePageHeader = defineLayout({ family: 1, page: 4, keyEnd: 0, slots: 4 });
 /** `remainingMs` is the time that the lease had left at its last checkpoint, or 0 without one. */
 export const leaseLayout = defineLayout({ idHigh: 4, idLow: 4, stamp: 8, grantedMs: 8, remainingMs: 8 });
-/**
- * A flag added to the granted TTL of a key-bound lease, one that is removed with its last key. It exceeds every TTL, and the sum is a safe
- * integer.
- */
+/** A flag added to the granted TTL of a key-bound lease. It exceeds every TTL, and the sum is a safe integer. */
 export const KEY_BOUND_FLAG = 2 ** 52;
 
 /** Returns the granted TTL without `KEY_BOUND_FLAG`. */
@@ -53,8 +50,8 @@ export function decodeGrantedMs(recorded: number): number {
 }
 
 /**
- * The leases in `LEASES_PER_PAGE` consecutive slots. Slots are local to the member that wrote the page, so the digest covers leases rather
- * than pages. `bytes` is valid only until the next record is read.
+ * The leases in `LEASES_PER_PAGE` consecutive slots. Slots are local to the member that wrote the page, so the digest
+ * covers leases rather than pages. `bytes` is valid only until the next record is read.
  */
 export interface LeasePage {
   readonly type: 'lease';
@@ -182,7 +179,7 @@ export function scalarRecord(id: number, value: number): RawRecord {
   return { bytes, keyLength: scalarLayout.keyEnd };
 }
 
-/** Decodes a record, or returns an error message if it is invalid. Versions and lease pages refer to the input's memory. */
+/** Decodes a record, or returns an error message if invalid. Versions and lease pages refer to the input's memory. */
 export function decodeRecord(record: VerifiedRecord): DecodedRecord | UnknownRecord | string {
   if (record.buffer.bytes[record.start] === FAMILY.version) {
     return readVersion(record) ?? 'a key record of the wrong size';

@@ -1,11 +1,11 @@
-/** The base of the parts of the state that are small enough to encode at once: alarms, member attributes, users and scalars. */
+/** The base of the state's parts that are small enough to encode at once: alarms, attributes, users and scalars. */
 import type { RawRecord } from './fields.ts';
 import { RecordSum } from './record-sum.ts';
 import { hashedLength } from './records.ts';
 import { WriteQueue } from './write-queue.ts';
 
 export abstract class SmallStore {
-  /** Pending backend writes, and the sum of the hashes of all records, which is this store's share of the state digest. */
+  /** Pending backend writes, and the sum of the hashes of all records: this store's share of the state digest. */
   readonly records = new WriteQueue();
 
   /** Encodes the data in memory as backend records. */

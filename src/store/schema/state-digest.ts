@@ -1,6 +1,7 @@
 /**
- * Computes the state digest, the hash that members compare to detect corruption. It adds the hashes of all records (`RecordSum`) to a hash
- * of the counters, which `BackendMeta` describes. It excludes the applied index, so no-op entries do not change it.
+ * Computes the state digest, the hash that members compare to detect corruption. It adds the hashes of all records
+ * (`RecordSum`) to a hash of the counters, which `BackendMeta` describes. It excludes the applied index, so no-op
+ * entries do not change it.
  * Invariants: D1 (replicas have identical state).
  */
 
@@ -8,10 +9,7 @@ import { defineLayout } from '../../base/binary/layout.ts';
 import { BACKEND_FORMAT, type BackendMeta, LEGACY_BACKEND_FORMAT } from './meta-record.ts';
 import { RecordSum } from './record-sum.ts';
 
-/**
- * The fields of the meta record that the digest covers. `stamps` is the last version number given to a lease. `sweep` is how far the
- * removal of compacted key versions has progressed, and `swept` is the sum of the hashes of those removed.
- */
+/** The fields of the meta record that the digest covers. */
 export type StateCounters = Pick<
   BackendMeta,
   'revision' | 'compactRevision' | 'stamps' | 'sweep' | 'swept' | 'configuration'
@@ -28,7 +26,7 @@ const hashedCounters = defineLayout({
   swept: 16,
 });
 
-/** Returns 32 hexadecimal digits. `format` selects the formula; the legacy format does not cover compaction or sweeps. */
+/** Returns 32 hexadecimal digits. `format` selects the formula; the legacy one does not cover compaction or sweeps. */
 export function stateDigest(sums: readonly RecordSum[], counters: StateCounters, format = BACKEND_FORMAT): string {
   const total = new RecordSum();
   for (const sum of sums) total.addSum(sum);

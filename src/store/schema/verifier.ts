@@ -1,8 +1,9 @@
 /**
- * Verifies a complete backend or snapshot. It checks each record's checksum, order and layout, and finally that the records' hashes add up
- * to the digest (state hash) in the meta record. On corruption, callers discard the data and rebuild it from the log or from peers.
- * Invariants: D1 (replicas have identical state), S2 (corrupt data is never used), S7 (data is kept until
- * durably replaced).
+ * Verifies a complete backend or snapshot. It checks each record's checksum, order and layout, and finally that the
+ * records' hashes add up to the digest in the meta record. On corruption, callers discard the data and rebuild it from
+ * the log or from peers.
+ * Invariants: D1 (replicas have identical state), S2 (corrupt data is never used), S7 (data is kept until durably
+ * replaced).
  */
 
 import { LastKey } from '../../base/binary/key-order.ts';
@@ -35,7 +36,7 @@ export class BackendCorruption {
   }
 }
 
-/** The records are intact, but this release does not support their format. Callers must leave the backend unmodified (S7). */
+/** The records are intact, but this release does not support their format. Callers must not modify the backend (S7). */
 export class UnsupportedBackend extends BackendCorruption {}
 
 export class BackendVerifier {
@@ -75,7 +76,7 @@ export class BackendVerifier {
     return decoded;
   }
 
-  /** Like `read`, but also accepts a pack (a buffer of consecutive version records) and returns only errors. */
+  /** Like `read`, but also accepts a pack and returns only errors. */
   check(item: RecordOrPack): BackendCorruption | undefined {
     if (!(item instanceof RecordPack)) {
       const result = this.read(item);

@@ -1,5 +1,5 @@
 /**
- * Builds, parses, verifies and unpacks `RecordPack`s, which are buffers of consecutive length-prefixed version records.
+ * Builds, parses, verifies and unpacks packs of version records.
  * Invariants: S2 (corrupt data is never used).
  */
 
@@ -19,7 +19,7 @@ const packRecordsMax = 500;
 const packBytesMax = 128 * 1024;
 const newPackBytes = 64 * 1024;
 
-/** Encodes versions into new packs. An undefined element, which marks a point where the caller may pause, is passed on. */
+/** Encodes versions into new packs. An undefined element, which marks where the caller may pause, is passed on. */
 export function* packVersions(versions: Iterable<KeyVersion | undefined>): Generator<RecordPack | undefined> {
   let buffer = new BufferView(Buffer.alloc(0));
   let [end, count] = [0, 0];
@@ -42,8 +42,9 @@ export function* packVersions(versions: Iterable<KeyVersion | undefined>): Gener
 }
 
 /**
- * Returns the first pack in `buffer.bytes[start, end)`, or undefined if the range does not start with a complete version. The pack ends
- * before the first record that is not a version or that `shouldSkip` selects. A reader that never yields may raise `countMax`.
+ * Returns the first pack in `buffer.bytes[start, end)`, or undefined if the range does not start with a complete
+ * version. The pack ends before the first record that is not a version or that `shouldSkip` selects. A reader that
+ * never yields may raise `countMax`.
  */
 export function readPack(
   buffer: BufferView,
@@ -62,7 +63,7 @@ export function readPack(
   return count === 0 ? undefined : new RecordPack(buffer, start, at, count);
 }
 
-/** Returns the end of the version whose length prefix is at `at`, or -1 if there is no complete version before `end`. */
+/** The end of the version whose length prefix is at `at`, or -1 if there is no complete version before `end`. */
 export function versionEnd({ view }: BufferView, at: number, end: number): number {
   if (at + SIZE_BYTES > end) return -1;
   const next = at + view.getUint32(at);

@@ -1,10 +1,10 @@
 /**
- * Queues the pending backend writes of one part of the state, and maintains the sum of the hashes of that part's records, which goes into
- * the state digest (see `RecordSum`).
+ * Queues the pending backend writes of one part of the state, and maintains the sum of the hashes of that part's
+ * records, which goes into the state digest (see `RecordSum`).
  *
- * Records are encoded into a few large buffers, because thousands of small ones would dominate garbage collection. New versions are laid
- * out as packs (consecutive length-prefixed records), which the backend copies as they are. Each other operation gets its own
- * object only as the batch is read, since creating all of them at once would block for 10 to 40 ms.
+ * Records are encoded into a few large buffers, because thousands of small ones would dominate garbage collection. New
+ * versions are laid out as packs, which the backend copies as they are. Each other operation gets its own object only
+ * as the batch is read, since creating all of them at once would block for 10 to 40 ms.
  */
 
 import { BufferView, copyWords, ensureCapacity } from '../../base/binary/buffer-view.ts';
@@ -23,12 +23,12 @@ import { VERSION_KEY_BYTES } from './version-record.ts';
 /** A larger record gets a buffer of its own. */
 const CHUNK_BYTES = 256 * 1024;
 const REUSED_CHUNKS_MAX = 16;
-/** Beyond this size, the queue stores version references instead of encoded records. A million encoded tombstones take 100 MB. */
+/** Beyond this size, the queue stores version references, not records. A million encoded tombstones take 100 MB. */
 const ENCODED_BYTES_MAX = 8 * 1024 * 1024;
 
 /** A buffer of encoded operations. */
 class Chunk extends BufferView implements OpsPart {
-  /** Three numbers per span. Put: start, key length, size. Delete: start, key length, -size. Pack: start, -count, size. */
+  /** A triple per span. Put: start, key length, size. Delete: start, key length, -size. Pack: start, -count, size. */
   readonly #spans: number[] = [];
   /** The number of operations. */
   length = 0;
@@ -147,7 +147,7 @@ export class WriteQueue {
     this.sum.add(record.bytes, 0, hashedLength(record));
   }
 
-  /** Returns the queued operations and empties the queue. They are valid until the next call, which reuses their memory. */
+  /** Returns the queued operations and removes them. They are valid until the next call, which reuses their memory. */
   drain(): PackedOps {
     const drained = new PackedOps(this.#parts);
     this.#spare = this.#inUse;

@@ -1,9 +1,10 @@
 /**
- * A block is an append-only, off-heap buffer of key versions. Once a version is assigned to its key, only its `freed` flag changes. A
- * reader can therefore keep using a version after the store has dropped it, by holding its block. `Blocks` (`blocks.ts`) is the allocator.
+ * A block is an append-only, off-heap buffer of key versions. Once a version is assigned to its key, only its `freed`
+ * flag changes. A reader can therefore keep using a version after the store has dropped it, by holding its block.
+ * `Blocks` is the allocator.
  *
- * A version consists of native-endian 32-bit words, and `at` is the word offset at which it starts. This layout is never written to disk.
- * The key slot is the key's index in `KeyTable` (`key-table.ts`).
+ * A version consists of native-endian 32-bit words, and `at` is the word offset at which it starts. This layout is
+ * never written to disk.
  *
  *     `headerWords`
  *     `leaseWords`               if `lease`; in a tombstone, the expired or revoked lease
@@ -19,7 +20,7 @@ import { allocStateMemory, allocStatePages, type ByteString, readInt32LE } from 
 
 /** The values of `lease` and `counters` equal the number of words that they add. */
 export const FLAG = { wide: 1, lease: 2, counters: 4, largeValue: 8, deletion: 16, freed: 128 } as const;
-/** Bits 5 and 6 of the flags hold a tombstone's `DeleteCause` (`store/mvcc/delete-cause.ts`). */
+/** Bits 5 and 6 of the flags hold a tombstone's `DeleteCause`. */
 export const CAUSE_SHIFT = 5;
 export const CAUSE_MAX = 3;
 /** `lengths` is a `narrowWord`, or only the key length if the version is wide. */
@@ -57,8 +58,8 @@ export class Block {
 }
 
 /**
- * Allocations of at least this size are mapped separately, so they return to the OS when freed. Smaller ones are not, because a process may
- * have only about 65,000 mappings.
+ * Allocations of at least this size are mapped separately, so they return to the OS when freed. Smaller ones are not,
+ * because a process may have only about 65,000 mappings.
  */
 const mappedBytesMin = 128 * 1024;
 
@@ -143,7 +144,7 @@ export function wordsAt(block: Block, at: number): number {
   return (((end + 3) >>> 2) - at + 1) & ~1;
 }
 
-/** Compares the version's key with `key`. See `SlotKeys.compare` (`base/collections/slot-tree-leaf.ts`) for the contract. */
+/** Compares the version's key with `key`. See `SlotKeys.compare` for the contract. */
 export function compareKeyAt(block: Block, at: number, key: ByteString, knownPrefix: number): number {
   const { bytes } = block;
   const start = keyStartAt(block, at);

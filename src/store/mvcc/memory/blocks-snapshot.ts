@@ -1,6 +1,6 @@
 /**
- * A point-in-time view of all key versions that does not copy them. Blocks, the buffers that hold the versions (see `block.ts`), are
- * append-only except for the `freed` flag, so it is enough to record the blocks, their lengths, and which versions were freed later.
+ * A point-in-time view of all key versions that does not copy them. Blocks are append-only except for the `freed` flag,
+ * so it is enough to record the blocks, their lengths, and which versions were freed later.
  */
 import { type Block, FIRST_WORD, isFreedAt, wordsAt } from './block.ts';
 import { KeyVersion } from './key-version.ts';
@@ -16,7 +16,7 @@ interface Run {
 
 export class BlocksSnapshot {
   readonly #ends = new Map<Block, number>();
-  /** For each block, a bitmap of the versions freed since the snapshot, with one bit per 8 bytes, the alignment of versions. */
+  /** Per block, a bitmap of the versions freed since the snapshot, one bit per 8 bytes, their alignment. */
   readonly #freedLater = new Map<Block, Uint8Array>();
 
   constructor(blocks: readonly (Block | undefined)[]) {
@@ -34,7 +34,8 @@ export class BlocksSnapshot {
 
   /** All versions in revision order. Yields undefined where the caller may pause. */
   *versions(): Generator<KeyVersion | undefined> {
-    // Defragmentation moves old versions after newer ones, so sorted runs must be merged. The run with the oldest version is last.
+    // Defragmentation moves old versions after newer ones, so sorted runs must be merged. The run with the oldest
+    // version is last.
     const runs: Run[] = [];
     for (const [block, end] of [...this.#ends].reverse()) yield* this.#findRuns(block, end, runs);
     for (let run = runs.pop(); run !== undefined; run = runs.pop()) {

@@ -1,7 +1,7 @@
 /**
- * The allocator for key versions, which it appends to off-heap buffers called blocks (see `block.ts`). A version is identified by a uint32
- * address made of a block number and an offset. Versions are freed individually, but memory is reclaimed by block: when most of a block is
- * free, its remaining versions move to another (docs/decisions/0036).
+ * The allocator for key versions, which it appends to blocks. A version is identified by a uint32 address made of a
+ * block number and an offset. Versions are freed individually, but memory is reclaimed by block: when most of a block
+ * is free, its remaining versions move to another (docs/decisions/0036).
  * Invariants: K6 (exact reads at retained revisions), S5 (growth stops before space runs out).
  */
 
@@ -27,7 +27,10 @@ import { contentWords, recordWords, writeRecord, writeVersion } from './version-
 /** 0 means "no version". */
 export type VersionAddress = number;
 
-/** An address holds its offset in units of 8 bytes. This limits a block to 1 MiB, unless it holds a single version with a huge key. */
+/**
+ * An address holds its offset in units of 8 bytes. This limits a block to 1 MiB, unless it holds a single version with
+ * a huge key.
+ */
 const OFFSET_BITS = 17;
 const OFFSET_MASK = (1 << OFFSET_BITS) - 1;
 const blocksMax = 2 ** (32 - OFFSET_BITS);
@@ -100,10 +103,7 @@ export class Blocks {
     return makeAddress(blockNumber, writeVersion(this.#blocks[blockNumber] as Block, slot, content, this.#scratch));
   }
 
-  /**
-   * Adds a version from a backend record. `KeyLoader` (`store/load/key-loader.ts`) later fills in its slot (its key's index in `KeyTable`,
-   * `key-table.ts`).
-   */
+  /** Adds a version from a backend record. `KeyLoader` later fills in its slot. */
   addRecord(record: VersionRecord): VersionAddress {
     const blockNumber = this.#ensureSpace(recordWords(record));
     return makeAddress(blockNumber, writeRecord(this.#blocks[blockNumber] as Block, UNKNOWN_SLOT, record));
@@ -135,7 +135,10 @@ export class Blocks {
     }
   }
 
-  /** Closes a mostly free block to new versions, and returns its number, if there is one. The caller must move its versions and drop it. */
+  /**
+   * Closes a mostly free block to new versions, and returns its number, if there is one. The caller must move its
+   * versions and drop it.
+   */
   closeNextSparse(): number | undefined {
     const [blockNumber] = this.#sparse;
     if (blockNumber === this.#openNumber) this.#openNumber = -1;
@@ -202,7 +205,7 @@ export class Blocks {
   }
 }
 
-/** Returns an upper bound on the address space that a tombstone uses. It allows for blocks being closed when three quarters full. */
+/** An upper bound on the address space that a tombstone uses. It allows for blocks closed when three quarters full. */
 export function deletionBytes(keyLength: number): number {
   const bytes = tombstoneHeaderBytesMax + keyLength;
   return bytes > blockBytesMax / 4 ? blockBytesMax : bytes + (bytes >>> 1);

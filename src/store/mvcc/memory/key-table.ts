@@ -1,8 +1,8 @@
 /**
- * Maps each key's slot, a small integer that identifies the key, to the addresses of its retained versions in `Blocks`, oldest first. The
- * table is off-heap. It uses four bytes for a key with one version and about eight for each further version. `KeyIndex`
- * (`store/mvcc/key-index.ts`) maps keys to slots. Invariants: D3 (replay is idempotent), K6 (exact reads at
- * retained revisions), S5 (growth stops before space runs out).
+ * Maps each key's slot to the addresses of its retained versions in `Blocks`, oldest first. The table is off-heap. It
+ * uses four bytes for a key with one version and about eight for each further version. `KeyIndex` maps keys to slots.
+ * Invariants: D3 (replay is idempotent), K6 (exact reads at retained revisions), S5 (growth stops before space runs
+ * out).
  */
 import { assert } from '../../../base/assert.ts';
 import type { ByteString } from '../../../base/bytes.ts';
@@ -35,7 +35,10 @@ export class KeyTable implements SlotKeys, KeyMatcher {
     return this.#slotCount;
   }
 
-  /** How much the store can grow before it runs out of addresses or slots. Space for tombstones is reserved, so deletes never fail (S5). */
+  /**
+   * How much the store can grow before it runs out of addresses or slots. Space for tombstones is reserved, so deletes
+   * never fail (S5).
+   */
   get availableBytes(): number {
     return Math.min(this.blocks.availableBytes - this.#deletionBytes, (slotsMax - this.#keyCount) * slotBytes);
   }

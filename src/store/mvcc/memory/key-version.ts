@@ -1,6 +1,6 @@
 /**
- * An accessor for one version of a key. Instances are created on demand and hold only a block (an off-heap buffer of versions) and an
- * offset. See `block.ts` for the layout.
+ * An accessor for one version of a key. Instances are created on demand and hold only a block and an offset. See
+ * `block.ts` for the layout.
  */
 
 import { int64From } from '../../../base/binary/int64.ts';
@@ -28,9 +28,9 @@ import {
   valueLengthAt,
 } from './block.ts';
 
-/** An index into `KeyTable` (`key-table.ts`). It is reused once its key has no versions left. */
+/** An index into `KeyTable`. It is reused once its key has no versions left. */
 export type KeySlot = number;
-/** The slot of a loaded version until `KeyLoader` (`store/load/key-loader.ts`) assigns it to its key. */
+/** The slot of a loaded version until `KeyLoader` assigns it to its key. */
 export const UNKNOWN_SLOT = -1;
 
 /** The fields of a version. The store copies `key` and `value`. */

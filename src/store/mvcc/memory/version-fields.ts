@@ -1,6 +1,6 @@
 /**
- * Decodes all fields of a version at once into a reusable object. The getters of `KeyVersion` decode the flags for every field, which would
- * dominate the cost of a large range response. See `block.ts` for the layout.
+ * Decodes all fields of a version at once into a reusable object. The getters of `KeyVersion` decode the flags for
+ * every field, which would dominate the cost of a large range response. See `block.ts` for the layout.
  */
 import {
   counterWords,

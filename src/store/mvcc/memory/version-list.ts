@@ -1,6 +1,6 @@
 /**
- * Compact lists of versions, at four bytes per element. They hold references to the buffers (`Block`) that contain the versions, so slow
- * responses and watchers can still read versions that the store has removed.
+ * Compact lists of versions, at four bytes per element. They hold references to the blocks that contain the versions,
+ * so slow responses and watchers can still read versions that the store has removed.
  */
 import type { GrowingList, List, Sequence } from '../../../base/collections/paged-list.ts';
 import type { Block } from './block.ts';
@@ -63,7 +63,7 @@ export class VersionList<V extends KeyVersion | undefined = KeyVersion> implemen
   }
 }
 
-/** Versions given by their addresses in the store. `blocks` is a copy of the store's block list, because block numbers are reused. */
+/** Versions by address. `blocks` is a copy of the store's block list, because block numbers are reused. */
 export class VersionSlice implements Sequence<KeyVersion> {
   readonly #blocks: readonly (Block | undefined)[];
   readonly #addresses: List<VersionAddress>;

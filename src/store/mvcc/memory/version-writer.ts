@@ -1,7 +1,4 @@
-/**
- * Appends key versions to blocks, the store's off-heap buffers. See `block.ts` for the layout. A slot is the small integer that identifies
- * a key. A version is narrow if its key length, value length and sub-revision fit in one word, and wide otherwise.
- */
+/** Appends key versions to blocks. See `block.ts` for the layout. */
 
 import { type BufferView, copyWords, wordCopyBytesMax } from '../../../base/binary/buffer-view.ts';
 import { high32, low32 } from '../../../base/binary/int64.ts';
@@ -45,8 +42,9 @@ export function recordWords(record: VersionRecord): number {
 }
 
 /**
- * Appends a version to a block that has space for it, and returns its word offset. `scratch` must have `wordCopyBytesMax` bytes. Copying a
- * short key and value through it is faster than copying them directly into shared memory.
+ * Appends a version to a block that has space for it, and returns its word offset. `scratch` must have
+ * `wordCopyBytesMax` bytes. Copying a short key and value through it is faster than copying them directly into shared
+ * memory.
  */
 export function writeVersion(block: Block, slot: KeySlot, content: VersionContent, scratch?: BufferView): number {
   const { words, bytes, end: at } = block;
@@ -100,7 +98,7 @@ export function createDetachedVersion(content: VersionContent): KeyVersion {
   return new KeyVersion(block, writeVersion(block, 0, content));
 }
 
-/** Allocates a version and writes its header, except for the slot and lease. Returns the word offset after the header. */
+/** Allocates a version and writes its header, except the slot and lease. Returns the word offset after the header. */
 function writeHeader(
   block: Block,
   flags: number,
