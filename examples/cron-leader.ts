@@ -1,6 +1,6 @@
 /**
- * Runs a periodic job on one of several machines, with no run repeated. Note the loop over terms, whose body stops when its `signal`
- * aborts, and the guard, which prevents a stale leader from recording a run.
+ * Runs a periodic job on one of several machines, with no run repeated. Note the loop over terms, whose body stops when
+ * its `signal` aborts, and the guard, which prevents a stale leader from recording a run.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
@@ -36,7 +36,8 @@ async function main(): Promise<void> {
   await using client = new Client({ endpoints: values.endpoints.split(',') });
 
   console.log(`${name} is a candidate`);
-  // Each iteration is one term. Finishing the body resigns. Losing the term aborts `term.signal`, and the candidate queues again.
+  // Each iteration is one term. Finishing the body resigns. Losing the term aborts `term.signal`, and the candidate
+  // queues again.
   for await (const term of client.election('cron', { ttl }).campaign(name, { signal: stop.signal })) {
     console.log(`${name} leads, term ${term.token}`);
     await lead(client, term, name, Number(values.every));

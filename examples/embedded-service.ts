@@ -1,5 +1,6 @@
 /**
- * A service that needs nothing else deployed: each of its three instances starts one member, and one instance at a time does the work.
+ * A service that needs nothing else deployed: each of its three instances starts one member, and one instance at a time
+ * does the work.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';

@@ -1,7 +1,7 @@
 /**
- * Protects writes to an external database with a lock and a fencing token. Note the token sent with each write, and the single comparison
- * in the database. A holder that was paused until it lost the lock detects that with `held()`. If it skips the check, the database rejects
- * its stale token.
+ * Protects writes to an external database with a lock and a fencing token. Note the token sent with each write, and the
+ * single comparison in the database. A holder that was paused until it lost the lock detects that with `held()`. If it
+ * skips the check, the database rejects its stale token.
  */
 import { once } from 'node:events';
 import { createServer } from 'node:http';
@@ -59,7 +59,8 @@ async function write(client: Client, ttl: string, { database: url, name, pause, 
   await using held = await client.lock('account', { ttl, timeout: '1m' });
   console.log(`${name} holds the lock, token ${held.token}`);
   if (Number(pause) > 0) blockEventLoop(Number(pause));
-  // `held()` checks the clocks, so it is correct after any pause. A flag set by an abort listener would still be stale here.
+  // `held()` checks the clocks, so it is correct after any pause. A flag set by an abort listener would still be stale
+  // here.
   if (!held.held() && !careless) {
     console.log(`${name} has lost the lock, and writes nothing`);
     return;

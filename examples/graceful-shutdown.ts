@@ -1,6 +1,6 @@
 /**
- * A worker that shuts down gracefully. On SIGTERM it stops taking jobs, finishes the current one, releases its lock, deregisters and exits.
- * Note the single signal that cancels all waits, and the order of disposal.
+ * A worker that shuts down gracefully. On SIGTERM it stops taking jobs, finishes the current one, releases its lock,
+ * deregisters and exits. Note the single signal that cancels all waits, and the order of disposal.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';

@@ -1,6 +1,6 @@
 /**
- * Servers register themselves, and a gRPC client discovers them by name. Note the server's single `register` call, which lasts until it is
- * closed, and the client's target `leasehold:///greeter`.
+ * Servers register themselves, and a gRPC client discovers them by name. Note the server's single `register` call,
+ * which lasts until it is closed, and the client's target `leasehold:///greeter`.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';

@@ -1,6 +1,7 @@
 /**
- * Workers share 16 shards, and rebalance them when one joins or leaves. Every worker computes the same assignment from the list of workers.
- * They may briefly disagree about that list, so a lock per shard ensures that no shard has two owners.
+ * Workers share 16 shards, and rebalance them when one joins or leaves. Every worker computes the same assignment from
+ * the list of workers. They may briefly disagree about that list, so a lock per shard ensures that no shard has two
+ * owners.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';

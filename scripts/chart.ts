@@ -1,6 +1,6 @@
 /**
- * `npm run chart`: renders the Helm chart to `cluster/kubernetes/leasehold.yaml`, so that both deploy the same. Takes helm from the PATH,
- * or builds one from the Go module proxy.
+ * `npm run chart`: renders the Helm chart to `cluster/kubernetes/leasehold.yaml`, so that both deploy the same. Takes
+ * helm from the PATH, or builds one from the Go module proxy.
  */
 import { spawnSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';

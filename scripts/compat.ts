@@ -1,6 +1,6 @@
 /**
- * `npm run compat`: runs unmodified public clients, programs and test suites against three members of leasehold and then of etcd 3.7.
- * Whatever passes on etcd must pass on leasehold.
+ * `npm run compat`: runs unmodified public clients, programs and test suites against three members of leasehold and
+ * then of etcd 3.7. Whatever passes on etcd must pass on leasehold.
  */
 import { mkdtempSync } from 'node:fs';
 import { tmpdir } from 'node:os';

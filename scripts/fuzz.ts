@@ -1,6 +1,6 @@
 /**
- * `npm run fuzz`: coverage-guided fuzzing of the parsers that read from the network, with Jazzer.js (libFuzzer). The targets are in
- * test/fuzz. The fuzzer is installed on first use, so that `npm test` does not depend on it.
+ * `npm run fuzz`: coverage-guided fuzzing of the parsers that read from the network, with Jazzer.js (libFuzzer). The
+ * targets are in test/fuzz. The fuzzer is installed on first use, so that `npm test` does not depend on it.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -122,8 +122,8 @@ async function prepare({ name, sources, sync }: Target, folder: string): Promise
 }
 
 /**
- * Returns Jazzer's output. After a failure it prints the output and returns undefined. The output goes to a file, because libFuzzer drops
- * what a full pipe does not accept.
+ * Returns Jazzer's output. After a failure it prints the output and returns undefined. The output goes to a file,
+ * because libFuzzer drops what a full pipe does not accept.
  */
 async function run(
   { name }: Target,

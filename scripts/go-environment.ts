@@ -1,6 +1,6 @@
 /**
- * The environment for Go builds in tests and benchmarks. Omitting debug data and collecting garbage less often saves compiler CPU time
- * without changing the machine code. Builds with the same flags share Go's build cache.
+ * The environment for Go builds in tests and benchmarks. Omitting debug data and collecting garbage less often saves
+ * compiler CPU time without changing the machine code. Builds with the same flags share Go's build cache.
  */
 
 /** Ignores the user's flags and workspace, and uses the installed toolchain. `flags` are added to GOFLAGS. */

@@ -1,6 +1,6 @@
 /**
- * `npm run holders`: tests the client's locks, elections and leases under faults. A running process that considers itself a holder must be
- * one in the cluster's state. On failure, the last line is the command that replays the round.
+ * `npm run holders`: tests the client's locks, elections and leases under faults. A running process that considers
+ * itself a holder must be one in the cluster's state. On failure, the last line is the command that replays the round.
  */
 import { availableParallelism } from 'node:os';
 import { CommandLine } from '../cluster/command-line.ts';

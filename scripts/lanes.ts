@@ -1,4 +1,7 @@
-/** Groups test files into lanes by the isolation that they need. A new process spends a second of CPU time loading a test's imports. */
+/**
+ * Groups test files into lanes by the isolation that they need. A new process spends a second of CPU time loading a
+ * test's imports.
+ */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join, sep } from 'node:path';
 import { root } from './steps.ts';

@@ -1,6 +1,7 @@
 /**
- * Builds `dist/library/`, the package's exports, from the compiled modules. The code is CommonJS, which every test runner and bundler
- * loads. The ES module entry points re-export it, so `require` and `import` return the same classes and the same types.
+ * Builds `dist/library/`, the package's exports, from the compiled modules. The code is CommonJS, which every test
+ * runner and bundler loads. The ES module entry points re-export it, so `require` and `import` return the same classes
+ * and the same types.
  */
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join, posix, relative, sep } from 'node:path';
@@ -23,8 +24,8 @@ const entries = {
 const clientFolders = ['client', 'listing', 'schema'];
 
 /**
- * An ES module bundle has no `require`, but gRPC and other CommonJS dependencies need it for Node's built-in modules. esbuild falls back
- * to a global `require`, so this function defines one while the library loads.
+ * An ES module bundle has no `require`, but gRPC and other CommonJS dependencies need it for Node's built-in modules.
+ * esbuild falls back to a global `require`, so this function defines one while the library loads.
  */
 const loader = `'use strict';
 module.exports = function load(requireModule) {
@@ -86,7 +87,8 @@ function buildServer(common) {
     entryPoints: [`src/${entries.server}.ts`],
     outfile: join(library, `${entries.server}.js`),
     packages: 'external',
-    // `packageUrl` expects a file two levels below the package, as the bundle's folder is. An application's own bundle may lack `__dirname`.
+    // `packageUrl` expects a file two levels below the package, as the bundle's folder is. An application's own bundle
+    // may lack `__dirname`.
     define: { 'import.meta.url': 'folderUrl' },
     banner: {
       js: `'use strict'; const folderUrl = require('node:url').pathToFileURL(typeof __dirname === 'string' ? __dirname : '.').href;`,
@@ -108,7 +110,7 @@ function sharedClient() {
   };
 }
 
-/** The specifier of a source file's compiled module, as seen from another top-level folder. It uses `/` on Windows too. */
+/** The specifier of a source file's compiled module, relative to another top-level folder. Uses `/` on Windows too. */
 function siblingModule(sourceFile) {
   return `../${relative(join(root, 'src'), sourceFile).replaceAll(sep, '/').replace(/\.ts$/, '.js')}`;
 }

@@ -1,5 +1,6 @@
 /**
- * `npm run chaos:matrix`: counts the sessions that etcd's Go client loses while a member is faulty or another client floods the cluster.
+ * `npm run chaos:matrix`: counts the sessions that etcd's Go client loses while a member is faulty or another client
+ * floods the cluster.
  */
 import { rmSync } from 'node:fs';
 import { join, resolve } from 'node:path';

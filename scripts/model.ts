@@ -1,6 +1,6 @@
 /**
- * `npm run model`: runs the full lease model check. Verifies the rules within every bound, and that removing any guard causes a violation.
- * Prints the table of test/model/README.md.
+ * `npm run model`: runs the full lease model check. Verifies the rules within every bound, and that removing any guard
+ * causes a violation. Prints the table of test/model/README.md.
  */
 import { spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';

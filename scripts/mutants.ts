@@ -1,6 +1,6 @@
 /**
- * `npm run mutants`: applies each mutant in `test/mutants/` to a copy of the tree, and runs the simulator until an invariant fails. This
- * shows that the checks detect real bugs.
+ * `npm run mutants`: applies each mutant in `test/mutants/` to a copy of the tree, and runs the simulator until an
+ * invariant fails. This shows that the checks detect real bugs.
  */
 
 import { CommandLine } from '../cluster/command-line.ts';

@@ -1,6 +1,6 @@
 /**
- * `npm run nodes -- 22 24`: runs `npm test` on other Node releases, which micromamba installs from conda-forge into `.cache/nodes`. An
- * argument may also be the path of a Node executable.
+ * `npm run nodes -- 22 24`: runs `npm test` on other Node releases, which micromamba installs from conda-forge into
+ * `.cache/nodes`. An argument may also be the path of a Node executable.
  */
 import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';

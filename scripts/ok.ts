@@ -1,4 +1,4 @@
-/** `npm run ok`: the checks before a commit. With `--quick`, only the static checks; otherwise the same as `npm test`. */
+/** `npm run ok`: the checks before a commit. With `--quick`, only the static checks; otherwise like `npm test`. */
 
 import { CommandLine } from '../cluster/command-line.ts';
 import { runStaticSteps } from './steps.ts';

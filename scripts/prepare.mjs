@@ -1,6 +1,6 @@
 /**
- * npm's `prepare`: compiles `src/` when npm packs this folder, for `npm pack` and for installs from git or a path. `npm ci` and `npm
- * install` in the checkout compile nothing: `npm start` and `npm test` do so when necessary.
+ * npm's `prepare`: compiles `src/` when npm packs this folder, for `npm pack` and for installs from git or a path.
+ * `npm ci` and `npm install` in the checkout compile nothing: `npm start` and `npm test` do so when necessary.
  */
 import { execFileSync } from 'node:child_process';
 import { existsSync, mkdirSync, readFileSync, realpathSync, unlinkSync, writeFileSync } from 'node:fs';
@@ -19,8 +19,8 @@ if (!ownPackages) {
 }
 
 /**
- * For a git URL, npm runs a second `npm install` in a temporary clone. That inherits `--global`, and so replaces the folder that is being
- * installed, and the dependencies in it, with a link to the clone. This puts them back.
+ * For a git URL, npm runs a second `npm install` in a temporary clone. That inherits `--global`, and so replaces the
+ * folder that is being installed, and the dependencies in it, with a link to the clone. This puts them back.
  */
 function replaceGlobalLink() {
   const { npm_config_global_prefix: globalPrefix = '', npm_execpath: npm } = process.env;

@@ -78,10 +78,14 @@ await Promise.all([
   buildLibrary(common),
 ]);
 writeFileSync(join(dist, 'bin', 'package.json'), '{ "type": "commonjs" }\n');
-// For cluster/three-nodes/install-package.sh. npm packs no package-lock.json, and a shrinkwrap file would also bind users of the library.
+// For cluster/three-nodes/install-package.sh. npm packs no package-lock.json, and a shrinkwrap file would also bind
+// users of the library.
 copyFileSync(join(root, 'package-lock.json'), join(dist, 'lockfile.json'));
 
-/** The command-line tools embed their dependencies: loading gRPC file by file adds about 60 % to the CPU time of `leasectl put`. */
+/**
+ * The command-line tools embed their dependencies: loading gRPC file by file adds about 60 % to the CPU time of
+ * `leasectl put`.
+ */
 async function buildTools() {
   const { metafile } = await build({
     ...programOptions,

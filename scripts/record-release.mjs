@@ -1,6 +1,7 @@
 /**
- * `node --import tsx scripts/record-release.mjs [CHECKOUT]` records the interface of a built release in `test/released`. The checkout must
- * be 0.3.0 or later, because this imports its command table.
+ * `node --import tsx scripts/record-release.mjs
+ * [CHECKOUT]` records the interface of a built release in `test/released`. The checkout must be 0.3.0 or later, because
+ * this imports its command table.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';

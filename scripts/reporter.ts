@@ -1,6 +1,7 @@
 /**
- * The project's vitest reporter: one line per test file, every failure in full, every skipped test with its reason. Writes its counts to a
- * file for `scripts/test.ts`, which prints the last line. Under plain `vitest --reporter` it only prints.
+ * The project's vitest reporter: one line per test file, every failure in full, every skipped test with its reason.
+ * Writes its counts to a file for `scripts/test.ts`, which prints the last line. Under plain `vitest --reporter` it
+ * only prints.
  */
 import { writeFileSync } from 'node:fs';
 import { relative } from 'node:path';

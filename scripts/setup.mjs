@@ -1,8 +1,9 @@
 #!/usr/bin/env node
 /**
- * Prepares a fresh clone with a bare Node: checks the Node version, installs missing packages of the lockfile (without npm's install
- * scripts, which nothing here needs), and with `--build` compiles `src/` and the program of `npm start` to `dist/` if a source has changed.
- * Prints one line per step with work to do. Plain JavaScript, as it runs before anything is installed.
+ * Prepares a fresh clone with a bare Node: checks the Node version, installs missing packages of the lockfile (without
+ * npm's install scripts, which nothing here needs), and with `--build` compiles `src/` and the program of `npm start`
+ * to `dist/` if a source has changed. Prints one line per step with work to do. Plain JavaScript, as it runs before
+ * anything is installed.
  */
 import { spawn } from 'node:child_process';
 import { createHash } from 'node:crypto';
@@ -46,8 +47,9 @@ function checkNode() {
 }
 
 /**
- * Runs `npm ci` or, if that refuses the lockfile, `npm install` without saving. npm ci refuses a lockfile from a registry that lacks the
- * optional packages of other platforms; npm install skips these, and still takes every version from the lockfile (checked below).
+ * Runs `npm ci` or, if that refuses the lockfile, `npm install` without saving. npm ci refuses a lockfile from a
+ * registry that lacks the optional packages of other platforms; npm install skips these, and still takes every version
+ * from the lockfile (checked below).
  */
 async function installPackages() {
   const missing = firstMissingPackage();
@@ -67,8 +69,8 @@ async function installPackages() {
 }
 
 /**
- * The first locked package that is missing or has another version; undefined if none. npm writes a lockfile of the installed packages into
- * `node_modules` last. Optional packages (other platforms) may be missing.
+ * The first locked package that is missing or has another version; undefined if none. npm writes a lockfile of the
+ * installed packages into `node_modules` last. Optional packages (other platforms) may be missing.
  */
 function firstMissingPackage() {
   const installedPath = join(root, 'node_modules', '.package-lock.json');
@@ -155,8 +157,8 @@ function removeOrphans(dist, sources) {
 }
 
 /**
- * Runs a command and shows its output only if it fails. A failure ends the setup unless `forgive(output)`. Resolves to whether it
- * succeeded. Counts seconds on a terminal.
+ * Runs a command and shows its output only if it fails. A failure ends the setup unless `forgive(output)`. Resolves to
+ * whether it succeeded. Counts seconds on a terminal.
  */
 function step(name, what, command, args, forgive = () => false) {
   const startMs = performance.now();

@@ -1,4 +1,4 @@
-/** `npm run sim:api`: runs seeds of the API simulation. On failure, the last line is the command that replays the seed. */
+/** `npm run sim:api`: runs seeds of the API simulation. On failure, the last line is a command to replay the seed. */
 import { availableParallelism } from 'node:os';
 import { CommandLine } from '../cluster/command-line.ts';
 import { type ApiSeedFailed, type ApiSeedPassed, runApiSeed } from '../test/sim/api/seed-result.ts';

@@ -1,6 +1,6 @@
 /**
- * `npm run sim`: simulates the cluster in virtual time, seed after seed, with every check on. A failure is shrunk to a small schedule and
- * written to a file with a readable trace. The last line is the command that replays it.
+ * `npm run sim`: simulates the cluster in virtual time, seed after seed, with every check on. A failure is shrunk to a
+ * small schedule and written to a file with a readable trace. The last line is the command that replays it.
  */
 import { readFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';

@@ -1,4 +1,4 @@
-/** With `FAIL_ON_SKIP=1`, as in `.ci/run` and `npm run verify`, a check that is skipped fails unless it is listed here. */
+/** With `FAIL_ON_SKIP=1`, as in `.ci/run` and `npm run verify`, a skipped check fails unless it is listed here. */
 
 export const failsOnSkip: boolean = process.env['FAIL_ON_SKIP'] === '1';
 

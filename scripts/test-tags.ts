@@ -1,11 +1,11 @@
 /**
- * The tags that assign a test to a suite or name what it needs. Tag one test or `describe` block with `{ tags: ['slow'] }`, or a whole
- * file with a `@module-tag slow` line in its header comment.
+ * The tags that assign a test to a suite or name what it needs. Tag one test or `describe` block with
+ * `{ tags: ['slow'] }`, or a whole file with a `@module-tag slow` line in its header comment.
  */
 import { existsSync } from 'node:fs';
 import { builtEtcdPath, cacheDir } from './etcd/program.ts';
 
-/** `npm test` runs the quick suite; `npm run test:full` adds the slow one, and `npm run verify` has the extended one. */
+/** `npm test` runs the quick suite; `npm run test:full` adds the slow one, and `npm run verify` the extended one. */
 export type Suite = 'quick' | 'slow' | 'extended';
 
 interface TestTag {

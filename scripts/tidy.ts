@@ -1,6 +1,7 @@
 /**
- * Checks rules that the compiler cannot: allowed imports, the purity of the core, import cycles, file headers, invariants and their tests,
- * and cited documents. Prints `file:line reason` for each violation and exits with 1 if there are any. Modifies nothing.
+ * Checks rules that the compiler cannot: allowed imports, the purity of the core, import cycles, file headers,
+ * invariants and their tests, and cited documents. Prints `file:line reason` for each violation and exits with 1 if
+ * there are any. Modifies nothing.
  */
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';

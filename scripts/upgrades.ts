@@ -1,6 +1,6 @@
 /**
- * `npm run upgrades`: runs the full upgrade tests, with every release in `test/support/old-releases.ts` built from the git
- * history.
+ * `npm run upgrades`: runs the full upgrade tests, with every release in `test/support/old-releases.ts` built from the
+ * git history.
  */
 
 import { CommandLine } from '../cluster/command-line.ts';

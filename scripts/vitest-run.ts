@@ -1,6 +1,6 @@
 /**
- * Runs vitest as a child with the project's reporter, and reads its counts. A run that breaks without a failed test, because a worker dies
- * or a configuration does not load, counts as a failure.
+ * Runs vitest as a child with the project's reporter, and reads its counts. A run that breaks without a failed test,
+ * because a worker dies or a configuration does not load, counts as a failure.
  */
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -26,7 +26,10 @@ export const suiteVariable = 'VITEST_SUITE';
 const longTimeouts = ['test', 'hook'].map((what) => `--${what}Timeout=${10 * 60_000}`);
 
 const noRunner = '--experimental.viteModuleRunner=false';
-/** Reuses processes and their compiled code. Node imports the files itself, because vitest's runner makes each use of an import a call. */
+/**
+ * Reuses processes and their compiled code. Node imports the files itself, because vitest's runner makes each use of an
+ * import a call.
+ */
 const sharedProcessFlags = ['--no-isolate', noRunner, '--experimental.nodeLoader=false', '--execArgv=--import=tsx'];
 
 const laneFlags: Readonly<Record<Lane, readonly string[]>> = {
@@ -52,8 +55,8 @@ export async function runQuickSuite(): Promise<Counts> {
 }
 
 /**
- * Runs three files at a time, because cluster tests often wait and two would leave the cores idle. The deterministic tests come first,
- * because they do not need the etcd that is being built.
+ * Runs three files at a time, because cluster tests often wait and two would leave the cores idle. The deterministic
+ * tests come first, because they do not need the etcd that is being built.
  */
 export async function runSlowSuite(): Promise<Counts> {
   const etcd = runStep({ name: 'etcd', args: ['--import=tsx', join(root, 'scripts/etcd/build.ts')] }, true);
@@ -106,7 +109,7 @@ async function runVitest(selection: readonly string[], env?: NodeJS.ProcessEnv):
   }
 }
 
-/** Final counts, given vitest's exit: a failed exit without a failed test counts as one failure, and so does a run without tests. */
+/** A failed exit without a failed test counts as one failure, and so does a run without tests. */
 export function finalCounts(counts: Counts | undefined, exitedOk: boolean): Counts {
   if (counts === undefined) return { passed: 0, failed: 1, skipped: 0 };
   if (counts.failed === 0 && (!exitedOk || counts.passed === 0)) return { ...counts, failed: 1 };

@@ -1,4 +1,4 @@
-/** Checks the cluster's guarantees against what clients observed. Each violation is a message that names the invariant. */
+/** Checks the cluster's guarantees against what clients observed. Each violation names the invariant. */
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Etcd3 } from 'etcd3';
 import { fetchState, type MemberProcess } from '../launcher/member-process.ts';
@@ -76,8 +76,8 @@ export function checkElections({ faults, unplanned }: LeaderChanges, violations:
 }
 
 /**
- * Returns the latest allowed expiry: 1.002 × TTL + 2 s after the last renewal. Each leader change adds the time without a leader, one
- * election timeout, and the age that a checkpoint may have (at most the TTL).
+ * Returns the latest allowed expiry: 1.002 × TTL + 2 s after the last renewal. Each leader change adds the time without
+ * a leader, one election timeout, and the age that a checkpoint may have (at most the TTL).
  */
 export function deadlineMs(lease: ExpiringLease, changes: readonly LeaderChange[]): number {
   const ttlMs = 1_000 * lease.ttlSeconds;
@@ -94,8 +94,9 @@ export function deadlineMs(lease: ExpiringLease, changes: readonly LeaderChange[
 }
 
 /**
- * Checks that every lease expired, and that no read found it after its deadline. A late response without the key does not show when the
- * lease expired. Returns the worst lag that a client saw, in ms beyond the allowance for leader changes.
+ * Checks that every lease expired, and that no read found it after its deadline. A late response without the key does
+ * not show when the lease expired. Returns the worst lag that a client saw, in ms beyond the allowance for leader
+ * changes.
  */
 export function checkExpiries(
   expiring: ExpiringLeases,

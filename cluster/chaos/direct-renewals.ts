@@ -1,6 +1,6 @@
 /**
- * Renews leases over a raw keep-alive stream to a single member, like a client that does not know that the member is partitioned. Responses
- * for a lease arrive in request order.
+ * Renews leases over a raw keep-alive stream to a single member, like a client that does not know that the member is
+ * partitioned. Responses for a lease arrive in request order.
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import * as grpc from '@grpc/grpc-js';
@@ -10,7 +10,7 @@ import { nowMs } from './workload.ts';
 
 const identity = (bytes: Uint8Array): Buffer => Buffer.from(bytes);
 
-/** Renews each of `ids` every 200 ms for `durationMs`. Calls `onRenewed` for each success, with the time its request was sent. */
+/** Renews `ids` every 200 ms for `durationMs`. Calls `onRenewed` for each success, with its request's send time. */
 export async function renewDirectly(
   endpoint: string,
   ids: readonly string[],

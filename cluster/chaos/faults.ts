@@ -47,7 +47,7 @@ export interface FaultContext {
   readonly electionMs: number;
   /** The member whose disk is small. */
   readonly smallDiskMember: string | undefined;
-  /** Runs a step that may cause a leader change. The time until the next successful put is added to the allowed expiry delay. */
+  /** Runs a step that may cause a leader change. The time until a put succeeds extends the allowed expiry delay. */
   disrupt(step: () => Promise<unknown>): Promise<void>;
 }
 
@@ -148,7 +148,10 @@ async function slowDisk(member: MemberProcess, mode: string): Promise<void> {
   if (!member.running) member.start(slowDiskEnv);
 }
 
-/** Renews leases through the partitioned member's client port. Each success raises `earliestExpiryMs`, which the majority must honour. */
+/**
+ * Renews leases through the partitioned member's client port. Each success raises `earliestExpiryMs`, which the
+ * majority must honour.
+ */
 async function renewThrough(
   member: MemberProcess,
   { expiring, electionMs }: FaultContext,
@@ -161,6 +164,7 @@ async function renewThrough(
     expiring.renewals++;
     lease.earliestExpiryMs = Math.max(lease.earliestExpiryMs, sentMs + 1_000 * ttlSeconds);
   });
-  // An unanswered renewal may still succeed until its request timeout, 5 s and two election timeouts, so the TTL may count from then.
+  // An unanswered renewal may still succeed until its request timeout, 5 s and two election timeouts, so the TTL may
+  // count from then.
   for (const lease of leases.values()) lease.renewedMs = nowMs() + 5_000 + 2 * electionMs;
 }

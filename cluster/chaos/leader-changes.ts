@@ -1,6 +1,6 @@
 /**
- * The leader changes of a chaos run, each of which may delay expiry. An injected fault counts as one. Other elections, which an overloaded
- * machine can cause, are found from the Raft terms of linearizable reads.
+ * The leader changes of a chaos run, each of which may delay expiry. An injected fault counts as one. Other elections,
+ * which an overloaded machine can cause, are found from the Raft terms of linearizable reads.
  */
 
 /** A possible leader change, and how long the cluster was unavailable after it. */
@@ -48,7 +48,7 @@ export class LeaderChanges {
     return [...planned, ...unplanned].sort((a, b) => a.atMs - b.atMs);
   }
 
-  /** Extends each fault to the end of its first election. A write can succeed before that, under a leader that does not last. */
+  /** Extends each fault to the end of its first election. A write can succeed earlier, under a short-lived leader. */
   #match(): { readonly planned: LeaderChange[]; readonly unplanned: LeaderChange[] } {
     const unplanned = [...this.#elections];
     const planned = this.faults.map((fault) => {

@@ -1,6 +1,6 @@
 /**
- * `npm run chaos`: injects faults into a local three-member cluster under load, and reports invariant violations. Most faults do not need
- * root. Every run is bounded, and prints its seed at the start and the end.
+ * `npm run chaos`: injects faults into a local three-member cluster under load, and reports invariant violations. Most
+ * faults do not need root. Every run is bounded, and prints its seed at the start and the end.
  */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,6 +1,6 @@
 /**
- * Runs one chaos test on real processes, injecting faults one at a time under load. It checks that no acknowledged write or renewed lease
- * is lost, that no other lease expires early or late, and that all members have the same state.
+ * Runs one chaos test on real processes, injecting faults one at a time under load. It checks that no acknowledged
+ * write or renewed lease is lost, that no other lease expires early or late, and that all members have the same state.
  */
 import { copyFileSync, existsSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -68,7 +68,7 @@ export interface ChaosReport {
 
 /** The member whose disk is filled up. */
 const smallDiskMember = 'n3';
-/** The faults that need proxies. Other runs avoid them, because a proxy accepts connections even for a partitioned host. */
+/** The faults that need proxies. Other runs avoid them: a proxy accepts connections even for a partitioned host. */
 const proxiedFaults: readonly ChaosFault[] = ['cut', 'drop', 'far'];
 /** Puts that were checked are deleted, and their history need not fill the quota. */
 const memberFlags = ['--auto-compaction-mode=revision', '--auto-compaction-retention=1000'];

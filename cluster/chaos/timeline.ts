@@ -1,4 +1,7 @@
-/** The time series of a chaos run: faults, member roles, put latency and expiry lag. Times are in ms since the start of the run. */
+/**
+ * The time series of a chaos run: faults, member roles, put latency and expiry lag. Times are in ms since the start of
+ * the run.
+ */
 
 import { median, quantile } from '../../src/base/quantile.ts';
 import { type ExpiringLease, nowMs } from './workload.ts';

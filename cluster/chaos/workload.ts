@@ -1,6 +1,6 @@
 /**
- * Clients for a chaos run, with npm's unmodified etcd3: leases kept alive, leases without renewal, and a stream of puts. All times are from
- * this host's monotonic clock, read before sending.
+ * Clients for a chaos run, with npm's unmodified etcd3: leases kept alive, leases without renewal, and a stream of
+ * puts. All times are from this host's monotonic clock, read before sending.
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { Etcd3, type IOptions, type Lease } from 'etcd3';
@@ -170,7 +170,8 @@ export class PutStream implements PutBatch {
   }
 
   /**
-   * Resolves with the time at which the first put *sent* after `mark` was acknowledged. A put that was already in flight proves nothing.
+   * Resolves with the time at which the first put *sent* after `mark` was acknowledged. A put that was already in
+   * flight proves nothing.
    */
   async afterMark(timeoutMs = 60_000): Promise<number> {
     const endMs = nowMs() + timeoutMs;
@@ -225,8 +226,8 @@ export class PutStream implements PutBatch {
 type ReadListener = (keys: ReadonlySet<string>, sentMs: number, receivedMs: number, term: number) => void;
 
 /**
- * Polls all keys under a prefix with linearizable reads. A missing key was deleted before the response arrived, and a returned key was not
- * yet deleted when the request was sent.
+ * Polls all keys under a prefix with linearizable reads. A missing key was deleted before the response arrived, and a
+ * returned key was not yet deleted when the request was sent.
  */
 export class KeyPoller {
   readonly #client: Etcd3;

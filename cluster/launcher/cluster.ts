@@ -1,6 +1,7 @@
 /**
- * Starts, monitors and stops a cluster of local processes. `npm start` uses `Cluster`, which keeps its data. Tests, benchmarks and chaos
- * runs use `ProcessCluster`, which picks free ports, can cut peer links, and removes its data when it stops.
+ * Starts, monitors and stops a cluster of local processes. `npm start` uses `Cluster`, which keeps its data. Tests,
+ * benchmarks and chaos runs use `ProcessCluster`, which picks free ports, can cut peer links, and removes its data when
+ * it stops.
  */
 import { mkdtempSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -97,7 +98,10 @@ export interface ClusterSettings extends Pick<ProcessSettings, 'program' | 'comm
   readonly dataDirs?: string;
   /** Whether the client ports also accept TLS. */
   readonly tls?: boolean;
-  /** Makes both ports require TLS, and sets the password of `root`. `DynamicCluster.start` creates that user and enables authentication. */
+  /**
+   * Makes both ports require TLS, and sets the password of `root`. `DynamicCluster.start` creates that user and enables
+   * authentication.
+   */
   readonly rootPassword?: string;
   /** Faults to inject into every member on its first start. See `MemberProcess.start`. */
   readonly faultEnv?: Readonly<Record<string, string>>;

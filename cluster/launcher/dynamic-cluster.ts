@@ -1,6 +1,6 @@
 /**
- * A local cluster whose membership can change, for tests and chaos runs. It requests changes through the JSON gateway, and starts new
- * members with empty directories.
+ * A local cluster whose membership can change, for tests and chaos runs. It requests changes through the JSON gateway,
+ * and starts new members with empty directories.
  */
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -128,7 +128,10 @@ export class DynamicCluster {
     await waitForExit(member);
   }
 
-  /** Replaces a dead member with an empty one that has the same name, ports and links. See `MemberProcess.start` for `faultEnv`. */
+  /**
+   * Replaces a dead member with an empty one that has the same name, ports and links. See `MemberProcess.start` for
+   * `faultEnv`.
+   */
   async replace(dead: MemberProcess, faultEnv?: Readonly<Record<string, string>>): Promise<MemberProcess> {
     const via = this.members.find((member) => member.running);
     if (via === undefined) throw new Error('no member runs');

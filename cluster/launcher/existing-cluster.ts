@@ -1,6 +1,6 @@
 /**
- * Reads the number of members and their peer ports from the data of an earlier `npm start`, so that a restart can reuse the data even on
- * other ports.
+ * Reads the number of members and their peer ports from the data of an earlier `npm start`, so that a restart can reuse
+ * the data even on other ports.
  */
 import { join } from 'node:path';
 import { inspectDataDir } from '../../src/storage/datadir/inspect.ts';

@@ -1,14 +1,17 @@
 /**
  * Injects faults into one member. It is loaded before the member starts, and environment variables select the faults:
- * FAULT_WAL_HANG=path         WAL writes hang while `path.hang` exists, and fail once `path.fail` exists too. While the named pipe
- *                             `path.stuck` exists, they hang in the kernel and block a thread
- * FAULT_WAL_DELAY=1           WAL writes are delayed by the milliseconds in the file `DATA_DIR.sync`, or fail if it contains `fail`
- * FAULT_DISK_FULL=path        ENOSPC for new WAL segments while `path.log` exists, and for backend writes while `path.backend` exists
+ * FAULT_WAL_HANG=path         WAL writes hang while `path.hang` exists, and fail once `path.fail` exists too. While the
+ *                             named pipe `path.stuck` exists, they hang in the kernel and block a thread
+ * FAULT_WAL_DELAY=1           WAL writes are delayed by the milliseconds in the file `DATA_DIR.sync`, or fail if
+ *                             it contains `fail`
+ * FAULT_DISK_FULL=path        ENOSPC for new WAL segments while `path.log` exists, and for backend writes while
+ *                             `path.backend` exists
  * FAULT_CORRUPT_PUT=path      the member NAME applies puts with a wrong value while `path.NAME` exists
  * FAULT_BOOT_HANG=1           renaming a file to IDENTITY never finishes
  * FAULT_DNS_SERVER=host:port  SRV records come from this name server
  * FAULT_WALL_CLOCK_MS=ms      the wall clock starts at this Unix time
- * FAULT_GC_REPORT=path        SIGUSR2 forces a full garbage collection, and writes the heap's size without compiled code to `path`
+ * FAULT_GC_REPORT=path        SIGUSR2 forces a full garbage collection, and writes the heap's size without
+ *                             compiled code to `path`
  */
 import dns from 'node:dns/promises';
 import fs from 'node:fs';

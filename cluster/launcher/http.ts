@@ -1,4 +1,4 @@
-/** HTTP requests to a member's client port, with TLS and a login where the member requires them. Each uses a new connection. */
+/** HTTP requests to a member's client port, with TLS and a login where required. Each uses a new connection. */
 import { request as httpRequest } from 'node:http';
 import { request as httpsRequest } from 'node:https';
 

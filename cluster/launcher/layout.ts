@@ -66,8 +66,8 @@ export interface MemberFlagOptions {
 }
 
 /**
- * Returns the flags for the member `spec` in the cluster `all`. They override the address of any peer whose port has changed or that is
- * behind a proxy.
+ * Returns the flags for the member `spec` in the cluster `all`. They override the address of any peer whose port has
+ * changed or that is behind a proxy.
  */
 export function buildMemberFlags(
   spec: MemberSpec,

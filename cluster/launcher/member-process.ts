@@ -1,6 +1,6 @@
 /**
- * Runs one member as a restartable child process that logs to a file. It is used by `npm start`, tests, benchmarks and chaos runs. The
- * caller allocates and cleans up ports and directories.
+ * Runs one member as a restartable child process that logs to a file. It is used by `npm start`, tests, benchmarks and
+ * chaos runs. The caller allocates and cleans up ports and directories.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { closeSync, existsSync, mkdirSync, openSync, readFileSync } from 'node:fs';
@@ -159,7 +159,10 @@ export async function fetchState(
   return (await response?.json().catch(() => undefined)) as { index: number; digest: string } | undefined;
 }
 
-/** Whether the member reports that it leads. Its status is much cheaper than /metrics, which can time out on a busy machine. */
+/**
+ * Whether the member reports that it leads. Its status is much cheaper than /metrics, which can time out on a busy
+ * machine.
+ */
 export async function isLeader(member: MemberProcess): Promise<boolean> {
   const response = await sendAsRoot(member, 'v3/maintenance/status', { timeoutMs: 1_000, body: {} }).catch(
     () => undefined,

@@ -1,6 +1,6 @@
 /**
- * Optionally runs each of three members in its own network namespace, so that it can be partitioned. A program that needs this re-executes
- * itself under `namespaces.sh`.
+ * Optionally runs each of three members in its own network namespace, so that it can be partitioned. A program that
+ * needs this re-executes itself under `namespaces.sh`.
  */
 import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { fileURLToPath } from 'node:url';

@@ -1,6 +1,6 @@
 /**
- * The program behind `npm start` and `leasehold-cluster`: connects `start.ts` to terminal, colours and signals. The build bundles it as
- * `dist/programs/cluster.cjs`; the programs that it starts are in `dist/bin`.
+ * The program behind `npm start` and `leasehold-cluster`: connects `start.ts` to terminal, colours and signals. The
+ * build bundles it as `dist/programs/cluster.cjs`; the programs that it starts are in `dist/bin`.
  */
 import { relative } from 'node:path';
 import { fileURLToPath } from 'node:url';

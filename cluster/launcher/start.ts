@@ -1,5 +1,6 @@
 /**
- * Implements `npm start`: validates the flags, starts the members, prints their addresses and example commands, and stops them on request.
+ * Implements `npm start`: validates the flags, starts the members, prints their addresses and example commands, and
+ * stops them on request.
  */
 import { existsSync } from 'node:fs';
 import { dirname, relative, resolve } from 'node:path';

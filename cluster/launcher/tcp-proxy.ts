@@ -1,6 +1,6 @@
 /**
- * A TCP proxy that simulates network faults without root. It can reset, stall, delay, throttle, half-open or truncate connections. The
- * direction `up` is from the client to the target.
+ * A TCP proxy that simulates network faults without root. It can reset, stall, delay, throttle, half-open or truncate
+ * connections. The direction `up` is from the client to the target.
  */
 import { connect, createServer, type Server, type Socket } from 'node:net';
 
@@ -220,7 +220,10 @@ export class TcpProxy {
     });
   }
 
-  /** Runs `callback` now or after the delay. Each timer runs the oldest waiting one, so that order is preserved when the delay shrinks. */
+  /**
+   * Runs `callback` now or after the delay. Each timer runs the oldest waiting one, so that order is preserved when the
+   * delay shrinks.
+   */
   #runDelayed(flow: Flow, callback: () => void): void {
     if (flow.delayMs === 0 && flow.waiting.length === 0) {
       callback();

@@ -1,6 +1,7 @@
 /**
- * `npm run bench -- busy-client`: a lock per request in a busy Node.js service. 100 requests run at a time, and other work takes 5 ms of
- * each iteration of the event loop. A hand-off lasts from the end of one holder's work to the start of the next holder's.
+ * `npm run bench -- busy-client`: a lock per request in a busy Node.js service. 100 requests run at a time, and other
+ * work takes 5 ms of each iteration of the event loop. A hand-off lasts from the end of one holder's work to the start
+ * of the next holder's.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Etcd3, EtcdLockFailedError } from 'etcd3';

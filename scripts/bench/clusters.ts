@@ -1,4 +1,4 @@
-/** Starts leasehold and etcd with identical flags: three members on free loopback ports, with their data in a temporary folder. */
+/** Starts leasehold and etcd with identical flags: three members on free loopback ports, with temporary data. */
 import { mkdtempSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -32,7 +32,7 @@ interface Network {
   readonly delayMs?: number;
 }
 
-/** The default quota of 2 GiB soon fills with history, and the default bcrypt cost makes thousands of logins take minutes. */
+/** History soon fills the default 2 GiB quota, and the default bcrypt cost makes thousands of logins take minutes. */
 const flags = ['--quota-backend-bytes=8000000000', '--bcrypt-cost=4'];
 /** All members share the certificates with this name. */
 const certificateName = 'member';

@@ -1,4 +1,4 @@
-/** A grpc-js connection to one member. Unlike the client library, it neither retries a call nor turns to another member. */
+/** A grpc-js connection to one member. Unlike the client library, it neither retries a call nor switches members. */
 import * as grpc from '@grpc/grpc-js';
 import { asBuffer } from '../../src/base/bytes.ts';
 import { type RequestOf, type ResponseOf, wireCall } from '../../src/client/wire/codec.ts';

@@ -1,6 +1,7 @@
 /**
- * Stops the leader with SIGKILL or SIGTERM, and measures the time from the signal to the first grant in a newer term, for clients that are
- * already connected. It also measures the longest gap between grants, because the old leader may still grant after SIGTERM.
+ * Stops the leader with SIGKILL or SIGTERM, and measures the time from the signal to the first grant in a newer term,
+ * for clients that are already connected. It also measures the longest gap between grants, because the old leader may
+ * still grant after SIGTERM.
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import type { ProcessCluster } from '../../cluster/launcher/cluster.ts';

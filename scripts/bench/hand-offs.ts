@@ -27,7 +27,10 @@ export interface Traffic {
 
 type Connection = ClientOptions & { readonly connect: Connect; readonly clock: Clock };
 
-/** Average traffic per waiter, from the first release until the last. Waiters share a connection and a session, and nothing else. */
+/**
+ * Average traffic per waiter, from the first release until the last. Waiters share a connection and a session, and
+ * nothing else.
+ */
 export async function trafficPerHandOff(connection: Connection, workload: Workload, count: number): Promise<Traffic> {
   const { clock } = connection;
   const traffic = { calls: 0, watches: 0, events: 0 };

@@ -1,6 +1,6 @@
 /**
- * Measures the expiry delay when many leases, each with a key, are due together. The delay counts from one TTL after the last renewal's
- * response. A lease is early if it expires within one TTL of the request.
+ * Measures the expiry delay when many leases, each with a key, are due together. The delay counts from one TTL after
+ * the last renewal's response. A lease is early if it expires within one TTL of the request.
  */
 import type { ProcessCluster } from '../../cluster/launcher/cluster.ts';
 import { withLeasehold } from './clusters.ts';

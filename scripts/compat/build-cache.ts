@@ -1,6 +1,6 @@
 /**
- * Fetches and builds clients, each in its own folder under `.cache/compat/`, once for all runs. Folders appear complete or not at all; if
- * two runs build the same, both use the one that is kept.
+ * Fetches and builds clients, each in its own folder under `.cache/compat/`, once for all runs. Folders appear complete
+ * or not at all; if two runs build the same, both use the one that is kept.
  */
 import { spawn } from 'node:child_process';
 import { createHash } from 'node:crypto';
@@ -14,7 +14,8 @@ import { MissingPrerequisite } from './client.ts';
 const cacheDir = join(root, '.cache', 'compat');
 
 /**
- * Returns the cache folder for a name and a recipe (the strings that determine its content). Calls `build` to fill it if it does not exist.
+ * Returns the cache folder for a name and a recipe (the strings that determine its content). Calls `build` to fill it
+ * if it does not exist.
  */
 export async function cachedBuild(
   name: string,

@@ -16,7 +16,7 @@ export interface Client {
   readonly security?: Security;
   /** Its checks must pass whatever etcd does, so etcd is not run. Its cluster can be partitioned. */
   readonly isLeaseholdOnly?: true;
-  /** Fetches and builds the client, or reuses a cached build. Throws `MissingPrerequisite` if that is impossible here. */
+  /** Fetches and builds the client, or reuses a cached build. Throws `MissingPrerequisite` if it cannot. */
   prepare(): Promise<Run>;
 }
 

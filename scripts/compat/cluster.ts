@@ -87,7 +87,7 @@ export class Cluster {
     return cluster;
   }
 
-  /** Resolves when each member's storage version equals its own version. etcd starts with 3.5 and upgrades a few seconds later. */
+  /** Resolves when each member's storage has its version. etcd starts with 3.5 and upgrades a few seconds later. */
   async waitForStorageVersion(): Promise<void> {
     for (const member of this.#processes.members) {
       await member.until(() => hasCurrentStorageVersion(member), 'the current storage version', startMsMax);
@@ -121,7 +121,10 @@ export class Cluster {
     this.member(await this.leader()).signal('SIGSTOP');
   }
 
-  /** Cuts a follower off from its peers, but not from clients, until `endFault`. Every second partition resets the connections. */
+  /**
+   * Cuts a follower off from its peers, but not from clients, until `endFault`. Every second partition resets the
+   * connections.
+   */
   async partitionFollower(): Promise<void> {
     if (this.#links === undefined) throw new Error('a partition needs a cluster that was started with isProxied');
     const follower = this.member(((await this.leader()) + 1) % this.endpoints.length);
@@ -135,7 +138,10 @@ export class Cluster {
     await this.#processes.healthy(startMsMax);
   }
 
-  /** Replaces etcd with leasehold, as docs/operate/migrating-from-etcd.md describes. `parentDir` gets a folder for each member. */
+  /**
+   * Replaces etcd with leasehold, as docs/operate/migrating-from-etcd.md describes. `parentDir` gets a folder for each
+   * member.
+   */
   async migrateTo(server: Server, parentDir = join(this.folder, 'migrated')): Promise<void> {
     const { members } = this.#processes;
     await Promise.all(members.map((member) => member.stop('SIGTERM')));

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { type ClientCertificate, certificateFlags, ensureCertificates } from '../../cluster/launcher/certificates.ts';
 import { leasectl } from '../../src/cli/leasectl.ts';
 
-/** What a client must present: a certificate whose common name is its user, or a certificate plus a user name and password. */
+/** What a client must present: a certificate whose common name is its user, or one plus a user name and password. */
 export type Security = 'certificate' | 'user';
 
 /** The password of both users. `root` is the administrator, and `app` may read and write all keys. */

@@ -1,6 +1,7 @@
 /**
- * Runs a test program against a cluster. The program prints tab-separated lines: `passed CHECK RESULT`, `failed CHECK REASON`, or `ask
- * ACTION`. The runner performs the action and acknowledges it with a line on the program's stdin.
+ * Runs a test program against a cluster. The program prints tab-separated lines: `passed CHECK RESULT`,
+ * `failed CHECK REASON`, or `ask ACTION`. The runner performs the action and acknowledges it with a line on the
+ * program's stdin.
  */
 import { spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';

@@ -1,7 +1,8 @@
 /**
- * Sends the same random valid and invalid requests to etcd and leasehold. Status codes, error texts and responses must be equal, apart from
- * ids, terms, remaining TTLs and the differences in docs/reference/etcd-differences.md. test/api/differential defines the requests and the
- * allowed differences. Both clusters are recreated after a difference that may have made their states diverge.
+ * Sends the same random valid and invalid requests to etcd and leasehold. Status codes, error texts and responses must
+ * be equal, apart from ids, terms, remaining TTLs and the differences in docs/reference/etcd-differences.md.
+ * test/api/differential defines the requests and the allowed differences. Both clusters are recreated after a
+ * difference that may have made their states diverge.
  */
 import { CommandLine } from '../../cluster/command-line.ts';
 import { ProcessCluster } from '../../cluster/launcher/cluster.ts';

@@ -44,7 +44,8 @@ export function compareChecks(
     const known = gaps.find((gap) => gap.client.test(client) && gap.check.test(theirs.name))?.reason;
     return [{ check: theirs.name, why, ...(known === undefined ? {} : { known }) }];
   });
-  // Failures reported only on leasehold's side count too. So does a crash on both sides, which leaves the remaining checks undone.
+  // Failures reported only on leasehold's side count too. So does a crash on both sides, which leaves the remaining
+  // checks undone.
   for (const { name, failed } of ours) {
     if (failed !== undefined && (name === completionCheck || !etcd.some((theirs) => theirs.name === name))) {
       failures.push({ check: name, why: failed });

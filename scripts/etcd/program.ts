@@ -1,6 +1,6 @@
 /**
- * Provides the etcd that tests and benchmarks compare against: the one in `BENCH_ETCD`, or a pinned release, built once from the
- * Go module proxy into `.cache/etcd-…/`.
+ * Provides the etcd that tests and benchmarks compare against: the one in `BENCH_ETCD`, or a pinned release, built once
+ * from the Go module proxy into `.cache/etcd-…/`.
  */
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from 'node:fs';
@@ -58,7 +58,7 @@ function readVersion(program: string): string {
   return version;
 }
 
-/** Builds under another name and renames the folder when it is complete. If two processes build at once, one result is kept. */
+/** Builds under another name and renames the complete folder. If two processes build at once, one result is kept. */
 function build(home: string, env: NodeJS.ProcessEnv): void {
   const go = goVersion(env);
   mkdirSync(dirname(home), { recursive: true });

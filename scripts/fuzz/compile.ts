@@ -1,4 +1,7 @@
-/** Compiles a fuzz target and its imports to one JavaScript module for each file: Jazzer.js cannot instrument what tsx loads on Node 26. */
+/**
+ * Compiles a fuzz target and its imports to one JavaScript module for each file: Jazzer.js cannot instrument what tsx
+ * loads on Node 26.
+ */
 import { cpSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { build, type Plugin } from 'esbuild';

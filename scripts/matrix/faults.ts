@@ -1,4 +1,4 @@
-/** Faults of one member. They act on packets, system calls and processes, so they are the same for leasehold and etcd. */
+/** Faults of one member. They act on packets, system calls and processes, so they treat leasehold and etcd alike. */
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -15,7 +15,10 @@ export interface Effect {
   readonly unit: string;
 }
 
-/** Starts a fault that lasts until the row ends, and returns a function that measures it. If a peer is the leader, it comes last. */
+/**
+ * Starts a fault that lasts until the row ends, and returns a function that measures it. If a peer is the leader, it
+ * comes last.
+ */
 export type Fault = (target: Member, peers: readonly Member[]) => () => Effect;
 
 /** The packets from one member to another that match an nftables expression. */
@@ -62,7 +65,7 @@ function run([program = '', ...args]: readonly string[]): string {
   return execFileSync(program, args, { encoding: 'utf8' });
 }
 
-/** Limits all of a member's peer traffic in each direction, behind a buffer of 100 ms. Its clients' traffic is not limited. */
+/** Limits all of a member's peer traffic in each direction, behind a buffer of 100 ms. Clients are not limited. */
 export function limitBandwidth(megabits: number): Fault {
   const members = `${memberAddress('n0')}/30`;
   return ({ name }) => {

@@ -33,12 +33,15 @@ export interface Result {
 /** The part of the bound on expiry that does not depend on the load. */
 const expirySlackMs = 2_000;
 
-/** The admitted work counts twice: the leader may be applying it when the lease is due, and the expiry is applied after what followed. */
+/**
+ * The admitted work counts twice: the leader may be applying it when the lease is due, and the expiry is applied after
+ * what followed.
+ */
 function lifetimeMsMax({ ttlMs, slowestCallMs }: AbandonedLease): number {
   return ttlMs + expirySlackMs + 2 * slowestCallMs;
 }
 
-/** A run that measured nothing fails for either product. Sessions that etcd loses, and its late expiries, are only reported. */
+/** A run that measured nothing fails for either product. etcd's lost sessions and late expiries are only reported. */
 export function isFailure({ row, product, outcome }: Result): boolean {
   if ('error' in outcome) return true;
   const { lost, leaderChanges, abandoned } = outcome;

@@ -1,6 +1,6 @@
 /**
- * Runs one row against one product and prints the outcome as JSON. It is the first process of its own PID namespace, so members and
- * clients end when it exits.
+ * Runs one row against one product and prints the outcome as JSON. It is the first process of its own PID namespace, so
+ * members and clients end when it exits.
  */
 
 import { monitorEventLoopDelay } from 'node:perf_hooks';
@@ -29,7 +29,7 @@ interface LoadReport {
   readonly abandoned: AbandonedLease | null;
 }
 
-/** Sessions are observed for this long after a load, while members work off its requests and clean up after its connections. */
+/** How long sessions are observed after a load, while members work off its requests and clean up its connections. */
 const afterLoadMs = 3_000;
 
 const { rowName, server, seconds, requireLeader, goProgram } = JSON.parse(process.argv[2] ?? '') as Job;

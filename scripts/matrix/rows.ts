@@ -18,7 +18,7 @@ export interface Row {
   readonly description: string;
   /** How long the fault or load lasts by default. */
   readonly seconds: number;
-  /** The member that has the fault or, if there is no fault, receives the load. Otherwise the load goes to all members. */
+  /** The member that has the fault or, without one, receives the load. Otherwise the load goes to all members. */
   readonly target?: 'leader' | 'follower';
   readonly fault?: Fault;
   readonly syncDelayMs?: number;

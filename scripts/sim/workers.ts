@@ -11,8 +11,8 @@ export interface SeedRange {
 }
 
 /**
- * Resolves to the first failure, if any. `script` is called with a first seed, a number of seeds, a stride and `args`. It prints one JSON
- * object per seed, whose `type` is `passed` or `failed`.
+ * Resolves to the first failure, if any. `script` is called with a first seed, a number of seeds, a stride and `args`.
+ * It prints one JSON object per seed, whose `type` is `passed` or `failed`.
  */
 export async function runWorkers<Passed extends { type: 'passed' }, Failed extends { type: 'failed' }>(
   script: string,

@@ -1,6 +1,6 @@
 /**
- * Cross-checks invariant ids with the table in `docs/internals/invariants.md`. Every id in a header or assertion in `src/` must have a row.
- * Every row must be referenced in `src/`, and its tests must exist.
+ * Cross-checks invariant ids with the table in `docs/internals/invariants.md`. Every id in a header or assertion in
+ * `src/` must have a row. Every row must be referenced in `src/`, and its tests must exist.
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -9,7 +9,7 @@ import { lineOf, type Problem, type Source, walk } from './source.ts';
 
 const page = 'docs/internals/invariants.md';
 
-/** R Raft, L leases, F locks, K keys, W watch, D determinism, S storage, V liveness. */
+/** A authorization, R Raft, L leases, F locks, K keys, W watch, D determinism, S storage, V liveness. */
 const idPattern = /\b[ARLFKWDSV]\d{1,2}\b/g;
 /** Words that look like ids; V8 is an engine. */
 const notIds: readonly string[] = ['V8'];

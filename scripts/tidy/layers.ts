@@ -130,7 +130,7 @@ export function checkExamples(sources: readonly Source[]): readonly Problem[] {
     );
 }
 
-/** Checks the import of a package or Node module. The pure core may import none, except crc32 and msgpackr in one file each. */
+/** Checks an external import. The pure core may import none, except crc32 and msgpackr in one file each. */
 function checkExternalImport(path: string, layer: Layer, imported: Import): string | undefined {
   if (!layer.pure) {
     const bare = !imported.specifier.startsWith('node:') && isBuiltin(imported.specifier);
@@ -152,7 +152,7 @@ function checkInternalImport(folder: string, layer: Layer, imported: Import): st
   return `${folder} must not import from ${to} (${target})`;
 }
 
-/** Reports each import cycle once, at the import that closes it. Type imports count too, as such cycles are also hard to read. */
+/** Reports each import cycle once, at the import that closes it. Type imports count, as they hinder reading too. */
 export function checkCycles(sources: readonly Source[]): readonly Problem[] {
   const graph = new Map<string, readonly Import[]>(sources.map((source) => [source.path, importsOf(source)]));
   const problems: Problem[] = [];

@@ -1,6 +1,6 @@
 /**
- * Checks that the deterministic core is pure: synchronous, without clocks, randomness or mutable module-level state. Globals are banned by
- * name, so a local variable called `process` is rejected too.
+ * Checks that the deterministic core is pure: synchronous, without clocks, randomness or mutable module-level state.
+ * Globals are banned by name, so a local variable called `process` is rejected too.
  */
 import ts from 'typescript';
 import { isPure } from './layers.ts';

@@ -3,13 +3,16 @@ import { spawn } from 'node:child_process';
 import { basename } from 'node:path';
 import { onAbort } from '../client/abort.ts';
 
-/** A program's failure. `text` follows etcdctl, which prints the errors of Go's `os/exec`. `code` is the exit code for `leasectl lock`. */
+/**
+ * A program's failure. `text` follows etcdctl, which prints the errors of Go's `os/exec`. `code` is the exit code for
+ * `leasectl lock`.
+ */
 export interface ChildFailure {
   readonly text: string;
   readonly code: number;
 }
 
-/** Go reports the exit code -1 for a program that a signal ended. etcdctl exits with it, which the shell sees as 255. */
+/** Go reports exit code -1 for a program ended by a signal. etcdctl exits with it, which the shell sees as 255. */
 const signalExitCode = 255;
 
 /** Signal names as Go prints them. */
@@ -60,7 +63,8 @@ const startErrors: Readonly<Record<string, string>> = {
 };
 
 function startFailure(executable: string, { code = '', message }: NodeJS.ErrnoException): ChildFailure {
-  // Only a name without a directory is looked up in $PATH. That search ends with EACCES if any directory in $PATH is unreadable.
+  // Only a name without a directory is looked up in $PATH. That search ends with EACCES if any directory in $PATH is
+  // unreadable.
   const isNotInPath = ['ENOENT', 'EACCES'].includes(code) && basename(executable) === executable;
   const reason = isNotInPath ? 'executable file not found in $PATH' : (startErrors[code] ?? message);
   return { text: `exec: ${JSON.stringify(executable)}: ${reason}`, code: 1 };

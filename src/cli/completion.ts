@@ -38,7 +38,7 @@ compdef _leasectl leasectl
 
 type Candidate = readonly [word: string, description: string];
 
-/** The output of `leasectl __complete`: the completions of the last word, one per line, each with a tab and its description. */
+/** The output of `leasectl __complete`: a line for each completion of the last word, with a tab and a description. */
 export function formatCompletions(typed: readonly string[], commands: readonly Command[]): string {
   return findCandidates(typed, commands)
     .filter(([word]) => word.startsWith(typed.at(-1) ?? ''))

@@ -23,7 +23,7 @@ export interface Context {
   readonly output: Output;
   /** A client for all endpoints. */
   client(): Promise<Client>;
-  /** Opens a client for other endpoints, which is also closed after the command. `security` overrides the global flags. */
+  /** Opens a client for other endpoints, which is closed after the command. `security` overrides the global flags. */
   clientFor(endpoints: readonly string[], security?: SecurityOptions): Promise<Client>;
   /** Sends one request to any available endpoint. */
   call<N extends CallName>(
@@ -44,7 +44,10 @@ export interface Context {
   promptSecret(prompt: string): Promise<string>;
   /** Fires when the user interrupts the command. Its reason is the name of the signal. */
   readonly interrupted: AbortSignal;
-  /** From now on, every stop signal fires `interrupted` instead of ending the process: also SIGHUP, SIGQUIT and repeated signals. */
+  /**
+   * From now on, every stop signal fires `interrupted` instead of ending the process: also SIGHUP, SIGQUIT and repeated
+   * signals.
+   */
   trapStopSignals(): void;
   readonly isStderrTerminal: boolean;
   /** Returns the current size of the terminal. Undefined if stdout is not a terminal. */
@@ -60,7 +63,7 @@ export interface CommandGroup {
   readonly commands: readonly Command[];
 }
 
-/** When a request may be retried: `read` and `repeatable` always, `once` only if it cannot have been applied. See `CallPlan`. */
+/** When a request may be retried: `read` and `repeatable` always, `once` only if it cannot have been applied. */
 export type RetryPlan = CallPlan['kind'] | CallPlan;
 
 /** A read that a member serves from its own state, even if it has no leader. */

@@ -43,7 +43,10 @@ export function checkEndpoint(endpoint: string): void {
   }
 }
 
-/** Endpoints from the SRV records `_etcd-client-ssl._tcp.DOMAIN` and `_etcd-client._tcp.DOMAIN` of `--discovery-srv`, as in etcdctl. */
+/**
+ * Endpoints from the SRV records `_etcd-client-ssl._tcp.DOMAIN` and `_etcd-client._tcp.DOMAIN` of `--discovery-srv`, as
+ * in etcdctl.
+ */
 export async function discoverEndpoints(values: FlagValues, resolve: ResolveServers): Promise<readonly string[]> {
   const suffix = values.text('discovery-srv-name') === '' ? '' : `-${values.text('discovery-srv-name')}`;
   const schemes = values.isOn('insecure-discovery') ? ['https', 'http'] : ['https'];
@@ -74,7 +77,8 @@ export function clientOptions(
     connectTimeout: Math.max(1, values.ms('dial-timeout')),
     ping: pingMs,
     pingTimeout: pingTimeoutMs,
-    // Print certificate errors as they occur: some commands retry forever, and others report only etcdctl's text for a timeout.
+    // Print certificate errors as they occur: some commands retry forever, and others report only etcdctl's text for a
+    // timeout.
     connect: grpcConnect({ tls, pingMs, pingTimeoutMs, onCertificateError: (message) => printReason(sink, message) }),
     ...(auth === undefined ? {} : { auth }),
     ...(tls === undefined ? {} : { tls }),

@@ -1,4 +1,4 @@
-/** How a command fails: etcdctl's exit codes, the exception that carries one, and etcdctl's texts for failed requests. */
+/** How a command fails: etcdctl's exit codes, the exception that carries one, and etcdctl's request error texts. */
 import type { LeaseError } from '../client/errors.ts';
 
 export const exitCodes = {
@@ -35,7 +35,7 @@ export function badFeature(message: string): Exit {
   return new Exit(exitCodes.badFeature, message);
 }
 
-/** Any other failure. As in etcdctl, that includes a command line that cannot be parsed; `badArgs` is for a command's own checks. */
+/** Any other failure. As in etcdctl, that includes an unparsable command line; `badArgs` is for a command's checks. */
 export function generalError(message = ''): Exit {
   return new Exit(exitCodes.error, message);
 }

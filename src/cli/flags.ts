@@ -36,7 +36,7 @@ export function valueFlag(name: string, defaultValue: string, summary: string, k
 
 export type CommandLine = Omit<ParsedArgv, 'type'>;
 
-/** Parses `argv`. Flags may come before, between and after arguments. Throws an `Exit` for an unknown flag or a missing value. */
+/** Flags may come before, between and after arguments. Throws an `Exit` for an unknown flag or a missing value. */
 export function parseCommandLine(argv: readonly string[], known: readonly Flag[]): CommandLine {
   const specs = known.map(
     ({ kind, ...flag }): FlagSpec => ({ ...flag, kind: kind === 'switch' || kind === 'list' ? kind : 'value' }),

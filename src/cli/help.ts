@@ -73,7 +73,10 @@ function usageLine(words: string, style: Style): string {
   return `${style.title('Usage')}  leasectl ${words}`;
 }
 
-/** Two columns under a title. A first cell that is too long shifts the second cell of its row, which wraps at the terminal's edge. */
+/**
+ * Two columns under a title. A first cell that is too long shifts the second cell of its row, which wraps at the
+ * terminal's edge.
+ */
 function section(title: string, rows: readonly Row[], style: Style): string {
   const width = Math.min(firstColumnWidthMax, Math.max(...rows.map(([left]) => left.length)));
   const lines = rows.map(([left, right]) => {

@@ -1,6 +1,6 @@
 /**
- * Runs leasectl from command line to exit code. The caller supplies the environment, so this file never uses `process`. A client is created
- * when a command first needs one.
+ * Runs leasectl from command line to exit code. The caller supplies the environment, so this file never uses `process`.
+ * A client is created when a command first needs one.
  */
 
 import { onAbort } from '../client/abort.ts';

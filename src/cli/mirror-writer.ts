@@ -1,7 +1,8 @@
 /**
- * Writes the transactions of `leasectl make-mirror` to its destination. A transaction without a response is sent again, and its first copy
- * may arrive after later ones. Each therefore requires that none of its keys has been put since the previous response. A compare cannot
- * tell a deleted key from one that never existed, so a late put can still recreate a deleted key.
+ * Writes the transactions of `leasectl make-mirror` to its destination. A transaction without a response is sent again,
+ * and its first copy may arrive after later ones. Each therefore requires that none of its keys has been put since the
+ * previous response. A compare cannot tell a deleted key from one that never existed, so a late put can still recreate
+ * a deleted key.
  */
 import type { Core } from '../client/core.ts';
 import { hasCode } from '../client/errors.ts';
@@ -11,7 +12,7 @@ import type { RequestOp } from '../schema/generated/messages.ts';
 
 type Operations = readonly Sparse<RequestOp>[];
 
-/** The compares fail if a key existed before the first write, if a response was lost, or if another client writes the keys. */
+/** The compares fail if a key existed before the first write, a response was lost, or another client writes them. */
 const attemptsMax = 5;
 
 export class MirrorWriter {
@@ -27,7 +28,7 @@ export class MirrorWriter {
     this.#signal = signal;
   }
 
-  /** Applies puts and deletes of single keys atomically. If compares cannot be used, the transaction is not repeated. */
+  /** Applies puts and deletes of single keys atomically. If compares cannot be used, the txn is not repeated. */
   async write(success: Operations): Promise<void> {
     try {
       for (let attempt = 0; this.#canCompare && attempt < attemptsMax; attempt++) {

@@ -1,6 +1,6 @@
 /**
- * A watcher that yields raw responses with their headers. Each event is delivered once and in order, even if members fail. Unlike the
- * client library's watch, it stops when its revision has been compacted, as etcdctl does.
+ * A watcher that yields raw responses with their headers. Each event is delivered once and in order, even if members
+ * fail. Unlike the client library's watch, it stops when its revision has been compacted, as etcdctl does.
  */
 import type { LeaseError } from '../client/errors.ts';
 import { Position } from '../client/watch/position.ts';
@@ -11,7 +11,7 @@ import type { WatchResponse } from '../schema/generated/messages.ts';
 
 export type CreateRequest = NonNullable<RequestOf<'watch'>['createRequest']>;
 
-/** With this many unread responses, the watcher leaves the stream. It resumes from its position once they have been read. */
+/** With this many unread responses, the watcher leaves the stream. It resumes from its position once they are read. */
 const queuedMax = 100;
 
 export class RawWatcher implements Subscriber {
@@ -27,8 +27,9 @@ export class RawWatcher implements Subscriber {
   #wake = (): void => {};
 
   /**
-   * `progressNotify` controls only whether progress notifications are yielded. They are always requested, because they advance the revision
-   * from which an idle watcher resumes. Without them, that revision could be compacted by the time the watcher reconnects.
+   * `progressNotify` controls only whether progress notifications are yielded. They are always requested, because they
+   * advance the revision from which an idle watcher resumes. Without them, that revision could be compacted by the time
+   * the watcher reconnects.
    */
   constructor(streams: WatchStreamPool, createRequest: CreateRequest) {
     this.#streams = streams;
@@ -37,7 +38,7 @@ export class RawWatcher implements Subscriber {
     streams.join(this);
   }
 
-  /** Yields responses with events, requested progress notifications, and finally the response that cancels the watch. */
+  /** Yields responses with events, requested progress notifications, and finally the one that cancels the watch. */
   async *responses(): AsyncGenerator<WatchResponse, void, undefined> {
     for (;;) {
       const next = this.#queue.shift();

@@ -6,8 +6,8 @@ import type { FlagValues } from './global-flags.ts';
 import type { Sink } from './output/output.ts';
 
 /**
- * Returns undefined if no flag enables TLS, in which case only `https://` endpoints use it. `prefix` selects a set of flags, such as
- * `dest-`. Throws an `Exit` if a file cannot be read.
+ * Returns undefined if no flag enables TLS, in which case only `https://` endpoints use it. `prefix` selects a set of
+ * flags, such as `dest-`. Throws an `Exit` if a file cannot be read.
  */
 export function loadTlsOptions(values: FlagValues, prefix = ''): NamedTlsOptions | undefined {
   const label = (name: string): string => `--${prefix}${name} ${values.text(`${prefix}${name}`)}`.trim();

@@ -1,4 +1,7 @@
-/** Parses etcdctl's txn language: one comparison per line, such as `mod("key") > "0"`, or one request, such as `put key "a value"`. */
+/**
+ * Parses etcdctl's txn language: one comparison per line, such as `mod("key") > "0"`, or one request, such as
+ * `put key "a value"`.
+ */
 
 import type { Sparse } from '../client/wire/codec.ts';
 import { CompareTarget } from '../schema/generated/enums.ts';

@@ -1,6 +1,7 @@
 /**
- * Utilities for AbortSignals. The library adds at most one listener to a signal, however many callbacks wait for it, and removes the
- * listener when the last callback unsubscribes. Long-lived signals therefore accumulate no listeners, and Node warns of no leak.
+ * Utilities for AbortSignals. The library adds at most one listener to a signal, however many callbacks wait for it,
+ * and removes the listener when the last callback unsubscribes. Long-lived signals therefore accumulate no listeners,
+ * and Node warns of no leak.
  */
 import { onSettled } from './settled.ts';
 
@@ -13,8 +14,8 @@ interface Subscription {
 const subscriptions = new WeakMap<AbortSignal, Subscription>();
 
 /**
- * Calls `callback` when the signal aborts, or immediately if it already has. Returns a function that unsubscribes. `callback` must not
- * throw. Does nothing without a signal.
+ * Calls `callback` when the signal aborts, or immediately if it already has. Returns a function that unsubscribes.
+ * `callback` must not throw. Does nothing without a signal.
  */
 export function onAbort(signal: AbortSignal | undefined, callback: () => void): () => void {
   if (signal === undefined) return () => {};
@@ -46,7 +47,10 @@ function listen(signal: AbortSignal): Subscription {
   return subscription;
 }
 
-/** Settles as the promise does, or rejects with the signal's reason as soon as it fires. A later rejection of the promise is ignored. */
+/**
+ * Settles as the promise does, or rejects with the signal's reason as soon as it fires. A later rejection of the
+ * promise is ignored.
+ */
 export function unlessAborted<T>(promise: Promise<T>, signal: AbortSignal): Promise<T> {
   return new Promise((resolve, reject) => {
     const stopWaiting = onSettled(promise, {
@@ -66,7 +70,10 @@ export function unlessAborted<T>(promise: Promise<T>, signal: AbortSignal): Prom
   });
 }
 
-/** Runs `callback` with a signal that aborts when any of `signals` does. Unlike `AbortSignal.any`, it leaves no listener attached. */
+/**
+ * Runs `callback` with a signal that aborts when any of `signals` does. Unlike `AbortSignal.any`, it leaves no listener
+ * attached.
+ */
 export async function withAnySignal<T>(
   signals: readonly (AbortSignal | undefined)[],
   callback: (signal: AbortSignal) => Promise<T>,

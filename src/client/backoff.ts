@@ -1,7 +1,7 @@
 /** Exponential backoff, with jitter so that clients that failed together do not retry together. */
 import type { Clock } from './clock.ts';
 
-/** Returns the delay after this many consecutive failures. It doubles from `msMin` up to `msMax`, and then gets a jitter of ±50%. */
+/** Returns the delay after this many consecutive failures. It doubles from `msMin` to `msMax`, plus ±50% jitter. */
 export function backoffMs(clock: Clock, failures: number, msMin = 100, msMax = 5_000): number {
   return Math.min(msMax, msMin * 2 ** failures) * (0.5 + clock.random());
 }

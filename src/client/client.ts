@@ -94,7 +94,10 @@ export type { Watch, WatchOptions } from './watch/watch.ts';
 
 /** How long `close` tries to delete the keys of waiters. */
 const closeMsMax = 1_000;
-/** Locks spread their watches over up to this many streams. With one, contended hand-offs in a busy process take ten times as long. */
+/**
+ * Locks spread their watches over up to this many streams. With one, contended hand-offs in a busy process take ten
+ * times as long.
+ */
 const lockStreamsMax = 32;
 
 /** A client for one cluster, configured with `ClientOptions`. Close it after use, or create it with `await using`. */
@@ -111,7 +114,10 @@ export class Client extends LeaseClient implements AsyncDisposable {
   readonly #closingCalls: Calls;
   #closing: Promise<void> | undefined;
 
-  /** Creates a client, which connects on its first call. Throws a `LeaseError` (`invalid_argument`) that names any invalid option. */
+  /**
+   * Creates a client, which connects on its first call. Throws a `LeaseError` (`invalid_argument`) that names any
+   * invalid option.
+   */
   constructor(options: ClientOptions) {
     const { endpoints, connect, clock, auth, timeoutMs, connectMs, namespace, ...routing } = resolveOptions(options);
     const balancer = new Balancer(endpoints, connect, clock, connectMs);
@@ -161,7 +167,7 @@ export class Client extends LeaseClient implements AsyncDisposable {
     return this.#kv.count(range, options);
   }
 
-  /** Reads a range page by page in key order, all at one revision. Throws `compacted` if that revision is compacted meanwhile. */
+  /** Reads a range page by page in key order, all at one revision. Throws `compacted` if a compaction removes it. */
   scan<T = Uint8Array>(range: KeyRange, options: ScanOptions<T> = {}): AsyncGenerator<KeyValue<T>, void, undefined> {
     return this.#kv.scan(range, options);
   }
@@ -189,9 +195,10 @@ export class Client extends LeaseClient implements AsyncDisposable {
   }
 
   /**
-   * Watches a key or a range, from now or from a given revision. Each event arrives once and in order, even if members fail. The watch
-   * starts at once. If events were compacted, a `resync` event lists all current keys instead. The loop throws if the client is closed or
-   * a member returns a permanent error; it never ends silently. Close a watch that you do not read to its end.
+   * Watches a key or a range, from now or from a given revision. Each event arrives once and in order, even if members
+   * fail. The watch starts at once. If events were compacted, a `resync` event lists all current keys instead. The loop
+   * throws if the client is closed or a member returns a permanent error; it never ends silently. Close a watch that
+   * you do not read to its end.
    * @example
    * for await (const event of client.watch({ prefix: 'workers/' }, { signal })) {
    *   if (event.type === 'put') add(event.keyText, event.kv.text);
@@ -213,18 +220,19 @@ export class Client extends LeaseClient implements AsyncDisposable {
     return listMembers(this.core.calls, settings);
   }
 
-  /** Creates a session: one lease that locks, elections and registrations can share, kept alive until it is closed or lost. */
+  /** Creates a session: a lease that locks, elections and registrations can share, kept alive until closed or lost. */
   session(options: SessionOptions = {}): Promise<Session> {
     return this.#sessions.open(options);
   }
 
   /**
-   * Waits for an exclusive lock, first come, first served, even across outages. Locks are not reentrant. Rejects with `cancelled`,
-   * `timeout` or `lease_lost` if the wait ends early, which leaves no key behind. Without a timeout or signal, it also rejects if the
-   * client has never reached the cluster.
+   * Waits for an exclusive lock, first come, first served, even across outages. Locks are not reentrant. Rejects with
+   * `cancelled`, `timeout` or `lease_lost` if the wait ends early, which leaves no key behind. Without a timeout or
+   * signal, it also rejects if the client has never reached the cluster.
    *
-   * Without a callback, returns the lock for you to release. With one, runs it, releases the lock and returns its result, even if the
-   * release fails. If the lock was lost before the callback finished, rejects with `lease_lost` or `not_held`, and `mayHaveApplied`.
+   * Without a callback, returns the lock for you to release. With one, runs it, releases the lock and returns its
+   * result, even if the release fails. If the lock was lost before the callback finished, rejects with `lease_lost` or
+   * `not_held`, and `mayHaveApplied`.
    * @example
    * await client.lock('invoice/42', { ttl: '15s', signal: request.signal }, async (held) => {
    *   await db.query('update invoices set paid = true, fence = $1 where id = 42 and fence <= $1', [held.token]);
@@ -247,8 +255,8 @@ export class Client extends LeaseClient implements AsyncDisposable {
   }
 
   /**
-   * Like `lock`, but shared with other readers; `lock` on the same name is the write side. A reader waits for all earlier writers, even
-   * those that are still waiting, so writers do not starve.
+   * Like `lock`, but shared with other readers; `lock` on the same name is the write side. A reader waits for all
+   * earlier writers, even those that are still waiting, so writers do not starve.
    */
   readLock<T>(name: KeyLike, callback: LockCallback<T>): Promise<T>;
   readLock<T>(name: KeyLike, options: LockOptions, callback: LockCallback<T>): Promise<T>;
@@ -266,7 +274,8 @@ export class Client extends LeaseClient implements AsyncDisposable {
   }
 
   /**
-   * Like `lock`, but admits up to `limit` holders at a time. Rejects with `invalid_argument` if the name is in use with another limit.
+   * Like `lock`, but admits up to `limit` holders at a time. Rejects with `invalid_argument` if the name is in use with
+   * another limit.
    * @example
    * await client.semaphore('exports', { limit: 3 }, ({ signal }) => runExport({ signal }));
    */
@@ -284,8 +293,8 @@ export class Client extends LeaseClient implements AsyncDisposable {
   }
 
   /**
-   * Iterates over the locks, semaphores and elections in use, including those of etcd's clients. It reads page by page at one revision, and
-   * throws `compacted` if that revision is compacted meanwhile.
+   * Iterates over the locks, semaphores and elections in use, including those of etcd's clients. It reads page by page
+   * at one revision, and throws `compacted` if that revision is compacted meanwhile.
    * @example
    * for await (const { name, holders, waiters } of client.scanLocks({ prefix: 'invoice/' }))
    *   log.info(`${name}: held on ${holders[0]?.host}, ${waiters.length} waiting`);
@@ -295,16 +304,16 @@ export class Client extends LeaseClient implements AsyncDisposable {
   }
 
   /**
-   * Returns the election with this name, to campaign in or to observe. As in etcd's clients, every key under `<name>/` counts as a
-   * candidate, so keep other keys elsewhere.
+   * Returns the election with this name, to campaign in or to observe. As in etcd's clients, every key under `<name>/`
+   * counts as a candidate, so keep other keys elsewhere.
    */
   election(name: KeyLike, options: ElectionOptions = {}): Election {
     return new Election(this.#queueContext, this.#sessions, name, options);
   }
 
   /**
-   * Puts a key that exists as long as this process is alive, and puts it again whenever it is lost. Resolves after the first put. See
-   * `Registration`.
+   * Puts a key that exists as long as this process is alive, and puts it again whenever it is lost. Resolves after the
+   * first put. See `Registration`.
    */
   register(key: KeyLike, value: ValueLike, options?: RegisterSettings): Promise<Registration<ValueLike>>;
   register<T>(key: KeyLike, value: T, options: RegisterSettings & { codec: Codec<T> }): Promise<Registration<T>>;
@@ -323,8 +332,9 @@ export class Client extends LeaseClient implements AsyncDisposable {
   }
 
   /**
-   * Closes the client; pending calls fail with `closed`. Removes its waiters from their queues, which takes at most a second. Leases, and
-   * locks that are still held, remain until their TTL expires, because the work under them may still be running.
+   * Closes the client; pending calls fail with `closed`. Removes its waiters from their queues, which takes at most a
+   * second. Leases, and locks that are still held, remain until their TTL expires, because the work under them may
+   * still be running.
    */
   async close(): Promise<void> {
     if (!this.#closed.signal.aborted) this.#closing = this.#close();

@@ -1,6 +1,6 @@
 /**
- * The library's clock, which tests can replace. Leases are timed on the monotonic clock. The wall clock is used only to detect that the
- * machine was suspended, since most monotonic clocks stop during suspension.
+ * The library's clock, which tests can replace. Leases are timed on the monotonic clock. The wall clock is used only to
+ * detect that the machine was suspended, since most monotonic clocks stop during suspension.
  */
 
 import { onAbort } from './abort.ts';
@@ -15,7 +15,10 @@ export interface Clock {
   monotonicMs(): number;
   /** Milliseconds since 1970; may jump. */
   wallMs(): number;
-  /** Runs `callback` once, after at least `delayMs` on the monotonic clock. A `background` timer does not keep the process running. */
+  /**
+   * Runs `callback` once, after at least `delayMs` on the monotonic clock. A `background` timer does not keep the
+   * process running.
+   */
   after(delayMs: number, callback: () => void, background?: 'background'): Timer;
   /** Returns a number in [0, 1), used to add jitter to retries and renewals. */
   random(): number;
@@ -54,8 +57,8 @@ export function readClocks(clock: Clock): Instant {
 }
 
 /**
- * Returns an upper bound on the time elapsed since `since`: the larger of the two clocks' differences. A forward jump of the wall clock
- * counts, because the machine may have been suspended; a backward jump does not.
+ * Returns an upper bound on the time elapsed since `since`: the larger of the two clocks' differences. A forward jump
+ * of the wall clock counts, because the machine may have been suspended; a backward jump does not.
  */
 export function elapsedMs(clock: Clock, since: Instant): number {
   return Math.max(clock.monotonicMs() - since.monotonicMs, clock.wallMs() - since.wallMs);

@@ -1,6 +1,6 @@
 /**
- * `LeaseError` and the table that maps server errors to it. `code` identifies the error, `retryable` indicates whether a retry may help,
- * and `mayHaveApplied` whether a failed write may still have taken effect.
+ * `LeaseError` and the table that maps server errors to it. `code` identifies the error, `retryable` indicates whether
+ * a retry may help, and `mayHaveApplied` whether a failed write may still have taken effect.
  */
 
 /** The codes of `LeaseError`. Server-side codes correspond to the errors in etcd's rpctypes/error.go. */
@@ -67,7 +67,7 @@ export class LeaseError extends Error {
   }
 }
 
-/** A transport-level failure, with its gRPC status code and message. Callers of `Client` receive a `LeaseError` instead. */
+/** A transport failure, with its gRPC status code and message. Callers of `Client` receive a `LeaseError` instead. */
 export class CallFailure extends Error {
   override readonly name = 'CallFailure';
   /** gRPC status code (google.rpc.Code). */

@@ -1,6 +1,6 @@
 /**
- * `leasehold/client/msgpack`: a codec for msgpack, which is compact and readable in other languages. A separate export, so that only its
- * users load the msgpackr package.
+ * `leasehold/client/msgpack`: a codec for msgpack, which is compact and readable in other languages. A separate export,
+ * so that only its users load the msgpackr package.
  *
  * ```ts
  * import { msgpack } from 'leasehold/client/msgpack';
@@ -20,10 +20,11 @@ const integers = { int64AsType: 'auto' } as object;
 const packr = new Packr({ useRecords: false, variableMapSize: true, encodeUndefinedAsNil: true, ...integers });
 
 /**
- * A codec for msgpack: JSON's values, and bytes, dates, and bigints of up to 64 bits. Integers are decoded as numbers if exact, else as
- * bigints. As in JSON, `toJSON` is used, undefined properties are left out, and class instances are decoded as plain objects. A `Map` with
- * string or number keys is decoded as an object, and a `Set` as an array. `encode` throws `invalid_argument` for any other value, such as a
- * function or a `Float32Array`. `decode` throws a SyntaxError for anything but msgpack.
+ * A codec for msgpack: JSON's values, and bytes, dates, and bigints of up to 64 bits. Integers are decoded as numbers
+ * if exact, else as bigints. As in JSON, `toJSON` is used, undefined properties are left out, and class instances are
+ * decoded as plain objects. A `Map` with string or number keys is decoded as an object, and a `Set` as an array.
+ * `encode` throws `invalid_argument` for any other value, such as a function or a `Float32Array`. `decode` throws a
+ * SyntaxError for anything but msgpack.
  */
 export function msgpack<T>(): Codec<T> {
   return { encode: (value) => packr.pack(prepare(value, 'value', [])), decode: (bytes) => unpack(bytes) as T };
@@ -38,8 +39,9 @@ function unpack(bytes: Uint8Array): unknown {
 }
 
 /**
- * Copies a value into the few types that msgpackr writes correctly. It would drop or garble others, and fill wide typed arrays with
- * uninitialized memory. `ancestors` are the objects that contain the value, which may be from another realm.
+ * Copies a value into the few types that msgpackr writes correctly. It would drop or garble others, and fill wide typed
+ * arrays with uninitialized memory. `ancestors` are the objects that contain the value, which may be from another
+ * realm.
  */
 function prepare(value: unknown, path: string, ancestors: readonly object[]): unknown {
   if (typeof value !== 'object' || value === null) return preparePrimitive(value, path);

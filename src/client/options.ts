@@ -10,7 +10,10 @@ import { type Duration, durationMs, type KeyLike, toBytes } from './values.ts';
 
 /** Options of a client; only `endpoints` is required. */
 export interface ClientOptions {
-  /** Client addresses of members: `host:port`, with or without `http://` or `https://`, or `unix:///path`. One is enough to start. */
+  /**
+   * Client addresses of members: `host:port`, with or without `http://` or `https://`, or `unix:///path`. One is enough
+   * to start.
+   */
   readonly endpoints: readonly string[];
   /** Prefix for every key of this client, added and removed automatically. */
   readonly namespace?: KeyLike;
@@ -23,15 +26,15 @@ export interface ClientOptions {
   /** TLS settings for `https://` endpoints. If given, endpoints without a scheme use TLS too. */
   readonly tls?: TlsOptions;
   /**
-   * `'any'`, the default: uses a random member until it fails. `'leader'`: uses the leader if it is known and reachable. That saves each
-   * call a hop, but puts all load on one member.
+   * `'any'`, the default: uses a random member until it fails. `'leader'`: uses the leader if it is known and
+   * reachable. That saves each call a hop, but puts all load on one member.
    */
   readonly prefer?: 'any' | 'leader';
   /** Adds the client URLs that members advertise to the endpoints; off by default. */
   readonly discover?: boolean;
   /**
-   * Pings an active connection after this much idle time; 6 s by default. etcd closes connections that ping more often than its
-   * `--grpc-keepalive-min-time`, which is 5 s.
+   * Pings an active connection after this much idle time; 6 s by default. etcd closes connections that ping more often
+   * than its `--grpc-keepalive-min-time`, which is 5 s.
    */
   readonly ping?: Duration;
   /** Closes the connection if a ping is not acknowledged within this time. By default 4 s, but no more than `ping`. */
@@ -75,7 +78,7 @@ export function resolveOptions(options: ClientOptions) {
   };
 }
 
-/** Missing fields are accepted: they often come from environment variables that are unset where authentication is disabled. */
+/** Missing fields are accepted: they often come from environment variables that are unset without authentication. */
 function checkCredentials({ user, password, token }: Credentials): void {
   for (const [name, value] of Object.entries({ user, password, token })) {
     if (typeof (value ?? '') !== 'string') {

@@ -1,5 +1,6 @@
 /**
- * Removable listeners for shared promises. A promise retains every `then` callback until it settles, which leaks memory in a long outage.
+ * Removable listeners for shared promises. A promise retains every `then` callback until it settles, which leaks memory
+ * in a long outage.
  */
 
 interface Listener<T> {
@@ -9,7 +10,7 @@ interface Listener<T> {
 
 const listenersByPromise = new WeakMap<Promise<unknown>, Set<Listener<unknown>>>();
 
-/** Notifies the listener when the promise settles. Returns a function that unsubscribes. The listener must not throw. */
+/** Notifies the listener when the promise settles. Returns an unsubscribe function. The listener must not throw. */
 export function onSettled<T>(promise: Promise<T>, listener: Listener<T>): () => void {
   const listeners = listenersByPromise.get(promise) ?? listen(promise);
   listeners.add(listener);

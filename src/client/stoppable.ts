@@ -1,6 +1,6 @@
 /**
- * An async iterator that can be stopped during a wait. A plain generator handles `return()` only after its pending `next()`, which may
- * never settle.
+ * An async iterator that can be stopped during a wait. A plain generator handles `return()` only after its pending
+ * `next()`, which may never settle.
  */
 
 import { onAbort } from './abort.ts';

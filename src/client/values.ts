@@ -1,12 +1,12 @@
 /**
- * Validates and converts user input: durations, lease ids, keys, values and ranges. Invalid input throws a `LeaseError` with code
- * `invalid_argument`.
+ * Validates and converts user input: durations, lease ids, keys, values and ranges. Invalid input throws a `LeaseError`
+ * with code `invalid_argument`.
  */
 import { invalidArgument } from './errors.ts';
 
 /** Milliseconds, or a number with a unit: `'500ms'`, `'10s'`, `'5m'`, `'1h'`, `'2d'`. */
 export type Duration = number | string;
-/** A lease id: a bigint, or a string of decimal digits or of hexadecimal ones after `0x`. Never a number: ids exceed 2^53. */
+/** A lease id: a bigint, or a string of decimal digits or of hex digits after `0x`. Never a number: ids exceed 2^53. */
 export type LeaseIdLike = bigint | string;
 /** A key; strings are encoded as UTF-8. */
 export type KeyLike = string | Uint8Array;
@@ -96,8 +96,8 @@ export function json<T>(): Codec<T> {
 }
 
 /**
- * A single key, all keys with a prefix, the keys from `from` up to an optional `to` (exclusive), or all keys. Combined forms are rejected,
- * as is a `to` that no key precedes.
+ * A single key, all keys with a prefix, the keys from `from` up to an optional `to` (exclusive), or all keys. Combined
+ * forms are rejected, as is a `to` that no key precedes.
  */
 export type KeyRange =
   | KeyLike
@@ -139,7 +139,8 @@ export function wireRange(range: KeyRange, namespace: Uint8Array): WireRange {
 }
 
 /**
- * On the wire, an empty range end means a single key and a zero byte means no upper bound. No key precedes either, so both are rejected.
+ * On the wire, an empty range end means a single key and a zero byte means no upper bound. No key precedes either, so
+ * both are rejected.
  */
 function checkRangeEnd(to: KeyLike): Uint8Array {
   const end = toBytes(to);
@@ -162,7 +163,10 @@ export function withoutNamespace(key: Uint8Array, namespace: Uint8Array): Uint8A
   return namespace.length === 0 ? key : key.subarray(namespace.length);
 }
 
-/** Returns the range of all keys that begin with `prefix`, like etcd's `GetPrefixRangeEnd`. It is unbounded if all bytes are 0xff. */
+/**
+ * Returns the range of all keys that begin with `prefix`, like etcd's `GetPrefixRangeEnd`. It is unbounded if all bytes
+ * are 0xff.
+ */
 function prefixRange(prefix: Uint8Array): WireRange {
   if (prefix.length === 0) return { key: zero, rangeEnd: zero };
   let length = prefix.length;

@@ -1,6 +1,7 @@
 /**
- * The console's client for the JSON API. The auth token is kept in memory only. Paths under `/v3` are etcd's. Those under `/v1` are
- * leasehold's own (proto/leasehold/v1): `look` returns the status of every member, and `soonest` the leases that expire next.
+ * The console's client for the JSON API. The auth token is kept in memory only. Paths under `/v3` are etcd's. Those
+ * under `/v1` are leasehold's own (proto/leasehold/v1): `look` returns the status of every member, and `soonest` the
+ * leases that expire next.
  */
 import { currentOrigin } from './failover.ts';
 
@@ -23,7 +24,7 @@ export class ApiError extends Error {
   }
 }
 
-/** Cumulative counters. The JSON API encodes 64-bit integers as strings, and omits fields that are 0, false or empty. */
+/** Cumulative counters. The JSON API encodes 64-bit integers as strings and omits fields that are 0, false or empty. */
 export interface Totals {
   /** The member's uptime when it read the counters. */
   readonly up_ms?: string;

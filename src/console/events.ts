@@ -2,7 +2,7 @@
 import type { ClusterStatus, LogLine } from './api.ts';
 import { formatId, memberName } from './format.ts';
 
-/** Why a lease ended. `deleted` applies to a lease that a transaction created, which ends when its last key is deleted. */
+/** Why a lease ended. `deleted` applies to a key-bound lease whose last key was deleted. */
 export type Cause = 'expired' | 'revoked' | 'deleted';
 
 export interface ClusterEvent {
@@ -13,9 +13,13 @@ export interface ClusterEvent {
   readonly details: string;
 }
 
-// The patterns in this file must also match the messages of release 0.2.0, whose members appear during a rolling upgrade.
+// The patterns in this file must also match the messages of release 0.2.0, whose members appear during a rolling
+// upgrade.
 
-/** State changes, which all members log at about the same time. They are merged within a short window; other lines, within a long one. */
+/**
+ * State changes, which all members log at about the same time. They are merged within a short window; other lines,
+ * within a long one.
+ */
 const stateChanges = /^(elected leader|lost leader|started|stopping|added|removed|a member)/;
 const changeWindowMs = 5_000;
 const repeatWindowMs = 10 * 60_000;
@@ -101,7 +105,6 @@ function formatLine(
     const leaderName = leader === undefined ? 'The leader' : formatValue(leader);
     return { text: `${leaderName} lost leadership${cause}`, details: inTerm };
   }
-  // `boot` counts the starts of the member.
   if (text === 'started') {
     return { text: `${formatValue(rest['name'])} started`, details: `boot ${formatValue(rest['boot'])}` };
   }

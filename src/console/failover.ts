@@ -1,6 +1,6 @@
 /**
- * Selects the member that the page queries: the one that served the page or, while that is down, another one. Failover may be impossible,
- * because members can advertise addresses that the browser cannot reach.
+ * Selects the member that the page queries: the one that served the page or, while that is down, another one. Failover
+ * may be impossible, because members can advertise addresses that the browser cannot reach.
  */
 
 const failoverTimeoutMs = 2_000;

@@ -44,8 +44,8 @@ let lastPollTime: string | undefined;
 let paused = false;
 const history = new RateHistory();
 /**
- * Expired leases that have no event yet. An event is created when the members' expiry counters rise, which may be a poll or two after the
- * lease has left the table.
+ * Expired leases that have no event yet. An event is created when the members' expiry counters rise, which may be a
+ * poll or two after the lease has left the table.
  */
 let pendingExpiries: readonly RemovedLease[] = [];
 /** How long a lease stays in `pendingExpiries` after it has left the table. */
@@ -131,7 +131,7 @@ function showFailover({ header, members }: ClusterStatus): void {
   }
 }
 
-/** Updates the banner that is shown during a freeze, in which an operator has suspended lease expiry. */
+/** Updates the banner that is shown during a freeze. */
 function showFreeze({ members }: ClusterStatus): void {
   const remainingMs = Math.max(0, ...members.map(({ report }) => Number(report?.frozen_left_ms ?? 0)));
   const banner = byId('frozen');

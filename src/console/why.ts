@@ -1,4 +1,4 @@
-/** Runs the queries of `leasectl why` through the JSON API. Members that the browser cannot reach are reported as such. */
+/** Runs the queries of `leasectl why` through the JSON API. Reports the members that the browser cannot reach. */
 
 import { explain } from '../diagnosis/explain.ts';
 import type { ExplainResponse } from '../diagnosis/explain-response.ts';
@@ -14,19 +14,13 @@ import { encodeBase64, type JsonKey, parseKeyValue } from './keys.ts';
 /** The JSON API encodes integers, bytes and enums as strings, and omits fields that are 0 or empty. */
 type StringFields<Name extends string> = Readonly<Partial<Record<Name, string>>>;
 
-/** One member's records of a lease. `remembers_ms` is its uptime. Fields ending in `ago_ms` count back from the response. */
+/** The JSON form of `ExplainResponse`, which documents the fields. */
 interface JsonExplainResponse extends StringFields<'remembers_ms'> {
   readonly header: StringFields<'member_id'>;
-  /** Set if the lease still exists. `granted_ms` and `left_ms` are its granted and remaining TTL. */
   readonly life?: StringFields<'granted_ms' | 'left_ms' | 'key_count' | 'key'>;
-  /** The removal of the lease. `late_ms` is the delay from its deadline to its expiry. */
   readonly end?: StringFields<
     'cause' | 'ago_ms' | 'granted_ms' | 'late_ms' | 'revision' | 'key_count' | 'key' | 'revoked_by'
   >;
-  /**
-   * The last renewal through this member, or the grant if `only_granted` is set. `client` is one of `clientStates`. `back_ago_ms` is when
-   * the client responded to a ping again, or tried to renew, after the lease had ended.
-   */
   readonly renewals?: StringFields<'last_ago_ms' | 'address' | 'user' | 'client' | 'back_ago_ms'> & {
     readonly only_granted?: boolean;
   };
@@ -40,14 +34,9 @@ interface JsonWatchResponse extends StringFields<'compact_revision' | 'cancel_re
   readonly causes?: readonly string[];
 }
 
-/** These three lists are indexed by wire value. `EMPTIED`: a transaction created the lease, and it ended with its last key. */
+/** These three lists are indexed by wire value. */
 const endCauses = ['UNKNOWN', 'EXPIRED', 'REVOKED', 'EMPTIED'];
-/**
- * The result of pinging the client of an expired lease: it responded (`THERE`), its connection was closed, only its host acknowledged the
- * ping (`STOPPED`), its host was not reached (`CUT`), or the member cannot tell `STOPPED` from `CUT` (`SILENT`).
- */
 const clientStates = ['UNKNOWN', 'THERE', 'CLOSED', 'STOPPED', 'CUT', 'SILENT'];
-/** In order: the leader changed, the member was paused, it installed a snapshot, an operator suspended lease expiry, expiry resumed. */
 const incidentKinds = ['LEADER', 'STALLED', 'INSTALLED', 'FROZEN', 'THAWED'];
 /** Covers the causes of both key deletions and lease ends. */
 const causes: Readonly<Record<string, Cause>> = {
@@ -56,7 +45,10 @@ const causes: Readonly<Record<string, Cause>> = {
   DELETED: 'deleted',
   EMPTIED: 'deleted',
 };
-/** A member pings the client of an expired lease before it explains the lease, which can take seconds. Polling must not wait for that. */
+/**
+ * A member pings the client of an expired lease before it explains the lease, which can take seconds. Polling must not
+ * wait for that.
+ */
 const causeTimeoutMs = 500;
 
 const toBigInt = (text = '0'): bigint => BigInt(text);
@@ -150,7 +142,7 @@ async function readHolderHistory(name: string, pastMax: number): Promise<HolderH
   }
 }
 
-/** Replays history up to the current revision and returns 0. If the start was compacted, returns the compaction revision. */
+/** Replays history up to the present and returns 0. If the start was compacted, returns the compaction revision. */
 async function replay(create_request: object, tracker: HolderTracker): Promise<bigint> {
   const requests = [{ create_request }, { progress_request: {} }];
   for await (const response of callStream<JsonWatchResponse>('/v1/watch', requests)) {

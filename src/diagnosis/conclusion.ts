@@ -1,15 +1,12 @@
-/**
- * Infers from a lease's timeline why it ended, and states the conclusion in words. timeline.ts describes the input. Fields named `agoMs`
- * count back from now, so a larger value is earlier. `missing` lists the members whose records are unavailable.
- */
+/** Infers from a lease's timeline why it ended, and states the conclusion in words. A larger `agoMs` is earlier. */
 import { type Interval, type LeaseEnd, type LeaseTimeline, type Renewal, rewindLeaseClock } from './timeline.ts';
 
 /** Formats the time `agoMs` milliseconds ago. */
 export type TimeFormatter = (agoMs: number) => string;
 
 /**
- * Clients renew after a third of the TTL, so only two thirds may remain when an outage starts. An outage of about that length can therefore
- * cost a healthy client its lease.
+ * Clients renew after a third of the TTL, so only two thirds may remain when an outage starts. An outage of about that
+ * length can therefore cost a healthy client its lease.
  */
 const leaderlessTtlFraction = 0.6;
 /** Without a leader change, a lease expires within this many TTLs of its last renewal, plus `expiryMarginMs`. */
@@ -75,10 +72,6 @@ function describeRevocation({ revokedBy }: LeaseEnd, timeline: LeaseTimeline): s
   return `a client revoked it; ${detail}`;
 }
 
-/**
- * Describes the client's state. When a lease expires, the member that received its last renewal pings the client to find that state.
- * `reappearedAgoMs` is when the client responded again, or tried to renew, after the expiry; 0 if it has done neither.
- */
 function describeClient(
   { client, member, isGrant }: Renewal,
   reappearedAgoMs: number,
@@ -131,7 +124,7 @@ function describeMissingRenewal({ missing: [first], end }: LeaseTimeline): strin
 }
 
 /**
- * Whether the lease outlived this renewal by more than its TTL allows, not counting freezes, which suspend expiry. With no leader change to
+ * Whether the lease outlived this renewal by more than its TTL allows, not counting freezes. With no leader change to
  * extend it, a later renewal must have gone through a member whose records are missing.
  */
 function isSuperseded({ agoMs }: Renewal, end: LeaseEnd, { leaderChanges, missing, freezes }: LeaseTimeline): boolean {

@@ -1,6 +1,7 @@
 /**
- * One member's records of a lease, as returned by leasehold's `Explain` RPC. Field names are those on the wire. The members' clocks differ,
- * so an event's time (`agoMs`, `lastAgoMs`, `backAgoMs`) is the number of milliseconds from the event to the response.
+ * One member's records of a lease, as returned by leasehold's `Explain` RPC. Field names are those on the wire. The
+ * members' clocks differ, so an event's time (`agoMs`, `lastAgoMs`, `backAgoMs`) is the number of milliseconds from the
+ * event to the response.
  */
 
 type IntegerFields<Name extends string> = Readonly<Record<Name, bigint>>;
@@ -12,11 +13,11 @@ interface LiveLease extends IntegerFields<'grantedMs' | 'leftMs' | 'keyCount'> {
 }
 
 /**
- * The removal of a lease whose TTL was `grantedMs`. `lateMs` is the delay from its deadline to its expiry, which only the member that was
- * the leader knows; others report 0. `revision` is the revision that deleted its keys.
+ * The removal of a lease whose TTL was `grantedMs`. `lateMs` is the delay from its deadline to its expiry, which only
+ * the member that was the leader knows; others report 0. `revision` is the revision that deleted its keys.
  */
 interface End extends IntegerFields<'agoMs' | 'grantedMs' | 'lateMs' | 'revision' | 'keyCount'> {
-  /** 0: unknown. 1: expired. 2: revoked. 3: a transaction created the lease, and it ended with its last key. */
+  /** A `LeaseEndCause`. */
   readonly cause: number;
   /** The first of the deleted keys, if known. */
   readonly key: Uint8Array;
@@ -27,7 +28,8 @@ interface End extends IntegerFields<'agoMs' | 'grantedMs' | 'lateMs' | 'revision
 /**
  * The client that renewed the lease through this member.
  * - `lastAgoMs`: its last renewal while the lease existed; 0 if there was none.
- * - `backAgoMs`: when it responded to a ping again, or tried to renew, after the lease had ended; 0 if it has done neither.
+ * - `backAgoMs`: when it responded to a ping again, or tried to renew, after the lease had ended; 0 if it has done
+ *   neither.
  */
 interface Renewals extends IntegerFields<'lastAgoMs' | 'backAgoMs'> {
   readonly address: string;
@@ -62,7 +64,8 @@ export interface ExplainResponse {
 }
 
 /**
- * Returns the response as it would be `ms` later. Responses can arrive seconds apart, because some members first ping the lease's client.
+ * Returns the response as it would be `ms` later. Responses can arrive seconds apart, because some members first ping
+ * the lease's client.
  */
 export function ageResponse(
   { remembersMs, life, end, renewals, incidents }: ExplainResponse,

@@ -1,4 +1,4 @@
-/** Explains a lease, key or lock, for `leasectl why` and the console. The caller supplies the functions that query the members. */
+/** Explains a lease, key or lock, for `leasectl why` and the console. The caller supplies the queries. */
 
 import { escapeControls } from '../listing/identity.ts';
 import { parseSuffix } from '../listing/lock-key.ts';

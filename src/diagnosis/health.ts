@@ -1,4 +1,4 @@
-/** Describes members' problems and heaviest clients, in the same words for `leasectl doctor`, `leasectl top` and the console. */
+/** Describes members' problems and heaviest clients, alike for `leasectl doctor`, `leasectl top` and the console. */
 
 /** The parts of a member's report that concern its health. */
 interface HealthReport<Id> {
@@ -32,7 +32,8 @@ export function describeProblems<Id>(members: readonly ReportingMember<Id>[]): D
     (observer.report?.problems ?? []).flatMap(({ member, kind }) => {
       const subject = members.find(({ id }) => id === member);
       if (subject === undefined) return [];
-      // If A's messages do not reach B, B reports A as unreachable and A reports a one-way link. Keep only the more precise second report.
+      // If A's messages do not reach B, B reports A as unreachable and A reports a one-way link. Keep only the more
+      // precise second report.
       if (kind === 'unreachable' && observes(subject, observer.id, 'one_way_link')) return [];
       return [describe(kind, subject, observer)];
     }),
@@ -75,8 +76,9 @@ function longPause<Id>({ id, name, report }: ReportingMember<Id>): DescribedProb
 }
 
 /**
- * The load that one user or connection put on a member in a five-second interval. `queued` counts the requests that wait for admission
- * control, `delayMs` is the longest of those waits, and `refused` counts the requests and watchers rejected at a limit.
+ * The load that one user or connection put on a member in a five-second interval. `queued` counts the requests that
+ * wait for admission control, `delayMs` is the longest of those waits, and `refused` counts the requests and watchers
+ * rejected at a limit.
  */
 export interface ClientLoad extends Readonly<Record<(typeof measures)[number][0], bigint>> {
   readonly user: string;
@@ -111,7 +113,10 @@ const measures = [
 ] as const;
 const throttledDelayMs = 1_000n;
 
-/** Throttled clients first, then by their position in their member's list, then by request rate. Nearly idle clients are omitted. */
+/**
+ * Throttled clients first, then by their position in their member's list, then by request rate. Nearly idle clients are
+ * omitted.
+ */
 export function describeClients(members: readonly MemberClients[]): DescribedClient[] {
   return members
     .flatMap(({ name, report }) =>

@@ -1,7 +1,7 @@
 /**
- * Reconstructs the holders of a key or lock from its event history. A lock is a queue of keys `NAME/…`. The oldest keys hold it, as many as
- * their mode allows, and the others wait. Other keys under `NAME/`, such as those of the lock `NAME/1`, neither hold it nor wait for
- * it, but newer requests wait for them.
+ * Reconstructs the holders of a key or lock from its event history. A lock is a queue of keys `NAME/…`. The oldest keys
+ * hold it, as many as their mode allows, and the others wait. Other keys under `NAME/`, such as those of the lock
+ * `NAME/1`, neither hold it nor wait for it, but newer requests wait for them.
  */
 import { decodeIdentity, type Identity } from '../listing/identity.ts';
 import { isAdmitted, type LockMode, parseLockKey } from '../listing/lock-key.ts';
@@ -13,7 +13,7 @@ type KeyVersion = { readonly key: Uint8Array; readonly value: Uint8Array } & Rea
 >;
 
 export interface KeyEvent {
-  /** 0 for a put, 1 for a deletion. */
+  /** An `EventType`. */
   readonly type: number;
   readonly kv?: KeyVersion | null | undefined;
   readonly cause?: DeletionCause | undefined;
@@ -122,7 +122,10 @@ export class HolderTracker {
     if (this.#past.length > this.#pastMax) this.#past.shift();
   }
 
-  /** The key `name` itself has no queue and always counts as held. Waiters become holders in order, as far as the lock mode allows. */
+  /**
+   * The key `name` itself has no queue and always counts as held. Waiters become holders in order, as far as the lock
+   * mode allows.
+   */
   #updateHolders(revision: bigint): void {
     const own = this.#live.get(this.#name);
     if (own !== undefined) own.from ??= revision;

@@ -1,4 +1,4 @@
-/** Formats lease timelines and lock holders as the rows that `leasectl why` prints. `agoMs` fields count back from now. */
+/** Formats lease timelines and lock holders as the rows that `leasectl why` prints. */
 
 import { formatIdentity } from '../listing/identity.ts';
 import { isRevokedByHolder, type TimeFormatter } from './conclusion.ts';
@@ -107,7 +107,6 @@ function holdPeriodRows(
   ];
 }
 
-/** A freeze is a period in which an operator suspended lease expiry with `leasectl lease freeze`. */
 function formatFreeze({ fromAgoMs, toAgoMs }: Interval, formatTime: TimeFormatter): string {
   if (toAgoMs === 0) return `since ${formatTime(fromAgoMs)}: lease expiry is suspended`;
   return `from ${formatTime(fromAgoMs)} to ${formatTime(toAgoMs)}: lease expiry was suspended for ${formatDuration(fromAgoMs - toAgoMs)}`;

@@ -1,6 +1,7 @@
 /**
- * Merges the members' observations of a lease into one timeline. Times are milliseconds before now, because the members' clocks differ. The
- * result may be incomplete: a member loses its records when it restarts, and an unreachable member contributes none.
+ * Merges the members' observations of a lease into one timeline. Times are milliseconds before now, because the
+ * members' clocks differ. The result may be incomplete: a member loses its records when it restarts, and an unreachable
+ * member contributes none.
  */
 import { ageResponse, type ExplainResponse } from './explain-response.ts';
 
@@ -25,10 +26,6 @@ export interface MemberReport {
 const clientStates = ['unknown', 'responsive', 'closed', 'stopped', 'cut', 'silent'] as const;
 export type ClientState = (typeof clientStates)[number];
 
-/**
- * Wire values of the events that a member records: a leader change, a pause of its own process (`stalled`), and the start (`frozen`) and
- * end (`thawed`) of a freeze, in which an operator suspends lease expiry.
- */
 const incidentKinds = { leader: 0, stalled: 1, frozen: 3, thawed: 4 } as const;
 
 type SuccessfulReport = MemberReport & { readonly response: ExplainResponse };
@@ -56,7 +53,7 @@ export interface LeaderChange {
 }
 
 export interface LeaseEnd {
-  /** `emptied`: a transaction created the lease, as `put --ttl` does, and it ended with its last key. */
+  /** `emptied`: a key-bound lease ended with its last key. */
   readonly cause: 'unknown' | 'expired' | 'revoked' | 'emptied';
   readonly agoMs: number;
   /** True if the lease ended before the reporting members started, so that `agoMs` is only a lower bound. */
@@ -73,13 +70,13 @@ export interface LeaseEnd {
 }
 
 export interface LeaseTimeline {
-  /** Set if the lease still exists: its granted TTL, its remaining TTL (0 if unknown), and its most recently attached key. */
+  /** Set if the lease still exists: its granted TTL, remaining TTL (0 if unknown) and most recently attached key. */
   readonly live:
     | { readonly grantedMs: number; readonly leftMs: number; readonly keyCount: number; readonly key: Uint8Array }
     | undefined;
   readonly end: LeaseEnd | undefined;
   readonly renewal: Renewal | undefined;
-  /** When the client responded to a ping again, or tried to renew, after the lease had ended; 0 if it has done neither. */
+  /** When the client responded to a ping again, or tried to renew, after the lease had ended; 0 if it did neither. */
   readonly reappearedAgoMs: number;
   /** The leaders in the period before the lease ended, oldest first. */
   readonly leaderChanges: readonly LeaderChange[];
@@ -87,15 +84,15 @@ export interface LeaseTimeline {
   readonly leaderless: Interval | undefined;
   /** Like `leaderless`, but as seen by the member that received the last renewal. */
   readonly isolation: Interval | undefined;
-  /** Periods in which an operator suspended lease expiry (`leasectl lease freeze`), oldest first. An active freeze ends at 0. */
+  /** Oldest first. An active freeze ends at 0. */
   readonly freezes: readonly Interval[];
-  /** Members that may have received a renewal but cannot report it: they did not respond, or a restart has erased their records. */
+  /** Members that may have received a renewal but cannot report it: they did not respond, or have restarted since. */
   readonly missing: readonly { readonly name: string; readonly reason: string }[];
   /** How far back the records of the longest-running member reach. */
   readonly recordedMs: number;
 }
 
-/** A new leader may restart a lease's countdown, so a lease can outlive its last renewal by this many TTLs, plus `failoverMs`. */
+/** A new leader may restart the TTL, so a lease can outlive its last renewal by this many TTLs plus `failoverMs`. */
 const survivalTtlsMax = 2.5;
 /** The time allowed for electing a new leader. */
 const failoverMs = 1_000;
@@ -119,9 +116,11 @@ export function buildTimeline(reports: readonly MemberReport[], nowMs = 0): Leas
   // The earliest possible time of the last renewal.
   const earliestAgoMs = rewindLeaseClock(toAgoMs, survivalMsMax, freezes);
   const renewal = findLastRenewal(received, end === undefined ? Number.POSITIVE_INFINITY : earliestAgoMs);
-  // One TTL before the lease ended, or before now if it still exists. Without a leader change, an expired lease was last renewed then.
+  // One TTL before the lease ended, or before now if it still exists. Without a leader change, an expired lease was
+  // last renewed then.
   const lastTtlAgoMs = rewindLeaseClock(toAgoMs, end?.grantedMs ?? Number(life?.grantedMs ?? 0n), freezes);
-  // A long freeze moves `earliestAgoMs` far back. Limit the interval, because events well before the last renewal did not cause the expiry.
+  // A long freeze moves `earliestAgoMs` far back. Limit the interval, because events well before the last renewal did
+  // not cause the expiry.
   const fromAgoMs = Math.min(earliestAgoMs, (renewal?.agoMs ?? earliestAgoMs) + survivalMsMax);
   const views = (end === undefined ? [] : received).map((each) => {
     const leaderChanges = findLeaderChanges(each.response, memberName, { fromAgoMs, toAgoMs });
@@ -143,8 +142,9 @@ export function buildTimeline(reports: readonly MemberReport[], nowMs = 0): Leas
     failure === undefined ? [] : [{ name, reason: failure }],
   );
   const leaderChanges = mostReliable?.leaderChanges ?? [];
-  // The uptime below which a restart may have erased a member's record of the last renewal. The member must have been running since
-  // `lastTtlAgoMs`. If it lost leadership earlier, it must have been running since that leader change, which its crash may have caused.
+  // The uptime below which a restart may have erased a member's record of the last renewal. The member must have been
+  // running since `lastTtlAgoMs`. If it lost leadership earlier, it must have been running since that leader change,
+  // which its crash may have caused.
   const requiredUptimeMs = (name: string): number =>
     Math.max(
       lastTtlAgoMs,
@@ -175,7 +175,7 @@ export function buildTimeline(reports: readonly MemberReport[], nowMs = 0): Leas
   };
 }
 
-/** Merges the members' records of the lease's end. A slow member applies it later, and some details are known to only one member. */
+/** Merges the members' records of the lease's end. A slow member applies it later, and only one knows some details. */
 function mergeEnds(responses: readonly ExplainResponse[]): LeaseEnd | undefined {
   const ends = responses.flatMap(({ end, remembersMs }) =>
     end ? [{ ...end, predatesRecords: end.agoMs >= remembersMs }] : [],
@@ -197,7 +197,10 @@ function mergeEnds(responses: readonly ExplainResponse[]): LeaseEnd | undefined 
   };
 }
 
-/** Uses the records of the longest-running member. A restarted member replays old freezes from its log, and so gives them wrong times. */
+/**
+ * Uses the records of the longest-running member. A restarted member replays old freezes from its log, and so gives
+ * them wrong times.
+ */
 function findFreezes(reports: readonly SuccessfulReport[]): readonly Interval[] {
   const [longestRunning] = [...reports].sort((a, b) => Number(b.response.remembersMs - a.response.remembersMs));
   const incidents = longestRunning?.response.incidents ?? [];
@@ -211,7 +214,7 @@ function findFreezes(reports: readonly SuccessfulReport[]): readonly Interval[] 
   });
 }
 
-/** Returns the time that is `leaseMs` before `agoMs`, not counting freezes, during which TTLs do not run down. */
+/** Returns the time that is `leaseMs` before `agoMs`, not counting freezes. */
 export function rewindLeaseClock(agoMs: number, leaseMs: number, freezes: readonly Interval[]): number {
   return freezes.reduceRight(
     (ms, { fromAgoMs, toAgoMs }) => (toAgoMs <= ms ? ms + Math.max(0, fromAgoMs - Math.max(toAgoMs, agoMs)) : ms),
@@ -244,7 +247,7 @@ function lengthMs(interval: Interval | undefined): number {
   return interval === undefined ? 0 : interval.fromAgoMs - interval.toAgoMs;
 }
 
-/** Whether the member was paused during the interval, or was not yet running one TTL plus `failoverMs` before the lease ended. */
+/** Whether the member paused in the interval, or was not running one TTL plus `failoverMs` before the lease's end. */
 function mayHaveMissedEvents(
   { remembersMs, incidents }: ExplainResponse,
   { fromAgoMs, toAgoMs }: Interval,

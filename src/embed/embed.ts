@@ -16,8 +16,8 @@ export type { Cluster, Member, MemberFailedEvent, Server } from './handles.ts';
 export type { ClusterOptions, MemberOptions, ServerOptions } from './options.ts';
 
 /**
- * Starts one member, alone or as one of `peers`. Resolves when it serves clients, which needs a majority of the peers. Rejects with a
- * `LeaseError` that names the cause, and then leaves no process behind.
+ * Starts one member, alone or as one of `peers`. Resolves when it serves clients, which needs a majority of the peers.
+ * Rejects with a `LeaseError` that names the cause, and then leaves no process behind.
  * @example
  * await using member = await startMember({ dataDir: 'locks' });
  * await member.client().lock('report', makeReport);

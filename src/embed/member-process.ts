@@ -1,6 +1,6 @@
 /**
- * Runs the `leasehold` command as a child of the application, so that the two share no event loop, heap, signal handlers or umask
- * (docs/decisions/0064). `platform/embedding.ts` is the child's side.
+ * Runs the `leasehold` command as a child of the application, so that the two share no event loop, heap, signal
+ * handlers or umask (docs/decisions/0064). `platform/embedding.ts` is the child's side.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { existsSync, mkdtempSync } from 'node:fs';

@@ -1,4 +1,4 @@
-/** The options of `startMember` and `startCluster`, and their validation. The member checks the resulting flags itself. */
+/** The options of `startMember` and `startCluster`, and their validation. The member checks the resulting flags. */
 
 import { usageError } from '../client/arguments/check.ts';
 import { describe, type Kind, kinds, objectKind } from '../client/arguments/kinds.ts';
@@ -6,15 +6,15 @@ import type { Duration } from '../client/values.ts';
 
 /** The options of both functions. */
 export interface ServerOptions {
-  /** The directory for the data, which a later start reuses. By default a temporary one, which is deleted at the end. */
+  /** The data directory, which a later start reuses. By default a temporary one, which is deleted at the end. */
   readonly dataDir?: string | undefined;
-  /** Further flags of the `leasehold` command, such as `'--quota-backend-bytes=100000000'`. They override the address options. */
+  /** Further flags of `leasehold`, such as `'--quota-backend-bytes=100000000'`. They override the address options. */
   readonly flags?: readonly string[] | undefined;
   /** Further environment variables. The application's `NODE_OPTIONS`, `LEASEHOLD_*` and `ETCD_*` are not inherited. */
   readonly env?: Readonly<Record<string, string>> | undefined;
   /** Receives each line of a member's log. By default, warnings and errors go to `console.error`. */
   readonly log?: ((line: string, memberName: string) => void) | undefined;
-  /** Maximum time for the start, including the wait for a majority of the members; 60 s by default. May be `Infinity`. */
+  /** Maximum time for the start, including the wait for a majority of members; 60 s by default. May be `Infinity`. */
   readonly timeout?: Duration | undefined;
   /** Cancels the start. It has no effect afterwards. */
   readonly signal?: AbortSignal | undefined;

@@ -56,7 +56,8 @@ export async function planMember({
   if (dataDir === undefined && all.length > 1) {
     throw invalidArgument('a member with peers needs a dataDir, because it cannot rejoin without its data');
   }
-  // This member would stay in its old cluster while the others formed a new one, and each lock could have a holder in both.
+  // This member would stay in its old cluster while the others formed a new one, and each lock could have a holder in
+  // both.
   const storedUrls = [...stored.values()];
   const unknownPeers = all.filter((peer) => peer !== self && !stored.has(peer.name) && !storedUrls.includes(peer.url));
   if (stored.size > 0 && unknownPeers.length > all.length / 2) {

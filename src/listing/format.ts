@@ -3,7 +3,10 @@ import { escapeControls, formatIdentity } from './identity.ts';
 import type { LockParticipant } from './queues.ts';
 import type { LockInfo } from './read.ts';
 
-/** Returns a row for each holder, or one if there is none. Its cells are the name, kind, token, remaining TTL, waiters and holder. */
+/**
+ * Returns a row for each holder, or one if there is none. Its cells are the name, kind, token, remaining TTL, waiters
+ * and holder.
+ */
 export function lockRows(lock: LockInfo, formatDuration: (ms: number) => string): readonly (readonly string[])[] {
   const { holders, blockedBy = '' } = lock;
   const name = escapeControls(lock.name);

@@ -1,6 +1,7 @@
 /**
- * Recognizes the keys of locks and elections, which contain the ID of their own lease (docs/develop/locks.md#key-layout). This folder also
- * runs in the console, so it uses nothing from Node or from the rest of the client.
+ * Recognizes the keys of locks and elections, which contain the ID of their own lease
+ * (docs/develop/locks.md#key-layout). This folder also runs in the console, so it uses nothing from Node or from the
+ * client.
  */
 
 export interface LockMode {
@@ -29,7 +30,10 @@ export function parseLockKey(key: string, lease: bigint): LockMode | undefined {
   return isDecimal || suffix.leaseDigits === lease.toString(16) ? suffix.mode : undefined;
 }
 
-/** Whether a key with `mode` holds the lock if `count` older keys hold it, with `holders` as their mode, and no other key is older. */
+/**
+ * Whether a key with `mode` holds the lock if `count` older keys hold it, with `holders` as their mode, and no other
+ * key is older.
+ */
 export function isAdmitted(mode: LockMode, holders: LockMode, count: number): boolean {
   return count < mode.capacity && mode.capacity === holders.capacity;
 }

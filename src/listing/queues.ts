@@ -1,6 +1,6 @@
 /**
- * Groups keys into the queues of locks. A lock waits for every older key under `NAME/`, including those of longer names, so its holders are
- * known only after the last such key. `a/b` is therefore reported before `a`.
+ * Groups keys into the queues of locks. A lock waits for every older key under `NAME/`, including those of longer
+ * names, so its holders are known only after the last such key. `a/b` is therefore reported before `a`.
  */
 import { decodeIdentity } from './identity.ts';
 import { isAdmitted, type LockMode, parseLockKey } from './lock-key.ts';
@@ -22,7 +22,10 @@ export interface LockParticipant {
 /** A lock, semaphore or election that is in use. */
 export interface LockQueue {
   readonly name: string;
-  /** The kind of its oldest request. The cluster does not record which names are elections: they are recognized by their values. */
+  /**
+   * The kind of its oldest request. The cluster does not record which names are elections: they are recognized by their
+   * values.
+   */
   readonly kind: 'lock' | 'read lock' | 'semaphore' | 'election';
   /** The limit of a semaphore. */
   readonly limit: number | undefined;

@@ -1,13 +1,13 @@
 /**
- * Lists locks with etcd's ordinary reads, so that it works with any server and within the user's permissions. It reads the names of all
- * keys under a prefix, and the values only of those that belong to locks.
+ * Lists locks with etcd's ordinary reads, so that it works with any server and within the user's permissions. It reads
+ * the names of all keys under a prefix, and the values only of those that belong to locks.
  */
 import { parseLockKey, parseSuffix } from './lock-key.ts';
 import { type LockParticipant, type LockQueue, QueueBuilder, type StoredKey } from './queues.ts';
 
 /** A participant that holds its lock. */
 export interface LockHolder extends LockParticipant {
-  /** The remaining TTL of its lease in milliseconds, rounded down to whole seconds. Undefined if the user may not read it. */
+  /** Its lease's remaining TTL in milliseconds, rounded down to seconds. Undefined if the user may not read it. */
   readonly remaining: number | undefined;
 }
 

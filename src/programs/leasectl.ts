@@ -1,6 +1,7 @@
 /**
- * The program `leasectl`: passes arguments, environment, standard streams, terminal and Ctrl-C to `src/cli/leasectl.ts`, and exits with its
- * code. After an interrupt it dies of the same signal, so that a surrounding shell loop ends too.
+ * The program `leasectl`: passes arguments, environment, standard streams, terminal and Ctrl-C to
+ * `src/cli/leasectl.ts`, and exits with its code. After an interrupt it dies of the same signal, so that a surrounding
+ * shell loop ends too.
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -19,7 +20,8 @@ for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, onSign
 const ignoresHangup = isUnderNohup();
 if (ignoresHangup) process.on('SIGHUP', () => undefined);
 let hasWrittenOutput = false;
-// A reader that closes early (`| head`) is not an error. After `2>&1`, this also receives the errors of stderr, which must not end a job.
+// A reader that closes early (`| head`) is not an error. After `2>&1`, this also receives the errors of stderr, which
+// must not end a job.
 process.stdout.on('error', () => hasWrittenOutput && process.exit());
 
 /** Avoids `process.stdin.isTTY`, because that would open standard input, which most commands do not need. */

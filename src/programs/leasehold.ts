@@ -1,6 +1,6 @@
 /**
- * The `leasehold` program. Reads the configuration and runs a member until a signal or a fatal error stops it. `leasehold restore` creates
- * a data directory from a backup instead.
+ * The `leasehold` program. Reads the configuration and runs a member until a signal or a fatal error stops it.
+ * `leasehold restore` creates a data directory from a backup instead.
  */
 import { type MemberConfig, readConfig } from '../ops/config/config.ts';
 import { ConfigError } from '../ops/config/error.ts';
@@ -32,7 +32,8 @@ async function main(): Promise<void> {
 }
 
 async function serve(given: MemberConfig): Promise<void> {
-  // Install the handler before logging anything, because a launcher may react to the first line. Further signals are ignored.
+  // Install the handler before logging anything, because a launcher may react to the first line. Further signals are
+  // ignored.
   const stop = new AbortController();
   onShutdownRequest(() => stop.abort());
   const notifyApplication = attachToApplication();

@@ -1,4 +1,7 @@
-/** Damages the files of running members under load, restarts all members, and checks that each has every acknowledged write. S10, S11. */
+/**
+ * Damages the files of running members under load, restarts all members, and checks that each has every acknowledged
+ * write. S10, S11.
+ */
 import { existsSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -30,7 +33,7 @@ export interface DamageReport {
   interruptedRepairs: number;
 }
 
-/** A table that is damaged while the member runs can make LevelDB end the process with these signals (docs/decisions/0008). */
+/** Damage to a running member's table can make LevelDB end the process with these signals (docs/decisions/0008). */
 const tableCrashSignals = ['SIGBUS', 'SIGABRT'];
 export const isTable = (name: string): boolean => name.endsWith('.ldb');
 
@@ -169,8 +172,8 @@ class DamageRun {
   }
 
   /**
-   * Kills a member at a random step of a repair. The damage must be one that the cluster can restart with: a missing OWNER file requires a
-   * snapshot from a peer, so it is used only for a single victim.
+   * Kills a member at a random step of a repair. The damage must be one that the cluster can restart with: a missing
+   * OWNER file requires a snapshot from a peer, so it is used only for a single victim.
    */
   async #killDuringRepair(member: MemberProcess, victimCount: number): Promise<void> {
     const [current, next] = [await readGeneration(member), await readGeneration(member, 1)];

@@ -1,7 +1,7 @@
 /**
- * Repeatedly changes the membership of a real cluster under load. It replaces members that lost their disks, and swaps two members,
- * including the leader, for new ones. It then checks that no acknowledged write or lease was lost. As a baseline for write pauses, it first
- * measures leader failures.
+ * Repeatedly changes the membership of a real cluster under load. It replaces members that lost their disks, and swaps
+ * two members, including the leader, for new ones. It then checks that no acknowledged write or lease was lost. As a
+ * baseline for write pauses, it first measures leader failures.
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { Prng } from '../../../src/base/prng.ts';

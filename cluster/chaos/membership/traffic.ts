@@ -1,4 +1,4 @@
-/** The clients that run during membership changes, and the checks of what they observe: leases, puts and a watch of those puts. */
+/** The clients during membership changes, and the checks of what they see: leases, puts and a watch of those puts. */
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Etcd3 } from 'etcd3';
 import type { Prng } from '../../../src/base/prng.ts';

@@ -1,4 +1,4 @@
-/** Decides whether the operations of a soak run explain the errors that its clients saw. Times are in ms since the start of the run. */
+/** Decides whether the operations of a soak run explain its clients' errors. Times are in ms since its start. */
 import { formatClock } from '../timeline.ts';
 
 /** One failed attempt at one member, even if the client then succeeded at another. */

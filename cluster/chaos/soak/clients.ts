@@ -34,7 +34,10 @@ export function createReportingClient(
   });
 }
 
-/** Replaces etcd3's circuit breaker for one endpoint. etcd3 uses only `execute`, and tries the next endpoint if `attempt` is not called. */
+/**
+ * Replaces etcd3's circuit breaker for one endpoint. etcd3 uses only `execute`, and tries the next endpoint if
+ * `attempt` is not called.
+ */
 function createHostPolicy(endpoint: string, onError: ErrorListener): HostPolicy {
   let skippedUntilMs = 0;
   const execute = async (attempt: () => unknown): Promise<unknown> => {

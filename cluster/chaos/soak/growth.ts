@@ -1,13 +1,14 @@
 /**
- * Decides whether a member's resources grew during a soak run. The samples are split into thirds. The first is the warm-up, in which
- * caches fill. The other two are compared by their medians, which a repair or a burst of connections does not move.
+ * Decides whether a member's resources grew during a soak run. The samples are split into thirds. The first is the
+ * warm-up, in which caches fill. The other two are compared by their medians, which a repair or a burst of connections
+ * does not move.
  */
 import { median } from '../../../src/base/quantile.ts';
 
 const resources = {
   /**
-   * After a full garbage collection, and without compiled code, which grows for a long time. The tail of the Raft log may still be filling
-   * after the warm-up, by up to 1.1 MiB in a third.
+   * After a full garbage collection, and without compiled code, which grows for a long time. The tail of the Raft log
+   * may still be filling after the warm-up, by up to 1.1 MiB in a third.
    */
   heapKiB: { description: 'KiB of heap', growthMax: 2_048 },
   /** Clients and peers open connections on demand. */

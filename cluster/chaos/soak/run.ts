@@ -1,6 +1,6 @@
 /**
- * Runs the soak scenario: rounds of operations under light traffic, with TLS and authentication. One member runs throughout, and its
- * resources are measured after each operation.
+ * Runs the soak scenario: rounds of operations under light traffic, with TLS and authentication. One member runs
+ * throughout, and its resources are measured after each operation.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';

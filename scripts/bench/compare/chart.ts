@@ -1,4 +1,7 @@
-/** Draws the results as an SVG for light and dark pages. etcd is 1 on a logarithmic scale, and bars to the right favour leasehold. */
+/**
+ * Draws the results as an SVG for light and dark pages. etcd is 1 on a logarithmic scale, and bars to the right favour
+ * leasehold.
+ */
 import { type Comparison, cpuRatio, type IdleUsage, speedRatio } from './figures.ts';
 
 const width = 820;

@@ -46,7 +46,7 @@ const columns: Readonly<Record<string, Figure>> = {
   'Memory MiB': ({ memoryMib }) => memoryMib,
 };
 
-/** Leasehold's figure divided by etcd's: the median over the rounds, because the machine's speed drifts between them. */
+/** Leasehold's figure divided by etcd's: the median over the rounds, as the machine's speed drifts between them. */
 function ratio({ rounds }: Comparison, figure: Figure): number {
   return median(rounds.leasehold.map((ours, round) => figure(ours) / figure(rounds.etcd[round] as Round)));
 }

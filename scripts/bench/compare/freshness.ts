@@ -1,4 +1,4 @@
-/** Counts how often a serializable read misses a put that another member has just acknowledged, on an otherwise idle cluster. */
+/** Counts how often a serializable read misses a put just acknowledged elsewhere, on an otherwise idle cluster. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Cluster, findLeader, withFreshClusters } from '../clusters.ts';
 import { type Connection, withConnection } from '../connection.ts';

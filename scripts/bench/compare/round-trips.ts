@@ -1,6 +1,6 @@
 /**
- * Measures single requests with a delay between the members, which shows how many round trips each one needs. TCP proxies add the delay,
- * with a precision of about a millisecond. Clients connect directly.
+ * Measures single requests with a delay between the members, which shows how many round trips each one needs. TCP
+ * proxies add the delay, with a precision of about a millisecond. Clients connect directly.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { median } from '../../../src/base/quantile.ts';

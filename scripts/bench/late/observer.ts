@@ -1,4 +1,7 @@
-/** Observes a cluster during faults, reconnecting as needed. It records the leader, the time without one, and when keys were deleted. */
+/**
+ * Observes a cluster during faults, reconnecting as needed. It records the leader, the time without one, and when keys
+ * were deleted.
+ */
 import type { MemberProcess } from '../../../cluster/launcher/member-process.ts';
 import { until } from '../../../cluster/launcher/poll.ts';
 import { Connection } from '../connection.ts';

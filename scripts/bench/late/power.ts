@@ -11,7 +11,7 @@ import { progress, type Row, table } from '../report.ts';
 
 const prefix = 'bench/power/';
 const keys = 1_000;
-/** Retry interval per member. It is long, so that retries do not slow down members that start on a twentieth of a core. */
+/** Retry interval per member. It is long so that retries do not slow down members starting on a twentieth of a core. */
 const putEveryMs = 100;
 /** Time for the busy processes to start. */
 const settleMs = 2_000;
@@ -34,7 +34,7 @@ export const power: Benchmark = {
   },
 };
 
-/** Seconds from the start of the three processes to the first successful put. `busy` is the number of other processes per core. */
+/** Seconds from starting the members to the first successful put. `busy` is the number of other processes per core. */
 function secondsToPut(target: Target, busy: number): Promise<number> {
   return withFreshCluster(target, async (cluster) => {
     const busyProcesses: ChildProcess[] = [];

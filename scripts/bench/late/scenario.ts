@@ -1,6 +1,6 @@
 /**
- * Measures how late unrenewed leases expire under one fault, while a client keeps other leases alive. The delay counts from one TTL after
- * the grant's response. A lease is early if it expires within one TTL of the request.
+ * Measures how late unrenewed leases expire under one fault, while a client keeps other leases alive. The delay counts
+ * from one TTL after the grant's response. A lease is early if it expires within one TTL of the request.
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import type { ProcessCluster } from '../../../cluster/launcher/cluster.ts';
@@ -35,7 +35,10 @@ const leases = 10;
 const prefix = 'bench/late/';
 /** The wait for expiry ends this long after four TTLs. */
 const extraWaitMs = 30_000;
-/** The age of the leases at the first fault, and the interval between faults, in TTLs. All faults occur before the leases are due. */
+/**
+ * The age of the leases at the first fault, and the interval between faults, in TTLs. All faults occur before the
+ * leases are due.
+ */
 const freshTtls = 0.2;
 const agedTtls = 0.55;
 const intervalTtls = 0.2;

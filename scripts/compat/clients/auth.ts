@@ -1,4 +1,4 @@
-/** Authentication suites: the token table, long-lived clients, and simultaneous logins. Each starts its own clusters. */
+/** Authentication suites: the token table, long-lived clients, and concurrent logins. Each starts its own clusters. */
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { quantile } from '../../../src/base/quantile.ts';

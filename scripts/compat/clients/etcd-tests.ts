@@ -1,5 +1,6 @@
 /**
- * etcd's own end-to-end tests, unmodified. They start a program named `etcd` with their own flags, and test it through `etcdctl` and curl.
+ * etcd's own end-to-end tests, unmodified. They start a program named `etcd` with their own flags, and test it through
+ * `etcdctl` and curl.
  */
 import { chmodSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -28,7 +29,8 @@ const suites: readonly Suite[] = [
     name: 'etcd-tests-guarded',
     what: "etcd's own tests of users and certificates (tests/e2e)",
     folder: 'e2e',
-    // The other e2e tests read etcd's data files or log (`TestEtcdPeer…Auth` wait for a Go TLS message), or listen beyond loopback.
+    // The other e2e tests read etcd's data files or log (`TestEtcdPeer…Auth` wait for a Go TLS message), or listen
+    // beyond loopback.
     run: '^Test(Ctl|Curl)V3.*(Auth|Cert|CRL|Cipher)',
     // This test must start etcdctl 400 times within 40 s. If it fails, the following tests skip themselves.
     skip: 'ConcurrentOperation$',

@@ -4,8 +4,8 @@ import type { Cluster } from '../cluster.ts';
 
 export interface CommandLine {
   /**
-   * `$name` is a value captured from an earlier line, `$all` all endpoints, `$file` a temporary file, and `$mute` a port that never
-   * responds.
+   * `$name` is a value captured from an earlier line, `$all` all endpoints, `$file` a temporary file, and `$mute` a
+   * port that never responds.
    */
   readonly text: string;
   /** The minor version that introduced it. */
@@ -14,7 +14,7 @@ export interface CommandLine {
   /** Interrupted with Ctrl-C once its output matches. */
   readonly until?: RegExp;
   readonly captures?: Readonly<Record<string, RegExp>>;
-  /** The differences to ignore. `numbers` ignores numbers, booleans and the order of lines; `all` ignores the whole output. */
+  /** `numbers` ignores numbers, booleans and the order of lines; `all` ignores the whole output. */
   readonly ignores?: 'numbers' | 'all';
 }
 

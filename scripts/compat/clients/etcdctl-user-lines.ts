@@ -1,4 +1,4 @@
-/** Command lines that manage users and roles, run in order on a new cluster. The client certificate has the common name `client`. */
+/** Command lines that manage users and roles, in order on a new cluster. The client certificate's CN is `client`. */
 import type { CommandLine } from './etcdctl-lines.ts';
 
 const lines: readonly (string | CommandLine)[] = [

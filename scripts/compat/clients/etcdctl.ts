@@ -1,6 +1,6 @@
 /**
- * etcd's command line tools in every series still in use. The same command lines must print the same on both sides and exit with the same
- * code, apart from ids, addresses, times and sizes.
+ * etcd's command line tools in every series still in use. The same command lines must print the same on both sides and
+ * exit with the same code, apart from ids, addresses, times and sizes.
  */
 import { spawn } from 'node:child_process';
 import { existsSync } from 'node:fs';

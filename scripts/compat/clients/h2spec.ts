@@ -1,4 +1,7 @@
-/** The HTTP/2 conformance suite h2spec, with and without TLS. It cannot present a client certificate, so it starts its own member. */
+/**
+ * The HTTP/2 conformance suite h2spec, with and without TLS. It cannot present a client certificate, so it starts its
+ * own member.
+ */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { retry } from '../../../cluster/launcher/poll.ts';

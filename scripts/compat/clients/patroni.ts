@@ -1,6 +1,6 @@
 /**
- * Patroni, which elects a PostgreSQL primary with a leased key. Two servers must survive the failure of the store's leader, and then of the
- * primary.
+ * Patroni, which elects a PostgreSQL primary with a leased key. Two servers must survive the failure of the store's
+ * leader, and then of the primary.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import {

@@ -1,5 +1,6 @@
 /**
- * Checks that leases and watches work through a reverse proxy with etcdctl, curl and the client library, including after a leader failure.
+ * Checks that leases and watches work through a reverse proxy with etcdctl, curl and the client library, including
+ * after a leader failure.
  */
 import assert from 'node:assert/strict';
 import { dirname, join } from 'node:path';

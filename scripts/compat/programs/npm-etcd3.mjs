@@ -1,4 +1,4 @@
-/** Test program for npm's unmodified etcd3, against any endpoints. Reports to the runner in lines with tab-separated fields. */
+/** Test program for npm's unmodified etcd3, against any endpoints. Reports to the runner in tab-separated lines. */
 import { readFileSync } from 'node:fs';
 import { createInterface } from 'node:readline/promises';
 import { setTimeout as pause } from 'node:timers/promises';

@@ -40,7 +40,10 @@ export function summarize({ name, report }: WorkloadResult) {
   };
 }
 
-/** Returns whether the run passed, and its summary lines. `utilization` is the fraction of the run during which this process was busy. */
+/**
+ * Returns whether the run passed, and its summary lines. `utilization` is the fraction of the run during which this
+ * process was busy.
+ */
 export function evaluate(
   results: readonly WorkloadResult[],
   utilization: number,

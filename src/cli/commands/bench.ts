@@ -1,6 +1,6 @@
 /**
- * `leasectl bench` runs lease workloads against a cluster that may be in use. Every key is attached to its own lease, so nothing is left
- * behind even if this process is killed.
+ * `leasectl bench` runs lease workloads against a cluster that may be in use. Every key is attached to its own lease,
+ * so nothing is left behind even if this process is killed.
  */
 import type { Client } from '../../client/client.ts';
 import { LeaseError } from '../../client/errors.ts';
@@ -102,8 +102,8 @@ class Leases {
   readonly client: Client;
   readonly #ttlMs: number;
   /**
-   * IDs count up from this random one, whose low 17 bits leave room for `leasesMax` leases. Choosing the IDs here lets a lease be revoked
-   * even if its grant got no response.
+   * IDs count up from this random one, whose low 17 bits leave room for `leasesMax` leases. Choosing the IDs here lets
+   * a lease be revoked even if its grant got no response.
    */
   readonly #firstId = (BigInt(Math.floor(Math.random() * 2 ** 45)) << 17n) + 1n;
   readonly #granted: bigint[] = [];

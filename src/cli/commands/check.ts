@@ -1,6 +1,6 @@
 /**
- * `leasectl check perf` tests write throughput, and `check datascale` measures the memory that keys use. The loads and pass criteria are
- * the same as in etcdctl.
+ * `leasectl check perf` tests write throughput, and `check datascale` measures the memory that keys use. The loads and
+ * pass criteria are the same as in etcdctl.
  */
 import { randomBytes } from 'node:crypto';
 import { type Load, type LoadReport, runLoad } from '../bench/load.ts';
@@ -108,8 +108,8 @@ interface Sizes {
 }
 
 /**
- * Puts keys, then deletes them; compacts and defragments if requested. Throws an `Exit` if the prefix already has keys, or when
- * interrupted.
+ * Puts keys, then deletes them; compacts and defragments if requested. Throws an `Exit` if the prefix already has keys,
+ * or when interrupted.
  */
 async function measurePuts(
   context: Context,

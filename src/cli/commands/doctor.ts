@@ -74,8 +74,8 @@ async function examineMember(
 }
 
 /**
- * Fetches a member's health report with leasehold's `Cluster/Look` RPC. Any member can relay the others' reports, but this queries the
- * member itself, because its peers may be unable to reach it.
+ * Fetches a member's health report with leasehold's `Cluster/Look` RPC. Any member can relay the others' reports, but
+ * this queries the member itself, because its peers may be unable to reach it.
  */
 async function fetchReport(context: Context, endpoint: string): Promise<Messages['MemberLook']['report']> {
   if (endpoint === '') return null;

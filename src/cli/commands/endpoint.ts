@@ -165,12 +165,15 @@ const healthCheck: Command = {
   },
 };
 
-/** As in etcdctl, an endpoint is healthy if it has no alarm, and reading the key "health" succeeds or is denied for lack of permission. */
+/**
+ * As in etcdctl, an endpoint is healthy if it has no alarm, and reading the key "health" succeeds or is denied for lack
+ * of permission.
+ */
 async function checkHealth(context: Context, endpoint: string): Promise<Health> {
   const { core } = await context.clientFor([endpoint]);
   let startMs = performance.now();
-  // Restart the clock when the request is sent, so that `took` excludes connecting. An unreachable endpoint reports the whole wait.
-  // `inDoubt` means that an earlier attempt may have reached the member, so that its time still counts.
+  // Restart the clock when the request is sent, so that `took` excludes connecting. An unreachable endpoint reports the
+  // whole wait. `inDoubt` means that an earlier attempt may have reached the member, so that its time still counts.
   const onAttempt = (inDoubt: boolean): void => {
     if (!inDoubt) startMs = performance.now();
   };

@@ -71,7 +71,7 @@ const get: Command = {
   },
 };
 
-/** Returns undefined if the server lacks the RPC. The last message carries the fields that describe the whole response. */
+/** Returns undefined if the server lacks the RPC. The last message carries the fields of the whole response. */
 async function streamRange(
   client: Client,
   request: RequestOf<'range'>,

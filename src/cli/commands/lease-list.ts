@@ -1,6 +1,6 @@
 /**
- * `leasectl lease list` prints lease IDs as etcdctl does. With `--wide`, it adds TTLs and keys. `withItsKeys` marks a key-bound lease: one
- * that a transaction created, as `put --ttl` does, and that ends with its last key.
+ * `leasectl lease list` prints lease IDs as etcdctl does. With `--wide`, it adds TTLs and keys. `withItsKeys` marks a
+ * key-bound lease.
  */
 import type { LeaseInfo } from '../../client/client.ts';
 import type { Command, Context } from '../context.ts';

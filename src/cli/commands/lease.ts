@@ -100,7 +100,10 @@ const keepAlive: Command = {
   },
 };
 
-/** The client library does not return the headers of keep-alive responses. Formats that print one get it from a TimeToLive request. */
+/**
+ * The client library does not return the headers of keep-alive responses. Formats that print one get it from a
+ * TimeToLive request.
+ */
 async function printRenewal(context: Context, { id, ttlMs }: Renewed): Promise<void> {
   const { header = null } = context.output.isSimple ? {} : await context.call('leaseTimeToLive', { ID: id }, 'read');
   const message = { header, ID: id, TTL: BigInt(Math.floor(ttlMs / 1_000)) };

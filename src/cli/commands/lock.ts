@@ -1,6 +1,6 @@
 /**
- * `leasectl lock` and `leasectl elect`, with the arguments, output and exit codes of etcdctl. The client library does the queueing and
- * keeps the session alive. Closing the session releases the lock or leadership.
+ * `leasectl lock` and `leasectl elect`, with the arguments, output and exit codes of etcdctl. The client library does
+ * the queueing and keeps the session alive. Closing the session releases the lock or leadership.
  */
 import { onAbort } from '../../client/abort.ts';
 import type { Client, Held, Session } from '../../client/client.ts';
@@ -16,7 +16,10 @@ import { rangeView } from '../output/kv.ts';
 
 /** Time allowed for connecting, however short `--wait` is. */
 const connectMsMin = 2_000;
-/** Minimum timeout for closing a session. The timeout is otherwise capped at the remaining TTL, after which the lease expires anyway. */
+/**
+ * Minimum timeout for closing a session. The timeout is otherwise capped at the remaining TTL, after which the lease
+ * expires anyway.
+ */
 const closeMsMin = 500;
 /** Replaces a TTL that is not positive, as in etcd's client. */
 const defaultTtlSeconds = 60n;
@@ -67,7 +70,7 @@ lost, and ${exitCodes.lockBusy} if --no-wait or --wait gave up. See docs/develop
   },
 };
 
-/** Runs `body` once under the lock. Until `--wait` elapses, a waiter whose lease expires queues again with a new one. */
+/** Runs `body` once under the lock. Until `--wait` elapses, a waiter whose lease expires requeues with a new one. */
 async function withLock(
   context: Context,
   request: LockRequest,
@@ -145,7 +148,10 @@ function readKey(context: Context, key: Uint8Array): Promise<RangeResponse> {
   return context.call('range', { key }, 'read');
 }
 
-/** Runs `body` with a session, and closes it afterwards. A positive `waitMs` replaces the command timeout for creating the session. */
+/**
+ * Runs `body` with a session, and closes it afterwards. A positive `waitMs` replaces the command timeout for creating
+ * the session.
+ */
 async function withSession(
   context: Context,
   { waitMs = 0 }: { readonly waitMs?: number },

@@ -95,7 +95,10 @@ class Mirror {
     throw new Exit(exitCodes.interrupted, '');
   }
 
-  /** Writes each source revision in one txn, so that it is atomic in the destination too, unless it exceeds `--max-txn-ops`. */
+  /**
+   * Writes each source revision in one txn, so that it is atomic in the destination too, unless it exceeds
+   * `--max-txn-ops`.
+   */
   async #apply(events: readonly WatchEvent[]): Promise<void> {
     let revision = 0n;
     let pending: Sparse<RequestOp>[] = [];

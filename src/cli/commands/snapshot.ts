@@ -1,6 +1,6 @@
 /**
- * The `leasectl snapshot` commands. A snapshot is written under a temporary name, and renamed once it is synced and its hash
- * is correct, so that the final name always refers to a complete file.
+ * The `leasectl snapshot` commands. A snapshot is written under a temporary name, and renamed once it is synced and its
+ * hash is correct, so that the final name always refers to a complete file.
  */
 import { open, rm } from 'node:fs/promises';
 import { LeaseError } from '../../client/errors.ts';
@@ -44,8 +44,8 @@ const backup: Command = {
 };
 
 /**
- * An isolated member serves stale snapshots, which would replace good backups. A linearizable read fails on such a member. A learner serves
- * none, but its status shows whether it has a leader and has caught up.
+ * An isolated member serves stale snapshots, which would replace good backups. A linearizable read fails on such a
+ * member. A learner serves none, but its status shows whether it has a leader and has caught up.
  */
 async function requireCurrentState(context: Context): Promise<void> {
   const { isLearner, errors } = await context.call('status', {}, 'read');

@@ -1,6 +1,7 @@
 /**
- * `leasectl top` shows the members and the leases that expire next. It refreshes on a terminal, and prints once otherwise. It uses two RPCs
- * that etcd lacks: `Look` returns a status report from every member, and `Soonest` lists the leases that expire next.
+ * `leasectl top` shows the members and the leases that expire next. It refreshes on a terminal, and prints once
+ * otherwise. It uses two RPCs that etcd lacks: `Look` returns a status report from every member, and `Soonest` lists
+ * the leases that expire next.
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { LeaseError } from '../../client/errors.ts';
@@ -105,7 +106,10 @@ async function pollCluster(context: Context): Promise<ClusterSample> {
   }
 }
 
-/** An isolated member cannot list leases, but its report shows why, so the simple format continues without them. Other formats fail. */
+/**
+ * An isolated member cannot list leases, but its report shows why, so the simple format continues without them. Other
+ * formats fail.
+ */
 async function fetchExpiringLeases(context: Context): Promise<ClusterSample['soonest']> {
   try {
     return await context.call('soonest', { limit: leasesMax }, 'read', { signal: context.interrupted });

@@ -1,4 +1,4 @@
-/** `leasectl txn` reads comparisons, success operations and failure operations, each ended by an empty line, and commits them. */
+/** `leasectl txn` reads comparisons, success and failure operations, each ended by an empty line, and commits them. */
 import { type Command, requireNoArguments } from '../context.ts';
 import { badInput } from '../exit.ts';
 import { switchFlag } from '../flags.ts';

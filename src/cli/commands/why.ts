@@ -1,6 +1,6 @@
 /**
- * `leasectl why` queries all members to explain why a lease or lock was lost, or to show its holder. Each member returns its own records of
- * the lease through leasehold's `Explain` RPC, and ../../diagnosis/explain.ts combines them.
+ * `leasectl why` queries all members to explain why a lease or lock was lost, or to show its holder. Each member
+ * returns its own records of the lease through leasehold's `Explain` RPC, and diagnosis/explain.ts combines them.
  */
 
 import { LeaseError } from '../../client/errors.ts';
@@ -76,7 +76,7 @@ function show({ output }: Context, rows: readonly Row[], json: JsonValue): void 
   });
 }
 
-/** Scripts depend on these keys. `lives`: the lease still exists. `so`: the cause of its end. `told`: a member's response. */
+/** Scripts depend on these keys. `lives`: the lease exists. `so`: the cause of its end. `told`: a member's response. */
 function toJson({ lease, reports, timeline, conclusion }: LeaseExplanation<WireReport>) {
   return {
     lease: hex16(lease),
@@ -105,14 +105,15 @@ async function fetchReport(
   }
 }
 
-/** Replays the events of a key and its lock queue since the last compaction. Keeps the last `pastMax` former holders. */
+/** Replays the events of a key and its queue since the last compaction. Keeps the last `pastMax` former holders. */
 async function readHolderHistory(context: Context, name: string, pastMax: number): Promise<HolderHistory> {
   // The range covers the key itself and its lock queue, because `0` is the character after `/`.
   const range = { key: Buffer.from(name), rangeEnd: Buffer.from(`${name}0`) };
   const currentRevision = getHeader(await context.call('range', { ...range, countOnly: true }, 'read')).revision;
   const streams = new WatchStreamPool((await context.client()).core);
   const tracker = new HolderTracker(name, pastMax);
-  // A member responds to a progress request only after it has sent all pending events, so that response marks the end of the history.
+  // A member responds to a progress request only after it has sent all pending events, so that response marks the end
+  // of the history.
   const progressTimer = setInterval(() => streams.requestProgress(), progressIntervalMs);
   try {
     for (let startRevision = 1n; ; ) {

@@ -247,7 +247,10 @@ function checkAlarms(members: readonly MemberStatus[]): Finding {
   return finding('alarms', raised.length === 0, raised.join('; ') || 'none', fix);
 }
 
-/** Fails only if the etcd versions differ. Leasehold releases are listed for information, because they differ during a rolling upgrade. */
+/**
+ * Fails only if the etcd versions differ. Leasehold releases are listed for information, because they differ during a
+ * rolling upgrade.
+ */
 function checkVersions(members: readonly MemberStatus[]): Finding {
   const versions = [...new Set(members.map(({ version }) => version))].sort();
   const releases = [...new Set(members.map(({ release }) => release))].sort();
@@ -300,7 +303,10 @@ const remedies = {
 };
 const clientsShown = 3;
 
-/** Reports only topics with problems. etcd and earlier releases send no health data, so the absence of problems does not prove health. */
+/**
+ * Reports only topics with problems. etcd and earlier releases send no health data, so the absence of problems does not
+ * prove health.
+ */
 export function healthFindings(members: readonly Member[]): readonly Finding[] {
   const problems = describeProblems(members);
   const found = Object.entries(remedies).flatMap(([check, fix]) => {

@@ -31,7 +31,7 @@ export class ParsedMetrics {
     return values === undefined ? undefined : Math.min(...values);
   }
 
-  /** Returns the upper bound of the bucket that holds the 99th percentile over all series, or undefined for an empty histogram. */
+  /** Returns the upper bound of the bucket that holds the 99th percentile over all series; undefined if empty. */
   p99(name: string): number | undefined {
     const counts = new Map<number, number>();
     for (const { bound, value } of this.#samples.get(`${name}_bucket`) ?? []) {

@@ -1,6 +1,9 @@
-/** Deadlines that processes on one host can share, and how long before lease expiry `leasectl lock` stops its command. */
+/** Deadlines shared by processes on one host, and how long before lease expiry `leasectl lock` stops its command. */
 
-/** A point in time on two clocks, because the monotonic clock may stop while the host is suspended, and the wall clock may be set back. */
+/**
+ * A point in time on two clocks, because the monotonic clock may stop while the host is suspended, and the wall clock
+ * may be set back.
+ */
 export interface Deadline {
   readonly monotonicMs: number;
   readonly wallMs: number;
@@ -27,8 +30,8 @@ export function killMarginMs(ttlMs: number): number {
 }
 
 /**
- * The time between SIGTERM and SIGKILL when renewals fail. This time comes out of the TTL, so it is capped to keep most of the TTL
- * available for renewing through another member.
+ * The time between SIGTERM and SIGKILL when renewals fail. This time comes out of the TTL, so it is capped to keep most
+ * of the TTL available for renewing through another member.
  */
 export function expiryGraceMs(ttlMs: number, graceMs: number): number {
   return Math.min(graceMs, ttlMs / 5);

@@ -1,5 +1,5 @@
 /**
- * Runs a command under a lock. A separate process, the supervisor (supervisor-process.ts), stops the command and its descendants before the
+ * Runs a command under a lock. A separate process, the supervisor, stops the command and its descendants before the
  * lease can expire, even if leasectl is killed. This file sends it the lease's deadline and any reason to stop early.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -59,8 +59,8 @@ class Job {
     const tree = { ...this.#state.tree, leader: launcher.leader };
     const env = treeEnvironment(tree.name, this.#environment());
     await this.#waitUntilSafeToStart();
-    // The command inherits the tree's random name in its environment. The supervisor finds it by that name if leasectl is killed before it
-    // can send the PID. Windows has no such lookup.
+    // The command inherits the tree's random name in its environment. The supervisor finds it by that name if leasectl
+    // is killed before it can send the PID. Windows has no such lookup.
     this.#update({ tree });
     const startedMs = Date.now();
     const { pid, ended } = await launcher.start({ argv, env });
@@ -84,7 +84,8 @@ class Job {
   }
 
   /**
-   * Waits for a renewal if little TTL remains, as after an outage. Otherwise the supervisor would stop the command as soon as it starts.
+   * Waits for a renewal if little TTL remains, as after an outage. Otherwise the supervisor would stop the command as
+   * soon as it starts.
    */
   async #waitUntilSafeToStart(): Promise<void> {
     while (this.#holder.held.held()) {

@@ -1,7 +1,7 @@
 /**
- * Starts the command of `leasectl lock` in a new POSIX session, which makes its descendants easier to find. A separate process leads the
- * session. The command must not be the leader: `setsid()` and `setpgid()` fail in a session leader, and the `setsid` program then forks and
- * exits while its child still runs.
+ * Starts the command of `leasectl lock` in a new POSIX session, which makes its descendants easier to find. A separate
+ * process leads the session. The command must not be the leader: `setsid()` and `setpgid()` fail in a session leader,
+ * and the `setsid` program then forks and exits while its child still runs.
  */
 import { type Child, type ChildFailure, exitFailure, startChild } from '../child.ts';
 import { startProcess } from './subprocess.ts';

@@ -1,4 +1,4 @@
-/** Starts supervisor-process.ts, which either supervises the command of `leasectl lock` or leads its POSIX session (launcher.ts). */
+/** Starts supervisor-process.ts, which supervises the command of `leasectl lock` or leads its POSIX session. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { packageUrl } from '../../platform/package-files.ts';

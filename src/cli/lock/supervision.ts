@@ -1,4 +1,4 @@
-/** Monitors the process tree of a command that runs under a lock, stops it when required, and reports when it has exited. */
+/** Monitors the process tree of a command under a lock, stops it when required, and reports when it has exited. */
 import { openTree } from '../../platform/process-tree.ts';
 import type { ProcessTree, TreeId } from '../../platform/process-tree-contract.ts';
 import { type Deadline, monotonicMs, msUntil } from './deadline.ts';
@@ -78,8 +78,8 @@ export class Supervision {
   }
 
   #step(): void {
-    // Scanning the process table can block for seconds, during which no updated deadline is received. The deadline is therefore checked
-    // before the scan. After it, a stale deadline could stop a command whose lock is still held.
+    // Scanning the process table can block for seconds, during which no updated deadline is received. The deadline is
+    // therefore checked before the scan. After it, a stale deadline could stop a command whose lock is still held.
     if (this.#phase !== 'killing' && msUntil(this.#state.deadline) <= 0) this.#expire();
     const isNextPhaseDue = this.#msUntilNextPhase() <= 0;
     const processes = this.#tree.scan();
@@ -89,8 +89,8 @@ export class Supervision {
     else if (isNextPhaseDue) this.#enter('killing');
     if (this.#phase === 'killing') this.#kill(pids);
     const nonDaemons = processes.filter(({ isDaemon }) => !isDaemon).map(({ pid }) => pid);
-    // leasectl learns of the command's exit from the leader of its POSIX session (launcher.ts). If that leader is killed, `exited` is set
-    // although the command may still run, so keep waiting for its PID.
+    // leasectl learns of the command's exit from the leader of its POSIX session. If that leader is killed, `exited` is
+    // set although the command may still run, so keep waiting for its PID.
     const awaited = this.#state.leaveBackground ? pids.filter((pid) => pid === this.#state.tree.root) : nonDaemons;
     this.#finishOrScanAgain(this.#phase === 'running' ? awaited : pids);
   }
@@ -109,7 +109,8 @@ export class Supervision {
     const waitedMs = monotonicMs() - this.#changedAtMs;
     if (this.#phase === 'running' && exited && !isEmpty && waitedMs >= reportDelayMs) this.#report('background', pids);
     const scanMs = isEmpty ? scanMsMin : Math.max(scanMsMin, waitedMs / 2);
-    // Schedule from an immediate, so that deadlines sent during the scan are received first. A timer could fire before that.
+    // Schedule from an immediate, so that deadlines sent during the scan are received first. A timer could fire before
+    // that.
     this.#immediate = setImmediate(() => this.#schedule(Math.min(scanMs, scanMsMax, this.#msUntilNextPhase())));
   }
 

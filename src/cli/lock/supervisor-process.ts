@@ -1,6 +1,6 @@
 /**
- * The supervisor process of `leasectl lock`. It runs in its own POSIX session, so it can stop the command if leasectl is killed or
- * suspended. With the argument `session`, the process is the leader of the command's session instead.
+ * The supervisor process of `leasectl lock`. It runs in its own POSIX session, so it can stop the command if leasectl
+ * is killed or suspended. With the argument `session`, the process is the leader of the command's session instead.
  */
 
 import { stopSignals } from '../../platform/process-tree.ts';
@@ -34,7 +34,8 @@ function listen(): void {
     if (state.tree.root !== undefined || state.exited || supervision !== undefined) {
       supervise(state);
     }
-    // The command's PID (`root`) is not known yet. In case leasectl is suspended before sending it, start supervising when SIGTERM is due.
+    // The command's PID (`root`) is not known yet. In case leasectl is suspended before sending it, start supervising
+    // when SIGTERM is due.
     else if (state.tree.leader !== undefined) {
       timer = setTimeout(() => supervise(state), Math.min(timerMsMax, msUntil(state.deadline) - state.expiryGraceMs));
     }

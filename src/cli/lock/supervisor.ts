@@ -1,7 +1,4 @@
-/**
- * leasectl's handle to the supervisor, the process that stops the command of `leasectl lock` when the lock is lost
- * (supervisor-process.ts). If that process dies, the handle falls back to supervising the command inside leasectl.
- */
+/** leasectl's handle to the supervisor process. If that process dies, leasectl supervises the command itself. */
 import type { ChildProcess } from 'node:child_process';
 import { type JobEvent, type JobState, Supervision } from './supervision.ts';
 
@@ -31,8 +28,8 @@ export class SupervisorHandle {
   }
 
   /**
-   * Disconnects from the supervisor, which stops the command's process tree unless `watch` has resolved, and then exits. This has no effect
-   * on the fallback, which runs until the tree has exited.
+   * Disconnects from the supervisor, which stops the command's process tree unless `watch` has resolved, and then
+   * exits. This has no effect on the fallback, which runs until the tree has exited.
    */
   close(): void {
     this.#listener = undefined;

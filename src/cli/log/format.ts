@@ -1,6 +1,7 @@
 /**
- * Formats Raft log entries as text and JSON for `leasectl log`. An entry holds a batch of commands, each a msgpack array that `Tuple`
- * reads. store/commands/kinds.ts numbers the command kinds, and store/commands/command.ts explains them.
+ * Formats Raft log entries as text and JSON for `leasectl log`. An entry holds a batch of commands, each a msgpack
+ * array that `Tuple` reads. store/commands/kinds.ts numbers the command kinds, and store/commands/command.ts explains
+ * them.
  */
 
 import { decodeMembership } from '../../raft/confchange/membership.ts';
@@ -56,8 +57,8 @@ function formatMembership(payload: Uint8Array): Part {
 }
 
 /**
- * A command starts with its origin: the member that proposed it, that member's boot (a count of its process starts), and a sequence number.
- * The last two are 0 in commands that the leader generates itself, such as expirations.
+ * A command starts with its origin: member, boot and sequence number. The last two are 0 in commands that the leader
+ * generates itself, such as expirations.
  */
 function formatCommand(tuple: Tuple, formatKey: KeyFormatter): Part {
   const origin = { member: tuple.id(), boot: tuple.number(), seq: tuple.number() };
@@ -123,7 +124,6 @@ function formatOperation(tuple: Tuple, formatKey: KeyFormatter): Part {
       return commandPart('alarm', action, member, fieldPart('alarm', tuple.choice(['NOSPACE', 'CORRUPT'])));
     }
     case 13:
-      // A sweep removes a bounded number of compacted key versions.
       return commandPart('sweep', fieldPart('revision', tuple.number()), fieldPart('change', tuple.number()));
     case 14: {
       const action = fieldPart('action', tuple.choice(['add', 'add-learner', 'remove', 'update', 'promote']));
@@ -134,7 +134,8 @@ function formatOperation(tuple: Tuple, formatKey: KeyFormatter): Part {
       return formatAuthChange(tuple, formatKey);
     case 16:
     case 17: {
-      // Both kinds wrap another command with the authenticated user who sent it. The auth revision after the name is not shown.
+      // Both kinds wrap another command with the authenticated user who sent it. The auth revision after the name is
+      // not shown.
       const caller = fieldPart('by', tuple.text());
       tuple.number();
       return joinParts([formatOperation(tuple, formatKey), caller]);
@@ -142,7 +143,7 @@ function formatOperation(tuple: Tuple, formatKey: KeyFormatter): Part {
     case 18:
       return commandPart('raise', fieldPart('data-format', tuple.number()));
     case 19:
-      // A freeze suspends lease expiry. Kind 20 records how much of it remains.
+      // Kind 20 records how much of the freeze remains.
       return commandPart(
         'freeze',
         durationPart('for', tuple.number()),
@@ -152,7 +153,8 @@ function formatOperation(tuple: Tuple, formatKey: KeyFormatter): Part {
     case 20:
       return commandPart('freeze-left', durationPart('before', tuple.number()), durationPart('left', tuple.number()));
     case 22:
-      // A bump raises the revision and compacts all history. `only-if-pending` limits it to a restored state that was not bumped yet.
+      // A bump raises the revision and compacts all history. `only-if-pending` limits it to a restored state that was
+      // not bumped yet.
       return commandPart('bump', fieldPart('revision', tuple.number()), fieldPart('only-if-pending', tuple.number()));
     default:
       throw new DecodeError(`a command of kind ${kind}, which this version does not know`);
@@ -255,7 +257,6 @@ function formatLeases(tuple: Tuple, read: (list: Tuple) => readonly Part[]): Par
   return listPart('leases', tuple.list(read).map(joinParts));
 }
 
-/** A stamp is a version of a lease, which changes on a grant and when its checkpoint is cleared. Commands skip outdated stamps. */
 function stampedLease(list: Tuple): readonly Part[] {
   return [leasePart('id', list.id()), jsonOnlyPart('stamp', list.number())];
 }

@@ -1,6 +1,6 @@
 /**
- * Decodes the commands of a log entry into msgpack tuples. It deliberately avoids the state machine's codec, so that the output shows
- * exactly what is on disk, and proves that other programs can read the log.
+ * Decodes the commands of a log entry into msgpack tuples. It deliberately avoids the state machine's codec, so that
+ * the output shows exactly what is on disk, and proves that other programs can read the log.
  */
 import { Unpackr } from 'msgpackr/unpack';
 

@@ -1,4 +1,4 @@
-/** Formats numbers, durations, quoted strings and JSON as Go's standard library does, because scripts parse etcdctl's output. */
+/** Formats numbers, durations, quoted strings and JSON as Go does, because scripts parse etcdctl's output. */
 import { escapeGoRune } from '../../base/go-quote.ts';
 
 /** A parsed number, or Go's error text. */
@@ -50,7 +50,10 @@ export function quoteGo(text: string | Uint8Array): string {
   return `"${escapeControls(text)}"`;
 }
 
-/** Like `%q` without the quotes: keeps printable UTF-8 and escapes the rest, so that untrusted text is safe to print on a terminal. */
+/**
+ * Like `%q` without the quotes: keeps printable UTF-8 and escapes the rest, so that untrusted text is safe to print on
+ * a terminal.
+ */
 export function escapeControls(text: string | Uint8Array): string {
   const bytes = typeof text === 'string' ? Buffer.from(text) : text;
   let out = '';

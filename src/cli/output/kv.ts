@@ -119,7 +119,7 @@ export function eventTypeName({ type }: Event): 'PUT' | 'DELETE' {
   return type === EventType.PUT ? 'PUT' : 'DELETE';
 }
 
-/** Why a key was deleted, and the lease whose end deleted it, with the field names of the JSON format. Empty for a put. */
+/** Why a key was deleted, and the lease whose end deleted it, with the JSON field names. Empty for a put. */
 type Deletion = { readonly cause?: string; readonly ended_lease?: bigint | undefined };
 
 function describeDeletion(event: EventWithCause): Deletion {

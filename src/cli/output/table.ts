@@ -1,6 +1,6 @@
 /**
- * Formats tables. The `table` format matches the tablewriter library of etcdctl up to 3.5: framed rows, centred headers, right-aligned
- * cells, and long cells wrapped at spaces.
+ * Formats tables. The `table` format matches the tablewriter library of etcdctl up to 3.5: framed rows, centred
+ * headers, right-aligned cells, and long cells wrapped at spaces.
  */
 
 const cellWidthMax = 30;
@@ -45,7 +45,7 @@ function wrap(text: string): readonly string[] {
   return [...lines, line];
 }
 
-/** Aligns rows without a frame. The first `leftAligned` columns and the last one are left-aligned, and the others right-aligned. */
+/** Aligns rows without a frame. The first `leftAligned` columns and the last one are left-aligned, the others right. */
 export function alignColumns(
   rows: readonly (readonly string[])[],
   { leftAligned }: { readonly leftAligned: number },

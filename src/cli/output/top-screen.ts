@@ -6,7 +6,7 @@ import type { ScreenSize, Style } from './style.ts';
 import { alignColumns } from './table.ts';
 import { formatCount, formatKeyList, formatRemaining } from './text.ts';
 
-/** The result of polling the cluster once, with leasehold's `Look` (member status) and `Soonest` (expiring leases) RPCs. */
+/** One poll of the cluster, with leasehold's `Look` (member status) and `Soonest` (expiring leases) RPCs. */
 export interface ClusterSample {
   readonly atMs: number;
   readonly members: Messages['LookResponse']['members'];

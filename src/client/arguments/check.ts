@@ -1,7 +1,8 @@
 /**
- * Checks the arguments of public methods, for callers without type checking. A *usage* such as `await client.get(key, { codec }?)` both
- * specifies a method and appears in its errors. `?` marks an optional parameter, and `kinds.ts` says what each name accepts. All options
- * are optional here, and unlisted ones are ignored, as TypeScript ignores them in a variable.
+ * Checks the arguments of public methods, for callers without type checking. A *usage* such as
+ * `await client.get(key, { codec }?)` both specifies a method and appears in its errors. `?` marks an optional
+ * parameter, and `kinds.ts` says what each name accepts. All options are optional here, and unlisted ones are ignored,
+ * as TypeScript ignores them in a variable.
  */
 import { invalidArgument, type LeaseError } from '../errors.ts';
 import { describe, type Kind, kinds, objectKind } from './kinds.ts';
@@ -25,8 +26,8 @@ export function checkCall(usage: string, args: readonly unknown[]): void {
 }
 
 /**
- * Makes each method that a usage names check its arguments. It rejects if the usage begins with `await`, and throws otherwise. If a
- * method has several usages, a call must match one of them, and the error describes the first.
+ * Makes each method that a usage names check its arguments. It rejects if the usage begins with `await`, and throws
+ * otherwise. If a method has several usages, a call must match one of them, and the error describes the first.
  */
 export function checkMethods(owner: object, usages: readonly string[]): void {
   const methods = owner as Record<string, (...args: unknown[]) => unknown>;
@@ -81,7 +82,8 @@ function findMistake(parameters: readonly Parameter[], args: readonly unknown[])
       }
     }
   }
-  // A surplus argument can be harmless, such as the key that `forEach` passes. A function is not, and nor is anything after a callback.
+  // A surplus argument can be harmless, such as the key that `forEach` passes. A function is not, and nor is anything
+  // after a callback.
   const endsWithCallback = parameters.at(-1)?.name === 'callback';
   const isMisplaced = (value: unknown): boolean => (endsWithCallback ? !isOmitted(value) : typeof value === 'function');
   const surplus = args.findIndex((each, index) => index >= parameters.length && isMisplaced(each));

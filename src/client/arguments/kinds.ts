@@ -1,4 +1,4 @@
-/** What each parameter and option of the public API accepts, by its name. Every value that the type declarations allow must pass. */
+/** What each parameter and option of the public API accepts, by its name. Any value that the types allow must pass. */
 
 export interface Kind {
   /** Completes the sentence "NAME must be …". */
@@ -17,7 +17,7 @@ const isCodec = (value: unknown): boolean => hasMethod(value, 'encode') || hasMe
 const isSignal = (value: unknown): boolean =>
   hasMethod(value, 'addEventListener') && property(value, 'aborted') !== undefined;
 
-/** Names the kind of a value without showing it, since it may be a secret. Promises and signals may come from another realm. */
+/** Names only the kind of a value, which may be a secret. Promises and signals may come from another realm. */
 export function describe(value: unknown): string {
   if (value === undefined) return 'missing';
   if (value === null) return 'null';

@@ -22,8 +22,8 @@ export interface Comparable<V> {
 }
 
 /**
- * Comparable properties of a key. A missing key has version, revisions and lease 0, and fails every comparison of its value. In a range,
- * every key must pass; an empty range counts as one missing key.
+ * Comparable properties of a key. A missing key has version, revisions and lease 0, and fails every comparison of its
+ * value. In a range, every key must pass; an empty range counts as one missing key.
  */
 export interface Comparables {
   /** Number of puts since the key was created; 0 if it is missing. */

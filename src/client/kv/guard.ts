@@ -4,7 +4,7 @@ import { CompareResult, CompareTarget } from '../../schema/generated/enums.ts';
 import type { Compare } from '../../schema/generated/messages.ts';
 import type { Sparse } from '../wire/codec.ts';
 
-/** A condition for `client.txn().if(guard)`, true if all its comparisons are. Its keys include the client's namespace. */
+/** A condition for `client.txn().if(guard)`, true if all its comparisons are. Keys include the client's namespace. */
 export interface Guard {
   readonly compare: readonly Sparse<Compare>[];
 }

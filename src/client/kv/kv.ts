@@ -1,6 +1,6 @@
 /**
- * Reads and writes keys. Reads are retried until their timeout. Writes are retried only if they are known not to have been applied;
- * otherwise the error has `mayHaveApplied`.
+ * Reads and writes keys. Reads are retried until their timeout. Writes are retried only if they are known not to have
+ * been applied; otherwise the error has `mayHaveApplied`.
  */
 import type { Core } from '../core.ts';
 import { hasCode, invalidArgument } from '../errors.ts';
@@ -18,8 +18,8 @@ export interface CompactOptions extends CallSettings {
 
 export interface PutSettings extends CallSettings {
   /**
-   * The key expires after this time unless it is put again. It is not renewed; use `claim` or `register` for that. The minimum is 100 ms
-   * with leasehold; etcd supports whole seconds, from 2 s.
+   * The key expires after this time unless it is put again. It is not renewed; use `claim` or `register` for that. The
+   * minimum is 100 ms with leasehold; etcd supports whole seconds, from 2 s.
    */
   readonly ttl?: Duration | undefined;
 }

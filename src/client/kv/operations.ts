@@ -1,4 +1,7 @@
-/** Builds key-value operations, each a request and a function that converts its response. Single calls and transactions share them. */
+/**
+ * Builds key-value operations, each a request and a function that converts its response. Single calls and transactions
+ * share them.
+ */
 import { SortOrder } from '../../schema/generated/enums.ts';
 import type {
   DeleteRangeRequest,
@@ -37,7 +40,10 @@ export type LeaseLike = LeaseIdLike | { readonly id: bigint };
 export interface ReadOptions<T = Uint8Array> {
   /** Decodes values; by default they are bytes. */
   readonly codec?: Codec<T> | undefined;
-  /** Read at this revision; by default, or if 0, at the latest. Fails with `compacted` or `future_revision` if it is not available. */
+  /**
+   * Read at this revision; by default, or if 0, at the latest. Fails with `compacted` or `future_revision` if it is not
+   * available.
+   */
   readonly revision?: bigint | undefined;
   /** Read from the member's local state without contacting the leader. This is faster, but the result may be stale. */
   readonly serializable?: boolean | undefined;
@@ -66,7 +72,7 @@ export interface ListOptions<T = Uint8Array> extends ReadOptions<T> {
 export interface PutOptions<T = Uint8Array> {
   /** Encodes the value, and decodes the previous one. */
   readonly codec?: Codec<T> | undefined;
-  /** Attaches the key to this lease, so that it is deleted when the lease expires or is revoked. By default the key has no lease. */
+  /** Attaches the key to this lease, whose expiry or revocation deletes it. By default the key has no lease. */
   readonly lease?: LeaseLike | undefined;
   /** Return the previous key and value. */
   readonly prevKv?: boolean | undefined;

@@ -1,6 +1,6 @@
 /**
- * Reads a range page by page at one revision: that of the first page, or a given one. Throws `compacted` if that revision is compacted
- * before the last page, as the remaining pages could only be read at another revision.
+ * Reads a range page by page at one revision: that of the first page, or a given one. Throws `compacted` if that
+ * revision is compacted before the last page, as the remaining pages could only be read at another revision.
  */
 import type { Core } from '../core.ts';
 import { hasCode, invalidArgument } from '../errors.ts';

@@ -1,6 +1,6 @@
 /**
- * Result types of key-value operations. Keys exclude the client's namespace. Values are decoded on first access, so an undecodable value
- * does not fail the list or watch that contains it.
+ * Result types of key-value operations. Keys exclude the client's namespace. Values are decoded on first access, so an
+ * undecodable value does not fail the list or watch that contains it.
  */
 
 import type { KeyValue as WireKeyValue } from '../../schema/generated/messages.ts';

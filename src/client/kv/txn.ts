@@ -1,6 +1,6 @@
 /**
- * The transaction builder. A transaction evaluates its conditions and runs one of two branches, atomically. One that writes is sent once; a
- * read-only one is retried like any read.
+ * The transaction builder. A transaction evaluates its conditions and runs one of two branches, atomically. One that
+ * writes is sent once; a read-only one is retried like any read.
  */
 
 import type { Compare, RequestOp, ResponseOp, TxnRequest, TxnResponse } from '../../schema/generated/messages.ts';
@@ -49,7 +49,7 @@ export type TxnResult<S extends AnyOperations, F extends AnyOperations> =
 /** A guard, or a function that builds guards from comparisons. */
 export type Condition = Guard | ((compares: Compares) => Guard | readonly Guard[]);
 
-/** Content of a branch: one operation, or several in order. The empty tuple makes the compiler infer tuples, not arrays. */
+/** A branch: one operation, or several in order. The empty tuple makes the compiler infer tuples, not arrays. */
 export type Made = TxnOperation<unknown> | AnyOperations | readonly [];
 /** Builds the operations of a branch. */
 export type Branch<M extends Made> = (operations: TxnOperations) => M;
@@ -133,7 +133,8 @@ export class Txn<S extends AnyOperations = readonly [], F extends AnyOperations 
   }
 
   /**
-   * Sends the transaction. Rejects with a `LeaseError`, whose `mayHaveApplied` indicates whether its writes may still have taken effect.
+   * Sends the transaction. Rejects with a `LeaseError`, whose `mayHaveApplied` indicates whether its writes may still
+   * have taken effect.
    */
   async commit(settings: CallSettings = {}): Promise<TxnResult<S, F>> {
     if (this.#committed) throw invalidArgument('the txn was already committed; build a new one');
@@ -176,7 +177,7 @@ export class Txn<S extends AnyOperations = readonly [], F extends AnyOperations 
 
 checkMethods(Txn.prototype, ['await txn.commit({ timeout, signal }?)']);
 
-/** Builds operations for `then` and `else` of a txn. The options are those of the client's methods of the same names. */
+/** Builds operations for a txn's `then` and `else`. The options are those of the client's methods of the same names. */
 export class TxnOperations {
   readonly #operations: Operations;
   readonly #createNested: () => Txn;
@@ -224,8 +225,8 @@ export class TxnOperations {
   }
 
   /**
-   * A nested txn: `t.txn((inner) => inner.if(…).then(…))`. Its conditions see the keys as they were before the whole txn; its operations
-   * see the effects of earlier operations.
+   * A nested txn: `t.txn((inner) => inner.if(…).then(…))`. Its conditions see the keys as they were before the whole
+   * txn; its operations see the effects of earlier operations.
    */
   txn<S extends AnyOperations, F extends AnyOperations>(
     build: (inner: Txn) => Txn<S, F>,

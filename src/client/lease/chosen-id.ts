@@ -1,7 +1,7 @@
 /**
- * Revokes a `Lease` whose ID the user chose. Once that lease has ended, anyone may grant the ID again, and LeaseRevoke has no condition
- * that tells the two apart. The request is therefore sent only while the lease cannot have expired, and not after one that may have been
- * applied.
+ * Revokes a `Lease` whose ID the user chose. Once that lease has ended, anyone may grant the ID again, and LeaseRevoke
+ * has no condition that tells the two apart. The request is therefore sent only while the lease cannot have expired,
+ * and not after one that may have been applied.
  */
 import { createBudget } from '../budget.ts';
 import type { Core } from '../core.ts';
@@ -27,7 +27,7 @@ export class ChosenIdRevoker {
     this.#state = 'ended';
   }
 
-  /** Resolves when the lease is gone. Rejects with `lease_lost` if a lease with the ID exists, but may be a later one. */
+  /** Resolves when the lease is gone. Rejects with `lease_lost` if the ID is in use, but perhaps by a later lease. */
   revoke(lease: TrackedLease, settings: CallSettings): Promise<void> {
     this.#pending ??= this.#revoke(lease, settings).finally(() => {
       this.#pending = undefined;

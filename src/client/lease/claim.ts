@@ -35,8 +35,8 @@ export async function claimKey(
 }
 
 /**
- * Revokes the lease once the key is no longer attached to it. leasehold removes a claim's lease with its last key, but renewals alone would
- * not reveal the loss on etcd, or if the lease has other keys.
+ * Revokes the lease once the key is no longer attached to it. On leasehold a claim's lease is key-bound, but renewals
+ * alone would not reveal the loss on etcd, or if the lease has other keys.
  */
 async function revokeWhenKeyLost(
   lease: Lease,

@@ -1,4 +1,7 @@
-/** The equivalents of etcd's KeepAlive and KeepAliveOnce, which renew a lease by id. A slow consumer receives only the latest response. */
+/**
+ * The equivalents of etcd's KeepAlive and KeepAliveOnce, which renew a lease by id. A slow consumer receives only the
+ * latest response.
+ */
 import { onAbort } from '../abort.ts';
 import type { Core } from '../core.ts';
 import { cancelledError, closedError, LeaseError } from '../errors.ts';

@@ -1,6 +1,6 @@
 /**
- * The unary lease RPCs. The client chooses the id of a new lease, so a grant whose response was lost can be retried without creating a
- * second lease. (etcd's client leaks one lease per lost response.)
+ * The unary lease RPCs. The client chooses the id of a new lease, so a grant whose response was lost can be retried
+ * without creating a second lease. (etcd's client leaks one lease per lost response.)
  */
 import { type Instant, readClocks } from '../clock.ts';
 import type { Core } from '../core.ts';
@@ -21,8 +21,8 @@ export interface GrantOptions extends CallSettings {
   /** The lease id; random by default. Fails with `lease_exists` if the id is in use. */
   readonly id?: LeaseIdLike | undefined;
   /**
-   * Grants the TTL with millisecond precision, at least 100 ms. Otherwise, and always on etcd, it is rounded up to whole seconds, at least
-   * 2.
+   * Grants the TTL with millisecond precision, at least 100 ms. Otherwise, and always on etcd, it is rounded up to
+   * whole seconds, at least 2.
    */
   readonly exact?: boolean | undefined;
 }
@@ -45,7 +45,10 @@ export interface TimeToLive {
   readonly ttl: bigint;
   /** Granted TTL in seconds; 0 if the lease does not exist. */
   readonly grantedTtl: bigint;
-  /** The attached keys, if requested, in the server's order. Only keys in the client's namespace are listed, with the prefix removed. */
+  /**
+   * The attached keys, if requested, in the server's order. Only keys in the client's namespace are listed, with the
+   * prefix removed.
+   */
   readonly keys: readonly Uint8Array[];
 }
 
@@ -85,7 +88,10 @@ export class LeaseCalls {
     });
   }
 
-  /** Runs `call`, which returns the granted TTL. For a generated id, `lease_exists` on a retry means that an earlier attempt succeeded. */
+  /**
+   * Runs `call`, which returns the granted TTL. For a generated id, `lease_exists` on a retry means that an earlier
+   * attempt succeeded.
+   */
   async #sendGrant(
     { id, isGeneratedId, ttlMs }: { readonly id: bigint; readonly isGeneratedId: boolean; readonly ttlMs: number },
     call: (plan: CallPlan) => Promise<number>,
@@ -111,8 +117,9 @@ export class LeaseCalls {
   }
 
   /**
-   * Revokes a lease and deletes its keys. Only the revoke of a unique ID is repeated if it may have been applied: any other ID may have
-   * been granted again by then. Ignores `lease_not_found` on such a retry, since an earlier attempt may have succeeded.
+   * Revokes a lease and deletes its keys. Only the revoke of a unique ID is repeated if it may have been applied: any
+   * other ID may have been granted again by then. Ignores `lease_not_found` on such a retry, since an earlier attempt
+   * may have succeeded.
    */
   async revoke(id: LeaseIdLike, settings: CallSettings = {}, { isUnique }: RevokeOptions = {}): Promise<void> {
     const ID = parseLeaseId(id);

@@ -1,4 +1,7 @@
-/** The lease API of the client. `LeaseCalls` sends the unary RPCs, `Renewer` keeps leases alive, and `Lease` is the user's handle. */
+/**
+ * The lease API of the client. `LeaseCalls` sends the unary RPCs, `Renewer` keeps leases alive, and `Lease` is the
+ * user's handle.
+ */
 import { checkMethods } from '../arguments/check.ts';
 import type { Core } from '../core.ts';
 import type { CallSettings } from '../transport/calls.ts';
@@ -42,8 +45,9 @@ export class LeaseClient {
   }
 
   /**
-   * Creates a key under a new lease, which is kept alive until you close it or the process ends. Returns undefined if the key already
-   * exists. Never retried if it may have been applied. If others delete or overwrite the key, the lease is lost as `revoked`.
+   * Creates a key under a new lease, which is kept alive until you close it or the process ends. Returns undefined if
+   * the key already exists. Never retried if it may have been applied. If others delete or overwrite the key, the lease
+   * is lost as `revoked`.
    * @example
    * await using job = await client.claim('job/7', 'host-3', { ttl: '10s' });
    * if (job !== undefined) await work({ signal: job.signal });
@@ -58,10 +62,10 @@ export class LeaseClient {
   }
 
   /**
-   * Keeps a lease alive while you iterate over the renewal responses. Loops over the same id share renewals, and a slow loop receives only
-   * the latest response. The loop ends when a member reports that the lease is gone. It throws `lease_not_found` if the lease did not
-   * exist, `timeout` if the first response is late, `lease_lost` if later responses stop, `cancelled` or `closed`. `timeout` defaults to
-   * the client's, but at least 5 s.
+   * Keeps a lease alive while you iterate over the renewal responses. Loops over the same id share renewals, and a slow
+   * loop receives only the latest response. The loop ends when a member reports that the lease is gone. It throws
+   * `lease_not_found` if the lease did not exist, `timeout` if the first response is late, `lease_lost` if later
+   * responses stop, `cancelled` or `closed`. `timeout` defaults to the client's, but at least 5 s.
    *
    * ```ts
    * for await (const { ttlMs } of client.keepAlive(id, { signal })) log.debug({ ttlMs });
@@ -77,14 +81,14 @@ export class LeaseClient {
   }
 
   /**
-   * Revokes a lease and deletes its keys. Unless this client generated the ID, the request is not repeated if it may have been applied,
-   * because the ID may have been granted again.
+   * Revokes a lease and deletes its keys. Unless this client generated the ID, the request is not repeated if it may
+   * have been applied, because the ID may have been granted again.
    */
   revoke(id: LeaseIdLike, settings?: CallSettings): Promise<void> {
     return this.#leaseCalls.revoke(id, settings);
   }
 
-  /** Returns the remaining TTL of a lease, and its keys if `keys` is true. A missing lease is not an error: its `ttl` is -1. */
+  /** Returns a lease's remaining TTL, and its keys if `keys` is true. A missing lease is no error: its `ttl` is -1. */
   timeToLive(id: LeaseIdLike, options?: CallSettings & { readonly keys?: boolean }): Promise<TimeToLive> {
     return this.#leaseCalls.timeToLive(id, options);
   }
@@ -95,8 +99,9 @@ export class LeaseClient {
   }
 
   /**
-   * Iterates over all leases with their TTLs and keys, page by page, in order of unsigned id. A lease that exists throughout the scan
-   * appears exactly once. On a server without the List RPC, such as etcd, this makes one request per lease.
+   * Iterates over all leases with their TTLs and keys, page by page, in order of unsigned id. A lease that exists
+   * throughout the scan appears exactly once. On a server without the List RPC, such as etcd, this makes one request
+   * per lease.
    * @example
    * for await (const { id, remaining, keys } of client.scanLeases({ prefix: 'workers/', leftBelow: '5s' }))
    *   log.warn({ id, remaining, keys: keys.map(String) }, 'expires soon');

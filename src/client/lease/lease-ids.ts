@@ -1,7 +1,10 @@
-/** Generates a client's lease IDs, and recognizes them without storing them. A generated ID is never generated again. */
+/** Generates a client's lease IDs, and recognizes them without storing them. A generated ID is never repeated. */
 import type { Clock } from '../clock.ts';
 
-/** Multiplying by an odd number permutes the 63-bit values, and scatters consecutive ones. Multiplying by its inverse undoes that. */
+/**
+ * Multiplying by an odd number permutes the 63-bit values, and scatters consecutive ones. Multiplying by its inverse
+ * undoes that.
+ */
 const multiplier = 0x1e37_79b9_7f4a_7c15n;
 const inverse = 0x71de_83e1_9937_733dn;
 

@@ -1,6 +1,7 @@
 /**
- * A lease that is kept alive, with a signal that aborts before the cluster can expire it. `held()`, `signal`, `remaining`, `lost` and every
- * call check the monotonic and wall clocks first, so a process that was paused too long detects the loss before it sends anything else.
+ * A lease that is kept alive, with a signal that aborts before the cluster can expire it. `held()`, `signal`,
+ * `remaining`, `lost` and every call check the monotonic and wall clocks first, so a process that was paused too long
+ * detects the loss before it sends anything else.
  * Invariants: F7 (loss is detected after pauses).
  */
 
@@ -35,7 +36,7 @@ import {
   type TrackedLease,
 } from './tracked-lease.ts';
 
-/** Options of `client.lease`. `signal` and `timeout` apply only to the grant; the lease lasts until it is released or lost. */
+/** Options of `client.lease`. `signal` and `timeout` apply only to the grant; a lease lasts until released or lost. */
 export interface LeaseOptions extends CallSettings {
   /** The TTL. Unless `exact` is set, it is rounded up to whole seconds, at least 2. */
   readonly ttl: Duration;
@@ -68,8 +69,8 @@ export async function createLease(context: LeaseContext, { ttl, label, ...option
   const budget = createBudget(context.core, options);
   const lease = new Lease(context, await context.calls.grant(ttl, options), label);
   if (lease.lost !== 'unreachable' || options.id !== undefined || budget().timeout === 0) return lease;
-  // An unanswered attempt may have created the lease, so the client counts the TTL from the first such attempt. The whole TTL passed
-  // in an outage before the grant succeeded, so the lease already counts as lost. Grant another.
+  // An unanswered attempt may have created the lease, so the client counts the TTL from the first such attempt. The
+  // whole TTL passed in an outage before the grant succeeded, so the lease already counts as lost. Grant another.
   return new Lease(context, await context.calls.grant(ttl, { ...options, ...budget() }), label);
 }
 
@@ -117,9 +118,9 @@ export class Lease extends EventTarget implements AsyncDisposable {
   }
 
   /**
-   * Aborts with a `LeaseError` (`lease_lost`) when the lease is lost or released. At the latest, that is shortly before the TTL elapses,
-   * measured from when the last successful renewal was sent. Reading this property aborts the signal if that time has passed; a signal
-   * obtained before a process pause aborts shortly after the pause.
+   * Aborts with a `LeaseError` (`lease_lost`) when the lease is lost or released. At the latest, that is shortly before
+   * the TTL elapses, measured from when the last successful renewal was sent. Reading this property aborts the signal
+   * if that time has passed; a signal obtained before a process pause aborts shortly after the pause.
    */
   get signal(): AbortSignal {
     this.held();
@@ -140,13 +141,19 @@ export class Lease extends EventTarget implements AsyncDisposable {
     return this.held() ? undefined : this.#loss?.reason;
   }
 
-  /** Reports when the lease was last renewed, and whether this process was paused. `leasectl why` gives the members' view. */
+  /**
+   * Reports when the lease was last renewed, and whether this process was paused. `leasectl why` gives the members'
+   * view.
+   */
   explain(): LeaseExplanation {
     this.held();
     return explainLease(this.#name, this.#loss, this.#timingAtLoss ?? this.#measureTiming());
   }
 
-  /** Writes a key attached to this lease. If the lease is gone, rejects with `lease_lost` or `lease_not_found` and writes nothing. */
+  /**
+   * Writes a key attached to this lease. If the lease is gone, rejects with `lease_lost` or `lease_not_found` and
+   * writes nothing.
+   */
   put(key: KeyLike, value: ValueLike, settings?: CallSettings): Promise<{ readonly revision: bigint }>;
   put<T>(key: KeyLike, value: T, codec: Codec<T>, settings?: CallSettings): Promise<{ readonly revision: bigint }>;
   async put(
@@ -188,7 +195,8 @@ export class Lease extends EventTarget implements AsyncDisposable {
   }
 
   /**
-   * Returns a transaction condition that the key exists and is attached to this lease. Throws `lease_lost` if the lease is no longer held.
+   * Returns a transaction condition that the key exists and is attached to this lease. Throws `lease_lost` if the lease
+   * is no longer held.
    */
   guard(key: KeyLike): Guard {
     this.#assertHeld();
@@ -201,8 +209,8 @@ export class Lease extends EventTarget implements AsyncDisposable {
   }
 
   /**
-   * Revokes the lease and deletes its keys. Succeeds if the lease is already gone. If you chose its `id` and the lease may have ended,
-   * rejects with `lease_lost` instead of revoking what may be a later lease with that ID.
+   * Revokes the lease and deletes its keys. Succeeds if the lease is already gone. If you chose its `id` and the lease
+   * may have ended, rejects with `lease_lost` instead of revoking what may be a later lease with that ID.
    */
   async revoke(settings: CallSettings = {}): Promise<void> {
     this.#release('revoked');
@@ -214,7 +222,8 @@ export class Lease extends EventTarget implements AsyncDisposable {
   }
 
   /**
-   * Like `revoke`, but never rejects: if no member responds, the lease expires after its TTL. Does nothing if the lease is already lost.
+   * Like `revoke`, but never rejects: if no member responds, the lease expires after its TTL. Does nothing if the lease
+   * is already lost.
    */
   async close(): Promise<void> {
     if (!this.held()) return;

@@ -1,6 +1,6 @@
 /**
- * The queue of renewals that are due but not yet sent, ordered by safe deadline: the time at which the client must consider a lease lost
- * (see `TrackedLease`). If the member cannot keep up, this order prevents losing a lease while less urgent ones are renewed.
+ * The queue of renewals that are due but not yet sent, ordered by safe deadline. If the member cannot keep up, this
+ * order prevents losing a lease while less urgent ones are renewed.
  */
 import type { Clock } from '../clock.ts';
 import { TimerQueue } from './timer-queue.ts';

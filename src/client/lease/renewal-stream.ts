@@ -1,7 +1,8 @@
 /**
- * The client's single keep-alive stream. It is reopened on another member if it breaks or stops responding, and uses leasehold's batch
- * protocol (many ids per message) if the member supports it, or else etcd's. Each id has at most one renewal in flight, so each response
- * belongs to exactly one batch, from whose send time the new TTL is counted. Lease state is managed by `Renewer` (client/lease/renewer.ts).
+ * The client's single keep-alive stream. It is reopened on another member if it breaks or stops responding, and uses
+ * leasehold's batch protocol (many ids per message) if the member supports it, or else etcd's. Each id has at most one
+ * renewal in flight, so each response belongs to exactly one batch, from whose send time the new TTL is counted. Lease
+ * state is managed by `Renewer`.
  */
 import { onAbort } from '../abort.ts';
 import { readClocks, sleep } from '../clock.ts';
@@ -35,14 +36,20 @@ interface ActiveStream extends OpenStream {
 
 interface StreamEnd {
   readonly error: LeaseError;
-  /** `moved`: it was closed, with no renewals in flight, to use a preferred member. `unsupported`: the member lacks the batch protocol. */
+  /**
+   * `moved`: it was closed, with no renewals in flight, to use a preferred member. `unsupported`: the member lacks the
+   * batch protocol.
+   */
   readonly reason: 'failed' | 'moved' | 'unsupported';
 }
 
 export class RenewalStream {
   readonly #core: Core;
   readonly #listener: RenewalStreamListener;
-  /** Members that lack the batch protocol. A member is removed when its stream breaks, because it may restart with a newer release. */
+  /**
+   * Members that lack the batch protocol. A member is removed when its stream breaks, because it may restart with a
+   * newer release.
+   */
   readonly #batchUnsupported = new WeakSet<Channel>();
   #inFlight = new Map<bigint, RenewalBatch>();
   #batchCount = 0;
@@ -74,7 +81,7 @@ export class RenewalStream {
     if (this.#core.streams.shouldMove(active.channel)) active.move();
   }
 
-  /** Returns how many renewals can be sent now: 0 if the stream is not open, is full or is waiting to move to another member. */
+  /** How many renewals can be sent now: 0 if the stream is not open, is full or waits to move to another member. */
   capacity(): number {
     const active = this.#active;
     if (active === undefined || this.#full || this.#core.streams.shouldMove(active.channel)) return 0;

@@ -1,8 +1,8 @@
 /**
- * Keeps all leases of a client alive, using one stream and one timer. Each lease is renewed every third of its TTL, and renewals due at
- * about the same time are batched. After a broken stream, missed renewals are spread out, urgent ones first. If a lease's safe deadline
- * passes or a member reports it missing, its listeners are notified and it is never renewed again. The safe deadline is the send time of
- * the last successful renewal, plus the TTL, minus a margin: the lease cannot expire before it.
+ * Keeps all leases of a client alive, using one stream and one timer. Each lease is renewed every third of its TTL, and
+ * renewals due at about the same time are batched. After a broken stream, missed renewals are spread out, urgent ones
+ * first. If a lease's safe deadline passes or a member reports it missing, its listeners are notified and it is never
+ * renewed again.
  */
 import { onAbort } from '../abort.ts';
 import { type Clock, elapsedMs, type Instant, readClocks } from '../clock.ts';
@@ -68,7 +68,7 @@ export class Renewer {
     return this.#lastError;
   }
 
-  /** Adds a listener and keeps the lease alive until `untrack`. Reports the lease lost immediately if the client is closed. */
+  /** Adds a listener and keeps the lease alive until `untrack`. Reports it lost immediately if the client is closed. */
   track(id: bigint, listener: LeaseListener, { confirmation, timeoutMs }: TrackOptions): TrackedLease {
     const { clock } = this.#core;
     let existing = this.#leases.get(id);
@@ -101,14 +101,14 @@ export class Renewer {
     return lease;
   }
 
-  /** Removes a listener, which gets no further calls. After the last one, the lease is no longer renewed and will expire. */
+  /** Removes a listener, which gets no more calls. After the last one, the lease is no longer renewed and expires. */
   untrack(lease: TrackedLease, listener: LeaseListener): void {
     const index = lease.listeners.indexOf(listener);
     if (index >= 0) lease.listeners.splice(index, 1);
     if (lease.listeners.length === 0) this.#remove(lease);
   }
 
-  /** Returns whether the lease is held. Marks it lost if its safe deadline has passed on the monotonic or the wall clock. */
+  /** Whether the lease is held. Marks it lost if its safe deadline has passed on the monotonic or the wall clock. */
   held(lease: TrackedLease): boolean {
     if (!lease.removed && lease.remainingMs(this.#core.clock) <= 0) this.#markLost(lease, 'unreachable');
     return !lease.removed;
@@ -242,8 +242,8 @@ export class Renewer {
     const postpone = lateMs > pauseThresholdMs && !this.#postponed;
     this.#postponed = postpone;
     if (postpone) {
-      // The process was paused, so responses may be waiting in the socket. Read them before deciding that the member is unresponsive. This
-      // is not done twice in a row, or a process whose timers are always late would never renew.
+      // The process was paused, so responses may be waiting in the socket. Read them before deciding that the member is
+      // unresponsive. This is not done twice in a row, or a process whose timers are always late would never renew.
       this.#stream.extendDeadline(lateMs);
       this.#timer.schedule(nowMs + graceMs);
       return;
@@ -259,8 +259,8 @@ export class Renewer {
   }
 
   /**
-   * Reschedules all deadline checks if the wall clock has jumped ahead of the monotonic clock. The machine may have been suspended, which
-   * stops the monotonic clock and its timers while TTLs keep running on the members.
+   * Reschedules all deadline checks if the wall clock has jumped ahead of the monotonic clock. The machine may have
+   * been suspended, which stops the monotonic clock and its timers while TTLs keep running on the members.
    */
   #checkWallClock(aheadMs: number): void {
     const jumpedMs = aheadMs - this.#wallAheadMs;
@@ -310,20 +310,24 @@ export class Renewer {
   }
 }
 
-/** The maximum interval between comparisons of the two clocks. No timer fires when a machine resumes from suspension. */
+/** The maximum time between comparisons of the two clocks. No timer fires when a machine resumes from suspension. */
 const clockCheckIntervalMs = 1_000;
 /** The wall clock jumped if it gained more than this on the monotonic clock. */
 const clockJumpThresholdMs = 20;
 /** The time allowed for reading responses that arrived during a pause. */
 const graceMs = 20;
-/** The stream is abandoned if a lease is due again and its last renewal has been in flight for this fraction of a renewal period. */
+/**
+ * The stream is abandoned if a lease is due again and its last renewal has been in flight for this fraction of a
+ * renewal period.
+ */
 const unansweredPeriodsMax = 0.75;
 /** How long a stream without leases stays open for new ones. */
 const idleTimeoutMs = 1_000;
 
 /**
- * Spreads missed renewals over time after a new stream opens. Leases that are urgent, that a caller waits for, or that have had no response
- * yet stay in `ready`. So does the lease nearest to its deadline, whose renewal shows whether the member responds.
+ * Spreads missed renewals over time after a new stream opens. Leases that are urgent, that a caller waits for, or that
+ * have had no response yet stay in `ready`. So does the lease nearest to its deadline, whose renewal shows whether the
+ * member responds.
  */
 function spreadMissedRenewals(ready: ReadyQueue, schedule: Schedule, clock: Clock): void {
   const nowMs = clock.monotonicMs();

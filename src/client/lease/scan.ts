@@ -1,6 +1,6 @@
 /**
- * Lists all leases with their TTLs and keys, page by page. On a server without leasehold's List RPC, it fetches all ids and then queries
- * the leases individually, several at a time.
+ * Lists all leases with their TTLs and keys, page by page. On a server without leasehold's List RPC, it fetches all ids
+ * and then queries the leases individually, several at a time.
  */
 
 import type { ListResponse, LeaseInfo as WireLease } from '../../schema/generated/messages.ts';
@@ -40,7 +40,10 @@ export interface LeaseInfo {
   readonly keyCount: number;
   /** Some of its keys that match the prefix, sorted, without the client's namespace. */
   readonly keys: readonly Uint8Array[];
-  /** True if the lease is removed with its last key, as when created by `put` with `ttl`, `claim` or `tryLock`. Always false on etcd. */
+  /**
+   * True if the lease is removed with its last key, as when created by `put` with `ttl`, `claim` or `tryLock`. Always
+   * false on etcd.
+   */
   readonly withItsKeys: boolean;
 }
 

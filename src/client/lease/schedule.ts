@@ -1,6 +1,6 @@
 /**
- * Schedules each lease's renewals and deadline checks. The deadline is the time at which the client must consider the lease lost (see
- * `TrackedLease`). Every renewal moves the deadline, but the check is rescheduled only when it falls due, which is about once per TTL.
+ * Schedules each lease's renewals and the checks of its safe deadline. Every renewal moves the deadline, but the check
+ * is rescheduled only when it falls due, which is about once per TTL.
  */
 import type { Clock } from '../clock.ts';
 import { TimerQueue } from './timer-queue.ts';
@@ -23,8 +23,8 @@ export class Schedule {
   }
 
   /**
-   * Schedules a lease's next renewal, replacing any earlier entry. The time is rounded down, so that renewals that are due at about the
-   * same time share a `TimerQueue` slot and are sent together.
+   * Schedules a lease's next renewal, replacing any earlier entry. The time is rounded down, so that renewals that are
+   * due at about the same time share a `TimerQueue` slot and are sent together.
    */
   renewAt(lease: TrackedLease, atMs: number): void {
     this.cancelRenewal(lease);

@@ -1,6 +1,6 @@
 /**
- * Tracks the shortest TTL of a changing set of leases, from which `RenewalStream` (client/lease/renewal-stream.ts) derives its timeouts.
- * This is cheap because there are few distinct TTLs.
+ * Tracks the shortest TTL of a changing set of leases, from which `RenewalStream` derives its timeouts. This is cheap
+ * because there are few distinct TTLs.
  */
 
 /** The upper bound of the result, which also applies while no TTL is known. */

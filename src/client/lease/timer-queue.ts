@@ -1,6 +1,6 @@
 /**
- * A timer queue for many items. Due times are rounded down to a resolution, items with the same rounded time share a slot, and slots are
- * kept in a heap. Adding, removing and taking are cheap, and removed items are not retained.
+ * A timer queue for many items. Due times are rounded down to a resolution, items with the same rounded time share a
+ * slot, and slots are kept in a heap. Adding, removing and taking are cheap, and removed items are not retained.
  */
 import { heapPop, heapPush } from '../heap.ts';
 
@@ -17,7 +17,7 @@ export class TimerQueue<T> {
     return this.#heap.length;
   }
 
-  /** Adds `item` to the slot for `atMs`, rounded down to the resolution. Returns the slot's time, which `remove` needs. */
+  /** Adds `item` to the slot for `atMs`, rounded down to the resolution. Returns the slot's time, for `remove`. */
   add(item: T, atMs: number, resolutionMs: number): number {
     const slotMs = Math.floor(atMs / resolutionMs) * resolutionMs;
     const slot = this.#slots.get(slotMs);

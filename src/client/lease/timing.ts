@@ -1,12 +1,12 @@
 /**
- * Pure functions that compute renewal times and safe deadlines, before which a lease cannot expire. All times are measured from when a
- * successful request was sent, because the server's TTL cannot have started earlier.
+ * Pure functions that compute renewal times and safe deadlines. All times are measured from when a successful request
+ * was sent, because the server's TTL cannot have started earlier.
  * Invariants: F6 (holders detect loss before takeover).
  */
 
 /**
- * The safety margin subtracted from a TTL. It allows for a clock drift of 1/500 on both the member and the client, and for a timer delay of
- * 50 ms, at most a twentieth of the TTL.
+ * The safety margin subtracted from a TTL. It allows for a clock drift of 1/500 on both the member and the client, and
+ * for a timer delay of 50 ms, at most a twentieth of the TTL.
  */
 export function marginMs(ttlMs: number): number {
   return Math.ceil(ttlMs / 250) + Math.min(50, Math.ceil(ttlMs / 20));
@@ -18,8 +18,8 @@ export function periodMs(ttlMs: number): number {
 }
 
 /**
- * Renewals due within this time are sent together. Due times are rounded down to a multiple of it. It is a power of two, so that the
- * rounded times of different TTLs coincide.
+ * Renewals due within this time are sent together. Due times are rounded down to a multiple of it. It is a power of
+ * two, so that the rounded times of different TTLs coincide.
  */
 export function renewalResolutionMs(ttlMs: number): number {
   return floorToPowerOfTwo(ttlMs / 48, 128);
@@ -31,21 +31,21 @@ export function deadlineResolutionMs(ttlMs: number): number {
 }
 
 /**
- * Returns the time of the first renewal after a grant: a random point in the second half of a period. Later ones follow at whole
- * periods, which spreads out the renewals of leases that were granted together. `random` is in [0, 1).
+ * Returns the time of the first renewal after a grant: a random point in the second half of a period. Later ones follow
+ * at whole periods, which spreads out the renewals of leases that were granted together. `random` is in [0, 1).
  */
 export function firstDueMs(sentMs: number, ttlMs: number, random: number): number {
   return sentMs + periodMs(ttlMs) * (0.5 + random / 2);
 }
 
-/** Returns the time of the renewal after the one sent at `sentMs`: at least half a period later, and whole periods from `dueMs`. */
+/** When to renew after the renewal sent at `sentMs`: at least half a period later, and whole periods from `dueMs`. */
 export function nextDueMs(dueMs: number, sentMs: number, ttlMs: number): number {
   return alignToPhase(dueMs, sentMs + periodMs(ttlMs) / 2, periodMs(ttlMs));
 }
 
 /**
- * When to renew a lease whose renewal was missed while there was no stream: at once if less than a third of its TTL is left, else half-way
- * to its next regular time. This spreads many renewals over half a period, the most urgent first.
+ * When to renew a lease whose renewal was missed while there was no stream: at once if less than a third of its TTL is
+ * left, else half-way to its next regular time. This spreads many renewals over half a period, the most urgent first.
  */
 export function catchUpMs(dueMs: number, nowMs: number, remainingMs: number, ttlMs: number): number {
   if (remainingMs < periodMs(ttlMs)) return nowMs;

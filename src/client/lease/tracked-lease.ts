@@ -1,13 +1,14 @@
 /**
- * The client-side state of a lease that is kept alive: its listeners, its TTL and its safe deadline, before which it cannot expire. The
- * deadline only moves forward and is checked against both the monotonic and the wall clock (see `elapsedMs`), without a timer. `Renewer`
- * (client/lease/renewer.ts) does the scheduling.
+ * The client-side state of a lease that is kept alive: its listeners, its TTL and its safe deadline, before which it
+ * cannot expire. That is the send time of the last successful renewal, plus the TTL, minus a margin. It only moves
+ * forward and is checked against both the monotonic and the wall clock (see `elapsedMs`), without a timer. `Renewer`
+ * does the scheduling.
  */
 import { type Clock, elapsedMs, type Instant } from '../clock.ts';
 import { LeaseError } from '../errors.ts';
 import { marginMs } from './timing.ts';
 
-/** Renewals that are sent together. Batches are numbered so that a late response to an earlier one can be recognized. */
+/** Renewals that are sent together. Batches are numbered so that a late response to an earlier one is recognized. */
 export interface RenewalBatch {
   readonly number: number;
   /** Read just before sending. */
@@ -22,8 +23,9 @@ export interface Renewed {
 }
 
 /**
- * Why a lease is no longer held. `expired`: a member reported it missing after its deadline. `revoked`: it was revoked, or reported missing
- * before its deadline. `unreachable`: no member responded before the deadline, so it may have expired. `closed`: this client released it.
+ * Why a lease is no longer held. `expired`: a member reported it missing after its deadline. `revoked`: it was revoked,
+ * or reported missing before its deadline. `unreachable`: no member responded before the deadline, so it may have
+ * expired. `closed`: this client released it.
  */
 export type LostReason = 'expired' | 'revoked' | 'unreachable' | 'closed';
 
@@ -56,13 +58,13 @@ export class TrackedLease {
   #safeMs = 0;
   /** When the next renewal is due, in monotonic ms. Later renewals follow at whole periods from it. */
   dueMs = 0;
-  /**
-   * The rounded times under which `Schedule` (client/lease/schedule.ts) holds the next renewal and deadline check; undefined if not
-   * scheduled.
-   */
+  /** The rounded times under which `Schedule` holds the next renewal and deadline check; undefined if none. */
   renewalSlot: number | undefined;
   deadlineSlot: number | undefined;
-  /** Another renewal is required, in this batch or a later one: a caller waits for it, or it fell due while one was in flight. Else 0. */
+  /**
+   * Another renewal is required, in this batch or a later one: a caller waits for it, or it fell due while one was in
+   * flight. Else 0.
+   */
   awaitedBatch = 0;
   /** The lease is no longer renewed: it was lost, or its last listener has left. */
   removed = false;
@@ -99,7 +101,7 @@ export class TrackedLease {
     this.#safeMs = safeMs;
   }
 
-  /** Returns the milliseconds until the safe deadline, or until the wait for the first response times out; 0 or less afterwards. */
+  /** Milliseconds until the safe deadline, or until the wait for the first response times out; 0 or less afterwards. */
   remainingMs(clock: Clock): number {
     if (this.#sent === undefined) return this.firstResponseTimeoutMs - elapsedMs(clock, this.since);
     return this.#safeMs - elapsedMs(clock, this.#sent);

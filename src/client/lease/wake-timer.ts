@@ -31,7 +31,7 @@ export class WakeTimer {
     });
   }
 
-  /** Returns the length of the current pause or of the last one after `sinceMs`, whichever is longer; 0 if there was none. */
+  /** The length of the current pause or of the last one after `sinceMs`, whichever is longer; 0 if there was none. */
   pausedMsSince(sinceMs: number): number {
     const lateMs = this.#clock.monotonicMs() - this.#atMs;
     const lastPauseMs = this.#lastPause.detectedMs > sinceMs ? this.#lastPause.ms : 0;

@@ -1,6 +1,7 @@
 /**
- * Deletes a key from the queue of a lock or election after a cancelled wait or a release. A failed deletion is retried in the background.
- * If the request that creates a key got no response, the key may still appear, so its deletion is repeated for a while.
+ * Deletes a key from the queue of a lock or election after a cancelled wait or a release. A failed deletion is retried
+ * in the background. If the request that creates a key got no response, the key may still appear, so its deletion is
+ * repeated for a while.
  */
 import { createBudget } from '../budget.ts';
 import { sleep } from '../clock.ts';
@@ -28,11 +29,11 @@ type Deletion = Pick<Removal, 'key' | 'token' | 'lastValue'>;
 /** The delay before the first check for a key that was created late. It doubles each time, for 17 minutes in total. */
 const recheckMs = 1_000;
 const rechecksMax = 10;
-/** `removeStray` checks for half a minute in total. A key that is created later expires, because nothing renews its lease. */
+/** `removeStray` checks for half a minute in total. A key created later expires, because nothing renews its lease. */
 const strayRechecksMax = 5;
 /**
- * Maximum retries after the client considers the session lost. The cluster may still have the lease, since it can restart TTLs after an
- * outage, and the key would block other waiters until it expires.
+ * Maximum retries after the client considers the session lost. The cluster may still have the lease, since it can
+ * restart TTLs after an outage, and the key would block other waiters until it expires.
  */
 const retriesWithoutSessionMax = 16;
 /** Deletions per transaction; the default of `--max-txn-ops` is 128. */
@@ -47,7 +48,8 @@ export class Cleanup {
   }
 
   /**
-   * Keys of waiters and of released locks that may still exist. They protect no running work. The client deletes them when it is closed.
+   * Keys of waiters and of released locks that may still exist. They protect no running work. The client deletes them
+   * when it is closed.
    */
   get tracked(): readonly Deletion[] {
     return [...this.#tracked.values()];
@@ -62,7 +64,7 @@ export class Cleanup {
     this.#tracked.delete(key);
   }
 
-  /** Deletes the key, and resolves to whether it existed. If the request fails, rejects and retries in the background. */
+  /** Deletes the key, and resolves to whether it existed. If that fails, rejects and retries in the background. */
   async remove(removal: Removal, settings: CallSettings = {}): Promise<boolean> {
     this.#tracked.set(removal.key, removal);
     try {
@@ -77,8 +79,8 @@ export class Cleanup {
   }
 
   /**
-   * Cleans up after a `tryLock` request that got no response. That request creates both a key and its lease, and may still arrive, so the
-   * key is deleted several times. Never rejects.
+   * Cleans up after a `tryLock` request that got no response. That request creates both a key and its lease, and may
+   * still arrive, so the key is deleted several times. Never rejects.
    */
   async removeStray(key: Uint8Array): Promise<void> {
     const { clock, closed } = this.#core;
@@ -144,7 +146,7 @@ export class Cleanup {
   }
 }
 
-/** Writes any last values, and deletes the keys in parallel batches. Never rejects: a key that remains expires with its lease. */
+/** Writes last values and deletes the keys in parallel batches. Never rejects: leftovers expire with their leases. */
 export async function deleteKeys(calls: Calls, keys: readonly Deletion[], timeoutMs: number): Promise<void> {
   const rewrites = keys.flatMap(({ key, token, lastValue }) =>
     token && lastValue ? [rewriteTxn(key, token, lastValue)] : [],

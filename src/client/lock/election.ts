@@ -1,6 +1,6 @@
 /**
- * Leader election among clients, unrelated to Raft. Candidates queue as they do for a lock. The first in the queue is the leader, and its
- * key holds the proclaimed value. A term is one period of its leadership.
+ * Leader election among clients, unrelated to Raft. Candidates queue as they do for a lock. The first in the queue is
+ * the leader, and its key holds the proclaimed value.
  */
 
 import { withAnySignal } from '../abort.ts';
@@ -46,9 +46,9 @@ export class Election {
   }
 
   /**
-   * Campaigns for leadership. Each iteration is one term, and finishing it resigns. If the term is lost, its `signal` aborts, and a new
-   * term begins when this candidate has won again. The loop ends without an error when `signal` fires. It throws if the given session is
-   * lost, the client is closed, or the cluster returns a permanent error.
+   * Campaigns for leadership. Each iteration is one term, and finishing it resigns. If the term is lost, its `signal`
+   * aborts, and a new term begins when this candidate has won again. The loop ends without an error when `signal`
+   * fires. It throws if the given session is lost, the client is closed, or the cluster returns a permanent error.
    * @example for await (const term of client.election('scheduler').campaign('host-7', { signal: stop })) {
    *   await runScheduler({ signal: term.signal, fence: term.token }); }
    */
@@ -58,8 +58,9 @@ export class Election {
   }
 
   /**
-   * Yields the current leader, then every change of leader or value, and undefined while there is no leader. Changes are skipped only if
-   * the consumer is far behind or the history was compacted. Ends without an error when `signal` aborts.
+   * Yields the current leader, then every change of leader or value, and undefined while there is no leader. Changes
+   * are skipped only if the consumer is far behind or the history was compacted. Ends without an error when `signal`
+   * aborts.
    */
   observe({ signal }: CampaignOptions = {}): Stoppable<Leader | undefined> {
     return stoppable(signal, (stop) => observeLeaders(this.#context, this.#queue, stop));

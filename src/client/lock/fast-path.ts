@@ -1,9 +1,10 @@
 /**
- * Implements `tryLock` in a single request. A lock is a queue of keys; the transaction that puts a key into the empty queue also creates
- * the key's lease. That lease is removed with its key, so it is never shared with another lock.
+ * Implements `tryLock` in a single request. The transaction that puts a key into the lock's empty queue also creates
+ * the key's lease. That lease is key-bound, so it is never shared with another lock.
  *
- * The request's `shortcut` flag tells members that the client can use LeaseGrant instead. They then return `unimplemented` if the TTL is
- * below LeaseGrant's minimum, or if such a lease would make the cluster's data unreadable for an older release.
+ * The request's `shortcut` flag tells members that the client can use LeaseGrant instead. They then return
+ * `unimplemented` if the TTL is below LeaseGrant's minimum, or if such a lease would make the cluster's data unreadable
+ * for an older release.
  */
 import { type Clock, type Instant, readClocks } from '../clock.ts';
 import { hasCode, LeaseError } from '../errors.ts';
@@ -21,7 +22,7 @@ const rejectionCacheMs = 60_000;
 /** The lease is new, so the key gets the serial number of a session's first key. */
 const firstSerial = 1n;
 
-/** `taken`: the lock is not free. `undecided`: fall back to the regular path, which grants a lease and then puts the key. */
+/** `taken`: the lock is not free. `undecided`: use the regular path, which grants a lease and then puts the key. */
 type TryResult = AcquiredKey | 'taken' | 'undecided';
 
 export class TryLockFastPath {
@@ -93,7 +94,10 @@ export class TryLockFastPath {
     return 'undecided';
   }
 
-  /** Deletes the key that this attempt may have created. Otherwise the fallback, which uses another key, would find the lock taken. */
+  /**
+   * Deletes the key that this attempt may have created. Otherwise the fallback, which uses another key, would find the
+   * lock taken.
+   */
   async #deleteOwnKey(key: Uint8Array, wait: Wait): Promise<void> {
     try {
       await wait.retry(() => this.#cleanup.delete({ key, token: undefined }, { signal: wait.signal }));
@@ -102,7 +106,7 @@ export class TryLockFastPath {
     }
   }
 
-  /** The handle is released after the key is deleted. That has already removed the lease, so there is nothing to revoke. */
+  /** The handle is released after the key is deleted. That has already removed the lease, so no revoke is needed. */
   #createHandle(lease: Lease, key: Uint8Array, inDoubt: boolean): SessionHandle {
     const release = (): Promise<void> => {
       if (inDoubt) void this.#cleanup.removeStray(key);

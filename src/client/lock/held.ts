@@ -1,7 +1,7 @@
 /**
- * An acquired lock or term (a period of leadership in an election). It is held until it is released, its session's lease is lost, or its
- * key is deleted. Every query compares elapsed time with the lease's TTL instead of relying on a timer, so the result is correct
- * immediately after a process pause.
+ * An acquired lock or term. It is held until it is released, its session's lease is lost, or its key is deleted. Every
+ * query compares elapsed time with the lease's TTL instead of relying on a timer, so the result is correct immediately
+ * after a process pause.
  */
 
 import { encodeIdentity, type Identity } from '../../listing/identity.ts';
@@ -30,11 +30,12 @@ export class Held implements AsyncDisposable {
   /** The lock's key, without the client's namespace. */
   readonly key: Uint8Array;
   /**
-   * Fencing token: unique, and increasing in queue order. An exclusive holder's token exceeds all earlier holders' tokens. Send it with
-   * each request to the protected resource, which should reject tokens smaller than the greatest it has seen.
+   * Fencing token: unique, and increasing in queue order. An exclusive holder's token exceeds all earlier holders'
+   * tokens. Send it with each request to the protected resource, which should reject tokens smaller than the greatest
+   * it has seen.
    */
   readonly token: bigint;
-  /** @internal The state that all locks of the client share. This name and `place` are part of the released type declarations. */
+  /** @internal The state shared by a client's locks. This name and `place` are in the released type declarations. */
   protected readonly parts: QueueContext;
   /** @internal The lock's key in its queue. */
   protected readonly place: AcquiredKey;
@@ -62,9 +63,9 @@ export class Held implements AsyncDisposable {
   }
 
   /**
-   * Aborts before the lease can expire, when the lock is released, and shortly after someone else deletes its key or revokes its lease.
-   * Its reason is a `LeaseError`: `lease_lost`, or `not_held` if the key was deleted or the lock released. Reading it checks whether the
-   * lease has timed out.
+   * Aborts before the lease can expire, when the lock is released, and shortly after someone else deletes its key or
+   * revokes its lease. Its reason is a `LeaseError`: `lease_lost`, or `not_held` if the key was deleted or the lock
+   * released. Reading it checks whether the lease has timed out.
    */
   get signal(): AbortSignal {
     return this.lost();
@@ -86,8 +87,9 @@ export class Held implements AsyncDisposable {
   }
 
   /**
-   * A condition for `client.txn().if(held.guard)`: the transaction succeeds only while the cluster considers the lock held. If the lock is
-   * known to be lost, both reading the guard and passing it to `if` throw `lease_lost` or `not_held`.
+   * A condition for `client.txn().if(held.guard)`: the transaction succeeds only while the cluster considers the lock
+   * held. If the lock is known to be lost, both reading the guard and passing it to `if` throw `lease_lost` or
+   * `not_held`.
    */
   get guard(): Guard {
     const { place } = this;
@@ -102,9 +104,9 @@ export class Held implements AsyncDisposable {
   }
 
   /**
-   * Releases the lock by deleting its key; a newer holder's key is never affected. Rejects with `lease_lost` or `not_held` if the lock was
-   * already lost. If the request fails, rejects with its error and retries in the background; calling `release` again then sends a new
-   * request. Otherwise further calls return the first result.
+   * Releases the lock by deleting its key; a newer holder's key is never affected. Rejects with `lease_lost` or
+   * `not_held` if the lock was already lost. If the request fails, rejects with its error and retries in the
+   * background; calling `release` again then sends a new request. Otherwise further calls return the first result.
    */
   release(settings: CallSettings = {}): Promise<void> {
     if (this.#releaseFailed) this.#released = this.#retryRelease(settings);
@@ -117,7 +119,10 @@ export class Held implements AsyncDisposable {
     await (this.#released ?? this.release()).catch(() => {});
   }
 
-  /** @internal Runs the callback and releases the lock. Rejects only if the callback does, or if the lock was lost before it finished. */
+  /**
+   * @internal Runs the callback and releases the lock. Rejects only if the callback does, or if the lock was lost
+   * before it finished.
+   */
   async run<T>(callback: (held: Held) => T | Promise<T>): Promise<T> {
     let result: T;
     try {
@@ -134,7 +139,10 @@ export class Held implements AsyncDisposable {
     return result;
   }
 
-  /** @internal Marks and deletes the key if the lock was lost, for a caller that ends its session without `release`. Never rejects. */
+  /**
+   * @internal Marks and deletes the key if the lock was lost, for a caller that ends its session without `release`.
+   * Never rejects.
+   */
   async recordLoss(settings: CallSettings): Promise<void> {
     const lastValue = this.#lostValue();
     if (lastValue !== undefined) {
@@ -149,8 +157,8 @@ export class Held implements AsyncDisposable {
 
   /** Returns the signal that aborts when the lock is no longer held. */
   protected lost(): AbortSignal {
-    // Reading the session's signal checks the lease's deadline, and may abort that signal. A listener then aborts `#lost`, but may not have
-    // run yet, so the signal is also checked here.
+    // Reading the session's signal checks the lease's deadline, and may abort that signal. A listener then aborts
+    // `#lost`, but may not have run yet, so the signal is also checked here.
     const { signal } = this.place.handle.session;
     if (signal.aborted && !this.#lost.signal.aborted) this.end(lostError(signal));
     return this.#lost.signal;
@@ -163,7 +171,7 @@ export class Held implements AsyncDisposable {
     this.#lost.abort(reason);
   }
 
-  /** The key can outlast a lease that the client gave up. This value tells `leasectl why` that its deletion was not a release. */
+  /** The key can outlast an abandoned lease. This value tells `leasectl why` that its deletion was not a release. */
   #lostValue(): Uint8Array | undefined {
     const isGivenUp = this.place.handle.session.lease.lost === 'unreachable';
     return isGivenUp && this.#identity !== undefined ? encodeIdentity({ ...this.#identity, lost: true }) : undefined;
@@ -180,8 +188,8 @@ export class Held implements AsyncDisposable {
       throw lost;
     }
     const found = await cleanup.remove(this.place, settings).catch((error) => this.#failRelease(error));
-    // The key was already gone. If the lease cannot have expired yet, another client deleted it. Otherwise it may have expired during a
-    // slow release, after the work had finished, which is not an error.
+    // The key was already gone. If the lease cannot have expired yet, another client deleted it. Otherwise it may have
+    // expired during a slow release, after the work had finished, which is not an error.
     if (!found && elapsedMs(core.clock, start) < remaining) throw keyDeletedError();
   }
 

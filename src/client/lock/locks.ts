@@ -20,11 +20,15 @@ export interface LockOptions extends CallSettings {
   /** Cancels the wait. It has no effect once the lock is held. */
   readonly signal?: AbortSignal | undefined;
   /**
-   * Maximum wait for the lock, including outages. With 0, only a free lock is acquired. By default the wait is unlimited, but fails if the
-   * client has never reached the cluster and there is no `signal`. `Infinity` waits then too.
+   * Maximum wait for the lock, including outages. With 0, only a free lock is acquired. By default the wait is
+   * unlimited, but fails if the client has never reached the cluster and there is no `signal`. `Infinity` waits then
+   * too.
    */
   readonly timeout?: Duration | undefined;
-  /** Text that lists of locks show beside the holder's host and process ID; by default the client's `label`. Cut to 200 characters. */
+  /**
+   * Text that lists of locks show beside the holder's host and process ID; by default the client's `label`. Cut to 200
+   * characters.
+   */
   readonly label?: string | undefined;
 }
 
@@ -64,7 +68,10 @@ export class Locks {
     this.#identity = { host: hostname(), pid: process.pid, label };
   }
 
-  /** `args` are the caller's options and callback, both optional. Resolves to the callback's result, or else to the `Held`. */
+  /**
+   * `args` are the caller's options and callback, both optional. Resolves to the callback's result, or else to the
+   * `Held`.
+   */
   async acquire(kind: LockKind, name: KeyLike, args: readonly unknown[]): Promise<unknown> {
     const request = parseLockRequest(kind, name, args, this.#context.core.namespace);
     const acquired = await (request.timeoutMs === 0 ? this.#try(request) : this.#waitFor(request));
@@ -126,8 +133,8 @@ export class Locks {
       return await Wait.run(this.#context.core, options, (wait) => wait.retry(() => attempt(wait)));
     } catch (error) {
       if (!(error instanceof LeaseError)) throw error;
-      // The callback has not run and the key is being deleted, so nothing was applied. A lost lease is retryable if the client created the
-      // session, because the next call gets a new one.
+      // The callback has not run and the key is being deleted, so nothing was applied. A lost lease is retryable if the
+      // client created the session, because the next call gets a new one.
       const retryable = error.retryable || (error.code === 'lease_lost' && session === undefined);
       throw withFlags(error, { retryable, mayHaveApplied: false });
     }

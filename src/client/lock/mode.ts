@@ -1,7 +1,7 @@
 /**
- * Lock modes: exclusive, shared and semaphore. Each holder or waiter has a key under `<name>/`, ordered by create revision. A key is
- * admitted, and so holds the lock, when all older keys have its mode, and there are fewer of them than the mode's capacity. The set of
- * older keys can only shrink, so an admitted key stays admitted.
+ * Lock modes: exclusive, shared and semaphore. Each holder or waiter has a key under `<name>/`, ordered by create
+ * revision. A key is admitted, and so holds the lock, when all older keys have its mode, and there are fewer of them
+ * than the mode's capacity. The set of older keys can only shrink, so an admitted key stays admitted.
  * Invariants: F8 (semaphores respect their limit), F9 (lock modes exclude each other).
  */
 import { invalidArgument } from '../errors.ts';
@@ -28,9 +28,10 @@ export function semaphoreMode(limit: unknown): Mode {
 }
 
 /**
- * How many of the nearest older keys of its mode a waiter reads and watches. With capacity N, it is admitted when fewer than N older keys
- * remain. It reads 2N - 1 keys, and reads again after N of them are deleted. Keys are admitted in order, so unless those N gave up waiting,
- * the waiter is then near the front, however long the queue was. A read lock has unlimited capacity, so it reads no keys of its own mode.
+ * How many of the nearest older keys of its mode a waiter reads and watches. With capacity N, it is admitted when fewer
+ * than N older keys remain. It reads 2N - 1 keys, and reads again after N of them are deleted. Keys are admitted in
+ * order, so unless those N gave up waiting, the waiter is then near the front, however long the queue was. A read lock
+ * has unlimited capacity, so it reads no keys of its own mode.
  */
 export function lookahead({ capacity }: Mode): number {
   return Number.isFinite(capacity) ? 2 * capacity - 1 : 0;
@@ -51,8 +52,8 @@ export interface Blockers {
 }
 
 /**
- * Returns undefined if the waiter is admitted. The waiter watches the returned keys. Keys of its own mode are checked first: otherwise
- * all semaphore waiters behind an exclusive holder would watch the holder's key, and wake together.
+ * Returns undefined if the waiter is admitted. The waiter watches the returned keys. Keys of its own mode are checked
+ * first: otherwise all semaphore waiters behind an exclusive holder would watch the holder's key, and wake together.
  */
 export function findBlockers({ capacity }: Mode, { sameMode, otherMode }: Predecessors): Blockers | undefined {
   if (sameMode.length >= capacity) return { keys: sameMode, count: sameMode.length - capacity + 1 };

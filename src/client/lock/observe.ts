@@ -1,4 +1,4 @@
-/** Reads or observes the leader of an election. An observer tracks all candidates through a watch, so that it misses no leader. */
+/** Reads or observes the leader of an election. An observer tracks all candidates with a watch, to miss no leader. */
 import { withAnySignal } from '../abort.ts';
 import { sleep } from '../clock.ts';
 import type { Core } from '../core.ts';

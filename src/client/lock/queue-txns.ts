@@ -1,7 +1,7 @@
 /**
- * Locks and elections on the wire, as in etcd's clientv3/concurrency: the keys under `<name>/` form a queue ordered by create revision,
- * which is also a holder's fencing token. Read locks and semaphores add a tag to their keys (see `Mode`). This file builds the transactions
- * that enter, check and leave a queue, and reads their responses.
+ * Locks and elections on the wire, as in etcd's clientv3/concurrency: the keys under `<name>/` form a queue ordered by
+ * create revision, which is also a holder's fencing token. Read locks and semaphores add a tag to their keys (see
+ * `Mode`). This file builds the transactions that enter, check and leave a queue, and reads their responses.
  */
 
 import type { KeyValue } from '../../schema/generated/messages.ts';
@@ -34,9 +34,9 @@ export function queueRange(name: KeyLike, namespace: Uint8Array): WireRange {
 }
 
 /**
- * A candidate's key: `<name>/<mode tag><lease in hexadecimal>-<serial>`. Without tag and serial (0 omits it) it is the key of etcd's own
- * clients, which wait for any older key. As no two candidates share a key, entering can be retried, and a leftover key can be deleted
- * without reading it.
+ * A candidate's key: `<name>/<mode tag><lease in hexadecimal>-<serial>`. Without tag and serial (0 omits it) it is the
+ * key of etcd's own clients, which wait for any older key. As no two candidates share a key, entering can be retried,
+ * and a leftover key can be deleted without reading it.
  */
 export function candidateKey(queue: WireRange, { tag }: Mode, lease: bigint, serial: bigint): Uint8Array {
   const suffix = serial === 0n ? '' : `-${serial.toString(16)}`;
@@ -75,14 +75,14 @@ export interface Revisions {
 }
 
 export interface Entry extends Revisions {
-  /** True if the response proves that the candidate holds the lock. If false, `positionTxn` determines whether it does. */
+  /** True if the response proves that the candidate holds the lock. If false, `positionTxn` decides. */
   readonly admitted: boolean;
 }
 
 /**
- * Builds the idempotent transaction that enters the queue. A semaphore does not enter if one with a different limit is queued. With
- * `'ifFree'`, a candidate does not enter if any key excludes it. A full semaphore is still entered, because a transaction cannot compare
- * counts.
+ * Builds the idempotent transaction that enters the queue. A semaphore does not enter if one with a different limit is
+ * queued. With `'ifFree'`, a candidate does not enter if any key excludes it. A full semaphore is still entered,
+ * because a transaction cannot compare counts.
  *
  * The responses, by index:
  * - 0: the put of the candidate's key, or a read of that key if a compare failed.
@@ -114,7 +114,10 @@ export function oldestKeyRequest(queue: WireRange): Range {
   return { ...queue, limit: 1n, ...oldestFirst };
 }
 
-/** Reads the response to `enterTxn`; undefined if the queue was not entered. Throws `invalid_argument` if another limit is in use. */
+/**
+ * Reads the response to `enterTxn`; undefined if the queue was not entered. Throws `invalid_argument` if another limit
+ * is in use.
+ */
 export function parseEntry(candidate: QueueKey, response: TxnResponse): Entry | undefined {
   const { revision } = getHeader(response);
   const own = firstKv(response, 0);

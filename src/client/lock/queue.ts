@@ -1,7 +1,7 @@
 /**
- * The queue of a lock or an election. Each candidate puts a key under `<name>/`, and the keys are ordered by create revision. A candidate
- * watches only the keys just ahead of it, so a release does not wake all waiters. It is admitted, and so holds the lock, when one
- * linearizable read shows its own key and no blocker (see `findBlockers`). A wait that ends early deletes its key.
+ * The queue of a lock or an election. A candidate watches only the keys just ahead of it, so a release does not wake
+ * all waiters. It is admitted when one linearizable read shows its own key and no blocker (see `findBlockers`). A wait
+ * that ends early deletes its key.
  * Invariants: V9 (lock waiters eventually acquire).
  */
 
@@ -195,7 +195,7 @@ export class Candidate {
     throw new LeaseError('lease_lost', "the waiter's key was deleted, or its lease was revoked");
   }
 
-  /** Resolves when enough blockers or the candidate's own key may have been deleted after `revision`, or when `signal` aborts. */
+  /** Resolves when enough blockers or its own key may have been deleted after `revision`, or when `signal` aborts. */
   async #waitForDeletions({ keys, count }: Blockers, revision: bigint, signal: AbortSignal): Promise<void> {
     const { core, watchPool } = this.#context;
     const stripNamespace = (key: Uint8Array): Uint8Array => withoutNamespace(key, core.namespace);

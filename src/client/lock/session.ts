@@ -1,6 +1,6 @@
 /**
- * A session is one lease shared by the locks, elections and registrations of a process, so that only one lease needs renewing. `Sessions`
- * manages the implicit sessions that the client creates when the caller supplies none. A term is a period of leadership in an election.
+ * A session is one lease shared by the locks, elections and registrations of a process, so that only one lease needs
+ * renewing. `Sessions` manages the implicit sessions that the client creates when the caller supplies none.
  */
 
 import { unlessAborted } from '../abort.ts';
@@ -15,7 +15,10 @@ import { lostError } from './wait.ts';
 type LeaseFactory = (options: LeaseOptions) => Promise<Lease>;
 
 export interface SessionOptions extends CallSettings {
-  /** How long the cluster waits for a process that stopped renewing, before others may take its locks and terms; 15 s by default. */
+  /**
+   * How long the cluster waits for a process that stopped renewing, before others may take its locks and terms; 15 s by
+   * default.
+   */
   readonly ttl?: Duration | undefined;
   /** Grants the TTL with millisecond precision, at least 100 ms. Not supported by etcd. */
   readonly exact?: boolean | undefined;
@@ -24,7 +27,8 @@ export interface SessionOptions extends CallSettings {
 export const defaultSessionTtl: Duration = '15s';
 
 /**
- * One lease for everything that a process holds. When it ends, whether closed or lost, every lock and term under it is lost.
+ * One lease for everything that a process holds. When it ends, whether closed or lost, every lock and term under it is
+ * lost.
  * @example
  * await using session = await client.session({ ttl: '10s' });
  * await client.lock('a', { session }, async () => client.lock('b', { session }, work));
@@ -51,14 +55,17 @@ export class Session implements AsyncDisposable {
   }
 
   /**
-   * Aborts before the cluster can expire the lease. Its reason is a `LeaseError` with code `lease_lost`. Reading it checks whether the
-   * lease has timed out.
+   * Aborts before the cluster can expire the lease. Its reason is a `LeaseError` with code `lease_lost`. Reading it
+   * checks whether the lease has timed out.
    */
   get signal(): AbortSignal {
     return this.lease.signal;
   }
 
-  /** Whether the lease is still held. Compares elapsed time with the TTL, sends no request, and is correct even after a process pause. */
+  /**
+   * Whether the lease is still held. Compares elapsed time with the TTL, sends no request, and is correct even after a
+   * process pause.
+   */
   held(): boolean {
     return this.lease.held();
   }
@@ -78,7 +85,8 @@ export class Session implements AsyncDisposable {
   }
 
   /**
-   * @internal Names the next key `<name>/<hex lease ID>` as etcd's clients do, with no `-<serial>` suffix. For single-key sessions only.
+   * @internal Names the next key `<name>/<hex lease ID>` as etcd's clients do, with no `-<serial>` suffix. For
+   * single-key sessions only.
    */
   nameAsEtcd(): void {
     this.#lastSerial = -1n;
@@ -122,12 +130,16 @@ export class Sessions {
   }
 
   async open({ ttl = defaultSessionTtl, ...settings }: SessionOptions): Promise<Session> {
-    // The options of a lease are accepted too. A chosen ID may have been used before, and the keys of that session must not be used again.
+    // The options of a lease are accepted too. A chosen ID may have been used before, and the keys of that session must
+    // not be used again.
     const lastSerial = 'id' in settings ? BigInt(Math.floor(this.#clock.random() * 2 ** 48)) : 0n;
     return new Session(await this.#createLease({ ttl, ...settings }), lastSerial);
   }
 
-  /** Returns a handle to the given session, or else to the implicit one for that TTL. Rejects with `lease_lost` or the signal's reason. */
+  /**
+   * Returns a handle to the given session, or else to the implicit one for that TTL. Rejects with `lease_lost` or the
+   * signal's reason.
+   */
   async acquire(explicit: Session | undefined, ttl: Duration | undefined, signal: AbortSignal): Promise<SessionHandle> {
     if (explicit !== undefined) {
       if (ttl !== undefined) throw invalidArgument('session and ttl cannot be combined; a session has its own ttl');

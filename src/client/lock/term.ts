@@ -1,6 +1,6 @@
 /**
- * One period of leadership in a client's `Election`, unrelated to Raft terms. It is a lock (`Held`) whose value can be changed. It inherits
- * `place`, the leader's key in the queue of candidates, and `parts`, the state that all locks of the client share.
+ * One period of leadership in a client's `Election`, unrelated to Raft terms. It is a lock (`Held`) whose value can be
+ * changed.
  */
 
 import { onAbort } from '../abort.ts';
@@ -36,15 +36,18 @@ export class Term extends Held {
     });
   }
 
-  /** Like a lock's `signal`, but it also aborts with the campaign's signal. The term is then still held until its loop iteration ends. */
+  /**
+   * Like a lock's `signal`, but it also aborts with the campaign's signal. The term is then still held until its loop
+   * iteration ends.
+   */
   override get signal(): AbortSignal {
     this.lost();
     return this.#abort.signal;
   }
 
   /**
-   * Changes the leader's public value. Rejects with `lease_lost` or `not_held` if the term is over. The timeout and signal also cover the
-   * wait for earlier calls of `proclaim`.
+   * Changes the leader's public value. Rejects with `lease_lost` or `not_held` if the term is over. The timeout and
+   * signal also cover the wait for earlier calls of `proclaim`.
    */
   proclaim(value: ValueLike, settings: CallSettings = {}): Promise<void> {
     const bytes = toBytes(value);
@@ -67,8 +70,8 @@ export class Term extends Held {
   }
 
   /**
-   * Writes with a compare on the last known mod revision, so a delayed earlier attempt changes nothing. An attempt whose response was lost
-   * is recognized by its value.
+   * Writes with a compare on the last known mod revision, so a delayed earlier attempt changes nothing. An attempt
+   * whose response was lost is recognized by its value.
    */
   async #proclaim(value: Uint8Array, budget: Budget): Promise<void> {
     const { key, token, handle } = this.place;

@@ -1,6 +1,6 @@
 /**
- * Bounds the wait for a lock or for leadership in an election. Failed requests are retried until the signal aborts, the timeout elapses or
- * the client is closed.
+ * Bounds the wait for a lock or for leadership in an election. Failed requests are retried until the signal aborts, the
+ * timeout elapses or the client is closed.
  */
 import { onAbort } from '../abort.ts';
 import { sleep } from '../clock.ts';

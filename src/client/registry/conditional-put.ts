@@ -1,6 +1,6 @@
 /**
- * Writes a key that other clients may also write, using compare-and-swap on its mod revision. A delayed attempt therefore cannot overwrite
- * a later write. An attempt whose response was lost is recognized by its value.
+ * Writes a key that other clients may also write, using compare-and-swap on its mod revision. A delayed attempt
+ * therefore cannot overwrite a later write. An attempt whose response was lost is recognized by its value.
  */
 
 import type { KeyValue } from '../../schema/generated/messages.ts';
@@ -33,7 +33,7 @@ export interface ConditionalPutResult {
 /** The maximum number of consecutive attempts that may conflict with another client's write. */
 const attemptsMax = 5;
 
-/** Rejects with a `LeaseError`: `lease_lost` if the lease is lost, `lease_not_found` if the cluster does not know it. */
+/** Rejects with a `LeaseError`: `lease_lost` if the lease is lost, `lease_not_found` if the cluster lacks it. */
 export async function putConditionally(
   { calls, namespace }: Core,
   { key, value, lease, canWrite }: ConditionalPut,

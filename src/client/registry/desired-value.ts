@@ -1,4 +1,7 @@
-/** Holds the latest value requested for a registered key, and the callers that wait until their value or a newer one is written. */
+/**
+ * Holds the latest value requested for a registered key, and the callers that wait until their value or a newer one is
+ * written.
+ */
 import { onAbort } from '../abort.ts';
 import type { Clock } from '../clock.ts';
 import { cancelledError, LeaseError } from '../errors.ts';
@@ -8,7 +11,7 @@ import { type Duration, durationMs } from '../values.ts';
 export interface PendingWrite {
   readonly value: Uint8Array;
   onWritten(): void;
-  /** Reports that the value can never be written. The last written value is restored, unless a newer one has been requested. */
+  /** Reports that the value can never be written. Restores the last written value, unless a newer one was requested. */
   onRejected(error: LeaseError): void;
 }
 
@@ -86,7 +89,7 @@ export class DesiredValue {
     for (const waiter of [...this.#waiters]) if (waiter.version <= version) waiter.settle(error);
   }
 
-  /** Waits for an unwritten value and returns the latest, or undefined if the signal aborts. Only one caller may wait at a time. */
+  /** Waits for an unwritten value and returns the latest, or undefined if the signal aborts. For one caller only. */
   async next(signal: AbortSignal): Promise<PendingWrite | undefined> {
     while (!signal.aborted) {
       if (this.#settledVersion < this.#version) return this.latestWrite();

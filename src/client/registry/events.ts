@@ -2,8 +2,9 @@
 import type { LostReason } from '../lease/tracked-lease.ts';
 
 /**
- * Why a registration was lost: any `LostReason` of its lease, `deleted` if the key was deleted by a client or with its lease, or `replaced`
- * if another client put the key. `closed` is final; after any other reason the key is registered again.
+ * Why a registration was lost: any `LostReason` of its lease, `deleted` if the key was deleted by a client or with its
+ * lease, or `replaced` if another client put the key. `closed` is final; after any other reason the key is registered
+ * again.
  */
 export type RegistrationLostReason = LostReason | 'deleted' | 'replaced';
 

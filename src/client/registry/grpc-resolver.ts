@@ -1,6 +1,6 @@
 /**
- * A grpc-js name resolver: a channel to `leasehold:///users` connects to the instances of `users` and follows their changes. The resolver
- * API of grpc-js is experimental, so a test checks the installed version.
+ * A grpc-js name resolver: a channel to `leasehold:///users` connects to the instances of `users` and follows their
+ * changes. The resolver API of grpc-js is experimental, so a test checks the installed version.
  */
 import { experimental, Metadata, status } from '@grpc/grpc-js';
 import { checkCall } from '../arguments/check.ts';
@@ -9,7 +9,7 @@ import type { Instance } from './layout.ts';
 import type { Registry, RegistryOptions } from './registry.ts';
 
 export interface GrpcResolverOptions {
-  /** Scheme of the targets; `leasehold` by default. Process-wide: a second registration of a scheme replaces the first. */
+  /** Scheme of the targets; `leasehold` by default. Process-wide: a scheme's second registration replaces the first. */
   readonly scheme?: string | undefined;
   /** The registry to read, or options for creating one. The default format is `grpc-naming`. */
   readonly registry?: Registry | RegistryOptions | undefined;
@@ -23,8 +23,9 @@ export interface HasRegistry {
 }
 
 /**
- * Lets grpc-js channels find services by name. While the cluster is unreachable, and after the client is closed, channels keep the last
- * known instances. Set `round_robin` as below: the default of grpc-js, `pick_first`, stays with one connection as long as it lasts.
+ * Lets grpc-js channels find services by name. While the cluster is unreachable, and after the client is closed,
+ * channels keep the last known instances. Set `round_robin` as below: the default of grpc-js, `pick_first`, stays with
+ * one connection as long as it lasts.
  * @example
  * registerGrpcResolver(client);
  * const users = new Users('leasehold:///users', credentials.createInsecure(), {

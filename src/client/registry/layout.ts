@@ -1,4 +1,4 @@
-/** Key and value formats for service instances, compatible with other registries. Entries that cannot be decoded are skipped. */
+/** Key and value formats for service instances, compatible with other registries. Undecodable entries are skipped. */
 import { invalidArgument } from '../errors.ts';
 import { decodeUtf8 } from '../values.ts';
 
@@ -6,7 +6,10 @@ import { decodeUtf8 } from '../values.ts';
 export interface InstanceInput {
   /** `host:port` for clients. */
   readonly addr: string;
-  /** Distinguishes the instances of a service; by default the address. go-zero: decimal digits, by default the lease's id. */
+  /**
+   * Distinguishes the instances of a service; by default the address. go-zero: decimal digits, by default the lease's
+   * id.
+   */
   readonly id?: string | undefined;
   /** Any JSON value. Kratos: an object of strings. go-zero: not supported. */
   readonly metadata?: unknown;
@@ -45,13 +48,14 @@ export interface Layout {
   /** Default prefix of all service keys. */
   readonly prefix: string;
   /**
-   * Returns the part of the key after the service's name and a `/`. `lease` is the id of the key's lease, or 0 if the result is for
-   * `encode`. Throws `invalid_argument` for an unusable id.
+   * Returns the part of the key after the service's name and a `/`. `lease` is the id of the key's lease, or 0 if the
+   * result is for `encode`. Throws `invalid_argument` for an unusable id.
    */
   idOf(instance: InstanceInput, lease: bigint): string;
   /**
-   * Returns the value to store. `id` is `idOf(instance, 0n)`, because the value is reused under every lease. If `idOf` uses the lease, `id`
-   * therefore differs from the id in the key and should not be stored. Throws `invalid_argument` for fields that the format cannot hold.
+   * Returns the value to store. `id` is `idOf(instance, 0n)`, because the value is reused under every lease. If `idOf`
+   * uses the lease, `id` therefore differs from the id in the key and should not be stored. Throws `invalid_argument`
+   * for fields that the format cannot hold.
    */
   encode(service: string, id: string, instance: InstanceInput): string;
   /** Returns undefined if the value is not an instance of the service. If it throws, the key is skipped too. */

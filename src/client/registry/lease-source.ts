@@ -1,6 +1,6 @@
 /**
- * Supplies the lease of a registration (a key that is put again whenever it is lost): a session's lease, or dedicated leases that are
- * replaced when lost. Lost leases are remembered until they are revoked, because the key may still be attached to one of them.
+ * Supplies the lease of a registration: a session's lease, or dedicated leases that are replaced when lost. Lost leases
+ * are remembered until they are revoked, because the key may still be attached to one of them.
  */
 
 import { createLease, type Lease, type LeaseContext } from '../lease/lease.ts';
@@ -13,7 +13,7 @@ import { SessionKey } from './session-key.ts';
 export interface LeaseSource {
   /** Returns a held lease. Rejects if none is available. */
   lease(settings: CallSettings): Promise<Lease>;
-  /** Reports that the cluster does not have the lease last returned. Returns true if another should be tried immediately. */
+  /** Reports that the cluster lacks the lease last returned. Returns true if another should be tried immediately. */
   onLeaseNotFound(): boolean;
   /** Reports that the lease last returned need not be renewed, because another client has the key. */
   detach(): void;
@@ -54,8 +54,8 @@ class DedicatedLeaseSource implements LeaseSource {
   }
 
   /**
-   * If the lease was reused, its revocation or expiry may be why the key was lost, so a new one is tried at once. If it was just granted,
-   * the error is unexpected and is passed on.
+   * If the lease was reused, its revocation or expiry may be why the key was lost, so a new one is tried at once. If it
+   * was just granted, the error is unexpected and is passed on.
    */
   onLeaseNotFound(): boolean {
     this.detach();

@@ -1,7 +1,7 @@
 /**
- * Keeps a key registered: puts it under a lease, detects its loss, and puts it again until stopped. The first put overwrites any holder;
- * later puts wait until the key is free. If several clients register the same key, the last to start therefore keeps it, and they do not
- * keep overwriting each other. Nothing is put under a lost lease.
+ * Keeps a key registered: puts it under a lease, detects its loss, and puts it again until stopped. The first put
+ * overwrites any holder; later puts wait until the key is free. If several clients register the same key, the last to
+ * start therefore keeps it, and they do not keep overwriting each other. Nothing is put under a lost lease.
  */
 import { onAbort } from '../abort.ts';
 import { backoffMs } from '../backoff.ts';
@@ -153,7 +153,7 @@ export class Registrar {
     return { reason: 'closed' };
   }
 
-  /** Writes each new value. Resolves when a write shows that the key is lost. If the signal aborts, the result is meaningless. */
+  /** Writes each new value. Resolves when a write shows the key's loss. After an abort, the result is meaningless. */
   async #writeUpdates({ lease, key }: RegisteredKey, signal: AbortSignal): Promise<Loss> {
     const canWrite: ConditionalPut['canWrite'] = (existing) => existing?.lease === lease.id;
     for (let failures = 0; ; ) {
@@ -221,7 +221,7 @@ export class Registrar {
     }
   }
 
-  /** Resolves when the key is deleted, the watch fails or `signal` aborts. The caller's put checks whether the key is free. */
+  /** Resolves when the key is deleted, the watch fails or `signal` aborts. The caller's put checks that it is free. */
   async #waitUntilFree({ key, revision }: Conflict, signal: AbortSignal): Promise<void> {
     try {
       for await (const event of new Watch(this.#context.watchPool, key, { from: revision + 1n, signal })) {

@@ -27,9 +27,9 @@ export interface RegistrationSpec<T> {
 }
 
 /**
- * A key that exists as long as its process is alive. If it is lost, because its lease ended or another client deleted it, it is put again
- * under a new lease, with exponential backoff and jitter. Registering takes the key from any other holder. A registration whose key was
- * taken waits until the key is free: the last client to register keeps it.
+ * A key that exists as long as its process is alive. If it is lost, because its lease ended or another client deleted
+ * it, it is put again under a new lease, with exponential backoff and jitter. Registering takes the key from any other
+ * holder. A registration whose key was taken waits until the key is free: the last client to register keeps it.
  * @example
  * await using me = await client.register('workers/7', address, { ttl: '10s' });
  * me.addEventListener('lost', ({ reason }) => log.warn({ reason }));
@@ -70,7 +70,7 @@ export class Registration<T> extends EventTarget implements AsyncDisposable {
     return registration;
   }
 
-  /** Whether the key is registered, as far as this process knows. Checks whether its lease has timed out and sends nothing. */
+  /** Whether the key is registered, as far as this process knows. Checks its lease's deadline and sends nothing. */
   get registered(): boolean {
     return this.#registrar.current !== undefined;
   }
@@ -91,9 +91,10 @@ export class Registration<T> extends EventTarget implements AsyncDisposable {
   }
 
   /**
-   * Changes the value. Resolves when it is written, which may be after the key is registered again. Rejects with `timeout` or `cancelled`
-   * if that takes too long; the value is then still written later, unless a newer one replaces it. Rejects with `closed` if the
-   * registration ends first. After `request_too_large` or `permission_denied`, the last written value stays registered.
+   * Changes the value. Resolves when it is written, which may be after the key is registered again. Rejects with
+   * `timeout` or `cancelled` if that takes too long; the value is then still written later, unless a newer one replaces
+   * it. Rejects with `closed` if the registration ends first. After `request_too_large` or `permission_denied`, the
+   * last written value stays registered.
    */
   async update(value: T, settings: CallSettings = {}): Promise<void> {
     if (this.#registrar.stopped) throw closedError('the registration');
@@ -102,8 +103,8 @@ export class Registration<T> extends EventTarget implements AsyncDisposable {
   }
 
   /**
-   * Deletes the key by revoking its lease or, under a session, by deleting only the key. Never rejects: if no member can be reached, the
-   * key expires after its TTL.
+   * Deletes the key by revoking its lease or, under a session, by deleting only the key. Never rejects: if no member
+   * can be reached, the key expires after its TTL.
    */
   close(): Promise<void> {
     return this.#registrar.stop();

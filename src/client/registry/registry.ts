@@ -1,6 +1,6 @@
 /**
- * A service registry. Each instance is a `Registration` of a key under its service's name, in a format (`Layout`) that other libraries can
- * read too. Clients list or watch the instances of a service.
+ * A service registry. Each instance is a `Registration` of a key under its service's name, in a format (`Layout`) that
+ * other libraries can read too. Clients list or watch the instances of a service.
  */
 
 import { onAbort } from '../abort.ts';
@@ -20,8 +20,8 @@ import { type RegisterSettings, Registration } from './registration.ts';
 
 export interface RegistryOptions {
   /**
-   * Format of keys and values. `grpc-naming`, the default: `SERVICE/ADDR`, as etcd's own resolver for Go reads it. `go-zero`:
-   * `SERVICE/LEASE`. `kratos`: `/microservices/SERVICE/ID`. Pass a `Layout` for a custom format.
+   * Format of keys and values. `grpc-naming`, the default: `SERVICE/ADDR`, as etcd's own resolver for Go reads it.
+   * `go-zero`: `SERVICE/LEASE`. `kratos`: `/microservices/SERVICE/ID`. Pass a `Layout` for a custom format.
    */
   readonly format?: LayoutName | Layout | undefined;
   /** The key prefix that precedes each service name; by default the format's `prefix`. */
@@ -33,14 +33,14 @@ export interface RegistryOptions {
 export interface FollowOptions {
   /** Ends the loop without an error. */
   readonly signal?: AbortSignal | undefined;
-  /** Called with the error of each failed attempt to read the first list of instances. The attempt is retried automatically. */
+  /** Called with the error of each failed attempt to read the first list of instances. It is retried automatically. */
   readonly onError?: ((error: LeaseError) => void) | undefined;
   /** The earlier name of `onError`, which takes precedence. */
   readonly troubled?: ((error: LeaseError) => void) | undefined;
   /**
-   * Called for each removed instance. The reason is `lost` if its lease expired, as after a crash or partition. It is `left` if the key was
-   * deleted or the lease revoked, whether by the instance itself or by an operator. It is undefined if the cause is unknown: on etcd, or if
-   * the deletion was compacted before it was read.
+   * Called for each removed instance. The reason is `lost` if its lease expired, as after a crash or partition. It is
+   * `left` if the key was deleted or the lease revoked, whether by the instance itself or by an operator. It is
+   * undefined if the cause is unknown: on etcd, or if the deletion was compacted before it was read.
    */
   readonly gone?: ((instance: Instance, reason: 'left' | 'lost' | undefined) => void) | undefined;
 }
@@ -79,7 +79,8 @@ export class Registry {
       encode: (input: InstanceInput) => {
         checkCall('await registration.update(instance)', [input]);
         if (input.addr === '') throw invalidArgument('addr is empty');
-        // A value is encoded before a lease is granted, and is reused under later leases. The lease id is therefore given as 0.
+        // A value is encoded before a lease is granted, and is reused under later leases. The lease id is therefore
+        // given as 0.
         return toBytes(layout.encode(service, idOf(0n), input));
       },
       value: instance,
@@ -95,9 +96,9 @@ export class Registry {
   }
 
   /**
-   * Follows the instances of a service: yields the full list, and again after each change. A slow loop gets only the newest list. While the
-   * cluster is unreachable, no new list arrives. Ends without an error when `signal` fires; throws if the client is closed or a member
-   * returns a permanent error.
+   * Follows the instances of a service: yields the full list, and again after each change. A slow loop gets only the
+   * newest list. While the cluster is unreachable, no new list arrives. Ends without an error when `signal` fires;
+   * throws if the client is closed or a member returns a permanent error.
    * @example
    * for await (const instances of registry.watch('users', { signal })) pool.use(instances.map(({ addr }) => addr));
    */
@@ -127,7 +128,8 @@ export class Registry {
       let { revision } = view;
       const changes = view.changes({ signal });
       let next = changes.next();
-      // `next` may reject while the consumer handles the first list. The loop below throws that error, so it is not unhandled.
+      // `next` may reject while the consumer handles the first list. The loop below throws that error, so it is not
+      // unhandled.
       next.catch(() => {});
       yield this.#toInstances(service, view.entries());
       for (;;) {

@@ -1,7 +1,7 @@
 /**
- * Puts and deletes the key of one registration under a session. The session outlives the registration, and may put the same key again, so
- * the lease does not identify the owner. Each delete therefore compares the mod revision, and cannot remove a later write however late it
- * arrives.
+ * Puts and deletes the key of one registration under a session. The session outlives the registration, and may put the
+ * same key again, so the lease does not identify the owner. Each delete therefore compares the mod revision, and cannot
+ * remove a later write however late it arrives.
  */
 import { backoffMs } from '../backoff.ts';
 import { sleep } from '../clock.ts';
@@ -13,7 +13,10 @@ import type { CallSettings } from '../transport/calls.ts';
 import { wireKey } from '../values.ts';
 import { type ConditionalPut, type ConditionalPutResult, putConditionally } from './conditional-put.ts';
 
-/** The registrations of each session that have begun a put and are not released. Two puts of one value look alike in the cluster. */
+/**
+ * The registrations of each session that have begun a put and are not released. Two puts of one value look alike in the
+ * cluster.
+ */
 const openByLease = new WeakMap<Lease, Set<SessionKey>>();
 
 export class SessionKey {
@@ -67,7 +70,10 @@ export class SessionKey {
     }
   }
 
-  /** Returns whether nothing is left to delete. `acceptsNewer` also deletes a newer revision that no other registration may have put. */
+  /**
+   * Returns whether nothing is left to delete. `acceptsNewer` also deletes a newer revision that no other registration
+   * may have put.
+   */
   async #tryDelete({ acceptsNewer }: { readonly acceptsNewer: boolean }): Promise<boolean> {
     try {
       const newer = await this.#deleteRevision();
@@ -95,7 +101,10 @@ export class SessionKey {
     return current?.lease === lease.id && lease.held() ? current.modRevision : undefined;
   }
 
-  /** Leaves this revision to another open registration of the key, which deletes it when it ends. Returns false if there is none. */
+  /**
+   * Leaves this revision to another open registration of the key, which deletes it when it ends. Returns false if there
+   * is none.
+   */
   #handOver(revision: bigint): boolean {
     const other = [...this.#open].find((each) => Buffer.compare(each.#key, this.#key) === 0);
     if (other === undefined) return false;

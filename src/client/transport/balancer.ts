@@ -1,6 +1,7 @@
 /**
- * Selects a member and uses it until it fails. The next is chosen at random among those that have not failed recently, so the clients of a
- * dead member spread over the others. If a connection attempt is slow, other members are tried in parallel.
+ * Selects a member and uses it until it fails. The next is chosen at random among those that have not failed recently,
+ * so the clients of a dead member spread over the others. If a connection attempt is slow, other members are tried in
+ * parallel.
  */
 import { onAbort } from '../abort.ts';
 import { backoffMs } from '../backoff.ts';
@@ -40,14 +41,14 @@ export class Balancer {
   readonly #closed = new AbortController();
   readonly #listeners: (() => void)[] = [];
   #current: Endpoint | undefined;
-  /** The endpoint last passed to `prefer`, until it fails. It is the leader's, if the client has the option `prefer: 'leader'`. */
+  /** The endpoint last passed to `prefer`, until it fails. It is the leader's, with the option `prefer: 'leader'`. */
   #preferred: Endpoint | undefined;
   /** The pending choice, shared by all callers. */
   #pendingChoice: Promise<Endpoint> | undefined;
   /** Failures of any endpoint since a member last served this client. */
   #failures = 0;
 
-  /** `connectTimeoutMs` limits one connection attempt, after which the endpoint counts as failed and is retried later. */
+  /** `connectTimeoutMs` limits a connection attempt, after which the endpoint counts as failed until a later retry. */
   constructor(endpoints: readonly string[], connect: Connect, clock: Clock, connectTimeoutMs = 3_000) {
     this.#connectTimeoutMs = connectTimeoutMs;
     this.#connect = connect;
@@ -63,7 +64,10 @@ export class Balancer {
     this.#endpoints.push({ channel, failures: 0, avoidedUntilMs: Number.NEGATIVE_INFINITY, lastError: undefined });
   }
 
-  /** The channel to use. Rejects with a `LeaseError`: `unavailable` if no member could be reached in time, `cancelled` or `closed`. */
+  /**
+   * The channel to use. Rejects with a `LeaseError`: `unavailable` if no member could be reached in time, `cancelled`
+   * or `closed`.
+   */
   async choose(limit: WaitLimit): Promise<Channel> {
     if (this.#closed.signal.aborted) throw closedError('the client');
     if (this.#current !== undefined) return this.#current.channel;
@@ -76,7 +80,10 @@ export class Balancer {
     return channel;
   }
 
-  /** Reports a failure specific to this member, which is then avoided for a while if there is another. Concurrent failures count once. */
+  /**
+   * Reports a failure specific to this member, which is then avoided for a while if there is another. Concurrent
+   * failures count once.
+   */
   reportFailure(channel: Channel, error?: LeaseError): void {
     const endpoint = this.#findEndpoint(channel);
     if (endpoint === undefined) return;

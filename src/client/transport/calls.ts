@@ -1,6 +1,6 @@
 /**
- * Sends unary RPCs, with member selection, retries and timeouts. Reads and idempotent writes are retried until their timeout; other writes
- * only if they are known not to have been applied.
+ * Sends unary RPCs, with member selection, retries and timeouts. Reads and idempotent writes are retried until their
+ * timeout; other writes only if they are known not to have been applied.
  */
 import { withAnySignal } from '../abort.ts';
 import { backoffMs } from '../backoff.ts';
@@ -30,7 +30,10 @@ export interface CallSettings {
   readonly timeout?: Duration | undefined;
 }
 
-/** The retry policy. `read` and `repeatable` calls can always be retried; `once` calls only if they are known not to have been applied. */
+/**
+ * The retry policy. `read` and `repeatable` calls can always be retried; `once` calls only if they are known not to
+ * have been applied.
+ */
 export type CallKind = 'read' | 'once' | 'repeatable';
 
 export interface CallPlan {
@@ -55,11 +58,11 @@ interface UnresponsiveTime {
   readonly untilMs: number;
 }
 
-/** How long to wait for a response to begin if another member is available. Once begun, a response may use the whole timeout. */
+/** How long to wait for a response to begin if another member is available. It may then use the whole timeout. */
 const attemptMsMax = 3_000;
 /**
- * A call with less time remaining is not retried, since the retry would probably time out in flight and turn a definite failure into an
- * unknown outcome.
+ * A call with less time remaining is not retried, since the retry would probably time out in flight and turn a definite
+ * failure into an unknown outcome.
  */
 const attemptMsMin = 50;
 /** A member is considered failed after this long without a response, over one or several attempts. */
@@ -187,7 +190,10 @@ export class Calls {
     return error.retryable;
   }
 
-  /** Converts the error for the caller. It has `mayHaveApplied` if this attempt or an earlier one (`inDoubt`) may have been applied. */
+  /**
+   * Converts the error for the caller. It has `mayHaveApplied` if this attempt or an earlier one (`inDoubt`) may have
+   * been applied.
+   */
   #toCallerError(cause: unknown, kind: CallKind, signal: AbortSignal | undefined, inDoubt: boolean): LeaseError {
     const error = cause instanceof CallFailure ? toLeaseError(cause, kind === 'read' ? 'read' : 'write') : cause;
     if (!(error instanceof LeaseError)) throw error;

@@ -1,6 +1,6 @@
 /**
  * The transport interface: a connection to one member that sends and receives bytes by full method name. `GrpcChannel`
- * (client/transport/grpc-channel.ts) implements it for production, and `MemoryChannel` (testing/channel.ts) for `TestCluster`.
+ * implements it for production, and `MemoryChannel` for `TestCluster`.
  */
 import type { CallFailure } from '../errors.ts';
 
@@ -41,7 +41,7 @@ export interface StreamCall {
 export interface Channel {
   /** The endpoint as the user wrote it. */
   readonly endpoint: string;
-  /** Connects if necessary, and resolves when the member responds. Rejects with a `CallFailure` whose `sent` is false. */
+  /** Connects if needed, and resolves when the member responds. Rejects with a `CallFailure` whose `sent` is false. */
   ready(timeoutMs: number, signal?: AbortSignal): Promise<void>;
   /** Rejects with a `CallFailure`. The timeout includes the wait for a connection. */
   unary(path: string, request: Uint8Array, options: UnaryOptions): Promise<Uint8Array>;

@@ -24,8 +24,8 @@ export class DisconnectedEvent extends Event {
 }
 
 /**
- * The state of a client's connection to the cluster. Moving to another member does not change it. It says nothing about leases and locks,
- * which have their own `signal`.
+ * The state of a client's connection to the cluster. Moving to another member does not change it. It says nothing about
+ * leases and locks, which have their own `signal`.
  * @example
  * client.connection.addEventListener('disconnected', ({ error }) => log.warn(error.message));
  * client.connection.addEventListener('connected', ({ endpoint }) => log.info(`connected to ${endpoint}`));

@@ -1,6 +1,7 @@
 /**
- * Resolves an endpoint's addresses for grpc-js. The built-in resolver may report addresses after its channel is closed, which makes the
- * channel reconnect and stay open. This one reports nothing after `destroy`. It uses an experimental API of grpc-js.
+ * Resolves an endpoint's addresses for grpc-js. The built-in resolver may report addresses after its channel is closed,
+ * which makes the channel reconnect and stay open. This one reports nothing after `destroy`. It uses an experimental
+ * API of grpc-js.
  */
 import { lookup } from 'node:dns/promises';
 import { isIP } from 'node:net';
@@ -13,7 +14,10 @@ const lookupMsMin = 1_000;
 /** Time for a connection to close by itself before its socket is destroyed. */
 const shutdownMs = 100;
 
-/** Returns the grpc-js target for an endpoint. The scheme is explicit, because grpc-js would parse a host named `unix` as a scheme. */
+/**
+ * Returns the grpc-js target for an endpoint. The scheme is explicit, because grpc-js would parse a host named `unix`
+ * as a scheme.
+ */
 export function channelTarget(target: string): string {
   experimental.registerResolver(scheme, EndpointResolver);
   return `${scheme}:///${target}`;
@@ -30,7 +34,7 @@ class EndpointResolver implements experimental.Resolver {
   #lastLookupMs = Number.NEGATIVE_INFINITY;
   /** True once addresses were reported. A literal address needs no second look-up. */
   #hasResolved = false;
-  /** One per IP address. Kept across look-ups, as grpc-js keeps using the first address object that it got for a host. */
+  /** One per IP address. Kept across look-ups, as grpc-js keeps using the first address object it got for a host. */
   readonly #sockets = new Map<string, SocketCloser>();
 
   constructor({ path }: experimental.GrpcUri, listener: experimental.ResolverListener) {
@@ -106,14 +110,17 @@ class EndpointResolver implements experimental.Resolver {
 }
 
 /**
- * Destroys the newest socket to one address. grpc-js does not close a socket during its TCP or TLS handshake, so a silent host would keep
- * the process alive. It does pass the address object to `net.connect`, which accepts a `signal`.
+ * Destroys the newest socket to one address. grpc-js does not close a socket during its TCP or TLS handshake, so a
+ * silent host would keep the process alive. It does pass the address object to `net.connect`, which accepts a `signal`.
  */
 class SocketCloser {
   #controller = new AbortController();
   #connecting = false;
 
-  /** Creates a signal per `net.connect`, since each leaves a listener on it. One connect calls this several times, synchronously. */
+  /**
+   * Creates a signal per `net.connect`, since each leaves a listener on it. One connect calls this several times,
+   * synchronously.
+   */
   signalForConnect(): AbortSignal {
     if (!this.#connecting) {
       this.#connecting = true;

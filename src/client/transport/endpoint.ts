@@ -1,6 +1,7 @@
 /**
- * Parses endpoints in all forms that etcd's clients accept: `host:port`, `http://host:port`, `https://host:port`, IPv6 addresses in
- * brackets, `unix:///path`, and the relative `unix:path` and `unix://path`. `:port` means `localhost:port`.
+ * Parses endpoints in all forms that etcd's clients accept: `host:port`, `http://host:port`, `https://host:port`, IPv6
+ * addresses in brackets, `unix:///path`, and the relative `unix:path` and `unix://path`. `:port` means
+ * `localhost:port`.
  */
 import { invalidArgument, type LeaseError } from '../errors.ts';
 

@@ -1,6 +1,7 @@
 /**
- * Implements `Channel` over `@grpc/grpc-js`: one HTTP/2 connection, with pings that detect a dead member. Each failure reports whether any
- * of the request may have been sent (`CallFailure.sent`), which determines whether a write can be retried.
+ * Implements `Channel` over `@grpc/grpc-js`: one HTTP/2 connection, with pings that detect a dead member. Each failure
+ * reports whether any of the request may have been sent (`CallFailure.sent`), which determines whether a write can be
+ * retried.
  */
 import { isIP } from 'node:net';
 import { checkServerIdentity } from 'node:tls';
@@ -22,7 +23,7 @@ export interface GrpcChannelOptions {
   readonly onCertificateError?: TlsOptions['onCertificateError'];
   /** Pings a connection with pending calls after this much idle time. */
   readonly pingMs: number;
-  /** Closes the connection if a ping is not acknowledged within this time. By default 4 s, but no more than `pingMs`. */
+  /** Closes the connection if a ping is not acknowledged within this time. By default 4 s, but at most `pingMs`. */
   readonly pingTimeoutMs?: number | undefined;
 }
 
@@ -58,7 +59,8 @@ class GrpcChannel implements Channel {
     this.#diagnosis =
       tls && new TlsDiagnosis(target, tls, (reason) => onCertificateError?.(`no connection to ${endpoint}: ${reason}`));
     const host = parseHost(target);
-    // An IP address is not a valid TLS server name, so a placeholder is sent and the certificate is verified against the address.
+    // An IP address is not a valid TLS server name, so a placeholder is sent and the certificate is verified against
+    // the address.
     const [ipAddress, serverName] =
       tls?.serverName === undefined && isIP(host) !== 0 ? [host, 'localhost'] : [undefined, tls?.serverName];
     const credentials = tls === undefined ? grpc.credentials.createInsecure() : secureCredentials(tls, ipAddress);
@@ -81,7 +83,8 @@ class GrpcChannel implements Channel {
 
   async ready(timeoutMs: number, signal?: AbortSignal): Promise<void> {
     const deadline = Date.now() + timeoutMs;
-    // A new connection proves that the member is running. An existing one stays open even if the process hangs, so it needs a probe.
+    // A new connection proves that the member is running. An existing one stays open even if the process hangs, so it
+    // needs a probe.
     if (this.#client.getChannel().getConnectivityState(false) === grpc.connectivityState.READY) {
       await this.#probe(timeoutMs, signal);
     }
@@ -185,7 +188,8 @@ class GrpcChannel implements Channel {
 
   close(): void {
     this.#isClosed = true;
-    // On close, grpc-js keeps the connection until pending calls finish. Watch and keep-alive streams never do, so cancel them.
+    // On close, grpc-js keeps the connection until pending calls finish. Watch and keep-alive streams never do, so
+    // cancel them.
     for (const call of [...this.#calls]) call.cancel();
     this.#client.close();
     this.#diagnosis?.close();
@@ -221,8 +225,8 @@ function closedStream(sink: StreamSink): StreamCall {
 }
 
 /**
- * Detects whether a call was handed to a connection and may have been sent. grpc-js does not report that, but it reads a call's credentials
- * at exactly that point.
+ * Detects whether a call was handed to a connection and may have been sent. grpc-js does not report that, but it reads
+ * a call's credentials at exactly that point.
  */
 class SendTracker {
   maybeSent = false;
@@ -252,7 +256,8 @@ class GrpcStream implements StreamCall {
     call.on('data', (bytes: Uint8Array) => {
       if (!this.#finished) message(bytes);
     });
-    // The `status` event can fire while a paused stream still has unread messages, so success is reported on `end`, which follows them.
+    // The `status` event can fire while a paused stream still has unread messages, so success is reported on `end`,
+    // which follows them.
     call.on('end', () => setImmediate(() => finish(undefined)));
     call.on('error', (error) => finish(toCallFailure(error, tracker.maybeSent)));
     call.on('drain', () => this.#wakeWriters());
@@ -271,7 +276,7 @@ class GrpcStream implements StreamCall {
     if (!this.#finished) this.#call.end();
   }
 
-  /** Deferred, because Node never frees an HTTP/2 stream that is cancelled in the event loop iteration in which it starts. */
+  /** Deferred, because Node never frees an HTTP/2 stream cancelled in the event loop iteration in which it starts. */
   cancel(): void {
     setImmediate(() => this.#call.cancel());
   }
@@ -292,7 +297,7 @@ class GrpcStream implements StreamCall {
 /** Messages for broken connections that grpc-js reports as `internal`. No server sends them. */
 const brokenConnectionPattern =
   /^(Received RST_STREAM with code|Write error:|Write failed with error|No message received|Failed to start HTTP\/2 stream)/;
-/** Messages that guarantee that the server did not process the call: REFUSED_STREAM, or a connection that was already closing. */
+/** Messages that prove that the server did not process the call: REFUSED_STREAM, or a connection already closing. */
 const notProcessedPattern = /^(Stream refused by server|Failed to start HTTP\/2 stream)/;
 
 function unsentFailure(grpcCode: number, text: string): CallFailure {

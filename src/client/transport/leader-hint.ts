@@ -1,6 +1,7 @@
 /**
- * Implements `prefer: 'leader'`: polls every member's status and directs new calls and streams to the leader, which saves a hop. The result
- * is only a hint, since any voting member serves every request. Learners serve no requests and are avoided.
+ * Implements `prefer: 'leader'`: polls every member's status and directs new calls and streams to the leader, which
+ * saves a hop. The result is only a hint, since any voting member serves every request. Learners serve no requests and
+ * are avoided.
  */
 
 import type { StatusResponse } from '../../schema/generated/messages.ts';

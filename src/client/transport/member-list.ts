@@ -55,8 +55,8 @@ export function discover(
 }
 
 /**
- * Whether an advertised URL is a usable new endpoint. Wildcard addresses and Unix sockets are not. A loopback address is usable only if a
- * configured endpoint is one too, and a plaintext URL only if a configured endpoint is plaintext.
+ * Whether an advertised URL is a usable new endpoint. Wildcard addresses and Unix sockets are not. A loopback address
+ * is usable only if a configured endpoint is one too, and a plaintext URL only if a configured endpoint is plaintext.
  */
 export function isUsable(url: string, configured: readonly string[], secureByDefault: boolean): boolean {
   const known = configured.map((endpoint) => parseEndpoint(endpoint, secureByDefault));

@@ -1,6 +1,7 @@
 /**
- * Reads certificates and private keys, for the client library and for members. Repairs what editors and environment variables do to PEM
- * (UTF-16, indentation, escaped or lost line breaks). Rejects a damaged block, at which OpenSSL would silently stop reading.
+ * Reads certificates and private keys, for the client library and for members. Repairs what editors and environment
+ * variables do to PEM (UTF-16, indentation, escaped or lost line breaks). Rejects a damaged block, at which OpenSSL
+ * would silently stop reading.
  */
 import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto';
 

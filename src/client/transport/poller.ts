@@ -1,6 +1,6 @@
 /**
- * Polls the cluster soon after the client connects or its member fails, and at a long interval otherwise. Polls never overlap, and none
- * runs before the client is first used or after it is closed.
+ * Polls the cluster soon after the client connects or its member fails, and at a long interval otherwise. Polls never
+ * overlap, and none runs before the client is first used or after it is closed.
  */
 import { onAbort } from '../abort.ts';
 import type { Clock, Timer } from '../clock.ts';

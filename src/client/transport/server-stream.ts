@@ -7,8 +7,8 @@ import { type RequestOf, type ResponseOf, wireCall } from '../wire/codec.ts';
 import type { StreamCall, StreamSink } from './channel.ts';
 
 /**
- * Yields responses until the server ends the stream, and throws a `LeaseError` if it fails. Never retried, as another member could not
- * continue the stream. The client's timeout applies only until a member is reached.
+ * Yields responses until the server ends the stream, and throws a `LeaseError` if it fails. Never retried, as another
+ * member could not continue the stream. The client's timeout applies only until a member is reached.
  */
 export async function* streamResponses<N extends CallName>(
   core: Core,

@@ -52,8 +52,8 @@ export class Streams {
   }
 
   /**
-   * Reports the error of a stream, or of a request on it. If the token was rejected, the next stream gets a new one; otherwise it uses
-   * another member, if there is one.
+   * Reports the error of a stream, or of a request on it. If the token was rejected, the next stream gets a new one;
+   * otherwise it uses another member, if there is one.
    */
   reportFailure(channel: Channel, error: LeaseError): void {
     if (needsNewToken(error)) this.#calls.reportError(channel, this.#lastMetadata.get(channel) ?? {}, error);

@@ -1,7 +1,8 @@
 /**
- * Finds out why a TLS connection failed. A server rejects a client certificate after the client has finished its handshake, and grpc-js
- * then reports only a closed connection. A second connection that sends no data reads the reason: a TLS alert from etcd or a proxy, or the
- * message that a leasehold member sends instead, which starts with `rejectionPrefix`.
+ * Finds out why a TLS connection failed. A server rejects a client certificate after the client has finished its
+ * handshake, and grpc-js then reports only a closed connection. A second connection that sends no data reads the
+ * reason: a TLS alert from etcd or a proxy, or the message that a leasehold member sends instead, which starts with
+ * `rejectionPrefix`.
  */
 import { isIP } from 'node:net';
 import { connect } from 'node:tls';
@@ -15,13 +16,13 @@ export const diagnosisProtocol = 'leasehold-diagnosis';
 export const rejectionPrefix = 'leasehold: client certificate rejected: ';
 
 /**
- * The probe waits this long for the handshake, and as long again for a rejection. A member that accepts the certificate sends nothing, so
- * a timeout means that the probe found no cause.
+ * The probe waits this long for the handshake, and as long again for a rejection. A member that accepts the certificate
+ * sends nothing, so a timeout means that the probe found no cause.
  */
 const probeMsMax = 1_000;
 /** Matches Node's message for a failed TCP connection, such as `connect ECONNREFUSED`. No certificate was involved. */
 const connectErrorPattern = /\bconnect E[A-Z]+/;
-/** Captures the name of a TLS alert about a certificate, such as `bad certificate` or `unknown ca`, from OpenSSL's message. */
+/** Captures the name of a TLS certificate alert, such as `bad certificate` or `unknown ca`, from OpenSSL's message. */
 const certificateAlertPattern = /alert ([a-z ]*(?:certificate|unknown ca)[a-z ]*)/;
 /** A client that keeps reconnecting reuses a result for this long. */
 const reuseMs = 5_000;

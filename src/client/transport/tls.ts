@@ -16,7 +16,10 @@ export interface TlsOptions {
   readonly serverName?: string;
   /** False accepts any server certificate, so that anyone can impersonate a member. */
   readonly verify?: boolean;
-  /** Called when a certificate prevents a connection, once per endpoint and cause. Useful with watches, which retry without a timeout. */
+  /**
+   * Called when a certificate prevents a connection, once per endpoint and cause. Useful with watches, which retry
+   * without a timeout.
+   */
   readonly onCertificateError?: (message: string) => void;
 }
 

@@ -1,6 +1,6 @@
 /**
- * Caches the auth token. It is fetched on first use, once for all waiting calls, and again after a member rejects it. Callers handle
- * retries.
+ * Caches the auth token. It is fetched on first use, once for all waiting calls, and again after a member rejects it.
+ * Callers handle retries.
  */
 import type { Clock } from '../clock.ts';
 import { CallFailure, toLeaseError } from '../errors.ts';
@@ -11,8 +11,8 @@ import { type WaitLimit, waitWithLimit } from './wait-limit.ts';
 /**
  * Either `user` and `password`, or a `token` (JWT) from another source. All are strings, which `new Client` checks.
  *
- * The fields are loosely typed for compatibility: programs for 0.1.0 extend this interface and use `user` as a string, while programs for
- * 0.2.0 omit `user`. No stricter type accepts both.
+ * The fields are loosely typed for compatibility: programs for 0.1.0 extend this interface and use `user` as a string,
+ * while programs for 0.2.0 omit `user`. No stricter type accepts both.
  */
 // biome-ignore-start lint/suspicious/noExplicitAny: see above
 export interface Credentials {

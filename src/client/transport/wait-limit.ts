@@ -1,4 +1,4 @@
-/** Waits for a shared result, such as a connection or an auth token, with a separate timeout and signal for each caller. */
+/** Waits for a shared result, such as a connection or an auth token, with a separate timeout and signal per caller. */
 import { onAbort } from '../abort.ts';
 import type { Clock } from '../clock.ts';
 import { cancelledError, LeaseError } from '../errors.ts';
@@ -10,7 +10,7 @@ export interface WaitLimit {
   readonly signal?: AbortSignal | undefined;
 }
 
-/** Settles as `promise` does, or rejects with `unavailable` on timeout or with `cancelled`. Other callers keep waiting. */
+/** Settles as `promise` does, or rejects with `unavailable` on timeout or `cancelled`. Other callers keep waiting. */
 export function waitWithLimit<T>(
   clock: Clock,
   promise: Promise<T>,

@@ -1,6 +1,6 @@
 /**
- * Queues the unread changes of a `View` (a local copy of a key range), coalesced per key. A slow consumer sees only the latest state, so
- * memory is bounded by the number of keys.
+ * Queues the unread changes of a `View`, coalesced per key. A slow consumer sees only the latest state, so memory is
+ * bounded by the number of keys.
  */
 import type { LeaseError } from '../errors.ts';
 import type { KeyValue } from '../kv/results.ts';

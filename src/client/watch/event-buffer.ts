@@ -1,6 +1,6 @@
 /**
- * Buffers events between a stream and a slower reader. It accepts every event, but reports when it is full; the watch is then cancelled on
- * the member, and created again once the buffer is half empty.
+ * Buffers events between a stream and a slower reader. It accepts every event, but reports when it is full; the watch
+ * is then cancelled on the member, and created again once the buffer is half empty.
  */
 import type { LeaseError } from '../errors.ts';
 
@@ -36,7 +36,7 @@ export class EventBuffer<E> {
     this.#wake();
   }
 
-  /** Closes the buffer. With `keepUnread`, readers first get the remaining events. Then they get the error, or undefined. */
+  /** Closes the buffer. With `keepUnread`, readers first get the unread events. Then comes the error, or undefined. */
   end(error: LeaseError | undefined, unread: 'keepUnread' | 'discardUnread'): void {
     if (this.#ended !== undefined) return;
     this.#ended = { error };
@@ -70,7 +70,10 @@ export class EventBuffer<E> {
     return this.#entries.length - this.#head;
   }
 
-  /** Returns false at a normal end, and throws the error passed to `end`. Another reader may take the event that ends the wait. */
+  /**
+   * Returns false at a normal end, and throws the error passed to `end`. Another reader may take the event that ends
+   * the wait.
+   */
   #waitForChange(): Promise<boolean> | false {
     if (this.#ended?.error !== undefined) throw this.#ended.error;
     return this.#ended === undefined && new Promise((resolve) => this.#waiters.push(() => resolve(true)));

@@ -73,8 +73,8 @@ export class DeleteEvent<T = Uint8Array> {
 }
 
 /**
- * Events were compacted before they could be read. Replace your state by `items`: keys that are not among them are gone. Later events
- * continue after `revision`.
+ * Events were compacted before they could be read. Replace your state by `items`: keys that are not among them are
+ * gone. Later events continue after `revision`.
  */
 export interface ResyncEvent<T = Uint8Array> {
   readonly type: 'resync';

@@ -1,6 +1,6 @@
 /**
- * Tracks the next revision that a watch must deliver. Fragments of a revision are buffered until the last one arrives, so a stream that
- * breaks in between causes neither gaps nor duplicates.
+ * Tracks the next revision that a watch must deliver. Fragments of a revision are buffered until the last one arrives,
+ * so a stream that breaks in between causes neither gaps nor duplicates.
  */
 
 import type { WatchResponse, Event as WireEvent } from '../../schema/generated/messages.ts';
@@ -21,8 +21,9 @@ export class Position {
   }
 
   /**
-   * The revision to request, one before `next`. If `next` is exactly the compacted revision, etcd accepts the watch but omits that
-   * revision's deletions. Starting one earlier turns this silent gap into a compaction error. `take` drops the duplicate events.
+   * The revision to request, one before `next`. If `next` is exactly the compacted revision, etcd accepts the watch but
+   * omits that revision's deletions. Starting one earlier turns this silent gap into a compaction error. `take` drops
+   * the duplicate events.
    */
   get start(): bigint {
     return this.#next > 1n ? this.#next - 1n : this.#next;
@@ -36,7 +37,8 @@ export class Position {
   /** Returns the events that this response completes, in order and without duplicates. */
   take(response: WatchResponse): readonly WireEvent[] {
     if (response.events.length === 0) {
-      // A progress notification for this watch means that no earlier events are outstanding. (Stream-wide progress may run ahead.)
+      // A progress notification for this watch means that no earlier events are outstanding. (Stream-wide progress may
+      // run ahead.)
       if (this.#fragments.length === 0 && !response.fragment) this.#advancePast(getHeader(response).revision);
       return [];
     }

@@ -1,6 +1,7 @@
 /**
- * Multiplexes a client's watches over a few streams. A broken stream is reopened with backoff, on another member if necessary,
- * and its watches resume where they were. Permanent errors are passed to the watches. No stream is open while there are no watches.
+ * Multiplexes a client's watches over a few streams. A broken stream is reopened with backoff, on another member if
+ * necessary, and its watches resume where they were. Permanent errors are passed to the watches. No stream is open
+ * while there are no watches.
  */
 import { onAbort } from '../abort.ts';
 import { backoffMs } from '../backoff.ts';
@@ -12,7 +13,7 @@ import { type Subscriber, WatchStream } from './stream.ts';
 
 /** The maximum number of watches per stream. Members reject more than 10,000. */
 const watchesPerStreamMax = 5_000;
-/** A stream with this many pending requests is busy. grpc-js sends one message per stream in each iteration of the event loop. */
+/** A stream with this many pending requests is busy. grpc-js sends one message per stream per event loop iteration. */
 const busyBacklog = 2;
 /** Maximum time to reach a member, per attempt. Attempts continue while the client is open. */
 const openTimeoutMs = 5_000;
@@ -103,8 +104,8 @@ export class WatchStreamPool {
 class WatchGroup {
   readonly #core: Core;
   /**
-   * Whether to use `leasehold.v1.Watch`, which also reports why keys were deleted. If a member lacks it, etcd's Watch is used until that
-   * stream is lost.
+   * Whether to use `leasehold.v1.Watch`, which also reports why keys were deleted. If a member lacks it, etcd's Watch
+   * is used until that stream is lost.
    */
   #requestsCauses = true;
   readonly #subscribers = new Set<Subscriber>();

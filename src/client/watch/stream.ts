@@ -1,6 +1,6 @@
 /**
- * One Watch RPC shared by many watches. It routes each response to its watch. Servers acknowledge creations in order, with ids valid only
- * on this stream. `Position` (client/watch/position.ts) tracks revisions, and `WatchStreamPool` (client/watch/stream-pool.ts) reconnects.
+ * One Watch RPC shared by many watches. It routes each response to its watch. Servers acknowledge creations in order,
+ * with ids valid only on this stream. `Position` tracks revisions, and `WatchStreamPool` reconnects.
  */
 
 import type { WatchCreateRequest, WatchRequest, WatchResponse } from '../../schema/generated/messages.ts';
@@ -9,10 +9,7 @@ import type { StreamCall, StreamSink } from '../transport/channel.ts';
 import { encode, getHeader, type Sparse } from '../wire/codec.ts';
 import { decodeWatchResponse } from './causes.ts';
 
-/**
- * A watch, as its stream sees it. `Watch` implements it, and so does `RawWatcher` (cli/raw-watcher.ts) in leasectl. Its methods must not
- * throw.
- */
+/** A watch, as its stream sees it. `Watch` and leasectl's `RawWatcher` implement it. Its methods must not throw. */
 export interface Subscriber {
   /** Returns the request that creates the watch at its current position. */
   request(): Sparse<WatchCreateRequest>;
@@ -24,7 +21,10 @@ export interface Subscriber {
   onStreamProgress?(response: WatchResponse): void;
   /** The start revision is compacted. The watch is no longer on the stream. */
   compacted(response: WatchResponse): void;
-  /** The server rejected the watch (`onCreate`) or cancelled it later, or the stream failed permanently. The watch is off the stream. */
+  /**
+   * The server rejected the watch (`onCreate`) or cancelled it later, or the stream failed permanently. The watch is
+   * off the stream.
+   */
   cancelled(error: LeaseError, onCreate: boolean, response?: WatchResponse): void;
 }
 
@@ -41,7 +41,7 @@ export class WatchStream implements StreamSink {
   #creating: (Subscriber | undefined)[] = [];
   readonly #byId = new Map<bigint, Subscriber>();
   readonly #idBySubscriber = new Map<Subscriber, bigint>();
-  /** Unsent requests, in order. A watch stands for the request that creates it, which is dropped if the watch leaves first. */
+  /** Unsent requests, in order. A watch stands for its create request, which is dropped if the watch leaves first. */
   readonly #outbox = new Set<Subscriber | Uint8Array>();
   #awaitingDrain = false;
 

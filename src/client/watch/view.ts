@@ -1,6 +1,6 @@
 /**
- * Mirrors a range in a local map, using a list followed by a watch. After a compaction it diffs the map against a new list, so that
- * subscribers still see every changed key.
+ * Mirrors a range in a local map, using a list followed by a watch. After a compaction it diffs the map against a new
+ * list, so that subscribers still see every changed key.
  */
 
 import { onAbort } from '../abort.ts';
@@ -76,8 +76,8 @@ export class View<T = Uint8Array> implements AsyncDisposable {
   }
 
   /**
-   * True while the map follows its range, false after `close` or a failure. While the cluster is unreachable it stays true, and the map may
-   * be stale.
+   * True while the map follows its range, false after `close` or a failure. While the cluster is unreachable it stays
+   * true, and the map may be stale.
    */
   get ready(): boolean {
     return !this.#closed;
@@ -89,9 +89,9 @@ export class View<T = Uint8Array> implements AsyncDisposable {
   }
 
   /**
-   * Yields the changes from this call on, coalesced to the latest per key. No change is lost between `entries()` and the first read. The
-   * loop ends without an error when the view is closed, the signal aborts or you leave it; it throws if the view fails. Close the iterator
-   * if you do not read it to the end.
+   * Yields the changes from this call on, coalesced to the latest per key. No change is lost between `entries()` and
+   * the first read. The loop ends without an error when the view is closed, the signal aborts or you leave it; it
+   * throws if the view fails. Close the iterator if you do not read it to the end.
    */
   changes({ signal }: { readonly signal?: AbortSignal } = {}): Stoppable<Change<T>> {
     const changes = new ChangeQueue<T>();

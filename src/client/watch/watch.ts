@@ -1,7 +1,7 @@
 /**
- * A watch delivers every event in its range from a start revision, exactly once and in order, across broken streams. After a compaction it
- * lists the current keys and yields them as a `resync`. Memory is bounded: if the consumer lags, the watch leaves the stream and resumes
- * once the consumer has caught up.
+ * A watch delivers every event in its range from a start revision, exactly once and in order, across broken streams.
+ * After a compaction it lists the current keys and yields them as a `resync`. Memory is bounded: if the consumer lags,
+ * the watch leaves the stream and resumes once the consumer has caught up.
  */
 import { FilterType } from '../../schema/generated/enums.ts';
 import type { WatchCreateRequest, WatchResponse } from '../../schema/generated/messages.ts';
@@ -35,7 +35,7 @@ export interface WatchOptions<T = Uint8Array> {
   readonly signal?: AbortSignal | undefined;
 }
 
-/** A stream of events, for `for await`. It ends normally only on `break`, `close` or the signal; any other end throws. */
+/** An event stream for `for await`. It ends normally only on `break`, `close` or the signal; any other end throws. */
 export class Watch<T = Uint8Array> implements AsyncIterable<WatchEvent<T>>, AsyncDisposable, Subscriber {
   readonly #pool: WatchStreamPool;
   readonly #range: KeyRange;
@@ -73,8 +73,8 @@ export class Watch<T = Uint8Array> implements AsyncIterable<WatchEvent<T>>, Asyn
   }
 
   /**
-   * Yields events as they arrive. Leaving the loop, or calling `return` on the iterator, ends the watch, also on the server. Two loops at a
-   * time share the events.
+   * Yields events as they arrive. Leaving the loop, or calling `return` on the iterator, ends the watch, also on the
+   * server. Two loops at a time share the events.
    */
   [Symbol.asyncIterator](): Stoppable<WatchEvent<T>> {
     return stoppable(undefined, (stop) => {
@@ -91,8 +91,8 @@ export class Watch<T = Uint8Array> implements AsyncIterable<WatchEvent<T>>, Asyn
   }
 
   /**
-   * Resolves with the first revision that the watch delivers. Without `from`, it waits until a member has created the watch. Later writes
-   * are certain to be seen. Rejects if the watch ends first.
+   * Resolves with the first revision that the watch delivers. Without `from`, it waits until a member has created the
+   * watch. Later writes are certain to be seen. Rejects if the watch ends first.
    */
   started(): Promise<bigint> {
     if (this.#firstRevision !== 0n) return Promise.resolve(this.#firstRevision);
@@ -118,7 +118,8 @@ export class Watch<T = Uint8Array> implements AsyncIterable<WatchEvent<T>>, Asyn
       startRevision: this.#position.start,
       prevKv,
       fragment: true,
-      // Progress advances the position of an idle watch, so that after a reconnection it is less likely to start at a compacted revision.
+      // Progress advances the position of an idle watch, so that after a reconnection it is less likely to start at a
+      // compacted revision.
       progressNotify: true,
       filters: only === undefined ? [] : [only === 'put' ? FilterType.NODELETE : FilterType.NOPUT],
     };

@@ -1,6 +1,6 @@
 /**
- * The two protocols for renewals, encoded by hand because they dominate the CPU time of a client with many leases. `leasehold.v1.Lease`
- * takes many ids per message, etcd's takes one. A test compares both with protobufjs.
+ * The two protocols for renewals, encoded by hand because they dominate the CPU time of a client with many leases.
+ * `leasehold.v1.Lease` takes many ids per message, etcd's takes one. A test compares both with protobufjs.
  */
 import { CallFailure, grpcCodes } from '../errors.ts';
 import { calls } from './calls.ts';
@@ -11,13 +11,13 @@ export interface RenewalProtocol {
   /** The maximum number of ids passed to one `encode` call. Their TTLs all count from the same send time. */
   readonly batchSizeMax: number;
   /**
-   * The maximum number of ids in flight. A TTL counts from when the renewal was sent, so waiting in a member's queue uses it up. An urgent
-   * renewal would also have to wait behind all those in flight.
+   * The maximum number of ids in flight. A TTL counts from when the renewal was sent, so waiting in a member's queue
+   * uses it up. An urgent renewal would also have to wait behind all those in flight.
    */
   readonly inFlightMax: number;
   /** The messages that renew these ids, in order. */
   encode(ids: readonly bigint[]): readonly Uint8Array[];
-  /** Calls `onResult` for each lease, with its TTL in ms from the renewal, or 0 if it is gone. Throws a `CallFailure`. */
+  /** Calls `onResult` for each lease, with its TTL in ms from the renewal, or 0 if gone. Throws a `CallFailure`. */
   decode(bytes: Uint8Array, onResult: (id: bigint, ttlMs: number) => void): void;
 }
 

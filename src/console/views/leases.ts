@@ -19,7 +19,7 @@ export interface RemovedLease {
   readonly removedAtMs: number;
 }
 
-/** A removed lease counts as expired if its countdown was this close to zero. The margin covers the time between two polls. */
+/** A removed lease counts as expired if its countdown was this close to zero. That covers the polling interval. */
 const dueWithinMs = 1_500;
 
 interface Row {
@@ -34,7 +34,10 @@ interface Row {
 /** Keyed by lease ID, so that a lease keeps its DOM element. */
 const rowsById = new Map<string, Row>();
 
-/** Updates the table and returns the removed leases, due ones first. A lease is removed when it ends or when others expire sooner. */
+/**
+ * Updates the table and returns the removed leases, due ones first. A lease is removed when it ends or when others
+ * expire sooner.
+ */
 export function showLeases({ leases = [], count: all = '0', exact = false }: ExpiringLeases): readonly RemovedLease[] {
   const total = Number(all);
   table.hidden = leases.length === 0;

@@ -1,4 +1,7 @@
-/** Shows the table of `leasectl locks`. Its first screen is refreshed periodically. Later screens show the state at that refresh. */
+/**
+ * Shows the table of `leasectl locks`. Its first screen is refreshed periodically. Later screens show the state at that
+ * refresh.
+ */
 import { lockRows } from '../../listing/format.ts';
 import type { LockInfo } from '../../listing/read.ts';
 import { ApiError } from '../api.ts';
