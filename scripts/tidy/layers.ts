@@ -26,7 +26,7 @@ const layers: ReadonlyMap<string, Layer> = new Map([
   ['schema', pure()],
   ['platform', impure('base')],
   ['listing', impure()],
-  ['diagnosis', impure('listing')],
+  ['diagnosis', impure('schema', 'listing')],
   ['console', impure('listing', 'diagnosis')],
   ['client', impure('schema', 'listing')],
   ['storage', impure('base', 'raft', 'store', 'state', 'format', 'platform')],

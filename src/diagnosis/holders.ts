@@ -5,6 +5,7 @@
  */
 import { decodeIdentity, type Identity } from '../listing/identity.ts';
 import { isAdmitted, type LockMode, parseLockKey } from '../listing/lock-key.ts';
+import { EventType } from '../schema/generated/enums.ts';
 
 type DeletionCause = 'deleted' | 'expired' | 'revoked';
 
@@ -75,7 +76,7 @@ export class HolderTracker {
 
   /** Adds a key that existed at the last compaction, so that its revision of acquisition is unknown. */
   addExisting(kv: KeyEvent['kv']): void {
-    this.apply({ type: 0, kv }, 0n);
+    this.apply({ type: EventType.PUT, kv }, 0n);
   }
 
   apply({ type, kv, cause }: KeyEvent, revision = kv?.modRevision ?? 0n): void {
@@ -84,7 +85,7 @@ export class HolderTracker {
     if (key !== this.#name && !key.startsWith(`${this.#name}/`)) return;
     const { createRevision: token, lease } = kv;
     const previous = this.#live.get(key);
-    const isPut = type === 0;
+    const isPut = type === EventType.PUT;
     const isInQueue = key !== this.#name;
     const identity = isInQueue ? decodeIdentity(kv.value) : undefined;
     if (isPut && previous?.lease === lease && previous.token === token) {

@@ -3,6 +3,7 @@
  * members' clocks differ. The result may be incomplete: a member loses its records when it restarts, and an unreachable
  * member contributes none.
  */
+import { IncidentKind } from '../schema/generated/enums.ts';
 import { ageResponse, type ExplainResponse } from './explain-response.ts';
 
 /** A member's response, or the reason why there is none. */
@@ -25,8 +26,6 @@ export interface MemberReport {
  */
 const clientStates = ['unknown', 'responsive', 'closed', 'stopped', 'cut', 'silent'] as const;
 export type ClientState = (typeof clientStates)[number];
-
-const incidentKinds = { leader: 0, stalled: 1, frozen: 3, thawed: 4 } as const;
 
 type SuccessfulReport = MemberReport & { readonly response: ExplainResponse };
 
@@ -204,10 +203,10 @@ function mergeEnds(responses: readonly ExplainResponse[]): LeaseEnd | undefined 
 function findFreezes(reports: readonly SuccessfulReport[]): readonly Interval[] {
   const [longestRunning] = [...reports].sort((a, b) => Number(b.response.remembersMs - a.response.remembersMs));
   const incidents = longestRunning?.response.incidents ?? [];
-  const changes = incidents.filter(({ kind }) => kind === incidentKinds.frozen || kind === incidentKinds.thawed);
+  const changes = incidents.filter(({ kind }) => kind === IncidentKind.FROZEN || kind === IncidentKind.THAWED);
   return changes.flatMap(({ kind, agoMs, lastedMs }, index) => {
     // A finished freeze ends at least 1 ms ago, because 0 marks an active one.
-    if (kind === incidentKinds.thawed) {
+    if (kind === IncidentKind.THAWED) {
       return [{ fromAgoMs: Number(agoMs + lastedMs), toAgoMs: Math.max(1, Number(agoMs)) }];
     }
     return index === changes.length - 1 ? [{ fromAgoMs: Number(agoMs), toAgoMs: 0 }] : [];
@@ -255,7 +254,7 @@ function mayHaveMissedEvents(
 ): boolean {
   const stalled = incidents.some(({ kind, agoMs, lastedMs }) => {
     const wokeAgoMs = Number(agoMs);
-    return kind === incidentKinds.stalled && lastedMs >= stallMsMin && wokeAgoMs <= fromAgoMs && wokeAgoMs >= toAgoMs;
+    return kind === IncidentKind.STALLED && lastedMs >= stallMsMin && wokeAgoMs <= fromAgoMs && wokeAgoMs >= toAgoMs;
   });
   return stalled || Number(remembersMs) < lastTtlAgoMs + failoverMs;
 }
@@ -267,7 +266,7 @@ function findLeaderChanges(
   { fromAgoMs, toAgoMs }: Interval,
 ): readonly LeaderChange[] {
   const leaderChanges = incidents
-    .filter(({ kind }) => kind === incidentKinds.leader)
+    .filter(({ kind }) => kind === IncidentKind.LEADER)
     .map(({ member, agoMs }) => ({ leader: member === 0n ? undefined : memberName(member), agoMs: Number(agoMs) }));
   const initial = leaderChanges.findLast(({ agoMs }) => agoMs > fromAgoMs);
   const since = leaderChanges.filter(({ agoMs }) => agoMs <= fromAgoMs && agoMs >= toAgoMs);

@@ -195,7 +195,7 @@ export class Candidate {
     throw new LeaseError('lease_lost', "the waiter's key was deleted, or its lease was revoked");
   }
 
-  /** Resolves when enough blockers or its own key may have been deleted after `revision`, or when `signal` aborts. */
+  /** Resolves when enough blockers or the candidate's key may have been deleted after `revision`, or on abort. */
   async #waitForDeletions({ keys, count }: Blockers, revision: bigint, signal: AbortSignal): Promise<void> {
     const { core, watchPool } = this.#context;
     const stripNamespace = (key: Uint8Array): Uint8Array => withoutNamespace(key, core.namespace);
