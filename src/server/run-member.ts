@@ -133,6 +133,7 @@ async function loadMember(
   const notice = (line: string, urgent = false): void => log[urgent ? 'error' : 'warn'](line);
   const booted = await bootMember(paths, {
     initial: self.membership,
+    scheduler: options.scheduler,
     walProvider,
     checkMemory: checkFitsInMemory,
     workerCount: loaderThreadCount,

@@ -8,6 +8,7 @@
  */
 
 import { randomInt } from 'node:crypto';
+import { Scheduler } from '../platform/scheduler.ts';
 import { decodeMembership, type Membership, membershipVersion } from '../raft/confchange/membership.ts';
 import type { Entry } from '../raft/entry.ts';
 import type { LoadedLog } from '../raft/wal.ts';
@@ -47,6 +48,8 @@ import { checkWalFormat } from './wal/open.ts';
 export interface BootOptions {
   /** The membership from the flags. Used only if the backend, the WAL and MEMBERS have none. */
   readonly initial?: Membership | undefined;
+  /** A member that will serve must pass its own. */
+  readonly scheduler?: Scheduler;
   readonly walProvider?: WalProvider;
   /** Checks that the backend fits in memory before it is loaded. If it throws, startup fails without changing anything. */
   readonly checkMemory?: CapacityCheck | undefined;
@@ -100,7 +103,7 @@ export async function bootMember(paths: DataPaths, options: BootOptions): Promis
 type OpenResources = { close(): Promise<void> }[];
 
 async function openMember(paths: DataPaths, options: BootOptions, opened: OpenResources): Promise<BootResult> {
-  const { notice = () => undefined, walProvider = FsWal, hook = noHook } = options;
+  const { notice = () => undefined, walProvider = FsWal, hook = noHook, scheduler = new Scheduler() } = options;
   const files = memberPaths(paths.member);
 
   // 1. Check the identity and the file formats. Nothing changes before step 5, so a failure has nothing to undo.
@@ -113,16 +116,16 @@ async function openMember(paths: DataPaths, options: BootOptions, opened: OpenRe
   if (!(await pathExists(generation.log))) {
     throw new DataDirError('missing', generation.log, `the WAL is missing; ${rejoinRemedy}`);
   }
-  await checkFormats(generation);
+  await checkFormats(generation, scheduler);
 
   // 2. Load the backend, if it is intact. Its applied index proves how far the log reached.
-  const threads = new LoadThreads(options.workerCount);
-  const found = await readBackend(generation.backend, previous, options.checkMemory, threads);
+  const threads = new LoadThreads(scheduler, options.workerCount);
+  const found = await readBackend(generation.backend, previous, threads, options.checkMemory);
   if (found.type === 'intact') opened.push(found.backend);
 
   // 3. Open the WAL, which must reach at least that far.
   const lastAtLeast = found.type === 'intact' ? found.machine.appliedIndex : 0;
-  let log = await walProvider.open(generation.log, { identity: previous, lastAtLeast });
+  let log = await walProvider.open(generation.log, { identity: previous, scheduler, lastAtLeast });
   opened.push({ close: () => log.wal.close() });
   if (log.droppedTornGroup) {
     notice(`${generation.log}: the last write was torn and is dropped; nothing in it was acknowledged`);
@@ -131,7 +134,7 @@ async function openMember(paths: DataPaths, options: BootOptions, opened: OpenRe
 
   // 4. Choose a backend that matches the WAL, find the membership, and check that a peer could send a snapshot if one is needed.
   const quarantine = await BackendQuarantine.open(generation.backend, base.index + entries.length, notice);
-  const choice = await chooseBackend(found, log.loaded, previous, quarantine, options.checkMemory);
+  const choice = await chooseBackend(found, log.loaded, previous, quarantine, scheduler, options.checkMemory);
   const applied = choice.type === 'intact' || choice.type === 'quarantined' ? choice.machine : undefined;
   const membership =
     newerMembership(findMembership(applied?.configuration, entries), existing.membership) ?? options.initial;
@@ -162,7 +165,7 @@ async function openMember(paths: DataPaths, options: BootOptions, opened: OpenRe
   if (previous.boot > 0 && !(await lastRanHere(paths))) {
     await log.wal.close();
     await guard();
-    log = await walProvider.open(generation.log, { identity: previous, lastAtLeast, shouldFence: true });
+    log = await walProvider.open(generation.log, { identity: previous, scheduler, lastAtLeast, shouldFence: true });
     if (log.loaded.base.index !== base.index) throw concurrentWriteError(paths);
   }
   await recordKernelBoot(paths);
@@ -170,7 +173,14 @@ async function openMember(paths: DataPaths, options: BootOptions, opened: OpenRe
   const warning = await refreshMembers(files.members, membership, guard);
   if (warning !== undefined) notice(warning);
   await guard();
-  const { backend, message } = await activateBackend(choice, generation.backend, identity, log.loaded, quarantine);
+  const { backend, message } = await activateBackend(
+    choice,
+    generation.backend,
+    identity,
+    log.loaded,
+    quarantine,
+    scheduler,
+  );
   if (!opened.includes(backend)) opened.push(backend);
   if (message !== undefined) notice(message);
   if (choice.type === 'lost' && choice.isDiskFailure) notice(diskFailureMessage(generation.backend), true);
@@ -185,7 +195,7 @@ async function openMember(paths: DataPaths, options: BootOptions, opened: OpenRe
   const backendFormat = 'format' in choice ? choice.format : BACKEND_FORMAT;
   const current = { wal: log.wal, suffix: new LogSuffix(log.loaded, machine.appliedIndex), backend, backendFormat };
   const storage = new MemberStorage(
-    { paths, identity, ownership, membership, quarantine, walProvider, notice, hook },
+    { paths, identity, ownership, membership, quarantine, scheduler, walProvider, notice, hook },
     current,
   );
   const repair = new DiskRepair(storage, paths, await listSmallFiles(files, { storage, knownBoots, secrets }));
@@ -208,10 +218,10 @@ async function openMember(paths: DataPaths, options: BootOptions, opened: OpenRe
  * Throws if the WAL or the backend is in an unknown format. This must precede opening them, which writes to both: another release can read
  * such data, so not a byte of it may change (D5, S7). Ignores damage.
  */
-async function checkFormats({ backend, log }: GenerationPaths): Promise<void> {
+async function checkFormats({ backend, log }: GenerationPaths, scheduler: Scheduler): Promise<void> {
   await checkOwnerFormat(backend);
   // Opening the backend reports a missing directory or a failing disk.
-  const meta = await peekMeta(backend).catch(() => undefined);
+  const meta = await peekMeta(backend, scheduler).catch(() => undefined);
   if (meta?.type === 'unknown') throw new DataDirError('format', backend, meta.message);
   await checkWalFormat(log);
 }

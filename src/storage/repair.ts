@@ -8,6 +8,8 @@
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { walSegmentBytes } from '../base/limits.ts';
+import { PauseCounter } from '../base/steps.ts';
+import type { Scheduler } from '../platform/scheduler.ts';
 import type { SnapshotHeader } from '../raft/message.ts';
 import type { StateSnapshot } from '../state/snapshot.ts';
 import type { StateMachine } from '../state/state-machine.ts';
@@ -23,8 +25,8 @@ import { openSnapshotFile, type SnapshotFile } from './snapshot/backup.ts';
 import { type BackendSource, openSnapshot, type SnapshotSource } from './snapshot/source.ts';
 import type { SnapshotStage } from './snapshot/stage.ts';
 import type { MemberStorage } from './storage.ts';
-import { TimeSlice } from './time-slice.ts';
 
+const chunksPerStep = 4;
 const pollMs = 5;
 /** How long a repair waits for the backend to catch up with the state. It normally does so every second. */
 const catchUpMsMax = 10_000;
@@ -95,7 +97,7 @@ export class DiskRepair {
       isObsolete() ? Promise.reject(new Error('the generation is being replaced')) : throttle(bytes),
     );
     try {
-      await current.wal.scrub(reader);
+      await current.wal.scrub(reader, current.backend.scheduler);
       // A member without a valid state waits for a snapshot, which replaces the backend.
       if (this.callbacks.state() !== undefined) await scrubBackend(current.backend, identity, reader);
     } catch (error) {
@@ -224,11 +226,13 @@ export class DiskRepair {
 
   /** Presents an in-memory snapshot as a backend, for a single reader that closes it. */
   #toSource(snapshot: StateSnapshot): BackendSource {
+    const { scheduler } = this.#storage.current.backend;
     return {
       directory: 'memory',
+      scheduler,
       isOpen: true,
       owner: { onDamage: () => this.callbacks.onMemoryDamage() },
-      snapshot: () => ({ chunks: () => readStateChunks(snapshot), close: async () => snapshot.close() }),
+      snapshot: () => ({ chunks: () => readStateChunks(snapshot, scheduler), close: async () => snapshot.close() }),
     };
   }
 
@@ -243,11 +247,10 @@ export class DiskRepair {
   }
 }
 
-async function* readStateChunks(snapshot: StateSnapshot): AsyncGenerator<RecordOrPack[]> {
-  const slice = new TimeSlice();
+async function* readStateChunks(snapshot: StateSnapshot, scheduler: Scheduler): AsyncGenerator<RecordOrPack[]> {
+  const pauses = new PauseCounter(chunksPerStep);
   for (const chunk of snapshot.chunks()) {
     if (chunk.length > 0) yield chunk;
-    // Check the clock after every chunk.
-    if (slice.isOver(Number.POSITIVE_INFINITY)) await slice.next();
+    if (pauses.due()) await scheduler.pause();
   }
 }

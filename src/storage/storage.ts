@@ -40,6 +40,7 @@ import {
 } from '../base/data-format.ts';
 import { logWaitingBytesMax } from '../base/limits.ts';
 import { syncDirectory } from '../platform/files.ts';
+import type { Scheduler } from '../platform/scheduler.ts';
 import {
   dataFormatOfEntries,
   dataFormatOfMembership,
@@ -97,6 +98,7 @@ export interface MemberStorageOptions {
   readonly membership: Membership;
   /** Unusable backends that were moved aside at startup. */
   readonly quarantine: BackendQuarantine;
+  readonly scheduler: Scheduler;
   readonly walProvider: WalProvider;
   readonly notice: (line: string, urgent?: boolean) => void;
   /** Called before each step of an install or a repair, so that tests can simulate a crash there. */
@@ -152,8 +154,8 @@ export class MemberStorage {
    * Creates a stage, which builds the next generation's backend. All stages share one directory, so reserve `stage` before using another.
    */
   newStage(): SnapshotStage {
-    const { paths, hook } = this.#options;
-    return new SnapshotStage(paths.member, () => this.#nextIdentity(), hook, this.assertOwned);
+    const { paths, hook, scheduler } = this.#options;
+    return new SnapshotStage(paths.member, () => this.#nextIdentity(), hook, this.assertOwned, scheduler);
   }
 
   /** The contents of IDENTITY. Each installed snapshot and each repair increments the generation. */

@@ -1,10 +1,11 @@
 /**
- * Every long phase of startup yields to the event loop. The mocked clock ends a time slice at every check.
+ * Every long phase of startup yields to the event loop. The mocked clock spends the budget at every check.
  * @module-tag slow
  */
 import { afterEach, expect, test, vi } from 'vitest';
 import { decodeEntries } from '../../src/format/wal-group.ts';
 import { copyIfSparse } from '../../src/format/wal-recovery.ts';
+import { Scheduler } from '../../src/platform/scheduler.ts';
 import { StateLoader } from '../../src/state/state-loader.ts';
 import { DiskBackend } from '../../src/storage/backend/backend.ts';
 import { peekMeta } from '../../src/storage/backend/leveldb/peek-meta.ts';
@@ -56,7 +57,8 @@ test.each([
 
 test('yields while scanning the LevelDB log', async () => {
   const { backend } = await createFilledFixture('v', false);
-  const peek = async (): Promise<void> => expect((await peekMeta(backend.directory))?.type).toBe('meta');
+  const peek = async (): Promise<void> =>
+    expect((await peekMeta(backend.directory, new Scheduler()))?.type).toBe('meta');
   const { total, maxPerTick } = await countCalls(vi.spyOn(VarintReader.prototype, 'bytes'), peek);
   expect(maxPerTick).toBeLessThan(total / 5);
 });

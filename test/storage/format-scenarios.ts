@@ -5,6 +5,7 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { Scheduler } from '../../src/platform/scheduler.ts';
 import { peekMeta } from '../../src/storage/backend/leveldb/peek-meta.ts';
 import { DataDirError } from '../../src/storage/datadir/error.ts';
 import { readIdentity } from '../../src/storage/datadir/identity.ts';
@@ -61,7 +62,7 @@ export async function formatIsRaisedFirst(): Promise<void> {
     if (batch !== undefined) await writeBackend(storage, batch).catch(() => undefined);
     await storage.close();
     const { dataFormat } = await readIdentity(memberPaths(paths.member).identity);
-    const meta = await peekMeta(backend);
+    const meta = await peekMeta(backend, new Scheduler());
     if (dataFormat === 1 && !(meta?.type === 'meta' && meta.format === 2)) {
       throw new Error('D5: the backend was written in a format that IDENTITY does not name yet');
     }

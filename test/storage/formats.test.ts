@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { crc32 } from '../../src/base/binary/crc.ts';
 import { release } from '../../src/base/data-format.ts';
+import { Scheduler } from '../../src/platform/scheduler.ts';
 import type { SnapshotHeader } from '../../src/raft/message.ts';
 import { peekMeta } from '../../src/storage/backend/leveldb/peek-meta.ts';
 import { formatChecksummed } from '../../src/storage/datadir/checksummed-text.ts';
@@ -94,7 +95,7 @@ describe('a format from a newer release', () => {
     await writeInto(backend, [unknownRecord]);
     for (let start = 0; start < 2; start++) {
       await expect(boot(paths)).rejects.toMatchObject({ kind: 'format', path: backend });
-      expect((await peekMeta(backend))?.type).toBe('meta');
+      expect((await peekMeta(backend, new Scheduler()))?.type).toBe('meta');
     }
     await writeInto(backend, [{ key: unknownRecord.key, value: undefined }]);
     expect(await stateAfterBoot(await boot(paths))).toEqual({ digest: machineAt(60).digest(), index: 60 });
@@ -192,7 +193,7 @@ describe('a backend in format 2', () => {
       expect([machine.appliedIndex, machine.digest()]).toEqual([upTo, machineAt(upTo).digest()]);
       // A downgrade is possible until the first write, whose result older releases would treat as damage.
       expect((await readIdentity(identity)).dataFormat).toBe(1);
-      expect(await peekMeta(backend)).toMatchObject({ format: 2 });
+      expect(await peekMeta(backend, new Scheduler())).toMatchObject({ format: 2 });
       if (writes) {
         const next = entryAt(upTo + 1);
         machine.apply(next);
@@ -203,7 +204,7 @@ describe('a backend in format 2', () => {
       }
       await storage.close();
     }
-    expect(await peekMeta(backend)).toMatchObject({ format: 3 });
+    expect(await peekMeta(backend, new Scheduler())).toMatchObject({ format: 3 });
     expect(await stateAfterBoot(await boot(paths))).toEqual({ digest: machineAt(upTo + 1).digest(), index: upTo + 1 });
   });
 

@@ -1,11 +1,13 @@
 /** Rewrites a backend on disk in the format used before release 0.1.0. */
+
+import { Scheduler } from '../../src/platform/scheduler.ts';
 import { DiskBackend } from '../../src/storage/backend/backend.ts';
 import type { BackendOp, BackendRecord } from '../../src/store/backend.ts';
 import { toLegacyMeta } from '../state/support/legacy-backend.ts';
 
 /** Writes directly to a closed backend. */
 export async function writeInto(directory: string, ops: readonly BackendOp[]): Promise<void> {
-  const backend = await DiskBackend.open(directory);
+  const backend = await DiskBackend.open(directory, new Scheduler());
   await new Promise<void>((resolve, reject) => {
     backend.write({ ops, appliedIndex: 0 }, (error) => (error === undefined ? resolve() : reject(error)));
   });
@@ -14,7 +16,7 @@ export async function writeInto(directory: string, ops: readonly BackendOp[]): P
 
 /** The meta record of a closed backend. */
 export async function readMetaRecord(directory: string): Promise<BackendRecord> {
-  const backend = await DiskBackend.open(directory);
+  const backend = await DiskBackend.open(directory, new Scheduler());
   try {
     for await (const [first] of backend.scan()) if (first !== undefined) return first;
     throw new Error(`${directory} is empty`);

@@ -11,7 +11,7 @@ import type { DiskBackend } from '../../storage/backend/backend.ts';
 import { visitRecords } from '../../storage/backend/load.ts';
 import { workersOnlyBytesMin } from '../../storage/backend/load-threads.ts';
 import { totalFileBytes } from '../../storage/fs/file-sizes.ts';
-import type { BackendRecord } from '../../store/backend.ts';
+import type { BackendRecord, RecordOrPack } from '../../store/backend.ts';
 import { versionQuotaBytes } from '../../store/quota.ts';
 import { RecordChecker } from '../../store/schema/record-checker.ts';
 import { unpackRecords } from '../../store/schema/version-pack.ts';
@@ -26,7 +26,7 @@ const backendBytesPerThread = 64 * 1024 * 1024;
 const threadBytes = 64 * 1024 * 1024;
 const threadsMax = 3;
 
-type ScannableBackend = Pick<DiskBackend, 'directory' | 'scan'> & {
+type ScannableBackend = Pick<DiskBackend, 'directory' | 'scan' | 'scheduler'> & {
   readonly level: Pick<DiskBackend['level'], 'readTables'>;
 };
 
@@ -40,7 +40,8 @@ export async function estimateMemory(backend: Omit<ScannableBackend, 'directory'
     if (version !== undefined) bytes += versionQuotaBytes + version.keyLength + version.valueLength;
     return true;
   };
-  if (await backend.level.readTables((all) => visitRecords(all, (stored) => unpackRecords([stored]).every(add)))) {
+  const addAll = (stored: RecordOrPack): boolean => unpackRecords([stored]).every(add);
+  if (await backend.level.readTables((all) => visitRecords(all, addAll, backend.scheduler))) {
     return bytes;
   }
   // LevelDB's table files could not be read directly, so start over with a scan.
@@ -51,7 +52,7 @@ export async function estimateMemory(backend: Omit<ScannableBackend, 'directory'
 
 /** Throws a `StartupError` if the state does not fit in the available memory. */
 export async function checkFitsInMemory(backend: ScannableBackend, availableBytes = availableMemory()): Promise<void> {
-  const bytesOnDisk = await totalFileBytes(backend.directory, await readdir(backend.directory));
+  const bytesOnDisk = await totalFileBytes(backend.directory, await readdir(backend.directory), backend.scheduler);
   // This is almost always true, and avoids reading all records twice.
   if (fitsInMemory(bytesOnDisk * memoryPerDiskByteMax, availableBytes)) return;
   const bytes = await estimateMemory(backend);

@@ -9,6 +9,7 @@
  */
 
 import { assert } from '../../base/assert.ts';
+import type { Scheduler } from '../../platform/scheduler.ts';
 import type { WriteCallback } from '../../raft/wal.ts';
 import type { Backend, BackendBatch, BackendRecord, RecordOrPack } from '../../store/backend.ts';
 import { unpackRecords } from '../../store/schema/version-pack.ts';
@@ -46,17 +47,21 @@ export class DiskBackend implements Backend {
     this.#retired = new RetiredFiles(level.directory, () => this.owner.guard());
   }
 
-  static async create(directory: string): Promise<DiskBackend> {
-    return new DiskBackend(await LevelStore.open(directory, { isNew: true }));
+  static async create(directory: string, scheduler: Scheduler): Promise<DiskBackend> {
+    return new DiskBackend(await LevelStore.open(directory, scheduler, { isNew: true }));
   }
 
   /** See `LevelStore.open`. No version file changes before the first write. */
-  static async open(directory: string): Promise<DiskBackend> {
-    return new DiskBackend(await LevelStore.open(directory));
+  static async open(directory: string, scheduler: Scheduler): Promise<DiskBackend> {
+    return new DiskBackend(await LevelStore.open(directory, scheduler));
   }
 
   get directory(): string {
     return this.level.directory;
+  }
+
+  get scheduler(): Scheduler {
+    return this.level.scheduler;
   }
 
   get isOpen(): boolean {
@@ -110,7 +115,7 @@ export class DiskBackend implements Backend {
     const snapshot = this.level.snapshot();
     const hold = this.#retired.hold(this.#files?.lastNumber);
     return {
-      chunks: () => withVersions(this.directory, snapshot.chunks(), read),
+      chunks: () => withVersions(this.directory, snapshot.chunks(), this.scheduler, read),
       close: () => snapshot.close().finally(() => this.#retired.release(hold)),
     };
   }

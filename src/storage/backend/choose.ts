@@ -6,6 +6,7 @@
  */
 
 import type { WalIdentity } from '../../format/wal-segment.ts';
+import type { Scheduler } from '../../platform/scheduler.ts';
 import type { LoadedLog } from '../../raft/wal.ts';
 import type { StateMachine } from '../../state/state-machine.ts';
 import { DataDirError } from '../datadir/error.ts';
@@ -13,6 +14,7 @@ import type { Identity } from '../datadir/identity.ts';
 import { pathExists } from '../fs/durable.ts';
 import { DiskBackend } from './backend.ts';
 import type { LoadedState } from './load.ts';
+import { LoadThreads } from './load-threads.ts';
 import { type BackendReadResult, type CapacityCheck, createBackend, readBackend } from './open.ts';
 import type { BackendQuarantine } from './quarantine.ts';
 
@@ -31,13 +33,15 @@ export async function chooseBackend(
   log: LoadedLog,
   identity: WalIdentity,
   quarantine: BackendQuarantine,
+  scheduler: Scheduler,
   checkMemory?: CapacityCheck,
 ): Promise<BackendChoice> {
   const reason = found.type === 'lost' ? found.reason : findLogMismatch(found.machine, log);
   if (reason === undefined) return found;
   if (log.base.index > 0) {
     for (const directory of quarantine.directories) {
-      const other = await readBackend(directory, identity, checkMemory).catch((error: unknown) => {
+      const threads = new LoadThreads(scheduler);
+      const other = await readBackend(directory, identity, threads, checkMemory).catch((error: unknown) => {
         if (error instanceof DataDirError && (error.kind === 'format' || error.kind === 'fileSystem')) return;
         throw error;
       });
@@ -65,6 +69,7 @@ export async function activateBackend(
   identity: Identity,
   log: LoadedLog,
   quarantine: BackendQuarantine,
+  scheduler: Scheduler,
 ): Promise<{ backend: DiskBackend; message?: string }> {
   const { base, entries } = log;
   const from = base.index > 0 ? 'from another member' : `from the log (${entries.length} entries)`;
@@ -79,7 +84,7 @@ export async function activateBackend(
       if (await pathExists(directory)) await quarantine.add(identity.boot);
       await quarantine.restore(choice.directory);
       const message = `${directory}: restored from ${choice.directory}, which is intact and matches the WAL`;
-      return { backend: await DiskBackend.open(directory), message };
+      return { backend: await DiskBackend.open(directory, scheduler), message };
     }
     case 'lost': {
       let message = lostMessage(choice.reason);
@@ -87,7 +92,7 @@ export async function activateBackend(
         const quarantinePath = await quarantine.add(identity.boot);
         message += `; the old files are kept in ${quarantinePath} until the new backend has caught up`;
       }
-      return { backend: await createBackend(directory, identity), message };
+      return { backend: await createBackend(directory, identity, scheduler), message };
     }
   }
 }

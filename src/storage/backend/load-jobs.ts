@@ -1,8 +1,8 @@
 /** The jobs into which loading a backend is split. Their inputs and outputs are plain data, so that they can run on any thread. */
 
+import type { Scheduler } from '../../platform/scheduler.ts';
 import type { RecordOrPack } from '../../store/backend.ts';
 import { type VersionPart, VersionPartLoader } from '../../store/load/version-part.ts';
-import { runInSlices } from '../time-slice.ts';
 import { findTableDamage, type TableFiles } from './leveldb/table-check.ts';
 import { mergeTables, type TableRange } from './leveldb/table-merge.ts';
 import { type VersionFileSet, visitVersions } from './version-files/read.ts';
@@ -14,14 +14,19 @@ export interface Jobs {
   readonly read: { readonly input: TableRange | VersionFileSet; readonly output: VersionPart | undefined };
 }
 
-export const jobs: { readonly [K in keyof Jobs]: (input: Jobs[K]['input']) => Promise<Jobs[K]['output']> } = {
+export const jobs: {
+  readonly [K in keyof Jobs]: (input: Jobs[K]['input'], scheduler: Scheduler) => Promise<Jobs[K]['output']>;
+} = {
   check: findTableDamage,
-  read: async (source) => {
+  read: async (source, scheduler) => {
     const loader = new VersionPartLoader();
     const add = (item: RecordOrPack): boolean => loader.add(item);
-    const scan = 'tables' in source ? mergeTables(source, add) : visitVersions(source, add, { verifiesDigest: true });
+    const scan =
+      'tables' in source
+        ? mergeTables(source, add, scheduler)
+        : visitVersions(source, add, scheduler, { verifiesDigest: true });
     if (!(await scan)) return undefined;
     // Yield regularly, so that the main thread can give the workers their next jobs.
-    return runInSlices(loader.finishInSteps());
+    return scheduler.runSteps('background', loader.finishInSteps());
   },
 };

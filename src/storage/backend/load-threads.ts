@@ -4,6 +4,7 @@
  */
 import { Worker } from 'node:worker_threads';
 import { packageUrl } from '../../platform/package-files.ts';
+import type { Scheduler } from '../../platform/scheduler.ts';
 import { type Jobs, jobs } from './load-jobs.ts';
 
 /** Returns the number of workers for a backend of the given size. */
@@ -20,13 +21,16 @@ const workerProgram = packageUrl('dist/programs/load-worker.cjs');
 export class LoadThreads {
   /** The number of jobs that workers have completed. For tests. */
   workerJobCount = 0;
+  /** The main thread's. */
+  readonly scheduler: Scheduler;
   readonly #workerCount: WorkerCountPolicy;
   readonly #program: URL;
   readonly #workers = new Set<Worker>();
   #usesWorkersOnly = false;
 
-  constructor(workerCount: WorkerCountPolicy = () => 0, program = workerProgram) {
+  constructor(scheduler: Scheduler, workerCount: WorkerCountPolicy = () => 0, program = workerProgram) {
     this.#workerCount = workerCount;
+    this.scheduler = scheduler;
     this.#program = program;
   }
 
@@ -77,7 +81,9 @@ export class LoadThreads {
       }
     };
     const runOnMainThread = async (): Promise<void> => {
-      for (let job = next(); job !== undefined; job = next()) recordOutput(job.index, await jobs[name](job.input));
+      for (let job = next(); job !== undefined; job = next()) {
+        recordOutput(job.index, await jobs[name](job.input, this.scheduler));
+      }
     };
     try {
       const workers = Promise.all([...this.#workers].map(runOnWorker));

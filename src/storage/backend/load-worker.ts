@@ -1,7 +1,10 @@
 /** A worker thread that helps to load the backend at startup (`load-threads.ts`). It runs one job at a time, and exits on an error. */
 import { parentPort } from 'node:worker_threads';
+import { Scheduler } from '../../platform/scheduler.ts';
 import { type Jobs, jobs } from './load-jobs.ts';
 
+const scheduler = new Scheduler();
+
 parentPort?.on('message', async <K extends keyof Jobs>([name, input]: [K, Jobs[K]['input']]) => {
-  parentPort?.postMessage(await jobs[name](input));
+  parentPort?.postMessage(await jobs[name](input, scheduler));
 });

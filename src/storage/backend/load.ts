@@ -8,15 +8,15 @@
 import { randomInt } from 'node:crypto';
 import { readdir } from 'node:fs/promises';
 import { compareBytes } from '../../base/bytes.ts';
+import type { Scheduler } from '../../platform/scheduler.ts';
 import { StateLoader } from '../../state/state-loader.ts';
 import type { StateMachine } from '../../state/state-machine.ts';
 import type { RecordOrPack } from '../../store/backend.ts';
 import { BackendCorruption } from '../../store/schema/verifier.ts';
 import { VERSION_FAMILY } from '../../store/schema/version-record.ts';
 import { totalFileBytes } from '../fs/file-sizes.ts';
-import { runInSlices, TimeSlice } from '../time-slice.ts';
 import { findTableDamage } from './leveldb/table-check.ts';
-import { mergeTables, type TableRange } from './leveldb/table-merge.ts';
+import { mergeTables, type RecordVisitor, type TableRange } from './leveldb/table-merge.ts';
 import type { LoadThreads } from './load-threads.ts';
 import { type CatalogEntry, CatalogReader, catalogRange, parseFileNumber } from './version-files/catalog.ts';
 import { visitVersions } from './version-files/read.ts';
@@ -30,13 +30,14 @@ const partFilesMax = 128;
 
 /** Starts the threads, and checks every table. Returns the first damage, in one line. */
 export async function checkTables(directory: string, threads: LoadThreads): Promise<string | undefined> {
+  const { scheduler } = threads;
   const entries = await readdir(directory);
   const names = entries.filter((name) => /\.(ldb|sst)$/.test(name)).sort();
   const versionFiles = entries.filter((name) => parseFileNumber(name) !== undefined);
-  const tableBytes = await totalFileBytes(directory, names);
-  const totalBytes = tableBytes + (await totalFileBytes(directory, versionFiles));
+  const tableBytes = await totalFileBytes(directory, names, scheduler);
+  const totalBytes = tableBytes + (await totalFileBytes(directory, versionFiles, scheduler));
   threads.start(totalBytes);
-  if (tableBytes < parallelCheckRatioMin * totalBytes) return findTableDamage({ directory, names });
+  if (tableBytes < parallelCheckRatioMin * totalBytes) return findTableDamage({ directory, names }, scheduler);
   const parts = partition(names, threads).map((part) => ({ directory, names: part }));
   const results = await threads.runAll('check', parts, (damage) => damage === undefined);
   return results.find((damage) => damage !== undefined);
@@ -49,12 +50,13 @@ export async function checkTables(directory: string, threads: LoadThreads): Prom
 export async function visitRecords(
   fullRange: TableRange,
   visit: (item: RecordOrPack) => boolean,
+  scheduler: Scheduler,
   options?: { readonly verifiesDigest: boolean },
 ): Promise<boolean> {
-  if (!(await mergeTables({ ...fullRange, to: catalogRange.from }, visit))) return false;
-  const versionFiles = { directory: fullRange.directory, files: await readCatalog(fullRange) };
-  if (!(await visitVersions(versionFiles, visit, options))) return false;
-  return mergeTables({ ...fullRange, from: catalogRange.to }, visit);
+  if (!(await mergeTables({ ...fullRange, to: catalogRange.from }, visit, scheduler))) return false;
+  const versionFiles = { directory: fullRange.directory, files: await readCatalog(fullRange, scheduler) };
+  if (!(await visitVersions(versionFiles, visit, scheduler, options))) return false;
+  return mergeTables({ ...fullRange, from: catalogRange.to }, visit, scheduler);
 }
 
 export interface LoadedState {
@@ -65,15 +67,15 @@ export interface LoadedState {
 
 /** Returns undefined if the files do not yield a valid state. Closes the threads unless it throws. */
 export async function loadFiles(fullRange: TableRange, threads: LoadThreads): Promise<LoadedState | undefined> {
+  const { scheduler } = threads;
   const loader = new StateLoader(randomInt(2 ** 32));
   const isValid = await (threads.count === 1
-    ? visitRecords(fullRange, (record) => loader.add(record) === undefined, { verifiesDigest: true })
+    ? visitRecords(fullRange, (record) => loader.add(record) === undefined, scheduler, { verifiesDigest: true })
     : readInParts(fullRange, loader, threads));
   // The workers exit while this thread builds the key index.
   const closed = threads.close();
-  // Yield first, because V8 has not optimized the following code yet, so it would overrun the current time slice.
-  await new Promise(setImmediate);
-  const machine = isValid ? await runInSlices(loader.finishInSteps()) : undefined;
+  await scheduler.pause();
+  const machine = isValid ? await scheduler.runSteps('background', loader.finishInSteps()) : undefined;
   await closed;
   return machine === undefined || machine instanceof BackendCorruption
     ? undefined
@@ -82,36 +84,40 @@ export async function loadFiles(fullRange: TableRange, threads: LoadThreads): Pr
 
 /** Workers read only key versions. The main thread loads the records that sort before and after them. */
 async function readInParts(fullRange: TableRange, loader: StateLoader, threads: LoadThreads): Promise<boolean> {
+  const { scheduler } = threads;
   let isValid = true;
   const read = async (range: TableRange): Promise<boolean> => {
-    isValid &&= await mergeTables(range, (record) => loader.add(record) === undefined);
+    isValid &&= await mergeTables(range, (record) => loader.add(record) === undefined, scheduler);
     return isValid;
   };
   const splitKeys = findSplitKeys(fullRange, threads.count * partsPerThread);
   const inputs = [
     ...splitKeys.slice(1).map((to, i) => ({ ...fullRange, from: splitKeys[i], to })),
-    ...partition(await readCatalog(fullRange), threads).map((files) => ({ directory: fullRange.directory, files })),
+    ...partition(await readCatalog(fullRange, scheduler), threads).map((files) => ({
+      directory: fullRange.directory,
+      files,
+    })),
   ];
   const readBeforeVersions = (): Promise<boolean> => read({ ...fullRange, to: splitKeys[0] });
   const parts = await threads.runAll('read', inputs, (part) => part !== undefined, readBeforeVersions);
-  const slice = new TimeSlice();
   for (const index of inputs.keys()) {
     const part = parts[index];
     if (part === undefined) return false;
     loader.addPart(part);
-    if (slice.isOver(part.versions.blocks.length)) await slice.next();
+    await scheduler.pause();
   }
   return read({ ...fullRange, from: catalogRange.to });
 }
 
-async function readCatalog(fullRange: TableRange): Promise<CatalogEntry[]> {
+async function readCatalog(fullRange: TableRange, scheduler: Scheduler): Promise<CatalogEntry[]> {
   const catalog = new CatalogReader();
   const files: CatalogEntry[] = [];
-  await mergeTables({ ...fullRange, ...catalogRange }, (record) => {
+  const add: RecordVisitor = (record) => {
     const entry = catalog.add(record);
     if (entry !== undefined) files.push(entry);
     return true;
-  });
+  };
+  await mergeTables({ ...fullRange, ...catalogRange }, add, scheduler);
   return files;
 }
 

@@ -5,17 +5,17 @@
 import { randomInt } from 'node:crypto';
 import { requestGc } from '../../base/gc.ts';
 import type { WalIdentity } from '../../format/wal-segment.ts';
+import type { Scheduler } from '../../platform/scheduler.ts';
 import { StateLoader } from '../../state/state-loader.ts';
 import { StateMachine } from '../../state/state-machine.ts';
 import { BackendCorruption, UnsupportedBackend } from '../../store/schema/verifier.ts';
 import { DataDirError } from '../datadir/error.ts';
 import { makeDirectory, pathExists } from '../fs/durable.ts';
 import { hasErrorCode } from '../fs/errors.ts';
-import { runInSlices } from '../time-slice.ts';
 import { DiskBackend } from './backend.ts';
 import { classifyBackendError } from './errors.ts';
 import { checkTables, type LoadedState, loadFiles } from './load.ts';
-import { LoadThreads } from './load-threads.ts';
+import type { LoadThreads } from './load-threads.ts';
 import { findOwnerMismatch, writeOwner } from './owner-file.ts';
 
 export interface IntactBackend extends LoadedState {
@@ -37,9 +37,13 @@ export type CapacityCheck = (backend: DiskBackend) => Promise<void>;
 export type BackendReadResult = IntactBackend | LostBackend;
 
 /** Creates an empty backend owned by `identity`. Resolves when it would survive power loss. */
-export async function createBackend(directory: string, identity: WalIdentity): Promise<DiskBackend> {
+export async function createBackend(
+  directory: string,
+  identity: WalIdentity,
+  scheduler: Scheduler,
+): Promise<DiskBackend> {
   await makeDirectory(directory);
-  const backend = await DiskBackend.create(directory);
+  const backend = await DiskBackend.create(directory, scheduler);
   try {
     await writeOwner(directory, identity);
     return backend;
@@ -57,8 +61,8 @@ export async function createBackend(directory: string, identity: WalIdentity): P
 export async function readBackend(
   directory: string,
   identity: WalIdentity,
+  threads: LoadThreads,
   checkMemory?: CapacityCheck,
-  threads = new LoadThreads(),
 ): Promise<BackendReadResult> {
   try {
     if (!(await pathExists(directory))) return lost('its directory is missing');
@@ -79,7 +83,7 @@ async function openBackend(
 ): Promise<BackendReadResult> {
   let backend: DiskBackend | undefined;
   try {
-    backend = await DiskBackend.open(directory);
+    backend = await DiskBackend.open(directory, threads.scheduler);
     await checkMemory?.(backend);
     const fromFiles = await backend.level.readTables((all) => loadFiles(all, threads));
     // Parsing the files directly can also fail on intact data, so retry through LevelDB before declaring damage. Free the first attempt,
@@ -114,7 +118,9 @@ async function loadThroughLevel(backend: DiskBackend): Promise<LoadedState | Bac
       isEmpty = false;
     }
   }
-  const machine = isEmpty ? new StateMachine(seed) : await runInSlices(loader.finishInSteps());
+  const machine = isEmpty
+    ? new StateMachine(seed)
+    : await backend.scheduler.runSteps('background', loader.finishInSteps());
   return machine instanceof BackendCorruption ? machine : { machine, format: loader.backendFormat };
 }
 

@@ -9,6 +9,7 @@ import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { oldestDataFormat } from '../../base/data-format.ts';
 import { renamePath, syncDirectory, syncDirectoryBlocking } from '../../platform/files.ts';
+import { Scheduler } from '../../platform/scheduler.ts';
 import type { Membership } from '../../raft/confchange/membership.ts';
 import type { LogBase, WriteGroup } from '../../raft/entry.ts';
 import type { DiskBackend } from '../backend/backend.ts';
@@ -67,7 +68,7 @@ export async function createMember(paths: DataPaths, options: CreateMemberOption
     const wal = await walProvider.create(generation.log, { identity: owner, base, initial });
     await wal.close();
     hook('make backend');
-    const backend = await createBackend(generation.backend, owner);
+    const backend = await createBackend(generation.backend, owner, new Scheduler());
     try {
       await options.fill?.(backend);
     } finally {

@@ -31,7 +31,7 @@ export async function scrubBackend(backend: DiskBackend, identity: WalIdentity, 
 
 async function confirmedMetadataDamage(backend: DiskBackend): Promise<string | undefined> {
   const find = (): Promise<string | undefined> =>
-    backend.betweenWrites(() => findMetadataDamage(backend.level.expectedFiles()));
+    backend.betweenWrites(() => findMetadataDamage(backend.level.expectedFiles(), backend.scheduler));
   for (const delayMs of confirmAfterMs) {
     if ((await find()) === undefined) return undefined;
     await sleep(delayMs);

@@ -1,11 +1,14 @@
 /** Verifies the files that LevelDB reads only when it opens a store: CURRENT, the manifest and its logs. */
 import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
+import { PauseCounter } from '../../base/steps.ts';
+import type { Scheduler } from '../../platform/scheduler.ts';
 import { readLogRecords } from '../backend/leveldb/log-records.ts';
 import { parseManifest } from '../backend/leveldb/manifest.ts';
 import { describeReadError } from '../fs/errors.ts';
-import { runInSlices } from '../time-slice.ts';
 import { ScrubReader } from './reader.ts';
+
+const stepBytes = 64 * 1024;
 
 /** What the open database expects on disk. Checksums cannot reveal a file that was truncated between two records. */
 export interface ExpectedFiles {
@@ -16,7 +19,7 @@ export interface ExpectedFiles {
 }
 
 /** Describes the first damage. No batch may be written meanwhile. Confirm any damage, because a background compaction can look like it. */
-export async function findMetadataDamage(expected: ExpectedFiles): Promise<string | undefined> {
+export async function findMetadataDamage(expected: ExpectedFiles, scheduler: Scheduler): Promise<string | undefined> {
   const { directory, tables, lastWritten } = expected;
   const reader = new ScrubReader();
   /** The file being checked, for the message. */
@@ -30,11 +33,12 @@ export async function findMetadataDamage(expected: ExpectedFiles): Promise<strin
     await stat(join(directory, name));
     const current = (await read('CURRENT')).toString('latin1');
     check(/^MANIFEST-\d+\n$/.test(current), 'it names no manifest');
-    const manifest = await parseManifest(await runInSlices(verifiedRecords(await read(current.trim()))), tables);
+    const edits = await scheduler.runSteps('background', verifiedRecords(await read(current.trim())));
+    const manifest = await parseManifest(edits, scheduler, tables);
     check(manifest.tables.size === tables.size, 'it lacks tables that are in use');
     let last: Buffer | undefined;
     for (const log of await listLogsFrom(directory, manifest.logNumber)) {
-      last = (await runInSlices(verifiedRecords(await read(log)))).at(-1);
+      last = (await scheduler.runSteps('background', verifiedRecords(await read(log)))).at(-1);
     }
     if (lastWritten !== undefined) {
       check(last?.subarray(last.length - lastWritten.length).equals(lastWritten) === true, 'it lacks the last write');
@@ -60,10 +64,11 @@ async function listLogsFrom(directory: string, first: number): Promise<string[]>
 
 function* verifiedRecords(file: Buffer): Generator<undefined, Buffer[]> {
   const records: Buffer[] = [];
+  const pauses = new PauseCounter(stepBytes);
   try {
     for (const record of readLogRecords(file, 'everything')) {
       records.push(record);
-      yield;
+      if (pauses.due(record.length)) yield;
     }
   } catch (error) {
     throw new MismatchError((error as Error).message);

@@ -1,9 +1,12 @@
 /** Verifies a segment of an open WAL. Unlike recovery at startup, this knows where the log ends, so it detects a damaged last write. */
 import { stat } from 'node:fs/promises';
+import { PauseCounter } from '../../base/steps.ts';
 import { decodeEntries, decodeGroupHeader } from '../../format/wal-group.ts';
 import { findDataEnd, PAGE_BYTES, SECTOR_BYTES, segmentKey } from '../../format/wal-segment.ts';
-import { runInSlices } from '../time-slice.ts';
+import type { Scheduler } from '../../platform/scheduler.ts';
 import type { ScrubReader } from './reader.ts';
+
+const stepBytes = 128 * 1024;
 
 export interface ExpectedSegment {
   readonly path: string;
@@ -17,6 +20,7 @@ export interface ExpectedSegment {
 export async function findSegmentDamage(
   { path, header, sizeBytes, end }: ExpectedSegment,
   reader: ScrubReader,
+  scheduler: Scheduler,
 ): Promise<string | undefined> {
   const { size } = await stat(path);
   if (size !== sizeBytes) return `it has ${size} bytes instead of ${sizeBytes}`;
@@ -24,12 +28,13 @@ export async function findSegmentDamage(
   const bytes = await reader.read(path, length);
   if (!header.equals(bytes.subarray(0, SECTOR_BYTES))) return 'its header is corrupt';
   if (end === 'spare') return findDataEnd(bytes, SECTOR_BYTES) > SECTOR_BYTES ? 'it should be empty' : undefined;
-  return runInSlices(verifyGroups(bytes, length));
+  return scheduler.runSteps('background', verifyGroups(bytes, length));
 }
 
 /** A group is the data of one synced write (`format/wal-group.ts`). */
 function* verifyGroups(bytes: Buffer, end: number): Generator<undefined, string | undefined> {
   const key = segmentKey(bytes);
+  const pauses = new PauseCounter(stepBytes);
   for (let offset = SECTOR_BYTES; offset < end; ) {
     const header = decodeGroupHeader(bytes, offset, key);
     if (header?.offset !== offset || decodeEntries(bytes, offset, header) === undefined) {
@@ -37,7 +42,7 @@ function* verifyGroups(bytes: Buffer, end: number): Generator<undefined, string 
     }
     if (header.seal) break;
     offset += header.sizeBytes;
-    yield;
+    if (pauses.due(header.sizeBytes)) yield;
   }
   return undefined;
 }

@@ -18,6 +18,7 @@ import {
   versionItem,
 } from '../../format/bbolt/buckets.ts';
 import { FileLayout, TreeSize, TreeWriter } from '../../format/bbolt/writer.ts';
+import type { Scheduler } from '../../platform/scheduler.ts';
 import type { BackendRecord, RecordOrPack } from '../../store/backend.ts';
 import type { AuthRecord } from '../../store/schema/auth-record.ts';
 import { recordsByteLength } from '../../store/schema/contiguous-record.ts';
@@ -27,7 +28,6 @@ import { BackendCorruption, BackendVerifier } from '../../store/schema/verifier.
 import { unpackRecords } from '../../store/schema/version-pack.ts';
 import { readVersion } from '../../store/schema/version-record.ts';
 import type { BackendSnapshot } from '../backend/leveldb/store.ts';
-import { runInSlices } from '../time-slice.ts';
 import { type BackendSource, BackendUnreadableError, checkReadable, reportIfDamage } from './source.ts';
 
 /** The size of a chunk in the Snapshot RPC, as in etcd. */
@@ -39,6 +39,7 @@ const pagesPerSample = 32;
 /** The work between yields to the event loop, counted as record bytes plus a fixed cost per record. */
 const workPerStep = 128 * 1024;
 const recordWork = 1_024;
+const sortStepWork = 4 * recordWork;
 const chunksPerStep = 2;
 
 /** A file to be read once. Always close it. */
@@ -67,14 +68,15 @@ interface Plan {
 /** Rejects with `BackendUnreadableError` if the backend is damaged. */
 export async function openSnapshotFile(backend: BackendSource, perRange = leasesPerRange): Promise<SnapshotFile> {
   await checkReadable(backend);
+  const { scheduler } = backend;
   const snapshot = backend.snapshot();
   try {
     const plan = await planFile(backend, snapshot, perRange);
     const layout = new FileLayout();
     // The generators run only when the file is read, in the order in which their pages are allocated here.
     const buckets = [
-      encodeLeases(new TreeWriter(layout.allocate('lease', plan.leases)), plan.leaseStarts, snapshot),
-      encodeKeys(new TreeWriter(layout.allocate('key', plan.keys)), snapshot),
+      encodeLeases(new TreeWriter(layout.allocate('lease', plan.leases)), plan.leaseStarts, snapshot, scheduler),
+      encodeKeys(new TreeWriter(layout.allocate('key', plan.keys)), snapshot, scheduler),
       ...Object.entries(plan.smallBuckets).map(([name, items]) => {
         const size = new TreeSize();
         for (const [key, value] of items) size.add(key.length, value.length);
@@ -83,7 +85,7 @@ export async function openSnapshotFile(backend: BackendSource, perRange = leases
     ];
     for (const name of emptyBuckets) layout.allocate(name, new TreeSize());
     const { header, trailer, totalBytes } = layout.frame();
-    const chunks = () => splitIntoChunks([[header], ...buckets, [trailer]]);
+    const chunks = () => splitIntoChunks([[header], ...buckets, [trailer]], scheduler);
     return { totalBytes, chunks, close: () => snapshot.close() };
   } catch (error) {
     await snapshot.close();
@@ -100,7 +102,7 @@ async function planFile(backend: BackendSource, snapshot: Snapshot, perRange: nu
   let [leaseCount, leasePages] = [0, 0];
   for await (const chunk of snapshot.chunks()) {
     for (const record of unpackRecords(chunk)) {
-      if (pauses.due(recordCost(record))) await new Promise(setImmediate);
+      if (pauses.due(recordCost(record))) await backend.scheduler.pause();
       const decoded = verifier.read(record);
       if (decoded instanceof BackendCorruption) throw new BackendUnreadableError(backend, decoded.message);
       if (decoded.type === 'version') countVersion(keys, decoded);
@@ -128,12 +130,12 @@ function* encodeItems(tree: TreeWriter, items: readonly BucketItem[]): Pages {
   yield* tree.finish();
 }
 
-async function* encodeKeys(tree: TreeWriter, snapshot: Snapshot): Pages {
+async function* encodeKeys(tree: TreeWriter, snapshot: Snapshot, scheduler: Scheduler): Pages {
   const checker = new RecordChecker();
   const pauses = new PauseCounter(workPerStep);
   for await (const chunk of snapshot.chunks()) {
     for (const record of unpackRecords(chunk)) {
-      if (pauses.due(recordCost(record))) await new Promise(setImmediate);
+      if (pauses.due(recordCost(record))) await scheduler.pause();
       const version = readVersion(reverify(checker, record));
       const page = version === undefined ? undefined : tree.add(...versionItem(version));
       if (page !== undefined) yield page;
@@ -142,13 +144,21 @@ async function* encodeKeys(tree: TreeWriter, snapshot: Snapshot): Pages {
   yield* tree.finish();
 }
 
-async function* encodeLeases(tree: TreeWriter, rangeStarts: readonly bigint[], snapshot: Snapshot): Pages {
+async function* encodeLeases(
+  tree: TreeWriter,
+  rangeStarts: readonly bigint[],
+  snapshot: Snapshot,
+  scheduler: Scheduler,
+): Pages {
   const pauses = new PauseCounter(workPerStep);
   for (const [i, from] of rangeStarts.entries()) {
     const range = new LeaseRange(from, rangeStarts[i + 1] ?? 2n ** 64n);
-    await collectLeases(range, snapshot, pauses);
-    for (const index of await runInSlices(range.sort())) {
-      if (pauses.due(recordWork)) await new Promise(setImmediate);
+    await collectLeases(range, snapshot, pauses, scheduler);
+    const sorting = range.sort();
+    let step = sorting.next();
+    for (; step.done !== true; step = sorting.next()) if (pauses.due(sortStepWork)) await scheduler.pause();
+    for (const index of step.value) {
+      if (pauses.due(recordWork)) await scheduler.pause();
       const page = tree.add(...range.itemAt(index), leaseItemBytes.value);
       if (page !== undefined) yield page;
     }
@@ -156,11 +166,16 @@ async function* encodeLeases(tree: TreeWriter, rangeStarts: readonly bigint[], s
   yield* tree.finish();
 }
 
-async function collectLeases(range: LeaseRange, snapshot: Snapshot, pauses: PauseCounter): Promise<void> {
+async function collectLeases(
+  range: LeaseRange,
+  snapshot: Snapshot,
+  pauses: PauseCounter,
+  scheduler: Scheduler,
+): Promise<void> {
   const checker = new RecordChecker();
   for await (const chunk of snapshot.chunks()) {
     for (const record of unpackRecords(chunk)) {
-      if (pauses.due(recordCost(record))) await new Promise(setImmediate);
+      if (pauses.due(recordCost(record))) await scheduler.pause();
       const decoded = decodeRecord(reverify(checker, record));
       if (typeof decoded !== 'object') continue;
       if (decoded.type === 'lease') range.add(decoded);
@@ -182,7 +197,7 @@ function reverify(checker: RecordChecker, record: BackendRecord): VerifiedRecord
 }
 
 /** Regroups pages into chunks of equal size. The last may be shorter. */
-async function* splitIntoChunks(sections: readonly Pages[]): AsyncGenerator<Buffer> {
+async function* splitIntoChunks(sections: readonly Pages[], scheduler: Scheduler): AsyncGenerator<Buffer> {
   let chunk = Buffer.allocUnsafeSlow(snapshotFileChunkBytes);
   let [end, chunkCount] = [0, 0];
   for (const pages of sections) {
@@ -194,7 +209,7 @@ async function* splitIntoChunks(sections: readonly Pages[]): AsyncGenerator<Buff
         if (end < snapshotFileChunkBytes) continue;
         yield chunk;
         // Branch pages come from memory, so nothing else would yield to the event loop.
-        if (++chunkCount % chunksPerStep === 0) await new Promise(setImmediate);
+        if (++chunkCount % chunksPerStep === 0) await scheduler.pause();
         chunk = Buffer.allocUnsafeSlow(snapshotFileChunkBytes);
         end = 0;
       }

@@ -4,19 +4,22 @@
  * S2 (corrupt data is never used), V4 (lagging members catch up from snapshots).
  */
 
+import { PauseCounter } from '../../base/steps.ts';
 import type { SnapshotMeta } from '../../raft/types.ts';
 import type { RecordOrPack } from '../../store/backend.ts';
+import { recordsByteLength } from '../../store/schema/contiguous-record.ts';
 import { BackendCorruption, BackendVerifier } from '../../store/schema/verifier.ts';
 import { unpackRecords } from '../../store/schema/version-pack.ts';
 import { DiskBackend } from '../backend/backend.ts';
 import { classifyBackendError } from '../backend/errors.ts';
 import type { ReadFile } from '../fs/durable.ts';
-import { TimeSlice } from '../time-slice.ts';
 import { decodeSnapshotMeta } from './meta.ts';
 import { findUnreadableTable } from './tables.ts';
 
+const stepBytes = 256 * 1024;
+
 /** The backend on disk, or the state in memory. */
-export interface BackendSource extends Pick<DiskBackend, 'directory' | 'isOpen' | 'snapshot'> {
+export interface BackendSource extends Pick<DiskBackend, 'directory' | 'isOpen' | 'scheduler' | 'snapshot'> {
   readonly owner: Pick<DiskBackend['owner'], 'onDamage'>;
 }
 
@@ -99,12 +102,12 @@ async function* verifyChunks(
   reportError: (error: unknown) => unknown,
 ): AsyncIterable<RecordOrPack[]> {
   const verifier = new BackendVerifier();
-  const slice = new TimeSlice();
+  const pauses = new PauseCounter(stepBytes);
   try {
     for (let next = first; next.done !== true; next = await rest.next()) {
       for (const item of next.value) {
         throwIfDamage(backend, verifier.check(item));
-        if (slice.isOver()) await slice.next();
+        if (pauses.due(recordsByteLength(item))) await backend.scheduler.pause();
       }
       yield next.value;
     }

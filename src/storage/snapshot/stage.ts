@@ -14,6 +14,7 @@ import { promisify } from 'node:util';
 import { assert } from '../../base/assert.ts';
 import { allowsVersionFiles, oldestDataFormat, versionFilesDataFormat } from '../../base/data-format.ts';
 import { snapshotStageBytesMax } from '../../base/limits.ts';
+import type { Scheduler } from '../../platform/scheduler.ts';
 import { decodeMembership, type Membership } from '../../raft/confchange/membership.ts';
 import type { SnapshotHeader } from '../../raft/message.ts';
 import type { BackendRecord, RecordOrPack } from '../../store/backend.ts';
@@ -74,6 +75,7 @@ export class SnapshotStage {
   readonly #nextIdentity: () => Identity;
   readonly #hook: StepHook;
   readonly #guard: Guard;
+  readonly #scheduler: Scheduler;
   #incoming: IncomingSnapshot | undefined;
   #staged: (StagedBackend & Pick<IncomingSnapshot, 'header' | 'directory'>) | undefined;
   /** An install has taken the staged backend and is not finished: its directory must not be touched. */
@@ -84,11 +86,18 @@ export class SnapshotStage {
   #waiters: (() => void)[] = [];
 
   /** `guard` rejects if another process has taken over the data directory. That process may already be using the next generation. */
-  constructor(memberDirectory: string, nextIdentity: () => Identity, hook: StepHook, guard: Guard) {
+  constructor(
+    memberDirectory: string,
+    nextIdentity: () => Identity,
+    hook: StepHook,
+    guard: Guard,
+    scheduler: Scheduler,
+  ) {
     this.#guard = guard;
     this.#memberDirectory = memberDirectory;
     this.#nextIdentity = nextIdentity;
     this.#hook = hook;
+    this.#scheduler = scheduler;
   }
 
   /** Starts a stream. It replaces one that is still arriving, but not a staged snapshot. `senderFormat` is the sender's data format. */
@@ -105,7 +114,7 @@ export class SnapshotStage {
       await removeTree(directory);
       this.#hook('stage directory');
       await makeDirectory(directory);
-      const backend = await createBackend(backendPath, identity);
+      const backend = await createBackend(backendPath, identity, this.#scheduler);
       backend.owner = { ...backend.owner, guard: this.#guard };
       backend.mayUseVersionFiles = allowsVersionFiles(Math.max(identity.dataFormat, senderFormat));
       this.#incoming = {

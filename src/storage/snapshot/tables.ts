@@ -11,10 +11,10 @@ import { checkTableInSteps, hasTableMagic } from '../backend/leveldb/table-check
 import { isSyscallError } from '../datadir/error.ts';
 import type { ReadFile } from '../fs/durable.ts';
 import { describeReadError } from '../fs/errors.ts';
-import { runInSlices } from '../time-slice.ts';
 
 /** How long a successful check is cached. Snapshots for an unreachable member are retried often. */
 const cacheTtlMs = 60_000;
+const stepBytes = 256 * 1024;
 
 /** The `performance.now()` time of the last successful check of each table. */
 const verifiedTables = new WeakMap<DiskBackend, Map<string, number>>();
@@ -30,7 +30,7 @@ export async function findUnreadableTable(backend: DiskBackend, read?: ReadFile)
     const readAtMs = cached?.get(name) ?? Number.NEGATIVE_INFINITY;
     const isDue = performance.now() - readAtMs > cacheTtlMs;
     const description = isDue
-      ? await checkTableFile(join(backend.directory, name), sizeBytes, read).catch(describeReadError)
+      ? await checkTableFile(backend, name, sizeBytes, read).catch(describeReadError)
       : undefined;
     if (description !== undefined && !(await wasCompactedAway(backend, name))) return `${name}: ${description}`;
     verified.set(name, isDue ? performance.now() : readAtMs);
@@ -39,8 +39,8 @@ export async function findUnreadableTable(backend: DiskBackend, read?: ReadFile)
 }
 
 /** Returns the tables, or a description of the damage to the manifest. */
-function listTables({ directory }: DiskBackend): Promise<Map<string, Table> | string> {
-  return tablesInUse(directory).catch(
+function listTables({ directory, scheduler }: DiskBackend): Promise<Map<string, Table> | string> {
+  return tablesInUse(directory, scheduler).catch(
     (error: Error) => `its list of tables: ${isSyscallError(error) ? describeReadError(error) : error.message}`,
   );
 }
@@ -50,8 +50,15 @@ async function wasCompactedAway(backend: DiskBackend, name: string): Promise<boo
   return typeof tables !== 'string' && !tables.has(name);
 }
 
-async function checkTableFile(path: string, sizeBytes: number, read: ReadFile = readFile): Promise<string | undefined> {
-  const bytes = await read(path);
+async function checkTableFile(
+  { directory, scheduler }: DiskBackend,
+  name: string,
+  sizeBytes: number,
+  read: ReadFile = readFile,
+): Promise<string | undefined> {
+  const bytes = await read(join(directory, name));
   if (bytes.length !== sizeBytes) return `it has ${bytes.length} bytes instead of ${sizeBytes}`;
-  return hasTableMagic(bytes) ? runInSlices(checkTableInSteps(bytes)) : 'its footer is corrupt';
+  return hasTableMagic(bytes)
+    ? scheduler.runSteps('background', checkTableInSteps(bytes, stepBytes))
+    : 'its footer is corrupt';
 }

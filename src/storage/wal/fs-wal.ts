@@ -18,6 +18,7 @@ import { assert } from '../../base/assert.ts';
 import { walSegmentBytes } from '../../base/limits.ts';
 import { type CreateStep, PAGE_BYTES, SECTOR_BYTES, type WalIdentity, type WalStep } from '../../format/wal-segment.ts';
 import { freshTail, WalTail } from '../../format/wal-tail.ts';
+import { Scheduler } from '../../platform/scheduler.ts';
 import type { Index, LogBase, WriteGroup } from '../../raft/entry.ts';
 import type { LoadedLog, Wal, WriteCallback } from '../../raft/wal.ts';
 import { isOutOfDescriptors } from '../fs/descriptors.ts';
@@ -65,6 +66,7 @@ export interface FsWalOpenOptions extends FsWalOptions {
   readonly lastAtLeast?: Index;
   /** Whether to replace the newest segments with copies, which a previous process that is still running cannot write to. */
   readonly shouldFence?: boolean;
+  readonly scheduler?: Scheduler;
 }
 
 export interface OpenedFsWal {
@@ -132,7 +134,8 @@ export class FsWal implements Wal {
   static async open(directory: string, options: FsWalOpenOptions): Promise<OpenedFsWal> {
     const files = new SegmentFiles(directory, options.calls);
     const expected = { segmentBytes: walSegmentBytes, ...options };
-    const recovered = await recoverSegments(files, expected, options.shouldFence).catch(async (error: unknown) => {
+    const { scheduler = new Scheduler(), shouldFence } = options;
+    const recovered = await recoverSegments(files, expected, scheduler, shouldFence).catch(async (error: unknown) => {
       await files.closeDirectory();
       throw error;
     });
@@ -186,11 +189,12 @@ export class FsWal implements Wal {
   }
 
   /** Verifies all synced data while writes continue, and reports damage through `WalOwner.onDamage`. */
-  async scrub(reader: ScrubReader): Promise<void> {
+  async scrub(reader: ScrubReader, scheduler: Scheduler): Promise<void> {
     const verify = async (number: number, sizeBytes: number, end: ExpectedSegment['end'], isInUse: () => boolean) => {
       const path = this.#files.path(number);
       const header = this.#tail.encodeHeader(number, sizeBytes);
-      const description = await findSegmentDamage({ path, header, sizeBytes, end }, reader).catch(describeReadError);
+      const expected = { path, header, sizeBytes, end };
+      const description = await findSegmentDamage(expected, reader, scheduler).catch(describeReadError);
       if (description !== undefined && isInUse()) this.#owner?.onDamage(`${path}: ${description}`);
     };
     const spare = this.#spare;

@@ -17,9 +17,9 @@ import {
   WAL_FORMAT,
   type WalDamage,
 } from '../../format/wal-segment.ts';
+import type { Scheduler } from '../../platform/scheduler.ts';
 import { DataDirError, rejoinRemedy } from '../datadir/error.ts';
 import { FileReader } from '../fs/file-reader.ts';
-import { runInSlices } from '../time-slice.ts';
 import type { SegmentFiles } from './segment-files.ts';
 
 /**
@@ -62,6 +62,7 @@ async function readFirstSector(path: string): Promise<Buffer> {
 export async function recoverSegments(
   files: SegmentFiles,
   expected: WalExpectation,
+  scheduler: Scheduler,
   shouldFence = false,
 ): Promise<RecoveredLog> {
   const recovery = new WalRecovery(expected);
@@ -82,7 +83,7 @@ export async function recoverSegments(
   for (const [i, name] of names.entries()) {
     const bytes = await reader.next();
     if (shouldFence && i >= names.length - openSegmentsMax) toFence.push([name, bytes]);
-    const damage = await runInSlices(recovery.feed(name, bytes));
+    const damage = await scheduler.runSteps('background', recovery.feed(name, bytes));
     if (damage !== undefined) throw new WalDamageError(files.directory, damage);
   }
   const recovered = recovery.finish();

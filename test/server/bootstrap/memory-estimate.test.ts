@@ -6,6 +6,7 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, test, vi } from 'vitest';
 import { memoryReserve } from '../../../src/ops/memory.ts';
+import { Scheduler } from '../../../src/platform/scheduler.ts';
 import { checkFitsInMemory, estimateMemory, loaderThreadCount } from '../../../src/server/bootstrap/memory-estimate.ts';
 import { StateMachine } from '../../../src/state/state-machine.ts';
 import { DiskBackend } from '../../../src/storage/backend/backend.ts';
@@ -32,6 +33,7 @@ function fakeBackend(count: number, size: number, keyOf: (i: number) => string) 
   return {
     records,
     scan,
+    scheduler: new Scheduler(),
     level: { readTables: async () => undefined },
     scans: () => scans,
     quotaBytes: machine.sizeBytes,
@@ -50,10 +52,10 @@ test('the estimate equals the size that counts against the quota', async () => {
 
 test('a newly opened backend is estimated from its table files', async () => {
   const { records, quotaBytes } = fakeBackend(300, 1_000, (i) => `k${i % 7}`);
-  const written = await DiskBackend.create(join(await scratchDirectory(), 'image'));
+  const written = await DiskBackend.create(join(await scratchDirectory(), 'image'), new Scheduler());
   await new Promise((done) => written.write({ ops: records, appliedIndex: 300 }, done));
   await written.close();
-  const backend = await DiskBackend.open(written.directory);
+  const backend = await DiskBackend.open(written.directory, new Scheduler());
   const scan = vi.spyOn(backend, 'scan');
   expect([await estimateMemory(backend), scan.mock.calls.length]).toEqual([quotaBytes, 0]);
   await backend.close();

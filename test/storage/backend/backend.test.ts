@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { describe, expect, test, vi } from 'vitest';
 import { backendOpsPerStepMax } from '../../../src/base/limits.ts';
+import { Scheduler } from '../../../src/platform/scheduler.ts';
 import { DiskBackend } from '../../../src/storage/backend/backend.ts';
 import { writeAtomically } from '../../../src/storage/backend/leveldb/batch.ts';
 import { mergeTables } from '../../../src/storage/backend/leveldb/table-merge.ts';
@@ -20,7 +21,7 @@ async function collect(chunks: AsyncIterable<BackendRecord[]>): Promise<BackendR
 
 backendContract('level', async (): Promise<BackendHarness> => {
   const directory = join(await scratchDirectory(), 'backend');
-  let backend = await DiskBackend.create(directory);
+  let backend = await DiskBackend.create(directory, new Scheduler());
   return {
     write: (batch) =>
       new Promise((resolve, reject) => {
@@ -47,7 +48,7 @@ backendContract('level', async (): Promise<BackendHarness> => {
     },
     reopen: async () => {
       await backend.close();
-      backend = await DiskBackend.open(directory);
+      backend = await DiskBackend.open(directory, new Scheduler());
     },
     failNextWrite: (error) => {
       vi.mocked(writeAtomically).mockRejectedValueOnce(error);
@@ -62,7 +63,7 @@ describe('DiskBackend', () => {
     const text = 'IO error: 000004.log: Too many open files';
     const write = vi.mocked(writeAtomically).mockClear();
     for (let i = 0; i < 3; i++) write.mockRejectedValueOnce(Object.assign(new Error(text), { code: 'LEVEL_IO_ERROR' }));
-    const backend = await DiskBackend.create(directory);
+    const backend = await DiskBackend.create(directory, new Scheduler());
     const batch = { ops: [{ key: Buffer.from('a'), value: Buffer.from('1') }], appliedIndex: 1 };
     expect(await new Promise((resolve) => backend.write(batch, resolve))).toBeUndefined();
     expect(write).toHaveBeenCalledTimes(4);
@@ -72,26 +73,26 @@ describe('DiskBackend', () => {
 
   test('opening a missing backend fails without creating one', async () => {
     const directory = join(await scratchDirectory(), 'backend');
-    await expect(DiskBackend.open(directory)).rejects.toThrow('Database failed to open');
+    await expect(DiskBackend.open(directory, new Scheduler())).rejects.toThrow('Database failed to open');
     const names = await readdir(directory).catch(() => []);
     expect(names.filter((name) => name === 'CURRENT' || name.startsWith('MANIFEST'))).toEqual([]);
   });
 
   test('creating over an existing backend fails and leaves it intact', async () => {
     const directory = join(await scratchDirectory(), 'backend');
-    const backend = await DiskBackend.create(directory);
+    const backend = await DiskBackend.create(directory, new Scheduler());
     await new Promise<void>((resolve) =>
       backend.write({ ops: [{ key: Buffer.from('a'), value: Buffer.from('1') }], appliedIndex: 1 }, () => resolve()),
     );
     await backend.close();
-    await expect(DiskBackend.create(directory)).rejects.toThrow('Database failed to open');
-    const reopened = await DiskBackend.open(directory);
+    await expect(DiskBackend.create(directory, new Scheduler())).rejects.toThrow('Database failed to open');
+    const reopened = await DiskBackend.open(directory, new Scheduler());
     expect(await collect(reopened.scan())).toHaveLength(1);
     await reopened.close();
   });
 
   test('reads a large backend in order, in bounded chunks', async () => {
-    const backend = await DiskBackend.create(join(await scratchDirectory(), 'backend'));
+    const backend = await DiskBackend.create(join(await scratchDirectory(), 'backend'), new Scheduler());
     const ops = Array.from({ length: 5000 }, (_, n) => {
       const key = Buffer.alloc(8);
       key.writeBigUInt64BE(BigInt(n * 7919));
@@ -115,7 +116,7 @@ describe('DiskBackend', () => {
 });
 
 test('a large batch yields to the event loop after a bounded number of operations', async () => {
-  const backend = await DiskBackend.create(join(await scratchDirectory(), 'backend'));
+  const backend = await DiskBackend.create(join(await scratchDirectory(), 'backend'), new Scheduler());
   const length = 3 * backendOpsPerStepMax + 1;
   let step = 0;
   let counting = true;
@@ -156,7 +157,7 @@ describe('a batch that is written in parts', () => {
 
   test('becomes visible to readers atomically', async () => {
     const directory = join(await scratchDirectory(), 'backend');
-    const backend = await DiskBackend.create(directory);
+    const backend = await DiskBackend.create(directory, new Scheduler());
     await write(backend, old);
     const scans: Promise<BackendRecord[]>[] = [];
     function* generateOps(): Generator<BackendOp> {
@@ -175,13 +176,13 @@ describe('a batch that is written in parts', () => {
     const allKeys = ['n1', ...keyNames(newRecords), 'z'];
     expect(keyNames(await collect(backend.scan()))).toEqual(allKeys);
     await backend.close();
-    const reopened = await DiskBackend.open(directory);
+    const reopened = await DiskBackend.open(directory, new Scheduler());
     expect(keyNames(await collect(reopened.scan()))).toEqual(allKeys);
     await reopened.close();
   });
 
   test('stays invisible between retries', async () => {
-    const backend = await DiskBackend.create(join(await scratchDirectory(), 'backend'));
+    const backend = await DiskBackend.create(join(await scratchDirectory(), 'backend'), new Scheduler());
     await write(backend, old);
     let attempts = 0;
     let scans: Promise<BackendRecord[]> | undefined;
@@ -201,7 +202,7 @@ describe('a batch that is written in parts', () => {
 
   test('is rolled back by the next start if it is interrupted', async () => {
     const directory = join(await scratchDirectory(), 'backend');
-    const backend = await DiskBackend.create(directory);
+    const backend = await DiskBackend.create(directory, new Scheduler());
     await write(backend, old);
     function* broken(): Generator<BackendOp> {
       yield { key: Buffer.from('a'), value: undefined };
@@ -211,18 +212,20 @@ describe('a batch that is written in parts', () => {
     expect(await write(backend, { length: 100, [Symbol.iterator]: broken }, newFrom)).toBeInstanceOf(Error);
     expect((await collect(backend.scan())).length).toBeGreaterThan(oldKeys.length);
     await backend.close();
-    const reopened = await DiskBackend.open(directory);
+    const reopened = await DiskBackend.open(directory, new Scheduler());
     expect(keyNames(await collect(reopened.scan()))).toEqual(oldKeys);
     // Reading the tables directly gives the same result.
     const inTables: string[] = [];
-    await reopened.level.readTables((tables) => mergeTables(tables, ({ key }) => inTables.push(key.toString()) > 0));
+    await reopened.level.readTables((tables) =>
+      mergeTables(tables, ({ key }) => inTables.push(key.toString()) > 0, new Scheduler()),
+    );
     expect(inTables).toEqual(oldKeys);
     await reopened.close();
   });
 });
 
 test('a reader that stops early leaks no memory', { tags: ['slow'] }, async () => {
-  const backend = await DiskBackend.create(join(await scratchDirectory(), 'backend'));
+  const backend = await DiskBackend.create(join(await scratchDirectory(), 'backend'), new Scheduler());
   const value = Buffer.alloc(4 * 1024, 7);
   const ops = Array.from({ length: 250 }, (_, n) => ({ key: Buffer.from(String(n)), value }));
   await new Promise<void>((resolve) => backend.write({ ops, appliedIndex: 1 }, () => resolve()));
@@ -246,7 +249,7 @@ test('a reader that stops early leaks no memory', { tags: ['slow'] }, async () =
 
 test('a slow reader gets the error when it reaches the damage, without an unhandled rejection', async () => {
   const directory = join(await scratchDirectory(), 'backend');
-  const filled = await DiskBackend.create(directory);
+  const filled = await DiskBackend.create(directory, new Scheduler());
   const ops = Array.from({ length: 4_000 }, (_, n) => ({
     key: Buffer.from(`k${10_000 + n}`),
     value: Buffer.alloc(500),
@@ -262,7 +265,7 @@ test('a slow reader gets the error when it reaches the damage, without an unhand
   const unhandled: unknown[] = [];
   const onUnhandled = (reason: unknown): void => void unhandled.push(reason);
   process.on('unhandledRejection', onUnhandled);
-  const backend = await DiskBackend.open(directory);
+  const backend = await DiskBackend.open(directory, new Scheduler());
   let records = 0;
   const readSlowly = async (): Promise<void> => {
     for await (const chunk of backend.scan()) {

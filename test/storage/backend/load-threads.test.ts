@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { expect, test, vi } from 'vitest';
 import { Prng } from '../../../src/base/prng.ts';
+import { Scheduler } from '../../../src/platform/scheduler.ts';
 import { StateMachine } from '../../../src/state/state-machine.ts';
 import { DiskBackend } from '../../../src/storage/backend/backend.ts';
 import { LoadThreads, workersOnlyBytesMin } from '../../../src/storage/backend/load-threads.ts';
@@ -23,7 +24,7 @@ async function writeLargeBackend(
   roundsInTables = 10,
 ): Promise<{ directory: string; driver: MachineDriver }> {
   const directory = join(await scratchDirectory(), 'backend');
-  const backend = await createBackend(directory, owner);
+  const backend = await createBackend(directory, owner, new Scheduler());
   const prng = new Prng(1n, 'threads');
   const driver = new MachineDriver(new StateMachine());
   driver.entry({ type: 'grant', id: 5n, ttlMs: 1_000 }, { type: 'publish', member: 2n, name: 'n', clientUrls: [] });
@@ -44,7 +45,7 @@ async function writeLargeBackend(
 
 /** Returns the state, or the reason why it is lost. */
 async function read(directory: string, threads: LoadThreads): Promise<StateMachine | string> {
-  const found = await readBackend(directory, owner, undefined, threads);
+  const found = await readBackend(directory, owner, threads);
   expect(threads.count).toBe(1);
   if (found.type === 'lost') return found.reason;
   await found.backend.close();
@@ -74,7 +75,7 @@ test.each([
   const expected = summarize(driver.machine);
   const scan = vi.spyOn(DiskBackend.prototype, 'scan');
   for (const count of [0, 1, 3]) {
-    const threads = new LoadThreads(() => count);
+    const threads = new LoadThreads(new Scheduler(), () => count);
     expect(summarize(await read(directory, threads))).toEqual(expected);
     // Each worker gets one job of each kind before the main thread takes any.
     expect(threads.workerJobCount).toBeGreaterThanOrEqual(2 * count);
@@ -94,7 +95,7 @@ test.each([
   const header = 'const port = require("node:worker_threads").parentPort;';
   if (onJob !== undefined) await writeFile(program, `${header} port.on("message", ([name]) => { ${onJob}; });`);
   const scan = vi.spyOn(DiskBackend.prototype, 'scan');
-  expect(summarize(await read(directory, new LoadThreads(() => 2, pathToFileURL(program))))).toEqual(
+  expect(summarize(await read(directory, new LoadThreads(new Scheduler(), () => 2, pathToFileURL(program))))).toEqual(
     summarize(driver.machine),
   );
   expect(scan).not.toHaveBeenCalled();
@@ -108,7 +109,7 @@ test.each([
   ['does those of a large backend if the workers fail', workersOnlyBytesMin, 2, pathToFileURL('missing.cjs'), false],
 ])('the main thread %s', async (_, backendBytes, count, program, usesWorkersOnly) => {
   const parts = Array.from({ length: 20 }, () => ({ directory: '', names: [] }));
-  const threads = new LoadThreads(() => count, program);
+  const threads = new LoadThreads(new Scheduler(), () => count, program);
   threads.start(backendBytes);
   const isValid = vi.fn(() => true);
   await threads.runAll('check', parts, isValid).finally(() => threads.close());
@@ -118,7 +119,7 @@ test.each([
 
 test('no job starts after an invalid output', async () => {
   const parts = Array.from({ length: 20 }, () => ({ directory: '', names: [] }));
-  const threads = new LoadThreads(() => 1);
+  const threads = new LoadThreads(new Scheduler(), () => 1);
   threads.start(0);
   expect((await threads.runAll('check', parts, () => true)).length).toBe(20);
   expect((await threads.runAll('check', parts, () => false)).length).toBe(2);
@@ -142,7 +143,7 @@ test('detects a flipped bit in any table', async () => {
   for (const name of [names[0], names[5], names.at(-1)] as string[]) {
     const table = await readFile(join(directory, name));
     await writeFile(join(directory, name), Buffer.from(table).fill((table[99] as number) ^ 1, 99, 100));
-    expect(await read(directory, new LoadThreads(() => 1))).toContain(`${name}: the checksum`);
+    expect(await read(directory, new LoadThreads(new Scheduler(), () => 1))).toContain(`${name}: the checksum`);
     await writeFile(join(directory, name), table);
   }
 });
@@ -152,7 +153,7 @@ test('checks tables that are a small part of the backend without waiting for a w
   const name = (await readdir(directory)).find((each) => each.endsWith('.ldb')) as string;
   const table = await readFile(join(directory, name));
   await writeFile(join(directory, name), table.fill((table[9] as number) ^ 1, 9, 10));
-  const threads = new LoadThreads(() => 1);
+  const threads = new LoadThreads(new Scheduler(), () => 1);
   expect(await read(directory, threads)).toContain(`${name}: the checksum`);
   expect(threads.workerJobCount).toBe(0);
 });
@@ -170,6 +171,6 @@ test.each([
     const { directory } = await writeLargeBackend((op) =>
       op.key[0] === 2 && ++count === index ? { key: op.key, value: corrupt(op.value as Uint8Array) } : op,
     );
-    expect(await read(directory, new LoadThreads(() => 1))).toContain(damage);
+    expect(await read(directory, new LoadThreads(new Scheduler(), () => 1))).toContain(damage);
   }
 });

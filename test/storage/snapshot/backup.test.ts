@@ -6,6 +6,7 @@ import { Prng } from '../../../src/base/prng.ts';
 import { EtcdFile } from '../../../src/format/bbolt/reader.ts';
 import { readRevisionKey } from '../../../src/format/bbolt/records.ts';
 import { EtcdState } from '../../../src/format/bbolt/state.ts';
+import { Scheduler } from '../../../src/platform/scheduler.ts';
 import { type Contents, MachineContents } from '../../../src/server/restore/contents.ts';
 import { StateMachine } from '../../../src/state/state-machine.ts';
 import { DiskBackend } from '../../../src/storage/backend/backend.ts';
@@ -24,7 +25,7 @@ function write(backend: DiskBackend, batch: BackendBatch): Promise<void> {
 }
 
 async function createBackendFrom(machine: StateMachine): Promise<DiskBackend> {
-  const backend = await DiskBackend.create(join(await scratchDirectory(), 'backend'));
+  const backend = await DiskBackend.create(join(await scratchDirectory(), 'backend'), new Scheduler());
   const batch = machine.takeBackendBatch();
   if (batch !== undefined) await write(backend, batch);
   return backend;
@@ -109,7 +110,7 @@ describe('a snapshot file', () => {
     await write(backend, { ops: [{ key: Uint8Array.of(2, 0), value: Uint8Array.of(1) }], appliedIndex: 51 });
     await expect(openSnapshotFile(backend)).rejects.toBeInstanceOf(BackendUnreadableError);
     await backend.close();
-    const empty = await DiskBackend.create(join(await scratchDirectory(), 'backend'));
+    const empty = await DiskBackend.create(join(await scratchDirectory(), 'backend'), new Scheduler());
     await expect(openSnapshotFile(empty)).rejects.toThrow(/meta record is missing/);
     await empty.close();
   });
@@ -129,7 +130,7 @@ describe('a snapshot file', () => {
 
 test('defragmentation reclaims deleted space while writes continue', async () => {
   const directory = join(await scratchDirectory(), 'backend');
-  const backend = await DiskBackend.create(directory);
+  const backend = await DiskBackend.create(directory, new Scheduler());
   const tableBytes = async (): Promise<number> => {
     const files = (await readdir(directory)).filter((name) => name.endsWith('.ldb'));
     const sizes = await Promise.all(files.map(async (name) => (await stat(join(directory, name))).size));

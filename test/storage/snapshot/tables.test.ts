@@ -2,6 +2,7 @@
 import { readdir, readFile, rm, truncate, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
+import { Scheduler } from '../../../src/platform/scheduler.ts';
 import { DiskBackend } from '../../../src/storage/backend/backend.ts';
 import { tablesInUse } from '../../../src/storage/backend/leveldb/manifest.ts';
 import { openSnapshotFile } from '../../../src/storage/snapshot/backup.ts';
@@ -22,13 +23,13 @@ function write(batch: BackendBatch): Promise<void> {
 }
 
 beforeEach(async () => {
-  backend = await DiskBackend.create(join(await scratchDirectory(), 'backend'));
+  backend = await DiskBackend.create(join(await scratchDirectory(), 'backend'), new Scheduler());
   const batch = machineAt(600).takeBackendBatch();
   if (batch === undefined) throw new Error('the machine holds nothing');
   await write(batch);
   // Compaction moves the records from LevelDB's log into tables.
   await backend.compact();
-  const [name] = (await tablesInUse(backend.directory)).keys();
+  const [name] = (await tablesInUse(backend.directory, new Scheduler())).keys();
   if (name === undefined) throw new Error('the backend has no table');
   table = join(backend.directory, name);
 });
@@ -49,9 +50,9 @@ async function expectUnreadable(pattern: RegExp): Promise<void> {
 test('a fragment of an unknown type in the manifest is damage, but unwritten space at its end is not', async () => {
   const manifest = join(backend.directory, (await readFile(join(backend.directory, 'CURRENT'), 'latin1')).trim());
   const bytes = await readFile(manifest);
-  const tables = await tablesInUse(backend.directory);
+  const tables = await tablesInUse(backend.directory, new Scheduler());
   await writeFile(manifest, Buffer.concat([bytes, Buffer.alloc(64)]));
-  expect(await tablesInUse(backend.directory)).toEqual(tables);
+  expect(await tablesInUse(backend.directory, new Scheduler())).toEqual(tables);
   // The type of the first fragment, which its checksum and length precede.
   bytes[6] = 9;
   await writeFile(manifest, bytes);
@@ -72,7 +73,9 @@ test('the list of tables matches the files after many compactions', { tags: ['sl
   for (const name of await readdir(backend.directory)) {
     if (name.endsWith('.ldb')) sizes.set(name, (await readFile(join(backend.directory, name))).length);
   }
-  const listed = new Map([...(await tablesInUse(backend.directory))].map(([name, table]) => [name, table.sizeBytes]));
+  const listed = new Map(
+    [...(await tablesInUse(backend.directory, new Scheduler()))].map(([name, table]) => [name, table.sizeBytes]),
+  );
   expect(listed.size).toBeGreaterThan(0);
   for (const [name, bytes] of listed) expect(sizes.get(name), name).toBe(bytes);
 });

@@ -4,6 +4,7 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { defineLayout } from '../../../base/binary/layout.ts';
 import { PauseCounter } from '../../../base/steps.ts';
+import type { Scheduler } from '../../../platform/scheduler.ts';
 import { readLogRecords } from './log-records.ts';
 import { VarintReader } from './varint-reader.ts';
 
@@ -26,10 +27,14 @@ export interface Table {
  * Returns the current tables by file name. With `names`, returns those tables instead, even if they have since been deleted. Rejects on a
  * checksum mismatch.
  */
-export async function tablesInUse(directory: string, names?: ReadonlySet<string>): Promise<Map<string, Table>> {
+export async function tablesInUse(
+  directory: string,
+  scheduler: Scheduler,
+  names?: ReadonlySet<string>,
+): Promise<Map<string, Table>> {
   const current = await readFile(join(directory, 'CURRENT'), 'latin1');
   const edits = readLogRecords(await readFile(join(directory, current.trim())), 'checksums');
-  return (await parseManifest(edits, names)).tables;
+  return (await parseManifest(edits, scheduler, names)).tables;
 }
 
 export interface Manifest {
@@ -39,12 +44,16 @@ export interface Manifest {
 }
 
 /** Applies the manifest's version edits, each a sequence of tagged fields. See `tablesInUse` for `names`. */
-export async function parseManifest(edits: Iterable<Buffer>, names?: ReadonlySet<string>): Promise<Manifest> {
+export async function parseManifest(
+  edits: Iterable<Buffer>,
+  scheduler: Scheduler,
+  names?: ReadonlySet<string>,
+): Promise<Manifest> {
   const manifest: Manifest = { tables: new Map(), logNumber: 0 };
   const pauses = new PauseCounter(editBytesPerStep);
   for (const edit of edits) {
     applyEdit(edit, manifest, names);
-    if (pauses.due(edit.length)) await new Promise(setImmediate);
+    if (pauses.due(edit.length)) await scheduler.pause();
   }
   return manifest;
 }

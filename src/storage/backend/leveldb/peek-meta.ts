@@ -6,11 +6,11 @@
 import { open, readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { defineLayout } from '../../../base/binary/layout.ts';
-import { valueCost } from '../../../base/steps.ts';
+import { PauseCounter, valueCost } from '../../../base/steps.ts';
+import type { Scheduler } from '../../../platform/scheduler.ts';
 import type { MetaRecord, UnknownRecord } from '../../../store/schema/meta-record.ts';
 import { RecordChecker } from '../../../store/schema/record-checker.ts';
 import { decodeRecord } from '../../../store/schema/records.ts';
-import { runInSlices } from '../../time-slice.ts';
 import { readLogRecords } from './log-records.ts';
 import { keyTag, sequenceBytes, tablesInUse } from './manifest.ts';
 import { VarintReader } from './varint-reader.ts';
@@ -26,19 +26,23 @@ const deletionKind = 0;
 const batchHeader = defineLayout({ sequence: 8, count: 4 });
 /** A prefix of this size contains a table's first entry, unless the member list is unusually large. */
 const prefixBytes = 64 * 1024;
+const entriesPerStep = 64;
 const metaKey = Uint8Array.of(0);
 
 /** The current meta record; undefined if it is missing or unreadable. Throws file system errors. */
-export async function peekMeta(directory: string): Promise<MetaRecord | UnknownRecord | undefined> {
+export async function peekMeta(
+  directory: string,
+  scheduler: Scheduler,
+): Promise<MetaRecord | UnknownRecord | undefined> {
   let newest: MetaVersion | undefined;
-  const listed = await tablesInUse(directory).catch(() => undefined);
+  const listed = await tablesInUse(directory, scheduler).catch(() => undefined);
   for (const name of await readdir(directory)) {
     // Skip the tables whose lowest key is above that of the meta record. A large backend has thousands of them.
     if ((listed?.get(name)?.lowest[0] ?? 0) !== 0) continue;
     if (!/^\d+\.log$|\.(ldb|sst)$/.test(name)) continue;
     const path = join(directory, name);
     const versions = name.endsWith('.log')
-      ? await runInSlices(findInLog(await readFile(path)))
+      ? await scheduler.runSteps('background', findInLog(await readFile(path)))
       : await findInTable(path);
     for (const version of versions) if (newest === undefined || version.sequence > newest.sequence) newest = version;
   }
@@ -73,8 +77,9 @@ async function findInTable(path: string): Promise<MetaVersion[]> {
 }
 
 /** Yields regularly so that the caller can pause, because a log may hold megabytes of small entries. */
-function* findInLog(file: Buffer): Generator<number, MetaVersion[]> {
+function* findInLog(file: Buffer): Generator<undefined, MetaVersion[]> {
   const versions: MetaVersion[] = [];
+  const pauses = new PauseCounter(entriesPerStep);
   for (const batch of readLogRecords(file)) {
     if (batch.length < batchHeader.size) return versions;
     let sequence = batch.readUIntLE(batchHeader.sequence, sequenceBytes);
@@ -85,7 +90,7 @@ function* findInLog(file: Buffer): Generator<number, MetaVersion[]> {
       const value = kind === deletionKind ? undefined : reader.bytes(reader.varint());
       if (key === undefined || (kind !== deletionKind && value === undefined)) return versions;
       if (key.length === metaKey.length && key[0] === 0) versions.push({ sequence, value });
-      yield valueCost(value?.length ?? 0);
+      if (pauses.due(valueCost(value?.length ?? 0))) yield;
     }
   }
   return versions;

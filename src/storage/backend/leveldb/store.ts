@@ -8,12 +8,13 @@ import { Level } from 'level';
 import { assert } from '../../../base/assert.ts';
 import { backendScanRecordsMax } from '../../../base/limits.ts';
 import { type DirectoryHandle, openDirectory } from '../../../platform/files.ts';
+import type { Scheduler } from '../../../platform/scheduler.ts';
 import type { BackendBatch, BackendRecord } from '../../../store/backend.ts';
 import { withDescriptorRetry } from '../../fs/descriptors.ts';
 import type { ExpectedFiles } from '../../scrub/level-metadata.ts';
 import { type Database, dropPartialBatch, writeAtomically, writeInParts } from './batch.ts';
 import { tableName, tablesInUse } from './manifest.ts';
-import { mergeTables, shouldFallBackToLevel, type TableRange } from './table-merge.ts';
+import { mergeTables, type RecordVisitor, shouldFallBackToLevel, type TableRange } from './table-merge.ts';
 
 /** A consistent view of the backend, without later writes. Close it: LevelDB keeps old files for it until then. */
 export interface BackendSnapshot<Item = BackendRecord> {
@@ -32,6 +33,7 @@ type LevelSnapshot = ReturnType<Database['snapshot']>;
 
 export class LevelStore {
   readonly directory: string;
+  readonly scheduler: Scheduler;
   readonly #store: Database;
   /** Open from the start, so that it can be synced even without free descriptors. */
   readonly #directoryHandle: DirectoryHandle;
@@ -45,9 +47,10 @@ export class LevelStore {
   #lastWritten: Uint8Array | undefined;
   #activeCompactions = 0;
 
-  private constructor(store: Database, directory: string, handle: DirectoryHandle) {
+  private constructor(store: Database, directory: string, handle: DirectoryHandle, scheduler: Scheduler) {
     this.#store = store;
     this.directory = directory;
+    this.scheduler = scheduler;
     this.#directoryHandle = handle;
   }
 
@@ -56,7 +59,7 @@ export class LevelStore {
    * `directory`, whose parent exists, and refuses to replace an existing one. Otherwise `createIfMissing` must stay off: with it, LevelDB
    * reacts to a lost CURRENT file by deleting every table.
    */
-  static async open(directory: string, { isNew = false } = {}): Promise<LevelStore> {
+  static async open(directory: string, scheduler: Scheduler, { isNew = false } = {}): Promise<LevelStore> {
     const store: Database = new Level(directory, {
       keyEncoding: 'view',
       valueEncoding: 'view',
@@ -72,7 +75,7 @@ export class LevelStore {
     try {
       // Reopen the database, so that the deletions are flushed to a table too.
       if (await dropPartialBatch(store)) await store.close().then(() => store.open());
-      return new LevelStore(store, directory, await openDirectory(directory));
+      return new LevelStore(store, directory, await openDirectory(directory), scheduler);
     } catch (error) {
       await store.close();
       throw error;
@@ -118,16 +121,17 @@ export class LevelStore {
     if (!this.#isInTables) return undefined;
     const { iterator, names } = await pinTables(this.#store);
     try {
-      const tables = await tablesInUse(this.directory, names).catch(() => undefined);
+      const tables = await tablesInUse(this.directory, this.scheduler, names).catch(() => undefined);
       if (tables === undefined) return undefined;
       const all = { directory: this.directory, tables };
       // The first record holds a hash of all others, so an equal first record proves that LevelDB sees the same data.
       const firstValue = (await iterator.next())?.[1];
       let isSame = false;
-      await mergeTables(all, ({ value }) => {
+      const compareFirst: RecordVisitor = ({ value }) => {
         isSame = firstValue !== undefined && value.equals(firstValue);
         return false;
-      });
+      };
+      await mergeTables(all, compareFirst, this.scheduler);
       return isSame ? await read(all) : undefined;
     } catch (error) {
       if (shouldFallBackToLevel(error)) return undefined;

@@ -10,8 +10,8 @@
 import { join } from 'node:path';
 import { defineLayout } from '../../../base/binary/layout.ts';
 import { PauseCounter } from '../../../base/steps.ts';
+import type { Scheduler } from '../../../platform/scheduler.ts';
 import { FileReader } from '../../fs/file-reader.ts';
-import { runInSlices } from '../../time-slice.ts';
 import { maskedCrc32c } from './crc32c.ts';
 import { parseIndexBlock, tableFooter } from './table.ts';
 import { type BlockHandle, VarintReader } from './varint-reader.ts';
@@ -20,8 +20,6 @@ const magicLow = 0x8b80fb57;
 const magicHigh = 0xdb477524;
 /** We write only type 0, uncompressed. `crc` covers the block and its type. */
 const blockTrailer = defineLayout({ type: 1, crc: 4 });
-/** The bytes to check between two points at which the caller may yield to the event loop. */
-const stepBytes = 32 * 1024;
 
 export interface TableFiles {
   readonly directory: string;
@@ -29,11 +27,14 @@ export interface TableFiles {
 }
 
 /** Describes the first damage in the tables, if there is any. */
-export async function findTableDamage({ directory, names }: TableFiles): Promise<string | undefined> {
+export async function findTableDamage(
+  { directory, names }: TableFiles,
+  scheduler: Scheduler,
+): Promise<string | undefined> {
   const files = new FileReader(names.map((name) => join(directory, name)));
   for (const name of names) {
     const file = await files.next();
-    const description = await runInSlices(checkTableInSteps(file));
+    const description = await scheduler.runSteps('background', checkTableInSteps(file));
     if (description !== undefined) return `${name}: ${description}`;
     files.release(file);
   }
@@ -41,10 +42,10 @@ export async function findTableDamage({ directory, names }: TableFiles): Promise
 }
 
 /**
- * Describes the damage in a table, if any, in steps of about one block. A file without the final magic number is ignored: LevelDB either
+ * Describes the damage in a table, if any. A file without the final magic number is ignored: LevelDB either
  * removes it as unfinished or rejects it without crashing.
  */
-export function* checkTableInSteps(file: Buffer): Generator<undefined, string | undefined> {
+export function* checkTableInSteps(file: Buffer, stepBytes = 32 * 1024): Generator<undefined, string | undefined> {
   if (!hasTableMagic(file)) return undefined;
   const start = file.length - tableFooter.size;
   const footer = new VarintReader(file, start + tableFooter.handles, start + tableFooter.magicLow);

@@ -7,13 +7,16 @@ import { join } from 'node:path';
 import { BufferView } from '../../../base/binary/buffer-view.ts';
 import { LastKey } from '../../../base/binary/key-order.ts';
 import { asBuffer, compareBytes, emptyBytes } from '../../../base/bytes.ts';
+import { PauseCounter } from '../../../base/steps.ts';
+import type { Scheduler } from '../../../platform/scheduler.ts';
 import type { ContiguousRecord } from '../../../store/schema/contiguous-record.ts';
 import { isNotFoundError } from '../../fs/errors.ts';
 import { FileReader } from '../../fs/file-reader.ts';
-import { TimeSlice } from '../../time-slice.ts';
 import { VersionFileError } from '../errors.ts';
 import type { Table } from './manifest.ts';
 import { MalformedTableError, TableCursor } from './table.ts';
+
+const entriesPerStep = 64;
 
 /** The record is valid only during the call. Returns whether to continue. */
 export type RecordVisitor = (record: ContiguousRecord) => boolean;
@@ -29,14 +32,14 @@ export interface TableRange {
 /**
  * Visits the records in key order. Returns false if `visit` stopped the scan. Rejects with `MalformedTableError` or a file system error.
  */
-export async function mergeTables(range: TableRange, visit: RecordVisitor): Promise<boolean> {
+export async function mergeTables(range: TableRange, visit: RecordVisitor, scheduler: Scheduler): Promise<boolean> {
   const { directory, from = emptyBytes, to } = range;
   const tables = [...range.tables]
     .filter(([, { highest }]) => compareBytes(highest, from) >= 0)
     .filter(([, { lowest }]) => to === undefined || compareBytes(lowest, to) < 0)
     .sort(([, a], [, b]) => compareBytes(a.lowest, b.lowest));
   const files = new FileReader(tables.map(([name]) => join(directory, name)));
-  const merger = new TableMerger(visit, files);
+  const merger = new TableMerger(visit, files, scheduler);
   // A table is read when the scan reaches its first key, so only tables that overlap are in memory together.
   for (const [, { lowest }] of tables) {
     if (!(await merger.visitBelow(lowest))) return false;
@@ -53,14 +56,16 @@ export function shouldFallBackToLevel(error: unknown): boolean {
 class TableMerger {
   readonly #visit: RecordVisitor;
   readonly #files: FileReader;
-  readonly #slice = new TimeSlice();
+  readonly #scheduler: Scheduler;
+  readonly #pauses = new PauseCounter(entriesPerStep);
   /** Sorted in descending order, so that the last cursor has the next entry. */
   readonly #cursors: TableCursor[] = [];
   readonly #lastKey = new LastKey();
 
-  constructor(visit: RecordVisitor, files: FileReader) {
+  constructor(visit: RecordVisitor, files: FileReader, scheduler: Scheduler) {
     this.#visit = visit;
     this.#files = files;
+    this.#scheduler = scheduler;
   }
 
   /** Skips the table's keys below `from`. */
@@ -69,7 +74,7 @@ class TableMerger {
     const first = new BufferView(asBuffer(from));
     let hasEntry = cursor.next();
     for (; hasEntry && cursor.compare(first, from.length) < 0; hasEntry = cursor.next()) {
-      if (this.#slice.isOver()) await this.#slice.next();
+      if (this.#pauses.due()) await this.#scheduler.pause();
     }
     this.#cursors.push(cursor);
     this.#reposition(cursor, hasEntry);
@@ -78,14 +83,14 @@ class TableMerger {
   /** Visits the records below `key`, or all if it is undefined. Returns false if the visitor stopped the scan. */
   async visitBelow(key: Uint8Array | undefined): Promise<boolean> {
     for (;;) {
-      const outcome = this.#visitInSlice(key);
+      const outcome = this.#visitWithinBudget(key);
       if (outcome !== 'paused') return outcome === 'done';
-      await this.#slice.next();
+      await this.#scheduler.pause();
     }
   }
 
-  /** Visits records until the time slice is over. This loop is slower in an async function. */
-  #visitInSlice(key: Uint8Array | undefined): 'done' | 'stopped' | 'paused' {
+  /** This loop is slower in an async function. */
+  #visitWithinBudget(key: Uint8Array | undefined): 'done' | 'stopped' | 'paused' {
     const cursors = this.#cursors;
     const end = key === undefined ? undefined : new BufferView(asBuffer(key));
     while (cursors.length > 0) {
@@ -95,7 +100,7 @@ class TableMerger {
       const isLive = isNewKey && !cursor.isDeletion;
       if (isLive && !this.#visit(cursor.buildRecord())) return 'stopped';
       this.#reposition(cursor, cursor.next());
-      if (this.#slice.isOver()) return 'paused';
+      if (this.#pauses.due() && this.#scheduler.isSpent()) return 'paused';
     }
     return 'done';
   }

@@ -9,7 +9,8 @@
 import { join } from 'node:path';
 import { asBuffer } from '../../../base/bytes.ts';
 import { backendScanRecordsMax } from '../../../base/limits.ts';
-import { valueCost } from '../../../base/steps.ts';
+import { PauseCounter, valueCost } from '../../../base/steps.ts';
+import type { Scheduler } from '../../../platform/scheduler.ts';
 import type { BackendRecord, RecordOrPack } from '../../../store/backend.ts';
 import { readUint64, readWord } from '../../../store/schema/fields.ts';
 import type { RecordPack } from '../../../store/schema/record-pack.ts';
@@ -17,7 +18,6 @@ import { versionHeader } from '../../../store/schema/version-record.ts';
 import type { ReadFile } from '../../fs/durable.ts';
 import { describeReadError, isNotFoundError } from '../../fs/errors.ts';
 import { FileReader } from '../../fs/file-reader.ts';
-import { runInSlices, TimeSlice } from '../../time-slice.ts';
 import { VersionFileError } from '../errors.ts';
 import {
   type CatalogEntry,
@@ -40,6 +40,8 @@ export interface VersionFileSet {
 const chunkBytes = 128 * 1024;
 /** A limit on the versions per pack that is never reached, because a `FileWindow` (the read buffer) holds fewer. */
 const unlimitedCount = 2 ** 20;
+const packsPerStep = 64;
+const positionsPerStep = 2_048;
 
 /** Returns whether to continue. It must not retain the pack's memory. */
 type PackVisitor = (pack: RecordPack) => boolean;
@@ -54,16 +56,18 @@ type Positions = ReadonlySet<number | string>;
 export async function visitVersions(
   { directory, files }: VersionFileSet,
   visit: PackVisitor,
+  scheduler: Scheduler,
   { verifiesDigest = false } = {},
 ): Promise<boolean> {
-  const slice = new TimeSlice();
   const window = new FileWindow();
   for (const { file, swept } of files) {
     const name = fileName(file.number);
-    const versions = new LiveVersions(name, window, await decodePositions(swept), !verifiesDigest || swept.length > 0);
-    const scan = (): Promise<boolean> => runInSlices(versions.visitInSteps(visit), slice);
+    const positions = await decodePositions(swept, scheduler);
+    const versions = new LiveVersions(name, window, positions, !verifiesDigest || swept.length > 0);
+    const scan = (): Promise<boolean> => scheduler.runSteps('background', versions.visitInSteps(visit));
     const result = window.withFile(join(directory, name), file.length, scan);
     if (!(await result.catch((error: unknown) => Promise.reject(asDamage(name, error))))) return false;
+    await scheduler.pause();
   }
   return true;
 }
@@ -71,16 +75,16 @@ export async function visitVersions(
 /** Yields the records in non-empty chunks of limited size, which the caller may retain. */
 export async function* readVersionChunks(
   { directory, files }: VersionFileSet,
+  scheduler: Scheduler,
   read?: ReadFile,
 ): AsyncGenerator<RecordPack[]> {
   const filePath = ({ file }: CatalogEntry): string => join(directory, fileName(file.number));
   const reader = new FileReader(files.map(filePath));
   for (const entry of files) {
-    const versions = await openVersions(entry, read?.(filePath(entry)) ?? reader.next());
+    const versions = await openVersions(entry, read?.(filePath(entry)) ?? reader.next(), scheduler);
     for (let chunk = versions.nextChunk(); chunk !== undefined; chunk = versions.nextChunk()) {
       if (chunk.length > 0) yield chunk;
-      // Nothing else in this loop yields to the event loop.
-      await new Promise(setImmediate);
+      await scheduler.pause();
     }
   }
 }
@@ -89,6 +93,7 @@ export async function* readVersionChunks(
 export async function* withVersions(
   directory: string,
   chunks: AsyncIterable<BackendRecord[]>,
+  scheduler: Scheduler,
   read?: ReadFile,
 ): AsyncGenerator<RecordOrPack[]> {
   const catalog = new CatalogReader();
@@ -98,16 +103,20 @@ export async function* withVersions(
     if (from < 0) continue;
     const to = chunk.findLastIndex(isCatalogRecord) + 1;
     const files = chunk.slice(from, to).flatMap((record) => catalog.add(record) ?? []);
-    yield* readVersionChunks({ directory, files }, read);
+    yield* readVersionChunks({ directory, files }, scheduler, read);
     if (to < chunk.length) yield chunk.slice(to);
   }
 }
 
-async function openVersions({ file, swept }: CatalogEntry, contents: Promise<Buffer>): Promise<LiveVersions> {
+async function openVersions(
+  { file, swept }: CatalogEntry,
+  contents: Promise<Buffer>,
+  scheduler: Scheduler,
+): Promise<LiveVersions> {
   const name = fileName(file.number);
   const bytes = await contents.catch((error: unknown) => Promise.reject(asDamage(name, error)));
   if (bytes.length < file.length) throw asDamage(name, new ShortFileError(bytes.length, file.length));
-  return new LiveVersions(name, wholeFile(bytes.subarray(0, file.length)), await decodePositions(swept));
+  return new LiveVersions(name, wholeFile(bytes.subarray(0, file.length)), await decodePositions(swept, scheduler));
 }
 
 /** Converts a read error to a `VersionFileError`, or rethrows it if it does not indicate damage. */
@@ -116,14 +125,14 @@ function asDamage(name: string, error: unknown): VersionFileError {
   return new VersionFileError(`${name}: ${isNotFoundError(error) ? 'it is missing' : describeReadError(error)}`);
 }
 
-async function decodePositions(lists: CatalogEntry['swept']): Promise<Positions> {
+async function decodePositions(lists: CatalogEntry['swept'], scheduler: Scheduler): Promise<Positions> {
   const all = new Set<number | string>();
-  const slice = new TimeSlice();
+  const pauses = new PauseCounter(positionsPerStep);
   for (const list of lists) {
     const positions = asBuffer(list);
     for (let offset = 0; offset < positions.length; offset += POSITION_BYTES) {
       all.add(positionAt(positions, offset));
-      if (slice.isOver()) await slice.next();
+      if (pauses.due()) await scheduler.pause();
     }
   }
   return all;
@@ -141,11 +150,12 @@ class LiveVersions {
     this.#swept = swept;
   }
 
-  /** Returns false if `visit` stopped the scan. Each step yields its cost: 1, plus 1 per 2 KiB read. */
-  *visitInSteps(visit: PackVisitor): Generator<number, boolean> {
+  /** Returns false if `visit` stopped the scan. */
+  *visitInSteps(visit: PackVisitor): Generator<undefined, boolean> {
+    const pauses = new PauseCounter(packsPerStep);
     for (let pack = this.#next(unlimitedCount); pack !== undefined; pack = this.#next(unlimitedCount)) {
       if (typeof pack !== 'number' && !visit(pack)) return false;
-      yield valueCost(typeof pack === 'number' ? pack : pack.end - pack.start);
+      if (pauses.due(valueCost(typeof pack === 'number' ? pack : pack.end - pack.start))) yield;
     }
     return true;
   }

@@ -11,6 +11,7 @@ import { readdir } from 'node:fs/promises';
 import { assert } from '../../../base/assert.ts';
 import { compareBytes } from '../../../base/bytes.ts';
 import { diskReserveBytes } from '../../../base/limits.ts';
+import { PauseCounter } from '../../../base/steps.ts';
 import type { BackendOp, BackendOps, BackendRecord } from '../../../store/backend.ts';
 import { RecordPack } from '../../../store/schema/record-pack.ts';
 import { firstPackKey } from '../../../store/schema/version-pack.ts';
@@ -18,7 +19,6 @@ import { VERSION_FAMILY, VERSION_KEY_BYTES } from '../../../store/schema/version
 import { isOutOfDescriptors, withDescriptorRetry } from '../../fs/descriptors.ts';
 import { isNoSpace } from '../../fs/errors.ts';
 import { measureSpace } from '../../fs/space.ts';
-import { TimeSlice } from '../../time-slice.ts';
 import { VersionFileError } from '../errors.ts';
 import type { LevelStore } from '../leveldb/store.ts';
 import { Appender } from './appender.ts';
@@ -49,6 +49,9 @@ const defaultFileBytes = 4 * 1024 * 1024;
 const freeBytesMin = { withoutReaders: diskReserveBytes / 8, withReaders: 2 * diskReserveBytes };
 /** How long merging pauses after a merge ran out of space or descriptors. */
 export const mergeRetryMs = 10_000;
+/** A saturated member runs one step per event loop iteration. With small steps, the backend would fall behind. */
+const opsPerStep = 512;
+const packedVersionsPerOp = 4;
 
 /** Callbacks to the member that uses the backend. */
 export interface BackendOwner {
@@ -109,7 +112,7 @@ export class VersionFiles {
     /** The changed files, with the versions swept from each. */
     const changes = new Map<VersionFile, SweptList>();
     const levelOps: BackendOp[] = [];
-    const slice = new TimeSlice();
+    const pauses = new PauseCounter(opsPerStep);
     for (const op of ops.packed?.() ?? ops) {
       const isPack = op instanceof RecordPack;
       if (!isPack && op.key[0] !== VERSION_FAMILY) levelOps.push(op);
@@ -118,7 +121,7 @@ export class VersionFiles {
         this.#run.add(op);
         if (this.#run.isFull) await this.#endRun();
       } else if (!this.#sweep(op, changes)) levelOps.push(op);
-      if (slice.isOver(isPack ? op.count : 1)) await slice.next();
+      if (pauses.due(isPack ? op.count / packedVersionsPerOp : 1)) await this.#level.scheduler.pause();
     }
     await this.#endRun();
     for (const [file, { positions }] of changes) {
@@ -126,7 +129,7 @@ export class VersionFiles {
       if (file.liveBytes === 0) continue;
       if (positions.length > 0) levelOps.push(encodeSweptRecord(file, file.sweptListCount++, positions));
       levelOps.push(encodeFileRecord(file));
-      if (slice.isOver()) await slice.next();
+      if (pauses.due()) await this.#level.scheduler.pause();
     }
     if (this.#appender?.file.liveBytes === 0) await this.endFile();
     const emptied = [...changes.keys()].filter(({ liveBytes }) => liveBytes === 0);
@@ -223,7 +226,10 @@ export class VersionFiles {
     for (const file of group) {
       try {
         const files = await readCatalog(this.#level, fileKeyRange(file));
-        for await (const chunk of readVersionChunks({ directory: this.#level.directory, files })) {
+        for await (const chunk of readVersionChunks(
+          { directory: this.#level.directory, files },
+          this.#level.scheduler,
+        )) {
           for (const pack of chunk) run.add(pack);
           if (run.isFull) await to.write(run);
         }

@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { Prng } from '../../../../src/base/prng.ts';
 import { runToCompletion } from '../../../../src/base/steps.ts';
+import { Scheduler } from '../../../../src/platform/scheduler.ts';
 import { DiskBackend } from '../../../../src/storage/backend/backend.ts';
 import { crc32c } from '../../../../src/storage/backend/leveldb/crc32c.ts';
 import { checkTableInSteps } from '../../../../src/storage/backend/leveldb/table-check.ts';
@@ -26,7 +27,7 @@ test('CRC-32C gives the published values (RFC 3720 B.4)', () => {
 async function createTable(valueBytes = 40): Promise<Buffer> {
   const directory = join(await scratchDirectory(), 'backend');
   const prng = new Prng(1);
-  const backend = await DiskBackend.create(directory);
+  const backend = await DiskBackend.create(directory, new Scheduler());
   const ops = Array.from({ length: 300 }, (_, i) => ({
     key: Buffer.from(`key ${String(i).padStart(5, '0')}`),
     value: Buffer.from(Array.from({ length: valueBytes }, () => prng.below(256))),
@@ -34,10 +35,10 @@ async function createTable(valueBytes = 40): Promise<Buffer> {
   await new Promise<void>((resolve) => backend.write({ ops, appliedIndex: 1 }, () => resolve()));
   await backend.close();
   // Opening flushes the log to a table.
-  await (await DiskBackend.open(directory)).close();
+  await (await DiskBackend.open(directory, new Scheduler())).close();
   const names = (await readdir(directory)).filter((name) => /\.(ldb|sst)$/.test(name));
   expect(names).toHaveLength(1);
-  expect(await checkTables(directory, new LoadThreads())).toBeUndefined();
+  expect(await checkTables(directory, new LoadThreads(new Scheduler()))).toBeUndefined();
   return readFile(join(directory, names[0] ?? ''));
 }
 

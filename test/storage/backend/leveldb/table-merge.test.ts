@@ -6,11 +6,12 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { Prng } from '../../../../src/base/prng.ts';
+import { PauseCounter } from '../../../../src/base/steps.ts';
+import { Scheduler } from '../../../../src/platform/scheduler.ts';
 import { DiskBackend } from '../../../../src/storage/backend/backend.ts';
 import * as manifest from '../../../../src/storage/backend/leveldb/manifest.ts';
 import { MalformedTableError, TableCursor } from '../../../../src/storage/backend/leveldb/table.ts';
 import { mergeTables, type TableRange } from '../../../../src/storage/backend/leveldb/table-merge.ts';
-import { TimeSlice } from '../../../../src/storage/time-slice.ts';
 import type { BackendOp, BackendRecord } from '../../../../src/store/backend.ts';
 import { scratchDirectory } from '../../scratch.ts';
 
@@ -23,14 +24,14 @@ function write(backend: DiskBackend, ops: readonly BackendOp[]): Promise<unknown
 
 async function readRecords(range: TableRange): Promise<string[]> {
   const texts: string[] = [];
-  expect(await mergeTables(range, (record) => texts.push(formatRecord(record)) > 0)).toBe(true);
+  expect(await mergeTables(range, (record) => texts.push(formatRecord(record)) > 0, new Scheduler())).toBe(true);
   return texts;
 }
 
 /** Each reopening creates a table. */
 async function reopen(backend: DiskBackend): Promise<DiskBackend> {
   await backend.close();
-  return DiskBackend.open(backend.directory);
+  return DiskBackend.open(backend.directory, new Scheduler());
 }
 
 /** Generates puts and deletions of a few keys, some of which are prefixes of others. */
@@ -44,7 +45,7 @@ function generateOps(prng: Prng, count: number): BackendOp[] {
 
 test('overlapping tables with replaced and deleted records match LevelDB, in full and in ranges', async () => {
   const prng = new Prng(1n, 'tables');
-  let backend = await DiskBackend.create(join(await scratchDirectory(), 'backend'));
+  let backend = await DiskBackend.create(join(await scratchDirectory(), 'backend'), new Scheduler());
   for (let round = 1; round <= 12; round++) {
     await write(backend, generateOps(prng, 150));
     // Compact before LevelDB does so at an unpredictable time.
@@ -67,7 +68,7 @@ test('overlapping tables with replaced and deleted records match LevelDB, in ful
 });
 
 test('a merge pauses among entries that are deleted, replaced or before its range', async () => {
-  let backend = await DiskBackend.create(join(await scratchDirectory(), 'backend'));
+  let backend = await DiskBackend.create(join(await scratchDirectory(), 'backend'), new Scheduler());
   const records = Array.from({ length: 200 }, (_, n) => ({ key: Uint8Array.of(9, n), value: Uint8Array.of(n) }));
   await write(backend, records);
   await write(
@@ -75,18 +76,19 @@ test('a merge pauses among entries that are deleted, replaced or before its rang
     records.slice(100, -1).map(({ key }) => ({ key, value: undefined })),
   );
   backend = await reopen(backend);
-  const isOver = vi.spyOn(TimeSlice.prototype, 'isOver').mockReturnValue(true);
-  const next = vi.spyOn(TimeSlice.prototype, 'next');
-  onTestFinished(() => void [isOver, next].map((spy) => spy.mockRestore()));
+  const due = vi.spyOn(PauseCounter.prototype, 'due').mockReturnValue(true);
+  const isSpent = vi.spyOn(Scheduler.prototype, 'isSpent').mockReturnValue(true);
+  const pause = vi.spyOn(Scheduler.prototype, 'pause');
+  onTestFinished(() => void [due, isSpent, pause].map((spy) => spy.mockRestore()));
   const texts = await backend.level.readTables((all) => readRecords({ ...all, from: Uint8Array.of(9, 100) }));
   expect(texts).toEqual(records.slice(-1).map(formatRecord));
-  expect(next.mock.calls.length).toBeGreaterThanOrEqual(100 + 2 * 99);
+  expect(pause.mock.calls.length).toBeGreaterThanOrEqual(100 + 2 * 99);
   await backend.close();
 });
 
 test('listed tables survive compactions before and after the listing', async () => {
   const prng = new Prng(2n, 'tables');
-  let backend = await DiskBackend.create(join(await scratchDirectory(), 'backend'));
+  let backend = await DiskBackend.create(join(await scratchDirectory(), 'backend'), new Scheduler());
   await write(backend, generateOps(prng, 50));
   backend = await reopen(backend);
   const expected = await backend.level.readTables(readRecords);
@@ -99,9 +101,9 @@ test('listed tables survive compactions before and after the listing', async () 
     );
     await backend.compact();
   };
-  const listSpy = vi.spyOn(manifest, 'tablesInUse').mockImplementationOnce(async (directory, names) => {
+  const listSpy = vi.spyOn(manifest, 'tablesInUse').mockImplementationOnce(async (...args) => {
     await merge();
-    const tables = await realTablesInUse(directory, names);
+    const tables = await realTablesInUse(...args);
     await merge();
     return tables;
   });
@@ -112,10 +114,11 @@ test('listed tables survive compactions before and after the listing', async () 
 });
 
 test('a visitor can stop the scan, and tables are not read directly after a write', async () => {
-  let backend = await DiskBackend.create(join(await scratchDirectory(), 'backend'));
+  let backend = await DiskBackend.create(join(await scratchDirectory(), 'backend'), new Scheduler());
   await write(backend, [{ key: Uint8Array.of(0), value: Uint8Array.of(1) }]);
   backend = await reopen(backend);
-  const scan = (shouldContinue: boolean) => backend.level.readTables((all) => mergeTables(all, () => shouldContinue));
+  const scan = (shouldContinue: boolean) =>
+    backend.level.readTables((all) => mergeTables(all, () => shouldContinue, new Scheduler()));
   expect([await scan(true), await scan(false)]).toEqual([true, false]);
   await write(backend, [{ key: Uint8Array.of(9), value: Uint8Array.of(2) }]);
   expect(await scan(true)).toBeUndefined();
@@ -123,13 +126,13 @@ test('a visitor can stop the scan, and tables are not read directly after a writ
 });
 
 test('a corrupted or truncated table is either read to its end or reported as malformed', async () => {
-  const backend = await DiskBackend.create(join(await scratchDirectory(), 'backend'));
+  const backend = await DiskBackend.create(join(await scratchDirectory(), 'backend'), new Scheduler());
   await write(
     backend,
     Array.from({ length: 20 }, (_, n) => ({ key: Uint8Array.of(9, n), value: Buffer.alloc(n) })),
   );
   await (await reopen(backend)).close();
-  const [name = ''] = (await manifest.tablesInUse(backend.directory)).keys();
+  const [name = ''] = (await manifest.tablesInUse(backend.directory, new Scheduler())).keys();
   const table = await readFile(join(backend.directory, name));
   const readOutcome = (file: Buffer): unknown => {
     try {

@@ -4,9 +4,11 @@ import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { onTestFinished } from 'vitest';
 import type { Prng } from '../../../../src/base/prng.ts';
+import { Scheduler } from '../../../../src/platform/scheduler.ts';
 import { StateMachine } from '../../../../src/state/state-machine.ts';
 import { DiskBackend } from '../../../../src/storage/backend/backend.ts';
 import { LevelStore } from '../../../../src/storage/backend/leveldb/store.ts';
+import { LoadThreads } from '../../../../src/storage/backend/load-threads.ts';
 import { createBackend, readBackend } from '../../../../src/storage/backend/open.ts';
 import type { BackendRecord, RecordOrPack } from '../../../../src/store/backend.ts';
 import { unpackRecords } from '../../../../src/store/schema/version-pack.ts';
@@ -33,7 +35,10 @@ export class BackendFixture {
 
   /** `bytes` is the size of a version file until `reopen`. */
   static async create(bytes = fileBytes): Promise<BackendFixture> {
-    return new BackendFixture((await createBackend(join(await scratchDirectory(), 'backend'), owner)).level, bytes);
+    return new BackendFixture(
+      (await createBackend(join(await scratchDirectory(), 'backend'), owner, new Scheduler())).level,
+      bytes,
+    );
   }
 
   /** The expected records, in the format of `dumpRecords`. */
@@ -92,14 +97,16 @@ export class BackendFixture {
     const { directory, mayUseVersionFiles } = this.backend;
     await this.backend.close();
     const found = await loadDigest(directory);
-    this.backend = Object.assign(new DiskBackend(await LevelStore.open(directory), fileBytes), { mayUseVersionFiles });
+    this.backend = Object.assign(new DiskBackend(await LevelStore.open(directory, new Scheduler()), fileBytes), {
+      mayUseVersionFiles,
+    });
     return found;
   }
 }
 
 /** Loads the backend as startup does. Returns its digest, or the reason why it is lost. */
 export async function loadDigest(directory: string): Promise<string> {
-  const found = await readBackend(directory, owner);
+  const found = await readBackend(directory, owner, new LoadThreads(new Scheduler()));
   if (found.type === 'lost') return found.reason;
   await found.backend.close();
   return found.machine.digest();
