@@ -1,5 +1,5 @@
 /**
- * The production implementation of `Ports`, the node's I/O interface, with real files, LevelDB and sockets. Results return to the node as
+ * The production implementation of `Ports`, with real files, LevelDB and sockets. Results return to the node as
  * an `Input`. The first disk error exits the process before anything more is acknowledged.
  * Invariants: S4 (failed syncs are never acknowledged).
  */
@@ -92,15 +92,19 @@ export function createHostPorts(options: HostPortsOptions): Ports {
   };
 }
 
-/** For each member whose last transfer failed: the time without attempts after it, its end, and the reconnects of the link until then. */
+/**
+ * For each member whose last transfer failed: the time without attempts after it, its end, and the reconnects of the
+ * link until then.
+ */
 type SnapshotFailures = Map<
   MemberId,
   { readonly delayMs: number; readonly endMs: number; readonly reconnects: number | undefined }
 >;
 
 /**
- * Never rejects. A failure is reported after a delay, because the node then retries if the snapshot is still needed. That delay is short,
- * since the node retains its log meanwhile. Retries back off by failing without an attempt, unless the member has reconnected.
+ * Never rejects. A failure is reported after a delay, because the node then retries if the snapshot is still needed.
+ * That delay is short, since the node retains its log meanwhile. Retries back off by failing without an attempt, unless
+ * the member has reconnected.
  */
 async function sendSnapshot(
   options: HostPortsOptions,
@@ -137,7 +141,7 @@ async function streamSnapshot({ self, repair, peers, log }: HostPortsOptions, to
   }
 }
 
-/** Receives snapshots from a leader: writes them to a staging directory and verifies them, then offers them to the node. */
+/** Receives snapshots from a leader: stages and verifies them, then offers them to the node. */
 export function createSnapshotReceiver(
   getStorage: () => MemberStorage | undefined,
   log: Logger,

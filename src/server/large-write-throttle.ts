@@ -1,7 +1,8 @@
 /**
- * Applies backpressure to large writes. The WAL is written faster than the backend, and entries that the backend lacks stay in memory and
- * are replayed at startup. Large writes therefore wait before they are proposed while the backend is far behind, or while the node's
- * queue holds `batchBytes` of large writes. Small writes never wait. Admission control limits the number of waiting writes.
+ * Applies backpressure to large writes. The WAL is written faster than the backend, and entries that the backend lacks
+ * stay in memory and are replayed at startup. Large writes therefore wait before they are proposed while the backend is
+ * far behind, or while the node's queue holds `batchBytes` of large writes. Small writes never wait. Admission control
+ * limits the number of waiting writes.
  * Invariants: V6 (pending work is bounded).
  */
 
@@ -14,8 +15,9 @@ import { growthBytes, rewrittenBytes } from '../store/quota.ts';
 /** The backend is far behind when this many bytes are waiting to be written to it. */
 export const backlogBytesMax = 16 * 1024 * 1024;
 /**
- * Bytes of waiting writes that are released at a time. A write counts toward the backlog only once it is applied, so releasing all at once
- * would overshoot the limit. It would also block the Raft loop, which copies each batch several times.
+ * Bytes of waiting writes that are released at a time. A write counts toward the backlog only once it is applied, so
+ * releasing all at once would overshoot the limit. It would also block the Raft loop, which copies each batch several
+ * times.
  */
 export const batchBytes = 256 * 1024;
 const pollIntervalMs = 1;
@@ -45,8 +47,9 @@ export class LargeWriteThrottle {
   }
 
   /**
-   * Returns undefined if the command may be proposed immediately. After half its timeout, a write stops waiting for the backend, which may
-   * hang. A write whose RPC ends while it waits is dropped, because it could overwrite the client's later writes.
+   * Returns undefined if the command may be proposed immediately. After half its timeout, a write stops waiting for the
+   * backend, which may hang. A write whose RPC ends while it waits is dropped, because it could overwrite the client's
+   * later writes.
    */
   wait(command: Command, timeoutMs: number, call: { readonly signal: AbortSignal }): Promise<WaitResult> | undefined {
     if (this.#waiting.size === 0 && !this.#isBehind()) return undefined;

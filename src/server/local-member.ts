@@ -1,4 +1,4 @@
-/** Implements `Member`, the API services' view of the node. Turns their requests into node input and delivers the results. */
+/** Implements `Member`: turns the API services' requests into node input and delivers the results. */
 
 import { randomBytes } from 'node:crypto';
 import { CatchUp } from '../api/catch-up.ts';
@@ -206,7 +206,7 @@ export class LocalMember implements Member {
   }
 
   /**
-   * Waits until the versions compacted at `revision` are physically removed (swept). This may outlast the server's request timeout, up to
+   * Waits until the versions compacted at `revision` are swept. This may outlast the server's request timeout, up to
    * the caller's deadline, as long as the removal makes progress.
    */
   async waitForSweep(revision: number, context: RequestContext): Promise<void> {
@@ -260,7 +260,10 @@ export class LocalMember implements Member {
     };
   }
 
-  /** Adds the alarms that are not in the state. A corrupt member has stopped applying entries, including the one that raises its own. */
+  /**
+   * Adds the alarms that are not in the state. A corrupt member has stopped applying entries, including the one that
+   * raises its own.
+   */
   #alarms(): readonly RaisedAlarm[] {
     const { machine, options, space } = this.#node;
     const { alarms } = machine;
@@ -280,7 +283,7 @@ export class LocalMember implements Member {
     return { ...machine.digestAtIndex(), revision: machine.revision };
   }
 
-  /** Starts a leadership transfer and waits until `target` leads or the attempt fails. With `NO_MEMBER`, any other member may lead. */
+  /** Resolves when `target` leads or the transfer fails. With `NO_MEMBER`, any other member may lead. */
   async moveLeader(target: MemberId, context: RequestContext): Promise<boolean> {
     const hasStarted = await new Promise<boolean>((reply) => {
       this.#node.enqueue({ type: 'transfer', target, reply });
@@ -305,13 +308,16 @@ export class LocalMember implements Member {
     return this.#config.maintenance.snapshot(this.#timeoutMs(context));
   }
 
-  /** `waitedMs`, the time spent in `LargeWriteThrottle`, counts against the caller's deadline but not the server's timeout. */
+  /** `waitedMs` in `LargeWriteThrottle` counts against the caller's deadline but not the server's timeout. */
   #timeoutMs(context: RequestContext, waitedMs = 0): number {
     return Math.min((context.timeoutMs ?? Number.POSITIVE_INFINITY) - waitedMs, this.#config.requestTimeoutMs);
   }
 }
 
-/** Generates positive int64s, as etcd's idutil does: 15 bits of the member's ID, then a 48-bit counter that begins after `firstNumber`. */
+/**
+ * Generates positive int64s, as etcd's idutil does: 15 bits of the member's ID, then a 48-bit counter that begins after
+ * `firstNumber`.
+ */
 function leaseIdGenerator(member: MemberId, firstNumber: bigint): () => LeaseId {
   const prefix = (member & 0x7fffn) << 48n;
   let counter = firstNumber;

@@ -26,7 +26,7 @@ export class MembershipTracker {
     return this.#latest.members;
   }
 
-  /** Handles an applied configuration entry. A joining member starts with the latest list, so older lists are not logged. */
+  /** Handles an applied configuration entry. A joining member starts with the latest list, so it logs no older one. */
   applied(payload: Uint8Array): void {
     this.#storage.updateMembers(payload);
     const membership = decodeMembership(payload);

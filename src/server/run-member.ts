@@ -1,7 +1,6 @@
 /**
- * Runs a member from its configuration to its exit code. The startup sequence is here; `RunningMember` takes over once the state is loaded.
- * This folder connects the deterministic `Node` (`src/node/node.ts`) to real disks, sockets and timers. Ids such as S4 refer to
- * docs/internals/invariants.md.
+ * Runs a member from its configuration to its exit code. The startup sequence is here; `RunningMember` takes over once
+ * the state is loaded. This folder connects the deterministic `Node` to real disks, sockets and timers.
  */
 
 import { setImmediate as nextIteration } from 'node:timers/promises';
@@ -45,7 +44,10 @@ import { StartupError } from './startup-error.ts';
 /** Time that the current startup step may still take after a shutdown request. */
 const startGraceMs = 4_000;
 
-/** Runs until `stop` or a fatal error, and resolves with the exit code. Never rejects. Calls `ready` once the member serves clients. */
+/**
+ * Runs until `stop` or a fatal error, and resolves with the exit code. Never rejects. Calls `ready` once the member
+ * serves clients.
+ */
 export async function runMember(
   config: MemberConfig,
   baseLog: Logger,
@@ -82,8 +84,8 @@ async function startAndServe(options: StartOptions, stop: AbortSignal): Promise<
   // 1. Determine the identity. With an empty directory, invalid flags fail here, before anything is opened or created.
   const stored = await handleForceNewCluster(config, await inspectDataDir(paths), log);
   const self = stored === undefined ? await bootstrap(options, stop) : restartingMember(config, stored);
-  // Node compiles its socket modules on first use, which is slow. Yield between the following steps, so that the event loop is never
-  // blocked for long.
+  // Node compiles its socket modules on first use, which is slow. Yield between the following steps, so that the event
+  // loop is never blocked for long.
   await nextIteration();
   // 2. Check ports before creating files, so that a port conflict leaves nothing behind.
   const peerPort = await openPeerPort(config, self, credentials.peerAcceptor, log.child('peer'));
@@ -91,8 +93,8 @@ async function startAndServe(options: StartOptions, stop: AbortSignal): Promise<
     await checkClientPorts(config);
     await nextIteration();
     stop.throwIfAborted();
-    // 3. With an empty directory, query the peers first. If they know this member, it has lost the record of its votes and the entries
-    // that it acknowledged, and must not start under the same ID.
+    // 3. With an empty directory, query the peers first. If they know this member, it has lost the record of its votes
+    // and the entries that it acknowledged, and must not start under the same ID.
     if (self.fresh && self.joins !== true) await peerPort.confirmBootstrap(self.membership, stop);
     // 4. Lock the directory.
     const lock = await lockDataDir(paths);
@@ -105,7 +107,7 @@ async function startAndServe(options: StartOptions, stop: AbortSignal): Promise<
       }
       await recordForced(paths, config.forceNewCluster);
       stop.throwIfAborted();
-      // 5. Count this start (boot) in the IDENTITY file, and load the backend and the WAL.
+      // 5. Record this boot, and load the backend and the WAL.
       const member = await loadMember({ ...options, peerPort, lock }, self, stop);
       started.abort();
       return await member.run(stop);
@@ -118,8 +120,8 @@ async function startAndServe(options: StartOptions, stop: AbortSignal): Promise<
 }
 
 /**
- * This is a separate function so that no variable of a suspended async function retains the loaded state, which must be freed when a
- * snapshot replaces it.
+ * This is a separate function so that no variable of a suspended async function retains the loaded state, which must be
+ * freed when a snapshot replaces it.
  */
 async function loadMember(
   options: Omit<RunningMemberDeps, 'booted'>,
@@ -154,7 +156,9 @@ async function loadMember(
   return member;
 }
 
-/** Determines a new member's identity. A discovery service registers the member permanently, so the ports are checked first. */
+/**
+ * Determines a new member's identity. A discovery service registers the member for good, so ports are checked first.
+ */
 async function bootstrap({ config, credentials, log }: StartOptions, stop: AbortSignal): Promise<NewMember> {
   checkBootstrapFlags(config);
   if (config.discovery !== undefined) await checkAllPorts(config);

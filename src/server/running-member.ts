@@ -1,7 +1,8 @@
 /**
- * Wires a loaded member together (node, storage, peers and client listeners), runs it, and shuts it down. A graceful shutdown first waits
- * for any repair of the data directory (S10). It then transfers leadership, drains requests and exits with code 0 within five seconds. A
- * disk failure or a bug exits immediately, even during shutdown; the next start replays the WAL.
+ * Wires a loaded member together (node, storage, peers and client listeners), runs it, and shuts it down. A graceful
+ * shutdown first waits for any repair of the data directory (S10). It then transfers leadership, drains requests and
+ * exits with code 0 within five seconds. A disk failure or a bug exits immediately, even during shutdown; the next
+ * start replays the WAL.
  * Invariants: S4 (failed syncs are never acknowledged), S10 (safe disk repair from memory).
  */
 
@@ -60,7 +61,10 @@ const presencePollMs = 2_000;
 const totalsIntervalMs = 5_000;
 /** How long open client requests may continue during shutdown. */
 const drainMsMax = 1_000;
-/** During shutdown, the time between closing the listeners and stopping the node, which fails the requests that are still pending. */
+/**
+ * During shutdown, the time between closing the listeners and stopping the node, which fails the requests that are
+ * still pending.
+ */
 const nodeStopDelayMs = 20;
 const transferTimeoutMs = 2_000;
 
@@ -227,8 +231,8 @@ export class RunningMember {
     this.#loop.start(this.#node);
     try {
       const { config, log, peerPort, booted, credentials } = this.#deps;
-      // The node is already running, so yield to it between these slow steps. Their code is not optimized yet, and `space.measure` may
-      // trigger a full garbage collection.
+      // The node is already running, so yield to it between these slow steps. Their code is not optimized yet, and
+      // `space.measure` may trigger a full garbage collection.
       this.#listeners.push(...createListeners(config, this.#portOptions, credentials.clientAcceptor));
       await nextIteration();
       await this.space.measure();
@@ -396,7 +400,7 @@ function createApplyObserver(
 }
 
 /**
- * A freeze suspends lease expiry. A `freeze` command starts or lifts it, and a `frozen` command records its remaining time. `forMs` is the
+ * A `freeze` command starts or lifts a freeze, and a `frozen` command records its remaining time. `forMs` is the
  * requested duration, `by` the requester, and `why` the stated reason.
  */
 function logFreeze(command: AppliedCommand['command'], log: Logger): void {

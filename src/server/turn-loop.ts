@@ -1,10 +1,9 @@
 /**
- * Drives the member's Raft loop from Node.js's event loop. A turn is one iteration of the Raft loop: a call of `Node.turn`, which handles
- * the queued input as a batch. An exception in a turn is fatal.
+ * Drives the member's Raft loop from Node.js's event loop. An exception in a turn is fatal.
  *
- * libuv's poll phase collects input, and the turn runs in the following check phase. Clients that get responses in the same turn send their
- * next requests microseconds apart. While each poll brings more input, the turn therefore waits for another poll, for up to a millisecond,
- * so that those requests share one WAL write (docs/decisions/0026).
+ * libuv's poll phase collects input, and the turn runs in the following check phase. Clients that get responses in the
+ * same turn send their next requests microseconds apart. While each poll brings more input, the turn therefore waits
+ * for another poll, for up to a millisecond, so that those requests share one WAL write (docs/decisions/0026).
  *
  * There is one timer for ticks and one for the next deadline, never one per lease.
  */
@@ -14,7 +13,10 @@ import { stepsMsMax } from '../base/steps.ts';
 import type { Node } from '../node/node.ts';
 import type { Scheduler } from '../platform/scheduler.ts';
 
-/** With only one client, an extra poll only adds latency. After this many turns without a useful one, a single input no longer waits. */
+/**
+ * With only one client, an extra poll only adds latency. After this many turns without a useful one, a single input no
+ * longer waits.
+ */
 export const emptyPollTurnsMax = 16;
 /** From then on, one turn in this many still waits for an extra poll, to detect new clients. */
 export const probePeriodTurns = 16;
@@ -60,7 +62,7 @@ export class TurnLoop {
     if (this.#isScheduled) setImmediate(this.#turn);
   }
 
-  /** Runs `task` between turns, about every `periodMs`. It shares the tick's timer, which saves an idle member a wake-up. */
+  /** Runs `task` between turns, about every `periodMs`. It shares the tick's timer to save an idle member a wake-up. */
   every(periodMs: number, task: () => void): void {
     this.#periodicTasks.push({ periodTicks: Math.max(1, Math.round(periodMs / this.#tickMs)), task });
   }
@@ -133,7 +135,7 @@ export class TurnLoop {
     }
   };
 
-  /** Records the poll that has just ended. The turn waits for another if this one brought input and the limits allow it. */
+  /** Records a finished poll. The turn waits for another if this one brought input and the limits allow it. */
   #recordPoll(nowMs: number): 'pollAgain' | 'runTurn' {
     const queued = this.#node?.queued ?? 0;
     if (queued <= this.#queuedAtLastPoll) return 'runTurn';

@@ -1,10 +1,9 @@
 /**
- * Opens a member's locked data directory: reads the identity, the backend and the WAL, and then increments the boot counter. A lost backend
- * is rebuilt from the WAL if that begins at index 1, and otherwise from a peer. A damaged WAL or identity, or data from a newer release,
- * fails the start with an error that names the file. A failure before step 5 leaves the directory unchanged.
+ * Opens a member's locked data directory: reads the identity, the backend and the WAL, and then increments the boot
+ * counter. A lost backend is rebuilt from the WAL if that begins at index 1, and otherwise from a peer. A damaged WAL
+ * or identity, or data from a newer release, fails the start with an error that names the file. A failure before step 5
+ * leaves the directory unchanged.
  * Invariants: S2, S3, S6, S7, R13, R11, D5.
- *
- * A boot is one start of the member, and a generation is the directory that holds a WAL and its backend. See `datadir/identity.ts`.
  */
 
 import { randomInt } from 'node:crypto';
@@ -51,7 +50,9 @@ export interface BootOptions {
   /** A member that will serve must pass its own. */
   readonly scheduler?: Scheduler;
   readonly walProvider?: WalProvider;
-  /** Checks that the backend fits in memory before it is loaded. If it throws, startup fails without changing anything. */
+  /**
+   * Checks that the backend fits in memory before it is loaded. If it throws, startup fails without changing anything.
+   */
   readonly checkMemory?: CapacityCheck | undefined;
   /** Chooses the number of worker threads that load the backend. The default is none. */
   readonly workerCount?: WorkerCountPolicy | undefined;
@@ -68,8 +69,8 @@ export interface BootResult extends LoadedLog {
   /** At the backend's applied index; empty if the backend is new or lost. */
   readonly machine: StateMachine;
   /**
-   * The membership at the applied index (or from the first configuration entry, if nothing was applied), unless MEMBERS is newer. Falls
-   * back to `initial`.
+   * The membership at the applied index (or from the first configuration entry, if nothing was applied), unless MEMBERS
+   * is newer. Falls back to `initial`.
    */
   readonly membership: Membership;
   /** The backend is lost and the log does not begin at 1: this member needs a snapshot from a peer. */
@@ -84,7 +85,10 @@ export interface BootResult extends LoadedLog {
   readonly divergence: string | undefined;
 }
 
-/** The large parts of the result. Only the node may retain them, so that they are freed when it trims the log or installs a snapshot. */
+/**
+ * The large parts of the result. Only the node may retain them, so that they are freed when it trims the log or
+ * installs a snapshot.
+ */
 export type BootState = Pick<BootResult, 'machine' | 'entries'>;
 export type BootResources = Omit<BootResult, keyof BootState>;
 
@@ -110,7 +114,8 @@ async function openMember(paths: DataPaths, options: BootOptions, opened: OpenRe
   const existing = await inspectDataDir(paths);
   if (existing === undefined) throw new DataDirError('missing', paths.member, 'no member found');
   const previous = existing.identity;
-  // PEERS is read here, and the peer secrets in step 4, only so that damage to them fails the start before anything changes.
+  // PEERS is read here, and the peer secrets in step 4, only so that damage to them fails the start before anything
+  // changes.
   await KnownBoots.open(files.peers);
   const generation = generationPaths(paths.member, previous.generation);
   if (!(await pathExists(generation.log))) {
@@ -132,7 +137,8 @@ async function openMember(paths: DataPaths, options: BootOptions, opened: OpenRe
   }
   const { base, entries } = log.loaded;
 
-  // 4. Choose a backend that matches the WAL, find the membership, and check that a peer could send a snapshot if one is needed.
+  // 4. Choose a backend that matches the WAL, find the membership, and check that a peer could send a snapshot if one
+  //    is needed.
   const quarantine = await BackendQuarantine.open(generation.backend, base.index + entries.length, notice);
   const choice = await chooseBackend(found, log.loaded, previous, quarantine, scheduler, options.checkMemory);
   const applied = choice.type === 'intact' || choice.type === 'quarantined' ? choice.machine : undefined;
@@ -160,8 +166,9 @@ async function openMember(paths: DataPaths, options: BootOptions, opened: OpenRe
   const knownBoots = await KnownBoots.open(files.peers);
   const secrets = await PeerSecretsFile.open(files.secrets, previous.memberId);
   for (const guarded of [knownBoots, secrets, quarantine]) guarded.guard = guard;
-  // If the member last ran on another host, the lock does not prove that its process has exited. Fence that process off by replacing
-  // the segment files that it has open. IDENTITY was written first, so that the process stops acknowledging its writes.
+  // If the member last ran on another host, the lock does not prove that its process has exited. Fence that process off
+  // by replacing the segment files that it has open. IDENTITY was written first, so that the process stops
+  // acknowledging its writes.
   if (previous.boot > 0 && !(await lastRanHere(paths))) {
     await log.wal.close();
     await guard();
@@ -186,7 +193,8 @@ async function openMember(paths: DataPaths, options: BootOptions, opened: OpenRe
   if (choice.type === 'lost' && choice.isDiskFailure) notice(diskFailureMessage(generation.backend), true);
   if (applied !== undefined) {
     quarantine.onBackendWritten(applied.appliedIndex);
-    // Other generations are kept while the backend is lost, because an interrupted install may hold the last copy of the state.
+    // Other generations are kept while the backend is lost, because an interrupted install may hold the last copy of
+    // the state.
     for (const path of await removeOtherGenerations(paths.member, identity.generation, guard)) {
       notice(`${path}: removed, left over from an install of a snapshot or from a repair`);
     }
@@ -215,8 +223,8 @@ async function openMember(paths: DataPaths, options: BootOptions, opened: OpenRe
 }
 
 /**
- * Throws if the WAL or the backend is in an unknown format. This must precede opening them, which writes to both: another release can read
- * such data, so not a byte of it may change (D5, S7). Ignores damage.
+ * Throws if the WAL or the backend is in an unknown format. This must precede opening them, which writes to both:
+ * another release can read such data, so not a byte of it may change (D5, S7). Ignores damage.
  */
 async function checkFormats({ backend, log }: GenerationPaths, scheduler: Scheduler): Promise<void> {
   await checkOwnerFormat(backend);
@@ -241,7 +249,10 @@ async function listSmallFiles(
   ];
 }
 
-/** A previous process that is still running may have installed a snapshot or raised the format since this one read IDENTITY. */
+/**
+ * A previous process that is still running may have installed a snapshot or raised the format since this one read
+ * IDENTITY.
+ */
 async function assertUnchanged(paths: DataPaths, previous: Identity): Promise<void> {
   const found = await readIdentity(memberPaths(paths.member).identity);
   if (formatIdentity(found) !== formatIdentity(previous)) throw concurrentWriteError(paths);
@@ -255,7 +266,10 @@ function diskFailureMessage(path: string): string {
   return `${path}: disk read error; check the kernel log, and replace the disk before the WAL is damaged too`;
 }
 
-/** Returns the newer membership. The backend may be empty or predate this member's addition, whereas MEMBERS is written at every change. */
+/**
+ * Returns the newer membership. The backend may be empty or predate this member's addition, whereas MEMBERS is written
+ * at every change.
+ */
 function newerMembership(state: Membership | undefined, file: Membership | undefined): Membership | undefined {
   if (state === undefined || file === undefined) return state ?? file;
   return membershipVersion(file) > membershipVersion(state) ? file : state;

@@ -1,11 +1,12 @@
 /**
- * Implements `--force-new-cluster`: turns a member into the only member of a new cluster, in place. Its state and log are installed as the
- * next generation (a new directory with a WAL and a backend), with a new cluster ID and a final configuration entry that lists only this
+ * Implements `--force-new-cluster`: turns a member into the only member of a new cluster, in place. Its state and log
+ * are installed as the next generation, with a new cluster ID and a final configuration entry that lists only this
  * member. Replacing the IDENTITY file is the commit point, so a crash leaves either the old or the new cluster.
- * Invariants: S6 (wrong data directories are rejected), R11 (atomic snapshot installation), R13 (no
- * participation after data loss).
+ * Invariants: S6 (wrong data directories are rejected), R11 (atomic snapshot installation), R13 (no participation after
+ * data loss).
  *
- * The FORCED file records that the last start had the flag, so that a forgotten flag does not shrink the new cluster again.
+ * The FORCED file records that the last start had the flag, so that a forgotten flag does not shrink the new cluster
+ * again.
  */
 import { randomBytes } from 'node:crypto';
 import { rm } from 'node:fs/promises';
@@ -51,7 +52,10 @@ export async function recordForced(paths: DataPaths, isForced: boolean): Promise
   await syncDirectory(paths.member);
 }
 
-/** The directory must be locked. Returns undefined if this is already the only member. Throws a `DataDirError` if its state is lost. */
+/**
+ * The directory must be locked. Returns undefined if this is already the only member. Throws a `DataDirError` if its
+ * state is lost.
+ */
 export async function convertToNewCluster(paths: DataPaths, options: BootOptions): Promise<NewCluster | undefined> {
   const booted = await bootMember(paths, options);
   try {
@@ -114,7 +118,8 @@ function latestMembership({ entries, membership }: BootResult): Membership {
 }
 
 /**
- * Returns a membership of only this member. Its version (`change.number`) exceeds all others in the directory, so that it takes precedence.
+ * Returns a membership of only this member. Its version (`change.number`) exceeds all others in the directory, so that
+ * it takes precedence.
  */
 function soleMembership(latest: Membership, knownVersion: number, self: MemberId): Membership | undefined {
   const members = latest.members.filter(({ id }) => id === self);

@@ -1,9 +1,9 @@
 /**
- * Finds damage in an open data directory and repairs it from memory (docs/decisions/0052). The small files (IDENTITY, MEMBERS and the
- * others in `datadir/paths.ts`) are replaced one by one. Any damage to log or backend is repaired by writing the next generation (a new
- * directory with both), which takes effect with the rename of IDENTITY; until then the old one stays in use.
- * `server/maintenance/self-repair.ts` decides when this happens. Invariants: S7 (data is kept until durably
- * replaced), S10 (safe disk repair from memory), S11 (periodic checks find file damage).
+ * Finds damage in an open data directory and repairs it from memory (docs/decisions/0052). The small files (IDENTITY,
+ * MEMBERS and the others in `datadir/paths.ts`) are replaced one by one. Any damage to log or backend is repaired by
+ * writing the next generation, which takes effect with the rename of IDENTITY; until then the old one stays in use.
+ * `SelfRepair` decides when this happens. Invariants: S7 (data is kept until durably replaced), S10 (safe disk repair
+ * from memory), S11 (periodic checks find file damage).
  */
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -37,7 +37,7 @@ export interface RepairCallbacks {
   state(): StateMachine | undefined;
   /** Damage was found on disk. */
   onDamage(description: string): void;
-  /** The state in memory does not match its digest, the running hash of all its records. */
+  /** The state in memory does not match its digest. */
   onMemoryDamage(): void;
 }
 
@@ -83,7 +83,7 @@ export class DiskRepair {
     return this.damage === undefined;
   }
 
-  /** Verifies all files, and reports damage to `callbacks.onDamage`. Rejects if an error other than damage prevents the verification. */
+  /** Verifies all files, and reports damage to `callbacks.onDamage`. Rejects on any other error. */
   async scrub(throttle: ScrubReader['throttle']): Promise<void> {
     // During a repair of these files, a finding could be outdated by the time it is reported.
     const [first] = this.#storage.smallFileDamage === undefined ? await findDamagedFiles(this.#smallFiles) : [];
@@ -151,7 +151,10 @@ export class DiskRepair {
     else await makeDirectory(generationPaths(member, this.#storage.identity.generation).log);
   }
 
-  /** Requires `bytes` in addition to the disk reserve. After a full disk, the repair may use the reserve, because it ends the shortage. */
+  /**
+   * Requires `bytes` in addition to the disk reserve. After a full disk, the repair may use the reserve, because it
+   * ends the shortage.
+   */
   async #requireSpace(bytes: number): Promise<void> {
     const { freeBytes, reserveBytes } = await measureSpace(this.#paths.root);
     const missingMiB = Math.ceil((bytes + (this.isIntact ? walSegmentBytes : reserveBytes) - freeBytes) / 2 ** 20);
@@ -173,7 +176,8 @@ export class DiskRepair {
   }
 
   /**
-   * Takes a snapshot exactly at the end of a backend batch, and delays the next batch, which is then valid for the old or the new backend.
+   * Takes a snapshot exactly at the end of a backend batch, and delays the next batch, which is then valid for the old
+   * or the new backend.
    */
   async #pauseBackend(machine: StateMachine): Promise<StateSnapshot> {
     const storage = this.#storage;
@@ -218,7 +222,9 @@ export class DiskRepair {
     }
   }
 
-  /** Rechecks the free space after every `walSegmentBytes`, because something else may fill the disk during the repair. */
+  /**
+   * Rechecks the free space after every `walSegmentBytes`, because something else may fill the disk during the repair.
+   */
   async #countWritten(bytes: number): Promise<void> {
     this.writtenBytes += bytes;
     if (this.writtenBytes % walSegmentBytes < bytes) await this.#requireSpace(0);

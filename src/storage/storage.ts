@@ -1,31 +1,33 @@
 /**
- * The durable state of a member. Requests are served from memory; storage exists so that the member can rebuild that memory after a
- * restart, and so that it keeps its promises to Raft.
+ * The durable state of a member. Requests are served from memory; storage exists so that the member can rebuild that
+ * memory after a restart, and so that it keeps its promises to Raft.
  * Invariants: D3, D5, R10, R11, R13, S1, S2, S4, S7, S10.
  *
  * As in etcd, there are two parts:
  * - The write-ahead log (`wal/`) holds Raft's entries and hard state. A write is synced before it is acknowledged (S1).
- * - The backend (`backend/`) holds the applied state as of some log index. Leases, users and metadata are in LevelDB. Key versions are in
- *   append-only files next to it, or in LevelDB if an older release wrote them. The node writes the backend in atomic batches (D3), and
- *   then trims the WAL.
+ * - The backend (`backend/`) holds the applied state as of some log index. Leases, users and metadata are in LevelDB.
+ *   Key versions are in append-only files next to it, or in LevelDB if an older release wrote them. The node writes the
+ *   backend in atomic batches (D3), and then trims the WAL.
  *
- * At startup, `bootMember` (`boot.ts`) loads the whole backend into memory, and the node replays the rest of the WAL. Everything is
- * checksummed (S2). A damaged backend is rebuilt from a complete WAL or from a peer. A damaged WAL stops the member from starting, because
- * it may have lost a vote or an acknowledged entry (R13). `Ownership` (`datadir/ownership.ts`) keeps two processes from writing.
+ * At startup, `bootMember` loads the whole backend into memory, and the node replays the rest of the WAL. Everything is
+ * checksummed (S2). A damaged backend is rebuilt from a complete WAL or from a peer. A damaged WAL stops the member
+ * from starting, because it may have lost a vote or an acknowledged entry (R13). `Ownership` keeps two processes from
+ * writing.
  *
- * A WAL and its backend form a generation, `gen-<n>` in the data directory. The IDENTITY file names the current one. Installing a
- * snapshot (`snapshot/`) or repairing damage (`scrub/`, `repair.ts`) builds the next generation, and then commits it by atomically
- * replacing IDENTITY. After a crash, exactly one complete generation is therefore in effect (R11, S10).
+ * A WAL and its backend form a generation, `gen-<n>` in the data directory. The IDENTITY file names the current one.
+ * Installing a snapshot (`snapshot/`) or repairing damage (`scrub/`, `repair.ts`) builds the next generation, and then
+ * commits it by atomically replacing IDENTITY. After a crash, exactly one complete generation is therefore in effect
+ * (R11, S10).
  *
- * IDENTITY also records the data format. It is raised before anything in a newer format is written (D5), so that an older release refuses
- * to start instead of treating the data as damaged (S7).
+ * IDENTITY also records the data format. It is raised before anything in a newer format is written (D5), so that an
+ * older release refuses to start instead of treating the data as damaged (S7).
  *
- * Two folders do no I/O: `format/` has the WAL's encoding and recovery, the storage interfaces and their in-memory implementations for the
- * simulator, and `bbolt/` reads and writes etcd's file format for backups.
+ * The WAL's encoding and recovery, and etcd's file format for backups, do no I/O and are in `src/format`.
  *
- * `MemberStorage`, in this file, holds the open generation and switches to its successor. The node (`node/node.ts`) decides what to write.
- * A failed write is normally fatal (S4), except while the generation is known to be damaged, when memory may hold the only intact copy.
- * A write that finds the disk full is not fatal either: the same repair replaces the generation when there is space again.
+ * `MemberStorage`, in this file, holds the open generation and switches to its successor. The node decides what to
+ * write. A failed write is normally fatal (S4), except while the generation is known to be damaged, when memory may
+ * hold the only intact copy. A write that finds the disk full is not fatal either: the same repair replaces the
+ * generation when there is space again.
  */
 
 import { readFile } from 'node:fs/promises';
@@ -80,11 +82,17 @@ interface Generation {
   backendFormat: number;
   /** The first damage found in this generation. It is never cleared: a repair creates a new generation. */
   damage?: string;
-  /** `damage` is only a write that found the disk full. The files cannot be continued, but a restart would find all acknowledged data. */
+  /**
+   * `damage` is only a write that found the disk full. The files cannot be continued, but a restart would find all
+   * acknowledged data.
+   */
   isIntact?: boolean;
   /** The damaged backend accepts no more writes, so the log is the only record of later changes. */
   isBackendAbandoned?: boolean;
-  /** Retries a WAL write that failed while there was damage. The write is acknowledged only once the next generation has it (S4). */
+  /**
+   * Retries a WAL write that failed while there was damage. The write is acknowledged only once the next generation has
+   * it (S4).
+   */
   retryLogWrite?: () => void;
 }
 
@@ -151,7 +159,8 @@ export class MemberStorage {
   }
 
   /**
-   * Creates a stage, which builds the next generation's backend. All stages share one directory, so reserve `stage` before using another.
+   * Creates a stage, which builds the next generation's backend. All stages share one directory, so reserve `stage`
+   * before using another.
    */
   newStage(): SnapshotStage {
     const { paths, hook, scheduler } = this.#options;
@@ -178,8 +187,8 @@ export class MemberStorage {
   }
 
   /**
-   * See `Wal.write` (`format/wal.ts`). Must not be called during an install. `dataFormat` is the highest format that any entry in the group
-   * needs.
+   * See `Wal.write`. Must not be called during an install. `dataFormat` is the highest format that any entry in the
+   * group needs.
    */
   writeLog(group: WriteGroup, done: WriteCallback, dataFormat = oldestDataFormat): void {
     this.#assertNotInstalling();
@@ -191,8 +200,8 @@ export class MemberStorage {
       else if (this.#tolerateAsDamage(error)) current.retryLogWrite = () => this.writeLog(group, done, dataFormat);
       else done(this.#ownership.rootCause(error));
     };
-    // If this process was suspended during the write, another one may have taken over and replaced the segment file (see `Ownership`). The
-    // write is then lost, so ownership is checked again before it is acknowledged.
+    // If this process was suspended during the write, another one may have taken over and replaced the segment file
+    // (see `Ownership`). The write is then lost, so ownership is checked again before it is acknowledged.
     const onSynced: WriteCallback = (error) =>
       error === undefined ? this.#ownership.ifOwned(onWritten, onWritten) : onWritten(error);
     this.#logWrites.start(() =>
@@ -201,8 +210,8 @@ export class MemberStorage {
   }
 
   /**
-   * See `Wal.dropUpTo`. While there is damage, the log is kept as long as space allows, because a restart may need it to rebuild the
-   * backend.
+   * See `Wal.dropUpTo`. While there is damage, the log is kept as long as space allows, because a restart may need it
+   * to rebuild the backend.
    */
   dropLogUpTo(index: Index): void {
     this.#assertNotInstalling();
@@ -212,7 +221,7 @@ export class MemberStorage {
   }
 
   /**
-   * See `Backend.write` (`format/backend.ts`). Must not be called during an install. If a damaged backend fails the write, it is abandoned
+   * See `Backend.write`. Must not be called during an install. If a damaged backend fails the write, it is abandoned
    * and the log is kept instead.
    */
   writeBackend(batch: BackendBatch, done: WriteCallback): void {
@@ -240,7 +249,10 @@ export class MemberStorage {
     });
   }
 
-  /** Reports a failed write that damage or a full disk may have caused. Returns whether the process can continue, pending a repair. */
+  /**
+   * Reports a failed write that damage or a full disk may have caused. Returns whether the process can continue,
+   * pending a repair.
+   */
   #tolerateAsDamage(error: Error): boolean {
     if (this.#ownership.detectTakeover()) return false;
     if (isCausedByDamage(error) || this.smallFileDamage !== undefined) {
@@ -282,8 +294,8 @@ export class MemberStorage {
   }
 
   /**
-   * Measures the free space. Reports zero once the WAL has run out of space, whatever the file system says (for example under a user
-   * quota).
+   * Measures the free space. Reports zero once the WAL has run out of space, whatever the file system says (for example
+   * under a user quota).
    */
   async space(): Promise<DiskSpace> {
     const measured = await measureSpace(this.#options.paths.root);
@@ -297,7 +309,10 @@ export class MemberStorage {
     return this.#hasSpareSpace;
   }
 
-  /** Reclaims disk space, like etcd's defragmentation. Returns false if that was not completed. Rejects if a table is damaged. */
+  /**
+   * Reclaims disk space, like etcd's defragmentation. Returns false if that was not completed. Rejects if a table is
+   * damaged.
+   */
   async compactBackend(): Promise<boolean> {
     const { backend } = this.#current;
     await checkReadable(backend, readFile);
@@ -305,8 +320,9 @@ export class MemberStorage {
   }
 
   /**
-   * Replaces the current generation with the staged backend and a new WAL that begins at `header.meta` and contains `log`. The rename of
-   * IDENTITY is the commit point. If this rejects, the process must exit; the next start finds either the old or the new generation.
+   * Replaces the current generation with the staged backend and a new WAL that begins at `header.meta` and contains
+   * `log`. The rename of IDENTITY is the commit point. If this rejects, the process must exit; the next start finds
+   * either the old or the new generation.
    */
   install(header: SnapshotHeader, log: WriteGroup): Promise<void> {
     const installing = this.#install(header, log).catch((error: Error) =>
@@ -341,9 +357,9 @@ export class MemberStorage {
   }
 
   /**
-   * Replaces a damaged generation by the backend in `stage` and a copy of the log after it. Backend writes must be paused at that backend's
-   * index. Log writes pause only for the last part of the copy and the commit. `check` throws to cancel. After a rejection the old
-   * generation is still in use, and the caller discards the stage.
+   * Replaces a damaged generation by the backend in `stage` and a copy of the log after it. Backend writes must be
+   * paused at that backend's index. Log writes pause only for the last part of the copy and the commit. `check` throws
+   * to cancel. After a rejection the old generation is still in use, and the caller discards the stage.
    */
   async replaceDamaged(header: SnapshotHeader, stage: SnapshotStage, check: () => void): Promise<void> {
     const old = this.#current;
@@ -376,8 +392,8 @@ export class MemberStorage {
   }
 
   /**
-   * Once the rename has been attempted, a restart might find either generation, so neither may be written or removed. At that point
-   * `keepNewGeneration` is called, and the commit is retried until it succeeds or the process exits.
+   * Once the rename has been attempted, a restart might find either generation, so neither may be written or removed.
+   * At that point `keepNewGeneration` is called, and the commit is retried until it succeeds or the process exits.
    */
   async #commitRepair(identity: Identity, keepNewGeneration: () => void): Promise<void> {
     let isInDoubt = false;
@@ -437,7 +453,8 @@ export class MemberStorage {
     hook('switch');
     this.#identity = identity;
     this.#current = this.#attachCallbacks(next);
-    // Quarantined backends are removed with their generation, because the new one has everything that this member ever applied.
+    // Quarantined backends are removed with their generation, because the new one has everything that this member ever
+    // applied.
     this.#quarantine = undefined;
     return async () => {
       await old.wal.close();
@@ -450,7 +467,10 @@ export class MemberStorage {
     };
   }
 
-  /** Waits for pending writes and installs, then closes all files and drops any staged snapshot. Must not be called during a repair. */
+  /**
+   * Waits for pending writes and installs, then closes all files and drops any staged snapshot. Must not be called
+   * during a repair.
+   */
   async close(): Promise<void> {
     this.#isClosing = true;
     await this.#lastInstall;
@@ -470,8 +490,8 @@ export class MemberStorage {
     wal.setOwner({
       guard,
       onDamage: (description) => this.#reportDamage(generation, description),
-      // A repair closes `#logWrites` and waits for the write in flight. Retrying would block the repair, so the write fails instead, and is
-      // repeated in the new WAL.
+      // A repair closes `#logWrites` and waits for the write in flight. Retrying would block the repair, so the write
+      // fails instead, and is repeated in the new WAL.
       shouldRetry: (error) =>
         generation === this.#current && !this.#logWrites.isClosed && this.#tolerateAsDamage(error),
     });

@@ -1,6 +1,6 @@
 /**
- * Pauses a writer that has at most one write outstanding. `MemberStorage` (`storage.ts`) uses it to delay writes while a repair replaces
- * the files.
+ * Pauses a writer that has at most one write outstanding. `MemberStorage` uses it to delay writes while a repair
+ * replaces the files.
  */
 import { assert } from '../base/assert.ts';
 

@@ -1,7 +1,7 @@
 /**
- * Discovery through a running etcd or leasehold. It uses etcd's keys, so etcd and leasehold members can use either as the service:
- * `/_etcd/registry/TOKEN/_config/size` holds the cluster's size, and each member adds `name=peerURL` below `…/TOKEN/members/`. The first
- * ones to register form the cluster.
+ * Discovery through a running etcd or leasehold. It uses etcd's keys, so etcd and leasehold members can use either as
+ * the service: `/_etcd/registry/TOKEN/_config/size` holds the cluster's size, and each member adds `name=peerURL` below
+ * `…/TOKEN/members/`. The first ones to register form the cluster.
  */
 import { posix } from 'node:path';
 import type { Client } from '../../client/client.ts';
@@ -15,7 +15,10 @@ import type { InitialCluster } from './membership.ts';
 
 const retryMs = 500;
 
-/** Registers this member and waits for the rest. Throws a `StartupError` if the cluster is full, or the abort reason of `stop`. */
+/**
+ * Registers this member and waits for the rest. Throws a `StartupError` if the cluster is full, or the abort reason of
+ * `stop`.
+ */
 export async function discoverFromService(
   { name, advertisePeerUrls }: MemberConfig,
   { endpoints, token, requestTimeoutMs }: DiscoveryService,

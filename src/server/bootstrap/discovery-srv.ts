@@ -1,6 +1,6 @@
 /**
- * Discovers a new cluster's members from the SRV records of `_etcd-server._tcp.DOMAIN`, as etcd does. Until a member publishes its name, it
- * is named after its record, so that all members derive the same list.
+ * Discovers a new cluster's members from the SRV records of `_etcd-server._tcp.DOMAIN`, as etcd does. Until a member
+ * publishes its name, it is named after its record, so that all members derive the same list.
  */
 import type { SrvRecord } from 'node:dns';
 import type { MemberConfig } from '../../ops/config/config.ts';

@@ -1,6 +1,6 @@
 /**
- * Implements --force-new-cluster: the member leaves its old cluster before it accepts any connection. The flag is ignored if the previous
- * start had it too, so that a forgotten flag does not drop the members added since.
+ * Implements --force-new-cluster: the member leaves its old cluster before it accepts any connection. The flag is
+ * ignored if the previous start had it too, so that a forgotten flag does not drop the members added since.
  */
 
 import type { MemberConfig } from '../../ops/config/config.ts';

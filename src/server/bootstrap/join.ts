@@ -1,7 +1,8 @@
 /**
- * Bootstraps a member that was added to a running cluster, by requesting its identity from the members in --initial-cluster. An added
- * member is a learner at first, and the leader promotes it automatically unless it was added with --learner. Only a learner may start with
- * an empty directory. A voter has acknowledged entries, so if it loses its data it must be removed and added again.
+ * Bootstraps a member that was added to a running cluster, by requesting its identity from the members in
+ * --initial-cluster. An added member is a learner at first, and the leader promotes it automatically unless it was
+ * added with --learner. Only a learner may start with an empty directory. A voter has acknowledged entries, so if it
+ * loses its data it must be removed and added again.
  * Invariants: R13 (no participation after data loss).
  */
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -71,8 +72,8 @@ export async function joinCluster(
 }
 
 /**
- * Resolves once a joining member has applied its own addition and any automatic promotion, or when `isStopping` returns true. Its client
- * ports stay closed until then, so that clients use the other members.
+ * Resolves once a joining member has applied its own addition and any automatic promotion, or when `isStopping` returns
+ * true. Its client ports stay closed until then, so that clients use the other members.
  */
 export async function waitUntilAdded(
   { identity, membership, needsSnapshot }: BootResources,

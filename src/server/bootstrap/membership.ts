@@ -1,6 +1,6 @@
 /**
- * Determines the identity of this member and its peers. At bootstrap it comes from the flags, which must agree on all members. Later it
- * comes from the data directory, and conflicting flags only cause warnings.
+ * Determines the identity of this member and its peers. At bootstrap it comes from the flags, which must agree on all
+ * members. Later it comes from the data directory, and conflicting flags only cause warnings.
  */
 import { oldestDataFormat } from '../../base/data-format.ts';
 import type { InitialMember } from '../../ops/config/cluster.ts';
@@ -35,7 +35,7 @@ export interface NewMember extends MemberKey {
 export interface RestartingMember extends MemberKey {
   readonly fresh: false;
   readonly dataFormat: number;
-  /** Undefined if neither the MEMBERS file nor the flags provide it. It is then known only once the backend and the WAL are loaded. */
+  /** Undefined if neither the MEMBERS file nor the flags provide it. Loading the member then finds it. */
   readonly membership: Membership | undefined;
 }
 
@@ -68,7 +68,7 @@ export function foundingMember({ token, members, self: name }: InitialCluster): 
   return { fresh: true, clusterId, memberId: self.id, dataFormat: oldestDataFormat, membership };
 }
 
-/** Describes a stored member. A missing member list is taken from the flags, but only if they yield the same cluster ID. */
+/** A missing member list is taken from the flags, but only if they yield the same cluster ID. */
 export function restartingMember(config: MemberConfig, { identity, membership }: ExistingMember): RestartingMember {
   const { clusterId, memberId, dataFormat } = identity;
   const configured = deriveCluster(config.initialClusterToken, config.initialCluster);
@@ -78,9 +78,9 @@ export function restartingMember(config: MemberConfig, { identity, membership }:
 }
 
 /**
- * Throws if the member is not in its own member list, because it could neither lead nor follow. Release 0.1.0 left a data directory in that
- * state if a single member's flags gave its peer URL in two different forms; that member never served requests. Also throws if the member
- * needs a snapshot and there is no other voter to send it.
+ * Throws if the member is not in its own member list, because it could neither lead nor follow. Release 0.1.0 left a
+ * data directory in that state if a single member's flags gave its peer URL in two different forms; that member never
+ * served requests. Also throws if the member needs a snapshot and there is no other voter to send it.
  */
 export function checkCanParticipate(
   root: string,
@@ -106,7 +106,10 @@ export function deriveCluster(token: string, list: readonly InitialMember[]): In
   return validateInitialMembers(members) ?? initialMembership(token, members);
 }
 
-/** Returns the addresses at which to dial the other members. An address from --peer-dial is `fixed`: it overrides the peer URLs. */
+/**
+ * Returns the addresses at which to dial the other members. An address from --peer-dial is `fixed`: it overrides the
+ * peer URLs.
+ */
 export function peerAddresses(
   config: MemberConfig,
   self: MemberId,

@@ -1,6 +1,7 @@
 /**
- * Estimates from the backend's records how much memory the state will need. If the state does not fit, startup fails with an error before
- * the system kills the process for lack of memory. Also chooses the number of threads that load the backend. Changes nothing on disk.
+ * Estimates from the backend's records how much memory the state will need. If the state does not fit, startup fails
+ * with an error before the system kills the process for lack of memory. Also chooses the number of threads that load
+ * the backend. Changes nothing on disk.
  */
 
 import { readdir } from 'node:fs/promises';
@@ -56,7 +57,8 @@ export async function checkFitsInMemory(backend: ScannableBackend, availableByte
   // This is almost always true, and avoids reading all records twice.
   if (fitsInMemory(bytesOnDisk * memoryPerDiskByteMax, availableBytes)) return;
   const bytes = await estimateMemory(backend);
-  // Unlike `fitsInMemory`, require no spare memory: a member that rejects writes for lack of memory must still be able to restart.
+  // Unlike `fitsInMemory`, require no spare memory: a member that rejects writes for lack of memory must still be able
+  // to restart.
   if (bytes <= availableBytes) return;
   const [neededMb, availableMb] = [bytes, availableBytes].map((each) => Math.ceil(each / 1024 / 1024));
   const remedy = 'stop other programs, or add memory to this host or container';

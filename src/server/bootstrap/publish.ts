@@ -22,7 +22,8 @@ export async function publish(
   while (!isStopping()) {
     const context = { timeoutMs: undefined, signal: AbortSignal.timeout(requestTimeoutMs) };
     try {
-      // After a start this member may not yet have applied its last `publish` command, so wait as for a linearizable read.
+      // After a start this member may not yet have applied its last `publish` command, so wait as for a linearizable
+      // read.
       await member.barrier(context);
       const members = member.members();
       const published = members.find(({ id }) => id === self);

@@ -1,8 +1,9 @@
 /**
- * Moves the revision to one derived from the clock before a member opens its client ports: at the first start of a restored cluster, and
- * with --bump-revision-on-start. A backup lacks the old cluster's last revisions, which clients may hold as fencing tokens. The clock
- * advances faster than a cluster writes, so the new revision exceeds all of those tokens. All restored members propose the bump, and only
- * the first proposal takes effect. Invariants: S8 (restores get new IDs and revisions).
+ * Moves the revision to one derived from the clock before a member opens its client ports: at the first start of a
+ * restored cluster, and with --bump-revision-on-start. A backup lacks the old cluster's last revisions, which clients
+ * may hold as fencing tokens. The clock advances faster than a cluster writes, so the new revision exceeds all of those
+ * tokens. All restored members propose the bump, and only the first proposal takes effect. Invariants: S8 (restores get
+ * new IDs and revisions).
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { MemberConfig } from '../../ops/config/config.ts';
@@ -12,7 +13,10 @@ import type { LocalMember } from '../local-member.ts';
 
 const attemptTimeoutMs = 2_000;
 const retryMs = 100;
-/** A revision ahead of our clock suggests that the clock is wrong. This lead is tolerated, as another member may have set the revision. */
+/**
+ * A revision ahead of our clock suggests that the clock is wrong. This lead is tolerated, as another member may have
+ * set the revision.
+ */
 const clockSkewMsMax = 5_000;
 
 /** Lua's cjson prints 14 digits. This scale stays within them until the year 2083. */
@@ -47,8 +51,8 @@ export async function bumpRevision(
 }
 
 /**
- * Returns whether this member's proposal took effect. A restore sets the stored flag `bumpPending`, and the first bump clears it. The
- * result of a skipped bump has `touched` 0.
+ * Returns whether this member's proposal took effect. A restore sets the stored flag `bumpPending`, and the first bump
+ * clears it. The result of a skipped bump has `touched` 0.
  */
 async function tryBump(member: Proposer, onlyIfPending: boolean, log: Logger): Promise<boolean> {
   const { signal } = new AbortController();

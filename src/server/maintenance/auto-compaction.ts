@@ -1,6 +1,7 @@
 /**
- * Automatic compaction by the leader, like etcd's `v3compactor`. The `periodic` policy keeps one retention period of history. It samples
- * the revision regularly, and once per period (but at least hourly) compacts at the sample that is one period old.
+ * Automatic compaction by the leader, like etcd's `v3compactor`. The `periodic` policy keeps one retention period of
+ * history. It samples the revision regularly, and once per period (but at least hourly) compacts at the sample that is
+ * one period old.
  * The `revision` policy keeps the last N revisions and runs every five minutes.
  */
 
@@ -84,8 +85,8 @@ class RevisionPolicy implements CompactionPolicy {
 }
 
 /**
- * Proposes the policy's compactions one at a time. Call `step` every `intervalMs`; it never rejects. Returns undefined if there is no rule.
- * `clock` returns monotonic milliseconds.
+ * Proposes the policy's compactions one at a time. Call `step` every `intervalMs`; it never rejects. Returns undefined
+ * if there is no rule. `clock` returns monotonic milliseconds.
  */
 export function createAutoCompactor(
   rule: AutoCompactionRule | undefined,

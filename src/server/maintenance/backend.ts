@@ -1,8 +1,8 @@
 /**
- * Defragments the backend and creates snapshot files. Both first flush the applied state to the backend, without blocking the node. If the
- * backend is damaged, the snapshot comes from memory and the backend is rewritten from memory (a repair) instead of being defragmented. A
- * snapshot includes every write acknowledged before the request, even while the WAL is still being replayed after a restart. A
- * member that cannot confirm that within an election timeout saves the state that it has.
+ * Defragments the backend and creates snapshot files. Both first flush the applied state to the backend, without
+ * blocking the node. If the backend is damaged, the snapshot comes from memory and the backend is repaired instead of
+ * defragmented. A snapshot includes every write acknowledged before the request, even while the WAL is still being
+ * replayed after a restart. A member that cannot confirm that within an election timeout saves the state that it has.
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -28,7 +28,7 @@ interface MaintenanceDeps extends Pick<BootResources, 'storage' | 'repair'> {
 export class BackendMaintenance {
   readonly #node: Node;
   readonly #deps: MaintenanceDeps;
-  /** The log's last index and commit index at startup. Only a leader knows whether the entries between them are committed. */
+  /** The last and commit index at startup. Only a leader knows whether the entries between them are committed. */
   readonly #lastAtStart: Index;
   readonly #committedAtStart: Index;
   #caughtUp = false;
@@ -65,8 +65,8 @@ export class BackendMaintenance {
   }
 
   /**
-   * Waits until the entries found at startup are applied. If there is no leader for half of the remaining time, the entries known to be
-   * committed suffice, because backups matter most when the quorum is lost.
+   * Waits until the entries found at startup are applied. If there is no leader for half of the remaining time, the
+   * entries known to be committed suffice, because backups matter most when the quorum is lost.
    */
   async #waitForReplay(deadlineMs: number): Promise<void> {
     while (this.#node.machine.appliedIndex < this.#committedAtStart) {
@@ -105,7 +105,7 @@ export class BackendMaintenance {
   /** Returns whether all unused space was freed. */
   async #compactOrRepair(): Promise<boolean> {
     const { storage, integrity } = this.#deps;
-    // A scrub (a background check for damage) keeps obsolete files from being deleted until it ends, so speed it up.
+    // A scrub keeps obsolete files from being deleted until it ends, so speed it up.
     void integrity.scrubber.finishPass();
     const { current } = storage;
     try {
@@ -115,7 +115,7 @@ export class BackendMaintenance {
       if (current.damage === undefined) throw error;
     }
     await integrity.selfRepair.attempt();
-    // A successful repair replaces `storage.current`, the open WAL and backend.
+    // A successful repair replaces `storage.current`.
     if (storage.current === current) throw new Error(integrity.selfRepair.status);
     return true;
   }
@@ -134,7 +134,7 @@ export class BackendMaintenance {
     return rpcError('backendUnreadable');
   }
 
-  /** Waits until the backend has all applied state, or is known to be damaged. A repair suspends writes to a damaged backend. */
+  /** Waits until the backend has all applied state, or is known to be damaged, since a repair suspends its writes. */
   async #flush(timeoutMs: number): Promise<void> {
     const deadlineMs = performance.now() + timeoutMs;
     const flushed = new Promise<true>((resolve) =>

@@ -1,6 +1,6 @@
 /**
- * Connects scrubbing (checking the data files for damage) and self-repair (rewriting them from memory) to a running member: its state, its
- * peers, its metrics and its shutdown. Invariants: V4 (lagging members catch up from snapshots).
+ * Connects scrubbing and self-repair to a running member: its state, its peers, its metrics and its shutdown.
+ * Invariants: V4 (lagging members catch up from snapshots).
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -60,7 +60,8 @@ export class DiskIntegrity {
       },
       onMemoryDamage: () => {
         node.corruptionChecker.scheduleMemoryCheck();
-        // This member has no intact state to send to a follower, so it gives up leadership (V4). `NO_MEMBER` lets Raft pick the successor.
+        // This member has no intact state to send to a follower, so it gives up leadership (V4). `NO_MEMBER` lets Raft
+        // pick the successor.
         node.enqueue({ type: 'transfer', target: NO_MEMBER, reply: () => undefined });
       },
     };
@@ -87,7 +88,10 @@ export class DiskIntegrity {
     gauge('leasehold_disk_scrub_interval_seconds', 'The value of --scrub-interval.', () => intervalSeconds);
   }
 
-  /** Starts a scrub if files have been deleted, which writes through open descriptors do not reveal. Call it often. Never rejects. */
+  /**
+   * Starts a scrub if files have been deleted, which writes through open descriptors do not reveal. Call it often.
+   * Never rejects.
+   */
   checkPresence(): Promise<void> {
     const { lock, diskRepair, log } = this.#options;
     const check = async (): Promise<void> => {
@@ -112,7 +116,8 @@ export class DiskIntegrity {
       if (member.isRemoved || needsSnapshot) return true;
       // No peer has the writes of a diverged history.
       if (isHalted) return false;
-      // A peer may have undetected damage too. This makes each peer scrub its files, and report an error until it has finished.
+      // A peer may have undetected damage too. This makes each peer scrub its files, and report an error until it has
+      // finished.
       reported ??= this.#options.peers.reportDiskDamage();
       await reported;
       return this.#hasHealthyPeer(member);
@@ -124,7 +129,7 @@ export class DiskIntegrity {
     await Promise.all([this.scrubber.stop(), this.selfRepair.stop()]);
   }
 
-  /** Errors to add to this member's status report, so that a stopping peer does not rely on data that is still being checked. */
+  /** Errors for the status report, so that a stopping peer does not rely on data that is still being checked. */
   get statusErrors(): readonly string[] {
     return this.scrubber.hasPendingRequest ? ['leasehold: this member is verifying its data directory'] : [];
   }

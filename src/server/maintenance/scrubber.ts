@@ -1,11 +1,14 @@
 /**
- * Schedules scrubs, passes that check all data files for damage, and limits their rate. `src/storage/repair.ts` does the reading.
+ * Schedules scrub passes and limits their rate. `DiskRepair` does the reading.
  * Invariants: S11 (periodic checks find file damage).
  */
 import type { Logger } from '../../ops/log/logger.ts';
 
 const mebibyte = 1024 * 1024;
-/** Scheduled passes normally use the slow rate. Both rates are raised if a pass would otherwise take more than half of the interval. */
+/**
+ * Scheduled passes normally use the slow rate. Both rates are raised if a pass would otherwise take more than half of
+ * the interval.
+ */
 const slowBytesPerMs = mebibyte / 2 / 1_000;
 const fastBytesPerMs = (64 * mebibyte) / 1_000;
 /** Shorter pauses between reads are postponed until they add up to this. */
@@ -20,7 +23,7 @@ export interface ScrubberOptions {
   scrub(throttle: (bytes: number) => Promise<void>): Promise<void>;
   /** Approximately how much a pass reads. */
   sizeBytes(): number;
-  /** A pass runs at the fast rate while this is true, because it keeps obsolete files from being deleted until it has read them. */
+  /** Selects the fast rate for a pass, because it keeps obsolete files from being deleted until it has read them. */
   isDiskSpaceLow(): boolean;
 }
 
@@ -48,7 +51,7 @@ export class Scrubber {
     if (this.#pass === undefined) this.#schedule((this.#options.intervalMs * (1 + Math.random())) / 2);
   }
 
-  /** Starts a fast pass. A pass in progress finishes first but does not count, because it read some files before the request. */
+  /** Starts a fast pass. A pass in progress finishes first but does not count, as it began before the request. */
   request(): void {
     this.#isNextRequested = true;
     if (this.#pass === undefined) this.#schedule(0);

@@ -1,6 +1,6 @@
 /**
- * Handles damage to the data directory: the member keeps serving from memory, reports the damage, and retries a repair until it succeeds.
- * `DiskRepair` does the writing. Invariants: S10 (safe disk repair from memory).
+ * Handles damage to the data directory: the member keeps serving from memory, reports the damage, and retries a repair
+ * until it succeeds. `DiskRepair` does the writing. Invariants: S10 (safe disk repair from memory).
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Logger } from '../../ops/log/logger.ts';
@@ -61,8 +61,8 @@ export class SelfRepair {
   }
 
   /**
-   * Resolves when the member may exit: the damage is repaired, or an attempt has failed and `isStateExpendable` says that the cluster
-   * does not need the state in this member's memory.
+   * Resolves when the member may exit: the damage is repaired, or an attempt has failed and `isStateExpendable` says
+   * that the cluster does not need the state in this member's memory.
    */
   async waitUntilSafe(isStateExpendable: () => Promise<boolean>): Promise<void> {
     if (this.#diskRepair.isIntact) return await this.#attempt;

@@ -1,4 +1,4 @@
-/** Reports in a metric and in the log when this member sends its clients to other members because it is behind the leader. */
+/** Reports in a metric and the log when this member sends its clients elsewhere because it is behind the leader. */
 import type { CatchUp } from '../../api/catch-up.ts';
 import type { Logger } from '../../ops/log/logger.ts';
 import type { MetricRegistry } from '../../ops/metrics/collectors.ts';

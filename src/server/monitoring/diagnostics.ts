@@ -1,7 +1,4 @@
-/**
- * Logs a problem that the node has detected, its automatic reaction, and what the operator should do. A digest is a hash of a member's
- * whole state, which members compare at the same log index.
- */
+/** Logs a problem that the node has detected, its automatic reaction, and what the operator should do. */
 import { unreachable } from '../../base/assert.ts';
 import type { Diagnostic } from '../../node/ports.ts';
 import type { Logger } from '../../ops/log/logger.ts';

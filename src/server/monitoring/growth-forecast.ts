@@ -1,6 +1,7 @@
 /**
- * Forecasts when the quota will be full. The history of the state's size is kept as one minimum per time interval (bucket), because
- * compaction makes the size fluctuate. The growth rate compares the minimum of the history's last quarter with that of the quarter before.
+ * Forecasts when the quota will be full. The history of the state's size is kept as one minimum per time interval
+ * (bucket), because compaction makes the size fluctuate. The growth rate compares the minimum of the history's last
+ * quarter with that of the quarter before.
  */
 
 const minuteMs = 60_000;
@@ -33,8 +34,8 @@ export class GrowthForecast {
   #warnedThresholdMs = Number.POSITIVE_INFINITY;
 
   /**
-   * `retentionMs` is the minimum age at which revisions are compacted, or 0 if unknown. The size grows until the first compaction even
-   * under a steady load, so forecasts wait for five such periods.
+   * `retentionMs` is the minimum age at which revisions are compacted, or 0 if unknown. The size grows until the first
+   * compaction even under a steady load, so forecasts wait for five such periods.
    */
   constructor(retentionMs = 0) {
     this.#historyMsMin = Math.max(historyMsMin, 5 * retentionMs);
@@ -54,7 +55,7 @@ export class GrowthForecast {
     else this.#mergeBuckets();
   }
 
-  /** Milliseconds until `quotaBytes` are reached at the recent rate; infinite without growth, or with too little history. */
+  /** Milliseconds until `quotaBytes` are reached at the recent rate; infinite without growth or enough history. */
   fullInMs(quotaBytes: number): number {
     // The last bucket is incomplete: its minimum may still fall.
     const complete = this.#buckets.slice(0, -1);

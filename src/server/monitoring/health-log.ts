@@ -1,10 +1,10 @@
-/** Logs the problems of this member and its peers when they begin, at growing intervals while they last, and when they end. */
+/** Logs each member's problems when they begin, at growing intervals while they last, and when they end. */
 
 import type { Member } from '../../api/member.ts';
 import type { Problem, ProblemKind } from '../../node/health/health.ts';
 import type { Logger } from '../../ops/log/logger.ts';
 
-/** A problem is logged once it has lasted this long. The two connections with a restarted member can open seconds apart. */
+/** A problem is logged after this long. The two connections with a restarted member can open seconds apart. */
 const confirmMs = 1_000;
 const confirmOneWayMs = 5_000;
 /** A problem has ended once it has been absent this long. */
@@ -53,7 +53,7 @@ export class HealthLog {
 
   /** Call several times a second. */
   update(nowMs: number): void {
-    // While the cluster starts, `NoLeaderWarning` (`leader-log.ts`) names the missing members.
+    // While the cluster starts, `NoLeaderWarning` names the missing members.
     if (!this.#member.isPublished) return;
     for (const problem of this.#member.problems()) this.#observe(problem, nowMs);
     for (const [key, { problem, seenMs, lines }] of this.#tracked) {

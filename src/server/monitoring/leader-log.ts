@@ -57,7 +57,7 @@ export class LeaderLog {
     return isConnected ? 'it missed heartbeats or stepped down' : 'the connection to it was lost';
   }
 
-  /** Describes each peer without an open connection. A member added after bootstrap has no name in the list, so its ID is shown. */
+  /** Describes each disconnected peer. A member added after bootstrap has no name in the list, so its ID is shown. */
   #unreachableMembers(): readonly string[] {
     const { peers, membership } = this.#deps;
     const down = new Set(peers.counters().flatMap(({ member, outgoing }) => (outgoing.up ? [] : [member])));
@@ -95,12 +95,12 @@ export class NoLeaderWarning {
   }
 }
 
-/** The time spent waiting for a snapshot before the warning. A snapshot of a million leases takes only seconds to send. */
+/** The wait for a snapshot before the warning. A snapshot of a million leases takes only seconds to send. */
 const snapshotWarnAfterMs = 60_000;
 
 /**
- * Warns once when this member has waited long for a snapshot to replace its lost backend. If no member has a backend, none can lead, and
- * the missing leader is the only symptom. Invariants: V4 (lagging members catch up from snapshots).
+ * Warns once when this member has waited long for a snapshot to replace its lost backend. If no member has a backend,
+ * none can lead, and the missing leader is the only symptom. Invariants: V4 (lagging members catch up from snapshots).
  */
 export class SnapshotWaitWarning {
   #sinceMs: number | undefined;

@@ -1,6 +1,6 @@
 /**
- * Logs the expiry of leases that had been renewed, which usually means that a client lost a lock. Leases that were never renewed, such as
- * cache entries, are not logged. Beyond ten lines per second, only a count is logged.
+ * Logs the expiry of leases that had been renewed, which usually means that a client lost a lock. Leases that were
+ * never renewed, such as cache entries, are not logged. Beyond ten lines per second, only a count is logged.
  */
 
 import type { ClientState, LostLease } from '../../api/lease/lost-leases.ts';
@@ -40,7 +40,10 @@ export function createLostLeaseLog(
   };
 }
 
-/** `silentMs` is the time from the last renewal to the revocation, and `client` the state of the client that renewed the lease. */
+/**
+ * `silentMs` is the time from the last renewal to the revocation, and `client` the state of the client that renewed the
+ * lease.
+ */
 function logFields({ state }: Pick<Member, 'state'>, { revocation, revokedMs, renewal, probe }: LostLease) {
   const { history, compactRevision } = state;
   const { id, grantedMs, keyCount, revision } = revocation;

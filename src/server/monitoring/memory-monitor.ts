@@ -1,6 +1,6 @@
 /**
- * Detects low memory, and triggers garbage collection after the state has released buffers. Key versions live in large off-heap buffers
- * (`Blocks`), whose memory is freed only when V8 collects them.
+ * Detects low memory, and triggers garbage collection after the state has released buffers. The memory of blocks is
+ * freed only when V8 collects them.
  */
 import { requestGc } from '../../base/gc.ts';
 import { memoryReserve } from '../../ops/memory.ts';
@@ -24,7 +24,7 @@ export class MemoryMonitor {
   readonly #readAvailableBytes: () => number;
   /** As of the last check. */
   availableBytes = Number.POSITIVE_INFINITY;
-  /** Whether the state had nearly reached the maximum size of its tables at the last check. More memory does not help then. */
+  /** Whether the state's tables were near their maximum size at the last check. More memory does not help then. */
   isAtLimit = false;
   /** Start of the current shortage. */
   #shortSinceMs: number | undefined;
@@ -40,7 +40,10 @@ export class MemoryMonitor {
     this.#collect = collect;
   }
 
-  /** Measures memory, and may start a collection. Returns true if writes that add data must be rejected. Called about once per second. */
+  /**
+   * Measures memory, and may start a collection. Returns true if writes that add data must be rejected. Called about
+   * once per second.
+   */
   check(nowMs: number, { blocks, availableBytes: tableRoomBytes }: StateMemory): boolean {
     this.availableBytes = Math.min(this.#readAvailableBytes(), tableRoomBytes);
     this.isAtLimit = tableRoomBytes < this.reserveBytes;

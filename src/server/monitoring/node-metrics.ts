@@ -1,4 +1,4 @@
-/** The metrics that are read from the node at each scrape: Raft, the store, leases, space, and the health of disks and links. */
+/** The metrics read from the node at each scrape: Raft, the store, leases, space, and disk and link health. */
 import { getHeapStatistics } from 'node:v8';
 import { problemKinds } from '../../node/health/health.ts';
 import type { Node } from '../../node/node.ts';
@@ -23,7 +23,7 @@ export class NodeMetrics {
     observeHealth(registry, node, member);
   }
 
-  /** Call periodically with the current leader, to notice the changes between scrapes. Returns the total number of changes. */
+  /** Call periodically, to notice the changes between scrapes. Returns the total number of changes. */
   recordLeader(leader: MemberId): number {
     if (leader !== this.#leader && leader !== NO_MEMBER) this.#leaderChanges++;
     this.#leader = leader;

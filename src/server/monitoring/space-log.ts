@@ -1,9 +1,12 @@
 /**
- * Produces the log messages for when the cluster begins to reject writes for lack of space, and when it accepts them again. `SpaceMonitor`
- * (`space-monitor.ts`) supplies a sample about once per second. `HealthLog` (`health-log.ts`) names the members that have a shortage.
+ * Produces the log messages for when the cluster begins to reject writes for lack of space, and when it accepts them
+ * again. `SpaceMonitor` supplies a sample about once per second. `HealthLog` names the members that have a shortage.
  */
 
-/** `limit`: the state's tables have reached their maximum size, regardless of the host's memory. `alarm`: a stored NOSPACE alarm. */
+/**
+ * `limit`: the state's tables have reached their maximum size, regardless of the host's memory. `alarm`: a stored
+ * NOSPACE alarm.
+ */
 export type SpaceCause = 'shortage' | 'limit' | 'quota' | 'alarm';
 
 export interface SpaceSample {

@@ -1,6 +1,6 @@
 /**
- * Measures free disk space and memory every second, after each backend write, and when the WAL runs out of space. Reports the results to
- * the log, the metrics and the node, which decides which writes to reject.
+ * Measures free disk space and memory every second, after each backend write, and when the WAL runs out of space.
+ * Reports the results to the log, the metrics and the node, which decides which writes to reject.
  * Invariants: S5 (growth stops before space runs out).
  */
 
@@ -50,7 +50,8 @@ export class SpaceMonitor {
     const { storage, log, node, config } = this.#deps;
     try {
       const { freeBytes, reserveBytes, totalBytes } = await storage.space();
-      // The WAL and the backend together write a request up to four times, so the space kept free must fit four of the largest.
+      // The WAL and the backend together write a request up to four times, so the space kept free must fit four of the
+      // largest.
       const space = { freeBytes, totalBytes, reserveBytes: Math.max(reserveBytes, 4 * config.requestBytesMax) };
       const memoryLow = this.#memory.check(this.#clock(), node.machine.lessor.keys);
       const memorySpareBytes = this.#memory.availableBytes - this.#memory.reserveBytes;

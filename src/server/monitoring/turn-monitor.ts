@@ -1,5 +1,5 @@
 /**
- * Counts slow iterations (turns) of the Raft loop, and heartbeats that are late because the leader was paused or starved of CPU. Logs each
+ * Counts slow turns, and heartbeats that are late because the leader was paused or starved of CPU. Logs each
  * kind with etcd's message, at most once every ten seconds.
  */
 import type { MemberConfig } from '../../ops/config/config.ts';

@@ -19,7 +19,7 @@ export interface ServerCredentials {
   close(): void;
 }
 
-/** A one-member cluster, or a member that also accepts plain connections, can work without a usable peer certificate. */
+/** A one-member cluster, or a member that also accepts plain connections, needs no usable peer certificate. */
 function needsPeerTls({ listenPeerUrls, initialCluster, initialClusterState, discovery }: MemberConfig): boolean {
   const hasPeers = initialCluster.length > 1 || initialClusterState === 'existing' || discovery !== undefined;
   return hasPeers && listenPeerUrls.every(({ secure }) => secure);

@@ -1,6 +1,6 @@
 /**
- * Binds listeners to configured URLs, and checks that ports are available. `localhost` means both 127.0.0.1 and, if the host has it, ::1,
- * because clients may try either. `0.0.0.0` includes IPv6, as in etcd.
+ * Binds listeners to configured URLs, and checks that ports are available. `localhost` means both 127.0.0.1 and, if the
+ * host has it, ::1, because clients may try either. `0.0.0.0` includes IPv6, as in etcd.
  */
 import { lstatSync, rmSync } from 'node:fs';
 import { type AddressInfo, connect, createServer, isIPv6, type ListenOptions, type Server } from 'node:net';
@@ -17,7 +17,10 @@ export interface Listener {
   listenPath(path: string): Promise<void>;
 }
 
-/** Listens on each address of `url` and returns them as `host:port`. `all` holds all of the member's URLs. Throws `StartupError`. */
+/**
+ * Listens on each address of `url` and returns them as `host:port`. `all` holds all of the member's URLs. Throws
+ * `StartupError`.
+ */
 export async function listenAt(
   flag: string,
   url: ListenUrl,
@@ -55,8 +58,8 @@ export async function checkAllPorts(config: MemberConfig): Promise<void> {
 }
 
 /**
- * Throws `StartupError` for the first unavailable port. The real listeners open late, when a failure would leave a new data directory
- * behind.
+ * Throws `StartupError` for the first unavailable port. The real listeners open late, when a failure would leave a new
+ * data directory behind.
  */
 export async function checkClientPorts(config: MemberConfig): Promise<void> {
   for (const url of config.listenClientUrls) await tryToListen('listen-client-urls', url, config);
@@ -64,7 +67,7 @@ export async function checkClientPorts(config: MemberConfig): Promise<void> {
   for (const url of config.listenMetricsUrls) await tryToListen('listen-metrics-urls', url, config);
 }
 
-/** An address to listen on, and the first URL that names it. It may accept both schemes, to allow a gradual migration to TLS. */
+/** An address to listen on, and the first URL that names it. It may accept both schemes, for a migration to TLS. */
 export interface ListenAddress {
   readonly url: ListenUrl;
   readonly schemes: { readonly plain: boolean; readonly secure: boolean };
@@ -79,7 +82,7 @@ export function groupByAddress(urls: readonly ListenUrl[]): readonly ListenAddre
     });
 }
 
-/** An IPv6 address that is listed with the same port would collide with a dual-stack listener, so it limits `0.0.0.0` to IPv4. */
+/** An IPv6 address with the same port would collide with a dual-stack listener, so it limits `0.0.0.0` to IPv4. */
 function hasIpv6Url(port: number, all: Addresses | undefined): boolean {
   if (all === undefined || port === 0) return false;
   const urls = [...all.listenPeerUrls, ...all.listenClientUrls, ...all.listenClientHttpUrls, ...all.listenMetricsUrls];

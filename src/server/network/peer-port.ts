@@ -1,7 +1,7 @@
 /**
- * The member's peer port. It opens first, so that members with empty data directories can query each other. Raft traffic starts only once
- * this boot (run of the process) is recorded on disk, as a counter and a random boot token. Peers remember both, and so detect a member
- * that restarts from an old copy of its data (see `KnownBoots`).
+ * The member's peer port. It opens first, so that members with empty data directories can query each other. Raft
+ * traffic starts only once this boot is recorded on disk, so that peers can detect a restart from an old copy of the
+ * data (see `KnownBoots`).
  */
 import { sharedDataFormat } from '../../base/data-format.ts';
 import type { Input } from '../../node/input.ts';
@@ -25,7 +25,7 @@ export interface PeerPortHost {
   readonly fresh: () => boolean;
   /** The encoded member list, for a member that asks to join. */
   readonly membersForJoiner: () => Promise<Uint8Array | undefined>;
-  /** The version of the member list, which rises with each change. */
+  /** The version of the member list. */
   readonly membershipVersion: () => number;
   /** This member's encoded status, for a peer that requests it. */
   readonly report: () => Promise<Uint8Array>;
@@ -42,7 +42,10 @@ export interface PeerPortHost {
 
 export interface PeerPort {
   readonly peers: Peers;
-  /** Resolves once the peers allow a start with an empty directory. Throws `StartupError` if they do not, or the abort reason of `stop`. */
+  /**
+   * Resolves once the peers allow a start with an empty directory. Throws `StartupError` if they do not, or the abort
+   * reason of `stop`.
+   */
   confirmBootstrap(membership: Membership, stop: AbortSignal): Promise<void>;
   /** Starts Raft traffic with the stored members. The boot counter and boot token must already be on disk. */
   start(booted: BootResources, names: MemberNames, host: PeerPortHost): void;
@@ -65,8 +68,8 @@ export async function openPeerPort(
     peers: peerAddresses(config, self.memberId, self.membership?.members ?? []),
     tls: acceptor,
     getAddresses: (members, version) => {
-      // A joining member applies old member lists first, which may lack the leader. Keep dialing the members known at startup until it has
-      // caught up.
+      // A joining member applies old member lists first, which may lack the leader. Keep dialing the members known at
+      // startup until it has caught up.
       const isOlder = version < membershipVersion(booted?.membership);
       const ids = new Set(members.map(({ id }) => id));
       const missing = isOlder ? (booted?.membership.members ?? []).filter(({ id }) => !ids.has(id)) : [];
@@ -137,7 +140,10 @@ export async function openPeerPort(
   };
 }
 
-/** Stops this member, and marks its data as unusable. The mark is skipped if file locks failed and another process owns the directory. */
+/**
+ * Stops this member, and marks its data as unusable. The mark is skipped if file locks failed and another process owns
+ * the directory.
+ */
 function onDataRejected(
   dataDir: string,
   { reason, text }: RejectionEvent,

@@ -60,7 +60,7 @@ function parseKey(option: string, path: string | undefined, parse: () => KeyObje
   }
 }
 
-/** Also accepts a certificate. Unlike Node, rejects a private key, which a member that only verifies tokens should not have. */
+/** Also accepts a certificate. Unlike Node, rejects a private key, which a verify-only member should not have. */
 function parsePublicKey(bytes: Buffer): KeyObject {
   if (/-----BEGIN ([^-]*)-----/.exec(bytes.toString('latin1'))?.[1]?.endsWith('PRIVATE KEY') === true) {
     throw new Error('the file contains a private key; specify the public key');

@@ -1,8 +1,9 @@
 /**
- * Builds the backend of a restored member: the source's keys, leases and users, at a higher revision. All lower revisions are compacted, so
- * that watchers of the old cluster resynchronize. A migration keeps the revision and the history instead.
- * Invariants: K2 (one revision per modifying command), K6 (exact reads at retained revisions),
- * D1 (replicas have identical state), S8 (restores get new IDs and revisions).
+ * Builds the backend of a restored member: the source's keys, leases and users, at a higher revision. All lower
+ * revisions are compacted, so that watchers of the old cluster resynchronize. A migration keeps the revision and the
+ * history instead.
+ * Invariants: K2 (one revision per modifying command), K6 (exact reads at retained revisions), D1 (replicas have
+ * identical state), S8 (restores get new IDs and revisions).
  */
 
 import { Lessor } from '../../lessor/lessor.ts';
@@ -41,7 +42,7 @@ export interface RestoredState {
   readonly leases: number;
   /** The size that counts toward the quota. */
   readonly sizeBytes: number;
-  /** A hash of the whole state, including its revision, as 32 hexadecimal digits. */
+  /** Covers the revision too. It has 32 hexadecimal digits. */
   readonly digest: string;
 }
 
@@ -84,8 +85,7 @@ export async function buildRestoredBackend(
   if (needsMarker) put(createDetachedVersion(createBumpMarker(compactRevision, (key) => markerKeys.has(key))));
   const scalars = new Scalars();
   scalars.set('bumpPending', Number(bumpPending));
-  // `sweep` and `swept` track the removal of compacted versions, of which there are none.
-  // `stamps` is the last of the serial numbers that the lessor gives to leases.
+  // There is nothing to sweep. `stamps` is the last stamp issued.
   const counters = {
     revision,
     compactRevision,

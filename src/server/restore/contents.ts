@@ -1,6 +1,6 @@
 /**
- * The data that a restore copies from its source: the current keys, leases and users. History, alarms and member attributes are omitted.
- * `EtcdState` (`src/format/bbolt/state.ts`) provides the same for an etcd database.
+ * The data that a restore copies from its source: the current keys, leases and users. History, alarms and member
+ * attributes are omitted. `EtcdState` provides the same for an etcd database.
  */
 
 import { emptyBytes } from '../../base/bytes.ts';
@@ -35,7 +35,6 @@ export class MachineContents implements Contents {
   *leases(): Generator<RestoredLease> {
     const { lessor } = this.#machine;
     for (const id of allLeases(lessor)) {
-      // A slot is the index of a lease in the lessor's table.
       const slot = lessor.slotOf(id);
       const [grantedMs, remainingMs] = [lessor.grantedMsAt(slot), lessor.remainingMsAt(slot)];
       yield { id, grantedMs, remainingMs, withKeys: lessor.isKeyBoundAt(slot) };

@@ -1,4 +1,4 @@
-/** `leasehold restore --dry-run` loads the member that it has written, and reports what the real run and the start will need. */
+/** `leasehold restore --dry-run` loads the member it wrote, and reports what the real run and the start need. */
 import { effectiveQuota, memoryReserve } from '../../ops/memory.ts';
 import { availableMemory } from '../../platform/memory.ts';
 import { bootMember } from '../../storage/boot.ts';

@@ -1,6 +1,7 @@
 /**
- * Reads the state from a stopped member's data directory, or from a snapshot file of release 0.1.0 (docs/internals/formats.md). The source
- * is never modified: loading a member may repair its WAL and backend, so a copy is loaded.
+ * Reads the state from a stopped member's data directory, or from a snapshot file of release 0.1.0
+ * (docs/internals/formats.md). The source is never modified: loading a member may repair its WAL and backend, so a copy
+ * is loaded.
  */
 
 import { cp } from 'node:fs/promises';

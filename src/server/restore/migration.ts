@@ -1,6 +1,6 @@
 /**
- * What `leasehold restore --migrate` keeps of a stopped etcd cluster, so that its clients see only a restart: the history, the revision,
- * the cluster ID, and a Raft term that does not go back (docs/decisions/0063).
+ * What `leasehold restore --migrate` keeps of a stopped etcd cluster, so that its clients see only a restart: the
+ * history, the revision, the cluster ID, and a Raft term that does not go back (docs/decisions/0063).
  */
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
@@ -13,7 +13,10 @@ import { RestoreError } from './error.ts';
 import type { RestoreOptions } from './options.ts';
 import type { Source } from './source.ts';
 
-/** Patroni rejects a member whose term is below one that it has seen in the cluster. Elections may have followed the last applied entry. */
+/**
+ * Patroni rejects a member whose term is below one that it has seen in the cluster. Elections may have followed the
+ * last applied entry.
+ */
 const termMargin = 1_000;
 /** Assumed for etcd 3.4: three years of one election per second. */
 const unknownTerm = 100_000_000;
@@ -60,7 +63,10 @@ export function planMigration({ etcd, contents }: Source, options: RestoreOption
   };
 }
 
-/** Returns the cluster ID. Throws unless etcd has shut down gracefully, which flushes its database and removes its next WAL segment. */
+/**
+ * Returns the cluster ID. Throws unless etcd has shut down gracefully, which flushes its database and removes its next
+ * WAL segment.
+ */
 function inspectWal(directory: string): bigint | undefined {
   const paths = readdirSync(directory).map((name) => join(directory, name));
   const spare = paths.find((path) => path.endsWith('.tmp'));
@@ -73,7 +79,10 @@ function inspectWal(directory: string): bigint | undefined {
   return segment === undefined ? undefined : readClusterId(segment);
 }
 
-/** A record is a little-endian u64 whose low bytes are its length, a `walpb.Record`, and padding to a multiple of 8 bytes. */
+/**
+ * A record is a little-endian u64 whose low bytes are its length, a `walpb.Record`, and padding to a multiple of 8
+ * bytes.
+ */
 function readClusterId(segment: string): bigint | undefined {
   const file = openFile(segment);
   const head = file.read(0, Math.min(segmentHeadBytes, file.length));

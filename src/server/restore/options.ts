@@ -1,6 +1,6 @@
 /**
- * Parses the command line of `leasehold restore`: a source and the flags of `etcdutl snapshot restore`. All server flags and variables are
- * accepted too, so that a member's own command line can be reused.
+ * Parses the command line of `leasehold restore`: a source and the flags of `etcdutl snapshot restore`. All server
+ * flags and variables are accepted too, so that a member's own command line can be reused.
  */
 import { type FlagSpec, parseArgv, parseBool, parseInteger } from '../../base/argv.ts';
 import {

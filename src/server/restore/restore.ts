@@ -1,8 +1,9 @@
 /**
- * `leasehold restore` creates a member of a new cluster from the state of an old one. The whole source is verified before the member is
- * written. The new IDs are derived from the state, so members restored from different sources can never form a cluster.
- * Invariants: S1 (acknowledged writes survive power loss), S6 (wrong data directories are rejected),
- * S8 (restores get new IDs and revisions).
+ * `leasehold restore` creates a member of a new cluster from the state of an old one. The whole source is verified
+ * before the member is written. The new IDs are derived from the state, so members restored from different sources can
+ * never form a cluster.
+ * Invariants: S1 (acknowledged writes survive power loss), S6 (wrong data directories are rejected), S8 (restores get
+ * new IDs and revisions).
  */
 import { realpath, rmdir } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
@@ -35,7 +36,7 @@ import { Progress } from './progress.ts';
 import { holdsMember, openSource, resolveSource } from './source.ts';
 import { formatSummary, type RestoreResult } from './summary.ts';
 
-/** A revision above this one is assumed to come from the clock, at an earlier restore (see `server/bootstrap/revision-bump.ts`). */
+/** A revision above this one is assumed to come from the clock, at an earlier restore (`revision-bump.ts`). */
 const clockRevisionMin = 1e12;
 
 /** Runs the command with the arguments that follow `restore`. Resolves with the exit code, and never rejects. */
@@ -140,7 +141,7 @@ async function restoreInto(
   const migration = options.migrate ? planMigration(source, options) : undefined;
   const { contents } = migration ?? source;
   const start = migration?.start ?? restoredRevision(contents.revision, bump);
-  // A pass without writing detects damage, and computes the digest (a hash of the whole state) from which the IDs are derived.
+  // A pass without writing detects damage, and computes the digest from which the IDs are derived.
   const onRead = (keys: number): void => progress.show(`reading: ${keys} keys`);
   const state = await buildRestoredBackend(contents, start, emptyBytes, async () => undefined, onRead);
   const { clusterId: newId, membership } = newCluster(state.digest, config);
@@ -174,12 +175,13 @@ function restoredRevision(revision: number, bump: number | undefined): RestoredR
   if (revision + 2 * fixedBump > bumpedRevisionMax) {
     throw new RestoreError(`the source's revision, ${revision}, is too high for the default bump; set --bump-revision`);
   }
-  // A source that was itself restored has taken its revision from the clock. Adding `fixedBump` (10^9) could put the revision
-  // ahead of the clock. Two restores of one backup would then get the same revision, instead of each moving to its own start time.
+  // A source that was itself restored has taken its revision from the clock. Adding `fixedBump` (10^9) could put the
+  // revision ahead of the clock. Two restores of one backup would then get the same revision, instead of each moving to
+  // its own start time.
   return { revision: revision + (revision < clockRevisionMin ? fixedBump : 1), bumpPending: true };
 }
 
-/** Derives the new cluster. The result is the same on all members that are restored from the same state with the same flags. */
+/** Derives the new cluster. It is the same on all members restored from the same state with the same flags. */
 function newCluster(digest: string, { initialCluster, initialClusterToken }: MemberConfig): InitialMembership {
   const derive = (token: string): InitialMembership => {
     const cluster = deriveCluster(token, initialCluster);

@@ -1,6 +1,6 @@
 /**
- * Detects the kind of a restore source and opens it read-only: a snapshot file or a stopped member's data directory, of either etcd or
- * leasehold.
+ * Detects the kind of a restore source and opens it read-only: a snapshot file or a stopped member's data directory, of
+ * either etcd or leasehold.
  */
 import { randomInt } from 'node:crypto';
 import { realpathSync, statSync } from 'node:fs';

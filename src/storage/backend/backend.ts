@@ -1,11 +1,11 @@
 /**
- * The on-disk backend: a LevelDB database, plus the files that hold key versions (docs/decisions/0041). Readers see a single ordered
- * sequence of records. Writes and merges are serialized. Invariants: S1 (acknowledged writes survive power
- * loss), S4 (the first error is final), D3 (replay is idempotent).
+ * The on-disk backend: a LevelDB database, plus the version files (docs/decisions/0041). Readers see a single ordered
+ * sequence of records. Writes and merges are serialized. Invariants: S1 (acknowledged writes survive power loss), S4
+ * (the first error is final), D3 (replay is idempotent).
  *
- * Once version files are in use, every batch passes through `VersionFiles`, even one with only leases. It appends any key versions to
- * files, and commits the other records to LevelDB together with the files' new lengths, so that the batch stays atomic. A merge rewrites
- * version files to reclaim space.
+ * Once version files are in use, every batch passes through `VersionFiles`, even one with only leases. It appends any
+ * key versions to files, and commits the other records to LevelDB together with the files' new lengths, so that the
+ * batch stays atomic.
  */
 
 import { assert } from '../../base/assert.ts';
@@ -23,8 +23,8 @@ import { type BackendOwner, VersionFiles } from './version-files/version-files.t
 export class DiskBackend implements Backend {
   readonly level: LevelStore;
   /**
-   * Whether new versions go to version files. Set it once the member's IDENTITY file declares a data format that has them, which keeps
-   * older releases from starting. A backend that already has version files always uses them.
+   * Whether new versions go to version files. Set it once the member's IDENTITY file declares a data format that has
+   * them, which keeps older releases from starting. A backend that already has version files always uses them.
    */
   mayUseVersionFiles = false;
   owner: BackendOwner = { guard: () => Promise.resolve(), onDamage: () => undefined };
@@ -105,7 +105,7 @@ export class DiskBackend implements Backend {
     }
   }
 
-  /** Like `chunks`, but expands each pack (consecutive key versions in one buffer) into single records. */
+  /** Like `chunks`, but expands each pack into single records. */
   async *scan(): AsyncIterable<BackendRecord[]> {
     for await (const chunk of this.chunks()) yield unpackRecords(chunk);
   }
@@ -121,13 +121,15 @@ export class DiskBackend implements Backend {
   }
 
   /**
-   * Reclaims the space of deleted and replaced records while reads and writes continue. Returns false if damage or a full disk prevents it.
+   * Reclaims the space of deleted and replaced records while reads and writes continue. Returns false if damage or a
+   * full disk prevents it.
    */
   async compact(): Promise<boolean> {
     if (this.#isClosing) return true;
     await this.#enqueueChange((files) => files.requestReclaim());
     let isReclaimed = false;
-    // Stop once the versions deleted so far are reclaimed. If compaction keeps deleting more, there may always be something to merge.
+    // Stop once the versions deleted so far are reclaimed. If compaction keeps deleting more, there may always be
+    // something to merge.
     for (let hasMerged = true; hasMerged && !isReclaimed && !this.#isClosing; ) {
       [hasMerged, isReclaimed] = await this.#enqueueChange(
         async (files) => [await files.merge(this.owner), files.isReclaimed] as const,

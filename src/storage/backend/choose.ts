@@ -1,7 +1,7 @@
 /**
- * Chooses the backend that a member starts with. The current one is used if it is intact and matches the WAL. Otherwise, if the WAL is
- * trimmed and cannot rebuild it, the quarantined ones (moved aside by earlier starts) are tried. An unusable backend is quarantined, never
- * deleted, and an empty one is reused instead of replaced.
+ * Chooses the backend that a member starts with. The current one is used if it is intact and matches the WAL.
+ * Otherwise, if the WAL is trimmed and cannot rebuild it, the quarantined ones are tried. An unusable backend is
+ * quarantined, never deleted, and an empty one is reused instead of replaced.
  * Invariants: S3 (corrupt members are repaired or stop), S7 (data is kept until durably replaced).
  */
 
@@ -20,7 +20,10 @@ import type { BackendQuarantine } from './quarantine.ts';
 
 /** A decision that `activateBackend` has yet to apply to the disk. */
 export type BackendChoice =
-  /** The current backend: lost (missing or unusable), or intact and open. An intact one may be empty if the WAL has every entry. */
+  /**
+   * The current backend: lost (missing or unusable), or intact and open. An intact one may be empty if the WAL has
+   * every entry.
+   */
   | BackendReadResult
   /** An intact quarantined backend in `directory`. It is closed. */
   | (LoadedState & { readonly type: 'quarantined'; readonly directory: string })
@@ -60,7 +63,7 @@ export async function chooseBackend(
 }
 
 /**
- * Applies the choice, so that the chosen backend is open in `directory`. `identity.boot`, the number of this start, becomes part of a
+ * Applies the choice, so that the chosen backend is open in `directory`. `identity.boot` becomes part of a
  * quarantined directory's name. The result has a message for the operator, unless the current backend was usable.
  */
 export async function activateBackend(
@@ -98,8 +101,8 @@ export async function activateBackend(
 }
 
 /**
- * Explains why the backend does not match the log, or returns undefined if it does. A backend that ends before the log begins, or in a
- * different term, is a stale or foreign copy.
+ * Explains why the backend does not match the log, or returns undefined if it does. A backend that ends before the log
+ * begins, or in a different term, is a stale or foreign copy.
  */
 function findLogMismatch({ appliedIndex, appliedTerm }: StateMachine, log: LoadedLog): string | undefined {
   const term = appliedIndex === log.base.index ? log.base.term : log.entries[appliedIndex - log.base.index - 1]?.term;

@@ -3,7 +3,7 @@
 import { isEnvironmentError } from '../../platform/files.ts';
 import { isNoSpace } from '../fs/errors.ts';
 
-/** A file of key versions, or the catalog that lists those files, is missing or damaged. The message names it. */
+/** A version file or the catalog is missing or damaged. The message names it. */
 export class VersionFileError extends Error {
   override readonly name = 'VersionFileError';
 }

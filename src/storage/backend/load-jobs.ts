@@ -1,4 +1,4 @@
-/** The jobs into which loading a backend is split. Their inputs and outputs are plain data, so that they can run on any thread. */
+/** The jobs into which loading a backend is split. Inputs and outputs are plain data, so any thread can run them. */
 
 import type { Scheduler } from '../../platform/scheduler.ts';
 import type { RecordOrPack } from '../../store/backend.ts';

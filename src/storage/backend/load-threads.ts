@@ -1,6 +1,6 @@
 /**
- * Distributes the jobs that load the backend at startup among the main thread and a few workers. If a worker fails, the main thread reruns
- * its job, so errors are only ever reported from the main thread.
+ * Distributes the jobs that load the backend at startup among the main thread and a few workers. If a worker fails, the
+ * main thread reruns its job, so errors are only ever reported from the main thread.
  */
 import { Worker } from 'node:worker_threads';
 import { packageUrl } from '../../platform/package-files.ts';
@@ -11,8 +11,9 @@ import { type Jobs, jobs } from './load-jobs.ts';
 export type WorkerCountPolicy = (backendBytes: number) => number;
 
 /**
- * From this backend size, the main thread leaves all jobs to the workers, if there are several. Such a backend is rarely all in the page
- * cache. If the main thread blocked on a disk read, it could not give the workers their next jobs.
+ * From this backend size, the main thread leaves all jobs to the workers, if there are several. Such a backend is
+ * rarely all in the page cache. If the main thread blocked on a disk read, it could not give the workers their next
+ * jobs.
  */
 export const workersOnlyBytesMin = 2 * 1024 ** 3;
 
@@ -53,8 +54,8 @@ export class LoadThreads {
   }
 
   /**
-   * Runs the jobs and returns their outputs in order. The main thread runs `first` before it takes any job. No further job starts once
-   * `first` returns false or an output fails `isValid`.
+   * Runs the jobs and returns their outputs in order. The main thread runs `first` before it takes any job. No further
+   * job starts once `first` returns false or an output fails `isValid`.
    */
   async runAll<K extends keyof Jobs>(
     name: K,

@@ -1,4 +1,4 @@
-/** A worker thread that helps to load the backend at startup (`load-threads.ts`). It runs one job at a time, and exits on an error. */
+/** A worker thread of `LoadThreads`. It runs one job at a time, and exits on an error. */
 import { parentPort } from 'node:worker_threads';
 import { Scheduler } from '../../platform/scheduler.ts';
 import { type Jobs, jobs } from './load-jobs.ts';

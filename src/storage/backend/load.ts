@@ -1,8 +1,10 @@
 /**
- * Verifies a backend's tables and loads the state directly from its files. A large backend is split among threads (docs/decisions/0040).
+ * Verifies a backend's tables and loads the state directly from its files. A large backend is split among threads
+ * (docs/decisions/0040).
  *
- * Key versions are in two places: those from older formats or a restore are in LevelDB's tables, and the rest in append-only files
- * (docs/decisions/0041). In LevelDB's key order, the versions are followed by the catalog of those files, with other records on both sides.
+ * Key versions are in two places: those from older formats or a restore are in LevelDB's tables, and the rest in
+ * append-only files (docs/decisions/0041). In LevelDB's key order, the versions are followed by the catalog of those
+ * files, with other records on both sides.
  */
 
 import { randomInt } from 'node:crypto';
@@ -21,11 +23,16 @@ import type { LoadThreads } from './load-threads.ts';
 import { type CatalogEntry, CatalogReader, catalogRange, parseFileNumber } from './version-files/catalog.ts';
 import { visitVersions } from './version-files/read.ts';
 
-/** A part is the data that one job reads. More parts balance the threads better, but a table is read for each part it overlaps. */
+/**
+ * A part is the data that one job reads. More parts balance the threads better, but a table is read for each part it
+ * overlaps.
+ */
 const partsPerThread = 8;
 /** If the tables are a smaller fraction of the backend than this, the main thread checks them. */
 const parallelCheckRatioMin = 1 / 32;
-/** Limits the size of a part, because the main thread adds all of a part's memory blocks to the state without yielding. */
+/**
+ * Limits the size of a part, because the main thread adds all of a part's memory blocks to the state without yielding.
+ */
 const partFilesMax = 128;
 
 /** Starts the threads, and checks every table. Returns the first damage, in one line. */
@@ -44,8 +51,8 @@ export async function checkTables(directory: string, threads: LoadThreads): Prom
 }
 
 /**
- * Visits all records in key order on this thread. Returns false if `visit` stopped the scan. Set `verifiesDigest` if the caller verifies
- * the hash of the whole state; redundant file checksums are then skipped.
+ * Visits all records in key order on this thread. Returns false if `visit` stopped the scan. Set `verifiesDigest` if
+ * the caller verifies the digest; redundant file checksums are then skipped.
  */
 export async function visitRecords(
   fullRange: TableRange,
@@ -131,7 +138,10 @@ function partition<T>(items: readonly T[], threads: LoadThreads): T[][] {
   return parts;
 }
 
-/** Returns ascending keys that split the versions in the tables into about `count` equal parts. The last key is above all versions. */
+/**
+ * Returns ascending keys that split the versions in the tables into about `count` equal parts. The last key is above
+ * all versions.
+ */
 function findSplitKeys({ tables }: TableRange, count: number): Uint8Array[] {
   const starts = [...tables.values()].filter(
     ({ lowest }) => lowest[0] === VERSION_FAMILY && compareBytes(lowest, catalogRange.from) < 0,

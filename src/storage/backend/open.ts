@@ -1,5 +1,6 @@
 /**
- * Creates a backend, or loads one at startup and classifies it as intact or lost (missing or damaged). Loading changes no data.
+ * Creates a backend, or loads one at startup and classifies it as intact or lost (missing or damaged). Loading changes
+ * no data.
  * Invariants: S2 (corrupt data is never used), S6 (wrong data directories are rejected).
  */
 import { randomInt } from 'node:crypto';
@@ -55,8 +56,8 @@ export async function createBackend(
 }
 
 /**
- * Loads the whole backend, verifying every record and the stored hash of the whole state (S2). Throws only if the data may be intact: for
- * environment errors (permissions, a lock), an unknown format, or an error from `checkMemory`. Closes `threads`.
+ * Loads the whole backend, verifying every record and the stored digest (S2). Throws only if the data may be intact:
+ * for environment errors (permissions, a lock), an unknown format, or an error from `checkMemory`. Closes `threads`.
  */
 export async function readBackend(
   directory: string,
@@ -86,8 +87,8 @@ async function openBackend(
     backend = await DiskBackend.open(directory, threads.scheduler);
     await checkMemory?.(backend);
     const fromFiles = await backend.level.readTables((all) => loadFiles(all, threads));
-    // Parsing the files directly can also fail on intact data, so retry through LevelDB before declaring damage. Free the first attempt,
-    // since two states may not fit in memory.
+    // Parsing the files directly can also fail on intact data, so retry through LevelDB before declaring damage. Free
+    // the first attempt, since two states may not fit in memory.
     if (fromFiles === undefined) await threads.close().then(requestGc);
     const loaded = fromFiles ?? (await loadThroughLevel(backend));
     if (!(loaded instanceof BackendCorruption)) return { type: 'intact', backend, ...loaded };

@@ -1,7 +1,6 @@
 /**
- * The OWNER file of a backend records its cluster, member and generation, so that a foreign backend at the same index is detected.
- *
- * The generation counts replacements of the WAL and backend (see `storage.ts`). `image` is the backend's name in stored data.
+ * The OWNER file of a backend records its cluster, member and generation, so that a foreign backend at the same index
+ * is detected. `image` is the backend's name in stored data.
  * Invariants: S6 (wrong data directories are rejected).
  */
 import { join } from 'node:path';

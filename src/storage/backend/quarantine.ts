@@ -1,8 +1,9 @@
 /**
- * Keeps unusable backends as `image.damaged-<boot>` (`image.damaged` in release 0.1.0). One of them may be the last copy of the state, and
- * its damage may be reversible, so they are removed only after a backend that is at least as recent has been synced.
+ * Keeps unusable backends as `image.damaged-<boot>` (`image.damaged` in release 0.1.0). One of them may be the last
+ * copy of the state, and its damage may be reversible, so they are removed only after a backend that is at least as
+ * recent has been synced.
  *
- * `image` is the backend's directory name, and `<boot>` is the number of the start that found the damage.
+ * `image` is the backend's directory name, and `<boot>` is the boot that found the damage.
  * Invariants: S7 (data is kept until durably replaced).
  */
 import { readdir } from 'node:fs/promises';
@@ -31,7 +32,10 @@ export class BackendQuarantine {
     this.#notice = notice;
   }
 
-  /** Finds the quarantined siblings of `backendPath`. `lastIndex` is the end of the WAL at startup, which no backend can exceed. */
+  /**
+   * Finds the quarantined siblings of `backendPath`. `lastIndex` is the end of the WAL at startup, which no backend can
+   * exceed.
+   */
   static async open(backendPath: string, lastIndex: Index, notice: Notice): Promise<BackendQuarantine> {
     const parent = dirname(backendPath);
     const names = (await readdir(parent)).filter((name) => name.startsWith(`${basename(backendPath)}.damaged`));
@@ -62,7 +66,7 @@ export class BackendQuarantine {
     this.#directories = this.#directories.filter((other) => other !== directory);
   }
 
-  /** Reports that the backend is durable up to `index`. Removes the quarantined backends if none of them can be more recent. */
+  /** Reports that the backend is durable up to `index`. Removes the quarantined backends if none can be newer. */
   onBackendWritten(index: Index): void {
     if (index < this.#indexMax) return;
     const obsolete = this.#directories;

@@ -1,14 +1,15 @@
 /**
- * The text format of a data directory's small files, such as IDENTITY: a title with a format number, lines of `name value`, and a
- * CRC. Operators can read it, and any changed byte is detected. Only the canonical encoding is accepted, because the CRC cannot detect a
- * change of case in its own digits. Invariants: S2 (corrupt data is never used).
+ * The text format of a data directory's small files, such as IDENTITY: a title with a format number, lines of
+ * `name value`, and a CRC. Operators can read it, and any changed byte is detected. Only the canonical encoding is
+ * accepted, because the CRC cannot detect a change of case in its own digits. Invariants: S2 (corrupt data is never
+ * used).
  */
 import { crc32 } from '../../base/binary/crc.ts';
 
 /** The name must not contain spaces. */
 export type TextLine = readonly [name: string, value: string];
 
-/** The parsed lines, or the reason why the text is damaged. The type `format` means that the format number is unknown. */
+/** The parsed lines, or why the text is damaged. The type `format` means that the format number is unknown. */
 export type ParsedText =
   | { readonly type: 'lines' | 'format'; readonly format: number; readonly lines: readonly TextLine[] }
   | { readonly type: 'damaged'; readonly reason: string };
@@ -20,8 +21,8 @@ export function formatChecksummed(title: string, format: number, lines: readonly
 }
 
 /**
- * Parses a text in a format up to `newest`. An intact text in an unknown format is not damage. Its lines are returned too, because they may
- * name the release that wrote it.
+ * Parses a text in a format up to `newest`. An intact text in an unknown format is not damage. Its lines are returned
+ * too, because they may name the release that wrote it.
  */
 export function parseChecksummed(title: string, newest: number, bytes: Buffer): ParsedText {
   if (bytes.length === 0) return { type: 'damaged', reason: 'the file is empty' };

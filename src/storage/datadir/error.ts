@@ -1,7 +1,7 @@
 /**
- * Errors for a data directory that must not be used, for example because it is corrupt, belongs to another member, or may have lost
- * acknowledged data. Invariants: S2 (corrupt data is never used), S6 (wrong data directories are rejected),
- * R13 (no participation after data loss).
+ * Errors for a data directory that must not be used, for example because it is corrupt, belongs to another member, or
+ * may have lost acknowledged data. Invariants: S2 (corrupt data is never used), S6 (wrong data directories are
+ * rejected), R13 (no participation after data loss).
  */
 import { errorCode } from '../../platform/error-code.ts';
 
@@ -17,7 +17,7 @@ export type DataDirErrorKind =
   | 'foreign'
   /** Written in a format that this program does not know. */
   | 'format'
-  /** A file system call failed, for example because of permissions, a missing device, or a file in place of a directory. */
+  /** A file system call failed, for example due to permissions, a missing device, or a file instead of a directory. */
   | 'fileSystem';
 
 /** The data directory cannot be used. `message` is one line that gives the file, the problem and the remedy. */
@@ -34,7 +34,8 @@ export class DataDirError extends Error {
 }
 
 /**
- * The remedy for a member that has lost durable Raft state (R13), and so must not rejoin under the same ID: it could vote twice in a term.
+ * The remedy for a member that has lost durable Raft state (R13), and so must not rejoin under the same ID: it could
+ * vote twice in a term.
  */
 export const rejoinRemedy = [
   'put back a copy of the data directory that was made after this member last stopped;',
@@ -57,7 +58,10 @@ export function isSyscallError(error: unknown): boolean {
   return error instanceof Error && 'code' in error && 'syscall' in error;
 }
 
-/** LevelDB's errors have no errno code, so a full disk is also recognized by LevelDB's message, which `action` then includes. */
+/**
+ * LevelDB's errors have no errno code, so a full disk is also recognized by LevelDB's message, which `action` then
+ * includes.
+ */
 function remedyFor(code: string, action: string): string {
   const isDiskFull = /: (no space left|there is not enough space)/i.test(action);
   if (isDiskFull || code === 'ENOSPC' || code === 'EDQUOT') return 'free some space on its disk';

@@ -1,12 +1,13 @@
 /**
- * The IDENTITY file: the cluster and member ID, the current generation (the directory with the WAL and backend), and the boot counter,
- * which counts the member's starts. Replacing it is the commit point of a snapshot install. Together with `KnownBoots` (`known-boots.ts`),
- * it detects a member that was started from a stale copy of its directory. Invariants: S6 (wrong data
- * directories are rejected), R11 (atomic snapshot installation), S2 (corrupt data is never used).
+ * The IDENTITY file: the cluster and member ID, the current generation, and the boot counter, which counts the member's
+ * starts. Replacing it is the commit point of a snapshot install. Together with `KnownBoots`, it detects a member that
+ * was started from a stale copy of its directory. Invariants: S6 (wrong data directories are rejected), R11 (atomic
+ * snapshot installation), S2 (corrupt data is never used).
  *
- * The counter alone cannot reveal a copy that is exactly one boot behind, because its next start has the number that peers already know.
- * Each boot therefore also has a random token, and peers remember the pair. A copy that restarts several times before it reaches a peer
- * overtakes the counter, so a member also presents the tokens of its earlier boots.
+ * The counter alone cannot reveal a copy that is exactly one boot behind, because its next start has the number that
+ * peers already know. Each boot therefore also has a random token, and peers remember the pair. A copy that restarts
+ * several times before it reaches a peer overtakes the counter, so a member also presents the tokens of its earlier
+ * boots.
  */
 import { randomBytes } from 'node:crypto';
 import { newestDataFormat, release, unknownFormatMessage } from '../../base/data-format.ts';
@@ -25,7 +26,7 @@ export interface MemberKey {
 
 /** The contents of IDENTITY. */
 export interface Identity extends MemberKey {
-  /** The highest on-disk format version (`base/data-format.ts`) that this directory may contain. */
+  /** The highest data format that this directory may contain. */
   readonly dataFormat: number;
   /** Number of the current `gen-<g>` directory; from 1. */
   readonly generation: number;
@@ -34,7 +35,8 @@ export interface Identity extends MemberKey {
   /** Random for each start; 0 before the first. */
   readonly bootToken: bigint;
   /**
-   * The tokens of the preceding boots, newest first, without gaps. Absent in data format 1, because release 0.1.0 rejects additional lines.
+   * The tokens of the preceding boots, newest first, without gaps. Absent in data format 1, because release 0.1.0
+   * rejects additional lines.
    */
   readonly earlierTokens?: readonly bigint[] | undefined;
 }
@@ -45,7 +47,7 @@ export type BootId = Pick<Identity, 'boot' | 'bootToken'>;
 /** The number of boot tokens that fit in a peer handshake. */
 const earlierTokensMax = 32;
 
-/** Encodes the file. Data format 1 must match the output of release 0.1.0 exactly, because that release also reads it. */
+/** Data format 1 must match the output of release 0.1.0 exactly, because that release also reads it. */
 export function formatIdentity(identity: Identity): string {
   const earlier = identity.earlierTokens ?? [];
   return formatChecksummed('identity', identity.dataFormat, [
@@ -85,7 +87,7 @@ export function parseIdentity(path: string, bytes: Buffer): Identity {
   return { dataFormat: parsed.format, clusterId, memberId, generation, boot, bootToken, earlierTokens };
 }
 
-/** Reads the file. Throws a `DataDirError` if it is missing or damaged. */
+/** Throws a `DataDirError` if the file is missing or damaged. */
 export async function readIdentity(path: string): Promise<Identity> {
   const bytes = await readIfExists(path);
   if (bytes === undefined) {

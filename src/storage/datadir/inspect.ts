@@ -1,6 +1,6 @@
 /**
- * Identifies the member in a data directory without locking or changing it. Rejects a directory that is damaged, is in a newer format, or
- * belongs to etcd. Invariants: S6 (wrong data directories are rejected).
+ * Identifies the member in a data directory without locking or changing it. Rejects a directory that is damaged, is in
+ * a newer format, or belongs to etcd. Invariants: S6 (wrong data directories are rejected).
  */
 import { join } from 'node:path';
 import type { Membership } from '../../raft/confchange/membership.ts';
@@ -11,9 +11,9 @@ import { readMembers } from './members-file.ts';
 import { type DataPaths, memberPaths } from './paths.ts';
 
 /**
- * A DISOWNED file keeps this directory from ever rejoining its cluster. Its first line is the reason, and its second line the cause unless
- * that is `stale`. Only a member whose history has `diverged` still starts, so that its data can be saved. Older releases, which would
- * overwrite that data, refuse to start whatever the cause.
+ * A DISOWNED file keeps this directory from ever rejoining its cluster. Its first line is the reason, and its second
+ * line the cause unless that is `stale`. Only a member whose history has `diverged` still starts, so that its data can
+ * be saved. Older releases, which would overwrite that data, refuse to start whatever the cause.
  */
 export type DisownCause = 'stale' | 'removed' | 'diverged';
 const removedRemedy =
@@ -28,7 +28,7 @@ export interface ExistingMember {
   readonly divergence?: string | undefined;
 }
 
-/** The member in the data directory, or undefined if there is none. Throws a `DataDirError` if it must not be started. */
+/** The member in the data directory, if any. Throws a `DataDirError` if it must not be started. */
 export async function inspectDataDir(paths: DataPaths): Promise<ExistingMember | undefined> {
   try {
     return (await pathExists(paths.member)) ? await inspectMember(paths.member) : undefined;

@@ -1,11 +1,10 @@
 /**
- * The PEERS file: the highest boot seen from each peer. A boot is one start of a member, identified by a counter and a random token
- * (`identity.ts`). A member started from a stale copy of its directory presents a boot that its peers have already seen, and the peer
- * handshake rejects it.
+ * The PEERS file: the highest boot seen from each peer. A member started from a stale copy of its directory presents a
+ * boot that its peers have already seen, and the peer handshake rejects it.
  *
- * A boot is synced before any message from that peer is read. Otherwise a crash could lose it, and the stale copy would be accepted later.
- * A failed write leaves the old file intact and is retried by the next call. After a failure that follows the new file's rename, the
- * contents are uncertain and the process must exit.
+ * A boot is synced before any message from that peer is read. Otherwise a crash could lose it, and the stale copy would
+ * be accepted later. A failed write leaves the old file intact and is retried by the next call. After a failure that
+ * follows the new file's rename, the contents are uncertain and the process must exit.
  * Invariants: S4 (failed syncs are never acknowledged), S6 (wrong data directories are rejected).
  */
 import type { MemberId } from '../../raft/entry.ts';
@@ -17,13 +16,13 @@ import { corruptFileError, DataDirError, fileSystemError, rejoinRemedy } from '.
 
 const PEERS_FORMAT = 1;
 
-/** One start of a peer. `token` is 0n if the peer does not send one. */
+/** `token` is 0n if the peer does not send one. */
 export interface PeerBoot {
   readonly boot: number;
   readonly token: bigint;
 }
 
-/** How a boot relates to the known one: it is a newer start, the same start, or a start from a stale copy of the directory. */
+/** How a boot relates to the known one: it is newer, the same, or from a stale copy of the directory. */
 export type BootVerdict = 'new' | 'same' | 'older';
 
 export class KnownBoots {
@@ -36,7 +35,7 @@ export class KnownBoots {
   readonly #writes = new SerialQueue();
   /** Called before each write. Rejects if another process has taken over the data directory. */
   guard: Guard | undefined;
-  /** Called when the file's contents are uncertain and the process must exit. By default it throws an uncaught error. */
+  /** Called when the file's contents are uncertain and the process must exit. The default throws an uncaught error. */
   onFatalError: (error: Error) => void = (error) => {
     queueMicrotask(() => {
       throw error;
@@ -49,7 +48,7 @@ export class KnownBoots {
     this.#hook = hook;
   }
 
-  /** Reads the file. Throws a `DataDirError` if it is damaged or missing, since it is created together with IDENTITY. */
+  /** Throws a `DataDirError` if the file is damaged or missing, since it is created together with IDENTITY. */
   static async open(path: string, hook?: StepHook): Promise<KnownBoots> {
     const bytes = await readIfExists(path);
     if (bytes === undefined) throw new DataDirError('missing', path, `the PEERS file is missing; ${rejoinRemedy}`);
@@ -64,7 +63,7 @@ export class KnownBoots {
     return this.#boots.get(member)?.boot ?? 0;
   }
 
-  /** Compares a peer's claimed `boot` and `token` (0n if it sent none) with the known ones. The caller must reject `older`. */
+  /** Compares a peer's claimed `boot` and `token` (0n if none) with the known ones. The caller must reject `older`. */
   check(member: MemberId, boot: number, token = 0n): BootVerdict {
     const known = this.#boots.get(member);
     if (known === undefined || boot > known.boot) return 'new';
@@ -73,8 +72,8 @@ export class KnownBoots {
   }
 
   /**
-   * Records a boot of `member`, unless it is stale. Resolves when this and all earlier boots are durable. Rejects if the file cannot be
-   * written; call again to retry. Calls may overlap.
+   * Records a boot of `member`, unless it is stale. Resolves when this and all earlier boots are durable. Rejects if
+   * the file cannot be written; call again to retry. Calls may overlap.
    */
   record(member: MemberId, boot: number, token = 0n): Promise<void> {
     if (this.check(member, boot, token) === 'new') {
@@ -115,7 +114,7 @@ export function formatKnownBoots(boots: ReadonlyMap<MemberId, PeerBoot>): string
   return formatChecksummed('peers', PEERS_FORMAT, lines);
 }
 
-/** Parses the file. Throws a `DataDirError` if it is damaged. */
+/** Throws a `DataDirError` if the file is damaged. */
 export function parseKnownBoots(path: string, bytes: Buffer): Map<MemberId, PeerBoot> {
   const parsed = parseChecksummed('peers', PEERS_FORMAT, bytes);
   if (parsed.type === 'format') {

@@ -1,4 +1,4 @@
-/** Finds the process that holds a data directory's lock, without taking it. A holder names itself in a file beside the lock. */
+/** Finds the holder of a data directory's lock, without taking it. A holder names itself in a file beside the lock. */
 import { readFile, writeFile } from 'node:fs/promises';
 import { hostname } from 'node:os';
 import { join } from 'node:path';
@@ -8,7 +8,10 @@ import type { DataPaths } from './paths.ts';
 
 const kernelName = 'kernel';
 
-/** Identifies this process in the holder file. It includes the host name, because a PID is ambiguous in a container or on a shared disk. */
+/**
+ * Identifies this process in the holder file. It includes the host name, because a PID is ambiguous in a container or
+ * on a shared disk.
+ */
 export function holderText(): string {
   return `${process.pid} ${hostname()}`;
 }
@@ -22,8 +25,8 @@ export async function readLastHolder(paths: DataPaths): Promise<string> {
 }
 
 /**
- * Whether the member last ran on this host, with no reboot since. Only then does the lock prove that its process has ended, because locks
- * on a shared disk are unreliable between hosts.
+ * Whether the member last ran on this host, with no reboot since. Only then does the lock prove that its process has
+ * ended, because locks on a shared disk are unreliable between hosts.
  */
 export async function lastRanHere(paths: DataPaths): Promise<boolean> {
   const bootId = kernelBootId();
@@ -31,8 +34,8 @@ export async function lastRanHere(paths: DataPaths): Promise<boolean> {
 }
 
 /**
- * Records the kernel's boot ID for `lastRanHere`. A failure is harmless: the next start then assumes that this process may still be
- * writing, and replaces the newest WAL segments with copies.
+ * Records the kernel's boot ID for `lastRanHere`. A failure is harmless: the next start then assumes that this process
+ * may still be writing, and replaces the newest WAL segments with copies.
  */
 export async function recordKernelBoot(paths: DataPaths): Promise<void> {
   await writeFile(join(paths.lock, kernelName), kernelBootId(), { mode: 0o600 }).catch(() => undefined);

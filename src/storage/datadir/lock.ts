@@ -1,13 +1,15 @@
 /**
  * Allows only one process per data directory. The lock is taken before anything else in the directory is opened.
  *
- * Node has no `flock`. But LevelDB takes a kernel lock on the file LOCK of each store it opens (fcntl, plus its own table for a second open
- * in the same process), and the kernel releases it when the process ends, however it ends. So the lock is an empty LevelDB store: there is
- * no stale lock after `kill -9`, and no process id to mistake for another's. A file beside it names the holder, only for messages.
+ * Node has no `flock`. But LevelDB takes a kernel lock on the file LOCK of each store it opens (fcntl, plus its own
+ * table for a second open in the same process), and the kernel releases it when the process ends, however it ends. So
+ * the lock is an empty LevelDB store: there is no stale lock after `kill -9`, and no process id to mistake for
+ * another's. A file beside it names the holder, only for messages.
  *
- * The lock is as reliable as fcntl: it works between processes and containers of one machine, on a local disk. On a network file system
- * other machines may not see it, a client that loses contact loses it silently, and a dead machine may keep it. A second process is
- * possible there, so `disownMember` checks for one before it marks a directory as permanently unusable.
+ * The lock is as reliable as fcntl: it works between processes and containers of one machine, on a local disk. On a
+ * network file system other machines may not see it, a client that loses contact loses it silently, and a dead machine
+ * may keep it. A second process is possible there, so `disownMember` checks for one before it marks a directory as
+ * permanently unusable.
  * Invariants: S6 (wrong data directories are rejected).
  */
 
@@ -22,14 +24,17 @@ import { describeHolder, holderPath, holderText, readLastHolder } from './lock-h
 import type { DataPaths } from './paths.ts';
 
 /**
- * Locks of this process, by real path. The kernel drops a process's fcntl lock when the process closes *any* descriptor of the file, as
- * LevelDB does when it rejects a second open. So a second attempt in this process must fail earlier.
+ * Locks of this process, by real path. The kernel drops a process's fcntl lock when the process closes *any* descriptor
+ * of the file, as LevelDB does when it rejects a second open. So a second attempt in this process must fail earlier.
  */
 const heldLocks = new Set<string>();
 
 /** The right to use a data directory, until `release` or the end of the process. */
 export interface DataDirLock {
-  /** Creates and locks the directory again if it was deleted. One that was moved or unmounted, perhaps on purpose, is left alone. */
+  /**
+   * Creates and locks the directory again if it was deleted. One that was moved or unmounted, perhaps on purpose, is
+   * left alone.
+   */
   restore(): Promise<void>;
   release(): Promise<void>;
 }
@@ -97,7 +102,10 @@ function inUseError(paths: DataPaths, holder: string, cause?: unknown): DataDirE
   return new DataDirError('locked', paths.root, text, cause);
 }
 
-/** Resets a damaged lock database, which holds no data. The LOCK file is kept, so that a process that holds the lock does not lose it. */
+/**
+ * Resets a damaged lock database, which holds no data. The LOCK file is kept, so that a process that holds the lock
+ * does not lose it.
+ */
 async function resetLockStore(directory: string): Promise<void> {
   for (const name of await readdir(directory)) {
     if (name !== 'LOCK') await removePath(join(directory, name));

@@ -1,8 +1,6 @@
 /**
  * Creates a member's directory atomically, marks it as permanently unusable, and removes obsolete generations.
  * Invariants: S1 (acknowledged writes survive power loss), S6 (wrong data directories are rejected).
- *
- * A generation is a numbered directory with a WAL and its backend. A boot is one start of the member (`identity.ts`).
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { readdir } from 'node:fs/promises';
@@ -35,7 +33,7 @@ export interface CreateMemberOptions {
   /** The base of the log, if it does not begin at index 1. `fill` must then write a backend that ends there. */
   readonly base?: LogBase;
   readonly fill?: (backend: DiskBackend) => Promise<void>;
-  /** The on-disk format version (`base/data-format.ts`) that the records from `fill` need. */
+  /** The data format that the records from `fill` need. */
   readonly dataFormat?: number;
   readonly walProvider?: WalProvider;
   readonly hook?: StepHook;
@@ -50,8 +48,8 @@ export async function memberExists(paths: DataPaths): Promise<boolean> {
 }
 
 /**
- * Creates a member's directory atomically: builds it under another name and renames it once all of it is on disk. So a crash leaves either
- * no member or a complete one, and a missing IDENTITY always means damage.
+ * Creates a member's directory atomically: builds it under another name and renames it once all of it is on disk. So a
+ * crash leaves either no member or a complete one, and a missing IDENTITY always means damage.
  */
 export async function createMember(paths: DataPaths, options: CreateMemberOptions): Promise<void> {
   const { initial, base = emptyBase, dataFormat = oldestDataFormat, walProvider = FsWal, hook = noHook } = options;
@@ -91,12 +89,12 @@ export async function createMember(paths: DataPaths, options: CreateMemberOption
 }
 
 /**
- * Writes the DISOWNED file, so that this directory never rejoins its cluster. Otherwise, restarts by a supervisor would raise the boot
- * counter of a stale copy above any that the peers have seen (S6), and a snapshot could replace a diverged history (R17). It is
- * synchronous, because the process may be about to exit.
+ * Writes the DISOWNED file, so that this directory never rejoins its cluster. Otherwise, restarts by a supervisor would
+ * raise the boot counter of a stale copy above any that the peers have seen (S6), and a snapshot could replace a
+ * diverged history (R17). It is synchronous, because the process may be about to exit.
  *
- * `bootId` is undefined before this process has booted. Returns false without writing unless IDENTITY records that boot: where locks are
- * unreliable, another process may have taken over.
+ * `bootId` is undefined before this process has booted. Returns false without writing unless IDENTITY records that
+ * boot: where locks are unreliable, another process may have taken over.
  */
 export function disownMember(
   paths: DataPaths,

@@ -1,7 +1,7 @@
 /**
- * The MEMBERS file: a cache of member addresses, for a start that finds no membership in the backend or the WAL. The replicated state is
- * authoritative, and a stale file cannot affect safety. Damage is therefore ignored, no request waits for a write, and a failed write is
- * only a warning.
+ * The MEMBERS file: a cache of member addresses, for a start that finds no membership in the backend or the WAL. The
+ * replicated state is authoritative, and a stale file cannot affect safety. Damage is therefore ignored, no request
+ * waits for a write, and a failed write is only a warning.
  */
 
 import {
@@ -18,8 +18,8 @@ import { formatChecksummed, formatId, parseChecksummed, parseCount, parseId } fr
 const MEMBERS_FORMAT = 1;
 
 /**
- * Encodes the file with one line per member: its ID, URLs and name. Spaces and non-ASCII characters are percent-encoded. The `number` line
- * holds the version of the member list, which starts at 1 and increases with each change.
+ * Encodes the file with one line per member: its ID, URLs and name. Spaces and non-ASCII characters are
+ * percent-encoded. The `number` line holds the membership version.
  */
 export function formatMembers(membership: Membership): string {
   const { configuration, members } = membership;

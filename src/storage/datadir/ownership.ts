@@ -1,11 +1,11 @@
 /**
- * Checks that this process still owns its data directory. Where locks are unreliable, as on a network file system that lost contact with
- * this host, a second process may take over while this one is suspended, and writes by both would corrupt the WAL. Every start writes a new
- * start count and random token to the IDENTITY file, so a change reveals a takeover. The file is read before the first write after a pause,
- * periodically during continuous writes, and before a rename or a removal.
+ * Checks that this process still owns its data directory. Where locks are unreliable, as on a network file system that
+ * lost contact with this host, a second process may take over while this one is suspended, and writes by both would
+ * corrupt the WAL. Every start writes a new boot to the IDENTITY file, so a change reveals a takeover. The file is read
+ * before the first write after a pause, periodically during continuous writes, and before a rename or a removal.
  *
- * No check can stop a write that is in flight when the process is suspended. The new owner makes it harmless by replacing the file
- * (`SegmentFiles.fence` in `storage/wal/segment-files.ts`), and this process checks again before it acknowledges the write.
+ * No check can stop a write that is in flight when the process is suspended. The new owner makes it harmless by
+ * replacing the file (`SegmentFiles.fence`), and this process checks again before it acknowledges the write.
  */
 import { readFileSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
@@ -13,7 +13,10 @@ import { isNotFoundError } from '../fs/errors.ts';
 import { DataDirError } from './error.ts';
 import { type BootId, parseIdentity } from './identity.ts';
 
-/** A write rereads IDENTITY if the last write or check is older than this. A takeover needs a longer suspension of this process. */
+/**
+ * A write rereads IDENTITY if the last write or check is older than this. A takeover needs a longer suspension of this
+ * process.
+ */
 const checkIntervalMs = 1_000;
 
 export class Ownership {
@@ -37,7 +40,7 @@ export class Ownership {
     this.#root = root;
   }
 
-  /** Calls `write`, synchronously if the last write was recent. Calls `onLost` instead if another process owns the directory. */
+  /** Calls `write`, synchronously if the last write was recent. Calls `onLost` instead after a takeover. */
   ifOwned(write: () => void, onLost: (error: Error) => void): void {
     const nowMs = performance.now();
     if (nowMs - this.#lastWriteMs > checkIntervalMs) this.#startCheck();
@@ -53,7 +56,7 @@ export class Ownership {
     return this.#delayedWrite;
   }
 
-  /** Rejects if another process has taken over the directory. An unreadable or damaged IDENTITY does not count as a takeover. */
+  /** Rejects if another process has taken over. An unreadable or damaged IDENTITY does not count as a takeover. */
   readonly assertOwned = async (): Promise<void> => {
     this.#lastCheckMs = performance.now();
     const bytes = await readFile(this.#path).catch(() => undefined);
@@ -62,12 +65,15 @@ export class Ownership {
     throw this.#takeoverError();
   };
 
-  /** Returns the root cause of a failed write. A missing file may be due to a takeover, because the new owner removes temporary files. */
+  /**
+   * Returns the root cause of a failed write. A missing file may be due to a takeover, because the new owner removes
+   * temporary files.
+   */
   rootCause(error: Error): Error {
     return isNotFoundError(error) && this.detectTakeover() ? this.#takeoverError() : error;
   }
 
-  /** Reads IDENTITY synchronously, and returns whether another process has taken over the directory. If so, all later writes fail. */
+  /** Reads IDENTITY synchronously, and returns whether there was a takeover. If so, all later writes fail. */
   detectTakeover(): boolean {
     this.#isLost ||= this.#isTakenOver(() => readFileSync(this.#path));
     return this.#isLost;

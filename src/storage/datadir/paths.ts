@@ -10,8 +10,6 @@
  *     <root>/member/DISOWNED     only if the member was removed, is stale or has diverged; it never rejoins
  *     <root>/member/FORCED       only if the last start had --force-new-cluster
  *     <root>/member/gen-<g>/log/, image/     WAL and backend of generation g; other generations are leftovers
- *
- * A boot is one start of the member. Each snapshot install or repair creates the next generation.
  */
 import { join } from 'node:path';
 

@@ -1,6 +1,6 @@
 /**
- * The MARKS file: this member's peer secret, and the secrets that other members have presented. The peer handshake authenticates with them.
- * A directory from an older release gets its secret at the next start.
+ * The MARKS file: this member's peer secret, and the secrets that other members have presented. The peer handshake
+ * authenticates with them. A directory from an older release gets its secret at the next start.
  *
  * In stored data, a secret is called a `mark`. Invariants: S9 (unauthenticated peers cause no damage).
  */
@@ -32,8 +32,8 @@ export class PeerSecretsFile {
   }
 
   /**
-   * Reads the file. If it is missing, generates a secret for `member`, which `saveIfNew` writes. Throws a `DataDirError` if the file is
-   * damaged.
+   * Reads the file. If it is missing, generates a secret for `member`, which `saveIfNew` writes. Throws a
+   * `DataDirError` if the file is damaged.
    */
   static async open(path: string, member: MemberId): Promise<PeerSecretsFile> {
     const bytes = await readIfExists(path);
@@ -57,8 +57,8 @@ export class PeerSecretsFile {
   }
 
   /**
-   * Adds the secrets of members that have none yet. Resolves when they are durable, and rejects if they cannot be written. Calls may
-   * overlap.
+   * Adds the secrets of members that have none yet. Resolves when they are durable, and rejects if they cannot be
+   * written. Calls may overlap.
    */
   learn(secrets: SecretsByMember): Promise<void> {
     return this.#writes.run(async () => {

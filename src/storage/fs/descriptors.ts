@@ -1,6 +1,6 @@
 /**
- * Retries operations that fail for lack of file descriptors. That is often temporary, because a flood of connections can use them up, and
- * unauthenticated ones are closed within seconds.
+ * Retries operations that fail for lack of file descriptors. That is often temporary, because a flood of connections
+ * can use them up, and unauthenticated ones are closed within seconds.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { classifyBackendError } from '../backend/errors.ts';

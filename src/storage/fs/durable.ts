@@ -1,6 +1,6 @@
 /**
- * Creates and removes directories durably, and reads files that may be missing. Directories have mode 0700 and files 0600, because they
- * hold clients' secrets. Invariants: S1 (acknowledged writes survive power loss).
+ * Creates and removes directories durably, and reads files that may be missing. Directories have mode 0700 and files
+ * 0600, because they hold clients' secrets. Invariants: S1 (acknowledged writes survive power loss).
  */
 import { mkdir, readFile, stat } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
@@ -18,8 +18,8 @@ export type ReadFile = (path: string) => Promise<Buffer>;
 export const noHook: StepHook = () => undefined;
 
 /**
- * Durably creates a directory and any missing parents. It works one level at a time, because Node's recursive mkdir loops forever if the
- * file system returns ENOENT below an existing directory (/proc/x).
+ * Durably creates a directory and any missing parents. It works one level at a time, because Node's recursive mkdir
+ * loops forever if the file system returns ENOENT below an existing directory (/proc/x).
  */
 export async function makeDirectory(directory: string): Promise<void> {
   const path = resolve(directory);
@@ -29,7 +29,8 @@ export async function makeDirectory(directory: string): Promise<void> {
     missing.push(ancestor);
   }
   for (const level of missing.reverse()) await mkdirIfMissing(level);
-  // Syncs up to the nearest existing parent, and at least one level, as an earlier process may have died before this sync.
+  // Syncs up to the nearest existing parent, and at least one level, as an earlier process may have died before this
+  // sync.
   for (let parent = dirname(path); parent.length >= ancestor.length; parent = dirname(parent)) {
     await syncDirectory(parent);
     if (parent === dirname(parent)) return;

@@ -1,6 +1,6 @@
 /**
- * Reads a list of files in order, one ahead of the caller. Buffers are reused: with a new one per file, V8 collects garbage every 64 MB and
- * the kernel has to zero every page.
+ * Reads a list of files in order, one ahead of the caller. Buffers are reused: with a new one per file, V8 collects
+ * garbage every 64 MB and the kernel has to zero every page.
  */
 import { open } from 'node:fs/promises';
 

@@ -1,10 +1,11 @@
 /**
- * Replaces a small file atomically: write, sync, rename, sync the directory. This is safe even if two processes share the directory because
- * locks are unreliable.
+ * Replaces a small file atomically: write, sync, rename, sync the directory. This is safe even if two processes share
+ * the directory because locks are unreliable.
  *
- * Each writer creates its own temporary file, removes all others, calls its guard (a check that it still owns the directory), and renames.
- * The later of two writers either removes the other's temporary file, whose rename then fails, or its guard sees what the other wrote. A
- * process that is suspended at any step therefore never overwrites newer contents unless its guard allows it.
+ * Each writer creates its own temporary file, removes all others, calls its guard, and renames.
+ * The later of two writers either removes the other's temporary file, whose rename then fails, or its guard sees what
+ * the other wrote. A process that is suspended at any step therefore never overwrites newer contents unless its guard
+ * allows it.
  * Invariants: S1 (acknowledged writes survive power loss), S6 (wrong data directories are rejected).
  */
 import { randomBytes } from 'node:crypto';
@@ -20,12 +21,15 @@ export interface ReplaceOptions {
 }
 
 /**
- * A process that has lost the directory may remove the owner's temporary file, so that the owner's rename fails. A writer retries only if
- * it has a guard, which confirms that it is the owner.
+ * A process that has lost the directory may remove the owner's temporary file, so that the owner's rename fails. A
+ * writer retries only if it has a guard, which confirms that it is the owner.
  */
 const attemptsMax = 3;
 
-/** After a crash the file holds the old text or the new one, never a part. Resolves when the new text would survive power loss. */
+/**
+ * After a crash the file holds the old text or the new one, never a part. Resolves when the new text would survive
+ * power loss.
+ */
 export async function replaceFile(path: string, text: string, options: ReplaceOptions = {}): Promise<void> {
   const { guard, hook = noHook } = options;
   for (let retriesLeft = guard === undefined ? 0 : attemptsMax - 1; ; retriesLeft--) {

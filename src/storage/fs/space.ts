@@ -1,5 +1,6 @@
 /**
- * Measures free disk space. A reserve keeps deletes, revokes and lease expiry working while the node rejects requests that grow the state.
+ * Measures free disk space. A reserve keeps deletes, revokes and lease expiry working while the node rejects requests
+ * that grow the state.
  * Invariants: S5 (growth stops before space runs out).
  */
 import { statfs } from 'node:fs/promises';
@@ -19,7 +20,7 @@ const fuseType = 0x65735546;
 const fuseBlockBytesMax = 64 * 1024;
 const defaultBlockBytes = 4096;
 
-/** The result of `statfs`. `bavail` counts free blocks of `frsize` bytes. Some versions of Node do not report `frsize`. */
+/** The result of `statfs`. `bavail` counts free blocks of `frsize` bytes. Some Node versions do not report `frsize`. */
 export interface FileSystemSpace {
   readonly type: number;
   readonly bavail: number;
@@ -28,8 +29,8 @@ export interface FileSystemSpace {
 }
 
 /**
- * Free bytes. `bsize` replaces a missing `frsize`: they are equal on every local disk, even where they are large (ZFS, NFS). On FUSE and
- * virtiofs `bsize` may be 1 MiB while blocks of 4 KiB are counted.
+ * Free bytes. `bsize` replaces a missing `frsize`: they are equal on every local disk, even where they are large (ZFS,
+ * NFS). On FUSE and virtiofs `bsize` may be 1 MiB while blocks of 4 KiB are counted.
  */
 export function computeFreeBytes({ type, bavail, bsize, frsize }: FileSystemSpace): number {
   if (frsize !== undefined && frsize > 0) return bavail * frsize;

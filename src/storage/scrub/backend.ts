@@ -1,5 +1,6 @@
 /**
- * Runs the startup checks on a backend that is in use: LevelDB's files first, then every record against the stored hash of the whole state.
+ * Runs the startup checks on a backend that is in use: LevelDB's files first, then every record against the stored
+ * digest.
  * Invariants: S2 (corrupt data is never used), S11 (periodic checks find file damage).
  */
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -13,7 +14,10 @@ import { BackendEmptyError, BackendUnreadableError, openSnapshot, reportIfDamage
 import { findMetadataDamage } from './level-metadata.ts';
 import type { ScrubReader } from './reader.ts';
 
-/** Damage to LevelDB's metadata is rechecked after these delays, because a background compaction can cause a false positive. */
+/**
+ * Damage to LevelDB's metadata is rechecked after these delays, because a background compaction can cause a false
+ * positive.
+ */
 const confirmAfterMs = [20, 100];
 
 /** Reports any damage through `backend.owner.onDamage`, and rejects with `BackendUnreadableError`. */
@@ -42,7 +46,7 @@ async function confirmedMetadataDamage(backend: DiskBackend): Promise<string | u
 async function verifyRecords(backend: DiskBackend, reader: ScrubReader): Promise<void> {
   const source = await openSnapshot(backend, reader.read);
   try {
-    // A `RecordPack` comes from a file of key versions, which `reader.read` has already counted toward the rate limit.
+    // A `RecordPack` comes from a version file, which `reader.read` has already counted toward the rate limit.
     for await (const chunk of source.chunks) {
       await reader.throttle(
         chunk.reduce((sum, item) => sum + (item instanceof RecordPack ? 0 : recordsByteLength(item)), 0),

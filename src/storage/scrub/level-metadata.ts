@@ -18,7 +18,10 @@ export interface ExpectedFiles {
   readonly lastWritten: Uint8Array | undefined;
 }
 
-/** Describes the first damage. No batch may be written meanwhile. Confirm any damage, because a background compaction can look like it. */
+/**
+ * Describes the first damage. No batch may be written meanwhile. Confirm any damage, because a background compaction
+ * can look like it.
+ */
 export async function findMetadataDamage(expected: ExpectedFiles, scheduler: Scheduler): Promise<string | undefined> {
   const { directory, tables, lastWritten } = expected;
   const reader = new ScrubReader();

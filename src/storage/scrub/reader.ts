@@ -1,4 +1,7 @@
-/** Reads files for verification: at a limited rate, and from the device instead of the page cache where the platform allows it. */
+/**
+ * Reads files for verification: at a limited rate, and from the device instead of the page cache where the platform
+ * allows it.
+ */
 import { open } from 'node:fs/promises';
 import { directReadFlag } from '../../platform/files.ts';
 import { hasErrorCode } from '../fs/errors.ts';

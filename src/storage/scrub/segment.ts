@@ -1,4 +1,7 @@
-/** Verifies a segment of an open WAL. Unlike recovery at startup, this knows where the log ends, so it detects a damaged last write. */
+/**
+ * Verifies a segment of an open WAL. Unlike recovery at startup, this knows where the log ends, so it detects a damaged
+ * last write.
+ */
 import { stat } from 'node:fs/promises';
 import { PauseCounter } from '../../base/steps.ts';
 import { decodeEntries, decodeGroupHeader } from '../../format/wal-group.ts';
@@ -12,7 +15,10 @@ export interface ExpectedSegment {
   readonly path: string;
   readonly header: Buffer;
   readonly sizeBytes: number;
-  /** The offset at which its synced writes end. A `sealed` segment is full and has an end marker; a `spare` is preallocated and empty. */
+  /**
+   * The offset at which its synced writes end. A `sealed` segment is full and has an end marker; a `spare` is
+   * preallocated and empty.
+   */
   readonly end: number | 'sealed' | 'spare';
 }
 
@@ -31,7 +37,6 @@ export async function findSegmentDamage(
   return scheduler.runSteps('background', verifyGroups(bytes, length));
 }
 
-/** A group is the data of one synced write (`format/wal-group.ts`). */
 function* verifyGroups(bytes: Buffer, end: number): Generator<undefined, string | undefined> {
   const key = segmentKey(bytes);
   const pauses = new PauseCounter(stepBytes);

@@ -1,6 +1,6 @@
 /**
- * Verifies the small files of a member's directory, such as IDENTITY and MEMBERS (see `storage/datadir/paths.ts`). They are replaced
- * atomically, so they can be read at any time.
+ * Verifies the small files of a member's directory, such as IDENTITY and MEMBERS (see `storage/datadir/paths.ts`). They
+ * are replaced atomically, so they can be read at any time.
  */
 import { parseChecksummed } from '../datadir/checksummed-text.ts';
 import { describeReadError } from '../fs/errors.ts';
@@ -8,7 +8,10 @@ import { ScrubReader } from './reader.ts';
 
 export interface SmallFile {
   readonly path: string;
-  /** The kind of file that its first line must name, such as `identity`. Undefined for a marker file, which only has to exist. */
+  /**
+   * The kind of file that its first line must name, such as `identity`. Undefined for a marker file, which only has to
+   * exist.
+   */
   readonly title?: string;
   /** Writes it again from memory. */
   rewrite(): Promise<void>;

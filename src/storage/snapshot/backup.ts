@@ -1,7 +1,8 @@
 /**
- * Streams a consistent view of the backend as a snapshot file in etcd's format (docs/internals/formats.md), which the tools of both
- * projects can read. The first pass verifies the records, so that a damaged backend is never sent, and counts the pages. The second pass
- * encodes them. However slow the reader is, memory is limited to a few pages, a few tables and about a million leases.
+ * Streams a consistent view of the backend as a snapshot file in etcd's format (docs/internals/formats.md), which the
+ * tools of both projects can read. The first pass verifies the records, so that a damaged backend is never sent, and
+ * counts the pages. The second pass encodes them. However slow the reader is, memory is limited to a few pages, a few
+ * tables and about a million leases.
  * Invariants: S2 (corrupt data is never used).
  */
 
@@ -32,9 +33,11 @@ import { type BackendSource, BackendUnreadableError, checkReadable, reportIfDama
 
 /** The size of a chunk in the Snapshot RPC, as in etcd. */
 export const snapshotFileChunkBytes = 32 * 1024;
-/** etcd's file has leases in ID order, but the backend does not. They are sorted in ID ranges of about this many leases. */
+/**
+ * etcd's file has leases in ID order, but the backend does not. They are sorted in ID ranges of about this many leases.
+ */
 const leasesPerRange = 2 ** 20;
-/** One lease ID is sampled per this many lease pages (backend records that hold many leases), to choose the ranges. */
+/** One lease ID is sampled per this many lease pages, to choose the ranges. */
 const pagesPerSample = 32;
 /** The work between yields to the event loop, counted as record bytes plus a fixed cost per record. */
 const workPerStep = 128 * 1024;

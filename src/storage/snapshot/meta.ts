@@ -1,6 +1,6 @@
 /**
- * Converts the backend's meta record to Raft's snapshot metadata, so that the index, term and configuration come from the same read as the
- * records.
+ * Converts the backend's meta record to Raft's snapshot metadata, so that the index, term and configuration come from
+ * the same read as the records.
  */
 
 import { decodeMembership } from '../../raft/confchange/membership.ts';

@@ -40,7 +40,7 @@ export function hasHash({ length }: FileBytes): boolean {
   return length > snapshotHashBytes && length % snapshotBlockBytes === snapshotHashBytes;
 }
 
-/** Whether the file ends with the SHA-256 of the preceding bytes. `onProgress` receives the offset of each hashed chunk. */
+/** Whether the file ends with the SHA-256 of the preceding bytes. `onProgress` receives each chunk's offset. */
 export function verifyHash(file: FileBytes, onProgress: (offset: number) => void = () => undefined): boolean {
   const hash = createHash('sha256');
   const end = file.length - snapshotHashBytes;

@@ -1,6 +1,7 @@
 /**
- * Adapts the asynchronous read of a snapshot, received from a peer and staged on disk, to a synchronous iterator for the node, which cannot
- * wait for the disk. The iterator yields undefined while the next chunk is still being read. Only a few chunks are buffered.
+ * Adapts the asynchronous read of a snapshot, received from a peer and staged on disk, to a synchronous iterator for
+ * the node, which cannot wait for the disk. The iterator yields undefined while the next chunk is still being read.
+ * Only a few chunks are buffered.
  */
 import type { RecordOrPack, RecordStream } from '../../store/backend.ts';
 
@@ -13,7 +14,7 @@ export interface ReadListener {
   onError(error: unknown): void;
 }
 
-/** Starts reading when the first record is requested. If the iterator is abandoned, the owner of `chunks` must close it. */
+/** Starts reading at the first request. If the iterator is abandoned, the owner of `chunks` must close it. */
 export function* readAhead(chunks: AsyncIterable<readonly RecordOrPack[]>, listener: ReadListener): RecordStream {
   const reader = chunks[Symbol.asyncIterator]();
   const buffered: (readonly RecordOrPack[])[] = [];

@@ -1,7 +1,7 @@
 /**
- * The sending side of a snapshot: streams a consistent view of the backend. The metadata and the records come from one iterator, a damaged
- * backend is never sent completely, and damage is reported. Invariants: R11 (atomic snapshot installation),
- * S2 (corrupt data is never used), V4 (lagging members catch up from snapshots).
+ * The sending side of a snapshot: streams a consistent view of the backend. The metadata and the records come from one
+ * iterator, a damaged backend is never sent completely, and damage is reported. Invariants: R11 (atomic snapshot
+ * installation), S2 (corrupt data is never used), V4 (lagging members catch up from snapshots).
  */
 
 import { PauseCounter } from '../../base/steps.ts';
@@ -26,7 +26,10 @@ export interface BackendSource extends Pick<DiskBackend, 'directory' | 'isOpen' 
 /** A whole backend, to be read once. Always close it. */
 export interface SnapshotSource {
   readonly meta: SnapshotMeta;
-  /** All records in key order, starting with the meta record. Throws `BackendUnreadableError` before it ends if the backend is damaged. */
+  /**
+   * All records in key order, starting with the meta record. Throws `BackendUnreadableError` before it ends if the
+   * backend is damaged.
+   */
   readonly chunks: AsyncIterable<RecordOrPack[]>;
   /** The damage that `chunks` found. */
   readonly damage: BackendUnreadableError | undefined;
@@ -84,7 +87,10 @@ export async function openSnapshot(backend: BackendSource, read?: ReadFile): Pro
   }
 }
 
-/** Call this before LevelDB reads much of the backend. Throws `BackendUnreadableError` if such a read could crash the process. */
+/**
+ * Call this before LevelDB reads much of the backend. Throws `BackendUnreadableError` if such a read could crash the
+ * process.
+ */
 export async function checkReadable(backend: BackendSource, read?: ReadFile): Promise<void> {
   if (!(backend instanceof DiskBackend)) return;
   const description = await findUnreadableTable(backend, read);
@@ -111,7 +117,7 @@ async function* verifyChunks(
       }
       yield next.value;
     }
-    // A missing record shows only in the hash of the whole state, which `finish` compares with the meta record.
+    // A missing record shows only in the digest, which `finish` compares with the meta record.
     throwIfDamage(backend, verifier.finish());
   } catch (error) {
     throw reportError(error);
@@ -123,8 +129,8 @@ function throwIfDamage(backend: BackendSource, result: unknown): void {
 }
 
 /**
- * If the error means damage, notifies the backend's owner and returns a `BackendUnreadableError`. Other errors, and all errors after a
- * close, are returned unchanged.
+ * If the error means damage, notifies the backend's owner and returns a `BackendUnreadableError`. Other errors, and all
+ * errors after a close, are returned unchanged.
  */
 export function reportIfDamage(backend: BackendSource, error: unknown): unknown {
   if (!backend.isOpen) return error;

@@ -1,11 +1,11 @@
 /**
- * The receiving side of a snapshot: verifies incoming records and writes them to the backend of the next generation (the directory that
- * will replace the current WAL and backend). The node loads its state from there, which also verifies what is on disk. The directory has no
- * effect until it is installed, and an interrupted or damaged stream leaves nothing behind.
+ * The receiving side of a snapshot: verifies incoming records and writes them to the backend of the next generation.
+ * The node loads its state from there, which also verifies what is on disk. The directory has no effect until it is
+ * installed, and an interrupted or damaged stream leaves nothing behind.
  * Invariants: S2 (corrupt data is never used), R11 (atomic snapshot installation).
  *
- * There is at most one snapshot. It is first received, and then staged until the node installs or discards it. Calls run one at a time, in
- * order.
+ * There is at most one snapshot. It is first received, and then staged until the node installs or discards it. Calls
+ * run one at a time, in order.
  *
  * Rejection texts are sent to the peer and cannot change. In them, "image" means the backend and "head" the header.
  */
@@ -49,7 +49,7 @@ export interface StagedBackend {
   readonly backend: DiskBackend;
   /** The backend's format, from its meta record. */
   readonly format: number;
-  /** The format that the data directory must declare before it holds this backend (`base/data-format.ts`). */
+  /** The data format that the directory must declare before it holds this backend. */
   readonly dataFormat: number;
   readonly membership: Membership;
 }
@@ -85,7 +85,10 @@ export class SnapshotStage {
   /** Callers of `settled`. */
   #waiters: (() => void)[] = [];
 
-  /** `guard` rejects if another process has taken over the data directory. That process may already be using the next generation. */
+  /**
+   * `guard` rejects if another process has taken over the data directory. That process may already be using the next
+   * generation.
+   */
   constructor(
     memberDirectory: string,
     nextIdentity: () => Identity,
@@ -100,7 +103,10 @@ export class SnapshotStage {
     this.#scheduler = scheduler;
   }
 
-  /** Starts a stream. It replaces one that is still arriving, but not a staged snapshot. `senderFormat` is the sender's data format. */
+  /**
+   * Starts a stream. It replaces one that is still arriving, but not a staged snapshot. `senderFormat` is the sender's
+   * data format.
+   */
   begin(header: SnapshotHeader, senderFormat = oldestDataFormat): Promise<void> {
     return this.#queue.run(async () => {
       if (this.#staged !== undefined || this.#isInstalling) {
@@ -130,7 +136,10 @@ export class SnapshotStage {
     });
   }
 
-  /** Adds the next records. Resolves when more can be accepted: one batch is collected while the previous one is written. */
+  /**
+   * Adds the next records. Resolves when more can be accepted: one batch is collected while the previous one is
+   * written.
+   */
   chunk(items: readonly RecordOrPack[]): Promise<void> {
     return this.#queue.run(async () => {
       const incoming = this.#incoming;
@@ -151,7 +160,7 @@ export class SnapshotStage {
   }
 
   /**
-   * Ends the stream. Rejects and leaves nothing behind unless each record and the hash of the whole state are valid, and the backend
+   * Ends the stream. Rejects and leaves nothing behind unless each record and the digest are valid, and the backend
    * matches its header.
    */
   end(): Promise<StagedSnapshot> {
@@ -187,7 +196,7 @@ export class SnapshotStage {
     });
   }
 
-  /** Reserves the directory for a repair, until the returned function is called. Returns undefined if a snapshot is using it. */
+  /** Reserves the directory for a repair, until the result is called. Returns undefined if a snapshot is using it. */
   reserve(): Promise<(() => void) | undefined> {
     return this.#queue.run(async () => {
       if (this.#incoming !== undefined || this.#staged !== undefined || this.#isInstalling) return undefined;

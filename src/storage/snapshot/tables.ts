@@ -1,7 +1,8 @@
 /**
- * Reads a backend's tables before LevelDB reads them for a snapshot. LevelDB memory-maps them, so a disk error or a truncated table would
- * kill the process with SIGBUS, whereas an ordinary read returns an error. Results are cached, because tables are immutable and a recently
- * read one is in the page cache. Invariants: S2 (corrupt data is never used).
+ * Reads a backend's tables before LevelDB reads them for a snapshot. LevelDB memory-maps them, so a disk error or a
+ * truncated table would kill the process with SIGBUS, whereas an ordinary read returns an error. Results are cached,
+ * because tables are immutable and a recently read one is in the page cache. Invariants: S2 (corrupt data is never
+ * used).
  */
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';

@@ -1,13 +1,15 @@
 /**
- * The file-based WAL. `WalTail` plans each write's steps (file operations). This class runs them, and manages the open segment files.
- * After a write fails, all later ones fail too. Invariants: S1, S2, S4, S5, R6, R13.
+ * The file-based WAL. `WalTail` plans each write's steps (file operations). This class runs them, and manages the open
+ * segment files. After a write fails, all later ones fail too. Invariants: S1, S2, S4, S5, R6, R13.
  *
- * The spare is the next segment, preallocated in the background so that a rollover costs only two syncs. It also reserves disk space. If it
- * cannot be allocated, `spaceLow` is set and `onSpaceLow` is called, so that the node rejects requests that grow the state. Allocation is
- * retried, and writes continue until the current segment is full (`reserveBytes`). Copy-on-write file systems (ZFS, and btrfs without
- * `chattr +C` or with a snapshot) reserve nothing, so a full disk fails the next write there.
+ * The spare is the next segment, preallocated in the background so that a rollover costs only two syncs. It also
+ * reserves disk space. If it cannot be allocated, `spaceLow` is set and `onSpaceLow` is called, so that the node
+ * rejects requests that grow the state. Allocation is retried, and writes continue until the current segment is full
+ * (`reserveBytes`). Copy-on-write file systems (ZFS, and btrfs without `chattr +C` or with a snapshot) reserve nothing,
+ * so a full disk fails the next write there.
  *
- * Running out of file descriptors does not count as low space: allocation is retried, and a rollover waits for a limited time.
+ * Running out of file descriptors does not count as low space: allocation is retried, and a rollover waits for a
+ * limited time.
  */
 
 import { execFile } from 'node:child_process';
@@ -31,23 +33,26 @@ import { SegmentFiles, type WalSyscalls } from './segment-files.ts';
 
 /** Delay before a spare is retried, for lack of space or of a descriptor. */
 const SPARE_RETRY_MS = 1_000;
-/** The delay between attempts to create a segment that a write is waiting for, and the most attempts while no file descriptor is free. */
+/**
+ * The delay between attempts to create a segment that a write is waiting for, and the most attempts while no file
+ * descriptor is free.
+ */
 const DESCRIPTOR_RETRY_MS = 100;
 const DESCRIPTOR_ATTEMPTS_MAX = 100;
 
 /** Callbacks to the member that uses the WAL. */
 interface WalOwner {
-  /** Called before a file is created or removed. Rejects if another process has taken over the directory, which fails the log. */
+  /** Called before a file is created or removed. Rejects after a takeover, which fails the log. */
   guard(): Promise<void>;
   onDamage(description: string): void;
-  /** Whether a failure to create or remove a segment is tolerated instead of failing the log. A creation is then retried. */
+  /** Whether a failure to create or remove a segment leaves the log usable. A creation is then retried. */
   shouldRetry(error: Error): boolean;
 }
 
 export interface FsWalOptions {
   /** Size of new segments; default 16 MiB. Existing ones keep theirs. */
   readonly segmentBytes?: number;
-  /** Called whenever there is no space for a spare segment. The node should then reject requests that grow the state. */
+  /** Called whenever there is no space for a spare. The node should then reject requests that grow the state. */
   readonly onSpaceLow?: () => void;
   /** The system calls. Tests replace them to inject faults. */
   readonly calls?: WalSyscalls;
@@ -64,7 +69,7 @@ export interface FsWalOpenOptions extends FsWalOptions {
   readonly identity: WalIdentity;
   /** The log must reach this index: the backend's applied index. */
   readonly lastAtLeast?: Index;
-  /** Whether to replace the newest segments with copies, which a previous process that is still running cannot write to. */
+  /** Whether to replace the newest segments with copies, which a surviving previous process cannot write to. */
   readonly shouldFence?: boolean;
   readonly scheduler?: Scheduler;
 }
@@ -130,7 +135,7 @@ export class FsWal implements Wal {
     return new FsWal(files, tail, fd, undefined, options);
   }
 
-  /** Opens the log in `directory` and repairs its end. Rejects with `WalDamageError` (`open.ts`) if it is damaged. */
+  /** Opens the log in `directory` and repairs its end. Rejects with `WalDamageError` if it is damaged. */
   static async open(directory: string, options: FsWalOpenOptions): Promise<OpenedFsWal> {
     const files = new SegmentFiles(directory, options.calls);
     const expected = { segmentBytes: walSegmentBytes, ...options };
@@ -267,7 +272,10 @@ export class FsWal implements Wal {
     return ready;
   }
 
-  /** Creates the next segment in the background. Its number is fixed here, because `#tail` may roll over before the work runs. */
+  /**
+   * Creates the next segment in the background. Its number is fixed here, because `#tail` may roll over before the work
+   * runs.
+   */
   #scheduleSpare(): void {
     if (this.#spare !== undefined || this.#isSpareScheduled || this.#closed) return;
     this.#isSpareScheduled = true;
@@ -288,7 +296,10 @@ export class FsWal implements Wal {
     for (const segment of this.#tail.takeDroppable()) this.#runInBackground(() => this.#files.remove(segment));
   }
 
-  /** Queues background work. Lack of space or descriptors is retried; other errors fail the next write, unless `shouldRetry` holds. */
+  /**
+   * Queues background work. Lack of space or descriptors is retried; other errors fail the next write, unless
+   * `shouldRetry` holds.
+   */
   #runInBackground(work: () => Promise<void>): void {
     this.#background = this.#background.then(work).catch((error: Error) => {
       if (isNoSpace(error)) {
@@ -335,8 +346,9 @@ const btrfs = 0x9123683e;
 const chattrTimeoutMs = 5_000;
 
 /**
- * Creates the WAL's directory. On btrfs it also tries to disable copy-on-write, because otherwise every write allocates new blocks and a
- * preallocated segment reserves no space. `chattr +C` affects only the files that are created afterwards.
+ * Creates the WAL's directory. On btrfs it also tries to disable copy-on-write, because otherwise every write allocates
+ * new blocks and a preallocated segment reserves no space. `chattr +C` affects only the files that are created
+ * afterwards.
  */
 export async function makeLogDirectory(directory: string): Promise<void> {
   await makeDirectory(directory);

@@ -1,6 +1,6 @@
 /**
- * The synced part of the log that the backend does not cover yet. The repair of a damaged data directory copies it to a new WAL, because
- * Raft's log in memory may already differ from what is on disk. The entries are shared with Raft.
+ * The synced part of the log that the backend does not cover yet. The repair of a damaged data directory copies it to a
+ * new WAL, because Raft's log in memory may already differ from what is on disk. The entries are shared with Raft.
  * Invariants: R6 (persist before sending), S10 (safe disk repair from memory).
  */
 import { assert } from '../../base/assert.ts';
@@ -55,7 +55,10 @@ export class LogSuffix {
     return this.#copied === this.#base + this.#entries.length;
   }
 
-  /** Returns the next write of the copy, and counts it as copied. It includes entries that were overwritten after they were copied. */
+  /**
+   * Returns the next write of the copy, and counts it as copied. It includes entries that were overwritten after they
+   * were copied.
+   */
   nextGroup(): WriteGroup {
     const from = this.#copied - this.#base;
     assert(from >= 0, 'S10: entries must not be dropped while the log is copied');

@@ -1,6 +1,7 @@
 /**
- * Reads the WAL of a stopped member without locking, repairing or changing anything. It omits entries that a later leader overwrote, and
- * those that were trimmed. Each pass rereads the files, and holds at most two segments and one entry in memory.
+ * Reads the WAL of a stopped member without locking, repairing or changing anything. It omits entries that a later
+ * leader overwrote, and those that were trimmed. Each pass rereads the files, and holds at most two segments and one
+ * entry in memory.
  */
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -45,7 +46,7 @@ interface Truncation {
 /** Recovery retains this instead of each real entry, so that the log does not accumulate in memory. */
 const placeholder: Entry = { index: 0, term: 0, kind: 'empty', payload: new Uint8Array() };
 
-/** Opens the WAL of the member whose --data-dir is `root`. Throws a `DataDirError` if it is missing or must not be read. */
+/** `root` is the member's --data-dir. Throws a `DataDirError` if the WAL is missing or must not be read. */
 export async function openOfflineWal(root: string): Promise<OfflineWal> {
   const paths = dataPaths(root);
   try {

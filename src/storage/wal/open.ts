@@ -1,7 +1,8 @@
 /**
- * Opens a WAL's files: checks their format, passes each segment to `WalRecovery`, and then applies the repairs that it plans.
- * Invariants: S4 (a page cache that a failed sync marked clean is never trusted), S6 (wrong data directories
- * are rejected), R13 (no participation after data loss), D5 (formats are declared before use).
+ * Opens a WAL's files: checks their format, passes each segment to `WalRecovery`, and then applies the repairs that it
+ * plans.
+ * Invariants: S4 (a page cache that a failed sync marked clean is never trusted), S6 (wrong data directories are
+ * rejected), R13 (no participation after data loss), D5 (formats are declared before use).
  */
 
 import { open, readdir, readFile } from 'node:fs/promises';
@@ -23,8 +24,8 @@ import { FileReader } from '../fs/file-reader.ts';
 import type { SegmentFiles } from './segment-files.ts';
 
 /**
- * A previous process may still have the current and the preallocated next segment open, so these are fenced: replaced by copies, which its
- * writes cannot reach.
+ * A previous process may still have the current and the preallocated next segment open, so these are fenced: replaced
+ * by copies, which its writes cannot reach.
  */
 const openSegmentsMax = 2;
 
@@ -39,7 +40,9 @@ export class WalDamageError extends DataDirError {
   }
 }
 
-/** Throws a `DataDirError` of kind `format` if a segment is in an unknown format. Changes nothing, and ignores damage. */
+/**
+ * Throws a `DataDirError` of kind `format` if a segment is in an unknown format. Changes nothing, and ignores damage.
+ */
 export async function checkWalFormat(directory: string): Promise<void> {
   for (const name of await readdir(directory)) {
     if (parseSegmentName(name) === undefined) continue;
@@ -56,8 +59,8 @@ async function readFirstSector(path: string): Promise<Buffer> {
 }
 
 /**
- * Reads, verifies and repairs the segments, or rejects with `WalDamageError`. Well-filled segments stay in memory, because the entries are
- * views of them.
+ * Reads, verifies and repairs the segments, or rejects with `WalDamageError`. Well-filled segments stay in memory,
+ * because the entries are views of them.
  */
 export async function recoverSegments(
   files: SegmentFiles,
@@ -78,7 +81,8 @@ export async function recoverSegments(
   }
   const toFence: [name: string, bytes: Buffer][] = [];
   const paths = names.map((name) => join(files.directory, name));
-  // Use memory that V8 does not count as external. Otherwise three or four segments would trigger a long garbage collection.
+  // Use memory that V8 does not count as external. Otherwise three or four segments would trigger a long garbage
+  // collection.
   const reader = new FileReader(paths, allocStateMemory);
   for (const [i, name] of names.entries()) {
     const bytes = await reader.next();

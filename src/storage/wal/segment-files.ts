@@ -1,6 +1,7 @@
 /**
- * Preallocates, lists, writes and removes WAL segment files, in the order that durability requires: write, sync, rename, sync the
- * directory. Tests can replace the system calls. Invariants: S1 (acknowledged writes survive power loss).
+ * Preallocates, lists, writes and removes WAL segment files, in the order that durability requires: write, sync,
+ * rename, sync the directory. Tests can replace the system calls. Invariants: S1 (acknowledged writes survive power
+ * loss).
  */
 import * as fs from 'node:fs';
 import { join } from 'node:path';
@@ -55,8 +56,8 @@ const { O_WRONLY, O_RDWR, O_CREAT, O_TRUNC } = fs.constants;
 export class SegmentFiles {
   readonly directory: string;
   /**
-   * Rejects if another process has taken over the directory. That process calls `fence`, which makes writes to open descriptors harmless,
-   * but not operations on paths.
+   * Rejects if another process has taken over the directory. That process calls `fence`, which makes writes to open
+   * descriptors harmless, but not operations on paths.
    */
   guard: () => Promise<void> = () => Promise.resolve();
   readonly #calls: WalSyscalls;
@@ -87,9 +88,9 @@ export class SegmentFiles {
   }
 
   /**
-   * Creates a segment from its header, `firstWrite` and zeros, and returns a descriptor for writing. It syncs in small pieces, so that a
-   * concurrent WAL write waits for at most one. The file is renamed into place when it is complete. A failure may leave a temporary file,
-   * which `list` removes.
+   * Creates a segment from its header, `firstWrite` and zeros, and returns a descriptor for writing. It syncs in small
+   * pieces, so that a concurrent WAL write waits for at most one. The file is renamed into place when it is complete. A
+   * failure may leave a temporary file, which `list` removes.
    */
   async create(step: CreateStep, firstWrite: Buffer = Buffer.alloc(0)): Promise<number> {
     const tempPath = this.path(step.segment) + TEMPORARY_SUFFIX;
@@ -115,8 +116,8 @@ export class SegmentFiles {
   }
 
   /**
-   * Replaces a segment with a new file of the same `bytes`, so that writes by another process go to an unlinked file. The replacement is
-   * skipped on a full disk, where a member must still be able to start.
+   * Replaces a segment with a new file of the same `bytes`, so that writes by another process go to an unlinked file.
+   * The replacement is skipped on a full disk, where a member must still be able to start.
    */
   async fence(name: string, bytes: Buffer): Promise<void> {
     const segment = parseSegmentName(name);

@@ -1,6 +1,5 @@
 /**
- * A batch of ascending keys that `KeyLoader` (`key-loader.ts`) passes to the key index. Their slots (indexes in `KeyTable`,
- * `store/mvcc/memory/key-table.ts`) are consecutive, starting at `first`.
+ * A batch of ascending keys that `KeyLoader` passes to the key index. Their slots are consecutive, starting at `first`.
  */
 import { FLAG } from '../mvcc/memory/block.ts';
 import type { KeySlot } from '../mvcc/memory/key-version.ts';
@@ -8,9 +7,9 @@ import type { KeySlot } from '../mvcc/memory/key-version.ts';
 export class KeyBatch {
   first: KeySlot = 0;
   count = 0;
-  /** The address in `Blocks` (`store/mvcc/memory/blocks.ts`) of each key's newest version. */
+  /** The address in `Blocks` of each key's newest version. */
   readonly newest: Int32Array;
-  /** The deleted keys, and those attached to a lease, in ascending order. `endKey` adds a key once its newest version is known. */
+  /** The deleted and the leased keys, in ascending order. `endKey` adds a key once its newest version is known. */
   dead: KeySlot[] = [];
   leased: KeySlot[] = [];
   /** The flags of the newest version of the last key so far. */

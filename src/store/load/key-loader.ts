@@ -1,11 +1,11 @@
 /**
- * Builds the history, the key index and the lease attachments from loaded versions, and checks their consistency. It processes versions in
- * key order, so it needs no lookups and fills every leaf of the index. Each step yields its cost in work units (see `base/load-steps.ts`).
+ * Builds the history, the key index and the lease attachments from loaded versions, and checks their consistency. It
+ * processes versions in key order, so it needs no lookups and fills every leaf of the index. Each step yields its cost
+ * in work units (see `base/load-steps.ts`).
  *
- * The versions are already in memory (`Blocks` in `store/mvcc/memory/blocks.ts`), and are referred to by address. They arrive in runs:
- * batches of consecutive versions, each also sorted by key. Merging the runs gives the key order, and each new key gets the next slot
- * (index in `KeyTable`, `store/mvcc/memory/key-table.ts`). Invariants: K2 (one revision per modifying
- * command), L9 (the last put determines the lease), S2 (corrupt data is never used).
+ * The versions are already in blocks. Merging their runs gives the key order, and each new key gets the next slot.
+ * Invariants: K2 (one revision per modifying command), L9 (the last put determines the lease), S2 (corrupt data is
+ * never used).
  */
 import { assert } from '../../base/assert.ts';
 import { NO_SLOT } from '../../base/collections/id-table.ts';
@@ -27,7 +27,7 @@ import { runBytes, type VersionRun } from './version-run.ts';
 const workPerStep = 100;
 const keyBytesPerWorkUnit = 512;
 const versionsPerWorkUnit = 2;
-/** Versions added to the history that count as one item of `visitInSteps`. It is high because each only appends two numbers. */
+/** Versions added to the history that count as one item of `visitInSteps`. Each only appends two numbers. */
 const changesPerItem = 32;
 /** Used for the first run, before V8 has compiled the code. */
 const coldChangesPerItem = 4;
@@ -36,7 +36,7 @@ const stepBytes = workPerStep * keyBytesPerWorkUnit;
 const keysPerStepMax = workPerStep * versionsPerWorkUnit + 1;
 
 export class KeyLoader {
-  /** Quota bytes of the newest version so far of each key, unless it is a tombstone, and the last key's share of them. */
+  /** Quota bytes of each key's newest version so far, unless it is a tombstone, and the last key's share of them. */
   liveBytes = 0;
   #lastLiveBytes = 0;
   readonly #loaded: LoadedVersions;
@@ -57,7 +57,10 @@ export class KeyLoader {
     this.#remaining = loaded.count;
   }
 
-  /** Returns false if the versions are inconsistent or a live key refers to a missing lease. `start` is the start of the history. */
+  /**
+   * Returns false if the versions are inconsistent or a live key refers to a missing lease. `start` is the start of the
+   * history.
+   */
   *load(start: Position): Generator<number, boolean> {
     const { blocks } = this.#loaded;
     if (this.#remaining === 0) return true;
@@ -108,7 +111,7 @@ export class KeyLoader {
     return low;
   }
 
-  /** Assigns some versions to keys and indexes the finished keys. Returns the work done, or undefined on an inconsistency. */
+  /** Assigns some versions to keys and indexes finished keys. Returns its cost, or undefined on an inconsistency. */
   #step(merge: KeyMerge, firstRevision: number): number | undefined {
     const bytes = this.#addVersions(merge, firstRevision);
     if (bytes === undefined) return undefined;
@@ -121,7 +124,7 @@ export class KeyLoader {
     return bytes / keyBytesPerWorkUnit;
   }
 
-  /** Assigns the next merged versions to their keys. Returns the cost, in key bytes, or undefined if a version is inconsistent. */
+  /** Assigns the next merged versions to their keys. Returns the cost in key bytes, or undefined if inconsistent. */
   #addVersions(merge: KeyMerge, firstRevision: number): number | undefined {
     const { keys } = this.#index;
     const { blocks } = keys;
@@ -172,8 +175,8 @@ export class KeyLoader {
     if (!isValidSuccessor(previous === 0 ? undefined : blocks.at(previous), version, this.#history.compactRevision)) {
       return false;
     }
-    // A key may begin with a tombstone if compaction removed its values but kept the deletion for watchers. Such a tombstone must still be
-    // within the history.
+    // A key may begin with a tombstone if compaction removed its values but kept the deletion for watchers. Such a
+    // tombstone must still be within the history.
     return previous !== 0 || version.version > 0 || version.modRevision >= firstRevision;
   }
 

@@ -1,6 +1,7 @@
 /**
- * A stable sort of key versions, given as addresses in `Blocks`, by key. Each pass extracts a three-byte digit from every key and
- * radix-sorts the addresses by it. Compared with a comparison sort, this reads keys less often and lets cache misses overlap.
+ * A stable sort of key versions, given as addresses in `Blocks`, by key. Each pass extracts a three-byte digit from
+ * every key and radix-sorts the addresses by it. Compared with a comparison sort, this reads keys less often and lets
+ * cache misses overlap.
  */
 import { commonPrefixLength } from '../../base/binary/key-order.ts';
 import { PairSort } from '../../base/collections/pair-sort.ts';
@@ -20,10 +21,13 @@ const insertionSortMax = 16;
 /** The initial and maximum number of bytes per key that one pass compares. */
 const keyBytesMin = 32;
 const keyBytesMax = 256;
-/** A digit is three key bytes, zero-padded, followed by the count of bytes present. Digits sort in the same order as their keys. */
+/** A digit is three key bytes, zero-padded, followed by the count of bytes present. Digits sort like their keys. */
 const DIGIT_BYTES = 3;
 
-/** Allocates three int32 arrays as scratch memory to reuse across sorts. V8 would not free separate allocations until loading ends. */
+/**
+ * Allocates three int32 arrays as scratch memory to reuse across sorts. V8 would not free separate allocations until
+ * loading ends.
+ */
 export function allocSortScratch(countMax: number): SharedArrayBuffer {
   return allocBlockMemory(12 * countMax);
 }
@@ -92,8 +96,9 @@ export class KeySort {
   }
 
   /**
-   * Returns the length of the group's common prefix. Each pass compares the next `window` bytes of every key. The window starts small,
-   * because a single key that differs early makes the longer comparisons of the other keys useless.
+   * Returns the length of the group's common prefix. Each pass compares the next `window` bytes of every key. The
+   * window starts small, because a single key that differs early makes the longer comparisons of the other keys
+   * useless.
    */
   *#commonPrefixDepth(group: Group): Generator<number, number> {
     const first = this.#addresses[group.from] as VersionAddress;

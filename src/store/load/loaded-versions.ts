@@ -1,8 +1,6 @@
 /**
- * The first phase of loading: copies version records into blocks (the store's off-heap buffers) in revision order. `KeyLoader`
- * (`key-loader.ts`) later assigns them to keys.
- *
- * The versions are divided into runs, batches of consecutive versions that are sorted by key separately and merged later.
+ * The first phase of loading: copies version records into blocks in revision order. `KeyLoader` later assigns them to
+ * keys.
  * Invariants: D3 (replay is idempotent).
  */
 
@@ -57,7 +55,7 @@ export class LoadedVersions {
     return true;
   }
 
-  /** Calls `add` for each version of a pack, which is a buffer of consecutive version records. */
+  /** Calls `add` for each version of a pack. */
   addPack(pack: RecordPack): boolean {
     for (let at = pack.start; at < pack.end; at = pack.recordEnd(at)) {
       if (!this.add(new VersionRecord(pack.buffer, at + SIZE_BYTES, pack.recordEnd(at)))) return false;
@@ -65,7 +63,7 @@ export class LoadedVersions {
     return true;
   }
 
-  /** Sorts each run by key, and returns the runs in revision order. Nothing may be added afterwards. Yields each step's cost. */
+  /** Returns the sorted runs in revision order. Nothing may be added afterwards. Yields each step's cost. */
   *sortRuns(): Generator<number, VersionRun[]> {
     const sorted: VersionRun[] = [];
     const scratch = allocSortScratch(Math.min(this.count, this.#runVersionsMax));

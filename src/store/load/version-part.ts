@@ -1,5 +1,5 @@
 /**
- * Loads one part of a backend's key versions: all those in a range of revisions. It is independent of `StateLoader` (`state-loader.ts`), so
+ * Loads one part of a backend's key versions: all those in a range of revisions. It is independent of `StateLoader`, so
  * that it can run on a worker thread. Like that loader, it verifies each record's checksum, layout and order.
  * Invariants: S2 (corrupt data is never used).
  */
@@ -18,7 +18,7 @@ import { LoadedVersions, type TransferableVersions } from './loaded-versions.ts'
 /** The loaded versions of a range of revisions, as plain data that can be passed to another thread. */
 export interface VersionPart {
   readonly versions: TransferableVersions;
-  /** The sum of the records' hashes (`RecordSum`), in hexadecimal. `StateLoader` needs it to verify the hash of the whole state. */
+  /** The sum of the records' hashes (`RecordSum`), in hexadecimal. `StateLoader` needs it to verify the digest. */
   readonly sum: string;
 }
 
@@ -29,7 +29,7 @@ export class VersionPartLoader {
   readonly #lastKey = new LastKey();
 
   /**
-   * Adds the next record or pack (a buffer of consecutive version records), in key order. Returns false if a record is corrupt, is
+   * Adds the next record or pack, in key order. Returns false if a record is corrupt, is
    * out of order, or is not a key version.
    */
   add(item: RecordOrPack): boolean {

@@ -1,6 +1,6 @@
 /**
- * A run is a sequence of consecutive loaded versions, listed both in revision order and in key order. The thread that reads a run also
- * sorts it. `KeyMerge` (`key-merge.ts`) then merges the runs.
+ * A run is a sequence of consecutive loaded versions, listed both in revision order and in key order. The thread that
+ * reads a run also sorts it. `KeyMerge` then merges the runs.
  */
 import { visitInSteps } from '../../base/load-steps.ts';
 import { allocBlockMemory } from '../mvcc/memory/block.ts';
@@ -15,7 +15,7 @@ export interface VersionRun extends SortedAddresses {
   readonly addresses: Uint32Array;
   /** Parallel to `addresses`: 1 if the version is the first change of its revision, else 0. */
   readonly startsRevision: Uint8Array;
-  /** From this index on, the changes have consecutive (revision, sub) positions. Compaction leaves gaps among older ones. */
+  /** From this index on, the changes have consecutive positions. Compaction leaves gaps among older ones. */
   readonly contiguousFrom: number;
 }
 
@@ -69,8 +69,8 @@ export class RunBuilder {
 }
 
 /**
- * All runs are created here so that they share one V8 hidden class. `base` is made an int32, because a larger number would be stored as a
- * double and change that class.
+ * All runs are created here so that they share one V8 hidden class. `base` is made an int32, because a larger number
+ * would be stored as a double and change that class.
  */
 export function createRun(
   { addresses, startsRevision, contiguousFrom, sorted }: Omit<VersionRun, 'base'>,

@@ -1,9 +1,11 @@
 /**
- * Writes a batch to LevelDB. A large batch is split, and its new records are written ahead of the rest: LevelDB builds a batch in one
- * growing string, so a single write of a million records blocks the event loop for 60 ms and needs three times their size in memory.
+ * Writes a batch to LevelDB. A large batch is split, and its new records are written ahead of the rest: LevelDB builds
+ * a batch in one growing string, so a single write of a million records blocks the event loop for 60 ms and needs three
+ * times their size in memory.
  *
- * A marker record identifies the range written ahead until the final write deletes it. After a crash in between, the next start deletes
- * that range. Release 0.1.0 does not know the marker and treats a backend that contains it as damaged.
+ * A marker record identifies the range written ahead until the final write deletes it. After a crash in between, the
+ * next start deletes that range. Release 0.1.0 does not know the marker and treats a backend that contains it as
+ * damaged.
  * Invariants: D3 (replay is idempotent), S1 (acknowledged writes survive power loss).
  */
 
@@ -21,7 +23,7 @@ const partBytes = 1024 * 1024;
 const keysPerDeletion = 10_000;
 
 /**
- * Writes the operations atomically. Returns the bytes that now end LevelDB's log, so that the background check (`scrub/`) can detect
+ * Writes the operations atomically. Returns the bytes that now end LevelDB's log, so that a scrub can detect
  * truncation.
  */
 export async function writeAtomically(
@@ -44,8 +46,8 @@ export async function writeAtomically(
 }
 
 /**
- * Writes the new records (those from `newFrom` onward with the same first key byte) in parts, then all other operations atomically. Returns
- * the same as `writeAtomically`.
+ * Writes the new records (those from `newFrom` onward with the same first key byte) in parts, then all other operations
+ * atomically. Returns the same as `writeAtomically`.
  */
 export async function writeInParts(
   store: Database,
@@ -100,7 +102,7 @@ export async function dropPartialBatch(store: Database): Promise<boolean> {
 
 async function commit(batch: Batch, directory: DirectoryHandle): Promise<void> {
   await batch.write({ sync: true });
-  // LevelDB may have started a new log file for this batch. It syncs the file, but not its name. On macOS this also flushes the
-  // drive's cache, which LevelDB's own sync does not.
+  // LevelDB may have started a new log file for this batch. It syncs the file, but not its name. On macOS this also
+  // flushes the drive's cache, which LevelDB's own sync does not.
   await directory.sync();
 }

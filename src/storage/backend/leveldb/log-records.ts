@@ -9,9 +9,10 @@ const fragmentHeader = defineLayout({ crc: 4, length: 2, kind: 1 });
 const kinds = { full: 1, first: 2, middle: 3, last: 4 } as const;
 
 /**
- * Yields the complete records of a LevelDB log, up to the first fragment that is cut off or has an unknown type. `checksums` throws on a
- * mismatch, and on an unknown type unless only zeros follow, as in space that is allocated but not yet written.
- * `everything` also throws if bytes follow the last complete record, so use it only while LevelDB is not writing the file.
+ * Yields the complete records of a LevelDB log, up to the first fragment that is cut off or has an unknown type.
+ * `checksums` throws on a mismatch, and on an unknown type unless only zeros follow, as in space that is allocated but
+ * not yet written. `everything` also throws if bytes follow the last complete record, so use it only while LevelDB is
+ * not writing the file.
  */
 export function* readLogRecords(
   file: Buffer,

@@ -13,7 +13,7 @@ export const keyTag = defineLayout({ kind: 1, sequence: 7 });
 /** Only this many low bytes of a sequence number are read, so that it is a safe integer. */
 export const sequenceBytes = 6;
 
-/** The manifest grows with every table that LevelDB writes, so parsing yields to the event loop after this many bytes. */
+/** The manifest grows with every table that LevelDB writes, so parsing may pause after this many bytes. */
 const editBytesPerStep = 4 * 1024;
 
 export interface Table {
@@ -24,8 +24,8 @@ export interface Table {
 }
 
 /**
- * Returns the current tables by file name. With `names`, returns those tables instead, even if they have since been deleted. Rejects on a
- * checksum mismatch.
+ * Returns the current tables by file name. With `names`, returns those tables instead, even if they have since been
+ * deleted. Rejects on a checksum mismatch.
  */
 export async function tablesInUse(
   directory: string,
@@ -58,7 +58,10 @@ export async function parseManifest(
   return manifest;
 }
 
-/** The tags of a version edit's fields. The last three fields start with a level. A field with any other tag is one number. */
+/**
+ * The tags of a version edit's fields. The last three fields start with a level. A field with any other tag is one
+ * number.
+ */
 const tags = { comparator: 1, logNumber: 2, compactionPointer: 5, deletedTable: 6, newTable: 7 } as const;
 
 function applyEdit(edit: Buffer, manifest: Manifest, names: ReadonlySet<string> | undefined): void {

@@ -1,7 +1,7 @@
 /**
  * The LevelDB part of the backend: one synced batch at a time, and consistent reads for snapshots. `BackendVerifier`
- * (`store/schema/verifier.ts`) verifies the records. LevelDB's repair is never used, because its checks are too weak; a damaged backend is
- * rebuilt instead. Invariants: S1 (a write is synced before it resolves), D3 (a batch is atomic).
+ * verifies the records. LevelDB's repair is never used, because its checks are too weak; a damaged backend is rebuilt
+ * instead. Invariants: S1 (a write is synced before it resolves), D3 (a batch is atomic).
  */
 
 import { Level } from 'level';
@@ -23,9 +23,14 @@ export interface BackendSnapshot<Item = BackendRecord> {
   close(): Promise<void>;
 }
 
-/** An upper bound on the record families. A family is like an etcd bucket, and its number is the first byte of each key. */
+/**
+ * An upper bound on the record families. A family is like an etcd bucket, and its number is the first byte of each key.
+ */
 const familiesMax = 16;
-/** Limits the attempts of `pinTables`. If its last list is outdated, the caller of `readTables` falls back to an iterator. */
+/**
+ * Limits the attempts of `pinTables`. If its last list is outdated, the caller of `readTables` falls back to an
+ * iterator.
+ */
 const listAttemptsMax = 10;
 
 type Batch = Pick<BackendBatch, 'ops' | 'newFrom'>;
@@ -41,7 +46,10 @@ export class LevelStore {
   #pendingWrite: Promise<void> | undefined;
   /** The state that readers see while a batch is written in parts. */
   #preBatchSnapshot: SharedSnapshot | undefined;
-  /** Whether all records are in tables. This holds until the first write, because LevelDB flushes its log to a table when it opens. */
+  /**
+   * Whether all records are in tables. This holds until the first write, because LevelDB flushes its log to a table
+   * when it opens.
+   */
   #isInTables = true;
   /** The bytes with which LevelDB's newest log ends. Unknown after `compact`, which starts an empty log. */
   #lastWritten: Uint8Array | undefined;
@@ -55,9 +63,9 @@ export class LevelStore {
   }
 
   /**
-   * Opens an existing backend, or throws LevelDB's error, which is a reason to rebuild. With `isNew`, it creates an empty backend in
-   * `directory`, whose parent exists, and refuses to replace an existing one. Otherwise `createIfMissing` must stay off: with it, LevelDB
-   * reacts to a lost CURRENT file by deleting every table.
+   * Opens an existing backend, or throws LevelDB's error, which is a reason to rebuild. With `isNew`, it creates an
+   * empty backend in `directory`, whose parent exists, and refuses to replace an existing one. Otherwise
+   * `createIfMissing` must stay off: with it, LevelDB reacts to a lost CURRENT file by deleting every table.
    */
   static async open(directory: string, scheduler: Scheduler, { isNew = false } = {}): Promise<LevelStore> {
     const store: Database = new Level(directory, {
@@ -65,8 +73,8 @@ export class LevelStore {
       valueEncoding: 'view',
       createIfMissing: isNew,
       errorIfExists: isNew,
-      // Disabled so that the tables can be parsed directly. With a million leases, writes are a quarter cheaper, and the files take 96 MB
-      // instead of 45. `writeBufferSize` keeps its default, because larger values gain little.
+      // Disabled so that the tables can be parsed directly. With a million leases, writes are a quarter cheaper, and
+      // the files take 96 MB instead of 45. `writeBufferSize` keeps its default, because larger values gain little.
       compression: false,
       // LevelDB makes one system call per block, and there are no point lookups that would need small blocks.
       blockSize: 64 * 1024,
@@ -97,7 +105,7 @@ export class LevelStore {
     await written;
   }
 
-  /** Describes what the files must contain, for the background check in `scrub/`. Call it between writes. */
+  /** Describes what the files must contain, for a scrub. Call it between writes. */
   expectedFiles(): ExpectedFiles {
     const lastWritten = this.#activeCompactions > 0 ? undefined : this.#lastWritten;
     return { directory: this.directory, tables: parseTableNames(listTables(this.#store)), lastWritten };
@@ -114,8 +122,8 @@ export class LevelStore {
   }
 
   /**
-   * Lets `read` parse the tables directly, which is several times faster than an iterator. This works only before the first write. If the
-   * result is undefined, the caller must read through `snapshot` instead.
+   * Lets `read` parse the tables directly, which is several times faster than an iterator. This works only before the
+   * first write. If the result is undefined, the caller must read through `snapshot` instead.
    */
   async readTables<T>(read: (all: TableRange) => Promise<T | undefined>): Promise<T | undefined> {
     if (!this.#isInTables) return undefined;
@@ -124,7 +132,7 @@ export class LevelStore {
       const tables = await tablesInUse(this.directory, this.scheduler, names).catch(() => undefined);
       if (tables === undefined) return undefined;
       const all = { directory: this.directory, tables };
-      // The first record holds a hash of all others, so an equal first record proves that LevelDB sees the same data.
+      // The first record holds the digest, so an equal first record proves that LevelDB sees the same data.
       const firstValue = (await iterator.next())?.[1];
       let isSame = false;
       const compareFirst: RecordVisitor = ({ value }) => {
@@ -149,8 +157,8 @@ export class LevelStore {
   }
 
   /**
-   * Merges all tables to free the space of deleted and replaced records. Runs in LevelDB's own thread and one of libuv's, so reads and
-   * writes continue. Works family by family, as a running merge delays a close.
+   * Merges all tables to free the space of deleted and replaced records. Runs in LevelDB's own thread and one of
+   * libuv's, so reads and writes continue. Works family by family, as a running merge delays a close.
    */
   async compact(): Promise<void> {
     const store = asNative(this.#store);
@@ -173,7 +181,9 @@ export class LevelStore {
     await this.#directoryHandle.close();
   }
 
-  /** Retrying is safe: LevelDB opens a new file before it applies a write, so running out of descriptors has no effect. */
+  /**
+   * Retrying is safe: LevelDB opens a new file before it applies a write, so running out of descriptors has no effect.
+   */
   async #write({ ops, newFrom }: Batch): Promise<void> {
     const [store, directory] = [this.#store, this.#directoryHandle];
     if (newFrom === undefined) {
@@ -213,7 +223,10 @@ class SharedSnapshot {
   }
 }
 
-/** Methods of the native LevelDB binding. The `level` package omits them from its types, which also cover browser storage. */
+/**
+ * Methods of the native LevelDB binding. The `level` package omits them from its types, which also cover browser
+ * storage.
+ */
 interface NativeMethods {
   compactRange(start: Uint8Array, end: Uint8Array): Promise<void>;
   getProperty(name: string): string;
@@ -225,8 +238,8 @@ function asNative(store: Database): NativeMethods {
 }
 
 /**
- * Lists the current tables and returns an iterator that keeps them from being deleted. LevelDB often compacts right after opening, so the
- * list can change at any time.
+ * Lists the current tables and returns an iterator that keeps them from being deleted. LevelDB often compacts right
+ * after opening, so the list can change at any time.
  */
 async function pinTables(store: Database) {
   for (let attemptsLeft = listAttemptsMax; ; attemptsLeft--) {
@@ -270,8 +283,9 @@ async function* readChunks(
     }
   } finally {
     await reading.catch(() => undefined);
-    // Reading one more record frees the iterator's read buffer. A reader that stops early would otherwise leave up to 1 MiB of native
-    // memory until the next garbage collection: 300 MB a minute on a leader that keeps retrying a snapshot.
+    // Reading one more record frees the iterator's read buffer. A reader that stops early would otherwise leave up to 1
+    // MiB of native memory until the next garbage collection: 300 MB a minute on a leader that keeps retrying a
+    // snapshot.
     await iterator.nextv(1).catch(() => undefined);
     await iterator.close();
   }

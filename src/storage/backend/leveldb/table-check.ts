@@ -1,7 +1,8 @@
 /**
- * Verifies the checksums of LevelDB's tables before LevelDB reads them (LevelDB doc/table_format.md). Our build of LevelDB ignores those
- * checksums, and a flipped bit can trip a C++ assertion such as `internal_key.size() >= 8`. That would crash every start, so the member
- * could never repair itself. This file checks only blocks; the state machine verifies their records when it loads them.
+ * Verifies the checksums of LevelDB's tables before LevelDB reads them (LevelDB doc/table_format.md). Our build of
+ * LevelDB ignores those checksums, and a flipped bit can trip a C++ assertion such as `internal_key.size() >= 8`. That
+ * would crash every start, so the member could never repair itself. This file checks only blocks; the state machine
+ * verifies their records when it loads them.
  * Invariants: S2 (corrupt data is never used).
  *
  * LevelDB verifies its logs and its manifest itself.

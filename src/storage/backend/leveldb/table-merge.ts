@@ -1,6 +1,7 @@
 /**
- * Reads records directly from LevelDB's tables, because its iterator allocates two buffers per record and keeps the tables memory-mapped.
- * The newest entry of each key wins. Records that are only in LevelDB's log are not seen. See docs/decisions/0008.
+ * Reads records directly from LevelDB's tables, because its iterator allocates two buffers per record and keeps the
+ * tables memory-mapped. The newest entry of each key wins. Records that are only in LevelDB's log are not seen. See
+ * docs/decisions/0008.
  */
 
 import { join } from 'node:path';
@@ -30,7 +31,8 @@ export interface TableRange {
 }
 
 /**
- * Visits the records in key order. Returns false if `visit` stopped the scan. Rejects with `MalformedTableError` or a file system error.
+ * Visits the records in key order. Returns false if `visit` stopped the scan. Rejects with `MalformedTableError` or a
+ * file system error.
  */
 export async function mergeTables(range: TableRange, visit: RecordVisitor, scheduler: Scheduler): Promise<boolean> {
   const { directory, from = emptyBytes, to } = range;
@@ -48,7 +50,7 @@ export async function mergeTables(range: TableRange, visit: RecordVisitor, sched
   return merger.visitBelow(to);
 }
 
-/** Whether the error only means that the files could not be parsed directly, so that the caller should use LevelDB's iterator. */
+/** Whether the error only means that the files could not be parsed directly, so LevelDB's iterator should be used. */
 export function shouldFallBackToLevel(error: unknown): boolean {
   return error instanceof MalformedTableError || error instanceof VersionFileError || isNotFoundError(error);
 }

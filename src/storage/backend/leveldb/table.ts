@@ -1,4 +1,4 @@
-/** Reads the entries of an uncompressed LevelDB table (LevelDB doc/table_format.md). It checks bounds, but not checksums. */
+/** Reads an uncompressed LevelDB table (LevelDB doc/table_format.md). It checks bounds, but not checksums. */
 
 import { BufferView, copyWords } from '../../../base/binary/buffer-view.ts';
 import { compareViews } from '../../../base/binary/key-order.ts';
@@ -15,8 +15,8 @@ const restartBytes = 4;
 export class MalformedTableError extends Error {}
 
 /**
- * Returns the blocks that an index block points to. Its entries are (shared key length, unshared key length, value length, key suffix,
- * value). The restart points follow, and then their count.
+ * Returns the blocks that an index block points to. Its entries are (shared key length, unshared key length, value
+ * length, key suffix, value). The restart points follow, and then their count.
  */
 export function parseIndexBlock(file: Buffer, { offset, size }: BlockHandle): BlockHandle[] | undefined {
   if (size < restartBytes) return undefined;
@@ -42,7 +42,7 @@ export function parseIndexBlock(file: Buffer, { offset, size }: BlockHandle): Bl
 /** Iterates over a table's entries in key order, newest first among equal keys. Throws `MalformedTableError`. */
 export class TableCursor {
   readonly file: Buffer;
-  /** The current key and its tag (kind and sequence number). An entry stores only the suffix that differs from the previous key. */
+  /** The current key and its tag. An entry stores only the suffix that differs from the previous key. */
   key = new BufferView(Buffer.alloc(64));
   keyLength = 0;
   readonly #fileView: BufferView;
@@ -75,8 +75,8 @@ export class TableCursor {
   }
 
   /**
-   * Returns the current record, which is valid until the cursor moves. The key is copied in front of the value, over bytes of `file` that
-   * were already read.
+   * Returns the current record, which is valid until the cursor moves. The key is copied in front of the value, over
+   * bytes of `file` that were already read.
    */
   buildRecord(): ContiguousRecord {
     const start = this.#valueStart - this.keyLength;

@@ -1,6 +1,6 @@
 /**
- * Writes one version file: an append-only file of key versions, to which each write adds a run (a checksummed block, `runs.ts`). It
- * always creates a new file, because on a shared disk a suspended previous process may still write to an old one.
+ * Writes one version file, one run per write. It always creates a new file, because on a shared disk a suspended
+ * previous process may still write to an old one.
  * Invariants: S1 (acknowledged writes survive power loss).
  */
 import { constants } from 'node:fs';
@@ -27,7 +27,10 @@ export class Appender {
     this.file = { number: 0, firstKey: new Uint8Array(firstKey), length: 0, liveBytes: 0, sweptListCount: 0 };
   }
 
-  /** Durably appends the run, unless it is empty. If the file cannot be opened, the run is unchanged and the call can be retried. */
+  /**
+   * Durably appends the run, unless it is empty. If the file cannot be opened, the run is unchanged and the call can be
+   * retried.
+   */
   async write(run: RunWriter): Promise<void> {
     const { recordBytes } = run;
     if (recordBytes === 0) return;

@@ -1,6 +1,6 @@
 /**
- * The catalog is a set of LevelDB records that list the backend's version files, and the versions that compaction has swept (deleted) from
- * each. The records sort after the versions that LevelDB holds itself, and are not part of snapshots. A golden test freezes their
+ * The catalog is a set of LevelDB records that list the backend's version files, and the versions swept from each. The
+ * records sort after the versions that LevelDB holds itself, and are not part of snapshots. A golden test freezes their
  * layouts. Each ends in a CRC-32, like those of `store/schema/records.ts`.
  * Invariants: S2 (corrupt data is never used), D3 (replay is idempotent).
  */
@@ -73,8 +73,8 @@ export function encodeFileRecord(file: VersionFile): BackendRecord {
 }
 
 /**
- * The versions that one write sweeps from a file. They are packed into a buffer, so that the garbage collector need not copy thousands of
- * keys.
+ * The versions that one write sweeps from a file. They are packed into a buffer, so that the garbage collector need not
+ * copy thousands of keys.
  */
 export class SweptList {
   #bytes = Buffer.alloc(0);
@@ -116,7 +116,10 @@ export class CatalogReader {
   readonly #checker = new RecordChecker();
   #swept: Uint8Array[] = [];
 
-  /** Consumes the next record in key order, without retaining it. Returns a file after its last record. Throws `VersionFileError`. */
+  /**
+   * Consumes the next record in key order, without retaining it. Returns a file after its last record. Throws
+   * `VersionFileError`.
+   */
   add(record: BackendRecord): CatalogEntry | undefined {
     const bytes = isCatalogRecord(record) ? this.#checker.verify(record)?.bytes : undefined;
     if (bytes === undefined) throw catalogError(record);

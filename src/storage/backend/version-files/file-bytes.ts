@@ -1,4 +1,4 @@
-/** Gives `RunReader` (`runs.ts`) access to a file of key versions, either entirely in memory or through a sliding window. */
+/** Gives `RunReader` access to a version file, either entirely in memory or through a sliding window. */
 import { closeSync, fstatSync, openSync, readSync } from 'node:fs';
 import { BufferView, ensureCapacity } from '../../../base/binary/buffer-view.ts';
 
@@ -25,7 +25,10 @@ export class ShortFileError extends Error {
   }
 }
 
-/** Reads successive files into the same memory. Reads are synchronous, because a libuv thread would fill the cache of a different core. */
+/**
+ * Reads successive files into the same memory. Reads are synchronous, because a libuv thread would fill the cache of a
+ * different core.
+ */
 export class FileWindow implements FileBytes {
   length = 0;
   buffer: BufferView;

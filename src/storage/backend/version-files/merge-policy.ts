@@ -1,7 +1,7 @@
 /**
  * Chooses adjacent version files to merge. This bounds the number of files, and their size to twice their live data.
  *
- * Version files are append-only, so a key version that compaction has swept (deleted) takes up space until a merge rewrites its file.
+ * A swept version takes up space until a merge rewrites its file.
  * `sweptListCount > 0` means that a file contains swept versions.
  */
 import type { VersionFile } from './catalog.ts';
@@ -17,7 +17,10 @@ export interface MergeRules {
   readonly isEligible: (file: VersionFile) => boolean;
 }
 
-/** Returns the first group worth merging, or an empty array. The output of a merge is never chosen on its own, so merging terminates. */
+/**
+ * Returns the first group worth merging, or an empty array. The output of a merge is never chosen on its own, so
+ * merging terminates.
+ */
 export function chooseMerge(files: readonly VersionFile[], rules: MergeRules): VersionFile[] {
   const smallBytes = rules.fileBytes / 4;
   // Every write is padded to a whole page, so padding alone does not make a small file wasteful.

@@ -1,9 +1,7 @@
 /**
- * Reads the live key versions from the backend's version files. A file that is missing, short or unreadable counts as damage.
+ * Reads the backend's version files, skipping the versions that the catalog lists as swept. A file that is missing,
+ * short or unreadable counts as damage.
  * Invariants: S2 (corrupt data is never used).
- *
- * The files are append-only. A version that compaction has deleted (swept) stays in its file, and is skipped because the catalog lists it
- * (`catalog.ts`). Versions are returned in packs: consecutive records in one buffer.
  */
 
 import { join } from 'node:path';
@@ -38,7 +36,7 @@ export interface VersionFileSet {
 
 /** A chunk ends with the pack that brings it to this size. */
 const chunkBytes = 128 * 1024;
-/** A limit on the versions per pack that is never reached, because a `FileWindow` (the read buffer) holds fewer. */
+/** A limit on the versions per pack that is never reached, because a `FileWindow` holds fewer. */
 const unlimitedCount = 2 ** 20;
 const packsPerStep = 64;
 const positionsPerStep = 2_048;
@@ -49,9 +47,9 @@ type PackVisitor = (pack: RecordPack) => boolean;
 type Positions = ReadonlySet<number | string>;
 
 /**
- * Visits the records, and returns false if `visit` stopped the scan. It blocks, so use it only at startup. Set `verifiesDigest` if the
- * caller verifies the backend's digest, a hash of all live records, before using any record; the checksums of files without swept versions
- * are then skipped.
+ * Visits the records, and returns false if `visit` stopped the scan. It blocks, so use it only at startup. Set
+ * `verifiesDigest` if the caller verifies the backend's digest before using any record; the checksums of files without
+ * swept versions are then skipped.
  */
 export async function visitVersions(
   { directory, files }: VersionFileSet,
@@ -183,7 +181,9 @@ class LiveVersions {
     this.#swept.has(positionAt(this.#file.buffer.bytes, keyStart + versionHeader.modRevision));
 }
 
-/** Returns a set key for a revision and sub-revision. It is usually a number, because most revisions have one change. */
+/**
+ * Returns a set key for a revision and sub-revision. It is usually a number, because most revisions have one change.
+ */
 function positionAt(bytes: Buffer, offset: number): number | string {
   const revision = readUint64(bytes, offset + positionLayout.revision);
   const sub = readWord(bytes, offset + positionLayout.sub);

@@ -1,5 +1,5 @@
 /**
- * Deletes retired files of key versions, which the catalog (`catalog.ts`) no longer lists, once their readers have finished. The first
+ * Deletes retired version files, which the catalog no longer lists, once their readers have finished. The first
  * backend write after a restart deletes any leftovers.
  */
 import { unlink } from 'node:fs/promises';
@@ -29,7 +29,7 @@ export class RetiredFiles {
     return this.#holds.size > 0;
   }
 
-  /** Returns a hold. Files numbered up to `upTo` that are retired after this call are not deleted until the hold is released. */
+  /** Files numbered up to `upTo` that are retired after this call are not deleted until the hold is released. */
   hold(upTo = Number.POSITIVE_INFINITY): Hold {
     const hold = { upTo };
     this.#holds.add(hold);

@@ -1,10 +1,11 @@
 /**
- * A file of key versions is a sequence of checksummed runs, one per write. A golden test freezes the layout. Integers are big-endian.
+ * A version file is a sequence of checksummed runs, one per write. A golden test freezes the layout. Integers are
+ * big-endian.
  *
  *     run   bytes before the checksum u32 · versions, ascending · CRC-32 of all that · zeros up to a multiple of 4 KiB
  *
- * The versions are length-prefixed records, as in a pack (`RecordPack`). The padding keeps a write off the pages of earlier ones, which a
- * power failure could damage.
+ * The versions are length-prefixed records, as in a `RecordPack`. The padding keeps a write off the pages of earlier
+ * ones, which a power failure could damage.
  * Invariants: S2 (corrupt data is never used).
  */
 
@@ -89,8 +90,8 @@ export class RunReader {
   }
 
   /**
-   * Returns the next pack as a view of the file's buffer, the size of a skipped record, or undefined at the end. `shouldSkip` receives
-   * the offset of each key in that buffer, and `countMax` limits the records in the pack.
+   * Returns the next pack as a view of the file's buffer, the size of a skipped record, or undefined at the end.
+   * `shouldSkip` receives the offset of each key in that buffer, and `countMax` limits the records in the pack.
    */
   next(shouldSkip?: (keyStart: number) => boolean, countMax?: number): RecordPack | number | undefined {
     if (this.#offset === this.#end && !this.#nextRun()) return undefined;

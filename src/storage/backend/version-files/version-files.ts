@@ -1,10 +1,10 @@
 /**
- * Writes and merges a backend's version files, one change at a time. Data is synced before the catalog refers to it, the catalog is updated
- * in the same LevelDB batch as the rest of the backend, and files are deleted only after that batch. The object must not be used after a
- * failure. Invariants: S1 (acknowledged writes survive power loss), D3 (replay is idempotent).
+ * Writes and merges a backend's version files, one change at a time. Data is synced before the catalog refers to it,
+ * the catalog is updated in the same LevelDB batch as the rest of the backend, and files are deleted only after that
+ * batch. The object must not be used after a failure. Invariants: S1 (acknowledged writes survive power loss), D3
+ * (replay is idempotent).
  *
- * Key versions (the entries of etcd's `key` bucket) are appended to these files in checksummed runs (`runs.ts`). The catalog in LevelDB
- * lists the files, and the versions that compaction has swept (deleted) from each. A merge rewrites files without those versions.
+ * Version files are append-only. A merge rewrites files without their swept versions.
  */
 
 import { readdir } from 'node:fs/promises';
@@ -43,8 +43,8 @@ import { RunWriter } from './runs.ts';
 /** A file is closed once it reaches this size. Readers load a whole file into memory. */
 const defaultFileBytes = 4 * 1024 * 1024;
 /**
- * The space that a merge must leave free for LevelDB and the next write. It is larger while readers keep the input files from being
- * deleted.
+ * The space that a merge must leave free for LevelDB and the next write. It is larger while readers keep the input
+ * files from being deleted.
  */
 const freeBytesMin = { withoutReaders: diskReserveBytes / 8, withReaders: 2 * diskReserveBytes };
 /** How long merging pauses after a merge ran out of space or descriptors. */
@@ -105,8 +105,8 @@ export class VersionFiles {
   }
 
   /**
-   * Writes a batch. Leases and other records pass through to LevelDB, where they commit atomically with the catalog's changes. The batch's
-   * new versions must be in ascending order, and above all earlier ones.
+   * Writes a batch. Leases and other records pass through to LevelDB, where they commit atomically with the catalog's
+   * changes. The batch's new versions must be in ascending order, and above all earlier ones.
    */
   async write(ops: BackendOps): Promise<void> {
     /** The changed files, with the versions swept from each. */
@@ -151,8 +151,9 @@ export class VersionFiles {
   }
 
   /**
-   * Merges one group of files, dropping swept versions and padding. Returns false if there is nothing to merge, or not enough space or
-   * descriptors. A damaged file is reported and excluded from later merges; the result is then true, so that merging continues.
+   * Merges one group of files, dropping swept versions and padding. Returns false if there is nothing to merge, or not
+   * enough space or descriptors. A damaged file is reported and excluded from later merges; the result is then true, so
+   * that merging continues.
    */
   async merge(owner: BackendOwner): Promise<boolean> {
     const isEligible = (file: VersionFile): boolean => file !== this.#appender?.file && !this.#damaged.has(file);
