@@ -1,7 +1,7 @@
 /**
  * Reads a backend's meta record (format, applied index, membership) without opening LevelDB, which would rewrite files.
- * It parses LevelDB's logs and the first entry of its tables, and skips anything unreadable. See LevelDB
- * doc/log_format.md and table_format.md.
+ * It parses LevelDB's logs and the first entry of its tables, and skips anything unreadable.
+ * See LevelDB doc/log_format.md and table_format.md.
  */
 
 import { open, readdir, readFile } from 'node:fs/promises';

@@ -77,9 +77,10 @@ test('a merge pauses among entries that are deleted, replaced or before its rang
   );
   backend = await reopen(backend);
   const due = vi.spyOn(PauseCounter.prototype, 'due').mockReturnValue(true);
-  const isSpent = vi.spyOn(Scheduler.prototype, 'isSpent').mockReturnValue(true);
+  let nowMs = performance.now();
+  const clock = vi.spyOn(performance, 'now').mockImplementation(() => (nowMs += 2));
   const pause = vi.spyOn(Scheduler.prototype, 'pause');
-  onTestFinished(() => void [due, isSpent, pause].map((spy) => spy.mockRestore()));
+  onTestFinished(() => void [due, clock, pause].map((spy) => spy.mockRestore()));
   const texts = await backend.level.readTables((all) => readRecords({ ...all, from: Uint8Array.of(9, 100) }));
   expect(texts).toEqual(records.slice(-1).map(formatRecord));
   expect(pause.mock.calls.length).toBeGreaterThanOrEqual(100 + 2 * 99);
