@@ -1,8 +1,10 @@
-/** Rules for every file: line width, headers, no barrel files, no unfinished work. */
+/** Rules for every file: line width, braces, headers, no barrel files, no unfinished work. */
 import ts from 'typescript';
 import { lineOf, type Problem, type Source, walk } from './source.ts';
 
-const columnsMax = 140;
+/** The formatter keeps code to this width, except for literals that it cannot split. It leaves comments alone. */
+const columnsMax = 120;
+const comment = /^\s*\*|(^|\s)\/[/*]\*? /;
 /** Split in two, so that this file passes its own check. */
 const unfinished = new RegExp(`\\b(${['TO' + 'DO', 'FIX' + 'ME', 'X' + 'XX'].join('|')})\\b`);
 
@@ -10,6 +12,7 @@ const unfinished = new RegExp(`\\b(${['TO' + 'DO', 'FIX' + 'ME', 'X' + 'XX'].joi
 export function checkConventions(sources: readonly Source[]): readonly Problem[] {
   return sources.flatMap((source) => [
     ...checkText(source),
+    ...checkBraces(source),
     ...(/^(src|cluster)\//.test(source.path) ? checkShape(source) : []),
   ]);
 }
@@ -18,11 +21,28 @@ function checkText(source: Source): readonly Problem[] {
   const problems: Problem[] = [];
   source.text.split('\n').forEach((text, i) => {
     const add = (reason: string): void => void problems.push({ file: source.path, line: i + 1, reason });
-    if (text.length > columnsMax && !source.path.startsWith('test/')) {
+    if (text.length > columnsMax && comment.test(text)) {
       add(`line of ${text.length} columns (at most ${columnsMax})`);
     }
     const word = unfinished.exec(text)?.[1];
     if (word !== undefined) add(`${word}: finish the work before merging`);
+  });
+  return problems;
+}
+
+/** A branch or loop without braces must fit on one line. */
+function checkBraces(source: Source): readonly Problem[] {
+  const problems: Problem[] = [];
+  const check = (start: number, body: ts.Statement): void => {
+    if (ts.isBlock(body) || ts.isEmptyStatement(body) || !source.text.slice(start, body.end).includes('\n')) return;
+    problems.push({ file: source.path, line: lineOf(source, body), reason: 'multi-line statement: add braces' });
+  };
+  walk(source.tree, (node) => {
+    if (ts.isIterationStatement(node, false)) check(node.getStart(), node.statement);
+    if (!ts.isIfStatement(node)) return;
+    check(node.getStart(), node.thenStatement);
+    const { elseStatement } = node;
+    if (elseStatement !== undefined && !ts.isIfStatement(elseStatement)) check(elseStatement.pos, elseStatement);
   });
   return problems;
 }

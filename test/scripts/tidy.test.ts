@@ -201,7 +201,7 @@ describe('layers', () => {
 describe('conventions', () => {
   it('rejects long lines, unfinished work and private accessors', () => {
     const found = violations({
-      'src/base/wide.ts': `${header}// ${'x'.repeat(138)}\nexport {};\n`,
+      'src/base/wide.ts': `${header}// ${'x'.repeat(118)}\nexport {};\n`,
       'src/base/later.ts': `${header}// ${'TO'}${'DO'}: think\nexport {};\n`,
       'src/base/slow.ts': `${header}export class A { get #x() { return 1; } }\n`,
     });
@@ -210,6 +210,16 @@ describe('conventions', () => {
       'src/base/slow.ts 2 private',
       'src/base/wide.ts 2 line',
     ]);
+  });
+
+  it.each([
+    ['if (a) b();\nelse if (c) d();\nelse e();', 0],
+    ['for (;;) {\n  b();\n}', 0],
+    ['if (a)\n  b();', 1],
+    ['if (a) b();\nelse\n  c();', 1],
+    ['while (a) b(\n  1);', 1],
+  ])('requires braces around multi-line bodies: %j', (code, count) => {
+    expect(inCore(code).filter((line) => line.includes('add braces'))).toHaveLength(count);
   });
 
   it('rejects missing headers, barrels and star exports', () => {
