@@ -106,7 +106,7 @@ test('C35 an expiry whose proposal is dropped five times is retried, and takes e
   const harness = new PrimaryHarness().lead().grant(7n, 1_000);
   harness.nowMs += 1_003;
   for (let times = 0; times < 5; times++) {
-    const commands = harness.primary.decide(harness.nowMs);
+    const commands = harness.primary.decide(harness.nowMs, harness.nowMs);
     expect(commands.map(({ type }) => type)).toEqual(['expire']);
     for (const command of commands) harness.primary.onProposalDropped(command);
     harness.nowMs += 50;

@@ -101,7 +101,7 @@ export class CheckpointScheduler {
   }
 
   /** Returns the checkpoint commands to propose now. Every lease that it examines is rescheduled. */
-  decide(term: Term, dueMs: DueTime, limits: PrimaryLimits): Checkpoint[] {
+  decide(term: Term, leaseMs: LeaseTime, dueMs: DueTime, limits: PrimaryLimits): Checkpoint[] {
     this.#repeatSlice(dueMs);
     this.#isBehind = !this.#wheel.advance(dueMs, leaseMovesPerTurnMax);
     this.#refill(dueMs, limits);
@@ -117,10 +117,7 @@ export class CheckpointScheduler {
       this.#wheel.set(slot, addMs(dueMs, checkpointIntervalMs(grantedMs)));
       const deadlineMs = this.#expiry.deadlineMsOf(slot);
       if (deadlineMs <= dueMs + limits.checkpointRemainingMsMin || this.#decisions.has(slot)) continue;
-      // Measured from `dueMs`, this is too long by any stall that does not count yet. That is safe (L1), and this
-      // leader keeps its deadline (L4). But if it crashes before the next checkpoint, its successor expires the lease
-      // that much later.
-      const remainingMs = checkpointRemainingMs(deadlineMs, dueMs, grantedMs);
+      const remainingMs = checkpointRemainingMs(deadlineMs, leaseMs, grantedMs);
       // A checkpoint is useful only if it shortens the TTL at the next promotion, and it must not increase between
       // renewals (L6).
       const knownMs = this.#table.remainingMsAt(slot) || grantedMs;

@@ -3,7 +3,7 @@
  * fast by up to ρ = 1/500, so deadlines are extended by that fraction. Reported remaining TTLs exclude the extension.
  * Invariants: L1 (no early expiry), L3 (only confirmed leaders expire leases), L6 (checkpoints never add lease time).
  */
-import { addMs, type DueTime, type LeaseTime } from './time.ts';
+import { addMs, type LeaseTime } from './time.ts';
 
 /** 1/ρ. */
 const DRIFT_DIVISOR = 500;
@@ -24,8 +24,8 @@ export function timeToLiveMs(deadlineMs: LeaseTime, leaseMs: LeaseTime): number 
 }
 
 /** The remaining time for a checkpoint or a transfer: rounded up, at least 1 ms, at most the granted TTL (L6). */
-export function checkpointRemainingMs(deadlineMs: LeaseTime, fromMs: LeaseTime | DueTime, grantedMs: number): number {
-  return Math.min(grantedMs, Math.max(1, Math.ceil(removeDriftMs(deadlineMs - fromMs))));
+export function checkpointRemainingMs(deadlineMs: LeaseTime, leaseMs: LeaseTime, grantedMs: number): number {
+  return Math.min(grantedMs, Math.max(1, Math.ceil(removeDriftMs(deadlineMs - leaseMs))));
 }
 
 function removeDriftMs(spanMs: number): number {

@@ -422,14 +422,15 @@ export class Primary<Key> {
    * not be in the future. Call it every turn while promoted. Each command must be either proposed or passed to
    * `onProposalDropped`.
    */
-  decide(dueMs: DueTime, limits: PrimaryLimits = defaultPrimaryLimits): PrimaryCommand[] {
+  decide(leaseMs: LeaseTime, dueMs: DueTime, limits: PrimaryLimits = defaultPrimaryLimits): PrimaryCommand[] {
     this.#dueMs = dueMs;
     const { term, checkpoints, expiry, graceEndMs } = this.#requirePromoted();
     const clears = this.decideClears(limits);
     // No lease may expire during promotion, because `continuePromotion` may still extend its deadline.
     if (this.#isPromoting()) return clears;
     const expiryLimits = dueMs < graceEndMs ? { ...limits, expireCommandsInFlightMax: 0 } : limits;
-    return clears.concat(checkpoints.decide(term, dueMs, limits), expiry.findExpiredLeases(term, dueMs, expiryLimits));
+    const checkpointCommands = checkpoints.decide(term, leaseMs, dueMs, limits);
+    return clears.concat(checkpointCommands, expiry.findExpiredLeases(term, dueMs, expiryLimits));
   }
 
   /**

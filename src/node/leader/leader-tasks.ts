@@ -297,7 +297,7 @@ export class LeaderTasks {
     if (term === undefined || term !== this.leaderTerm) return [];
     const mayExpire = !this.#machine.alarms.has('corrupt') && !this.#isFrozen();
     const limits = mayExpire ? this.#limits() : { ...this.#limits(), expireCommandsInFlightMax: 0 };
-    const { dueMs, nowMs } = this.#clock;
+    const { leaseMs, dueMs, nowMs } = this.#clock;
     if (this.#raft.rejoinCount !== this.#rejoinCount && dueMs >= this.#nextRepeatMs) {
       this.primary.repeatCheckpoints(dueMs);
       this.#rejoinCount = this.#raft.rejoinCount;
@@ -308,7 +308,7 @@ export class LeaderTasks {
       this.#upgradeFormat(peers, nowMs) ??
       this.#historyLimit.decide(this.#machine) ??
       this.#sweepScheduler.decide(term, nowMs);
-    const commands = this.primary.decide(dueMs, limits);
+    const commands = this.primary.decide(leaseMs, dueMs, limits);
     return maintenance === undefined ? commands : [maintenance, ...commands];
   }
 

@@ -66,7 +66,7 @@ export class PrimaryHarness {
 
   /** Appends the primary's commands to `log`. */
   decide(): Command[] {
-    const commands = this.primary.decide(this.nowMs, this.limits);
+    const commands = this.primary.decide(this.nowMs, this.nowMs, this.limits);
     this.log.push(...commands);
     this.decided.push(...commands);
     return commands;

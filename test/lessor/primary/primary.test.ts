@@ -68,7 +68,7 @@ test('an expire with a stale stamp unblocks the renewal, and the lease can still
 test('an expire that is not yet proposed blocks renewals until it is dropped (M44)', () => {
   const harness = new PrimaryHarness().lead().grant(7n, 1_000);
   harness.nowMs += 1_003;
-  const commands = harness.primary.decide(harness.nowMs, harness.limits);
+  const commands = harness.primary.decide(harness.nowMs, harness.nowMs, harness.limits);
   harness.query('a', 7n).confirm();
   expect(harness.takeResults()).toEqual([]);
   for (const command of commands) harness.primary.onProposalDropped(command);
@@ -270,7 +270,7 @@ test('demotion discards deadlines and decisions, and returns the waiting queries
   expect(harness.primary.demote()).toEqual(['a', 'b', 'c']);
   expect(harness.primary.demote()).toEqual([]);
   expect(harness.primary.term).toBeUndefined();
-  expect(() => harness.primary.decide(harness.nowMs)).toThrow('L3');
+  expect(() => harness.primary.decide(harness.nowMs, harness.nowMs)).toThrow('L3');
   expect(harness.takeResults()).toEqual([]);
   const late = harness.log;
   harness.log = [];
@@ -413,7 +413,7 @@ test('dropped expires are decided again in the same order', () => {
   const harness = new PrimaryHarness({ leasesPerCommandMax: 2 }).lead();
   for (let i = 1n; i <= 5n; i++) harness.grant(i, 1_000 + Number(i));
   harness.nowMs += 2_000;
-  const commands = harness.primary.decide(harness.nowMs, harness.limits);
+  const commands = harness.primary.decide(harness.nowMs, harness.nowMs, harness.limits);
   for (const command of commands.slice(1)) harness.primary.onProposalDropped(command);
   expect(expiredIds(commands.slice(0, 1))).toEqual([1n, 2n]);
   expect(expiredIds(harness.decide())).toEqual([3n, 4n, 5n]);
@@ -687,4 +687,24 @@ test('dropping a client command or promoting twice fails an assertion', () => {
   const harness = new PrimaryHarness().lead();
   expect(() => harness.primary.onProposalDropped({ type: 'revoke', id: 1n })).toThrow('L13');
   expect(() => harness.primary.promote(2, { index: 0, term: 0 }, 0, 0)).toThrow('L3');
+});
+
+test('L7: a checkpoint right after a stall gives the lease no extra time under the next leader', () => {
+  const harness = new PrimaryHarness({}, 0).lead().grant(7n, 10_000);
+  const { clock, primary, nowMs: grantedAtMs } = harness;
+  harness.advance(4_900);
+  for (let ms = 0; ms <= harness.nowMs; ms += 100) clock.advance(ms);
+  harness.nowMs += 900;
+  clock.advance(harness.nowMs);
+  const commands = primary.decide(clock.leaseMs, clock.dueMs);
+  expect(commands).toMatchObject([{ type: 'checkpoint' }]);
+  const successor = new PrimaryHarness({}, 0).grant(7n, 10_000);
+  successor.term = harness.term;
+  successor.nowMs = harness.nowMs;
+  successor
+    .apply(...commands)
+    .lead()
+    .advance(6_000, 10);
+  expect(successor.revokedAtMs - grantedAtMs).toBeGreaterThanOrEqual(10_000);
+  expect(successor.revokedAtMs - grantedAtMs).toBeLessThanOrEqual(10_100);
 });

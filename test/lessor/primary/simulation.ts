@@ -397,7 +397,7 @@ export class PrimarySimulation {
   }
   #decide(leader: Member): void {
     if (!leader.isPrimary) return;
-    const commands = leader.primary.decide(leader.clock.dueMs);
+    const commands = leader.primary.decide(leader.clock.leaseMs, leader.clock.dueMs);
     // Sometimes Raft is busy and drops the remaining commands.
     const taken = this.#prng.chance(0.15) ? this.#prng.below(commands.length + 1) : commands.length;
     for (const command of commands.slice(taken)) leader.primary.onProposalDropped(command);
@@ -472,7 +472,7 @@ export class PrimarySimulation {
       }
       for (const member of this.#members) this.#apply(member, 1_000);
       this.#respond(leader);
-      if (leader.isPrimary) leader.outbox.push(...leader.primary.decide(leader.clock.dueMs));
+      if (leader.isPrimary) leader.outbox.push(...leader.primary.decide(leader.clock.leaseMs, leader.clock.dueMs));
       this.#flush(leader);
       if (turn === 10 && this.#queryCount !== this.#responseCount) {
         throw new InvariantViolation(`${this.#queryCount} queries were sent, ${this.#responseCount} answered`);

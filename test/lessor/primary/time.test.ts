@@ -15,7 +15,8 @@ const calls: readonly (readonly [string, string])[] = [
   ['primary.renew({ ...query, receiptMs: $ })', 'leaseMs'],
   ['expiry.track(0, addMs($, 1))', 'leaseMs'],
   ['laterOf(primary.deadlineMsOf(0), $)', 'leaseMs'],
-  ['primary.decide($)', 'dueMs'],
+  ['primary.decide($, clock.dueMs)', 'leaseMs'],
+  ['primary.decide(clock.leaseMs, $)', 'dueMs'],
   ['expiry.advance($)', 'dueMs'],
   ['reads.expire($, true)', 'nowMs'],
 ];

@@ -215,8 +215,8 @@ export const expiryMutants: readonly Mutant[] = [
       ),
       edit(
         leaderTasks,
-        '    const commands = this.primary.decide(dueMs, limits);\n',
-        `    const commands = this.primary.decide(dueMs, limits);
+        '    const commands = this.primary.decide(leaseMs, dueMs, limits);\n',
+        `    const commands = this.primary.decide(leaseMs, dueMs, limits);
     for (const command of commands)
       for (const { id } of command.type === 'expire' ? command.leases : [])
         this.#leaseHistory.recordRevocation(id, 1, { cause: 'expired', keyCount: 0, revision: 0 }, term, 1);
