@@ -4,7 +4,7 @@ import { lineOf, type Problem, type Source, walk } from './source.ts';
 
 /** The formatter keeps code to this width, except for literals that it cannot split. It leaves comments alone. */
 const columnsMax = 120;
-const comment = /^\s*\*|(^|\s)\/[/*]\*? /;
+const comment = /^\s*(\*|\/\*)|(^|\s)\/\/ /;
 /** Split in two, so that this file passes its own check. */
 const unfinished = new RegExp(`\\b(${['TO' + 'DO', 'FIX' + 'ME', 'X' + 'XX'].join('|')})\\b`);
 

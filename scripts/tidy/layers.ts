@@ -27,7 +27,7 @@ const layers: ReadonlyMap<string, Layer> = new Map([
   ['platform', impure('base')],
   ['listing', impure()],
   ['diagnosis', impure('schema', 'listing')],
-  ['console', impure('listing', 'diagnosis')],
+  ['console', impure('schema', 'listing', 'diagnosis')],
   ['client', impure('schema', 'listing')],
   ['storage', impure('base', 'raft', 'store', 'state', 'format', 'platform')],
   // It reads PEM files as the client does.

@@ -1,7 +1,5 @@
 /** Builds the ResponseHeader of every response: cluster id, member id, store revision and Raft term. */
 
-import type { Member } from './member.ts';
-import type { Sparse } from './wire/codec.ts';
 import {
   int64FieldSize,
   lengthFieldSize,
@@ -11,7 +9,9 @@ import {
   putNumberField,
   type SplitInt64,
   splitInt64,
-} from './wire/encode/fields.ts';
+} from '../base/binary/protobuf.ts';
+import type { Member } from './member.ts';
+import type { Sparse } from './wire/codec.ts';
 import { toInt64 } from './wire/int64.ts';
 import type { HeaderMessage } from './wire/messages.ts';
 

@@ -5,6 +5,7 @@ import type { ExplainResponse } from '../diagnosis/explain-response.ts';
 import { type HolderHistory, HolderTracker } from '../diagnosis/holders.ts';
 import type { Row } from '../diagnosis/rows.ts';
 import type { MemberReport } from '../diagnosis/timeline.ts';
+import { IncidentKind, LeaseEndCause, LeaseRenewalsClient } from '../schema/generated/enums.ts';
 import { ApiError, type ClusterStatus, callStream, callUnary, type MemberStatus } from './api.ts';
 import type { Cause } from './events.ts';
 import { currentOrigin } from './failover.ts';
@@ -35,9 +36,9 @@ interface JsonWatchResponse extends StringFields<'compact_revision' | 'cancel_re
 }
 
 /** These three lists are indexed by wire value. */
-const endCauses = ['UNKNOWN', 'EXPIRED', 'REVOKED', 'EMPTIED'];
-const clientStates = ['UNKNOWN', 'THERE', 'CLOSED', 'STOPPED', 'CUT', 'SILENT'];
-const incidentKinds = ['LEADER', 'STALLED', 'INSTALLED', 'FROZEN', 'THAWED'];
+const endCauses = Object.keys(LeaseEndCause);
+const clientStates = Object.keys(LeaseRenewalsClient);
+const incidentKinds = Object.keys(IncidentKind);
 /** Covers the causes of both key deletions and lease ends. */
 const causes: Readonly<Record<string, Cause>> = {
   EXPIRED: 'expired',

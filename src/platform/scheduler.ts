@@ -9,6 +9,8 @@ import { stepsMsMax } from '../base/steps.ts';
 const priorities = ['watch', 'request', 'bulk', 'background'] as const;
 export type Priority = (typeof priorities)[number];
 
+type PauseGroup = 'handshakes' | 'watchRequests' | 'metrics';
+
 /** A client's tasks run in groups of up to this many, so that their responses share a socket write. */
 const groupSizeMax = 8;
 
@@ -21,6 +23,9 @@ type Queue = Map<string, LinkedQueue<Task>>;
 
 export class Scheduler {
   readonly #nowMs: () => number;
+  readonly #defer: (callback: () => void) => void;
+  /** By group of `pauseInOrder`. Resolves when the last caller has done its work. */
+  readonly #lastPauses = new Map<PauseGroup, Promise<void>>();
   readonly #queues: Readonly<Record<Priority, Queue>> = {
     watch: new Map(),
     request: new Map(),
@@ -30,7 +35,12 @@ export class Scheduler {
   /** When the budget, or the running priority's share of it, ends. While it is undefined, no task is waiting. */
   #endMs: number | undefined;
 
-  constructor(nowMs: () => number = () => performance.now()) {
+  /** `defer` runs its callback in the next iteration. */
+  constructor(
+    nowMs: () => number = () => performance.now(),
+    defer: (callback: () => void) => void = (callback) => setImmediate(callback),
+  ) {
+    this.#defer = defer;
     this.#nowMs = nowMs;
   }
 
@@ -38,7 +48,7 @@ export class Scheduler {
   startBudget(): number {
     if (this.#endMs === undefined) {
       this.#endMs = this.#nowMs() + stepsMsMax;
-      setImmediate(this.#nextIteration);
+      this.#defer(this.#nextIteration);
     }
     return this.#endMs;
   }
@@ -92,6 +102,18 @@ export class Scheduler {
     return this.run('background', () => {});
   }
 
+  /**
+   * Like `pause`, for work with many concurrent callers, which `pause` would release all at once. The callers of a
+   * group continue one at a time, each after the microtasks and ticks that the previous one started, so that these are
+   * timed.
+   */
+  pauseInOrder(group: PauseGroup): Promise<void> {
+    const previous = this.#lastPauses.get(group) ?? Promise.resolve();
+    const pause = previous.then(() => this.pause());
+    this.#lastPauses.set(group, pause.then(nextTick));
+    return pause;
+  }
+
   /** Gives each priority that has tasks an equal share of the time that the earlier ones have left. */
   readonly #nextIteration = (): void => {
     this.#endMs = undefined;
@@ -119,4 +141,8 @@ export class Scheduler {
       if (!hasTime) return;
     }
   }
+}
+
+function nextTick(): Promise<void> {
+  return new Promise((resolve) => process.nextTick(resolve));
 }

@@ -91,8 +91,7 @@ export class StateMachine {
     this.#sums = [lessor.sum, ...this.#queues.map(({ sum }) => sum)];
   }
 
-  // ── position, size, digest
-  // ───────────────────────────────────────────────────────────────────────────────────────────
+  // ── position, size, digest ──
 
   get appliedIndex(): Index {
     return this.#appliedIndex;
@@ -167,8 +166,7 @@ export class StateMachine {
     return { index: this.#appliedIndex, digest: this.digest() };
   }
 
-  // ── reads
-  // ────────────────────────────────────────────────────────────────────────────────────────────────────────────
+  // ── reads ──
 
   /** Events by revision, for watchers. */
   get history(): History {
@@ -231,8 +229,7 @@ export class StateMachine {
     return kv.memoryCheck;
   }
 
-  // ── backend
-  // ──────────────────────────────────────────────────────────────────────────────────────────────────────────
+  // ── backend ──
 
   /** Approximate size of the next backend batch, or 0 if nothing was applied since the last one. */
   get pendingBackendBytes(): number {
@@ -287,8 +284,7 @@ export class StateMachine {
 
   readonly restoreKeys = (loaded: LoadedVersions, sum: RecordSum) => this.#kv.restore(loaded, sum);
 
-  // ── apply
-  // ────────────────────────────────────────────────────────────────────────────────────────────────────────────
+  // ── apply ──
 
   apply(entry: Entry, observer?: LeaseObserver, commands?: readonly OriginatedCommand[]): readonly AppliedCommand[] {
     return runToCompletion(this.applyInSteps(entry, observer, commands));

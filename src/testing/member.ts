@@ -54,8 +54,8 @@ export function planMembers(count: number): readonly MemberPlan[] {
 
 export interface MemberEnvironment {
   readonly seed: bigint;
-  /** Lowers the scheduler's budget, so that requests wait for it even under a light load. */
-  readonly tasksPerIteration?: number;
+  /** The tasks and virtual time of a scheduler iteration, to make requests wait even under a light load. */
+  readonly iteration?: { readonly tasks: number; readonly ms: number };
   readonly peers: {
     send(from: TestMember, to: MemberId, message: PeerMessage): void;
     sendSnapshot(from: TestMember, to: MemberId, term: number): void;
@@ -134,6 +134,7 @@ export class TestMember implements Acceptor {
     };
     const node = new ObservedNode(onEffect, options, restored, createMemberPorts(this, this.#environment));
     this.node = node;
+    const { iteration, onBug } = this.#environment;
     const member = new LocalMember(node, {
       name: this.plan.name,
       clusterId: this.plan.clusterId,
@@ -152,11 +153,10 @@ export class TestMember implements Acceptor {
         every: (ms, callback) => host.every(ms, callback),
         random: () => host.random(),
       },
-      scheduler: createCountingScheduler(this.#environment.tasksPerIteration),
+      scheduler: createCountingScheduler(iteration?.tasks, (callback) => host.after(iteration?.ms ?? 1, callback)),
       firstLeaseNumber: nodePrng.uint64() & 0xffff_ffff_ffffn,
       onUnavailable: () => {},
     });
-    const { onBug } = this.#environment;
     this.#server = { member, table: createServices(member, { metrics: new Metrics(), onBug }), onBug };
     host.every(tickMs, () => {
       node.enqueue({ type: 'tick' });

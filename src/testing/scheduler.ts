@@ -5,7 +5,10 @@ import { Scheduler } from '../platform/scheduler.ts';
 export const tasksPerIterationMax = 64;
 
 /** Its clock advances with each reading, so the same tasks wait in every run. */
-export function createCountingScheduler(tasksPerIteration = tasksPerIterationMax): Scheduler {
+export function createCountingScheduler(
+  tasksPerIteration = tasksPerIterationMax,
+  defer?: (callback: () => void) => void,
+): Scheduler {
   let readings = 0;
-  return new Scheduler(() => (readings++ * stepsMsMax) / tasksPerIteration);
+  return new Scheduler(() => (readings++ * stepsMsMax) / tasksPerIteration, defer);
 }

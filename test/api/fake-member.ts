@@ -1,6 +1,6 @@
 /**
- * A `Member` for API tests. It has a real `StateMachine` and `WatchHub`, while the test controls the log, the clock and the leader. A
- * proposal is applied one microtask later.
+ * A `Member` for API tests. It has a real `StateMachine` and `WatchHub`, while the test controls the log, the clock and
+ * the leader. A proposal is applied one microtask later.
  */
 
 import { CatchUp } from '../../src/api/catch-up.ts';

@@ -1,6 +1,6 @@
 /**
- * Sends random and corrupted requests to every method. Each must get a decodable response or a known error, none may be reported as a bug,
- * and the member must keep serving. Configured by SEED and COUNT.
+ * Sends random and corrupted requests to every method. Each must get a decodable response or a known error, none may be
+ * reported as a bug, and the member must keep serving. Configured by SEED and COUNT.
  * @module-tag slow
  */
 import { expect, test } from 'vitest';

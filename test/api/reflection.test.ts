@@ -1,6 +1,6 @@
 /**
- * Tests server reflection, v1 and v1alpha. The descriptors must suffice to make a call, and match protoc's if it is installed (apt:
- * protobuf-compiler).
+ * Tests server reflection, v1 and v1alpha. The descriptors must suffice to make a call, and match protoc's if it is
+ * installed (apt: protobuf-compiler).
  */
 
 import { spawnSync } from 'node:child_process';

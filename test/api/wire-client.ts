@@ -1,4 +1,7 @@
-/** Test fixtures: a server on a free port backed by a `FakeMember`, and a low-level gRPC client that uses the server's codecs. */
+/**
+ * Test fixtures: a server on a free port backed by a `FakeMember`, and a low-level gRPC client that uses the server's
+ * codecs.
+ */
 import * as grpc from '@grpc/grpc-js';
 import { until as poll } from '../../cluster/launcher/poll.ts';
 import { Admission, type Capacities } from '../../src/api/admission/admission.ts';

@@ -24,7 +24,9 @@ beforeEach(() => {
   }
 });
 
-/** A script for `node -e` that runs a program and prints each V8 flag that it sets, prefixed with the value of `label`. */
+/**
+ * A script for `node -e` that runs a program and prints each V8 flag that it sets, prefixed with the value of `label`.
+ */
 const flagLoggingScript = (program: string, label: string): string => `const set = v8.setFlagsFromString;
   v8.setFlagsFromString = (flag) => {
     console.error(${label}, flag);

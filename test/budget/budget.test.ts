@@ -1,5 +1,6 @@
 /**
- * The counted work of each operation stays within its budget. To allow more, raise its row in budgets.ts and give the reason.
+ * The counted work of each operation stays within its budget. To allow more, raise its row in budgets.ts and give the
+ * reason.
  * @module-tag slow
  */
 import { expect, test } from 'vitest';

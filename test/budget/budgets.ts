@@ -1,8 +1,10 @@
 /**
- * The maximum cost of one operation of each workload, summed over three members and measured in counted work rather than time. Counts are
- * exact, and byte limits have a small margin. Lower a row after an optimization, and give the reason here when raising one.
+ * The maximum cost of one operation of each workload, summed over three members and measured in counted work rather
+ * than time. Counts are exact, and byte limits have a small margin. Lower a row after an optimization, and give the
+ * reason here when raising one.
  *
- * A write takes three messages per follower: the append, its response, and the leader's durable index (docs/decisions/0066).
+ * A write takes three messages per follower: the append, its response, and the leader's durable index
+ * (docs/decisions/0066).
  */
 import type { Clients } from './count.ts';
 import type { Counter, Counters } from './counters.ts';

@@ -1,6 +1,7 @@
 /**
- * Three instrumented members in one process, driven in rounds. Each round delivers all messages, completes all disk writes, and runs one
- * turn of each member that has work. Time advances only on request, so there are no heartbeats, and counts are the same on every machine.
+ * Three instrumented members in one process, driven in rounds. Each round delivers all messages, completes all disk
+ * writes, and runs one turn of each member that has work. Time advances only on request, so there are no heartbeats,
+ * and counts are the same on every machine.
  */
 
 import type { CallContext } from '../../src/api/call-context.ts';
@@ -62,7 +63,10 @@ export class CountedCluster {
     return this.members.find((member) => member !== leader) as CountedMember;
   }
 
-  /** Runs rounds until all members are idle, then advances time so that batching no longer waits for the previous clients. */
+  /**
+   * Runs rounds until all members are idle, then advances time so that batching no longer waits for the previous
+   * clients.
+   */
   async settle(): Promise<void> {
     for (let round = 0, idle = 0; idle < idleRounds; round++) {
       if (round > roundsMax) throw new Error('the cluster did not become idle');
@@ -76,7 +80,10 @@ export class CountedCluster {
     this.#nowMs += gatherFreshMsMax + 1;
   }
 
-  /** Advances time until the backends are written, without counting the turns. Leases must have a longer TTL than this takes. */
+  /**
+   * Advances time until the backends are written, without counting the turns. Leases must have a longer TTL than this
+   * takes.
+   */
   async flushBackends(): Promise<void> {
     const { turns } = this.counters;
     for (let passedMs = 0; passedMs < backendFlushMs; passedMs += stepMs) {
@@ -99,7 +106,8 @@ export class CountedCluster {
     let isPending = true;
     void all.catch(() => undefined).then(() => (isPending = false));
     await this.settle();
-    // A burst beyond the admission window is proposed in batches, and the leader may hold the last one until its timer fires.
+    // A burst beyond the admission window is proposed in batches, and the leader may hold the last one until its timer
+    // fires.
     for (let round = 0; isPending; round++) {
       if (round === 100) throw new Error(`${path} got no response`);
       this.leader.node.turn(this.#nowMs);

@@ -15,7 +15,10 @@ export function countedOperations(clients: Clients): number {
   return clients * wavesByClients[clients];
 }
 
-/** Returns the cost per operation over all members. `extraWork` runs after each wave, to test that the counters detect it. */
+/**
+ * Returns the cost per operation over all members. `extraWork` runs after each wave, to test that the counters detect
+ * it.
+ */
 export async function countWork(
   name: WorkloadName,
   clients: Clients,

@@ -1,6 +1,6 @@
 /**
- * Prints the memory that one operation of each workload allocates, as JSON. `memory.test.ts` gives the flags that it needs: they keep V8
- * from collecting garbage or eliminating allocations meanwhile.
+ * Prints the memory that one operation of each workload allocates, as JSON. `memory.test.ts` gives the flags that it
+ * needs: they keep V8 from collecting garbage or eliminating allocations meanwhile.
  */
 import { budgets } from './budgets.ts';
 import { CountedCluster } from './cluster.ts';
@@ -22,7 +22,8 @@ async function measure({ workload, clients }) {
     await wave(warmWaves + n - 1);
     if (n % (waves / parts) === 0) marks.push(process.memoryUsage());
   }
-  // V8 allocates for itself at times, so the cheapest part counts. The first lacks the followers' work, which lags by one wave.
+  // V8 allocates for itself at times, so the cheapest part counts. The first lacks the followers' work, which lags by
+  // one wave.
   const partBytes = Math.min(...marks.slice(2).map(({ heapUsed }, at) => heapUsed - marks[at + 1].heapUsed));
   const operations = countedOperations(clients);
   return {

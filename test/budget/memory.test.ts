@@ -1,6 +1,8 @@
 /**
- * The memory that each operation allocates stays within its budget. The budgets are 10 % above what Node 20 and 26 need. Give the reason
- * here when raising one. A single write includes a turn and two messages for the leader's durable index (docs/decisions/0066).
+ * The memory that each operation allocates stays within its budget. The budgets are 10 % above what Node 20 and 26
+ * need. Give the reason here when raising one. A single write includes a turn and two messages for the leader's durable
+ * index (docs/decisions/0066).
+ * Requests use promises and protobufjs, because callbacks and hand-written encoders gain less than 10 % of throughput.
  * @module-tag slow
  */
 import { execFile } from 'node:child_process';
@@ -11,24 +13,24 @@ import { countedOperations } from './count.ts';
 
 /** The workload, its clients, and the bytes of heap and of buffers per operation, summed over three members. */
 const budgets = [
-  ['grant', 1, 134_400, 400],
-  ['grant', 100, 14_500, 560],
+  ['grant', 1, 134_400, 580],
+  ['grant', 100, 17_600, 710],
   ['grant, follower', 1, 141_100, 450],
-  ['grant, follower', 100, 16_100, 600],
+  ['grant, follower', 100, 18_700, 740],
   ['put-lease', 1, 142_800, 30_070],
   ['put-lease', 100, 21_500, 5_340],
   ['lock', 1, 155_300, 21_850],
-  ['lock', 100, 34_300, 5_880],
+  ['lock', 100, 37_200, 5_880],
   ['revoke', 1, 138_900, 17_630],
-  ['revoke', 100, 19_300, 2_030],
-  ['time-to-live', 1, 50_300, 190],
-  ['time-to-live', 100, 7_400, 290],
-  ['range', 1, 51_000, 550],
-  ['range', 100, 8_300, 580],
+  ['revoke', 100, 21_300, 2_300],
+  ['time-to-live', 1, 56_500, 370],
+  ['time-to-live', 100, 12_100, 440],
+  ['range', 1, 55_100, 550],
+  ['range', 100, 9_800, 580],
   ['range, follower', 1, 41_300, 550],
-  ['range, follower', 100, 8_100, 580],
-  ['range, serializable', 1, 16_100, 550],
-  ['range, serializable', 100, 7_100, 580],
+  ['range, follower', 100, 9_600, 580],
+  ['range, serializable', 1, 17_700, 550],
+  ['range, serializable', 100, 8_500, 580],
   ['keep-alive', 1, 47_400, 0],
   ['keep-alive', 100, 4_700, 150],
   ['keep-alive, follower', 1, 61_700, 0],

@@ -1,6 +1,6 @@
 /**
- * Limits the work in one step of a large request, counted in version lookups. Each lookup is a CPU cache miss, and a thousand take about a
- * millisecond. The limits do not depend on the size of the store.
+ * Limits the work in one step of a large request, counted in version lookups. Each lookup is a CPU cache miss, and a
+ * thousand take about a millisecond. The limits do not depend on the size of the store.
  * @module-tag slow
  */
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';

@@ -3,7 +3,9 @@ import { wire } from '../../src/api/wire/messages.ts';
 import type { CountedCluster, OpenStream } from './cluster.ts';
 import type { CountedMember } from './member.ts';
 
-/** Does the uncounted setup for `waves` waves. Returns a function that runs one wave of `count` concurrent operations. */
+/**
+ * Does the uncounted setup for `waves` waves. Returns a function that runs one wave of `count` concurrent operations.
+ */
 export type Workload = (
   cluster: CountedCluster,
   count: number,

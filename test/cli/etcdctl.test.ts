@@ -1,6 +1,6 @@
 /**
- * Compares the output and exit codes of leasectl and etcdctl 3.7, against both etcd 3.7 and leasehold. The deliberate differences are
- * described in `src/cli/output/output.ts` and are not compared.
+ * Compares the output and exit codes of leasectl and etcdctl 3.7, against both etcd 3.7 and leasehold. The deliberate
+ * differences are described in `src/cli/output/output.ts` and are not compared.
  * @module-tag slow
  */
 import { execFile, spawn } from 'node:child_process';

@@ -1,4 +1,7 @@
-/** Tests leasectl's output, exit codes and requests against a scripted server. `etcdctl.test.ts` compares it with etcdctl. */
+/**
+ * Tests leasectl's output, exit codes and requests against a scripted server. `etcdctl.test.ts` compares it with
+ * etcdctl.
+ */
 import { type AddressInfo, createServer } from 'node:net';
 import { resolve as resolvePath } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';

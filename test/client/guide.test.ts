@@ -1,6 +1,6 @@
 /**
- * Every TypeScript example in docs/develop compiles, runs on a test cluster, and prints what its `// prints` comments say. Examples marked
- * `no-run` need certificates or another service, and are only compiled.
+ * Every TypeScript example in docs/develop compiles, runs on a test cluster, and prints what its `// prints` comments
+ * say. Examples marked `no-run` need certificates or another service, and are only compiled.
  * @module-tag slow
  */
 import { readdirSync, readFileSync } from 'node:fs';

@@ -1,4 +1,7 @@
-/** A client in a `TestCluster` whose requests can be held back and applied later, as by a member that was paused or cut off. */
+/**
+ * A client in a `TestCluster` whose requests can be held back and applied later, as by a member that was paused or cut
+ * off.
+ */
 import { Client } from '../../src/client/client.ts';
 import { CallFailure, grpcCodes } from '../../src/client/errors.ts';
 import type { Channel } from '../../src/client/transport/channel.ts';

@@ -1,6 +1,6 @@
 /**
- * Exercises the library repeatedly and reports the resources that remain. It takes its options as a JSON argument and prints one line of
- * JSON.
+ * Exercises the library repeatedly and reports the resources that remain. It takes its options as a JSON argument and
+ * prints one line of JSON.
  */
 import { createHook } from 'node:async_hooks';
 import { getEventListeners } from 'node:events';

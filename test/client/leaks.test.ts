@@ -1,6 +1,6 @@
 /**
- * Tests that clients, leases, watches, views, locks, terms, registrations and keep-alives leak nothing, in any closing order, with or
- * without a member. Set `CYCLES=10000` for a longer run with the same bounds.
+ * Tests that clients, leases, watches, views, locks, terms, registrations and keep-alives leak nothing, in any closing
+ * order, with or without a member. Set `CYCLES=10000` for a longer run with the same bounds.
  * @module-tag slow
  */
 import { execFile } from 'node:child_process';

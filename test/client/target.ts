@@ -1,4 +1,7 @@
-/** Starts the cluster for the client tests: leasehold processes from `dist/`, or a real etcd if `TEST_TARGET=etcd` is set. */
+/**
+ * Starts the cluster for the client tests: leasehold processes from `dist/`, or a real etcd if `TEST_TARGET=etcd` is
+ * set.
+ */
 
 import { startLeasehold } from '../real-clients/targets.ts';
 import { startEtcd, type Target } from '../support/etcd-cluster.ts';

@@ -1,4 +1,7 @@
-/** One real three-member cluster through expiry, failover, a snapshot and restarts, used by the client library over mutual TLS. */
+/**
+ * One real three-member cluster through expiry, failover, a snapshot and restarts, used by the client library over
+ * mutual TLS.
+ */
 import { mkdtempSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

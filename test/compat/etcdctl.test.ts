@@ -1,6 +1,6 @@
 /**
- * The part of `npm run compat` that needs only what `npm test` builds. Runs every etcdctl 3.7 command against three-member clusters of
- * leasehold and etcd 3.7, including a leader failure, and compares the output.
+ * The part of `npm run compat` that needs only what `npm test` builds. Runs every etcdctl 3.7 command against
+ * three-member clusters of leasehold and etcd 3.7, including a leader failure, and compares the output.
  * @module-tag slow
  */
 import { dirname } from 'node:path';

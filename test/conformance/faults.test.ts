@@ -1,6 +1,6 @@
 /**
- * Conformance tests under faults. They run the real node in the simulator with all invariant checks enabled, including L1: no acknowledged
- * lease expires early. Titles begin with the case number.
+ * Conformance tests under faults. They run the real node in the simulator with all invariant checks enabled, including
+ * L1: no acknowledged lease expires early. Titles begin with the case number.
  * @module-tag slow
  */
 import { expect, test } from 'vitest';
@@ -11,7 +11,8 @@ import { transferWhilePartitioned } from '../sim/scenarios/leadership.ts';
 import { isGone, putCommand, remainingTtlMs, Scenario } from './scenario.ts';
 
 /**
- * The latest acceptable expiry. It allows for a clock drift of 1/500, the deadline margin, a tick, two commits and the test's step size.
+ * The latest acceptable expiry. It allows for a clock drift of 1/500, the deadline margin, a tick, two commits and the
+ * test's step size.
  */
 const latestExpiryMs = (ttlMs: number): number => ttlMs * 1.006 + 150;
 

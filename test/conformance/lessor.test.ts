@@ -1,6 +1,6 @@
 /**
- * Conformance tests of the primary lessor and the state machine in virtual time. They use a single primary, a node with scripted peers, the
- * three-member lease model, or the state machine alone. Titles begin with the case number.
+ * Conformance tests of the primary lessor and the state machine in virtual time. They use a single primary, a node with
+ * scripted peers, the three-member lease model, or the state machine alone. Titles begin with the case number.
  */
 
 import { expect, test } from 'vitest';

@@ -1,6 +1,6 @@
 /**
- * Conformance tests from a client's point of view, against three member processes. Status codes and error texts are etcd's. Titles begin
- * with the case number.
+ * Conformance tests from a client's point of view, against three member processes. Status codes and error texts are
+ * etcd's. Titles begin with the case number.
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, test } from 'vitest';
@@ -177,7 +177,10 @@ test('C7 revoking a lease without keys creates no revision and no event', async 
   expect(events.map(({ kv }) => text(kv?.key ?? bytes('')))).toEqual(['c7/mark']);
 });
 
-/** Attaches the keys c, a and b to a lease, lets it expire or be revoked, and returns the watch events in a comparable form. */
+/**
+ * Attaches the keys c, a and b to a lease, lets it expire or be revoked, and returns the watch events in a comparable
+ * form.
+ */
 async function leaseEndEvents(prefix: string, end: (id: bigint) => Promise<void>): Promise<unknown> {
   const caller = callerAt(1);
   const { id } = await grant(caller, 2n);
@@ -403,7 +406,10 @@ async function keepAlive(client: WireClient, ids: readonly bigint[]): Promise<nu
   return ttls;
 }
 
-/** Renews `id` continuously through every member while `end` revokes it. Returns the header revisions of the successful renewals. */
+/**
+ * Renews `id` continuously through every member while `end` revokes it. Returns the header revisions of the successful
+ * renewals.
+ */
 async function renewWhile(
   id: bigint,
   end: () => Promise<number>,

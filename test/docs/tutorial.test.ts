@@ -42,7 +42,8 @@ function openShell(cwd: string) {
 }
 
 test('the tutorial works as written', { timeout: 300_000 }, async () => {
-  // This cluster has free ports. It replaces `npm start` and its output, which test/cluster/tools/launcher.test.ts covers.
+  // This cluster has free ports. It replaces `npm start` and its output, which test/cluster/tools/launcher.test.ts
+  // covers.
   const [start, , ...blocks] = page.matchAll(/^```(\w+)\n([\s\S]*?)^```$/gm);
   expect(start[2]).toBe('npm start\n');
   const cluster = await ProcessCluster.start({ proxied: false });

@@ -187,7 +187,8 @@ export function walContract(title: string, makeHarness: () => Promise<WalHarness
       harness.wal.dropUpTo(12);
       const last: WriteGroup = { hardState: undefined, entries: [entry(13, 2)] };
       await harness.write(last);
-      // Segment 3 opened after index 9 of term 1, which was overwritten from within it: 9/1 must never be taken for a base.
+      // Segment 3 opened after index 9 of term 1, which was overwritten from within it: 9/1 must never be taken for a
+      // base.
       const { loaded } = await harness.reopen();
       expect(loaded.base).toEqual({ index: 1, term: 1 });
       expect(LogModel.of(loaded).text()).toBe(model.after(last).from(loaded.base).text());
@@ -252,7 +253,9 @@ export function walContract(title: string, makeHarness: () => Promise<WalHarness
   });
 }
 
-/** Runs random writes, drops, restarts and crashes, and checks that each recovered log is one of the allowed outcomes. */
+/**
+ * Runs random writes, drops, restarts and crashes, and checks that each recovered log is one of the allowed outcomes.
+ */
 async function crashRun(harness: WalHarness, seed: number): Promise<void> {
   const prng = new Prng(seed, 'wal contract');
   const segmentBytes = prng.pick([2048, 4096, 8192, 65536]);

@@ -75,7 +75,10 @@ export class LogModel {
   }
 }
 
-/** A group that a Raft node with this log might write: follows or overwrites above the commit, never lowers term or commit. */
+/**
+ * A group that a Raft node with this log might write: follows or overwrites above the commit, never lowers term or
+ * commit.
+ */
 export function randomGroup(prng: Prng, log: LogModel, bigBytes: number): WriteGroup {
   const before = log.hardState;
   const term = Math.max(before.term, log.last.term, 1) + (prng.chance(0.15) ? 1 : 0);

@@ -1,6 +1,6 @@
 /**
- * A power failure may destroy every 4 KiB page that the write in flight touches. That must never lose synced data, even in a log from an
- * older release, or if recovery is interrupted too.
+ * A power failure may destroy every 4 KiB page that the write in flight touches. That must never lose synced data, even
+ * in a log from an older release, or if recovery is interrupted too.
  */
 import { describe, expect, it } from 'vitest';
 import { Prng } from '../../src/base/prng.ts';

@@ -27,7 +27,10 @@ function currentServers() {
   return servers;
 }
 
-/** Sends one chunk per event loop iteration, disconnects, and returns the output. Throws any error that would have crashed a member. */
+/**
+ * Sends one chunk per event loop iteration, disconnects, and returns the output. Throws any error that would have
+ * crashed a member.
+ */
 export async function runConnection(protocol: 'http1' | 'http2', chunks: readonly Buffer[]): Promise<Buffer> {
   const server = currentServers()[protocol];
   const socket = new MemorySocket();

@@ -1,6 +1,7 @@
 /**
- * Fuzz target for the JSON gateway. The first record is a method, a path and optional header lines; the others are the chunks of the body.
- * No input may crash a member, and the JSON scanner must agree with `JSON.parse` however the body is split.
+ * Fuzz target for the JSON gateway. The first record is a method, a path and optional header lines; the others are the
+ * chunks of the body. No input may crash a member, and the JSON scanner must agree with `JSON.parse` however the body
+ * is split.
  */
 import assert from 'node:assert/strict';
 import { JsonBody } from '../../src/api/gateway/json/body.ts';

@@ -1,6 +1,6 @@
 /**
- * Fuzz target for HPACK. Each record is a header block of one connection. A block is decoded or rejected with COMPRESSION_ERROR, and the
- * result depends neither on the bytes around it nor on the cache of the previous block.
+ * Fuzz target for HPACK. Each record is a header block of one connection. A block is decoded or rejected with
+ * COMPRESSION_ERROR, and the result depends neither on the bytes around it nor on the cache of the previous block.
  */
 import assert from 'node:assert/strict';
 import { HpackDecoder } from '../../src/http2/hpack/decoder.ts';

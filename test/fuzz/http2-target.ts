@@ -1,6 +1,7 @@
 /**
- * Fuzz target for HTTP/2, with gRPC and the JSON gateway behind it. A record is a control byte, frame type, flags, stream id and payload.
- * No input may crash a member, the output must be well-formed, and a closed connection must release its streams and buffers.
+ * Fuzz target for HTTP/2, with gRPC and the JSON gateway behind it. A record is a control byte, frame type, flags,
+ * stream id and payload. No input may crash a member, the output must be well-formed, and a closed connection must
+ * release its streams and buffers.
  */
 import assert from 'node:assert/strict';
 import { gzipSync } from 'node:zlib';

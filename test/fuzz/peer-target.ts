@@ -1,7 +1,7 @@
 /**
- * Fuzz target for the peer protocol. The first byte selects the size of socket reads and whether the handshake is complete. Each record is
- * a frame type and a body, and gets a valid checksum; type 0 sends raw bytes. No decoder may throw, and a decoded message must survive
- * being encoded again.
+ * Fuzz target for the peer protocol. The first byte selects the size of socket reads and whether the handshake is
+ * complete. Each record is a frame type and a body, and gets a valid checksum; type 0 sends raw bytes. No decoder may
+ * throw, and a decoded message must survive being encoded again.
  */
 import assert from 'node:assert/strict';
 import { setImmediate as nextTurn } from 'node:timers/promises';

@@ -1,4 +1,7 @@
-/** A fuzz input is a list of records with a separator between them, so a mutation can resize a record without repairing a length. */
+/**
+ * A fuzz input is a list of records with a separator between them, so a mutation can resize a record without repairing
+ * a length.
+ */
 const separator = Buffer.from('\xa5~\xa5', 'latin1');
 
 export function splitRecords(input: Buffer): Buffer[] {

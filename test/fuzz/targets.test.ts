@@ -1,5 +1,6 @@
 /**
- * Runs the fuzz targets without the fuzzer, on their seeds and on the inputs that once failed. The targets hold the assertions.
+ * Runs the fuzz targets without the fuzzer, on their seeds and on the inputs that once failed. The targets hold the
+ * assertions.
  * @module-tag slow
  */
 import { readdirSync, readFileSync } from 'node:fs';

@@ -1,4 +1,6 @@
-/** Attributes uncaught exceptions, which would end a member, to the current input, so that the fuzzer saves that input. */
+/**
+ * Attributes uncaught exceptions, which would end a member, to the current input, so that the fuzzer saves that input.
+ */
 export async function failOnUncaught(run: () => Promise<void>): Promise<void> {
   const errors: unknown[] = [];
   const record = (error) => errors.push(error);

@@ -1,4 +1,7 @@
-/** Tests an in-memory HTTP/2 connection frame by frame against RFC 9113: responses, stream errors, connection errors and limits. */
+/**
+ * Tests an in-memory HTTP/2 connection frame by frame against RFC 9113: responses, stream errors, connection errors and
+ * limits.
+ */
 import { describe, expect, test } from 'vitest';
 import {
   cancelledCallsMax,
@@ -263,7 +266,10 @@ describe('the server-wide stream limit', () => {
 });
 
 describe('the connection window', () => {
-  /** `upload` sends up to `count` frames, each on a new stream, as far as the connection window allows. Returns how many. */
+  /**
+   * `upload` sends up to `count` frames, each on a new stream, as far as the connection window allows. Returns how
+   * many.
+   */
   function uploader(autoConsume) {
     const client = Http2Client.connect(10_000);
     client.onCall = (call) => (call.autoConsume = autoConsume);

@@ -1,4 +1,7 @@
-/** Tests HPACK with the examples of RFC 7541 appendix C, invalid input and limits. The gRPC server tests cover Node's encoder. */
+/**
+ * Tests HPACK with the examples of RFC 7541 appendix C, invalid input and limits. The gRPC server tests cover Node's
+ * encoder.
+ */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { FrameWriter } from '../../src/http2/frame-writer.ts';

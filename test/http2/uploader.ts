@@ -1,4 +1,7 @@
-/** An in-memory gRPC client that obeys HTTP/2 flow control (RFC 9113 §6.9), and chooses in different ways which stream sends next. */
+/**
+ * An in-memory gRPC client that obeys HTTP/2 flow control (RFC 9113 §6.9), and chooses in different ways which stream
+ * sends next.
+ */
 import type { Prng } from '../../src/base/prng.ts';
 import { http2Frame } from '../cluster/support/helpers.ts';
 import { data, headers, type ReceivedFrame, reset } from './client.ts';

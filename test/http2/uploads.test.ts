@@ -1,8 +1,10 @@
 /**
- * Runs concurrent uploads through HTTP/2, `Call` and `UploadBudget` in random but reproducible orders (V6, docs/decisions/0059). Memory is
- * measured from the frames that the server has read, not from the budget's counters.
+ * Runs concurrent uploads through HTTP/2, `Call` and `UploadBudget` in random but reproducible orders (V6,
+ * docs/decisions/0059). Memory is measured from the frames that the server has read, not from the budget's counters.
  */
+
 import { expect, test } from 'vitest';
+import { transportErrors } from '../../src/api/wire/errors.ts';
 import { Prng } from '../../src/base/prng.ts';
 import { type UploadAccount, UploadBudget } from '../../src/base/upload-budget.ts';
 import { Call, type CallConnection } from '../../src/transport/grpc/call.ts';
@@ -38,7 +40,10 @@ class Link {
     this.#uploads = uploads;
     uploads.onThrottle((isThrottled) => streams.setThrottled(isThrottled));
     const connection = {
-      options: { receiveBytesMax: 4 * mib, onBug: (error: unknown) => expect.unreachable(String(error)) },
+      options: {
+        receiveBytesMax: 4 * mib,
+        errors: transportErrors((error: unknown) => expect.unreachable(String(error))),
+      },
       uploads,
       tryReserve: () => true,
       addBacklog: (bytes: number) => streams.addBacklog(bytes),
@@ -126,7 +131,9 @@ class Link {
   }
 }
 
-/** A stream of renewals, single and batched, and about 20 MB of uploads. Some exceed the reservations of a connection. */
+/**
+ * A stream of renewals, single and batched, and about 20 MB of uploads. Some exceed the reservations of a connection.
+ */
 function createTransfers(random: Prng, stopKinds: readonly ('cancel' | 'stall')[]): Transfer[] {
   const renewals = Array.from({ length: 60 }, () => random.pick([16, 10_000]));
   const typicalBytes = random.pick([100_000, 300_000, 900_000]);
@@ -211,7 +218,8 @@ test.each(seeds)('uploads finish without a timer in bounded memory, and do not s
   }
   simulation.run();
   simulation.expectAllDelivered();
-  // A client may use its connection window of 4 MiB before it learns that it is throttled, and then a few KiB per stream.
+  // A client may use its connection window of 4 MiB before it learns that it is throttled, and then a few KiB per
+  // stream.
   expect(simulation.heldBytesPeak).toBeLessThan(reservedBytesMax + simulation.links.length * 5 * mib);
   simulation.expectNothingLeaked();
 });

@@ -1,6 +1,6 @@
 /**
- * Runs the lease model checker within small bounds: the invariants hold, and removing a guard violates one. `npm run model` runs the larger
- * bounds.
+ * Runs the lease model checker within small bounds: the invariants hold, and removing a guard violates one.
+ * `npm run model` runs the larger bounds.
  * @module-tag slow
  */
 import { beforeAll, describe, expect, it } from 'vitest';

@@ -1,6 +1,7 @@
 /**
- * Compiles and runs the lease model checker. Lists the bounds within which the invariants hold and, for each guard, the smallest bounds
- * that show a violation without it. `lease.test.ts` runs the short searches, and `npm run model` runs all.
+ * Compiles and runs the lease model checker. Lists the bounds within which the invariants hold and, for each guard, the
+ * smallest bounds that show a violation without it. `lease.test.ts` runs the short searches, and `npm run model` runs
+ * all.
  */
 import { spawn, spawnSync } from 'node:child_process';
 import { join } from 'node:path';
@@ -63,7 +64,10 @@ const underLoad = 'load=1 slowest=1 raiseOnArrival=1 transfers=0';
 const throughFollowers = 'followerCommits=1 forwards=1 slowest=1';
 const fullTtls = 'checkpoints=0 clears=0 transfers=0';
 
-/** Checkpoint countdowns and TTL transfers are enabled unless an argument disables them. Clocks are exact with `slowest=1`. */
+/**
+ * Checkpoint countdowns and TTL transfers are enabled unless an argument disables them. Clocks are exact with
+ * `slowest=1`.
+ */
 export const bounds: readonly Run[] = [
   { args: 'log=3 checkpoints=0 clears=0', expected: 'holds', short: true },
   { args: 'log=3 slowest=2 units=2 fastest=3 checkpoints=0 clears=0', expected: 'holds', short: true },

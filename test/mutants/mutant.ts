@@ -1,6 +1,6 @@
 /**
- * A mutant is a small, deliberate bug that breaks one guarantee. `plant.ts` applies it to a copy of the source, and `searches.ts` runs
- * simulations on it. It is caught when an invariant from `caughtBy` fails.
+ * A mutant is a small, deliberate bug that breaks one guarantee. `plant.ts` applies it to a copy of the source, and
+ * `searches.ts` runs simulations on it. It is caught when an invariant from `caughtBy` fails.
  */
 
 /** Replaces `find`, which must occur exactly once in `file`. */
@@ -11,9 +11,9 @@ export interface Edit {
 }
 
 /**
- * The simulation to run: a simulator profile (`sim:usual`), Raft alone (`raft`, or `changes` with membership changes), three primaries over
- * one log (`primary`), the client library (`holders`), clients of the API layer (`api`), a scripted scenario
- * (`scenario:cut-at-every-stage`), or a stored input that once failed (`regression:V2-60`).
+ * The simulation to run: a simulator profile (`sim:usual`), Raft alone (`raft`, or `changes` with membership changes),
+ * three primaries over one log (`primary`), the client library (`holders`), clients of the API layer (`api`), a
+ * scripted scenario (`scenario:cut-at-every-stage`), or a stored input that once failed (`regression:V2-60`).
  */
 export type SearchName =
   | 'raft'
@@ -25,9 +25,10 @@ export type SearchName =
 
 export interface Mutant {
   /**
-   * For example `M22`. A variant adds a letter. Prefixes: O etcd's bugs, C model checker cases, T remaining TTLs, Y locks, Z compaction and
-   * nested transactions, Q corruption detection, H client library, U authentication, X rare cases, P partial failures, BL apply backlog, E
-   * expiry under load, N recovery, FC follower commit, G bugs that a regression input found, M all others.
+   * For example `M22`. A variant adds a letter. Prefixes: O etcd's bugs, C model checker cases, T remaining TTLs, Y
+   * locks, Z compaction and nested transactions, Q corruption detection, H client library, U authentication, X rare
+   * cases, P partial failures, BL apply backlog, E expiry under load, N recovery, FC follower commit, G bugs that a
+   * regression input found, M all others.
    */
   readonly id: string;
   /** What the change does, in one line. */
@@ -37,7 +38,10 @@ export interface Mutant {
   readonly caughtBy: readonly string[];
   /** Tried in this order. */
   readonly searches: readonly SearchName[];
-  /** Marks a mutant that must *not* be caught: the reason why it is harmless, and the mutant that also removes that reason. */
+  /**
+   * Marks a mutant that must *not* be caught: the reason why it is harmless, and the mutant that also removes that
+   * reason.
+   */
   readonly equivalent?: { readonly because: string; readonly pair: string };
   /** The second line of defence that is removed with it, if there is one. */
   readonly without?: string;

@@ -1,5 +1,6 @@
 /**
- * Checks that every mutant still applies to the source and that the five fastest are caught. `npm run mutants` runs all of them.
+ * Checks that every mutant still applies to the source and that the five fastest are caught. `npm run mutants` runs all
+ * of them.
  * @module-tag slow
  */
 import { afterAll, expect, test } from 'vitest';

@@ -1,5 +1,6 @@
 /**
- * Checks that mutants refer only to names that exist. A mutant that crashes on an unknown name proves nothing about the invariants.
+ * Checks that mutants refer only to names that exist. A mutant that crashes on an unknown name proves nothing about the
+ * invariants.
  * @module-tag extended
  */
 import { readFileSync } from 'node:fs';

@@ -1,4 +1,7 @@
-/** Applies a mutant to a temporary copy of the repository. It is an error if a `find` string does not occur exactly once in its file. */
+/**
+ * Applies a mutant to a temporary copy of the repository. It is an error if a `find` string does not occur exactly once
+ * in its file.
+ */
 import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

@@ -1,4 +1,6 @@
-/** Finds the stored schedules, fuzz inputs and seeds that once failed. `catalog/regressions.ts` pairs each with its bug. */
+/**
+ * Finds the stored schedules, fuzz inputs and seeds that once failed. `catalog/regressions.ts` pairs each with its bug.
+ */
 import { readdirSync, readFileSync } from 'node:fs';
 import { parse } from 'node:path';
 import { generatePlan } from '../client/faults/plan.ts';

@@ -14,8 +14,9 @@ export interface SearchLimits {
 }
 
 /**
- * `caught`: an invariant failed, and the unmodified code passes the same seed. `harmless`: an equivalent mutant passed, as expected.
- * `survived` and `misfit` (the patch does not apply) are failures, and so is catching an equivalent mutant.
+ * `caught`: an invariant failed, and the unmodified code passes the same seed. `harmless`: an equivalent mutant passed,
+ * as expected. `survived` and `misfit` (the patch does not apply) are failures, and so is catching an equivalent
+ * mutant.
  */
 export interface MutantResult {
   readonly id: string;

@@ -1,4 +1,6 @@
-/** Scripted scenarios by name. Each targets one kind of bug: it passes on the unmodified code and fails with the mutant. */
+/**
+ * Scripted scenarios by name. Each targets one kind of bug: it passes on the unmodified code and fails with the mutant.
+ */
 
 import { authReenabled, passwordChanged, permissionRevoked } from '../api/auth/revocation-scenarios.ts';
 import { checkConflictingAppends } from '../raft/support/conflicting-appends.ts';

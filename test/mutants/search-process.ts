@@ -1,7 +1,7 @@
 /**
- * The child process that runs the seeds of one search until an invariant is violated. It prints one JSON object per line: `caught`, `crash`
- * (a failure that names no invariant; the search continues) and finally `end`. Arguments: search name, first seed, number of seeds,
- * seconds.
+ * The child process that runs the seeds of one search until an invariant is violated. It prints one JSON object per
+ * line: `caught`, `crash` (a failure that names no invariant; the search continues) and finally `end`. Arguments:
+ * search name, first seed, number of seeds, seconds.
  */
 
 import type { SearchName } from './mutant.ts';

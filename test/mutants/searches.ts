@@ -1,6 +1,6 @@
 /**
- * Runs a named search for one seed. A failure catches a mutant only if its message begins with an invariant id. Other failures are reported
- * as crashes.
+ * Runs a named search for one seed. A failure catches a mutant only if its message begins with an invariant id. Other
+ * failures are reported as crashes.
  */
 import { generatePlan } from '../client/faults/plan.ts';
 import { runRound } from '../client/faults/round.ts';

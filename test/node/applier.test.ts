@@ -62,7 +62,10 @@ function turnAfter(harness: NodeHarness, ms: number, match: number): void {
   harness.sync();
 }
 
-/** Returns a leader that has been applying a deletion for 8 s. A command, a read and a lease query wait behind it, with timeouts of 5 s. */
+/**
+ * Returns a leader that has been applying a deletion for 8 s. A command, a read and a lease query wait behind it, with
+ * timeouts of 5 s.
+ */
 function behindLongCommand(): NodeHarness {
   const harness = leaderWithKeys().propose(del('key/', 'key0'));
   const { node } = harness;

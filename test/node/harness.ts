@@ -1,6 +1,6 @@
 /**
- * Runs one node of a three-member cluster with fake ports. The test scripts the peers and the WAL syncs, and the harness records the node's
- * messages and responses.
+ * Runs one node of a three-member cluster with fake ports. The test scripts the peers and the WAL syncs, and the
+ * harness records the node's messages and responses.
  */
 
 import { Node } from '../../src/node/node.ts';

@@ -125,3 +125,9 @@ test('a sequence of bulk tasks leaves time for requests', async () => {
   void send();
   expect(await iterations(3)).toEqual(['b', 'b', 'b']);
 });
+
+test('the work after pauseInOrder is timed, however many callers wait', async () => {
+  spendBudget();
+  for (const name of 'abcde') void scheduler.pauseInOrder('metrics').then(() => work(name, 1));
+  expect(await iterations(3)).toEqual(['ab', 'cd', 'e']);
+});

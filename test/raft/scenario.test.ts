@@ -1,4 +1,7 @@
-/** Runs the golden files in `scenarios/`, each of which covers a classic Raft pitfall. `REWRITE=1` updates their expected output. */
+/**
+ * Runs the golden files in `scenarios/`, each of which covers a classic Raft pitfall. `REWRITE=1` updates their
+ * expected output.
+ */
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';

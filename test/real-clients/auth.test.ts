@@ -1,6 +1,6 @@
 /**
- * Compares authentication with the reference etcd: etcdctl's output, and the results of random requests by random users. Skipped if the
- * reference etcd is not built.
+ * Compares authentication with the reference etcd: etcdctl's output, and the results of random requests by random
+ * users. Skipped if the reference etcd is not built.
  * @module-tag slow
  */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
@@ -135,7 +135,8 @@ describe('random calls', { tags: ['etcd'] }, () => {
     for (let i = 0; i < 1_000; i++) {
       const user = prng.pick(['root', 'root', 'u1', 'u2', 'u3']);
       const status = await both((client) => client.call(auth('AuthStatus'), {}), `${i} status`);
-      // Log in each time, because token lifetimes differ: in leasehold, a token survives unrelated changes, but not a password change.
+      // Log in each time, because token lifetimes differ: in leasehold, a token survives unrelated changes, but not a
+      // password change.
       if ((status.body as { enabled?: boolean }).enabled === true) {
         await both((client) => client.login(user, 'p'), `${i} ${user}`);
       }

@@ -1,6 +1,7 @@
 /**
- * Runs a Go program on Debian's unmodified clientv3 3.4 against three-member clusters of leasehold and etcd, and compares its output. It
- * covers sessions, mutexes, elections, watch failover, keep-alives and transactions. Skipped if Go or the packages are missing.
+ * Runs a Go program on Debian's unmodified clientv3 3.4 against three-member clusters of leasehold and etcd, and
+ * compares its output. It covers sessions, mutexes, elections, watch failover, keep-alives and transactions. Skipped if
+ * Go or the packages are missing.
  * @module-tag slow
  */
 import { spawn } from 'node:child_process';

@@ -1,6 +1,6 @@
 /**
- * Runs the etcdctl of the reference etcd version against fresh leasehold and etcd members. It covers an empty store and the commands of
- * newer versions. Skipped if the reference etcd is not built.
+ * Runs the etcdctl of the reference etcd version against fresh leasehold and etcd members. It covers an empty store and
+ * the commands of newer versions. Skipped if the reference etcd is not built.
  * @module-tag slow
  */
 import { afterAll, beforeAll, expect, test } from 'vitest';

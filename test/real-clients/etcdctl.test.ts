@@ -1,8 +1,9 @@
 /**
- * Runs the stock etcdctl 3.4 against three-member clusters of leasehold and etcd. Output and exit codes must match, except for IDs, ports
- * and times. Skipped if Debian's packages are missing.
+ * Runs the stock etcdctl 3.4 against three-member clusters of leasehold and etcd. Output and exit codes must match,
+ * except for IDs, ports and times. Skipped if Debian's packages are missing.
  *
- * Not compared: `check perf` and `check datascale`, which take a minute and depend on the host, and `snapshot restore`, which is offline.
+ * Not compared: `check perf` and `check datascale`, which take a minute and depend on the host, and `snapshot restore`,
+ * which is offline.
  * @module-tag slow
  */
 import { createHash } from 'node:crypto';
@@ -41,7 +42,10 @@ class EtcdctlRunner {
   readonly #target: Target;
   readonly mask: Mask;
   #next = 0;
-  /** Whether commands rotate through the members. This is off for etcd, whose lease list is local to a member and may lag. */
+  /**
+   * Whether commands rotate through the members. This is off for etcd, whose lease list is local to a member and may
+   * lag.
+   */
   readonly #roundRobin: boolean;
   /** The lease of the last `lease grant`. */
   lease = '';
@@ -72,7 +76,9 @@ class EtcdctlRunner {
     return run;
   }
 
-  /** Runs a script and returns its masked output. Remaining TTLs are masked too, because they may differ by a second. */
+  /**
+   * Runs a script and returns its masked output. Remaining TTLs are masked too, because they may differ by a second.
+   */
   async transcript(script: readonly (string | readonly [string | readonly string[], string])[]): Promise<string[]> {
     const lines: string[] = [];
     for (const step of script) {

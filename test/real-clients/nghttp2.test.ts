@@ -1,6 +1,6 @@
 /**
- * Runs nghttp2's tools against a member. `nghttp` uses features that gRPC clients do not, such as padding and tiny tables and windows.
- * `h2load` sends thousands of requests. Skipped if the package is missing.
+ * Runs nghttp2's tools against a member. `nghttp` uses features that gRPC clients do not, such as padding and tiny
+ * tables and windows. `h2load` sends thousands of requests. Skipped if the package is missing.
  * @module-tag slow
  */
 import { spawnSync } from 'node:child_process';

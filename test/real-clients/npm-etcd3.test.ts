@@ -1,6 +1,6 @@
 /**
- * Runs the unmodified npm package etcd3 1.1.2 against leasehold and, if installed, etcd. The scenarios cover leases, locks, elections,
- * watches, software transactions and namespaces. Each records its observations as lines of text.
+ * Runs the unmodified npm package etcd3 1.1.2 against leasehold and, if installed, etcd. The scenarios cover leases,
+ * locks, elections, watches, software transactions and namespaces. Each records its observations as lines of text.
  * @module-tag slow
  */
 import { setTimeout as pause } from 'node:timers/promises';

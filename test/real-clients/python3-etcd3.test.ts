@@ -1,6 +1,6 @@
 /**
- * Runs a program on Debian's unmodified python3-etcd3 0.12 against three-member clusters of leasehold and etcd, and compares its output.
- * Skipped if the packages are missing.
+ * Runs a program on Debian's unmodified python3-etcd3 0.12 against three-member clusters of leasehold and etcd, and
+ * compares its output. Skipped if the packages are missing.
  * @module-tag slow
  */
 import { spawn } from 'node:child_process';

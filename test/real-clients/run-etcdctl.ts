@@ -69,8 +69,8 @@ export class RunningCommand {
 }
 
 /**
- * Numbers IDs and addresses in order of first appearance, and replaces durations and sizes with placeholders. Two clusters in the same
- * state then produce the same text.
+ * Numbers IDs and addresses in order of first appearance, and replaces durations and sizes with placeholders. Two
+ * clusters in the same state then produce the same text.
  */
 export class Mask {
   readonly #seen = new Map<string, string>();

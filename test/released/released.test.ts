@@ -1,4 +1,7 @@
-/** Everything that a release offered is still there. `scripts/record-release.mjs` wrote the text files from the releases themselves. */
+/**
+ * Everything that a release offered is still there. `scripts/record-release.mjs` wrote the text files from the releases
+ * themselves.
+ */
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { root } from '../../scripts/steps.ts';

@@ -1,4 +1,7 @@
-/** Writes a release's exported types as a program that compiles only against compatible declarations, and compiles such programs. */
+/**
+ * Writes a release's exported types as a program that compiles only against compatible declarations, and compiles such
+ * programs.
+ */
 import { join } from 'node:path';
 import ts from 'typescript';
 
@@ -42,7 +45,10 @@ export function typeErrors(checkout: string, texts: Record<string, string>) {
   );
 }
 
-/** One line per export and per public member. Where a member's type names something that is not exported, only its presence is recorded. */
+/**
+ * One line per export and per public member. Where a member's type names something that is not exported, only its
+ * presence is recorded.
+ */
 export function describeTypes(checkout: string): string[] {
   const { program, sources } = compile(checkout, { 'prelude.mts': prelude.join('\n') });
   const checker = program.getTypeChecker();
@@ -67,7 +73,9 @@ export function describeTypes(checkout: string): string[] {
   return [...prelude, ...choices.flatMap((lines) => lines.find((line) => !failing.has(line)) ?? [])];
 }
 
-/** Lists of alternative checks, strongest first. Options and aliases may only widen; all other members may only narrow. */
+/**
+ * Lists of alternative checks, strongest first. Options and aliases may only widen; all other members may only narrow.
+ */
 function checksOf(checker: ts.TypeChecker, name: string, symbol: ts.Symbol, print): string[][] {
   const membersOf = (owner: string, type: ts.Type) =>
     type.getProperties().map((member) => {

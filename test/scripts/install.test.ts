@@ -1,6 +1,6 @@
 /**
- * The quick start in README.md works as written in a clone. The package, from `npm pack` or git, provides both programs and the client with
- * its types.
+ * The quick start in README.md works as written in a clone. The package, from `npm pack` or git, provides both programs
+ * and the client with its types.
  * @module-tag slow
  */
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';

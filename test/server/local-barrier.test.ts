@@ -1,7 +1,9 @@
 /** Tests the brief wait of serializable reads (docs/decisions/0067). */
+
 import { setImmediate } from 'node:timers/promises';
 import { expect, test } from 'vitest';
-import { runWhenReadable } from '../../src/api/kv/read.ts';
+import { whenReadable } from '../../src/api/kv/read.ts';
+import { Scheduler } from '../../src/platform/scheduler.ts';
 import { LocalMember } from '../../src/server/local-member.ts';
 import { commandEntry, NodeHarness } from '../node/harness.ts';
 import { put } from '../state/support/commands.ts';
@@ -16,10 +18,9 @@ function followerWithPendingWrite() {
     timers.push({ ms, fire });
     return { cancel: () => undefined };
   };
-  const member = new LocalMember(harness.node, { clock: { after, nowMs: () => 0 } });
+  const member = new LocalMember(harness.node, { scheduler: new Scheduler(), clock: { after, nowMs: () => 0 } });
   const seen = [];
-  const reply = { done: () => undefined, failed: (error) => seen.push(error) };
-  const read = () => runWhenReadable(member, { peer: 'client' }, true, reply, () => seen.push(member.state.keyCount));
+  const read = () => whenReadable(member, { peer: 'client' }, true, () => seen.push(member.state.keyCount));
   const announce = () =>
     harness.node.enqueue({ type: 'message', message: { type: 'durableIndex', from: 2n, to: 1n, term: 2, index: 2 } });
   return { harness, timers, seen, read, announce };

@@ -1,6 +1,6 @@
 /**
- * Tests the checkers themselves. Each invalid history must be rejected with the invariant that it breaks, and each tricky valid history
- * must pass.
+ * Tests the checkers themselves. Each invalid history must be rejected with the invariant that it breaks, and each
+ * tricky valid history must pass.
  */
 import { expect, test } from 'vitest';
 import { badCompactionHistories, legalCompactionHistories } from './checks/histories/compaction-histories.ts';

@@ -1,6 +1,6 @@
 /**
- * The records that checkers read: what clients observed, and what the log contains. The simulation creates each record once and completes
- * it in place.
+ * The records that checkers read: what clients observed, and what the log contains. The simulation creates each record
+ * once and completes it in place.
  */
 import type { ClientLeaseResponse, UnavailableReason } from '../../src/node/requests/response.ts';
 import type { Entry } from '../../src/raft/entry.ts';
@@ -48,8 +48,8 @@ export type CallResult =
   | { readonly type: 'unavailable'; readonly reason: UnavailableReason };
 
 /**
- * `ok`: succeeded. `refused`: rejected deterministically. `notDone`: had no effect and never will. `unknown`: may have taken effect, or may
- * still do so, at most once.
+ * `ok`: succeeded. `refused`: rejected deterministically. `notDone`: had no effect and never will. `unknown`: may have
+ * taken effect, or may still do so, at most once.
  */
 export type CallOutcome = 'open' | 'ok' | 'refused' | 'notDone' | 'unknown';
 
@@ -131,7 +131,10 @@ export interface LockRecord {
   readonly token: number;
   /** The revision at which the member found the key at the head of the queue. */
   readonly foundRevision: number;
-  /** The highest revision applied anywhere when the member requested its read barrier, or 0 if the enqueueing txn acquired the lock. */
+  /**
+   * The highest revision applied anywhere when the member requested its read barrier, or 0 if the enqueueing txn
+   * acquired the lock.
+   */
   readonly barrierRevision: number;
   readonly atMs: number;
 }

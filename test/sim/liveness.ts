@@ -1,6 +1,6 @@
 /**
- * Selects the core, which is the set of members that are healed after the faults, and checks its liveness (V1, V2, V3, V6, W11). The
- * observer checks the contents of responses.
+ * Selects the core, which is the set of members that are healed after the faults, and checks its liveness (V1, V2, V3,
+ * V6, W11). The observer checks the contents of responses.
  */
 
 import type { SimMember } from './cluster/member.ts';
@@ -10,12 +10,15 @@ import { Violation } from './violation.ts';
 
 const electionTimeoutsMax = 10;
 const convergeMsMax = 30_000;
-/** Allows one 4 KiB page for each of up to 10,000 retained entries, plus a few segments. The backend is written every second. */
+/**
+ * Allows one 4 KiB page for each of up to 10,000 retained entries, plus a few segments. The backend is written every
+ * second.
+ */
 const walBytesMax = 48 * 1024 * 1024;
 
 /**
- * Returns the schedule's core without unrecoverable members, extended to a healthy quorum. Returns undefined if there is no such quorum,
- * which only the `scorched` profile allows.
+ * Returns the schedule's core without unrecoverable members, extended to a healthy quorum. Returns undefined if there
+ * is no such quorum, which only the `scorched` profile allows.
  */
 export function selectCore({ schedule, members, isDamageUnlimited }: Simulation): readonly SimMember[] | undefined {
   const healthy = members.filter((member) => !member.damaged);
@@ -90,8 +93,8 @@ export function awaitConvergence(sim: Simulation, core: readonly SimMember[]): v
 }
 
 /**
- * D6: a reachable member detects memory corruption within two digest comparisons, and then installs a snapshot. The core has had more time
- * than that.
+ * D6: a reachable member detects memory corruption within two digest comparisons, and then installs a snapshot. The
+ * core has had more time than that.
  */
 export function checkCorruptionRepaired(core: readonly SimMember[]): void {
   for (const { name, isMemoryCorrupt, isUnrecoverable } of core) {
@@ -106,7 +109,10 @@ export const catchUpMsMax = 5_000;
 /** Clients that read more slowly than this are expected to lag. */
 const readDelayMsMax = 20;
 
-/** Returns the revision that the whole core has applied, or 0 for an empty core. Later revisions keep appearing as leases expire. */
+/**
+ * Returns the revision that the whole core has applied, or 0 for an empty core. Later revisions keep appearing as
+ * leases expire.
+ */
 export function appliedByAll(core: readonly SimMember[]): number {
   return core.length === 0 ? 0 : Math.min(...core.map(({ node }) => node?.machine.revision ?? 0));
 }

@@ -1,6 +1,6 @@
 /**
- * The interface through which the simulation reports events to the checkers, which throw a `Violation` on failure. Calls are synchronous
- * and in order of simulation time. They must be cheap, with no scan per event.
+ * The interface through which the simulation reports events to the checkers, which throw a `Violation` on failure.
+ * Calls are synchronous and in order of simulation time. They must be cheap, with no scan per event.
  */
 import type { Node } from '../../src/node/node.ts';
 import type { PeerMessage } from '../../src/node/peer-message.ts';
@@ -101,8 +101,8 @@ export interface Observer {
   /** The liveness phase begins. The core has no faults from now on. */
   healed(core: readonly ObservedMember[], nowMs: number): void;
   /**
-   * The run has ended, so the final checks and whole-history checks can run. Leases may still be expiring. The core applied `revision`
-   * early enough for every watch to have received it.
+   * The run has ended, so the final checks and whole-history checks can run. Leases may still be expiring. The core
+   * applied `revision` early enough for every watch to have received it.
    */
   finished(core: readonly ObservedMember[], revision: number): void;
 }

@@ -13,7 +13,10 @@ export interface RunHooks {
   readonly limitsHistory?: boolean | undefined;
   /** Creates the checkers. By default all are used. */
   readonly observe?: (context: RunContext) => Observer;
-  /** Receives a description of each event, which is slow. `member` is 0-based, or -1 for a client or the simulation itself. */
+  /**
+   * Receives a description of each event, which is slow. `member` is 0-based, or -1 for a client or the simulation
+   * itself.
+   */
   readonly trace?: (atMs: number, member: number, text: string) => void;
 }
 
@@ -46,7 +49,9 @@ export interface RunReport {
   readonly fencedWrites: number;
 }
 
-/** A failed run. `invariant` is an invariant ID, a value such as `assert R9` for an assertion in the node, or `crash`. */
+/**
+ * A failed run. `invariant` is an invariant ID, a value such as `assert R9` for an assertion in the node, or `crash`.
+ */
 export class Failure extends Error {
   override readonly name = 'Failure';
   readonly invariant: string;

@@ -1,6 +1,7 @@
 /**
- * Runs a schedule in two phases, like TigerBeetle's VOPR. The safety phase injects faults. The liveness phase heals a random quorum, the
- * core, which must then converge. `liveness.ts` checks that, and the observer checks everything else.
+ * Runs a schedule in two phases, like TigerBeetle's VOPR. The safety phase injects faults. The liveness phase heals a
+ * random quorum, the core, which must then converge. `liveness.ts` checks that, and the observer checks everything
+ * else.
  */
 
 import { Checks } from './checks/checks.ts';

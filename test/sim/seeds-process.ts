@@ -1,6 +1,6 @@
 /**
- * A worker process that runs seeds and prints one JSON line for each. It stops at the first failure. Arguments: first seed, number of
- * seeds, stride, profile.
+ * A worker process that runs seeds and prints one JSON line for each. It stops at the first failure. Arguments: first
+ * seed, number of seeds, stride, profile.
  */
 import { Coverage } from './coverage.ts';
 import { Failure } from './report.ts';

@@ -1,6 +1,6 @@
 /**
- * Runs the full node under random faults, with all checks and every profile. To run other seeds, use `SEED=0x… SEEDS=n PROFILE=… npx vitest
- * run test/sim/simulation.test.ts`. A failure prints its seed.
+ * Runs the full node under random faults, with all checks and every profile. To run other seeds, use `SEED=0x… SEEDS=n
+ * PROFILE=… npx vitest run test/sim/simulation.test.ts`. A failure prints its seed.
  */
 import { expect, test } from 'vitest';
 import { runSchedule } from './run.ts';

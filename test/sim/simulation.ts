@@ -1,6 +1,6 @@
 /**
- * A deterministic simulation of a cluster in virtual time: members that run the real node on in-memory disks, clients, and the network
- * between them. A schedule drives it, or a test does so directly. It also simulates the boot checks of
+ * A deterministic simulation of a cluster in virtual time: members that run the real node on in-memory disks, clients,
+ * and the network between them. A schedule drives it, or a test does so directly. It also simulates the boot checks of
  * `transport/peer/handshake/validate.ts`.
  */
 import { oldestDataFormat } from '../../src/base/data-format.ts';
@@ -155,9 +155,9 @@ export class Simulation {
   }
 
   /**
-   * Returns whether the receiver accepts a message that was sent in the sender's boot `boot`. On first contact, each side checks and
-   * records the other's boot. A member that is known with a newer boot has a rolled-back directory and must stop. Two processes of one
-   * member never run at once here, so that case is not simulated.
+   * Returns whether the receiver accepts a message that was sent in the sender's boot `boot`. On first contact, each
+   * side checks and records the other's boot. A member that is known with a newer boot has a rolled-back directory and
+   * must stop. Two processes of one member never run at once here, so that case is not simulated.
    */
   handshake(link: Link, boot: number): boolean {
     const from = this.members[link.from] as SimMember;
@@ -174,8 +174,8 @@ export class Simulation {
   }
 
   /**
-   * A member that lost its directory must not start again if a peer knows it (`transport/peer/bootstrap-probe.ts`). Retries while peers are
-   * unreachable.
+   * A member that lost its directory must not start again if a peer knows it (`transport/peer/bootstrap-probe.ts`).
+   * Retries while peers are unreachable.
    */
   mayStartEmpty(member: SimMember): boolean {
     let unreachable = 0;

@@ -1,5 +1,6 @@
 /**
- * Produces a readable trace of a run. Each line has the simulation time in milliseconds, the member if any, and one event:
+ * Produces a readable trace of a run. Each line has the simulation time in milliseconds, the member if any, and one
+ * event:
  *
  *     starts, boot 3, applied 120               third start; its backend is at index 120
  *     crashes / is unrecoverable: …             loses unsynced data / cannot start again

@@ -1,4 +1,7 @@
-/** The error that checkers throw. It names the invariant (invariants.md), by which replaying and shrinking compare failures. */
+/**
+ * The error that checkers throw. It names the invariant (invariants.md), by which replaying and shrinking compare
+ * failures.
+ */
 
 /** An invariant does not hold. */
 export class Violation extends Error {

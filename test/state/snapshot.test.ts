@@ -1,4 +1,6 @@
-/** A snapshot of the in-memory state equals the backend that incremental batches built up to the same index (D3, S10). */
+/**
+ * A snapshot of the in-memory state equals the backend that incremental batches built up to the same index (D3, S10).
+ */
 import { expect, test } from 'vitest';
 import { Prng } from '../../src/base/prng.ts';
 import { loadState } from '../../src/state/state-loader.ts';

@@ -1,6 +1,6 @@
 /**
- * Compares the state machine with the reference model on random logs (K2, K6, L5, L8, L9, D1, C22, C68). It also checks that replay and
- * restarts from the backend reproduce the same state.
+ * Compares the state machine with the reference model on random logs (K2, K6, L5, L8, L9, D1, C22, C68). It also checks
+ * that replay and restarts from the backend reproduce the same state.
  */
 import { describe, expect, it } from 'vitest';
 import { Prng } from '../../src/base/prng.ts';

@@ -1,6 +1,6 @@
 /**
- * Disk faults in the backend, IDENTITY and PEERS. Each must lead to a repair or to an error that names the file, and any state that is
- * served must be one that the log produced.
+ * Disk faults in the backend, IDENTITY and PEERS. Each must lead to a repair or to an error that names the file, and
+ * any state that is served must be one that the log produced.
  * @module-tag slow
  */
 import { cp, readdir, readFile, rm, truncate, writeFile } from 'node:fs/promises';

@@ -1,6 +1,6 @@
 /**
- * Data format scenarios on a real disk. Each passes on correct code, and fails with the ID of an invariant under a mutant from
- * `test/mutants`.
+ * Data format scenarios on a real disk. Each passes on correct code, and fails with the ID of an invariant under a
+ * mutant from `test/mutants`.
  */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';

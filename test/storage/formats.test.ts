@@ -1,6 +1,6 @@
 /**
- * D5: nothing is written in a data format before IDENTITY records it. Unknown formats are rejected without changing a byte, and older
- * formats remain readable.
+ * D5: nothing is written in a data format before IDENTITY records it. Unknown formats are rejected without changing a
+ * byte, and older formats remain readable.
  * @module-tag slow
  */
 import { readdir, readFile, writeFile } from 'node:fs/promises';

@@ -6,8 +6,8 @@ import { vi } from 'vitest';
 const calls = ['open', 'readdir', 'readFile', 'rm', 'rename'] as const;
 
 /**
- * Runs `work`, and runs `other` before its call number `callIndex` on a file named `name`. Directory listings count after the first such
- * call. Returns the outcome of `work`, or undefined if it made fewer calls.
+ * Runs `work`, and runs `other` before its call number `callIndex` on a file named `name`. Directory listings count
+ * after the first such call. Returns the outcome of `work`, or undefined if it made fewer calls.
  */
 export async function suspendAt(
   callIndex: number,

@@ -1,5 +1,6 @@
 /**
- * A member with real storage but no Raft. Like a node, it appends entries to the WAL, applies them, and periodically writes the backend.
+ * A member with real storage but no Raft. Like a node, it appends entries to the WAL, applies them, and periodically
+ * writes the backend.
  */
 
 import { initialLog, initialMembership } from '../../src/raft/confchange/bootstrap.ts';

@@ -1,6 +1,6 @@
 /**
- * Builds an old release from the git history into `.cache/releases/`. It shares this tree's packages if their versions match its lockfile,
- * and installs its own otherwise.
+ * Builds an old release from the git history into `.cache/releases/`. It shares this tree's packages if their versions
+ * match its lockfile, and installs its own otherwise.
  */
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync } from 'node:fs';

@@ -1,4 +1,6 @@
-/** Copies the working tree into a new git repository with the same packages and `dist/`, for tests that modify a clone. */
+/**
+ * Copies the working tree into a new git repository with the same packages and `dist/`, for tests that modify a clone.
+ */
 import { spawnSync } from 'node:child_process';
 import { cpSync, existsSync, mkdirSync, symlinkSync } from 'node:fs';
 import { dirname, join } from 'node:path';

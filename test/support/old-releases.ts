@@ -1,6 +1,6 @@
 /**
- * The releases whose data must stay readable, oldest first. Append each new release. The upgrade tests and the table in docs/UPGRADING.md
- * follow this list.
+ * The releases whose data must stay readable, oldest first. Append each new release. The upgrade tests and the table in
+ * docs/UPGRADING.md follow this list.
  */
 export interface OldRelease {
   /** The version number, or a description. */

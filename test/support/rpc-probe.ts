@@ -1,4 +1,7 @@
-/** Calls any RPC over gRPC or the JSON gateway, without retries. Messages are in the gateway's JSON form on both transports. */
+/**
+ * Calls any RPC over gRPC or the JSON gateway, without retries. Messages are in the gateway's JSON form on both
+ * transports.
+ */
 import { request as httpRequest, type IncomingMessage } from 'node:http';
 import { request as httpsRequest } from 'node:https';
 import { createInterface } from 'node:readline';
@@ -21,7 +24,10 @@ export interface ProbeOptions {
 }
 
 export interface ProbeResponse {
-  /** `ok`, `CODE: text` for an error, `refused: reason` or `canceled: reason` for a watcher, or `closed` at the end of a stream. */
+  /**
+   * `ok`, `CODE: text` for an error, `refused: reason` or `canceled: reason` for a watcher, or `closed` at the end of a
+   * stream.
+   */
   readonly outcome: string;
   readonly message?: Json;
   readonly httpStatus?: number | undefined;

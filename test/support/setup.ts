@@ -4,7 +4,8 @@ import { removeTempDirs } from './temp.ts';
 
 afterAll(removeTempDirs);
 
-// The user's settings must not reach the programs under test. Only npm keeps its proxy: gRPC clients would use it for loopback too.
+// The user's settings must not reach the programs under test. Only npm keeps its proxy: gRPC clients would use it for
+// loopback too.
 for (const [name, value] of Object.entries(process.env)) {
   if (/^https?_proxy$/i.test(name)) {
     process.env[/^https/i.test(name) ? 'npm_config_https_proxy' : 'npm_config_proxy'] ??= value;
@@ -14,7 +15,10 @@ for (const [name, value] of Object.entries(process.env)) {
   }
 }
 
-/** A fast path for equal byte arrays, which vitest would compare property by property. Other values fall through to vitest. */
+/**
+ * A fast path for equal byte arrays, which vitest would compare property by property. Other values fall through to
+ * vitest.
+ */
 function equalBytes(a, b) {
   const isSameType = a instanceof Uint8Array && b instanceof Uint8Array && a.constructor === b.constructor;
   return (isSameType && Buffer.compare(a, b) === 0) || undefined;

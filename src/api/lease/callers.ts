@@ -3,11 +3,12 @@
  * not replicated. Each member records only its own clients, so a leader failure loses only the records of the leader's
  * clients.
  */
+
+import { splitInt64 } from '../../base/binary/protobuf.ts';
 import { RecentIds } from '../../base/collections/recent-ids.ts';
 import type { LeaseId } from '../../store/commands/command.ts';
 import type { ConnectionLiveness } from '../../transport/rpc/service.ts';
 import type { CallContext } from '../call-context.ts';
-import { splitInt64 } from '../wire/encode/fields.ts';
 
 /** Size of the hash table, a power of two. A collision overwrites the older record. */
 const renewalsMax = 65_536;

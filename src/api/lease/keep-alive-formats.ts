@@ -4,10 +4,10 @@
  * Invariants: L2 (ended leases stay ended), L3 (only confirmed leaders expire leases).
  */
 
+import { splitInt64 } from '../../base/binary/protobuf.ts';
 import { leasesPerKeepAliveMax } from '../../base/limits.ts';
 import type { HeaderField } from '../header.ts';
 import { wholeSeconds } from '../wire/convert.ts';
-import { splitInt64 } from '../wire/encode/fields.ts';
 import { rpcError } from '../wire/errors.ts';
 import { toBigInt } from '../wire/int64.ts';
 import {

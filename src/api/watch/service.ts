@@ -14,7 +14,7 @@ export function watchService(
   events = new EventCache(),
 ): ServiceMethods {
   const { member } = api;
-  const shared = { events, ...api };
+  const shared = { events, requestsOverBudget: 0, ...api };
   const method = ({ withCauses }: { readonly withCauses: boolean }): Method => ({
     kind: 'bidi',
     call: (incoming, outgoing, ctx) => {

@@ -10,7 +10,7 @@
  */
 
 import { type Linked, LinkedQueue } from '../../base/collections/linked-queue.ts';
-import { receiveSlackBytes, waitingMessageBytes, watchersPerStreamMax, watchPullBytesMax } from '../../base/limits.ts';
+import { receiveSlackBytes, watchersPerStreamMax, watchPullBytesMax } from '../../base/limits.ts';
 import type { Steps } from '../../base/steps.ts';
 import { toKeyRange, type Watcher, type WatchSpec } from '../../state/watch/watcher.ts';
 import { type Incoming, type Outgoing, onCallEnd } from '../../transport/rpc/service.ts';
@@ -26,7 +26,7 @@ import { toWatchSpec } from '../wire/convert.ts';
 import type { LargeResponse } from '../wire/encode/large-response.ts';
 import { buildLargeWatchResponses, sendLargeResponses } from '../wire/encode/large-watch-responses.ts';
 import { type EventCache, type FieldBytes, WatchResponses, watchIdField } from '../wire/encode/watch-responses.ts';
-import { errorText, goErrorText, rpcError, toRpcError } from '../wire/errors.ts';
+import { errorText, goErrorText, rpcError } from '../wire/errors.ts';
 import { type Int, toBigInt, toInt64, toNumber } from '../wire/int64.ts';
 import { type WatchCreateRequest, type WatchResponse, wire } from '../wire/messages.ts';
 import { isLockWait, isNearCompaction, lockWaitCheckMs } from './lock-wait.ts';
@@ -34,6 +34,7 @@ import { isLockWait, isNearCompaction, lockWaitCheckMs } from './lock-wait.ts';
 /** Shared by all watch streams of a member. */
 export interface SharedWatchState extends Api {
   readonly events: EventCache;
+  requestsOverBudget: number;
 }
 
 interface StreamWatcher extends Linked<StreamWatcher> {
@@ -82,8 +83,8 @@ const noWatchId = -1;
 
 /** Responses are flushed at this size, to detect backpressure before more is pulled. */
 const flushBytesMin = 16 * 1024;
-/** No requests are read while this much waits for the scheduler. */
-const queuedBytesMax = 32 * waitingMessageBytes;
+/** Once the scheduler's budget is spent, streams stop reading after this many requests in total. */
+export const requestsOverBudgetMax = 32;
 
 function specWeight({ key, rangeEnd }: WatchSpec): number {
   return watcherWeight(key.length + rangeEnd.length);
@@ -107,8 +108,8 @@ export class WatchStream {
   readonly #progressTimer: HostTimer;
   /** The watchers for which `isLockWait` holds, each with the last revision that it was told. Created on demand. */
   #lockWaits: { readonly revisions: Map<StreamWatcher, number>; readonly timer: HostTimer } | undefined;
-  /** The size of the requests that wait for the scheduler. */
-  #queuedBytes = 0;
+  /** No requests are read until the scheduler has time. */
+  #isThrottled = false;
   #isScheduled = false;
   #progressRequested = false;
   #isNotifyingProgress = false;
@@ -142,24 +143,24 @@ export class WatchStream {
     incoming.listen({ message: (bytes) => this.#receive(bytes), end: () => {} });
   }
 
+  /** A request is handled at once, so that a write that follows it on the connection does not overtake it. */
   #receive(bytes: Uint8Array): void {
-    const size = bytes.length + waitingMessageBytes;
-    this.#queuedBytes += size;
-    const handle = (): void => {
-      this.#queuedBytes -= size;
-      try {
-        this.#handle(bytes);
-      } catch (error) {
-        this.#outgoing.fail(toRpcError(error, this.#shared.onBug));
-      }
+    this.#handle(bytes);
+    const { scheduler } = this.#member;
+    const shared = this.#shared;
+    shared.requestsOverBudget = scheduler.isSpent() ? shared.requestsOverBudget + 1 : 0;
+    if (shared.requestsOverBudget < requestsOverBudgetMax || this.#isThrottled) return;
+    this.#isThrottled = true;
+    this.#incoming.pause();
+    void scheduler.pauseInOrder('watchRequests').then(() => {
+      shared.requestsOverBudget = 0;
+      this.#isThrottled = false;
       this.#resumeRequests();
-    };
-    void this.#member.scheduler.run('request', handle, this.#ctx.peer);
-    if (this.#queuedBytes >= queuedBytesMax) this.#incoming.pause();
+    });
   }
 
   #resumeRequests(): void {
-    if (this.#queuedBytes === 0 && !this.#blocked && !this.#closed) this.#incoming.resume();
+    if (!this.#isThrottled && !this.#blocked && !this.#closed) this.#incoming.resume();
   }
 
   #handle(bytes: Uint8Array): void {

@@ -3,8 +3,6 @@
  * encodings fall back to protobufjs. A property test compares the two paths.
  */
 import { BufferView } from '../../base/binary/buffer-view.ts';
-import { FramedMessages } from '../../transport/rpc/framed-messages.ts';
-import { grpcPrefixBytes, type Outgoing } from '../../transport/rpc/service.ts';
 import {
   bytesType,
   int64FieldSize,
@@ -20,7 +18,9 @@ import {
   varintSize,
   varintSizeMax,
   varintType,
-} from './encode/fields.ts';
+} from '../../base/binary/protobuf.ts';
+import { FramedMessages } from '../../transport/rpc/framed-messages.ts';
+import { grpcPrefixBytes, type Outgoing } from '../../transport/rpc/service.ts';
 import { wire } from './messages.ts';
 
 /** Receives each lease id as its high and low 32 bits, both int32. */

@@ -1,4 +1,7 @@
-/** `leasectl log` prints the write-ahead log of a stopped member. It contacts no cluster and does not modify the data directory. */
+/**
+ * `leasectl log` prints the write-ahead log of a stopped member. It contacts no cluster and does not modify the data
+ * directory.
+ */
 import { type Command, type Context, requireOneArgument } from '../context.ts';
 import { badArgs, badFeature, generalError } from '../exit.ts';
 import { valueFlag } from '../flags.ts';

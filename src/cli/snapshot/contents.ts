@@ -1,6 +1,6 @@
 /**
- * Verifies and summarizes a snapshot file. A file in etcd's format is counted and hashed as `etcdutl snapshot status` does it. A file from
- * release 0.1.0 (docs/internals/formats.md) has the summary in its header.
+ * Verifies and summarizes a snapshot file. A file in etcd's format is counted and hashed as `etcdutl snapshot status`
+ * does it. A file from release 0.1.0 (docs/internals/formats.md) has the summary in its header.
  */
 import { randomInt } from 'node:crypto';
 import { emptyBytes } from '../../base/bytes.ts';
@@ -30,7 +30,9 @@ export function snapshotError(message: string): Exit {
   return new Exit(exitCodes.interrupted, message);
 }
 
-/** Throws an `Exit` if the file at `path` does not end with the SHA-256 of the rest. The error calls the file `name`. */
+/**
+ * Throws an `Exit` if the file at `path` does not end with the SHA-256 of the rest. The error calls the file `name`.
+ */
 export function checkHash(path: string, name: string): void {
   const file = openFile(path);
   try {

@@ -1,7 +1,8 @@
 /**
- * The two protocols for renewals, encoded by hand because they dominate the CPU time of a client with many leases.
+ * The two protocols for renewals, decoded by hand because they dominate the CPU time of a client with many leases.
  * `leasehold.v1.Lease` takes many ids per message, etcd's takes one. A test compares both with protobufjs.
  */
+import protobuf from 'protobufjs/light.js';
 import { CallFailure, grpcCodes } from '../errors.ts';
 import { calls } from './calls.ts';
 
@@ -27,14 +28,9 @@ export const batchProtocol: RenewalProtocol = {
   batchSizeMax: 1_000,
   inFlightMax: 10_000,
   encode(ids) {
-    const packed = new Uint8Array(ids.length * varintBytesMax);
-    let end = 0;
-    for (const id of ids) end = writeVarint(packed, end, id);
-    const message = new Uint8Array(1 + varintBytesMax + end);
-    message[0] = requestPackedIdsTag;
-    const start = writeVarint(message, 1, BigInt(end));
-    message.set(packed.subarray(0, end), start);
-    return [message.subarray(0, start + end)];
+    const writer = new protobuf.Writer().uint32(requestPackedIdsTag).fork();
+    for (const id of ids) writer.int64(toLong(id));
+    return [writer.ldelim().finish()];
   },
   decode(bytes, onResult) {
     const ids: bigint[] = [];
@@ -58,12 +54,7 @@ export const etcdProtocol: RenewalProtocol = {
   path: calls.leaseKeepAlive,
   batchSizeMax: 100,
   inFlightMax: 500,
-  encode: (ids) =>
-    ids.map((id) => {
-      const message = new Uint8Array(1 + varintBytesMax);
-      message[0] = requestIdTag;
-      return message.subarray(0, writeVarint(message, 1, id));
-    }),
+  encode: (ids) => ids.map((id) => new protobuf.Writer().uint32(requestIdTag).int64(toLong(id)).finish()),
   decode(bytes, onResult) {
     let id = 0n;
     let ttl = 0;
@@ -86,21 +77,8 @@ const responsePackedTtlsTag = (3 << 3) | 2;
 const responseIdTag = 2 << 3;
 const responseTtlTag = 3 << 3;
 
-const varintBytesMax = 10;
-
-/** Writes `value` as 64-bit two's complement; returns the end position. */
-function writeVarint(bytes: Uint8Array, offset: number, value: bigint): number {
-  const unsigned = BigInt.asUintN(64, value);
-  let low = Number(unsigned & 0xffff_ffffn);
-  let high = Number(unsigned >> 32n);
-  let end = offset;
-  while (high !== 0 || low > 0x7f) {
-    bytes[end++] = (low & 0x7f) | 0x80;
-    low = ((low >>> 7) | (high << 25)) >>> 0;
-    high >>>= 7;
-  }
-  bytes[end++] = low;
-  return end;
+function toLong(value: bigint): protobuf.Long {
+  return { low: Number(BigInt.asIntN(32, value)), high: Number(BigInt.asIntN(32, value >> 32n)), unsigned: false };
 }
 
 class Reader {

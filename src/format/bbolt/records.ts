@@ -2,7 +2,20 @@
  * Encodes and decodes etcd's revision keys and its `mvccpb.KeyValue` and `leasepb.Lease` messages. Decoders return
  * undefined for malformed input, and skip unknown fields.
  */
+
 import { defineLayout } from '../../base/binary/layout.ts';
+import {
+  bigIntFieldSize,
+  bytesFieldSize,
+  bytesType,
+  lengthFieldSize,
+  numberFieldSize,
+  putBigIntField,
+  putBytesField,
+  putLength,
+  putNumberField,
+  varintType,
+} from '../../base/binary/protobuf.ts';
 import { emptyBytes } from '../../base/bytes.ts';
 import type { KeyValue } from '../../store/commands/outcome.ts';
 import { writeUint64 } from '../../store/schema/fields.ts';
@@ -56,8 +69,8 @@ export function encodeKeyValue(kv: KeyValue): Buffer {
 /** The encoded length of a message, from the lengths of its byte fields and the values of its integer fields. */
 export function messageLength(byteLengths: readonly number[], integers: readonly (number | bigint)[]): number {
   let length = 0;
-  for (const size of byteLengths) if (size > 0) length += 1 + varintBytes(size) + size;
-  for (const number of integers) if (Number(number) !== 0) length += 1 + varintBytes(number);
+  for (const size of byteLengths) length += bytesFieldSize(size);
+  for (const number of integers) length += fieldSize(number);
   return length;
 }
 
@@ -98,58 +111,31 @@ export function readLease(bytes: Buffer): StoredLease | undefined {
 
 type Field = bigint | number | Uint8Array;
 
-const varintType = 0;
-const bytesType = 2;
 /** The sizes of the other wire types, which have a fixed width. */
 const fixedBytesByType: Partial<Record<number, number>> = { 1: 8, 5: 4 };
 
 /** Numbers the fields from 1, and omits those that are zero or empty. */
 export function encodeMessage(fields: readonly Field[]): Buffer {
-  let length = 0;
-  for (const field of fields) {
-    length += 1 + (field instanceof Uint8Array ? varintBytes(field.length) + field.length : varintBytes(field));
-  }
-  const bytes = Buffer.allocUnsafe(length);
+  const bytes = Buffer.allocUnsafe(fields.reduce((size: number, field) => size + fieldSize(field), 0));
   let offset = 0;
   fields.forEach((field, i) => {
-    const isBytes = field instanceof Uint8Array;
-    if (isBytes ? field.length === 0 : Number(field) === 0) return;
-    bytes[offset++] = ((i + 1) << 3) | (isBytes ? bytesType : varintType);
-    offset = writeVarint(bytes, offset, isBytes ? field.length : field);
-    if (!isBytes) return;
-    bytes.set(field, offset);
-    offset += field.length;
+    if (typeof field === 'number') offset = putNumberField(bytes, offset, i + 1, field);
+    else if (typeof field === 'bigint') offset = putBigIntField(bytes, offset, i + 1, field);
+    else offset = putBytesField(bytes, offset, i + 1, field);
   });
-  return bytes.subarray(0, offset);
+  return bytes;
+}
+
+function fieldSize(field: Field): number {
+  if (typeof field === 'number') return numberFieldSize(field);
+  return typeof field === 'bigint' ? bigIntFieldSize(field) : bytesFieldSize(field.length);
 }
 
 /** Encodes one length-delimited field, even if it is empty. `number` must be below 16. */
 export function encodeField(number: number, value: Uint8Array): Buffer {
-  const bytes = Buffer.allocUnsafe(1 + varintBytes(value.length) + value.length);
-  bytes[0] = (number << 3) | bytesType;
-  bytes.set(value, writeVarint(bytes, 1, value.length));
+  const bytes = Buffer.allocUnsafe(lengthFieldSize(value.length));
+  bytes.set(value, putLength(bytes, 0, number, value.length));
   return bytes;
-}
-
-function varintBytes(value: number | bigint): number {
-  let length = 1;
-  if (typeof value === 'bigint') for (let rest = BigInt.asUintN(64, value); rest >= 128n; rest >>= 7n) length++;
-  else for (let rest = value; rest >= 128; rest /= 128) length++;
-  return length;
-}
-
-function writeVarint(bytes: Buffer, start: number, value: number | bigint): number {
-  let offset = start;
-  if (typeof value === 'number') {
-    let rest = value;
-    for (; rest >= 128; rest = Math.floor(rest / 128)) bytes[offset++] = (rest % 128) | 128;
-    bytes[offset++] = rest;
-    return offset;
-  }
-  let rest = BigInt.asUintN(64, value);
-  for (; rest >= 128n; rest >>= 7n) bytes[offset++] = Number(rest & 127n) | 128;
-  bytes[offset++] = Number(rest);
-  return offset;
 }
 
 /** Decodes the fields numbered 1 to `count`. Returns undefined if the message is malformed. */

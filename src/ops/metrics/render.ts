@@ -26,7 +26,7 @@ export async function renderMetrics(registry: Registry, scheduler: Scheduler): P
     for (const stepRegistry of await splitMetric(registry, name)) {
       const chunk = await stepRegistry.getSingleMetricAsString(name);
       text += text === '' ? chunk : chunk.replace(headerLines, '');
-      if (chunk.length >= longTextMin || slowNames.test(name)) await scheduler.pause();
+      if (chunk.length >= longTextMin || slowNames.test(name)) await scheduler.pauseInOrder('metrics');
     }
     texts.push(text);
   }

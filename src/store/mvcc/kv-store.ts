@@ -104,8 +104,7 @@ export class KvStore {
     return this.index.live(key)?.valueLength ?? 0;
   }
 
-  // ── checks
-  // ───────────────────────────────────────────────────────────────────────────────────────────────────────────
+  // ── checks ──
 
   isLeaseMissing(put: Put): boolean {
     return put.lease !== NO_LEASE && this.#lessor.slotOf(put.lease) === NO_SLOT;
@@ -120,8 +119,7 @@ export class KvStore {
     return this.needsKey(put) && this.index.live(put.key) === undefined;
   }
 
-  // ── effects
-  // ──────────────────────────────────────────────────────────────────────────────────────────────────────────
+  // ── effects ──
 
   /** Applies a validated put: its lease must exist, and so must its key if required. */
   put(put: Put, { newest, hash } = this.index.seek(put.key)): PutResult {

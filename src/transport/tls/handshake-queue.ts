@@ -21,8 +21,6 @@ interface AddressQueue {
 export class HandshakeQueue {
   readonly #scheduler: Scheduler;
   readonly #byAddress = new Map<string, AddressQueue>();
-  /** Resolves when all admitted handshakes have begun. */
-  #begun: Promise<unknown> = Promise.resolve();
 
   constructor(scheduler: Scheduler) {
     this.#scheduler = scheduler;
@@ -51,11 +49,7 @@ export class HandshakeQueue {
       };
       socket.once('close', done);
       queue.activeCount++;
-      this.#begun = this.#begun.then(async () => {
-        await this.#scheduler.run('background', () => (socket.destroyed ? undefined : begin(done)));
-        // Node processes the ClientHello in a later tick. The next handshake waits for it, so that its time counts.
-        await new Promise((resolve) => process.nextTick(resolve));
-      });
+      void this.#scheduler.pauseInOrder('handshakes').then(() => (socket.destroyed ? undefined : begin(done)));
     }
     if (queue.activeCount === 0) this.#byAddress.delete(address);
   }

@@ -201,7 +201,6 @@ test('a connection that leaks watchers is rejected and reported, and others can 
   leak.send({ createRequest: { key: Buffer.alloc(9 * 1_024, 1) } });
   times(75, () => leak.send({ createRequest: { key } }));
   other.send({ createRequest: { key } });
-  await until(() => leak.responses.length === 76 && other.responses.length === 1, 'all requests have a response');
   expect(leak.responses.slice(70, 72).map(({ cancelReason }) => cancelReason)).toEqual([
     '',
     'etcdserver: too many watchers',

@@ -1,6 +1,7 @@
 /**
- * The permission table: every RPC for every kind of caller, over gRPC and JSON (A1, A2). The expectations are written out here and use
- * nothing of the server's own table. An allowed call must get its response; a denied one must get the exact error and change nothing.
+ * The permission table: every RPC for every kind of caller, over gRPC and JSON (A1, A2). The expectations are written
+ * out here and use nothing of the server's own table. An allowed call must get its response; a denied one must get the
+ * exact error and change nothing.
  */
 
 import { writeFileSync } from 'node:fs';
@@ -41,7 +42,9 @@ const roles = [
 const [name, key, lease] = [btoa('k'), btoa('k/5'), 5];
 const txn = { compare: [{ key }], success: [{ request_put: { key } }] };
 
-/** By method, optionally followed by a variant. `result` is what allowed callers get, if the request itself is in error. */
+/**
+ * By method, optionally followed by a variant. `result` is what allowed callers get, if the request itself is in error.
+ */
 const table: Record<string, readonly [allowed: string[], request?: object, result?: RegExp]> = {
   '/etcdserverpb.KV/Range': [readers, { key }],
   '/etcdserverpb.KV/RangeStream': [readers, { key }],
@@ -189,7 +192,10 @@ function expectedError(identity: string) {
   return ['UNAUTHENTICATED', 'Unauthenticated', 401, 'invalid auth token'];
 }
 
-/** The outcome and the HTTP status. As in etcd, watchers are refused in a response, and locks and elections have the code Unknown. */
+/**
+ * The outcome and the HTTP status. As in etcd, watchers are refused in a response, and locks and elections have the
+ * code Unknown.
+ */
 function expectedDenial(method: string, identity: string) {
   const [code, goCode, httpStatus, text] = expectedError(identity);
   const failsAtOpen = !anyUser.includes(identity) && /leasehold.v1.Watch|Observe/.test(method);

@@ -1,6 +1,6 @@
 /**
- * Scenarios in which a user loses access while it has an open stream or a token. They need no test runner, so that `test/mutants` can check
- * that a planted bug makes them fail with A1.
+ * Scenarios in which a user loses access while it has an open stream or a token. They need no test runner, so that
+ * `test/mutants` can check that a planted bug makes them fail with A1.
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { Logins } from '../../../src/api/auth/logins.ts';

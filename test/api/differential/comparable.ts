@@ -21,7 +21,10 @@ const hashFields = new Set(['hash', 'hashRevision']);
 /** Fields that hold the id of a lease. */
 const leaseIds = new Set(['ID', 'lease']);
 
-/** Returns a message as proto3 JSON, without the fields that may differ. `names` maps server-assigned lease ids to stable labels. */
+/**
+ * Returns a message as proto3 JSON, without the fields that may differ. `names` maps server-assigned lease ids to
+ * stable labels.
+ */
 export function comparable(message: object, names: ReadonlyMap<string, string>): unknown {
   return JSON.parse(
     JSON.stringify(message, function (this: object, field: string, value: unknown): unknown {
@@ -44,8 +47,8 @@ export function comparableStatus({ code, text }: Status): Status {
 }
 
 /**
- * Returns the reason to skip a request, if any. An unknown enum value crashes etcd 3.4 or is ignored by it. A txn that reuses the value or
- * lease of a key that it deletes stops etcd permanently.
+ * Returns the reason to skip a request, if any. An unknown enum value crashes etcd 3.4 or is ignored by it. A txn that
+ * reuses the value or lease of a key that it deletes stops etcd permanently.
  */
 export function skipReason(path: string, message: object): string | undefined {
   if (path.endsWith('/Range')) return hasUnknownSort(message as RangeRequest) ? 'unknown enum' : undefined;

@@ -1,4 +1,7 @@
-/** One side of a differential test. It holds the connections to a cluster and tracks the lease ids that the cluster assigned. */
+/**
+ * One side of a differential test. It holds the connections to a cluster and tracks the lease ids that the cluster
+ * assigned.
+ */
 import * as grpc from '@grpc/grpc-js';
 import { methodTypes, type WireType, wireType } from '../../../src/api/wire/codec.ts';
 import { type Int, toBigInt, toInt64, toNumber } from '../../../src/api/wire/int64.ts';
@@ -80,7 +83,10 @@ export class ComparedServer {
     return 'code' in response ? response : comparable(response, this.#names);
   }
 
-  /** Creates a watcher, puts and deletes `key`, and returns all events up to those, regardless of how they are split into responses. */
+  /**
+   * Creates a watcher, puts and deletes `key`, and returns all events up to those, regardless of how they are split
+   * into responses.
+   */
   async #watch(create: Extract<Step, { type: 'watch' }>['create'], key: Uint8Array): Promise<unknown> {
     const client = this.#client(this.#upToDate);
     const stream = client.watch();

@@ -1,6 +1,6 @@
 /**
- * Recognizes responses that differ from etcd's on purpose, as listed in docs/reference/etcd-differences.md. Requests that are not sent at
- * all are identified by `skipReason`.
+ * Recognizes responses that differ from etcd's on purpose, as listed in docs/reference/etcd-differences.md. Requests
+ * that are not sent at all are identified by `skipReason`.
  */
 import type { Step } from './random-calls.ts';
 

@@ -1,6 +1,6 @@
 /**
- * Sends the same Lock and Election requests to etcd and leasehold. Codes, error texts, keys, revisions and leases must be equal (C70, C71).
- * Server-assigned ids are masked. Requires `etcd`.
+ * Sends the same Lock and Election requests to etcd and leasehold. Codes, error texts, keys, revisions and leases must
+ * be equal (C70, C71). Server-assigned ids are masked. Requires `etcd`.
  * @module-tag slow
  */
 import * as grpc from '@grpc/grpc-js';

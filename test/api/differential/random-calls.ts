@@ -1,6 +1,7 @@
 /**
- * Generates valid and invalid requests for comparison with a real etcd. They use all options but few keys and leases, so that they often
- * interact. A lease with a server-assigned id is referred to by a slot, so the same request can be sent to either server.
+ * Generates valid and invalid requests for comparison with a real etcd. They use all options but few keys and leases,
+ * so that they often interact. A lease with a server-assigned id is referred to by a slot, so the same request can be
+ * sent to either server.
  */
 
 import type { Sparse } from '../../../src/api/wire/codec.ts';
@@ -102,8 +103,8 @@ export class RandomCalls {
   }
 
   /**
-   * Action 0 lists, 1 raises and 2 disarms. Only one kind is raised at a time, because etcd stops enforcing an alarm when another kind
-   * changes.
+   * Action 0 lists, 1 raises and 2 disarms. Only one kind is raised at a time, because etcd stops enforcing an alarm
+   * when another kind changes.
    */
   #alarm(action: number): Step {
     const random = this.#random;

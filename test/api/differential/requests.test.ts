@@ -1,6 +1,7 @@
 /**
- * Sends the same random valid and invalid requests to etcd 3.7 and leasehold. The responses must be equal, except as listed in
- * docs/reference/etcd-differences.md. `scripts/compat/requests.ts` runs longer comparisons. Configured by REQUESTS, SEED and MEMBERS.
+ * Sends the same random valid and invalid requests to etcd 3.7 and leasehold. The responses must be equal, except as
+ * listed in docs/reference/etcd-differences.md. `scripts/compat/requests.ts` runs longer comparisons. Configured by
+ * REQUESTS, SEED and MEMBERS.
  * @module-tag slow
  */
 import { expect, test } from 'vitest';

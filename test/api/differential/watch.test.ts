@@ -1,7 +1,7 @@
 /**
- * Sends the same watch requests and writes to leasehold and a real etcd. After every step, each watcher's responses must be equal except
- * for ids and terms. Intended differences (etcd-differences.md) are avoided or masked: negative start revisions, and the header of a
- * watcher created in the past. Requires `etcd`; configured by SEED and DIFF_STEPS.
+ * Sends the same watch requests and writes to leasehold and a real etcd. After every step, each watcher's responses
+ * must be equal except for ids and terms. Intended differences (etcd-differences.md) are avoided or masked: negative
+ * start revisions, and the header of a watcher created in the past. Requires `etcd`; configured by SEED and DIFF_STEPS.
  * @module-tag slow
  */
 import * as grpc from '@grpc/grpc-js';
@@ -91,8 +91,8 @@ class Side {
   }
 
   /**
-   * Consumes the responses and groups them by watcher. For a watcher created in the past, the header is masked and the events are merged,
-   * because the two servers split a long history differently.
+   * Consumes the responses and groups them by watcher. For a watcher created in the past, the header is masked and the
+   * events are merged, because the two servers split a long history differently.
    */
   take(past: boolean): Record<string, object[]> {
     this.#read();

@@ -1,6 +1,7 @@
 /**
- * Sends the same HTTP requests to etcd 3.7 and to leasehold. Status, headers and body must match, except for ids, terms, times, the error
- * fields for older clients, and the known differences (docs/reference/etcd-differences.md). Set SEED and DIFF_COUNT to vary the run.
+ * Sends the same HTTP requests to etcd 3.7 and to leasehold. Status, headers and body must match, except for ids,
+ * terms, times, the error fields for older clients, and the known differences (docs/reference/etcd-differences.md). Set
+ * SEED and DIFF_COUNT to vary the run.
  * @module-tag slow
  */
 import { Agent } from 'node:http';

@@ -1,4 +1,7 @@
-/** Tests the JSON gateway's routes, errors, deadlines and limits over sockets. The responses were compared with etcd 3.4.23. */
+/**
+ * Tests the JSON gateway's routes, errors, deadlines and limits over sockets. The responses were compared with etcd
+ * 3.4.23.
+ */
 import { createHash } from 'node:crypto';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { buildRoutes } from '../../../src/api/gateway/routes.ts';

@@ -1,4 +1,6 @@
-/** Tests compaction and its effect on reads, watches and hashes. Error texts and codes are those of etcd 3.4.23 (C76). */
+/**
+ * Tests compaction and its effect on reads, watches and hashes. Error texts and codes are those of etcd 3.4.23 (C76).
+ */
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { toNumber } from '../../../src/api/wire/int64.ts';
 import { type WatchResponse, wire } from '../../../src/api/wire/messages.ts';

@@ -225,7 +225,9 @@ describe('C71: Observe', () => {
 
   test('a long queue is read in steps, by Observe and by Leader', async () => {
     for (let n = 0; n < 3_000; n++) put(`e/${n}`, `v${n}`);
-    const step = vi.spyOn(member.scheduler, 'isSpent');
+    // Without time, each step is a task of its own.
+    vi.spyOn(member.scheduler, 'isSpent').mockImplementation(() => member.scheduler.startBudget() > 0);
+    const step = vi.spyOn(member.scheduler, 'run');
     // Use another prefix, because a queue that has been read is cached.
     expect(await observe(client, 'e').next()).toBe('e/0=v0 c2 m2 at 3001');
     expect(step.mock.calls.length).toBeGreaterThan(10);

@@ -3,6 +3,7 @@
 import { afterEach, expect, test } from 'vitest';
 import type { CallContext } from '../../../src/api/call-context.ts';
 import { watchService } from '../../../src/api/watch/service.ts';
+import { requestsOverBudgetMax } from '../../../src/api/watch/stream.ts';
 import { EventCache } from '../../../src/api/wire/encode/watch-responses.ts';
 import { toNumber } from '../../../src/api/wire/int64.ts';
 import { type WatchCreateRequest, type WatchResponse, wire } from '../../../src/api/wire/messages.ts';
@@ -288,7 +289,7 @@ test('W12: creating and canceling a thousand watchers is spread over event loop 
   const server = new Server();
   const client = new FakeClient(server);
   const made = await createMany(client, 1_000);
-  expect(Math.max(...made)).toBeLessThanOrEqual(tasksPerIterationMax);
+  expect(Math.max(...made)).toBeLessThanOrEqual(tasksPerIterationMax + requestsOverBudgetMax);
   const { hub } = server.member;
   await iterations(2);
   expect(hub.count).toBe(1_000);
@@ -336,16 +337,13 @@ test('a stream that closes while sending the created response leaks no watcher',
   expect(server.member.hub.count).toBe(0);
 });
 
-test('requests that wait for the scheduler keep their order, and pause the stream', async () => {
-  const client = new FakeClient(new Server());
-  let count = 0;
-  for (; !client.paused && count < 1_000; count++) {
-    client.create('k', { watchId: 1 });
-    client.cancel(1);
-  }
-  expect(client.paused).toBe(true);
-  expect(client.written.length).toBeLessThan(2 * count);
-  await iterations(3);
-  const kinds = client.takeResponses().map(({ created, canceled }) => `${Number(created)}${Number(canceled)}`);
-  expect([kinds.join(''), client.paused]).toEqual(['1001'.repeat(count), false]);
+test('a write does not overtake the creation of a watcher, even if other work is waiting', async () => {
+  const server = new Server();
+  for (let n = 0; n < 1_000; n++) void server.member.scheduler.run('request', () => {});
+  const client = new FakeClient(server);
+  client.create('k');
+  expect(client.paused).toBe(false);
+  server.put('k');
+  await iterations(30);
+  expect(client.takeResponses().flatMap(({ events }) => events)).toHaveLength(1);
 });

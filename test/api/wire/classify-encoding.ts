@@ -1,6 +1,6 @@
 /**
- * Classifies bytes by whether all protobuf decoders agree on them. For example, etcd's rejects a varint of more than 64 bits, whereas ours
- * truncates it.
+ * Classifies bytes by whether all protobuf decoders agree on them. For example, etcd's rejects a varint of more than 64
+ * bits, whereas ours truncates it.
  */
 import protobuf from 'protobufjs';
 import { lookupType } from '../../../src/api/wire/codec.ts';

@@ -7,7 +7,6 @@ import { expect, test } from 'vitest';
 import { encodeHeaderField, ResponseHeaders } from '../../../src/api/header.ts';
 import { etcdKeepAliveFormat } from '../../../src/api/lease/keep-alive-formats.ts';
 import { Renewal } from '../../../src/api/lease/keep-alive-stream.ts';
-import { splitInt64 } from '../../../src/api/wire/encode/fields.ts';
 import { toBigInt, toInt64 } from '../../../src/api/wire/int64.ts';
 import {
   encodeKeepAliveBatch,
@@ -18,6 +17,7 @@ import {
   trySendKeepAlive,
 } from '../../../src/api/wire/keep-alive-codec.ts';
 import { wire } from '../../../src/api/wire/messages.ts';
+import { splitInt64 } from '../../../src/base/binary/protobuf.ts';
 import type { Outgoing } from '../../../src/transport/rpc/service.ts';
 import { FakeMember } from '../fake-member.ts';
 import { sentMessages } from './sent-messages.ts';

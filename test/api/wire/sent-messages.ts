@@ -3,7 +3,9 @@ import { expect } from 'vitest';
 import type { FramedMessages } from '../../../src/transport/rpc/framed-messages.ts';
 import type { Outgoing } from '../../../src/transport/rpc/service.ts';
 
-/** Returns the individual messages, and checks that transports with and without `writeFramed` receive the same bytes. */
+/**
+ * Returns the individual messages, and checks that transports with and without `writeFramed` receive the same bytes.
+ */
 export function sentMessages(messages: FramedMessages): Uint8Array[] {
   const each: Uint8Array[] = [];
   const whole: Uint8Array[] = [];

@@ -1,5 +1,6 @@
 /**
- * Tests `leasectl lock` and `leasectl elect` against leasehold and, if available, etcd. Output and exit codes match etcdctl 3.4.23.
+ * Tests `leasectl lock` and `leasectl elect` against leasehold and, if available, etcd. Output and exit codes match
+ * etcdctl 3.4.23.
  * @module-tag slow
  */
 import * as grpc from '@grpc/grpc-js';

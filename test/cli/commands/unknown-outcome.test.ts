@@ -1,6 +1,6 @@
 /**
- * Commands that switch a setting of the cluster. If one reported success after a retry, its first request could still arrive, and undo what
- * the operator does next.
+ * Commands that switch a setting of the cluster. If one reported success after a retry, its first request could still
+ * arrive, and undo what the operator does next.
  */
 import { expect, onTestFinished, test } from 'vitest';
 import { UnavailableError } from '../../../src/api/wire/errors.ts';

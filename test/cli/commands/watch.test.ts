@@ -1,4 +1,6 @@
-/** Tests failover and termination of `leasectl watch`. `test/cli/etcdctl.test.ts` compares its output with etcdctl's. */
+/**
+ * Tests failover and termination of `leasectl watch`. `test/cli/etcdctl.test.ts` compares its output with etcdctl's.
+ */
 import { afterEach, expect, it } from 'vitest';
 import { TcpProxy } from '../../../cluster/launcher/tcp-proxy.ts';
 import { leasectl } from '../../../src/cli/leasectl.ts';
@@ -61,7 +63,10 @@ it('W5: resumes on another member from the last printed event', async () => {
   await Promise.all(proxies.map((proxy) => proxy.close()));
 });
 
-/** While a watcher catches up, etcd puts its current revision in every batch of 1,000. Only the events show the watcher's position. */
+/**
+ * While a watcher catches up, etcd puts its current revision in every batch of 1,000. Only the events show the
+ * watcher's position.
+ */
 it('misses nothing on etcd when the connection breaks between two batches', {
   tags: ['etcd'],
   timeout: 120_000,

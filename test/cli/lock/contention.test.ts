@@ -1,6 +1,7 @@
 /**
- * Twenty `leasectl lock` processes compete for one lock while holders and members fail. Their grandchildren append the fencing token to a
- * shared log, so a token that follows a greater one is an overlap. LOCK_ROUNDS repeats the list of faults.
+ * Twenty `leasectl lock` processes compete for one lock while holders and members fail. Their grandchildren append the
+ * fencing token to a shared log, so a token that follows a greater one is an overlap. LOCK_ROUNDS repeats the list of
+ * faults.
  * @module-tag extended
  * @module-tag posix
  */

@@ -19,7 +19,10 @@ beforeEach(() => {
   env = { PATH: `${host.path('')}:${process.env.PATH}`, LEASECTL_ENDPOINTS: host.cluster.endpoints[0] };
 });
 
-/** Holds the lock with workers that survive SIGTERM: a daemon, an orphan with an empty environment, and one in another process group. */
+/**
+ * Holds the lock with workers that survive SIGTERM: a daemon, an orphan with an empty environment, and one in another
+ * process group.
+ */
 async function hold(name, ttl = 600, endpoints = undefined) {
   const script = `(setsid sh worker $0 a &); (env -i sh worker $0 b &); timeout 100 sh worker $0 c; echo finished`;
   const run = host.lock([name, `--ttl=${ttl}`, '--grace=500ms', '--', 'sh', '-c', script, name], endpoints);

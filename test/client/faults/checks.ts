@@ -1,7 +1,7 @@
 /**
- * Checks the lock invariants after every simulation step. F6: a running process never considers itself the holder of a lock that the
- * cluster has given to another. F7: after a pause of a TTL, the first check reports the loss, and no write is sent after a check that
- * should have. Violations by naive holders are counted instead of thrown.
+ * Checks the lock invariants after every simulation step. F6: a running process never considers itself the holder of a
+ * lock that the cluster has given to another. F7: after a pause of a TTL, the first check reports the loss, and no
+ * write is sent after a check that should have. Violations by naive holders are counted instead of thrown.
  */
 import type { TestMember } from '../../../src/testing/member.ts';
 import type { Contender } from './contender.ts';
@@ -64,7 +64,10 @@ export class Checks {
     }
   }
 
-  /** Called when a process resumes or its wall clock jumps, before it runs any code. `lostMs` is the larger gap of its two clocks. */
+  /**
+   * Called when a process resumes or its wall clock jumps, before it runs any code. `lostMs` is the larger gap of its
+   * two clocks.
+   */
   onResumed(contender: Contender, lostMs: number): void {
     const { hold } = contender;
     const method = contender.checkOnResume();

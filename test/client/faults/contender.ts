@@ -1,6 +1,6 @@
 /**
- * A simulated client that repeatedly acquires the lock, holds it for a while, checks it before each write to the store, and releases it. It
- * uses only its process's clock, so it pauses with the process.
+ * A simulated client that repeatedly acquires the lock, holds it for a while, checks it before each write to the store,
+ * and releases it. It uses only its process's clock, so it pauses with the process.
  */
 import type { Prng } from '../../../src/base/prng.ts';
 import type { Client } from '../../../src/client/client.ts';

@@ -1,6 +1,6 @@
 /**
- * A deliberately unsafe holder, which shows that the checks detect violations. It renews on an interval, measures the TTL from the receipt
- * of each response, and relies on its own timer instead of checking the clocks.
+ * A deliberately unsafe holder, which shows that the checks detect violations. It renews on an interval, measures the
+ * TTL from the receipt of each response, and relies on its own timer instead of checking the clocks.
  */
 import { sleep, type Timer } from '../../../src/client/clock.ts';
 import { type Hold, type HoldRequest, lockName } from './hold.ts';

@@ -1,6 +1,6 @@
 /**
- * The owners of the lock in the newest state that any member has applied. It is read after every step of virtual time, and derived from
- * the documented key layout without the library's code.
+ * The owners of the lock in the newest state that any member has applied. It is read after every step of virtual time,
+ * and derived from the documented key layout without the library's code.
  */
 
 import type { Range } from '../../../src/store/commands/command.ts';

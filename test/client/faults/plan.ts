@@ -1,6 +1,6 @@
 /**
- * Generates the plan of one round from its seed: the members, the contenders and the fault schedule. Everything else, such as delays and
- * tie-breaks, derives from the same seed.
+ * Generates the plan of one round from its seed: the members, the contenders and the fault schedule. Everything else,
+ * such as delays and tie-breaks, derives from the same seed.
  */
 import { Prng } from '../../../src/base/prng.ts';
 import type { ResumeOrder, Way } from '../../../src/testing/test-cluster.ts';
@@ -10,8 +10,8 @@ export const kinds = ['bare', 'lock', 'election', 'semaphore', 'read-write'] as 
 export type Kind = (typeof kinds)[number];
 
 /**
- * How a holder checks its hold before each write. `timer` uses a signal that it read once, which only a timer can abort. `naive` measures
- * the TTL from the receipt of the last response.
+ * How a holder checks its hold before each write. `timer` uses a signal that it read once, which only a timer can
+ * abort. `naive` measures the TTL from the receipt of the last response.
  */
 export type CheckMethod = 'held' | 'guard' | 'signal' | 'timer' | 'naive';
 
@@ -91,7 +91,10 @@ function generateRound(seed: bigint, { kind, naive = false }: PlanOptions, extra
   return { seed, kind: naive ? 'bare' : (kind ?? randomKind), members, memberDrifts, contenders, faults, faultsMs };
 }
 
-/** Tests the safety margin and the start of the TTL: maximum drift, optionally slow responses, and then a partitioned owner. */
+/**
+ * Tests the safety margin and the start of the TTL: maximum drift, optionally slow responses, and then a partitioned
+ * owner.
+ */
 function generateBoundaryRound(seed: bigint, prng: Prng, kind: Kind = prng.pick<Kind>(['lock', 'bare'])): Plan {
   const driftMax = drifts[1];
   const hasSlowResponses = prng.chance(0.6);

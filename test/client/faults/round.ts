@@ -1,6 +1,6 @@
 /**
- * Runs one round in virtual time: injects the planned faults, heals them, and then checks that the lock can be acquired and that closed
- * clients leak nothing.
+ * Runs one round in virtual time: injects the planned faults, heals them, and then checks that the lock can be acquired
+ * and that closed clients leak nothing.
  */
 import { Prng } from '../../../src/base/prng.ts';
 import { TestCluster } from '../../../src/testing/test-cluster.ts';

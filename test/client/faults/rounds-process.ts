@@ -1,6 +1,6 @@
 /**
- * Runs rounds in a separate process, prints each result, and exits at the first failure. Arguments: first seed, number of rounds, stride,
- * kind (or `any`), and optionally `naive`.
+ * Runs rounds in a separate process, prints each result, and exits at the first failure. Arguments: first seed, number
+ * of rounds, stride, kind (or `any`), and optionally `naive`.
  */
 import { generatePlan, type Kind } from './plan.ts';
 import type { RoundResult } from './results.ts';

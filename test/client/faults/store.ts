@@ -1,5 +1,6 @@
 /**
- * The resource that the lock protects: an external store that rejects a token smaller than one it has seen. Writes arrive after a delay.
+ * The resource that the lock protects: an external store that rejects a token smaller than one it has seen. Writes
+ * arrive after a delay.
  */
 import type { Clock } from '../../../src/client/clock.ts';
 

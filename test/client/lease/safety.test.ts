@@ -1,6 +1,6 @@
 /**
- * A property test: under any faults, a lease that reports being held has not expired on the members. The fake members measure the TTL from
- * when a request was written, which is the earliest possible time.
+ * A property test: under any faults, a lease that reports being held has not expired on the members. The fake members
+ * measure the TTL from when a request was written, which is the earliest possible time.
  */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';

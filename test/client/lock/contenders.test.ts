@@ -1,6 +1,6 @@
 /**
- * Many clients contend for one lock while three real members are killed in turn. Checks mutual exclusion, increasing tokens, no lost
- * updates and no leftover keys.
+ * Many clients contend for one lock while three real members are killed in turn. Checks mutual exclusion, increasing
+ * tokens, no lost updates and no leftover keys.
  * @module-tag slow
  */
 import { afterAll, beforeAll, expect, test } from 'vitest';

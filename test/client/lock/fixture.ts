@@ -1,4 +1,7 @@
-/** The fixture for lock and election tests: a cluster, its clients, an independent view of the keys, and call interception. */
+/**
+ * The fixture for lock and election tests: a cluster, its clients, an independent view of the keys, and call
+ * interception.
+ */
 import { expect } from 'vitest';
 import { Client } from '../../../src/client/client.ts';
 import { CallFailure, grpcCodes } from '../../../src/client/errors.ts';

@@ -1,5 +1,6 @@
 /**
- * Tests interoperability with etcd's gRPC naming for Go, as packaged by Debian. Skipped if Go or the packages are missing.
+ * Tests interoperability with etcd's gRPC naming for Go, as packaged by Debian. Skipped if Go or the packages are
+ * missing.
  * @module-tag slow
  */
 import { spawn } from 'node:child_process';

@@ -237,7 +237,8 @@ describe('an unresponsive member', () => {
     const abort = new AbortController();
     const failing = catchError(put('once', { signal: abort.signal }));
     await until(() => member.calls.length >= 2, 'two requests have arrived');
-    // The member is in this process, so a few event loop iterations deliver its second response, well before the third attempt.
+    // The member is in this process, so a few event loop iterations deliver its second response, well before the third
+    // attempt.
     for (let turn = 0; turn < 10; turn++) await new Promise(setImmediate);
     abort.abort();
     expect(await failing).toMatchObject({ code: 'cancelled', mayHaveApplied: false });

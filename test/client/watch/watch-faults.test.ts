@@ -1,6 +1,6 @@
 /**
- * Tests watches and views in virtual time under kills, partitions, compactions and slow consumers. Every watch must deliver each revision
- * once or resync, and every view must converge to the stored keys.
+ * Tests watches and views in virtual time under kills, partitions, compactions and slow consumers. Every watch must
+ * deliver each revision once or resync, and every view must converge to the stored keys.
  * @module-tag slow
  */
 import { expect, test } from 'vitest';

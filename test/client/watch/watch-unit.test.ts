@@ -84,7 +84,8 @@ test('resumes on a new stream without duplicates', async () => {
   ]);
   members.stream.break();
   await waitForReopen();
-  // It starts one revision early, because a start at exactly the compacted revision may miss a deletion. Duplicates are dropped.
+  // It starts one revision early, because a start at exactly the compacted revision may miss a deletion. Duplicates are
+  // dropped.
   expect(members.stream.starts).toEqual([12n]);
   members.stream.sendCreated(0n, 10n);
   members.stream.sendPuts(0n, [

@@ -1,6 +1,6 @@
 /**
- * Invalid input sent to a real member. Each case gets its expected response, the member survives with bounded memory, and other clients are
- * unaffected. CONNECTIONS sets the number of idle connections.
+ * Invalid input sent to a real member. Each case gets its expected response, the member survives with bounded memory,
+ * and other clients are unaffected. CONNECTIONS sets the number of idle connections.
  * @module-tag slow
  */
 import { connect as connectHttp2 } from 'node:http2';

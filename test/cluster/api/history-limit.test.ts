@@ -1,6 +1,6 @@
 /**
- * S12: locks worth ten times the quota, on real members with authentication. Long names keep their number small. `NAME_BYTES`
- * sets another length, and prints a member's memory and disk use.
+ * S12: locks worth ten times the quota, on real members with authentication. Long names keep their number small.
+ * `NAME_BYTES` sets another length, and prints a member's memory and disk use.
  * @module-tag extended
  * @module-tag linux
  */

@@ -1,6 +1,6 @@
 /**
- * Requests much larger than a peer frame, sent over gRPC and JSON to real members. They must reach a watcher, a restarted member and a
- * backup while a 5 s lease stays alive.
+ * Requests much larger than a peer frame, sent over gRPC and JSON to real members. They must reach a watcher, a
+ * restarted member and a backup while a 5 s lease stays alive.
  * @module-tag slow
  */
 import { statSync } from 'node:fs';

@@ -1,6 +1,6 @@
 /**
- * Locks and elections on three real members, with expiring sessions, canceled requests, and killed or partitioned members (C56, C58, C70,
- * C71; F1–F5).
+ * Locks and elections on three real members, with expiring sessions, canceled requests, and killed or partitioned
+ * members (C56, C58, C70, C71; F1–F5).
  * @module-tag slow
  */
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';

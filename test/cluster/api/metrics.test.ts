@@ -1,5 +1,6 @@
 /**
- * The metrics that etcd's alerts, dashboards and tools use exist on real members, have etcd's types and labels, and change under load.
+ * The metrics that etcd's alerts, dashboards and tools use exist on real members, have etcd's types and labels, and
+ * change under load.
  * @module-tag slow
  */
 import { readFileSync } from 'node:fs';

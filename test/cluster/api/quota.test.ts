@@ -1,6 +1,6 @@
 /**
- * S5, C50: a full quota rejects only requests that add data, on every member, exactly as a real etcd does. Also tests snapshots, hashes and
- * defragmentation on a running cluster.
+ * S5, C50: a full quota rejects only requests that add data, on every member, exactly as a real etcd does. Also tests
+ * snapshots, hashes and defragmentation on a running cluster.
  * @module-tag slow
  */
 import { createHash } from 'node:crypto';

@@ -1,6 +1,6 @@
 /**
- * Clients request large responses with closed HTTP/2 windows. The member's memory stays bounded, other clients are served, and a client
- * that opens its window receives everything.
+ * Clients request large responses with closed HTTP/2 windows. The member's memory stays bounded, other clients are
+ * served, and a client that opens its window receives everything.
  * @module-tag slow
  */
 import { type ClientHttp2Session, connect } from 'node:http2';

@@ -1,6 +1,6 @@
 /**
- * The container and Kubernetes files: members start with their variables as the container's user, and find each other by the configured
- * names. Simulated hosts stand in for containers.
+ * The container and Kubernetes files: members start with their variables as the container's user, and find each other
+ * by the configured names. Simulated hosts stand in for containers.
  * @module-tag slow
  */
 import { readdirSync, readFileSync } from 'node:fs';
@@ -19,7 +19,10 @@ interface Container {
   readonly variables: Readonly<Record<string, string>>;
 }
 
-/** Runs `certificates`, mounts the folder `from` at `to` in three containers, and starts their members. Returns what `after` prints. */
+/**
+ * Runs `certificates`, mounts the folder `from` at `to` in three containers, and starts their members. Returns what
+ * `after` prints.
+ */
 function start(
   containers: readonly Container[],
   certificates: string,
@@ -56,7 +59,8 @@ test('compose.yaml starts three members', { timeout }, ({ skip }) => {
   const [, ...certArgs] = services['certificates']?.entrypoint ?? [];
   const certificates = `node dist/bin/leasectl.js ${certArgs.join(' ').replace('/etc/leasehold', 'certs')}`;
   const health = /n1 (leasectl endpoint health.*)/.exec(readCodeBlocks('cluster/containers/README.md').join(''))?.[1];
-  // As `up --wait` does: two members are healthy without the third, which is not listed before it has published its URL.
+  // As `up --wait` does: two members are healthy without the third, which is not listed before it has published its
+  // URL.
   const waits = [1, 2, 3].map(
     (n) => `ssh root@10.0.0.${n} 'container variables leasectl endpoint health --command-timeout=60s'`,
   );
@@ -92,7 +96,10 @@ function backupCommand() {
   return parse(list.replace('{{ .Release.Name }}', 'leasehold').replace(/\{\{.* default (\d+) \}\}/, '$1')).join(' ');
 }
 
-/** Stops the member on machine `n`, runs the README's restore script in the init container, and then that container's own command. */
+/**
+ * Stops the member on machine `n`, runs the README's restore script in the init container, and then that container's
+ * own command.
+ */
 function restoreOn(n, { env, command }) {
   const [, script] = /sh -ec '([^']*)' <backup.db/.exec(readCodeBlocks('cluster/kubernetes/README.md').join(''));
   const variables = Object.entries(expandVariables(env, `leasehold-${n - 1}`)).map((pair) => pair.join('='));

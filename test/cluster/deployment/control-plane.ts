@@ -1,4 +1,7 @@
-/** A Kubernetes API server, controller manager and scheduler on loopback, stored in a leasehold member. It starts without nodes. */
+/**
+ * A Kubernetes API server, controller manager and scheduler on loopback, stored in a leasehold member. It starts
+ * without nodes.
+ */
 import { execFile, spawn, spawnSync } from 'node:child_process';
 import { generateKeyPairSync, randomUUID } from 'node:crypto';
 import { once } from 'node:events';

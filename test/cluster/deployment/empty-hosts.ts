@@ -1,6 +1,6 @@
 /**
- * Simulates three empty hosts, 10.0.0.1 to 10.0.0.3, and a workstation that runs a script in a clone of this tree. They are network
- * namespaces with separate files. `hosts/` has stand-ins for ssh, the npm registry and systemd.
+ * Simulates three empty hosts, 10.0.0.1 to 10.0.0.3, and a workstation that runs a script in a clone of this tree. They
+ * are network namespaces with separate files. `hosts/` has stand-ins for ssh, the npm registry and systemd.
  */
 import { spawnSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';

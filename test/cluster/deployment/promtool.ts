@@ -1,4 +1,7 @@
-/** Evaluates the shipped alert rules with promtool, on metrics that were scraped from real members and extended over time. */
+/**
+ * Evaluates the shipped alert rules with promtool, on metrics that were scraped from real members and extended over
+ * time.
+ */
 import { spawnSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -28,7 +31,10 @@ export async function scrape(members) {
   return samples;
 }
 
-/** The first value and the increase per minute. Counters repeat their increase, ages grow, and other gauges stay constant. */
+/**
+ * The first value and the increase per minute. Counters repeat their increase, ages grow, and other gauges stay
+ * constant.
+ */
 function extend(series, before, after) {
   if (/(_total|_bucket|_stalled_seconds)\{/.test(series)) return [before, Math.max(0, after - before)];
   if (/_(frozen|pending)_seconds\{/.test(series) && after > 1) return [after, 60];
@@ -36,7 +42,9 @@ function extend(series, before, after) {
   return [series.includes('_timestamp_seconds{') ? after - Date.now() / 1_000 : after, 0];
 }
 
-/** The labels of the alerts that fire if the state of `after` lasts, and the events since `before` repeat every minute. */
+/**
+ * The labels of the alerts that fire if the state of `after` lasts, and the events since `before` repeat every minute.
+ */
 export function firingAlerts(before, after) {
   const input_series = [...after].map(([series, value]) => {
     const [first, step] = extend(series, before.get(series) ?? 0, value);

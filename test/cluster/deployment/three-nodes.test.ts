@@ -1,6 +1,6 @@
 /**
- * The files in cluster/three-nodes: the environment files and systemd units are valid, and the README's commands create a cluster on three
- * simulated hosts.
+ * The files in cluster/three-nodes: the environment files and systemd units are valid, and the README's commands create
+ * a cluster on three simulated hosts.
  * @module-tag slow
  */
 import { readFileSync } from 'node:fs';

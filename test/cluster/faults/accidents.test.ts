@@ -1,5 +1,6 @@
 /**
- * Everyday accidents around real members: a cloned machine, a wrong clock, a logout and a deleted directory. Also the log of planned work.
+ * Everyday accidents around real members: a cloned machine, a wrong clock, a logout and a deleted directory. Also the
+ * log of planned work.
  * @module-tag slow
  * @module-tag linux
  */

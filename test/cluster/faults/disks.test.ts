@@ -1,6 +1,6 @@
 /**
- * Disks that fill up or fail under real members. Puts are rejected before the disk is full, deletes continue, and a member recovers by itself
- * without data loss. Uses a small file system if the test may mount one. S1, S4, S5, V4.
+ * Disks that fill up or fail under real members. Puts are rejected before the disk is full, deletes continue, and a
+ * member recovers by itself without data loss. Uses a small file system if the test may mount one. S1, S4, S5, V4.
  * @module-tag slow
  */
 

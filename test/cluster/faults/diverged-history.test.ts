@@ -1,5 +1,6 @@
 /**
- * R17 with real processes: a member is reverted to a copy taken while it ran, which its peers cannot detect by counting starts.
+ * R17 with real processes: a member is reverted to a copy taken while it ran, which its peers cannot detect by counting
+ * starts.
  * @module-tag slow
  */
 import { cpSync, renameSync, rmSync } from 'node:fs';
@@ -31,7 +32,9 @@ async function saveSnapshot(member: MemberProcess, path: string): Promise<readon
   return [revision, totalKey];
 }
 
-/** Starts three members, and copies the directory of the last one. `revert` kills that member and puts the copy back. */
+/**
+ * Starts three members, and copies the directory of the last one. `revert` kills that member and puts the copy back.
+ */
 async function startWithCopy() {
   const cluster = await DynamicCluster.start();
   onTestFinished(() => cluster.stop());

@@ -1,6 +1,6 @@
 /**
- * D6 with real processes: one of three members applies a put differently. It is detected, stops serving, and recovers from a snapshot, even
- * across a restart. Writes and lease expiry are suspended until an operator disarms the alarm.
+ * D6 with real processes: one of three members applies a put differently. It is detected, stops serving, and recovers
+ * from a snapshot, even across a restart. Writes and lease expiry are suspended until an operator disarms the alarm.
  * @module-tag slow
  */
 import { rmSync, writeFileSync } from 'node:fs';

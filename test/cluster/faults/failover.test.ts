@@ -1,5 +1,6 @@
 /**
- * Leader failure in a real cluster: failover without an election timeout (V11), leadership transfer, and no needless election (R10).
+ * Leader failure in a real cluster: failover without an election timeout (V11), leadership transfer, and no needless
+ * election (R10).
  * @module-tag slow
  */
 import { setTimeout as pause } from 'node:timers/promises';

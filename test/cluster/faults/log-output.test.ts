@@ -1,5 +1,6 @@
 /**
- * Real members whose log output is on a full disk keep serving, fail over, shut down, and later report the dropped lines.
+ * Real members whose log output is on a full disk keep serving, fail over, shut down, and later report the dropped
+ * lines.
  * @module-tag slow
  */
 import { execFileSync } from 'node:child_process';

@@ -1,6 +1,7 @@
 /**
- * Makes four clients in separate network namespaces lose their leases: one is paused, one is partitioned, one is killed, and one knows only
- * the leader, which is killed. Prints the output of `leasectl why` for each as a JSON array. Runs under `cluster/launcher/namespaces.sh`.
+ * Makes four clients in separate network namespaces lose their leases: one is paused, one is partitioned, one is
+ * killed, and one knows only the leader, which is killed. Prints the output of `leasectl why` for each as a JSON array.
+ * Runs under `cluster/launcher/namespaces.sh`.
  */
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -25,7 +26,10 @@ function addHost(name: string, hostNumber: number): void {
   ip('-n', name, 'link', 'set', 'eth0', 'up');
 }
 
-/** Starts a process in that namespace that takes a lock through `member` with a 3 s lease. Resolves once it holds the lock. */
+/**
+ * Starts a process in that namespace that takes a lock through `member` with a 3 s lease. Resolves once it holds the
+ * lock.
+ */
 async function startHolder(
   scenario: string,
   member: MemberProcess,

@@ -1,5 +1,6 @@
 /**
- * Three real members whose state is much larger than their heap reach the quota, restart, and recover through compaction.
+ * Three real members whose state is much larger than their heap reach the quota, restart, and recover through
+ * compaction.
  * @module-tag slow
  */
 import { readFileSync } from 'node:fs';

@@ -1,7 +1,7 @@
 /**
- * Sends random requests and peer messages to real members, and decoded random messages to an in-process node. Nothing may crash. S2, R1,
- * R3, D1: assertions cover only local state; invalid peer input is rejected without throwing. FUZZ sets the number of in-process messages
- * (a tenth of it, at most 100,000, goes over the network), and SEED the seed.
+ * Sends random requests and peer messages to real members, and decoded random messages to an in-process node. Nothing
+ * may crash. S2, R1, R3, D1: assertions cover only local state; invalid peer input is rejected without throwing. FUZZ
+ * sets the number of in-process messages (a tenth of it, at most 100,000, goes over the network), and SEED the seed.
  * @module-tag slow
  */
 import { afterEach, expect, test } from 'vitest';
@@ -165,7 +165,8 @@ test('unauthenticated and impersonating peers on the peer ports of a live cluste
   const testClient = new TestClient((openConnections[0] as GrpcConnection).client);
   await retry(() => testClient.put('before'));
 
-  // 1. Unauthenticated peers send corrupt hellos, corrupt frames or another cluster's ID. All are rejected without effect.
+  // 1. Unauthenticated peers send corrupt hellos, corrupt frames or another cluster's ID. All are rejected without
+  //    effect.
   const before = await leaderChanges();
   const hello = (overrides: Partial<Hello>): Buffer => {
     const good: Hello = {
@@ -202,7 +203,8 @@ test('unauthenticated and impersonating peers on the peer ports of a live cluste
   expect(await leaderChanges()).toBe(before);
   await retry(() => testClient.put('between'));
 
-  // 2. A peer with a member's ID and secret sends all kinds of messages, many corrupt, and reconnects when it is dropped.
+  // 2. A peer with a member's ID and secret sends all kinds of messages, many corrupt, and reconnects when it is
+  //    dropped.
   const secrets = await PeerSecretsFile.open(memberPaths(dataPaths(third.dataDir).member).secrets, idOf('n3'));
   const secretsFrame = frame('marks', (writer) => writeSecrets(writer, secrets));
   let accepted = 0;

@@ -1,6 +1,6 @@
 /**
- * An in-process node whose two peers are the fuzzer. Disk writes complete immediately and the clock ticks at random. Sent messages are
- * recorded, so that plausible responses can be generated.
+ * An in-process node whose two peers are the fuzzer. Disk writes complete immediately and the clock ticks at random.
+ * Sent messages are recorded, so that plausible responses can be generated.
  */
 import type { Prng } from '../../../src/base/prng.ts';
 import { Node } from '../../../src/node/node.ts';

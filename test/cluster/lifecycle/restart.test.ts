@@ -1,6 +1,6 @@
 /**
- * After bootstrap, a real member takes its identity and member list from its data directory. The --initial-* flags may be missing or wrong,
- * and its address and name may change. S6, R10.
+ * After bootstrap, a real member takes its identity and member list from its data directory. The --initial-* flags may
+ * be missing or wrong, and its address and name may change. S6, R10.
  * @module-tag slow
  */
 import { existsSync, mkdirSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';

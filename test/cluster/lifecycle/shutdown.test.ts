@@ -1,5 +1,6 @@
 /**
- * Shutdown of real members during startup, disk failures and snapshot transfers, and independence from the wall clock. S1, S4, S6, R11, L1.
+ * Shutdown of real members during startup, disk failures and snapshot transfers, and independence from the wall clock.
+ * S1, S4, S6, R11, L1.
  * @module-tag slow
  */
 import { execFileSync } from 'node:child_process';

@@ -1,6 +1,6 @@
 /**
- * Each configuration error stops a real process with one line that names the flag or file and the fix, and creates nothing. Also tests a
- * member that exceeds its quota.
+ * Each configuration error stops a real process with one line that names the flag or file and the fix, and creates
+ * nothing. Also tests a member that exceeds its quota.
  * @module-tag slow
  */
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';

@@ -12,7 +12,8 @@ test('a follower and then the leader report their own removal, and exit', { time
     const leader = await cluster.leader();
     const member = cluster.members.find((each) => (each === leader) === removesLeader) ?? expect.unreachable();
     const id = await findMemberId(member, member);
-    // Retries while the cluster is too new to change. A removal that is reported as an error fails all further attempts.
+    // Retries while the cluster is too new to change. A removal that is reported as an error fails all further
+    // attempts.
     const listed = await retryChange(() => removeMember(member, id));
     cluster.members = cluster.members.filter((each) => each !== member);
     expect(listed.map(({ name }) => name).sort()).toEqual(cluster.members.map(({ name }) => name).sort());

@@ -1,7 +1,7 @@
 /**
- * Real members recover from a lost backend, missed entries and power loss while the others accept writes. A member that lost all its data
- * cannot rejoin under its old ID. S1, S2, S3, S6, R11, R13, D1, D3. Variables: MISSED (entries that a member misses), POWER_ROUNDS and
- * SEED.
+ * Real members recover from a lost backend, missed entries and power loss while the others accept writes. A member that
+ * lost all its data cannot rejoin under its old ID. S1, S2, S3, S6, R11, R13, D1, D3. Variables: MISSED (entries that a
+ * member misses), POWER_ROUNDS and SEED.
  * @module-tag slow
  */
 import {

@@ -1,6 +1,6 @@
 /**
- * JWT authentication on three real members that share a key pair. If etcd 3.7 is built, also tests etcdctl and the exchange of tokens with
- * etcd.
+ * JWT authentication on three real members that share a key pair. If etcd 3.7 is built, also tests etcdctl and the
+ * exchange of tokens with etcd.
  * @module-tag slow
  */
 import { generateKeyPairSync } from 'node:crypto';

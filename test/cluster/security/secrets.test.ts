@@ -1,6 +1,6 @@
 /**
- * Passwords, tokens and private keys appear in no log, HTTP page, error message or data file, even after a crash and a backup. Compare
- * etcd's CVE-2021-28235.
+ * Passwords, tokens and private keys appear in no log, HTTP page, error message or data file, even after a crash and a
+ * backup. Compare etcd's CVE-2021-28235.
  * @module-tag slow
  */
 import { spawnSync } from 'node:child_process';

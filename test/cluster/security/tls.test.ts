@@ -1,6 +1,6 @@
 /**
- * A running cluster migrates to peer and client TLS and then enables authentication, as the manual describes, without losing acknowledged
- * writes or live leases.
+ * A running cluster migrates to peer and client TLS and then enables authentication, as the manual describes, without
+ * losing acknowledged writes or live leases.
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';

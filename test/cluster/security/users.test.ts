@@ -1,5 +1,6 @@
 /**
- * Authentication on three real members: tokens are valid on every member and after a restart, and followers forward the caller's identity.
+ * Authentication on three real members: tokens are valid on every member and after a restart, and followers forward the
+ * caller's identity.
  * @module-tag slow
  */
 import { afterAll, beforeAll, expect, test } from 'vitest';

@@ -1,6 +1,6 @@
 /**
- * Utilities for tests of real members: gRPC and raw TCP clients, running the server to completion, and inspecting a member's memory and
- * files.
+ * Utilities for tests of real members: gRPC and raw TCP clients, running the server to completion, and inspecting a
+ * member's memory and files.
  */
 import { spawn } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';

@@ -1,6 +1,6 @@
 /**
- * A fake member for tests of `npm start`. Accepts the same flags, serves /readyz and /metrics, reports n1 as the leader, and misbehaves as
- * FAKE_MEMBER specifies. It is plain JavaScript so that it starts quickly.
+ * A fake member for tests of `npm start`. Accepts the same flags, serves /readyz and /metrics, reports n1 as the
+ * leader, and misbehaves as FAKE_MEMBER specifies. It is plain JavaScript so that it starts quickly.
  */
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';

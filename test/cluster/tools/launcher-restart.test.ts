@@ -1,6 +1,6 @@
 /**
- * A second `npm start` finds its data on any ports, including data of release 0.1.0, which has no member list. It rejects a different
- * number of members.
+ * A second `npm start` finds its data on any ports, including data of release 0.1.0, which has no member list. It
+ * rejects a different number of members.
  * @module-tag slow
  */
 import { type ChildProcess, spawn } from 'node:child_process';

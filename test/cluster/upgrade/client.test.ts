@@ -1,6 +1,6 @@
 /**
- * Client features that etcd's API lacks, against this release, earlier releases and etcd 3.7. They wait for leases to expire, so they run
- * only in `npm run upgrades`. `test/client` covers the same features in memory.
+ * Client features that etcd's API lacks, against this release, earlier releases and etcd 3.7. They wait for leases to
+ * expire, so they run only in `npm run upgrades`. `test/client` covers the same features in memory.
  * @module-tag slow
  */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';

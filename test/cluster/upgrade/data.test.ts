@@ -1,6 +1,6 @@
 /**
- * Later releases read stored data completely. Earlier releases either read it completely or reject it without changing it. `npm run
- * upgrades` adds the format commits of `test/support/old-releases.ts`, and uses three members.
+ * Later releases read stored data completely. Earlier releases either read it completely or reject it without changing
+ * it. `npm run upgrades` adds the format commits of `test/support/old-releases.ts`, and uses three members.
  * @module-tag slow
  */
 import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';

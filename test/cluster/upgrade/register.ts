@@ -1,6 +1,6 @@
 /**
- * Writes and reads one key through every member, and checks that the history is linearizable. Values are unique and revisions give the
- * order, so no search is needed. It uses the JSON API, because a client library would retry.
+ * Writes and reads one key through every member, and checks that the history is linearizable. Values are unique and
+ * revisions give the order, so no search is needed. It uses the JSON API, because a client library would retry.
  */
 import { setTimeout as pause } from 'node:timers/promises';
 

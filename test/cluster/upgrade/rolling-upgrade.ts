@@ -1,6 +1,6 @@
 /**
- * Runs a rolling upgrade under load. Checks linearizability, acknowledged puts, renewed and abandoned leases and watch events, and measures
- * how long writes pause.
+ * Runs a rolling upgrade under load. Checks linearizability, acknowledged puts, renewed and abandoned leases and watch
+ * events, and measures how long writes pause.
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import {

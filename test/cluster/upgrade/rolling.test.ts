@@ -1,5 +1,6 @@
 /**
- * Rolling upgrades and downgrades under load. `npm run upgrades` adds the format commits of `test/support/old-releases.ts`.
+ * Rolling upgrades and downgrades under load. `npm run upgrades` adds the format commits of
+ * `test/support/old-releases.ts`.
  * @module-tag slow
  */
 import { readFileSync } from 'node:fs';

@@ -1,4 +1,7 @@
-/** Users and roles round-trip through etcd's format. `etcd-tools.test.ts` and the cluster tests check them against etcd itself. */
+/**
+ * Users and roles round-trip through etcd's format. `etcd-tools.test.ts` and the cluster tests check them against etcd
+ * itself.
+ */
 import { expect, test } from 'vitest';
 import { authItems, readAuth } from '../../../src/format/bbolt/auth-records.ts';
 import type { AuthRecord } from '../../../src/store/schema/auth-record.ts';

@@ -1,5 +1,6 @@
 /**
- * Interoperability with etcd 3.7: its tools and server accept leasehold's files, and `leasehold restore` accepts etcd's.
+ * Interoperability with etcd 3.7: its tools and server accept leasehold's files, and `leasehold restore` accepts
+ * etcd's.
  * @module-tag slow
  */
 import { spawnSync } from 'node:child_process';

@@ -553,7 +553,8 @@ test('a lease that is renewed on time adds no log entry', () => {
 });
 
 test('a lease stays scheduled exactly once, even when a checkpoint is skipped (M38)', () => {
-  // With this long grace period, more than the granted TTL remains at the first checkpoint, so it is skipped and rescheduled.
+  // With this long grace period, more than the granted TTL remains at the first checkpoint, so it is skipped and
+  // rescheduled.
   const harness = new PrimaryHarness({}, 20_000).grant(1n, 60_000);
   harness.lead().advance(15_000);
   expect(checkpoints(harness)).toEqual([]);

@@ -1,8 +1,8 @@
 /**
- * Simulates three primaries over a minimal Raft, with arbitrary elections, partial replication, lost responses, stale leaders, slow
- * applies, and clocks that stop or run fast by ρ. As in `test/model`, an entry takes effect when it is *chosen*, that is, stored on a
- * quorum. L1, L2, L2-mirror (a live lease is never reported gone) and L6 are checked against the chosen entries. After the faults end, L4
- * must hold and every query must have a response.
+ * Simulates three primaries over a minimal Raft, with arbitrary elections, partial replication, lost responses, stale
+ * leaders, slow applies, and clocks that stop or run fast by ρ. As in `test/model`, an entry takes effect when it is
+ * *chosen*, that is, stored on a quorum. L1, L2, L2-mirror (a live lease is never reported gone) and L6 are checked
+ * against the chosen entries. After the faults end, L4 must hold and every query must have a response.
  */
 import { Prng } from '../../../src/base/prng.ts';
 import { LessorClock } from '../../../src/lessor/primary/clock.ts';
@@ -263,7 +263,10 @@ export class PrimarySimulation {
     }
   }
 
-  /** Sends TTLs to a follower, which is often elected next. Otherwise the leader may abort the transfer with an empty entry. */
+  /**
+   * Sends TTLs to a follower, which is often elected next. Otherwise the leader may abort the transfer with an empty
+   * entry.
+   */
   #transfer(leader: Member, follower: Member): void {
     if (!leader.isPrimary) return;
     const end = { index: leader.log.length, term: leader.log.at(-1)?.term ?? 0 };

@@ -1,6 +1,6 @@
 /**
- * Planted bugs in the client library, most of which let a client believe that it holds a lost lease or lock. The simulation in
- * `test/client/faults` finds them.
+ * Planted bugs in the client library, most of which let a client believe that it holds a lost lease or lock. The
+ * simulation in `test/client/faults` finds them.
  */
 import { edit, type Mutant } from '../mutant.ts';
 

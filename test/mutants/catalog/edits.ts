@@ -43,7 +43,10 @@ export const noRound = edit(
   '    this.#queries.push(query);\n    this.#queries.confirmRound(query.ticket, this.#applied);\n    const leaderState = this.#leaderState;\n',
 );
 
-/** A member is demoted once when it loses leadership, and promoted whenever the first entry of the term it had won is applied. */
+/**
+ * A member is demoted once when it loses leadership, and promoted whenever the first entry of the term it had won is
+ * applied.
+ */
 export const promotedLate = [
   edit(
     leaderTasks,

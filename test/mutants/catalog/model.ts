@@ -1,6 +1,6 @@
 /**
- * Removes guards that the model checker showed to be necessary and that no other mutant removes. The ids are the case numbers in
- * `test/sim/lease-model/cases.ts`.
+ * Removes guards that the model checker showed to be necessary and that no other mutant removes. The ids are the case
+ * numbers in `test/sim/lease-model/cases.ts`.
  */
 import { edit, type Mutant } from '../mutant.ts';
 

@@ -1,4 +1,6 @@
-/** Planted bugs in what follows a restore or an absence: large revisions, diverged histories (R17) and catching up (K5). */
+/**
+ * Planted bugs in what follows a restore or an absence: large revisions, diverged histories (R17) and catching up (K5).
+ */
 import { edit, type Mutant } from '../mutant.ts';
 
 const conflict = 'src/raft/conflict.ts';

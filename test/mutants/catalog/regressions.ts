@@ -1,6 +1,7 @@
 /**
- * The bugs that the stored regression inputs found. Each input is the only search of its bug, so `npm run mutants -- --hunt=regression`
- * fails when an input no longer reaches the case for which it was kept. Some bugs were in the simulator, and made it reject a correct run.
+ * The bugs that the stored regression inputs found. Each input is the only search of its bug, so
+ * `npm run mutants -- --hunt=regression` fails when an input no longer reaches the case for which it was kept. Some
+ * bugs were in the simulator, and made it reject a correct run.
  */
 import { type Edit, edit, type Mutant } from '../mutant.ts';
 import { clientMutants } from './client.ts';

@@ -1,4 +1,7 @@
-/** R17 on one node with scripted peers: what it does with evidence of a diverged history, and with other invalid messages. */
+/**
+ * R17 on one node with scripted peers: what it does with evidence of a diverged history, and with other invalid
+ * messages.
+ */
 import { expect, test } from 'vitest';
 import { mismatchLogEveryMs } from '../../../src/base/limits.ts';
 import type { Input } from '../../../src/node/input.ts';

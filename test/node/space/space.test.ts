@@ -1,4 +1,7 @@
-/** Tests the quota and shortages (S5), the limit on history (S12), and the suspension of expiry during a CORRUPT alarm (C50). */
+/**
+ * Tests the quota and shortages (S5), the limit on history (S12), and the suspension of expiry during a CORRUPT alarm
+ * (C50).
+ */
 import { describe, expect, test } from 'vitest';
 import type { ClientLeaseResponse, ProposalResponse } from '../../../src/node/requests/response.ts';
 import type { AlarmKind, Command } from '../../../src/store/commands/command.ts';
@@ -78,7 +81,8 @@ describe('the quota', () => {
     const sim = startCluster(3, 4_300);
     const [follower] = followersOf(sim) as [SimMember];
     const accepted = fill(sim, follower);
-    // Each stored version counts 64 bytes besides key and value, and a new one 256. A put that would reach the quota is rejected.
+    // Each stored version counts 64 bytes besides key and value, and a new one 256. A put that would reach the quota is
+    // rejected.
     expect(accepted).toBe(Math.ceil((4_300 - 358) / 166));
     sim.run(200);
     for (const member of sim.members) {

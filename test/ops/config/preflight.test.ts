@@ -36,7 +36,10 @@ it('no permission', { tags: ['posix'] }, () => {
   expect(process.getuid?.() === 0 ? checkAsNobody(locked) : checkDataDir(locked)).toBe(line);
 });
 
-/** Root can write anywhere, so it runs the check as `nobody`. It loads the module first, because `nobody` may be unable to read this tree. */
+/**
+ * Root can write anywhere, so it runs the check as `nobody`. It loads the module first, because `nobody` may be unable
+ * to read this tree.
+ */
 function checkAsNobody(path: string): string {
   const module = new URL('../../../src/ops/config/preflight.ts', import.meta.url).href;
   const script = `const { checkDataDir } = await import(${JSON.stringify(module)});

@@ -70,8 +70,8 @@ test('a stalled reader causes dropped lines instead of blocking, and the gap is 
   const isGap = (line: string): boolean => line.endsWith('missing: the reader is stalled');
   const missing = lines.filter(isGap).reduce((sum, line) => sum + Number.parseInt(line, 10), 0);
   expect(missing).toBeGreaterThan(count / 2);
-  // The delivered lines are in order, and all others are counted as dropped. One line may be truncated, and counts as dropped, if the flush
-  // coincides with a retry.
+  // The delivered lines are in order, and all others are counted as dropped. One line may be truncated, and counts as
+  // dropped, if the flush coincides with a retry.
   const whole = lines.filter((line) => line.endsWith('x'.repeat(200)));
   expect(lines.filter((line) => !isGap(line)).length - whole.length).toBeLessThanOrEqual(1);
   const numbers = whole.map((line) => Number(/^(\d+) x{200}$/.exec(line)?.[1]));

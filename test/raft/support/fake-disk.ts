@@ -1,6 +1,6 @@
 /**
- * An in-memory disk for Raft tests. It holds the durable log, at most one unsynced write, which a crash loses, and a summary of the
- * backend.
+ * An in-memory disk for Raft tests. It holds the durable log, at most one unsynced write, which a crash loses, and a
+ * summary of the backend.
  */
 
 import type { Configuration, Membership } from '../../../src/raft/confchange/membership.ts';

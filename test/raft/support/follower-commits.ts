@@ -1,4 +1,6 @@
-/** Scripts both sides of the announcement of a durable index, in orders that random schedules seldom produce (R7, R8). */
+/**
+ * Scripts both sides of the announcement of a durable index, in orders that random schedules seldom produce (R7, R8).
+ */
 import type { Index, MemberId, Term } from '../../../src/raft/entry.ts';
 import { Violation } from '../../sim/violation.ts';
 import { entry, initialState, RaftHarness, voters } from './harness.ts';

@@ -1,5 +1,6 @@
 /**
- * Runs one `Raft` instance. The test scripts its peers and disk syncs, and the harness records its messages, writes and committed entries.
+ * Runs one `Raft` instance. The test scripts its peers and disk syncs, and the harness records its messages, writes and
+ * committed entries.
  */
 
 import { initialLog, initialMembership } from '../../../src/raft/confchange/bootstrap.ts';

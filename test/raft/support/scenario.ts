@@ -1,6 +1,7 @@
 /**
- * Interprets data-driven Raft scenarios, in which each command is followed by its output. A member's election timeout is 10 ticks plus its
- * id. Disks sync immediately unless held, and messages wait until they are delivered. `Scenario.#commands` lists the commands.
+ * Interprets data-driven Raft scenarios, in which each command is followed by its output. A member's election timeout
+ * is 10 ticks plus its id. Disks sync immediately unless held, and messages wait until they are delivered.
+ * `Scenario.#commands` lists the commands.
  */
 
 import { appendBytesMax } from '../../../src/base/limits.ts';
@@ -26,7 +27,10 @@ interface Member {
   installing: { readonly backend: FakeBackend } | undefined;
 }
 
-/** Runs the lines that begin with `>`, and returns the text with their current output. Comments (`#`) and empty lines are kept. */
+/**
+ * Runs the lines that begin with `>`, and returns the text with their current output. Comments (`#`) and empty lines
+ * are kept.
+ */
 export function runScenario(text: string): string {
   const scenario = new Scenario();
   const lines: string[] = [];
@@ -102,7 +106,10 @@ class Scenario {
         this.#do(member, (raft) => raft.reportUnreachable(BigInt(to as string)));
       }
     },
-    /** deliver [1->2 | 1->* | *->2] [n]: delivers the matching messages, including those they cause. By default, delivers all. */
+    /**
+     * deliver [1->2 | 1->* | *->2] [n]: delivers the matching messages, including those they cause. By default,
+     * delivers all.
+     */
     deliver: ([route, count]) =>
       this.#deliver(route === undefined ? () => true : parseRoute(route), Number(count ?? 1000)),
     drop: ([route]) => {

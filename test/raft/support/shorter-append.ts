@@ -1,6 +1,7 @@
 /**
- * A follower with a conflicting suffix receives an append that ends before the conflict but carries a higher commit index. This happens
- * when the remaining entries do not fit in one message. The follower must commit and acknowledge only up to its end (R5, R9).
+ * A follower with a conflicting suffix receives an append that ends before the conflict but carries a higher commit
+ * index. This happens when the remaining entries do not fit in one message. The follower must commit and acknowledge
+ * only up to its end (R5, R9).
  */
 import type { Append } from '../../../src/raft/message.ts';
 import { Violation } from '../../sim/violation.ts';

@@ -1,4 +1,7 @@
-/** A member's identity comes from the flags at bootstrap and from the data directory afterwards. Conflicts cause warnings. */
+/**
+ * A member's identity comes from the flags at bootstrap and from the data directory afterwards. Conflicts cause
+ * warnings.
+ */
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeEach, describe, expect, it } from 'vitest';

@@ -1,6 +1,6 @@
 /**
- * The members of `TestCluster`, with their real API layer, plus two costs that it ignores: the bandwidth of peer links, and the time that
- * a large command takes to apply.
+ * The members of `TestCluster`, with their real API layer, plus two costs that it ignores: the bandwidth of peer links,
+ * and the time that a large command takes to apply.
  */
 import { Prng } from '../../../src/base/prng.ts';
 import { applyStepsPerTurnMax } from '../../../src/base/steps.ts';
@@ -66,7 +66,7 @@ export class Cluster {
     };
     const onBug = (error: unknown): void => this.driver.fail(error);
     this.members = planMembers(size).map(
-      (plan) => new BusyMember(plan, this.#newHost(plan.name), { seed, peers, onBug, tasksPerIteration: 4 }),
+      (plan) => new BusyMember(plan, this.#newHost(plan.name), { seed, peers, onBug, iteration: { tasks: 4, ms: 2 } }),
     );
     for (const member of this.members) {
       this.#peers.add(member);

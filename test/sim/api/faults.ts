@@ -22,7 +22,10 @@ export async function writeScannedKeys(stub: Stub): Promise<void> {
   for (let at = 0; at < puts.length; at += 128) await stub.callUntilDone('txn', { success: puts.slice(at, at + 128) });
 }
 
-/** Keeps several transactions in flight on the member that each compare many keys, so that every member is always applying one. */
+/**
+ * Keeps several transactions in flight on the member that each compare many keys, so that every member is always
+ * applying one.
+ */
 async function expensiveRequests({ cluster, random, history, member }: FaultContext, ms: number): Promise<void> {
   const stub = new Stub(cluster, random.fork(`transactions ${cluster.nowMs}`));
   const inFlight = random.pick([2, 8, 16]);
@@ -40,7 +43,10 @@ async function expensiveRequests({ cluster, random, history, member }: FaultCont
   await Promise.all(Array.from({ length: inFlight }, repeat));
 }
 
-/** Limits the member's peer links to 0.5 to 2 Mbit/s, while one client writes up to three times as much, one value at a time. */
+/**
+ * Limits the member's peer links to 0.5 to 2 Mbit/s, while one client writes up to three times as much, one value at a
+ * time.
+ */
 async function limitedBandwidth({ cluster, random, member }: FaultContext, ms: number): Promise<void> {
   const stub = new Stub(cluster, random.fork(`writes ${cluster.nowMs}`));
   const bytesPerMs = random.pick([60, 125, 250]);

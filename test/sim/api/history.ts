@@ -1,4 +1,7 @@
-/** What the clients of one run have seen. All times are virtual, and taken when a client sent a request or received a response. */
+/**
+ * What the clients of one run have seen. All times are virtual, and taken when a client sent a request or received a
+ * response.
+ */
 
 export interface Interval {
   readonly sentMs: number;
@@ -28,7 +31,9 @@ export interface HoldRecord {
   readonly acquiredMs: number;
   /** When its client first asked to release it, or to revoke its lease. */
   releaseSentMs?: number;
-  /** Linearizable reads of its key while it was held. The token is the key's create revision, or 0 if there was no key. */
+  /**
+   * Linearizable reads of its key while it was held. The token is the key's create revision, or 0 if there was no key.
+   */
   readonly reads: { readonly endedMs: number; readonly token: number }[];
 }
 

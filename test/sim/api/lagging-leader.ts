@@ -1,4 +1,7 @@
-/** A member that returns during sustained load gets the log at once, but stays behind in applying it. It can then become the leader. */
+/**
+ * A member that returns during sustained load gets the log at once, but stays behind in applying it. It can then become
+ * the leader.
+ */
 
 import { Prng } from '../../../src/base/prng.ts';
 import type { TestMember } from '../../../src/testing/member.ts';
@@ -8,7 +11,10 @@ import { faults, writeScannedKeys } from './faults.ts';
 import { emptyHistory } from './history.ts';
 import { Stub } from './stub.ts';
 
-/** Makes a member leader that has about ten seconds of entries to apply. Returns it, and the member that serves leases 2.5 s later. */
+/**
+ * Makes a member leader that has about ten seconds of entries to apply. Returns it, and the member that serves leases
+ * 2.5 s later.
+ */
 async function electLaggingMember(cluster: Cluster): Promise<readonly [TestMember, TestMember | undefined]> {
   const random = new Prng(1n);
   await writeScannedKeys(new Stub(cluster, random));

@@ -1,6 +1,6 @@
 /**
- * One direction of a peer connection with limited bandwidth. Messages pass through the real send queue, flow control and codec, and then
- * through a socket buffer, in which nothing overtakes.
+ * One direction of a peer connection with limited bandwidth. Messages pass through the real send queue, flow control
+ * and codec, and then through a socket buffer, in which nothing overtakes.
  */
 import { peerFrameBytesMax, peerQueueBytesMax, peerReassembledBytesMax } from '../../../src/base/limits.ts';
 import type { PeerMessage } from '../../../src/node/peer-message.ts';

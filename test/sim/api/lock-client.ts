@@ -1,6 +1,6 @@
 /**
- * A client of the Lock or Election service, such as jetcd. It uses short deadlines, cancels calls, and retries with the same lease on any
- * member, sometimes before the previous call has ended.
+ * A client of the Lock or Election service, such as jetcd. It uses short deadlines, cancels calls, and retries with the
+ * same lease on any member, sometimes before the previous call has ended.
  */
 import { type Int, toNumber } from '../../../src/api/wire/int64.ts';
 import type { History, HoldRecord } from './history.ts';

@@ -1,4 +1,7 @@
-/** A member returns after a restart or a partition, and needs six seconds or more for the entries that it missed. A client reads from it. */
+/**
+ * A member returns after a restart or a partition, and needs six seconds or more for the entries that it missed. A
+ * client reads from it.
+ */
 import { Prng } from '../../../src/base/prng.ts';
 import type { TestMember } from '../../../src/testing/member.ts';
 import { Violation } from '../violation.ts';

@@ -1,6 +1,7 @@
 /**
- * One run of the API simulation. Clients use etcd's RPCs on members with the real API layer, under random faults. Then the faults end, every
- * client must finish its work, and the history of what the clients saw is checked. The seed determines everything.
+ * One run of the API simulation. Clients use etcd's RPCs on members with the real API layer, under random faults. Then
+ * the faults end, every client must finish its work, and the history of what the clients saw is checked. The seed
+ * determines everything.
  */
 import { Prng } from '../../../src/base/prng.ts';
 import { LeaseError } from '../../../src/client/errors.ts';
@@ -27,7 +28,10 @@ export interface RunReport {
 export type Trace = (line: string) => void;
 
 const faultsMs = 30_000;
-/** The clients must finish within this time after the faults. A lock may first have to wait for a lease of 60 s to expire. */
+/**
+ * The clients must finish within this time after the faults. A lock may first have to wait for a lease of 60 s to
+ * expire.
+ */
 const recoveryMsMax = 180_000;
 const sampleMs = 100;
 
@@ -80,7 +84,8 @@ class Run {
   async #runClients(): Promise<void> {
     const history = this.#history;
     await writeScannedKeys(this.#newStub());
-    // Live holders keep their leases only while a majority is healthy, so half of the runs confine their faults to one member.
+    // Live holders keep their leases only while a majority is healthy, so half of the runs confine their faults to one
+    // member.
     const hasOneFaultyMember = this.#random.chance(0.5);
     const holders = await Promise.all(
       Array.from({ length: hasOneFaultyMember ? 6 : 0 }, () => Session.grant(this.#newStub(), history, liveTtlSeconds)),
@@ -160,7 +165,10 @@ class Run {
     return primary !== undefined && this.#random.chance(0.25) ? primary : this.#random.pick(members);
   }
 
-  /** Records when the leader is missing, new, paused or unable to commit, because the bound on expiry starts anew at those times. */
+  /**
+   * Records when the leader is missing, new, paused or unable to commit, because the bound on expiry starts anew at
+   * those times.
+   */
   async #recordLeadership(): Promise<void> {
     const { cluster } = this;
     let term: number | undefined;

@@ -1,4 +1,7 @@
-/** A worker process that prints one JSON line for each seed, and stops at the first failure. Arguments: first seed, number of seeds, stride. */
+/**
+ * A worker process that prints one JSON line for each seed, and stops at the first failure. Arguments: first seed,
+ * number of seeds, stride.
+ */
 import { runApiSeed } from './seed-result.ts';
 
 const [first = '1', count, stride = '1'] = process.argv.slice(2);

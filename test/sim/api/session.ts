@@ -1,6 +1,7 @@
 /**
- * A lease that is renewed as etcd's Go client does it with default settings: on one stream, every 500 ms from a third of the TTL after the
- * last response, and on the next member 500 ms after an error. It stays on a member that does not respond.
+ * A lease that is renewed as etcd's Go client does it with default settings: on one stream, every 500 ms from a third
+ * of the TTL after the last response, and on the next member 500 ms after an error. It stays on a member that does not
+ * respond.
  */
 import { type Int, toBigInt, toNumber } from '../../../src/api/wire/int64.ts';
 import type { Channel, StreamCall } from '../../../src/client/transport/channel.ts';

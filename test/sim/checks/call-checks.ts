@@ -1,6 +1,6 @@
 /**
- * Checks reads and lease queries as they complete. A leader responds to its own clients only after a quorum round that began after the
- * request (R12). A linearizable read reflects everything that was committed when it was sent (K1).
+ * Checks reads and lease queries as they complete. A leader responds to its own clients only after a quorum round that
+ * began after the request (R12). A linearizable read reflects everything that was committed when it was sent (K1).
  */
 import type { CallRecord } from '../history.ts';
 import type { ObservedMember } from '../observer.ts';

@@ -1,6 +1,6 @@
 /**
- * The simulator's observer. It passes each event to the individual invariant checkers in dependency order, and checks the complete history
- * at the end of a run.
+ * The simulator's observer. It passes each event to the individual invariant checkers in dependency order, and checks
+ * the complete history at the end of a run.
  */
 import type { PeerMessage } from '../../../src/node/peer-message.ts';
 import type { Diagnostic } from '../../../src/node/ports.ts';
@@ -76,7 +76,7 @@ export class Checks implements Observer {
     return this.leases.expiries;
   }
 
-  // ── members ──────────────────────────────────────────────────────────────────────────────────────────────────────────
+  // ── members ──
 
   booted(member: ObservedMember): void {
     const view = this.#view(member);
@@ -256,7 +256,7 @@ export class Checks implements Observer {
     return this.#views.get(id) as ObservedRaftMember;
   }
 
-  // ── clients ──────────────────────────────────────────────────────────────────────────────────────────────────────────
+  // ── clients ──
 
   callSent(record: CallRecord): void {
     this.#records.push(record);
@@ -282,7 +282,10 @@ export class Checks implements Observer {
     this.#checkLeaseResponses();
   }
 
-  /** A response may depend on a committed clear or a partly applied entry (L19), so it is checked only once that entry is applied. */
+  /**
+   * A response may depend on a committed clear or a partly applied entry (L19), so it is checked only once that entry
+   * is applied.
+   */
   #checkLeaseResponses(): void {
     const count = this.#unchecked.findLastIndex(({ committed }) => committed <= this.state.applied) + 1;
     for (const { record } of this.#unchecked.splice(0, count)) {
@@ -326,7 +329,7 @@ export class Checks implements Observer {
     this.#locks.fenced(lock, accepted);
   }
 
-  // ── the end ──────────────────────────────────────────────────────────────────────────────────────────────────────────
+  // ── the end ──
 
   fault(): void {
     // The checks see the effects of faults through disks, messages and clocks.
@@ -348,7 +351,10 @@ export class Checks implements Observer {
   }
 }
 
-/** Whether the client reads fast enough to see everything. A client that switches members after one or two reads does not. */
+/**
+ * Whether the client reads fast enough to see everything. A client that switches members after one or two reads does
+ * not.
+ */
 function keepsUp({ slowMs, moveMs }: WatchRecord): boolean {
   return slowMs <= lagMsMax && (moveMs === 0 || moveMs >= 2 * slowMs);
 }

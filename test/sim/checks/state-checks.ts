@@ -1,7 +1,8 @@
 /**
- * Records the committed log and checks the state machine against it. When an entry is first applied, its outcomes, events and leases must
- * match an independent `Model` (K2, K6, L5, L6, L8, L9, L10, L13, L18), and no command may appear twice (K3). Every later application, on
- * any member and after any restart or snapshot, must have the same result (R5, D1, D3, R11). At the end, nothing may be missing (S1).
+ * Records the committed log and checks the state machine against it. When an entry is first applied, its outcomes,
+ * events and leases must match an independent `Model` (K2, K6, L5, L6, L8, L9, L10, L13, L18), and no command may
+ * appear twice (K3). Every later application, on any member and after any restart or snapshot, must have the same
+ * result (R5, D1, D3, R11). At the end, nothing may be missing (S1).
  */
 import type { Diagnostic } from '../../../src/node/ports.ts';
 import type { Entry, Index, MemberId, Term } from '../../../src/raft/entry.ts';
@@ -93,7 +94,10 @@ export class StateChecks {
     if (appliedIndex === this.applied) this.#beganMs ??= nowMs;
   }
 
-  /** Checks an applied entry, and returns its record if this was the first application. `leader` is the leader of its term. */
+  /**
+   * Checks an applied entry, and returns its record if this was the first application. `leader` is the leader of its
+   * term.
+   */
   appliedOn(
     member: ObservedState,
     entry: Entry,
@@ -149,7 +153,7 @@ export class StateChecks {
     }
   }
 
-  // ── the first time ───────────────────────────────────────────────────────────────────────────────────────────────────
+  // ── the first time ──
 
   #checkFirstApply(
     machine: StateMachine,
@@ -270,7 +274,7 @@ export class StateChecks {
     }
   }
 
-  // ── every time ───────────────────────────────────────────────────────────────────────────────────────────────────────
+  // ── every time ──
 
   #checkSameOutcomes(known: EntryRecord, entry: Entry, commands: readonly AppliedCommand[], id: MemberId): void {
     const same =

@@ -1,4 +1,6 @@
-/** Compares the state machine with the model. Each `diff` function describes the first difference, or returns undefined. */
+/**
+ * Compares the state machine with the model. Each `diff` function describes the first difference, or returns undefined.
+ */
 import { byteString } from '../../../src/base/bytes.ts';
 import type { StateMachine } from '../../../src/state/state-machine.ts';
 import type { LeaseId } from '../../../src/store/commands/command.ts';

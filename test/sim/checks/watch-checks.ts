@@ -1,9 +1,10 @@
 /**
  * Checks delivered watch events against the model, incrementally and across reconnects (W5).
  *
- * Events must be ordered (W1), unique (W2), gapless (W3) and atomic per revision (W4). Progress never runs ahead of delivery (W6). Events
- * match the range and filters (W7) and have the right previous value unless it is compacted (W8). Compaction is reported accurately (W9).
- * Only applied events from the start revision on are delivered (W10), promptly (W11) and in bounded batches (W12).
+ * Events must be ordered (W1), unique (W2), gapless (W3) and atomic per revision (W4). Progress never runs ahead of
+ * delivery (W6). Events match the range and filters (W7) and have the right previous value unless it is compacted (W8).
+ * Compaction is reported accurately (W9). Only applied events from the start revision on are delivered (W10), promptly
+ * (W11) and in bounded batches (W12).
  */
 import { byteString } from '../../../src/base/bytes.ts';
 import type { EventView } from '../../../src/store/mvcc/events.ts';
@@ -40,8 +41,8 @@ export class WatchChecks {
   }
 
   /**
-   * Checks a delivered batch. `revision` is the member's revision. `compacting` is its compacted revision if it is in the middle of an
-   * entry, which the model has not applied yet.
+   * Checks a delivered batch. `revision` is the member's revision. `compacting` is its compacted revision if it is in
+   * the middle of an entry, which the model has not applied yet.
    */
   watched(watch: WatchRecord, events: readonly EventView[], revision: number, compacting = -1): void {
     const session = this.#session(watch);
@@ -76,7 +77,9 @@ export class WatchChecks {
     }
   }
 
-  /** W9: if the watch ended as compacted, its next revision must really be compacted. `compacting` is as for `watched`. */
+  /**
+   * W9: if the watch ended as compacted, its next revision must really be compacted. `compacting` is as for `watched`.
+   */
   ended(watch: WatchRecord, compacting = -1): void {
     const { compactRevision, seenRevision } = watch;
     if (compactRevision === 0) return;

@@ -1,7 +1,7 @@
 /**
- * Carries client calls to members and back over simulated links, each with a deadline, and stands in for the members' KV and Lease
- * services. `Workload` decides which calls are made. Checks V3: every call ends, and a running member responds to every call that it
- * received.
+ * Carries client calls to members and back over simulated links, each with a deadline, and stands in for the members'
+ * KV and Lease services. `Workload` decides which calls are made. Checks V3: every call ends, and a running member
+ * responds to every call that it received.
  */
 
 import type { Node } from '../../../src/node/node.ts';

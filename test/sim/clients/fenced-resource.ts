@@ -1,6 +1,6 @@
 /**
- * An external resource that a lock protects. It rejects a write whose fencing token is lower than the highest it has seen. The count of
- * rejections shows that holders do write after losing their lock.
+ * An external resource that a lock protects. It rejects a write whose fencing token is lower than the highest it has
+ * seen. The count of rejections shows that holders do write after losing their lock.
  */
 export class FencedResource {
   #newestToken = 0;

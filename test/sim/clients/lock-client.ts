@@ -1,7 +1,7 @@
 /**
- * A simulated lock or election client. It grants a lease, joins the queue, and waits, failing over if necessary. As the holder it renews,
- * writes with its fencing token to the cluster and to an external resource, proclaims, and finally releases or abandons the lock. It never
- * checks the time, so a faulty holder keeps writing after it has lost the lock.
+ * A simulated lock or election client. It grants a lease, joins the queue, and waits, failing over if necessary. As the
+ * holder it renews, writes with its fencing token to the cluster and to an external resource, proclaims, and finally
+ * releases or abandons the lock. It never checks the time, so a faulty holder keeps writing after it has lost the lock.
  */
 import { Prng } from '../../../src/base/prng.ts';
 import {

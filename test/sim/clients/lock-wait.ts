@@ -1,6 +1,7 @@
 /**
- * The server side of a wait in a lock queue. It follows `api/lock/queues.ts` without promises, and uses the real `QueueWaiter`. It sleeps
- * until the candidate is first, and then confirms that after a read barrier. A wait also ends at its deadline, or when its member crashes.
+ * The server side of a wait in a lock queue. It follows `api/lock/queues.ts` without promises, and uses the real
+ * `QueueWaiter`. It sleeps until the candidate is first, and then confirms that after a read barrier. A wait also ends
+ * at its deadline, or when its member crashes.
  */
 
 import type { Node } from '../../../src/node/node.ts';
@@ -10,7 +11,8 @@ import { Violation } from '../violation.ts';
 
 export type LockWaitResult =
   /**
-   * The candidate was first at `foundRevision`. `barrierRevision` is the highest revision applied anywhere when the barrier was requested.
+   * The candidate was first at `foundRevision`. `barrierRevision` is the highest revision applied anywhere when the
+   * barrier was requested.
    */
   | { readonly type: 'first'; readonly foundRevision: number; readonly barrierRevision: number }
   | { readonly type: 'gone' }

@@ -1,9 +1,10 @@
 /**
- * Checks V13 with a model of a session of etcd's Go client with default settings. The client examines its leases every 500 ms, and renews
- * one from a third of the TTL after the last response until the next response arrives. It opens a new stream 500 ms after an error.
+ * Checks V13 with a model of a session of etcd's Go client with default settings. The client examines its leases every
+ * 500 ms, and renews one from a third of the TTL after the last response until the next response arrives. It opens a
+ * new stream 500 ms after an error.
  *
- * The model is stricter than the real client: it gives up exactly one TTL after the last response, its other calls make the choice of the
- * next endpoint random, and it requires a leader, so that "no leader" ends the session.
+ * The model is stricter than the real client: it gives up exactly one TTL after the last response, its other calls make
+ * the choice of the next endpoint random, and it requires a leader, so that "no leader" ends the session.
  */
 import { Prng } from '../../../src/base/prng.ts';
 import type { SimMember } from '../cluster/member.ts';
@@ -51,7 +52,10 @@ export class StockSession {
     );
   }
 
-  /** A member that is cut off refuses the stream (`api/interceptors/guards.ts`), and gRPC retries it once, at the next endpoint. */
+  /**
+   * A member that is cut off refuses the stream (`api/interceptors/guards.ts`), and gRPC retries it once, at the next
+   * endpoint.
+   */
   #open(): void {
     const connected = this.#sim.members.filter(({ up }) => up);
     const first = this.#prng.below(connected.length);

@@ -1,6 +1,6 @@
 /**
- * A simulated watch client. It reads at its own pace, switches members periodically or when its connection breaks, and resumes after the
- * last revision that it saw. It records all events for the checkers.
+ * A simulated watch client. It reads at its own pace, switches members periodically or when its connection breaks, and
+ * resumes after the last revision that it saw. It records all events for the checkers.
  */
 import { runToCompletion } from '../../../src/base/steps.ts';
 import { eventBytes } from '../../../src/state/watch/hub.ts';

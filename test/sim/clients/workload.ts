@@ -1,6 +1,7 @@
 /**
- * Turns the operations of a schedule into calls with concrete IDs, keys and values. It also renews leases, including as a faulty holder
- * that stops, pauses or sends duplicates. It tracks the lease slots and the last seen value of each key.
+ * Turns the operations of a schedule into calls with concrete IDs, keys and values. It also renews leases, including as
+ * a faulty holder that stops, pauses or sends duplicates. It tracks the lease slots and the last seen value of each
+ * key.
  */
 import { Prng } from '../../../src/base/prng.ts';
 import type { Compare, LeaseId, Put, Range, Txn, TxnOp } from '../../../src/store/commands/command.ts';
@@ -61,7 +62,7 @@ export class Workload {
     this.#scheduleNext();
   }
 
-  // ── operations ───────────────────────────────────────────────────────────────────────────────────────────────────────
+  // ── operations ──
 
   #scheduleNext(): void {
     const op = this.#sim.schedule.ops[this.#nextOp];
@@ -179,7 +180,7 @@ export class Workload {
     return { target, result, key: keyBytes(key), rangeEnd: rangeEndBytes(keyTo), operand: operand() };
   }
 
-  // ── leases ───────────────────────────────────────────────────────────────────────────────────────────────────────────
+  // ── leases ──
 
   #grant(client: number, member: SimMember, op: ClientOp & { readonly type: 'grant' }): void {
     const slot = this.#slot(op.lease);

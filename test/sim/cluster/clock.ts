@@ -1,6 +1,7 @@
 /**
- * The clocks of a simulated host. The monotonic clock runs at a variable rate near 1, stops while the host is suspended, and never goes
- * back. The wall clock follows it and can jump. Only basic arithmetic is used, so results are the same on every machine.
+ * The clocks of a simulated host. The monotonic clock runs at a variable rate near 1, stops while the host is
+ * suspended, and never goes back. The wall clock follows it and can jump. Only basic arithmetic is used, so results are
+ * the same on every machine.
  */
 import type { Prng } from '../../../src/base/prng.ts';
 import type { Noise } from '../schedule/schedule.ts';

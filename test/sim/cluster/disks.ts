@@ -1,6 +1,6 @@
 /**
- * A member's data directory in memory: the WAL as bytes, the backend as records, IDENTITY, and the known boots of other members. The
- * in-memory WAL and backend decide what a crash loses. Recovery follows `storage/boot.ts` step by step.
+ * A member's data directory in memory: the WAL as bytes, the backend as records, IDENTITY, and the known boots of other
+ * members. The in-memory WAL and backend decide what a crash loses. Recovery follows `storage/boot.ts` step by step.
  */
 
 import { byteString } from '../../../src/base/bytes.ts';
@@ -55,7 +55,9 @@ export class SimDisks {
   readonly #member: number;
   readonly #prng: Prng;
   readonly #segmentBytes: number;
-  /** The membership to use if neither the backend nor the WAL has one: the initial one, or the one received on joining. */
+  /**
+   * The membership to use if neither the backend nor the WAL has one: the initial one, or the one received on joining.
+   */
   fallbackMembership: Uint8Array;
   generation = 1;
   /** The boot count and the random token of the current boot, as in IDENTITY. */
@@ -106,7 +108,9 @@ export class SimDisks {
     this.durable.replace({ hardState, base, entries: [] });
   }
 
-  /** Follows `storage/boot.ts`: reads the identity, the backend and the WAL, and then checks that the last two match. */
+  /**
+   * Follows `storage/boot.ts`: reads the identity, the backend and the WAL, and then checks that the last two match.
+   */
   open(): OpenResult {
     if (this.isDeleted) return { type: 'refused', reason: 'the directory is empty' };
     this.earlierTokens = this.boot === 0 ? [] : [BigInt(this.token), ...this.earlierTokens];

@@ -1,6 +1,6 @@
 /**
- * A member's failpoints. Each runs an action, usually a crash, at the n-th occurrence of an event such as a turn, write, sync or snapshot
- * install. Fault handlers arm them, and the member and its ports report the events.
+ * A member's failpoints. Each runs an action, usually a crash, at the n-th occurrence of an event such as a turn,
+ * write, sync or snapshot install. Fault handlers arm them, and the member and its ports report the events.
  */
 import type { FaultKind } from '../faults/kinds.ts';
 

@@ -1,6 +1,7 @@
 /**
- * Simulates the first start of an added member, as in `server/bootstrap/join.ts`. It fetches the member list, and may start with an empty
- * directory only as a learner. A voter without its directory stays down until an operator removes it (R16).
+ * Simulates the first start of an added member, as in `server/bootstrap/join.ts`. It fetches the member list, and may
+ * start with an empty directory only as a learner. A voter without its directory stays down until an operator removes
+ * it (R16).
  */
 import { findJoinStatus, readMembership } from '../../../src/node/join.ts';
 import { decodeMembership, type Membership } from '../../../src/raft/confchange/membership.ts';

@@ -1,6 +1,6 @@
 /**
- * A simulated member process that runs the real `Node`. It starts, runs turns, pauses, and crashes at chosen points. `SimDisks` simulates
- * its storage, and `Network` its links.
+ * A simulated member process that runs the real `Node`. It starts, runs turns, pauses, and crashes at chosen points.
+ * `SimDisks` simulates its storage, and `Network` its links.
  */
 import { oldestDataFormat } from '../../../src/base/data-format.ts';
 import { Prng } from '../../../src/base/prng.ts';
@@ -136,7 +136,10 @@ export class SimMember implements ObservedMember {
     return this.#pause.isPaused;
   }
 
-  /** Starts the process if it is down and allowed to run. A directory that cannot be opened makes the member unrecoverable. */
+  /**
+   * Starts the process if it is down and allowed to run. A directory that cannot be opened makes the member
+   * unrecoverable.
+   */
   start(): void {
     if (this.node !== undefined || this.isUnrecoverable || this.staysDown || !this.hasJoined || this.isRemoved) return;
     if (this.disks.isDeleted && !this.sim.mayStartEmpty(this)) return;
@@ -338,7 +341,8 @@ export class SimMember implements ObservedMember {
   wakeIn(boot: number, delayMs: number): void {
     if (this.#timerSet) return;
     this.#timerSet = true;
-    // Round up as Node's timers do. A fraction of a millisecond might not advance the clock, and the turn would repeat forever.
+    // Round up as Node's timers do. A fraction of a millisecond might not advance the clock, and the turn would repeat
+    // forever.
     this.later(boot, this.clock.toSimMs(Math.max(1, Math.ceil(delayMs))), () => {
       this.#timerSet = false;
       if (this.paused) this.#turnDue = true;

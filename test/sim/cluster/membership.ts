@@ -1,6 +1,6 @@
 /**
- * Manages the membership of the simulated cluster. A spare machine has no data directory, and starts once its addition is committed. A
- * removed member stops when it contacts a member that knows of the removal (V12).
+ * Manages the membership of the simulated cluster. A spare machine has no data directory, and starts once its addition
+ * is committed. A removed member stops when it contacts a member that knows of the removal (V12).
  */
 
 import type { MemberChange } from '../../../src/raft/confchange/member-change.ts';
@@ -118,7 +118,10 @@ export class SimMembership {
     }
   }
 
-  /** Waits until no change is in progress, and returns the members. V12: all of them are running, and removed members have stopped. */
+  /**
+   * Waits until no change is in progress, and returns the members. V12: all of them are running, and removed members
+   * have stopped.
+   */
   awaitStable(): readonly SimMember[] {
     const sim = this.#sim;
     sim.run(requestTimeoutMs);

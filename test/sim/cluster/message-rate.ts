@@ -1,4 +1,6 @@
-/** Detects message storms (V6). A burst after a stall is allowed, but a request-and-reject loop lasts for several ticks. */
+/**
+ * Detects message storms (V6). A burst after a stall is allowed, but a request-and-reject loop lasts for several ticks.
+ */
 import { appendBytesMax } from '../../../src/base/limits.ts';
 import type { PeerMessage } from '../../../src/node/peer-message.ts';
 import type { Noise } from '../schedule/schedule.ts';
@@ -16,8 +18,9 @@ export class MessageRateCheck {
   #excessiveTicks = 0;
 
   /**
-   * Appends count only if they have the production size, or if links are ordered and lossless. Otherwise hundreds of small appends can be
-   * rejected and resent, for example while a new member catches up. Such a burst ends by itself after a few ticks.
+   * Appends count only if they have the production size, or if links are ordered and lossless. Otherwise hundreds of
+   * small appends can be rejected and resent, for example while a new member catches up. Such a burst ends by itself
+   * after a few ticks.
    */
   constructor(noise: Noise) {
     this.#countsAppends = (noise.inOrder && noise.loss === 0) || noise.appendBytesMax >= appendBytesMax;

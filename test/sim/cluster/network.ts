@@ -1,6 +1,7 @@
 /**
- * The simulated network between members and clients. Each direction of a link can lose, duplicate, delay, reorder or hold messages, be cut,
- * or deliver late data from a broken connection. It controls only whether and when a message arrives.
+ * The simulated network between members and clients. Each direction of a link can lose, duplicate, delay, reorder or
+ * hold messages, be cut, or deliver late data from a broken connection. It controls only whether and when a message
+ * arrives.
  */
 import { Prng } from '../../../src/base/prng.ts';
 import type { Noise } from '../schedule/schedule.ts';

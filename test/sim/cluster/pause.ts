@@ -1,10 +1,13 @@
 /**
- * The state of a paused process. Its inputs are queued until it resumes. Timers may then run before or after messages, as both happen in
- * Node. If `frozen`, the clock stops too, as on a suspended machine.
+ * The state of a paused process. Its inputs are queued until it resumes. Timers may then run before or after messages,
+ * as both happen in Node. If `frozen`, the clock stops too, as on a suspended machine.
  */
 import type { Clock } from './clock.ts';
 
-/** The order of work on resume: 0 runs timers first in their own turn, 1 runs timers first, and 2 delivers messages first. */
+/**
+ * The order of work on resume: 0 runs timers first in their own turn, 1 runs timers first, and 2 delivers messages
+ * first.
+ */
 export type ResumeOrder = 0 | 1 | 2;
 
 export interface PendingWork {

@@ -1,6 +1,6 @@
 /**
- * Implements the node's ports in the simulation: disks with latency, errors and stalls, peer messages, and snapshot streams. Every
- * completion becomes an `Input`. The first disk error ends the process (S4).
+ * Implements the node's ports in the simulation: disks with latency, errors and stalls, peer messages, and snapshot
+ * streams. Every completion becomes an `Input`. The first disk error ends the process (S4).
  */
 import { newestDataFormat, oldestDataFormat } from '../../../src/base/data-format.ts';
 import type { Ports } from '../../../src/node/ports.ts';
@@ -178,7 +178,10 @@ function sendSnapshot(member: SimMember, boot: number, to: SimMember, term: numb
   });
 }
 
-/** V4: a leader retains the log after a snapshot in flight. Otherwise the receiver would need another snapshot immediately. */
+/**
+ * V4: a leader retains the log after a snapshot in flight. Otherwise the receiver would need another snapshot
+ * immediately.
+ */
 function checkLogRetained({ node, name }: SimMember, term: number, index: Index): void {
   const raft = node?.raft;
   if (raft?.role === 'leader' && raft.term === term && raft.base.index > index) {
@@ -189,7 +192,10 @@ function checkLogRetained({ node, name }: SimMember, term: number, index: Index)
   }
 }
 
-/** V6, checked after each turn: once no snapshot is in flight and no receiver is catching up, only the configured log tail remains. */
+/**
+ * V6, checked after each turn: once no snapshot is in flight and no receiver is catching up, only the configured log
+ * tail remains.
+ */
 export function checkLogTruncated(member: SimMember): void {
   const { node, name, expectedTruncation, sim } = member;
   if (expectedTruncation === undefined || node === undefined || member.backendLost) return;

@@ -1,5 +1,6 @@
 /**
- * Virtual time: an event queue ordered by time and a seeded tie-break. A running hash of all events verifies that runs are deterministic.
+ * Virtual time: an event queue ordered by time and a seeded tie-break. A running hash of all events verifies that runs
+ * are deterministic.
  */
 import type { Prng } from '../../../src/base/prng.ts';
 

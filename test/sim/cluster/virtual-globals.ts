@@ -1,6 +1,6 @@
 /**
- * Replaces the global clocks, timers and `Math.random` with those of the simulated member whose turn is running. A correct node uses none
- * of them. They exist so that code that does use them behaves as it would in production.
+ * Replaces the global clocks, timers and `Math.random` with those of the simulated member whose turn is running. A
+ * correct node uses none of them. They exist so that code that does use them behaves as it would in production.
  */
 import type { Prng } from '../../../src/base/prng.ts';
 

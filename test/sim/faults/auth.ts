@@ -1,6 +1,6 @@
 /**
- * Simulates an operator who creates users, enables authentication and changes permissions under load. Each client acts as one of these
- * users, with the token from its last login.
+ * Simulates an operator who creates users, enables authentication and changes permissions under load. Each client acts
+ * as one of these users, with the token from its last login.
  */
 import type { Prng } from '../../../src/base/prng.ts';
 import type { Node } from '../../../src/node/node.ts';

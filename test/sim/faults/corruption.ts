@@ -1,6 +1,6 @@
 /**
- * Corrupts a member's stored data with bit flips, misdirected writes, lost files and lost backend records. `diskFaults` decides when
- * corruption is allowed.
+ * Corrupts a member's stored data with bit flips, misdirected writes, lost files and lost backend records. `diskFaults`
+ * decides when corruption is allowed.
  */
 import { type ByteString, compareByteStrings } from '../../../src/base/bytes.ts';
 import type { Prng } from '../../../src/base/prng.ts';
@@ -77,8 +77,8 @@ export function misdirect(disks: SimDisks, prng: Prng): boolean {
 }
 
 /**
- * Deletes a segment file of a stopped member. The record of an interrupted repair is spared: without it the last group may be torn, which
- * is indistinguishable from a group that was never synced.
+ * Deletes a segment file of a stopped member. The record of an interrupted repair is spared: without it the last group
+ * may be torn, which is indistinguishable from a group that was never synced.
  */
 export function loseSegment(disks: SimDisks, prng: Prng): void {
   disks.wal.files.erase(prng.pick(disks.wal.files.names().filter((name) => name !== repairJournalName)));

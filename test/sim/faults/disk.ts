@@ -1,6 +1,6 @@
 /**
- * Implements disk faults. Corruption is limited so that every committed entry stays recoverable from a healthy quorum. The `scorched`
- * profile lifts this limit, except for two kinds of damage that a member cannot detect.
+ * Implements disk faults. Corruption is limited so that every committed entry stays recoverable from a healthy quorum.
+ * The `scorched` profile lifts this limit, except for two kinds of damage that a member cannot detect.
  */
 import { flipRecordBit } from '../../format/backend-faults.ts';
 import type { SimMember } from '../cluster/member.ts';
@@ -127,7 +127,8 @@ export const diskFaults: FaultHandlers<DiskFault> = {
   dirOld: (ctx) => {
     if (!ctx.member.up || !mayDamage(ctx)) return;
     const copy = ctx.member.disks.copyDirectory();
-    // A rollback within one boot is undetectable, so restart first, and require that all members have seen the new boot.
+    // A rollback within one boot is undetectable, so restart first, and require that all members have seen the new
+    // boot.
     ctx.member.restart(200);
     ctx.later(ctx.param('ageMs', 3_000), () => {
       const { member } = ctx;

@@ -1,6 +1,6 @@
 /**
- * Injects the faults of a schedule: resolves their targets, starts and ends them, and heals the cluster for the liveness phase. The other
- * files in this folder implement the fault kinds.
+ * Injects the faults of a schedule: resolves their targets, starts and ends them, and heals the cluster for the
+ * liveness phase. The other files in this folder implement the fault kinds.
  */
 import { Prng } from '../../../src/base/prng.ts';
 import type { SimMember } from '../cluster/member.ts';

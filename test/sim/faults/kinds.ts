@@ -1,6 +1,6 @@
 /**
- * Lists all fault kinds with their effects and parameters. The names are stored in schedules and seed random streams, so they cannot
- * change. In them, `image` means the backend.
+ * Lists all fault kinds with their effects and parameters. The names are stored in schedules and seed random streams,
+ * so they cannot change. In them, `image` means the backend.
  */
 export const faultKinds = [
   // Network.

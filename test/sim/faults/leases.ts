@@ -1,4 +1,7 @@
-/** Faults aimed at leases: an operator freezes or unfreezes them, or a member applies so slowly that renewals overtake entries. */
+/**
+ * Faults aimed at leases: an operator freezes or unfreezes them, or a member applies so slowly that renewals overtake
+ * entries.
+ */
 
 import type { FaultHandlers } from './injector.ts';
 import type { FaultKind } from './kinds.ts';

@@ -1,4 +1,6 @@
-/** Implements membership faults: operators add, remove and replace members. These have no effect without spare machines. */
+/**
+ * Implements membership faults: operators add, remove and replace members. These have no effect without spare machines.
+ */
 import { oldestDataFormat } from '../../../src/base/data-format.ts';
 import { isVoter } from '../../../src/raft/quorum.ts';
 import type { SimMember } from '../cluster/member.ts';
@@ -89,7 +91,10 @@ function isVotingMember({ sim }: FaultContext, { id }: SimMember): boolean {
   return configuration !== undefined && isVoter(configuration, id);
 }
 
-/** Deletes the member's directory, provided that the other voters form a quorum and no pending membership change could break it. */
+/**
+ * Deletes the member's directory, provided that the other voters form a quorum and no pending membership change could
+ * break it.
+ */
 function loseDirectoryIfSafe({ sim, markInjected }: FaultContext, member: SimMember): void {
   const { leader, membership } = sim;
   const raft = leader?.node?.raft;

@@ -1,6 +1,6 @@
 /**
- * Flips a bit in a running member's memory, and simulates an operator who disarms the resulting alarm. Only the digest sums are changed, so
- * all other checks still apply to the member.
+ * Flips a bit in a running member's memory, and simulates an operator who disarms the resulting alarm. Only the digest
+ * sums are changed, so all other checks still apply to the member.
  */
 import { internalCaller } from '../../../src/store/commands/caller.ts';
 import type { Simulation } from '../simulation.ts';

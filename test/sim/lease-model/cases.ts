@@ -1,6 +1,6 @@
 /**
- * The model checker's shortest counterexamples, as scripts. Each violates a lease invariant if one rule is removed from the protocol, and
- * passes with all rules in place.
+ * The model checker's shortest counterexamples, as scripts. Each violates a lease invariant if one rule is removed from
+ * the protocol, and passes with all rules in place.
  */
 
 import type { ModelMember } from './member.ts';

@@ -1,6 +1,6 @@
 /**
- * Tracks the chosen log of `LeaseModel`, and checks L1, L2, L2-mirror, L8 and R4 against it. An entry counts as applied once it is chosen,
- * which is the earliest time at which any member could apply it.
+ * Tracks the chosen log of `LeaseModel`, and checks L1, L2, L2-mirror, L8 and R4 against it. An entry counts as applied
+ * once it is chosen, which is the earliest time at which any member could apply it.
  */
 
 import type { Entry } from '../../../src/raft/entry.ts';

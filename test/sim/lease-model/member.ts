@@ -1,6 +1,6 @@
 /**
- * A member of `LeaseModel`. It runs the real leader tasks, proposal path and state machine on a stub Raft, which has only a log, a term and
- * a role.
+ * A member of `LeaseModel`. It runs the real leader tasks, proposal path and state machine on a stub Raft, which has
+ * only a log, a term and a role.
  */
 
 import { LessorClock } from '../../../src/lessor/primary/clock.ts';

@@ -1,6 +1,6 @@
 /**
- * Scripts in which the set of voters changes. Each passes with all rules, and violates an invariant without the rule that it names.
- * `test/model` searches every interleaving under the same rules.
+ * Scripts in which the set of voters changes. Each passes with all rules, and violates an invariant without the rule
+ * that it names. `test/model` searches every interleaving under the same rules.
  */
 import type { ChangeRule, LeaseModel } from './model.ts';
 

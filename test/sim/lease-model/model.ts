@@ -1,7 +1,7 @@
 /**
- * Three voters and a learner that take only the steps a script dictates, using the actions of the model in `test/model`. The lease code and
- * the state machine are real, and Raft is a minimal stub. As in that model, an entry counts as applied once it is *chosen*, that is, stored
- * on a quorum. Checks L1, L2, L2-mirror and L8.
+ * Three voters and a learner that take only the steps a script dictates, using the actions of the model in
+ * `test/model`. The lease code and the state machine are real, and Raft is a minimal stub. As in that model, an entry
+ * counts as applied once it is *chosen*, that is, stored on a quorum. Checks L1, L2, L2-mirror and L8.
  */
 
 import type { LeaderTasks } from '../../../src/node/leader/leader-tasks.ts';
@@ -57,7 +57,7 @@ export class LeaseModel {
     for (const member of this.#members) this.apply(member);
   }
 
-  // ── time ─────────────────────────────────────────────────────────────────────────────────────────────────────────────
+  // ── time ──
 
   /** Advances all clocks, in steps too small to be treated as a stall. */
   advance(ms: number): void {
@@ -76,7 +76,7 @@ export class LeaseModel {
     for (const member of this.#members) member.clock.advance(this.#nowMs);
   }
 
-  // ── Raft ─────────────────────────────────────────────────────────────────────────────────────────────────────────────
+  // ── Raft ──
 
   /** `candidate` is elected by its own vote and those of `voters`; it puts its empty entry into its log. */
   elect(candidate: ModelMember, ...voters: readonly ModelMember[]): void {
@@ -95,7 +95,10 @@ export class LeaseModel {
     this.#syncRole(candidate);
   }
 
-  /** Copies the leader's log up to `upTo`. If `acked`, the leader receives the acknowledgement and advances its commit index. */
+  /**
+   * Copies the leader's log up to `upTo`. If `acked`, the leader receives the acknowledgement and advances its commit
+   * index.
+   */
   replicate(leader: ModelMember, follower: ModelMember, acked = true, upTo = leader.log.length): void {
     if (!this.#exchangeTerms(leader, follower)) return;
     follower.raft.leader = leader.id;
@@ -117,7 +120,9 @@ export class LeaseModel {
     this.#voters.set(entry, others.length < voters.length ? others : [...voters, member.id]);
   }
 
-  /** Starts a round that `others` acknowledge. Returns undefined if it cannot start, or if one of them has a newer term. */
+  /**
+   * Starts a round that `others` acknowledge. Returns undefined if it cannot start, or if one of them has a newer term.
+   */
   round(leader: ModelMember, ...others: readonly ModelMember[]): ModelRound | undefined {
     if (leader.leaderTasks.needsTicket) leader.leaderTasks.assignTicket(++leader.ticket);
     // Before an entry of its own term is committed, Raft begins no round (R12).
@@ -159,7 +164,7 @@ export class LeaseModel {
     return entry;
   }
 
-  // ── what members do ──────────────────────────────────────────────────────────────────────────────────────────────────
+  // ── what members do ──
 
   /** Appends a client's command to the leader's log. */
   propose(leader: ModelMember, command: Command): void {
@@ -226,7 +231,7 @@ export class LeaseModel {
     }
   }
 
-  // ── terms ────────────────────────────────────────────────────────────────────────────────────────────────────────────
+  // ── terms ──
 
   #observeTerm(member: ModelMember, term: number): void {
     if (term <= member.raft.term) return;

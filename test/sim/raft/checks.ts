@@ -1,6 +1,6 @@
 /**
- * Additional checks for the Raft simulation: round tickets (R12), the digest of applied entries (R5), and the survival of acknowledged
- * entries (S1).
+ * Additional checks for the Raft simulation: round tickets (R12), the digest of applied entries (R5), and the survival
+ * of acknowledged entries (S1).
  */
 
 import type { Entry, Index, MemberId, Term } from '../../../src/raft/entry.ts';

@@ -1,4 +1,7 @@
-/** The network of the Raft simulation. It loses, duplicates, reorders and delays messages, cuts links, and streams snapshots. */
+/**
+ * The network of the Raft simulation. It loses, duplicates, reorders and delays messages, cuts links, and streams
+ * snapshots.
+ */
 
 import type { MemberId } from '../../../src/raft/entry.ts';
 import type { Message } from '../../../src/raft/message.ts';

@@ -1,6 +1,6 @@
 /**
- * A member of the Raft simulation: the real Raft core on an in-memory disk. The disk can stall, the process can pause, and a crash loses
- * unsynced writes.
+ * A member of the Raft simulation: the real Raft core on an in-memory disk. The disk can stall, the process can pause,
+ * and a crash loses unsynced writes.
  */
 
 import { decodeMembership, type Membership } from '../../../src/raft/confchange/membership.ts';
@@ -197,7 +197,9 @@ export class RaftSimMember implements ObservedRaftMember {
     });
   }
 
-  /** Writes the backend once the applied entries are durable, and then truncates the log to a tail, as the node does. */
+  /**
+   * Writes the backend once the applied entries are durable, and then truncates the log to a tail, as the node does.
+   */
   saveBackend(tailEntries: number): void {
     const { raft, disk, applied } = this;
     if (raft === undefined || applied <= (disk.backend?.meta.index ?? 0) || applied > raft.persistedIndex) return;

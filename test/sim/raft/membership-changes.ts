@@ -1,6 +1,7 @@
 /**
- * Generates membership changes in the Raft simulation: additions, removals, replacements of failed members, and concurrent changes. An
- * added member starts with an empty log some time after its addition is committed. Removed members keep running.
+ * Generates membership changes in the Raft simulation: additions, removals, replacements of failed members, and
+ * concurrent changes. An added member starts with an empty log some time after its addition is committed. Removed
+ * members keep running.
  */
 import type { Prng } from '../../../src/base/prng.ts';
 import { applyConfChange, type ChangeContext, nextAutoPromotion } from '../../../src/raft/confchange/changer.ts';
@@ -55,8 +56,8 @@ export class MembershipChanges {
   }
 
   /**
-   * Returns all members, or undefined while a promotion is pending. One member is added after the faults, so that a leader must serve a
-   * member that it did not know at its election (V12).
+   * Returns all members, or undefined while a promotion is pending. One member is added after the faults, so that a
+   * leader must serve a member that it did not know at its election (V12).
    */
   settledMembers(): readonly RaftSimMember[] | undefined {
     const leader = this.#leader();
@@ -101,7 +102,10 @@ export class MembershipChanges {
     }
   }
 
-  /** Validates a change against the latest membership and proposes it, as the node would. Returns whether it was accepted. */
+  /**
+   * Validates a change against the latest membership and proposes it, as the node would. Returns whether it was
+   * accepted.
+   */
   #propose(leader: RaftSimMember, change: MemberChange): boolean {
     const before = this.accepted;
     leader.input((raft) => {

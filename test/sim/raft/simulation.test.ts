@@ -1,6 +1,6 @@
 /**
- * Runs the Raft simulation over many seeds and prints statistics. `SEEDS=5000 npx vitest run test/sim/raft` runs more, `SEED=17` runs one,
- * and `FROM=1000` sets the first seed.
+ * Runs the Raft simulation over many seeds and prints statistics. `SEEDS=5000 npx vitest run test/sim/raft` runs more,
+ * `SEED=17` runs one, and `FROM=1000` sets the first seed.
  */
 import { expect, test } from 'vitest';
 import { type RaftSimResult, runRaftSimulation } from './simulation.ts';

@@ -1,6 +1,6 @@
 /**
- * A deterministic simulation of Raft alone, with in-memory disks, a network and virtual time, all derived from one seed. After a phase of
- * faults, everything is healed and the cluster must converge (V1).
+ * A deterministic simulation of Raft alone, with in-memory disks, a network and virtual time, all derived from one
+ * seed. After a phase of faults, everything is healed and the cluster must converge (V1).
  */
 import { appendBytesMax } from '../../../src/base/limits.ts';
 import { Prng } from '../../../src/base/prng.ts';

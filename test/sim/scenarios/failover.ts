@@ -1,19 +1,22 @@
 /**
- * Scenarios in which leaders or their connections fail (V11). `seed` varies delays and the cluster size. Each throws a `Violation` if an
- * invariant is broken.
+ * Scenarios in which leaders or their connections fail (V11). `seed` varies delays and the cluster size. Each throws a
+ * `Violation` if an invariant is broken.
  */
 import type { SimMember } from '../cluster/member.ts';
 import type { Simulation } from '../simulation.ts';
 import { Violation } from '../violation.ts';
 import { callAndWait, put, startWithLeader } from './steps.ts';
 
-/** The failover limit in election timeouts, by cluster size. Two survivors never split the vote, but four occasionally do. */
+/**
+ * The failover limit in election timeouts, by cluster size. Two survivors never split the vote, but four occasionally
+ * do.
+ */
 const failoverTimeoutsMax = { 3: 0.1, 5: 0.9 } as const;
 const deaths = 4;
 
 /**
- * Kills successive leaders. The followers all notice at once, because their connections break. Depending on the seed, the leader restarts
- * immediately, or keeps running and only loses its connections.
+ * Kills successive leaders. The followers all notice at once, because their connections break. Depending on the seed,
+ * the leader restarts immediately, or keeps running and only loses its connections.
  */
 export function leaderDies(seed: number): void {
   const count = seed % 3 === 0 ? 5 : 3;
@@ -45,8 +48,8 @@ export function leaderDies(seed: number): void {
 }
 
 /**
- * The connection from a healthy leader to one follower breaks several times per tick. The leader must keep its term, and the follower must
- * not campaign more than once per tick.
+ * The connection from a healthy leader to one follower breaks several times per tick. The leader must keep its term,
+ * and the follower must not campaign more than once per tick.
  */
 export function linkFlaps(seed: number): void {
   const { sim, leader } = startWithLeader(seed, seed % 3 === 0 ? 5 : 3, { inOrder: true });

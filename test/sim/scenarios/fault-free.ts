@@ -1,6 +1,6 @@
 /**
- * Creates a simulation for scripted tests, with all checks enabled and no random faults. A test acts through `sim.faults.inject` and
- * `sim.clients.call`, and advances time with `sim.run`.
+ * Creates a simulation for scripted tests, with all checks enabled and no random faults. A test acts through
+ * `sim.faults.inject` and `sim.clients.call`, and advances time with `sim.run`.
  */
 
 import { appendBytesMax } from '../../../src/base/limits.ts';

@@ -1,4 +1,7 @@
-/** Scenarios in which a follower commits before its leader, or confirms it by forwarding a renewal (docs/decisions/0066). */
+/**
+ * Scenarios in which a follower commits before its leader, or confirms it by forwarding a renewal
+ * (docs/decisions/0066).
+ */
 import type { Command } from '../../../src/store/commands/command.ts';
 import type { SimMember } from '../cluster/member.ts';
 import type { ClientCall } from '../history.ts';

@@ -1,4 +1,7 @@
-/** Scenarios with one faulty member, or with all of them slow (V13). Each throws a `Violation` if the cluster reacts wrongly. */
+/**
+ * Scenarios with one faulty member, or with all of them slow (V13). Each throws a `Violation` if the cluster reacts
+ * wrongly.
+ */
 
 import type { Node } from '../../../src/node/node.ts';
 import type { SimMember } from '../cluster/member.ts';
@@ -63,7 +66,10 @@ export function slownessFollowsTheLeader(seed: number): void {
   });
 }
 
-/** Delays the leader's messages as a congested link does: appends by `appendMs`, and the messages that overtake them by `urgentMs`. */
+/**
+ * Delays the leader's messages as a congested link does: appends by `appendMs`, and the messages that overtake them by
+ * `urgentMs`.
+ */
 function congest(sim: Simulation, leader: SimMember, appendMs: number, urgentMs: number): void {
   const leaderId = (leader.node as Node).raft.id;
   for (const node of sim.members.map((member) => member.node as Node)) {
@@ -91,8 +97,8 @@ export function lateRenewalBesideBacklog(seed: number): void {
 }
 
 /**
- * Whichever member leads has a saturated link, as when all links are slow. No follower can catch up for a transfer, and the round trips are
- * too short for the followers to replace the leader.
+ * Whichever member leads has a saturated link, as when all links are slow. No follower can catch up for a transfer, and
+ * the round trips are too short for the followers to replace the leader.
  */
 export function congestedLeaderStepsDown(seed: number): void {
   const { sim, leader } = startWithLeader(seed, 3, { inOrder: true });

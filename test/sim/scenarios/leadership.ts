@@ -1,6 +1,6 @@
 /**
- * Scenarios about partitions and leader changes. Each is the shortest path to a kind of bug that random search rarely finds. `seed` varies
- * delays and elections. Each throws a `Violation` if an invariant is broken.
+ * Scenarios about partitions and leader changes. Each is the shortest path to a kind of bug that random search rarely
+ * finds. `seed` varies delays and elections. Each throws a `Violation` if an invariant is broken.
  */
 import { NO_MEMBER } from '../../../src/raft/entry.ts';
 import type { SimMember } from '../cluster/member.ts';
@@ -49,8 +49,8 @@ function checkpointedLease(seed: number): { sim: Simulation; leader: SimMember }
 }
 
 /**
- * Cuts the leader's peer links, and renews through it. With an even seed the lease is checkpointed. With an odd seed it is fresh, and the
- * leader is paused until the others have elected a new one.
+ * Cuts the leader's peer links, and renews through it. With an even seed the lease is checkpointed. With an odd seed it
+ * is fresh, and the leader is paused until the others have elected a new one.
  */
 export function peersCut(seed: number): { readonly acknowledged: number } {
   const { sim, leader } = seed % 2 === 0 ? checkpointedLease(seed) : freshLease(seed);
@@ -71,7 +71,10 @@ export function peersCut(seed: number): { readonly acknowledged: number } {
   return { acknowledged };
 }
 
-/** Like `peersCut`, but the seed selects the stage of the renewal: before the round, during the clear, or just after the response. */
+/**
+ * Like `peersCut`, but the seed selects the stage of the renewal: before the round, during the clear, or just after the
+ * response.
+ */
 export function cutAtEveryStage(seed: number): { readonly acknowledged: number } {
   const { sim, leader } = checkpointedLease(seed);
   const sentMs = sim.nowMs;
@@ -84,7 +87,10 @@ export function cutAtEveryStage(seed: number): { readonly acknowledged: number }
   return { acknowledged: 1 };
 }
 
-/** The leader steps down while a renewal waits for a clear that no follower has synced. It must not acknowledge that renewal (L6). */
+/**
+ * The leader steps down while a renewal waits for a clear that no follower has synced. It must not acknowledge that
+ * renewal (L6).
+ */
 export function demotedDuringClear(seed: number): void {
   const { sim, leader } = checkpointedLease(seed);
   for (const member of sim.members) member.diskStalledUntilMs = sim.nowMs + 500;
@@ -114,8 +120,8 @@ export function cutOffFollowerReturns(seed: number): void {
 }
 
 /**
- * A leader is partitioned with a long unreplicated tail, and the others continue in a newer term with a shorter log. When the new leader
- * crashes, the longer log must not win the election (R4).
+ * A leader is partitioned with a long unreplicated tail, and the others continue in a newer term with a shorter log.
+ * When the new leader crashes, the longer log must not win the election (R4).
  */
 export function longerOldLog(seed: number): void {
   const { sim, leader } = startWithLeader(seed);
@@ -138,8 +144,8 @@ export function longerOldLog(seed: number): void {
 }
 
 /**
- * A leader is partitioned with a long unreplicated tail, while the others continue and truncate their logs. The snapshot that it then
- * receives ends before its tail does, and must discard that whole tail (R3, R6).
+ * A leader is partitioned with a long unreplicated tail, while the others continue and truncate their logs. The
+ * snapshot that it then receives ends before its tail does, and must discard that whole tail (R3, R6).
  */
 export function overtakenBySnapshot(seed: number): void {
   const { sim, leader } = startWithLeader(seed, 3, { logTailEntriesMax: 2 });
@@ -196,7 +202,9 @@ export function frequentLeaderChanges(seed: number): void {
   }
 }
 
-/** A lease is renewed for the last time just before its checkpoint is due. The next leader must still know its age (L7). */
+/**
+ * A lease is renewed for the last time just before its checkpoint is due. The next leader must still know its age (L7).
+ */
 export function renewedInTheLastSecond(seed: number): void {
   const { sim, leader } = startWithLeader(seed);
   const grantedMs = sim.nowMs;
@@ -215,8 +223,8 @@ export function renewedInTheLastSecond(seed: number): void {
 }
 
 /**
- * A lease is renewed while the followers are still syncing its checkpoint, and then the leader crashes. The next leader has the checkpoint,
- * so the renewal must not have been acknowledged.
+ * A lease is renewed while the followers are still syncing its checkpoint, and then the leader crashes. The next leader
+ * has the checkpoint, so the renewal must not have been acknowledged.
  */
 export function checkpointInFlight(seed: number): void {
   const ttlMs = 20_000;
@@ -234,7 +242,8 @@ export function checkpointInFlight(seed: number): void {
 }
 
 /**
- * A leader that receives no peer messages transfers leadership while clients keep renewing. Its successor cannot know of those renewals.
+ * A leader that receives no peer messages transfers leadership while clients keep renewing. Its successor cannot know
+ * of those renewals.
  */
 export function transferWhilePartitioned(seed: number): void {
   const { sim, leader } = startWithLeader(seed);
@@ -248,7 +257,10 @@ export function transferWhilePartitioned(seed: number): void {
   sim.run(6_000);
 }
 
-/** A renewal arrives while the remaining TTLs are on their way to the successor. It must not be acknowledged and then forgotten (L1, L7). */
+/**
+ * A renewal arrives while the remaining TTLs are on their way to the successor. It must not be acknowledged and then
+ * forgotten (L1, L7).
+ */
 export function renewedDuringTransfer(seed: number): void {
   const { sim, leader } = startWithLeader(seed);
   const successor = sim.members.find((member) => member !== leader) as SimMember;
@@ -265,8 +277,8 @@ export function renewedDuringTransfer(seed: number): void {
 }
 
 /**
- * A follower forwards a renewal for a missing lease, restarts, and forwards one for a live lease with the same sequence number. The
- * response to the first arrives while the second is pending, and must not complete it.
+ * A follower forwards a renewal for a missing lease, restarts, and forwards one for a live lease with the same sequence
+ * number. The response to the first arrives while the second is pending, and must not complete it.
  */
 export function requestsFromTwoBoots(seed: number): void {
   const { sim, leader } = startWithLeader(seed);

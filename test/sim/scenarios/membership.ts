@@ -1,6 +1,6 @@
 /**
- * Scenarios in which members lose their data directory around a membership change (R16). A member that returns with an empty log must never
- * count as a voter. `seed` varies delays.
+ * Scenarios in which members lose their data directory around a membership change (R16). A member that returns with an
+ * empty log must never count as a voter. `seed` varies delays.
  */
 
 import type { MemberChange } from '../../../src/raft/confchange/member-change.ts';
@@ -72,7 +72,10 @@ export function emptyVoter(seed: number): void {
   sim.membership?.awaitStable();
 }
 
-/** A new voter loses its directory, and reaches only a stale member that still lists it as a learner. It must wait for a quorum. */
+/**
+ * A new voter loses its directory, and reaches only a stale member that still lists it as a learner. It must wait for a
+ * quorum.
+ */
 export function joinThroughStaleMember(seed: number): void {
   const { sim, leader, others, added } = startWithSpare(seed);
   const [stale, third] = others;
@@ -94,8 +97,8 @@ export function joinThroughStaleMember(seed: number): void {
 }
 
 /**
- * One voter is down, and a new leader is immediately asked to remove the other healthy one. It must first find out which members are up, or
- * the cluster would lose its quorum for good.
+ * One voter is down, and a new leader is immediately asked to remove the other healthy one. It must first find out
+ * which members are up, or the cluster would lose its quorum for good.
  */
 export function removalRightAfterElection(seed: number): void {
   const { sim, leader, others } = startWithSpare(seed);

@@ -1,7 +1,7 @@
 /**
- * The scenario in which etcd expires a lease early. A long lease is checkpointed, the leader's peer links are cut, and a client renews
- * through that leader. The majority must honour any acknowledged renewal. etcd acknowledges after 7 s, and its majority expires the lease
- * nearly five minutes early. Mutants M22, M23 and M35 fail this test.
+ * The scenario in which etcd expires a lease early. A long lease is checkpointed, the leader's peer links are cut, and
+ * a client renews through that leader. The majority must honour any acknowledged renewal. etcd acknowledges after 7 s,
+ * and its majority expires the lease nearly five minutes early. Mutants M22, M23 and M35 fail this test.
  * @module-tag slow
  */
 import { expect, test } from 'vitest';

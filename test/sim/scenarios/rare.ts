@@ -1,5 +1,6 @@
 /**
- * Scenarios that need several rare events to coincide, involving snapshots, compaction sweeps, watches, lock queues and memory corruption.
+ * Scenarios that need several rare events to coincide, involving snapshots, compaction sweeps, watches, lock queues and
+ * memory corruption.
  */
 
 import {
@@ -43,8 +44,8 @@ function putSlowly(sim: Simulation, member: SimMember, times: number): void {
 }
 
 /**
- * While a leader sends a snapshot, the receiver crashes and leadership moves, so the transfer is never retried. The sender must stop
- * retaining its log for it (V6, checked by `checkLogTruncated`).
+ * While a leader sends a snapshot, the receiver crashes and leadership moves, so the transfer is never retried. The
+ * sender must stop retaining its log for it (V6, checked by `checkLogTruncated`).
  */
 export function abandonedSnapshot(seed: number): void {
   const { sim, leader } = startWithLeader(seed, 3, { logTailEntriesMax: 2 });
@@ -64,8 +65,8 @@ export function abandonedSnapshot(seed: number): void {
 }
 
 /**
- * A bit flips in the leader's memory, so its snapshots fail verification, and two of the four running members need one. No quorum can
- * compare digests. The leader must detect the corruption itself and yield to the healthy member (V2).
+ * A bit flips in the leader's memory, so its snapshots fail verification, and two of the four running members need one.
+ * No quorum can compare digests. The leader must detect the corruption itself and yield to the healthy member (V2).
  */
 export function corruptSnapshotSender(seed: number): void {
   // Use an odd seed, because with an even one, members recompute their digest every two seconds anyway.
@@ -96,8 +97,8 @@ export function corruptSnapshotSender(seed: number): void {
 }
 
 /**
- * A leader is partitioned with an unreplicated sweep, and its successor immediately transfers leadership back. The leader must not wait for
- * the sweep from its earlier term (V6).
+ * A leader is partitioned with an unreplicated sweep, and its successor immediately transfers leadership back. The
+ * leader must not wait for the sweep from its earlier term (V6).
  */
 export function sweepFromLostTerm(seed: number): void {
   const { sim, leader } = startWithLeader(seed, 3, { diskMsMin: 20, diskMsMax: 30 });
@@ -133,8 +134,8 @@ function hasUncommittedEntries({ node }: SimMember): boolean {
 }
 
 /**
- * A member with one fast and one lagging watch installs a snapshot. Both must receive all the events that it skipped (W3, W11) or, with an
- * odd seed, a compaction error (W9).
+ * A member with one fast and one lagging watch installs a snapshot. Both must receive all the events that it skipped
+ * (W3, W11) or, with an odd seed, a compaction error (W9).
  */
 export function snapshotUnderWatches(seed: number): void {
   const { sim, leader } = startWithLeader(seed, 3, { logTailEntriesMax: 2 });
@@ -173,8 +174,9 @@ function endedByCompaction({ compactRevision, endedMs }: WatchRecord): boolean {
 }
 
 /**
- * A candidate waits on a partitioned member. Through another member, its client leaves the queue and rejoins with the same lease, and the
- * holder releases the lock. The old wait must detect that its key now belongs to a new candidate (F3).
+ * A candidate waits on a partitioned member. Through another member, its client leaves the queue and rejoins with the
+ * same lease, and the holder releases the lock. The old wait must detect that its key now belongs to a new candidate
+ * (F3).
  */
 export function rejoinWhileWaiting(seed: number): void {
   const { sim, leader } = startWithLeader(seed);

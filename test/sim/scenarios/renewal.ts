@@ -1,4 +1,7 @@
-/** Scripted runs in which members apply slowly while clients renew or abandon leases: L4, L12 and L19, without a breach of L1 or L2. */
+/**
+ * Scripted runs in which members apply slowly while clients renew or abandon leases: L4, L12 and L19, without a breach
+ * of L1 or L2.
+ */
 import { NO_SLOT } from '../../../src/base/collections/id-table.ts';
 import { withLeases } from '../../../src/store/commands/command.ts';
 import { del, put, txn } from '../../state/support/commands.ts';
@@ -110,7 +113,10 @@ export function renewedBehindCheckpoint(seed: number): void {
   sim.run(2 * ttlMs);
 }
 
-/** A follower has applied the revocation or grant of a lease, and the leader has not. The L2 checks verify the responses. */
+/**
+ * A follower has applied the revocation or grant of a lease, and the leader has not. The L2 checks verify the
+ * responses.
+ */
 export function followerAppliesFirst(seed: number): void {
   const cluster = new Cluster(seed);
   const { sim, leader } = cluster;
@@ -136,7 +142,10 @@ export function followerAppliesFirst(seed: number): void {
   }
 }
 
-/** A client keeps three long transactions in flight. An abandoned lease waits only for those, and a renewed one survives. */
+/**
+ * A client keeps three long transactions in flight. An abandoned lease waits only for those, and a renewed one
+ * survives.
+ */
 export function abandonedUnderLoad(seed: number): void {
   const cluster = new Cluster(seed);
   const { sim, leader, follower } = cluster;
@@ -166,8 +175,8 @@ export function abandonedUnderLoad(seed: number): void {
 }
 
 /**
- * A long transaction may remove the key of a lease that ends with it, so a renewal waits for longer than the TTL. The holder has time to
- * renew again after the response.
+ * A long transaction may remove the key of a lease that ends with it, so a renewal waits for longer than the TTL. The
+ * holder has time to renew again after the response.
  */
 export function renewalOutwaitsTtl(seed: number): void {
   const cluster = new Cluster(seed);
@@ -175,7 +184,8 @@ export function renewalOutwaitsTtl(seed: number): void {
   const member = seed % 2 === 0 ? leader : follower;
   cluster.putWithTtl('own', 1n);
   cluster.slowDown('all', 2 * ttlMs);
-  // The second branch is not taken. The next entry delays the renewal further, and gives the leader a turn in which to decide.
+  // The second branch is not taken. The next entry delays the renewal further, and gives the leader a turn in which to
+  // decide.
   for (const each of sim.members) each.diskStalledUntilMs = sim.nowMs + 100;
   cluster.send(txn([], [bulkDelete], [del('own')]));
   sim.run(20);
@@ -192,8 +202,8 @@ export function renewalOutwaitsTtl(seed: number): void {
 }
 
 /**
- * A late renewal is acknowledged before its clear is applied. The next renewal is late too, and needs a clear of its own, or the next
- * leader would continue from the second checkpoint (L6, L1).
+ * A late renewal is acknowledged before its clear is applied. The next renewal is late too, and needs a clear of its
+ * own, or the next leader would continue from the second checkpoint (L6, L1).
  */
 export function renewedAfterEachCheckpoint(seed: number): void {
   const cluster = new Cluster(seed);
@@ -220,7 +230,10 @@ export function renewedAfterEachCheckpoint(seed: number): void {
   sim.run(2 * ttlMs);
 }
 
-/** A follower has committed a grant and a long command after it. The renewal reaches the leader before it knows the lease. */
+/**
+ * A follower has committed a grant and a long command after it. The renewal reaches the leader before it knows the
+ * lease.
+ */
 export function renewedBeforeLeaderGrants(seed: number): void {
   const cluster = new Cluster(seed);
   const { sim, leader } = cluster;

@@ -1,4 +1,7 @@
-/** An operator's alarm is stored, loaded at a restart, and then disarmed (D1, D3). The alarms of a full disk are never stored. */
+/**
+ * An operator's alarm is stored, loaded at a restart, and then disarmed (D1, D3). The alarms of a full disk are never
+ * stored.
+ */
 import type { SimMember } from '../cluster/member.ts';
 import { startWithLeader } from './steps.ts';
 

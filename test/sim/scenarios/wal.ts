@@ -1,4 +1,7 @@
-/** Scripted damage to a follower's WAL. At each start, `SimMember` checks that no synced entry is lost unnoticed (R13, S1). */
+/**
+ * Scripted damage to a follower's WAL. At each start, `SimMember` checks that no synced entry is lost unnoticed (R13,
+ * S1).
+ */
 import { Prng } from '../../../src/base/prng.ts';
 import type { SimMember } from '../cluster/member.ts';
 import { flipOldBit } from '../faults/corruption.ts';

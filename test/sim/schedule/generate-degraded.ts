@@ -1,4 +1,7 @@
-/** Generates the faults of the `degraded` profile. In each episode one member fails partly or completely, and all others stay healthy. */
+/**
+ * Generates the faults of the `degraded` profile. In each episode one member fails partly or completely, and all others
+ * stay healthy.
+ */
 import type { Prng } from '../../../src/base/prng.ts';
 import type { FaultKind } from '../faults/kinds.ts';
 import type { Fault } from './schedule.ts';

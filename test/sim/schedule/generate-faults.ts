@@ -1,4 +1,6 @@
-/** Generates the faults of a run: the enabled kinds, their frequency, and each fault's target, duration and parameters. */
+/**
+ * Generates the faults of a run: the enabled kinds, their frequency, and each fault's target, duration and parameters.
+ */
 import type { Prng } from '../../../src/base/prng.ts';
 import { joiningSteps } from '../cluster/join.ts';
 import type { FaultKind } from '../faults/kinds.ts';
@@ -50,8 +52,9 @@ export function generateAuthChanges(prng: Prng, { authChangeEveryMs, faultsMs }:
 }
 
 /**
- * Generates revision bumps, independently of the other faults. All members propose the first one as they start. It goes to the Unix time in
- * microseconds, or to just below a limit of 32-bit integers, which the run then crosses. Single members propose the later ones.
+ * Generates revision bumps, independently of the other faults. All members propose the first one as they start. It goes
+ * to the Unix time in microseconds, or to just below a limit of 32-bit integers, which the run then crosses. Single
+ * members propose the later ones.
  */
 export function generateBumps(prng: Prng, { bumpEveryMs, faultsMs }: Profile, members: number): Fault[] {
   if (bumpEveryMs === undefined) return [];

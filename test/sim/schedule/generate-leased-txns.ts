@@ -1,6 +1,6 @@
 /**
- * Generates txns that create their own leases, and operations on those leases. On busy keys, a lease soon loses its last key. On quiet
- * keys, it lives long enough to be renewed, checkpointed and expired.
+ * Generates txns that create their own leases, and operations on those leases. On busy keys, a lease soon loses its
+ * last key. On quiet keys, it lives long enough to be renewed, checkpointed and expired.
  */
 import type { Prng } from '../../../src/base/prng.ts';
 import { quietKey } from '../clients/workload.ts';

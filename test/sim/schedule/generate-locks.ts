@@ -1,6 +1,6 @@
 /**
- * Generates lock clients. Each queue is used for a few seconds, so it has enough candidates for contention, but few enough for the
- * linearizability search.
+ * Generates lock clients. Each queue is used for a few seconds, so it has enough candidates for contention, but few
+ * enough for the linearizability search.
  */
 import type { Prng } from '../../../src/base/prng.ts';
 import type { Profile } from './profiles.ts';

@@ -1,6 +1,6 @@
 /**
- * Generates puts and nested txns. As the API requires, a branch and its nested txns write each key at most once. The two branches of a txn
- * may write the same keys.
+ * Generates puts and nested txns. As the API requires, a branch and its nested txns write each key at most once. The
+ * two branches of a txn may write the same keys.
  */
 import type { Prng } from '../../../src/base/prng.ts';
 import { keyCount } from '../clients/workload.ts';

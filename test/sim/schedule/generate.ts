@@ -1,6 +1,6 @@
 /**
- * Generates a schedule from a seed and a profile. Each part uses its own random stream, so changing one generator does not affect the
- * others.
+ * Generates a schedule from a seed and a profile. Each part uses its own random stream, so changing one generator does
+ * not affect the others.
  */
 import { appendBytesMax } from '../../../src/base/limits.ts';
 import { Prng } from '../../../src/base/prng.ts';

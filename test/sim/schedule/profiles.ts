@@ -1,6 +1,6 @@
 /**
- * A profile sets the duration, cluster size, faults and workload from which a seed generates one run. A run of the default profile,
- * `usual`, has at least 60 s of faults, 3,000 client operations and 20 faults.
+ * A profile sets the duration, cluster size, faults and workload from which a seed generates one run. A run of the
+ * default profile, `usual`, has at least 60 s of faults, 3,000 client operations and 20 faults.
  */
 import { type FaultKind, faultKinds } from '../faults/kinds.ts';
 
@@ -226,7 +226,10 @@ export const profiles: Readonly<Record<string, Profile>> = {
     kindChance: 0.8,
     logTails: [5, 20, 10_000],
   },
-  /** Members at unequal distances and with unequal disks, so that a follower often commits long before its leader. Members also change. */
+  /**
+   * Members at unequal distances and with unequal disks, so that a follower often commits long before its leader.
+   * Members also change.
+   */
   zones: {
     ...usual,
     members: [5],
@@ -255,9 +258,13 @@ export const profiles: Readonly<Record<string, Profile>> = {
   users: { ...usual, authChangeEveryMs: 1_500, leasedEveryMs: 300, logTails: [5, 20, 400, 10_000] },
   /** A new cluster, with leasehold's extensions to etcd enabled. */
   beyond: { ...usual, isNew: true, leaseShare: 0.5, leasedEveryMs: 100 },
-  /** A restored or migrated cluster, whose revisions have up to 16 digits. Further bumps occur under load and faults. */
+  /**
+   * A restored or migrated cluster, whose revisions have up to 16 digits. Further bumps occur under load and faults.
+   */
   restored: { ...usual, bumpEveryMs: 10_000, leasedEveryMs: 300, logTails: [5, 20, 400, 10_000] },
-  /** One member at a time has a faulty disk, faulty links or too little CPU, and stock clients must keep their leases. */
+  /**
+   * One member at a time has a faulty disk, faulty links or too little CPU, and stock clients must keep their leases.
+   */
   degraded: { ...usual, sessions: 30, faults: [], faultsMs: 16_000, opsPerSecond: 6, noise: 0 },
   /** A single-member cluster. */
   alone: {

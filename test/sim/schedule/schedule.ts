@@ -1,7 +1,8 @@
 /**
- * A schedule describes one run: the cluster, background noise, faults and client operations, with explicit parameters and times. It is
- * stored as JSON, so it survives unrelated code changes, and its keys must not be renamed. Delays, tie-breaks, disk latencies and election
- * jitter come from labelled random streams derived from `seed`, so removing one fault or operation does not shift the rest.
+ * A schedule describes one run: the cluster, background noise, faults and client operations, with explicit parameters
+ * and times. It is stored as JSON, so it survives unrelated code changes, and its keys must not be renamed. Delays,
+ * tie-breaks, disk latencies and election jitter come from labelled random streams derived from `seed`, so removing one
+ * fault or operation does not shift the rest.
  */
 import { appendBytesMax } from '../../../src/base/limits.ts';
 import type { FaultKind } from '../faults/kinds.ts';
@@ -27,7 +28,9 @@ export interface Schedule {
   readonly faults: readonly Fault[];
   /** Ascending by `atMs`. Those after `faultsMs` are the load of the liveness phase. */
   readonly ops: readonly Op[];
-  /** The 0-based members that are healed for the liveness phase, at least a quorum. The others stay down or partitioned. */
+  /**
+   * The 0-based members that are healed for the liveness phase, at least a quorum. The others stay down or partitioned.
+   */
   readonly core: readonly number[];
 }
 
@@ -38,7 +41,10 @@ export interface Noise {
   readonly duplicate: number;
   readonly delayMsMin: number;
   readonly delayMsMax: number;
-  /** For each member, a constant delay that is added to its links to other members, and one that is added to its WAL writes. */
+  /**
+   * For each member, a constant delay that is added to its links to other members, and one that is added to its WAL
+   * writes.
+   */
   readonly memberDelays?: readonly { readonly linkMs: number; readonly diskMs: number }[];
   /** Links keep the order of messages, as one TCP connection does. */
   readonly inOrder: boolean;
@@ -86,8 +92,8 @@ export interface Op {
 }
 
 /**
- * Operations refer to leases by slot number, and to keys by number. A grant without `serverId` reuses the slot's fixed ID. A grant with it
- * stores the server-chosen ID in the slot.
+ * Operations refer to leases by slot number, and to keys by number. A grant without `serverId` reuses the slot's fixed
+ * ID. A grant with it stores the server-chosen ID in the slot.
  */
 export type ClientOp =
   | {
@@ -111,7 +117,10 @@ export type ClientOp =
       readonly type: 'watch';
       readonly key: number;
       readonly keyTo: number;
-      /** The start revision, counted back from the latest known one. 0 starts now, and a negative value is in the future. */
+      /**
+       * The start revision, counted back from the latest known one. 0 starts now, and a negative value is in the
+       * future.
+       */
       readonly back: number;
       readonly prevKv: boolean;
       readonly noPut: boolean;
@@ -168,7 +177,10 @@ export interface KeyPut {
   readonly ignoreLease: boolean;
 }
 
-/** The keys in [`key`, `keyTo`), or only `key` if `keyTo` is -1. They are read `back` revisions before the latest known one. */
+/**
+ * The keys in [`key`, `keyTo`), or only `key` if `keyTo` is -1. They are read `back` revisions before the latest known
+ * one.
+ */
 export interface KeyRange {
   readonly key: number;
   readonly keyTo: number;

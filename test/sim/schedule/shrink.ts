@@ -1,7 +1,7 @@
 /**
- * Minimizes a failing schedule. It removes fault kinds, single faults, clients, operations and members, and then halves durations and
- * removes noise. A step is kept only if the *same* invariant is violated. Random streams are independent, so the rest of the schedule
- * behaves as before.
+ * Minimizes a failing schedule. It removes fault kinds, single faults, clients, operations and members, and then halves
+ * durations and removes noise. A step is kept only if the *same* invariant is violated. Random streams are independent,
+ * so the rest of the schedule behaves as before.
  */
 import { minimalNoise } from '../scenarios/fault-free.ts';
 import type { Fault, Noise, Op, Schedule, Target } from './schedule.ts';

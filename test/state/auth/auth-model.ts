@@ -135,7 +135,10 @@ function accessedRanges(
   return { reads, writes: command.type === 'put' ? [own, ...lease(command.lease)] : [own] };
 }
 
-/** Whether `ranges` cover all of `target`. It is enough to test its first key and the keys at and just after each range boundary. */
+/**
+ * Whether `ranges` cover all of `target`. It is enough to test its first key and the keys at and just after each range
+ * boundary.
+ */
 export function isWithin(target: KeyRange, ranges: readonly KeyRange[]): boolean {
   const ends = ranges.flat().flatMap((end) => [end, `${end}\0`]);
   const has = ([from, end]: KeyRange, key: string): boolean =>

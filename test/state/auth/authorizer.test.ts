@@ -1,4 +1,7 @@
-/** Tests authorization against the model and in specific cases (A1, A2). The COUNT variable sets the number of random checks. */
+/**
+ * Tests authorization against the model and in specific cases (A1, A2). The COUNT variable sets the number of random
+ * checks.
+ */
 import { describe, expect, it } from 'vitest';
 import { authChange } from '../../../src/store/commands/auth-change.ts';
 import { type Caller, internalCaller } from '../../../src/store/commands/caller.ts';

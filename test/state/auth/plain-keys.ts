@@ -1,6 +1,9 @@
 /** Ranges as plain sets of keys. */
 
-/** The given boundary keys and their immediate successors. These suffice to test containment among ranges with those boundaries. */
+/**
+ * The given boundary keys and their immediate successors. These suffice to test containment among ranges with those
+ * boundaries.
+ */
 export class PlainKeys {
   readonly #all: readonly string[];
 

@@ -1,4 +1,7 @@
-/** Compares permission ranges with plain key sets and with the model. The COUNT variable sets the number of random checks. */
+/**
+ * Compares permission ranges with plain key sets and with the model. The COUNT variable sets the number of random
+ * checks.
+ */
 import { describe, expect, it } from 'vitest';
 import { Prng } from '../../../src/base/prng.ts';
 import {

@@ -1,6 +1,6 @@
 /**
- * Command builders and random generators for state machine tests. The generators use few keys and leases so that commands interact, and
- * include extreme ids and invalid requests.
+ * Command builders and random generators for state machine tests. The generators use few keys and leases so that
+ * commands interact, and include extreme ids and invalid requests.
  */
 import { byteString } from '../../../src/base/bytes.ts';
 import type { Prng } from '../../../src/base/prng.ts';
@@ -175,7 +175,10 @@ function sweepPositions(
   return { next: compaction.next(prng.between(1, 4), prng.pick([1, 100, 1_000])), position: compaction.position };
 }
 
-/** Bumps by a little, to just below a limit of 32-bit integers, or to the Unix time in microseconds. Some bumps have no effect. */
+/**
+ * Bumps by a little, to just below a limit of 32-bit integers, or to the Unix time in microseconds. Some bumps have no
+ * effect.
+ */
 function randomBump(prng: Prng, current: number): Command {
   const revision = prng.pick([current, current + 1, current + 1_000, 2 ** 31 - 3, 2 ** 32 - 3, 1.8e15, 1.8e15, 9e15]);
   return { type: 'bump', revision, onlyIfPending: prng.chance(0.1) };

@@ -1,4 +1,7 @@
-/** Converts backend records to format 2, which was written before release 0.1.0. Only the meta record's layout and digest differ. */
+/**
+ * Converts backend records to format 2, which was written before release 0.1.0. Only the meta record's layout and
+ * digest differ.
+ */
 
 import type { BackendRecord } from '../../../src/store/backend.ts';
 import { RecordSum } from '../../../src/store/schema/record-sum.ts';

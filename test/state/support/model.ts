@@ -1,6 +1,6 @@
 /**
- * A naive reference model of the state machine. It copies a Map at every revision and finds a lease's keys by scanning. It shares only
- * types with the implementation.
+ * A naive reference model of the state machine. It copies a Map at every revision and finds a lease's keys by scanning.
+ * It shares only types with the implementation.
  */
 
 import type { Membership } from '../../../src/raft/confchange/membership.ts';
@@ -371,7 +371,8 @@ export class Model {
   }
 
   /**
-   * Returns the error of the first invalid operation. A put that needs its key fails if the key is missing or deleted earlier in the txn.
+   * Returns the error of the first invalid operation. A put that needs its key fails if the key is missing or deleted
+   * earlier in the txn.
    */
   #validate(branch: readonly (Put | DeleteRange | Range)[], offered: ReadonlyMap<bigint, number>): string | undefined {
     for (const [at, op] of branch.entries()) {

@@ -345,7 +345,9 @@ test('W1–W4, W7, W9, W12: agrees with a naive model under slow readers, cancel
     const hub = new WatchHub(history);
     // Every other seed reads revisions in steps.
     if (seed % 2 === 0) hub.scansPerStep = prng.between(1, 2);
-    /** The advance in progress. Watchers may be added, cancelled and pulled between its steps, but nothing is applied. */
+    /**
+     * The advance in progress. Watchers may be added, cancelled and pulled between its steps, but nothing is applied.
+     */
     let advancing: Steps<void> | undefined;
     const finishAdvance = (): void => {
       if (advancing !== undefined) runToCompletion(advancing);

@@ -1,4 +1,6 @@
-/** Two processes write the small files of one directory, and the first one is suspended at each of its steps. S1, S6. */
+/**
+ * Two processes write the small files of one directory, and the first one is suspended at each of its steps. S1, S6.
+ */
 import { readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';

@@ -1,6 +1,6 @@
 /**
- * Simulates a power failure at any system call of an `FsWal` on real files. Unsynced writes are undone or torn sector by sector, or the 4
- * KiB pages that they touch are destroyed.
+ * Simulates a power failure at any system call of an `FsWal` on real files. Unsynced writes are undone or torn sector
+ * by sector, or the 4 KiB pages that they touch are destroyed.
  */
 import * as fs from 'node:fs';
 import type { Prng } from '../../../src/base/prng.ts';

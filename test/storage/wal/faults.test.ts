@@ -1,6 +1,6 @@
 /**
- * Every kind of damage to the WAL's files, including M19, causes an error that names the file. Only an invalid last group is dropped
- * instead. There is never a silent gap.
+ * Every kind of damage to the WAL's files, including M19, causes an error that names the file. Only an invalid last
+ * group is dropped instead. There is never a silent gap.
  */
 import { cp, readdir, readFile, rename, rm, truncate, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -38,7 +38,8 @@ async function writeLog(path: string, memberId = identity.memberId, groupCount =
     const before = models.at(-1) as LogModel;
     const index = before.last.index + 1;
     const term = i < 6 ? 1 : 2;
-    // Every kind of group: plain, with a commit, with a vote, a vote alone, an overwritten suffix, the last one with a vote.
+    // Every kind of group: plain, with a commit, with a vote, a vote alone, an overwritten suffix, the last one with a
+    // vote.
     const group: WriteGroup =
       i === 6
         ? { hardState: hardState(2, 3n, index - 2), entries: [] }

@@ -1,5 +1,6 @@
 /**
- * S4: after the first failed write or sync nothing is acknowledged any more, and a restart trusts no byte that was not synced.
+ * S4: after the first failed write or sync nothing is acknowledged any more, and a restart trusts no byte that was not
+ * synced.
  */
 
 import { join } from 'node:path';

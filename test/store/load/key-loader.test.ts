@@ -188,7 +188,8 @@ describe('versions with a valid digest', () => {
   const at = { modRevision: 1, sub: 9, createRevision: 13, version: 21, lease: 29 };
 
   /**
-   * Loads a state after changing one field of one version. Revisions 2 to 6 are: put a; put b and c; put a; delete b; put d with a lease.
+   * Loads a state after changing one field of one version. Revisions 2 to 6 are: put a; put b and c; put a; delete b;
+   * put d with a lease.
    */
   function loadWithChange(index: number, field: keyof typeof at, value: number, run?: number): string {
     const driver = new MachineDriver(new StateMachine());

@@ -316,7 +316,8 @@ describe('the state', () => {
     expect(loaded({ sweep: { revision: 5, sub: 0 } })).toContain('the sweep position is invalid');
     expect(loaded({ sweep: { revision: 1, sub: 0 } })).toContain('the sweep position is invalid');
     expect(loaded({ sweep: { revision: 4, sub: 1 } })).toContain('inconsistent');
-    // In the first case the tombstone of a would never be swept. In the second, versions would be missing without a compaction.
+    // In the first case the tombstone of a would never be swept. In the second, versions would be missing without a
+    // compaction.
     expect(loaded({ compactRevision: 5 })).toContain('inconsistent');
     expect(loaded({ compactRevision: -1 })).toContain('inconsistent');
   });

@@ -15,7 +15,10 @@ import { grpcPrefixBytes } from '../../../src/transport/rpc/service.ts';
 
 const parts = 40;
 
-/** Sends a response to a stream that copies each piece only after `lag` more are queued. Returns whether it arrived intact. */
+/**
+ * Sends a response to a stream that copies each piece only after `lag` more are queued. Returns whether it arrived
+ * intact.
+ */
 async function arrivesIntact(first: number, lag: number): Promise<boolean> {
   const bytes = Buffer.concat(Array.from({ length: parts }, (_, i) => Buffer.alloc(responsePartBytes, first + i)));
   const response = new LargeResponse([bytes]);

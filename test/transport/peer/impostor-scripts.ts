@@ -1,4 +1,7 @@
-/** Impersonation scenarios that need no test runner. They pass on correct code, and report S9 under a planted bug (`test/mutants`). */
+/**
+ * Impersonation scenarios that need no test runner. They pass on correct code, and report S9 under a planted bug
+ * (`test/mutants`).
+ */
 import { connect, createServer, type Socket } from 'node:net';
 import { until as poll } from '../../../cluster/launcher/poll.ts';
 import { type Hello, localPeerInfo, writeHello } from '../../../src/transport/peer/handshake/hello.ts';

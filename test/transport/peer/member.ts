@@ -1,4 +1,7 @@
-/** Runs real `Peers` on loopback with short timeouts, and records their events. Tests wait for conditions, never for a fixed time. */
+/**
+ * Runs real `Peers` on loopback with short timeouts, and records their events. Tests wait for conditions, never for a
+ * fixed time.
+ */
 
 import { onTestFinished } from 'vitest';
 import { until as poll } from '../../../cluster/launcher/poll.ts';
@@ -28,7 +31,10 @@ export const fastTimings: PeerTimings = {
   backoffMsMax: 40,
 };
 
-/** An in-memory `KnownBoots`. As in production, a boot is visible at once and durable later. `recorded` lists the durable ones in order. */
+/**
+ * An in-memory `KnownBoots`. As in production, a boot is visible at once and durable later. `recorded` lists the
+ * durable ones in order.
+ */
 export class MemoryBoots implements KnownBoots {
   readonly boots = new Map<MemberId, number>();
   readonly tokens = new Map<MemberId, bigint>();
@@ -200,7 +206,10 @@ export async function until(description: string, condition: () => boolean): Prom
   await poll(condition, description, 10_000);
 }
 
-/** Starts two members, connected through proxies. `ab` carries the connections that member 1 dials, and `ba` those of member 2. */
+/**
+ * Starts two members, connected through proxies. `ab` carries the connections that member 1 dials, and `ba` those of
+ * member 2.
+ */
 export async function startPair(options: { readonly a?: MemberOptions; readonly b?: MemberOptions } = {}) {
   const a = await TestMember.listening(1n, [{ member: 2n, url: unreachableUrl }], options.a);
   const b = await TestMember.listening(2n, [{ member: 1n, url: unreachableUrl }], options.b);

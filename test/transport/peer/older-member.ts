@@ -1,6 +1,6 @@
 /**
- * A fake member that supports neither fragments nor packs, like release 0.1 and early builds of 0.2. It records the frames that it
- * receives.
+ * A fake member that supports neither fragments nor packs, like release 0.1 and early builds of 0.2. It records the
+ * frames that it receives.
  */
 import { createServer, type Socket } from 'node:net';
 import { onTestFinished } from 'vitest';

@@ -13,7 +13,10 @@ class SimulatedLink {
   /** When the link has transmitted all that was sent. */
   #freeMs = 0;
 
-  /** Sends as much as the window allows. Returns the share of the link's capacity that was used, and the longest queueing delay. */
+  /**
+   * Sends as much as the window allows. Returns the share of the link's capacity that was used, and the longest
+   * queueing delay.
+   */
   saturate(durationMs: number, megabits: number, roundTripMs: number): { usage: number; waitMs: number } {
     const window = this.#window;
     const bytesPerMs = megabits * 125;

@@ -1,8 +1,9 @@
 /** Writes a large response into fixed-size chunks, whose buffers are pooled. */
+
+import { putCopy, putInt64Field, putLength } from '../../../base/binary/protobuf.ts';
 import { responsePartBytes } from '../../../base/limits.ts';
 import type { KeyVersion } from '../../../store/mvcc/memory/key-version.ts';
 import { VersionFields } from '../../../store/mvcc/memory/version-fields.ts';
-import { putCopy, putInt64Field, putLength } from './fields.ts';
 import { putBytesPrefix, putRevisionFields, putVersion, versionSize } from './version.ts';
 
 /** Limits the pieces per chunk, and so the time to encode it: 30,000 could fit otherwise. */

@@ -1,7 +1,5 @@
 /** Encodes mvccpb.KeyValue and mvccpb.Event by hand, for ranges and watches. */
 
-import type { KeyValue } from '../../../store/commands/outcome.ts';
-import type { EventView } from '../../../store/mvcc/events.ts';
 import {
   bigIntFieldSize,
   bytesFieldSize,
@@ -11,7 +9,9 @@ import {
   putBytesField,
   putLength,
   putNumberField,
-} from './fields.ts';
+} from '../../../base/binary/protobuf.ts';
+import type { KeyValue } from '../../../store/commands/outcome.ts';
+import type { EventView } from '../../../store/mvcc/events.ts';
 
 export function keyValueSize({ key, createRevision, modRevision, version, value, lease }: KeyValue): number {
   const numbers = numberFieldSize(createRevision) + numberFieldSize(modRevision) + numberFieldSize(version);

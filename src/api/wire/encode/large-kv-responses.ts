@@ -2,9 +2,10 @@
  * Builds a `LargeResponse`, which is encoded while it is sent, from the result of a KV request. It consists of pieces,
  * each one or more protobuf fields. The literal numbers are the field numbers of etcd's rpc.proto.
  */
+
+import { lengthFieldSize, numberField, putCopy, putLength } from '../../../base/binary/protobuf.ts';
 import { PauseCounter, runToCompletion, type Steps } from '../../../base/steps.ts';
 import { isPlainPut, type TxnOpResult, type TxnResult, type VersionRefs } from '../../../store/commands/outcome.ts';
-import { lengthFieldSize, numberField, putCopy, putLength } from './fields.ts';
 import { LargeResponse, type NestedMessage, type Piece } from './large-response.ts';
 import { encodeKvResponse, InnerRevisions } from './responses.ts';
 

@@ -5,6 +5,7 @@
  */
 
 import { assert } from '../../../base/assert.ts';
+import { lengthFieldSize, putCopy, putLength } from '../../../base/binary/protobuf.ts';
 import { responsePartBytes } from '../../../base/limits.ts';
 import { PauseCounter, type Steps } from '../../../base/steps.ts';
 import type { Scheduler } from '../../../platform/scheduler.ts';
@@ -12,7 +13,6 @@ import type { VersionRefs } from '../../../store/commands/outcome.ts';
 import type { KeyVersion } from '../../../store/mvcc/memory/key-version.ts';
 import type { ChunkedMessage } from '../../../transport/rpc/service.ts';
 import { ChunkWriter, piecesPerChunkMax, recycleChunk, versionOverheadBytesMax } from './chunk-writer.ts';
-import { lengthFieldSize, putCopy, putLength } from './fields.ts';
 import { versionFieldSize } from './version.ts';
 
 /** One or more consecutive fields of a message. */
@@ -200,11 +200,14 @@ function buildMessage({ field, build }: LazyMessages, index: number): NestedMess
 }
 
 /** Computes the length of a response. Returns it encoded if it fits into one chunk. */
-export async function measureResponse(
+export function measureResponse(
   response: LargeResponse,
   scheduler: Scheduler,
   client: string,
 ): Promise<Uint8Array | LargeResponse> {
-  await scheduler.runSteps('bulk', response.measure(), client);
-  return response.length <= responsePartBytes ? response.toBytes() : response;
+  function* steps(): Steps<Uint8Array | LargeResponse> {
+    yield* response.measure();
+    return response.length <= responsePartBytes ? response.toBytes() : response;
+  }
+  return scheduler.runSteps('bulk', steps(), client);
 }

@@ -3,6 +3,7 @@
  * compares the output with that of `WatchResponses`, which encodes all other revisions.
  */
 
+import { lengthFieldSize, numberField } from '../../../base/binary/protobuf.ts';
 import { PauseCounter, type Steps } from '../../../base/steps.ts';
 import type { Scheduler } from '../../../platform/scheduler.ts';
 import type { DeleteInfo } from '../../../store/mvcc/delete-cause.ts';
@@ -10,7 +11,6 @@ import type { LargeRevisionEvents } from '../../../store/mvcc/events.ts';
 import type { KeyVersion } from '../../../store/mvcc/memory/key-version.ts';
 import { sendLarge } from '../../../transport/rpc/framed-messages.ts';
 import type { Outgoing } from '../../../transport/rpc/service.ts';
-import { lengthFieldSize, numberField } from './fields.ts';
 import { LargeResponse, type Piece, piecesSize } from './large-response.ts';
 import { causeBytesMax, encodeCauses, noCauses } from './watch-causes.ts';
 import { eventsFieldNumber, fragmentField, frameSize, type ResponseFrame } from './watch-responses.ts';

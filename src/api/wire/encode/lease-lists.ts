@@ -1,9 +1,5 @@
 /** Encodes the Lease responses that contain long lists. The encoders yield periodically. */
 
-import type { Sequence } from '../../../base/collections/paged-list.ts';
-import { PauseCounter, type Steps } from '../../../base/steps.ts';
-import type { FoundLease } from '../../../lessor/search.ts';
-import type { KeyVersion } from '../../../store/mvcc/memory/key-version.ts';
 import {
   bigIntFieldSize,
   lengthFieldSize,
@@ -12,7 +8,11 @@ import {
   putCopy,
   putLength,
   putNumberField,
-} from './fields.ts';
+} from '../../../base/binary/protobuf.ts';
+import type { Sequence } from '../../../base/collections/paged-list.ts';
+import { PauseCounter, type Steps } from '../../../base/steps.ts';
+import type { FoundLease } from '../../../lessor/search.ts';
+import type { KeyVersion } from '../../../store/mvcc/memory/key-version.ts';
 
 const itemsPerStep = 512;
 

@@ -1,7 +1,5 @@
 /** Encodes key versions as KeyValue fields, directly from their blocks. */
 import { copyWords, wordCopyBytesMax } from '../../../base/binary/buffer-view.ts';
-import type { KeyVersion } from '../../../store/mvcc/memory/key-version.ts';
-import { VersionFields } from '../../../store/mvcc/memory/version-fields.ts';
 import {
   bytesFieldSize,
   int64FieldSize,
@@ -11,7 +9,9 @@ import {
   putInt64Field,
   putLength,
   putNumberField,
-} from './fields.ts';
+} from '../../../base/binary/protobuf.ts';
+import type { KeyVersion } from '../../../store/mvcc/memory/key-version.ts';
+import { VersionFields } from '../../../store/mvcc/memory/version-fields.ts';
 
 /** Scratch space for the version being measured or written. It must not be relied on across a yield. */
 const fields = new VersionFields();

@@ -2,9 +2,10 @@
  * Encodes the two fields that `leasehold.v1.Watch` adds to etcd's WatchResponse: for each event, why its key was
  * deleted and which lease expired or was revoked. They are omitted if no event of the response has a cause.
  */
+
+import { bytesType, int64Size, putInt64, putVarint, splitInt64, varintSizeMax } from '../../../base/binary/protobuf.ts';
 import { PauseCounter, type Steps } from '../../../base/steps.ts';
 import type { DeleteInfo } from '../../../store/mvcc/delete-cause.ts';
-import { bytesType, int64Size, putInt64, putVarint, splitInt64, varintSizeMax } from './fields.ts';
 
 const [causesFieldNumber, endedLeasesFieldNumber] = [100, 101];
 /** Maximum size of both fields per event: one byte for the cause, and a varint for the lease. */

@@ -4,13 +4,14 @@
  * with protobufjs, which also encodes the responses without events.
  * Invariants: W12 (slow watchers use bounded memory).
  */
+
+import { bigIntFieldSize, numberField, putBigIntField, putCopy } from '../../../base/binary/protobuf.ts';
 import { watchCachedBatchBytesMax, watchEventCacheBytesMax } from '../../../base/limits.ts';
 import { runToCompletion } from '../../../base/steps.ts';
 import type { DeleteInfo } from '../../../store/mvcc/delete-cause.ts';
 import type { EventView } from '../../../store/mvcc/events.ts';
 import { FramedMessages, totalLength } from '../../../transport/rpc/framed-messages.ts';
 import { grpcPrefixBytes } from '../../../transport/rpc/service.ts';
-import { bigIntFieldSize, numberField, putBigIntField, putCopy } from './fields.ts';
 import { encodeEventField, sharedBytesMin } from './key-value.ts';
 import { causeBytesMax, encodeCauses, noCauses } from './watch-causes.ts';
 

@@ -1,5 +1,6 @@
 /**
- * Tests the JSON codec against JSON.parse and Go's error texts, by round trips, and with split input. Set SEED and COUNT to vary the run.
+ * Tests the JSON codec against JSON.parse and Go's error texts, by round trips, and with split input. Set SEED and
+ * COUNT to vary the run.
  */
 import { describe, expect, test } from 'vitest';
 import { JsonBody } from '../../../../src/api/gateway/json/body.ts';

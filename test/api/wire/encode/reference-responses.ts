@@ -27,8 +27,8 @@ export function deleteRangeResponse(result: DeleteRangeResult, header: Header): 
 }
 
 /**
- * As in etcd, the header of an inner response contains only a revision: the previous revision until the txn's first write, then the txn's
- * own. The header of a nested txn is empty.
+ * As in etcd, the header of an inner response contains only a revision: the previous revision until the txn's first
+ * write, then the txn's own. The header of a nested txn is empty.
  */
 export function txnResponse(result: TxnResult, header: Header, revision: number): Sparse<Message<'TxnResponse'>> {
   let innerRevision = hasWrites(result) ? revision - 1 : revision;

@@ -2,7 +2,6 @@
 import { expect, test } from 'vitest';
 import { encodeHeaderField } from '../../../../src/api/header.ts';
 import { keyValueMessage } from '../../../../src/api/wire/convert.ts';
-import { splitInt64 } from '../../../../src/api/wire/encode/fields.ts';
 import {
   EventCache,
   type ResponseFrame,
@@ -11,6 +10,7 @@ import {
 } from '../../../../src/api/wire/encode/watch-responses.ts';
 import { toInt64 } from '../../../../src/api/wire/int64.ts';
 import { wire } from '../../../../src/api/wire/messages.ts';
+import { splitInt64 } from '../../../../src/base/binary/protobuf.ts';
 import { watchCachedBatchBytesMax } from '../../../../src/base/limits.ts';
 import { Prng } from '../../../../src/base/prng.ts';
 import type { KeyValue } from '../../../../src/store/commands/outcome.ts';

@@ -1,4 +1,6 @@
-/** A child process of the real-time rounds. Its output is read line by line, and closing its standard input stops it. */
+/**
+ * A child process of the real-time rounds. Its output is read line by line, and closing its standard input stops it.
+ */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';

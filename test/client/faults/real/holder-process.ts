@@ -1,6 +1,6 @@
 /**
- * Competes for locks in real time and reports its state on standard output. Its argument is `HolderOptions` as JSON. It exits when its
- * standard input closes.
+ * Competes for locks in real time and reports its state on standard output. Its argument is `HolderOptions` as JSON. It
+ * exits when its standard input closes.
  */
 import { connect } from 'node:net';
 import { Client, type Held } from '../../../../src/client/client.ts';

@@ -1,6 +1,6 @@
 /**
- * The events that real-time holders report, one JSON object per line. Times are in milliseconds of the machine's monotonic clock
- * (`process.hrtime`), which all processes share.
+ * The events that real-time holders report, one JSON object per line. Times are in milliseconds of the machine's
+ * monotonic clock (`process.hrtime`), which all processes share.
  */
 export type HolderEvent =
   /** The lock was acquired. */

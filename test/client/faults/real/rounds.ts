@@ -1,6 +1,6 @@
 /**
- * Runs holder processes in real time against a real member, each through its own proxy, and repeatedly stops, partitions, stalls and delays
- * them. The seed determines the faults, but not the timing.
+ * Runs holder processes in real time against a real member, each through its own proxy, and repeatedly stops,
+ * partitions, stalls and delays them. The seed determines the faults, but not the timing.
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { until } from '../../../../cluster/launcher/poll.ts';

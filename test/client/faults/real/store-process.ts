@@ -1,6 +1,6 @@
 /**
- * An external fenced store. It reads lines of `lock token time` and rejects a token smaller than one it has seen for that lock. It prints
- * its port at startup, and its totals when its standard input closes.
+ * An external fenced store. It reads lines of `lock token time` and rejects a token smaller than one it has seen for
+ * that lock. It prints its port at startup, and its totals when its standard input closes.
  */
 import { createServer } from 'node:net';
 import { createInterface } from 'node:readline';

@@ -1,4 +1,7 @@
-/** `npm run kit -- chart-upgrade`: upgrades that change the placement rule, from this chart and from that of release 0.3.0. */
+/**
+ * `npm run kit -- chart-upgrade`: upgrades that change the placement rule, from this chart and from that of release
+ * 0.3.0.
+ */
 import assert from 'node:assert/strict';
 import { documented, holdLock, startKubernetes } from './kubernetes.ts';
 import { eventually, log, version } from './steps.ts';

@@ -1,6 +1,6 @@
 /**
- * An emulated machine with real systemd, one CPU and no network device. It runs scripts that it receives on a serial port. Killing the
- * emulator loses the guest's page cache, as a power cut does.
+ * An emulated machine with real systemd, one CPU and no network device. It runs scripts that it receives on a serial
+ * port. Killing the emulator loses the guest's page cache, as a power cut does.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';

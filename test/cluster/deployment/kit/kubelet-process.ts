@@ -1,4 +1,7 @@
-/** `npm run kit -- kubelet`: the image and the chart's pod under a real kubelet and containerd, as a static pod on the host's network. */
+/**
+ * `npm run kit -- kubelet`: the image and the chart's pod under a real kubelet and containerd, as a static pod on the
+ * host's network.
+ */
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { parseAllDocuments } from 'yaml';

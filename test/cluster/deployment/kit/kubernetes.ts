@@ -84,7 +84,10 @@ async function runPods(api, pods) {
   throw new Error('the test has not finished within an hour');
 }
 
-/** Writes through the Service four times a second. Returns the function that stops, and returns the longest time without a write. */
+/**
+ * Writes through the Service four times a second. Returns the function that stops, and returns the longest time without
+ * a write.
+ */
 function writeSteadily() {
   const [ca, cert, key] = ['ca.crt', 'client.crt', 'client.key'].map((file) =>
     readFileSync(`${clone}/certs/client/${file}`),
@@ -106,8 +109,8 @@ function writeSteadily() {
 }
 
 /**
- * Has etcdctl hold a lock with a TTL of 10 s through the Service. Its loss fails the test, and so does a pause in writes. Returns the
- * function that releases it.
+ * Has etcdctl hold a lock with a TTL of 10 s through the Service. Its loss fails the test, and so does a pause in
+ * writes. Returns the function that releases it.
  */
 export async function holdLock(leasectl) {
   const args = [...clientFlags.split(' '), 'lock', '--ttl=10', 'held'];

@@ -1,4 +1,7 @@
-/** Stands in for the network of a Kubernetes cluster: a bridge for the pods, a caching DNS server, and the Service `leasehold`. */
+/**
+ * Stands in for the network of a Kubernetes cluster: a bridge for the pods, a caching DNS server, and the Service
+ * `leasehold`.
+ */
 import { randomInt } from 'node:crypto';
 import { createSocket } from 'node:dgram';
 import { connect, createServer } from 'node:net';

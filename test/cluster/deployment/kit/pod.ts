@@ -1,6 +1,7 @@
 /**
- * Stands in for a kubelet. A pod gets a new address, and its containers run as process 1 and user 1000 on the read-only image. It has init
- * containers, readiness probes, preStop hooks, restarts and Secret updates, but no resource limits or liveness probes.
+ * Stands in for a kubelet. A pod gets a new address, and its containers run as process 1 and user 1000 on the read-only
+ * image. It has init containers, readiness probes, preStop hooks, restarts and Secret updates, but no resource limits
+ * or liveness probes.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -124,7 +125,10 @@ export class Pod {
     return atob((await this.#api(`secrets/${secret.name}`)).data?.[secret.key] ?? '');
   }
 
-  /** Returns the volume's folder. The files of Secrets are replaced together through the link `..data`, as a kubelet does it. */
+  /**
+   * Returns the volume's folder. The files of Secrets are replaced together through the link `..data`, as a kubelet
+   * does it.
+   */
   async #prepareVolume({ name, persistentVolumeClaim: claim, secret, projected }) {
     if (claim) {
       const { spec } = await this.#api(`persistentvolumeclaims/${claim.claimName}`);

@@ -1,4 +1,6 @@
-/** Legal and illegal histories of lease expiry: L3, L4, L7, L12, L14. Each case controls the clock and when members run. */
+/**
+ * Legal and illegal histories of lease expiry: L3, L4, L7, L12, L14. Each case controls the clock and when members run.
+ */
 
 import type { MemberId } from '../../../../src/raft/entry.ts';
 import type { Raft } from '../../../../src/raft/raft.ts';
@@ -114,7 +116,10 @@ class PrimaryScenario {
   }
 }
 
-/** Lease 7 is due before lease 8 in term 2, but expires after it. Before the promotion, a keep-alive for 7 reaches the leader of `term`. */
+/**
+ * Lease 7 is due before lease 8 in term 2, but expires after it. Before the promotion, a keep-alive for 7 reaches the
+ * leader of `term`.
+ */
 function expireOutOfOrder(primary: PrimaryScenario, term: number): void {
   primary.grant(7n, 60_000);
   primary.runTo(31_000);
@@ -126,7 +131,10 @@ function expireOutOfOrder(primary: PrimaryScenario, term: number): void {
   primary.expire(8n, 7n);
 }
 
-/** A checkpoint of 30 s is applied from 31,000 to 31,100 ms. With the margin for clock drift, the lease is due at 61,060 ms or later. */
+/**
+ * A checkpoint of 30 s is applied from 31,000 to 31,100 ms. With the margin for clock drift, the lease is due at 61,060
+ * ms or later.
+ */
 function checkpointedInSteps(primary: PrimaryScenario, expiredMs: number): void {
   primary.grant(7n, 60_000);
   primary.runTo(31_000);

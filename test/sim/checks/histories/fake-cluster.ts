@@ -1,4 +1,7 @@
-/** Fake Raft members whose state is set by the test, so that they can violate invariants in ways that the real core never does. */
+/**
+ * Fake Raft members whose state is set by the test, so that they can violate invariants in ways that the real core
+ * never does.
+ */
 
 import { type Configuration, encodeMembership } from '../../../../src/raft/confchange/membership.ts';
 import type { Entry, HardState, Index, MemberId, Term } from '../../../../src/raft/entry.ts';

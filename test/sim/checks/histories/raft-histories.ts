@@ -338,7 +338,10 @@ export const legalRaftHistories: readonly HistoryCase[] = [
   }),
 ];
 
-/** In one turn, a follower of member 1 in term 2 receives a health report, a pre-vote that it grants, and a delayed heartbeat. */
+/**
+ * In one turn, a follower of member 1 in term 2 receives a health report, a pre-vote that it grants, and a delayed
+ * heartbeat.
+ */
 function grantAfterReport(report) {
   return (cluster) => {
     cluster.elect(cluster.one, 2);

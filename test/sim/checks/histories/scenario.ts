@@ -1,6 +1,6 @@
 /**
- * Builds handwritten histories to test the checkers themselves. Requests, responses and log entries are fed to the checks in time order, as
- * in a simulation run. The state machine is the real one unless a case overrides parts of it.
+ * Builds handwritten histories to test the checkers themselves. Requests, responses and log entries are fed to the
+ * checks in time order, as in a simulation run. The state machine is the real one unless a case overrides parts of it.
  */
 
 import type { Entry } from '../../../../src/raft/entry.ts';
@@ -42,7 +42,7 @@ export class Scenario {
   readonly #outcomes = new Map<number, Outcome>();
   #seq = 0;
 
-  // ── clients ──────────────────────────────────────────────────────────────────────────────────────────────────────────
+  // ── clients ──
 
   send(call: ClientCall, sentMs: number): CallRecord {
     const record: CallRecord = {
@@ -115,7 +115,7 @@ export class Scenario {
     this.respond(record, endedMs, leaseResult(ttlMs, remainingMs));
   }
 
-  // ── the log ──────────────────────────────────────────────────────────────────────────────────────────────────────────
+  // ── the log ──
 
   /** Applies and checks the next entry, which contains the given client calls or primary commands. */
   log(atMs: number, ...items: (CallRecord | Command)[]): readonly Outcome[] {
@@ -152,7 +152,7 @@ export class Scenario {
     return lessor.stampAt(lessor.slotOf(id));
   }
 
-  // ── watches and the end ──────────────────────────────────────────────────────────────────────────────────────────────
+  // ── watches and the end ──
 
   /** Opens a watch on [key, rangeEnd) at the current revision. */
   watch(key: string, rangeEnd: string, more: Partial<WatchRecord> = {}): WatchRecord {

@@ -3,8 +3,8 @@
  *
  * L3: no lease expires before the TTL that remained at promotion has elapsed.
  * L12: no lease expires before its deadline, and a stall delays deadlines.
- * L4: an unrenewed lease expires soon after its deadline, and before any client's command that is proposed after the deadline.
- * L7: a leader change extends a lease by a bounded time, and a lease has one decision in flight at a time.
+ * L4: an unrenewed lease expires soon after its deadline, and before any client's command that is proposed after the
+ * deadline. L7: a leader change extends a lease by a bounded time, and a lease has one decision in flight at a time.
  * L14: commands are bounded in size and in deadline order.
  */
 
@@ -77,7 +77,7 @@ export class ExpiryChecks {
     this.#tenures = tenures;
   }
 
-  // ── requests ─────────────────────────────────────────────────────────────────────────────────────────────────────────
+  // ── requests ──
 
   keepAliveSent(number: number, id: LeaseId): void {
     this.keepAlivePending(id);
@@ -95,12 +95,17 @@ export class ExpiryChecks {
     if (timeline.renewed === undefined || isLater(sent, timeline.renewed)) timeline.renewed = sent;
   }
 
-  /** Marks a keep-alive as pending at a client or member. It may renew the lease at any time until `keepAliveSettled`. */
+  /**
+   * Marks a keep-alive as pending at a client or member. It may renew the lease at any time until `keepAliveSettled`.
+   */
   keepAlivePending(id: LeaseId): void {
     this.#inFlight.set(id, (this.#inFlight.get(id) ?? 0) + 1);
   }
 
-  /** `targetTerm` is the member's term if it is the leader, which may still process a request that its client has abandoned. */
+  /**
+   * `targetTerm` is the member's term if it is the leader, which may still process a request that its client has
+   * abandoned.
+   */
   keepAliveSettled(id: LeaseId, targetTerm: Term = 0): void {
     const open = (this.#inFlight.get(id) ?? 1) - 1;
     if (open === 0) this.#inFlight.delete(id);
@@ -120,7 +125,7 @@ export class ExpiryChecks {
     this.#timeline(incarnation).granted ??= { term: tenure.term, nowMs: this.#times.of(tenure.member).nowMs };
   }
 
-  // ── applied entries ──────────────────────────────────────────────────────────────────────────────────────────────────
+  // ── applied entries ──
 
   /** Called on an entry's first application, after the incarnations and tenures have been updated. */
   applied(record: EntryRecord, { granted, ended }: IncarnationEvents): void {
@@ -217,7 +222,10 @@ export class ExpiryChecks {
     return start.nowMs <= tenure.promotedAt.nowMs + 3 * tickMs ? graceMs : 0;
   }
 
-  /** L7: a decision about a lease must be applied before the next is proposed, except that a checkpoint delays only another. */
+  /**
+   * L7: a decision about a lease must be applied before the next is proposed, except that a checkpoint delays only
+   * another.
+   */
   #checkSingleDecision(incarnation: Incarnation, type: string, { entry, atMs }: EntryRecord, proposal: Proposal): void {
     const timeline = this.#timeline(incarnation);
     const { lastDecision } = timeline;
@@ -228,12 +236,13 @@ export class ExpiryChecks {
     timeline.lastDecision = { type, term: entry.term, index: entry.index, atMs };
   }
 
-  // ── L4 and L7 ────────────────────────────────────────────────────────────────────────────────────────────────────────
+  // ── L4 and L7 ──
 
   /**
-   * L4 under load: no lease that was due when clients' commands were proposed outlives them. An expiry therefore waits only for what was in
-   * the log at the deadline. This check makes no allowance for latency, so it covers the leases whose deadline is known exactly: those that
-   * were granted in this term and not renewed since, with no freeze or CORRUPT alarm in between.
+   * L4 under load: no lease that was due when clients' commands were proposed outlives them. An expiry therefore waits
+   * only for what was in the log at the deadline. This check makes no allowance for latency, so it covers the leases
+   * whose deadline is known exactly: those that were granted in this term and not renewed since, with no freeze or
+   * CORRUPT alarm in between.
    */
   #checkExpiryNotOvertaken(tenure: Tenure, { time }: Proposal, index: Index): void {
     for (const incarnation of this.#incarnations.alive.values()) {
@@ -293,7 +302,9 @@ export class ExpiryChecks {
     }
   }
 
-  /** L7, across all terms since the last renewal: each leader change adds at most half the TTL plus the grace period. */
+  /**
+   * L7, across all terms since the last renewal: each leader change adds at most half the TTL plus the grace period.
+   */
   #checkBoundedExtension(
     incarnation: Incarnation,
     tenure: Tenure,

@@ -1,6 +1,6 @@
 /**
- * Tracks lease incarnations for the other checks. An incarnation lasts from a grant until its expiry or revocation. An id can be granted
- * again, so guarantees are tracked per incarnation.
+ * Tracks lease incarnations for the other checks. An incarnation lasts from a grant until its expiry or revocation. An
+ * id can be granted again, so guarantees are tracked per incarnation.
  */
 
 import type { Index, Term } from '../../../../src/raft/entry.ts';
@@ -19,7 +19,9 @@ export interface Incarnation {
   readonly grantTerm: Term;
   readonly grantedMs: number;
   endedMs: number | undefined;
-  /** When the entries that granted and removed it began to be applied. A response may show their effect from then on. */
+  /**
+   * When the entries that granted and removed it began to be applied. A response may show their effect from then on.
+   */
   readonly grantedFromMs: number;
   endedFromMs: number;
   endedIndex: Index | undefined;
@@ -61,7 +63,8 @@ export class Incarnations {
       if (command.type === 'grant') granted.push(this.#begin(command.id, command.ttlMs, record, commandIndex));
       else if (command.type === 'revoke') this.#end(command.id, 'revoke', record, ended);
       else if (command.type === 'expire') {
-        // Primary commands do not share an entry with client commands, so the state after the entry shows which leases expired.
+        // Primary commands do not share an entry with client commands, so the state after the entry shows which leases
+        // expired.
         for (const { id } of command.leases) if (isGone(record, id)) this.#end(id, 'expire', record, ended);
       } else if (command.type === 'checkpoint' || command.type === 'clear') {
         for (const { id } of command.leases) {

@@ -80,7 +80,7 @@ export class LeaseChecks {
     return undefined;
   }
 
-  // ── L1 ───────────────────────────────────────────────────────────────────────────────────────────────────────────────
+  // ── L1 ──
 
   #checkExpiry(incarnation: Incarnation): void {
     this.expiries++;
@@ -126,7 +126,7 @@ export class LeaseChecks {
     }
   }
 
-  // ── L2 and its mirror ────────────────────────────────────────────────────────────────────────────────────────────────
+  // ── L2 and its mirror ──
 
   /** Returns the incarnations that a response "alive, with this TTL" could refer to. Fails if there is none. */
   #candidates(id: LeaseId, grantedMs: number, fromMs: number, toMs: number, invariant: string): Incarnation[] {
@@ -156,7 +156,7 @@ export class LeaseChecks {
     }
   }
 
-  // ── L11 ──────────────────────────────────────────────────────────────────────────────────────────────────────────────
+  // ── L11 ──
 
   #checkTimeToLive(
     id: LeaseId,

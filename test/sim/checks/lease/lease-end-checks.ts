@@ -1,6 +1,6 @@
 /**
- * Checks each member's diagnostic record of expired and revoked leases against the log (L16). It must list exactly the leases that each
- * entry removed, in order, with the right cause and revision.
+ * Checks each member's diagnostic record of expired and revoked leases against the log (L16). It must list exactly the
+ * leases that each entry removed, in order, with the right cause and revision.
  */
 import type { LeaseHistory } from '../../../../src/node/lease-history.ts';
 import type { Entry, Index } from '../../../../src/raft/entry.ts';
@@ -19,7 +19,9 @@ export class LeaseEndChecks {
     if (ended.length > 0) this.#ended.set(index, ended);
   }
 
-  /** Skips the records of a member with injected memory corruption, so that they are not checked even after it recovers. */
+  /**
+   * Skips the records of a member with injected memory corruption, so that they are not checked even after it recovers.
+   */
   skip(history: LeaseHistory): void {
     this.#checkedCounts.set(history, history.count);
   }

@@ -1,7 +1,8 @@
 /**
- * An independent model of each member's lessor clock (L12), computed from its monotonic clock and the times of its turns. Grants and
- * renewals are timed by `nowMs`, and deadlines are compared with `dueMs`. Of a longer gap between two turns, `dueMs` counts 250 ms at once.
- * It counts the rest when the member has run for a quarter of the gap, or for 1 s if that is less. Load has no effect on it (L4).
+ * An independent model of each member's lessor clock (L12), computed from its monotonic clock and the times of its
+ * turns. Grants and renewals are timed by `nowMs`, and deadlines are compared with `dueMs`. Of a longer gap between two
+ * turns, `dueMs` counts 250 ms at once. It counts the rest when the member has run for a quarter of the gap, or for 1 s
+ * if that is less. Load has no effect on it (L4).
  */
 import type { MemberId } from '../../../../src/raft/entry.ts';
 

@@ -1,6 +1,6 @@
 /**
- * Computes the deadline that each lease must get when a member is promoted. It depends on when that member applied the lease's checkpoint,
- * and on the remaining TTLs it received in a leadership transfer.
+ * Computes the deadline that each lease must get when a member is promoted. It depends on when that member applied the
+ * lease's checkpoint, and on the remaining TTLs it received in a leadership transfer.
  */
 import type { TtlTransfer } from '../../../../src/node/peer-message.ts';
 import type { Index, MemberId, Term } from '../../../../src/raft/entry.ts';
@@ -88,8 +88,8 @@ export class PromotionDeadlines {
   }
 
   /**
-   * Returns a lease's deadline for a member promoted now, after the entry (`index`, `term`). It uses the transferred TTL, else the
-   * checkpoint, else the full TTL, and always allows the grace period.
+   * Returns a lease's deadline for a member promoted now, after the entry (`index`, `term`). It uses the transferred
+   * TTL, else the checkpoint, else the full TTL, and always allows the grace period.
    */
   deadline(id: MemberId, incarnation: Incarnation, index: Index, term: Term, graceMs: number): number {
     const member = this.#members.get(id);

@@ -1,6 +1,7 @@
 /**
- * Tracks tenures: the period in each term during which the leader is the primary lessor. It checks that only a leader is primary, and only
- * after applying an entry of its term (L3). For `ExpiryChecks`, it records the deadlines at promotion and when each entry was proposed.
+ * Tracks tenures: the period in each term during which the leader is the primary lessor. It checks that only a leader
+ * is primary, and only after applying an entry of its term (L3). For `ExpiryChecks`, it records the deadlines at
+ * promotion and when each entry was proposed.
  */
 
 import type { Index, MemberId, Term } from '../../../../src/raft/entry.ts';
@@ -15,8 +16,9 @@ export interface Tenure {
   readonly member: MemberId;
   readonly promotedAt: LessorTime;
   /**
-   * Every lease due by this time must have a committed expiry. It is the `dueMs` of the last turn whose entries are all committed. The turn
-   * of the newest committed entry does not count: it may have more entries in flight, and proposals may have been blocked before it (R14).
+   * Every lease due by this time must have a committed expiry. It is the `dueMs` of the last turn whose entries are all
+   * committed. The turn of the newest committed entry does not count: it may have more entries in flight, and proposals
+   * may have been blocked before it (R14).
    */
   settledMs: number;
   /** The turn that proposed the newest committed entry. */
@@ -32,7 +34,10 @@ export interface Proposal {
   readonly term: Term;
   readonly atMs: number;
   readonly time: LessorTime;
-  /** How far `dueMs` caught up after a stall while older entries were in flight. Leases in those entries could not be expired meanwhile. */
+  /**
+   * How far `dueMs` caught up after a stall while older entries were in flight. Leases in those entries could not be
+   * expired meanwhile.
+   */
   readonly caughtUpMs: number;
 }
 

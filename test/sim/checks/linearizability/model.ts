@@ -1,6 +1,7 @@
 /**
- * The sequential specification for the linearizability search: keys with a value, version and lease, and the set of live leases. It has no
- * revisions, so it accepts any response to historical reads and to compares of create or mod revisions.
+ * The sequential specification for the linearizability search: keys with a value, version and lease, and the set of
+ * live leases. It has no revisions, so it accepts any response to historical reads and to compares of create or mod
+ * revisions.
  */
 import type { Command, Compare, LeaseId, Put, Range, Txn, TxnOp } from '../../../../src/store/commands/command.ts';
 import type { KeyValue, Outcome, RangeResult, TxnResult } from '../../../../src/store/commands/outcome.ts';
@@ -17,7 +18,10 @@ interface Cell {
 /** Immutable. */
 export interface LinearState {
   readonly keys: ReadonlyMap<string, Cell>;
-  /** An incarnation is identified by the operation that granted it. `isKeyBound` means that the lease is removed with its last key. */
+  /**
+   * An incarnation is identified by the operation that granted it. `isKeyBound` means that the lease is removed with
+   * its last key.
+   */
   readonly leases: ReadonlyMap<LeaseId, { readonly incarnation: number; readonly isKeyBound: boolean }>;
 }
 

@@ -50,7 +50,7 @@ export function checkRevisions(
   return matched;
 }
 
-// ── matching calls to commands ─────────────────────────────────────────────────────────────────────────────────────────
+// ── matching calls to commands ──
 
 /** Matches every client command in the log to a call, and every completed write to a command. */
 function matchCommands(
@@ -86,7 +86,10 @@ function matchCommands(
   return matched;
 }
 
-/** Picks the call that produced a command. Calls with a response are preferred, and among those the one that ended first. */
+/**
+ * Picks the call that produced a command. Calls with a response are preferred, and among those the one that ended
+ * first.
+ */
 function findCall(
   { atMs, applied }: LoggedCommand,
   candidates: readonly WriteCall[],
@@ -150,7 +153,7 @@ function failWrongResponse(record: WriteCall, label: string, { outcome }: Applie
   return fail('K3', `${label} was applied at ${atMs}, the call was sent at ${record.sentMs}; or it took effect twice`);
 }
 
-// ── reads ──────────────────────────────────────────────────────────────────────────────────────────────────────────────
+// ── reads ──
 
 function checkRead(record: ReadCall, model: Model, revisions: Revisions): void {
   const { result, call, number } = record;
@@ -186,7 +189,7 @@ function checkRead(record: ReadCall, model: Model, revisions: Revisions): void {
   }
 }
 
-// ── order ──────────────────────────────────────────────────────────────────────────────────────────────────────────────
+// ── order ──
 
 /** K1: a call that completed before another was sent precedes it in the log. */
 function checkOrder(
@@ -255,7 +258,10 @@ class Revisions {
     });
   }
 
-  /** Whether `revision` was removed by a compaction that had started by `atMs`, or had finished before it if `strictly` is set. */
+  /**
+   * Whether `revision` was removed by a compaction that had started by `atMs`, or had finished before it if `strictly`
+   * is set.
+   */
   isCompacted(revision: number, atMs: number, strictly = false): boolean {
     if (revision <= 0) return false;
     return this.#compactions.some(

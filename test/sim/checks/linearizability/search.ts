@@ -1,6 +1,7 @@
 /**
- * Checks linearizability (K1) with the Wing and Gong algorithm and Lowe's memoization, as Porcupine does. It relies on neither revisions
- * nor the log order. Independent components are searched separately. Exceeding the step limit counts as a failure.
+ * Checks linearizability (K1) with the Wing and Gong algorithm and Lowe's memoization, as Porcupine does. It relies on
+ * neither revisions nor the log order. Independent components are searched separately. Exceeding the step limit counts
+ * as a failure.
  */
 import type { LeaseId } from '../../../../src/store/commands/command.ts';
 import type { Outcome } from '../../../../src/store/commands/outcome.ts';
@@ -60,7 +61,7 @@ export function checkLinearizable(ops: readonly LinearOp[], stepsMax = 1_000_000
   for (const component of partitionOps(ops)) search(component, stepsMax);
 }
 
-// ── the search ─────────────────────────────────────────────────────────────────────────────────────────────────────────
+// ── the search ──
 
 /** A call or a return, in a doubly linked list in the order of time. */
 interface Event {
@@ -130,7 +131,10 @@ function search(ops: readonly LinearOp[], stepsMax: number): void {
   }
 }
 
-/** Any operation called before the first pending return may come next. Read-only operations go first, and the rest by hint. */
+/**
+ * Any operation called before the first pending return may come next. Read-only operations go first, and the rest by
+ * hint.
+ */
 function createFrame(head: { readonly next: Event | undefined }, state: LinearState): Frame {
   const candidates: Event[] = [];
   for (let at = head.next; at?.ret !== undefined; at = at.next) candidates.push(at);

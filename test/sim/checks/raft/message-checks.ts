@@ -67,7 +67,7 @@ export class MessageChecks {
     this.rounds.booted(id);
   }
 
-  // ── outgoing ─────────────────────────────────────────────────────────────────────────────────────────────────────────
+  // ── outgoing ──
 
   sent(message: Message, member: ObservedRaftMember): void {
     this.#checkDurable(message, member);
@@ -142,7 +142,7 @@ export class MessageChecks {
     }
   }
 
-  // ── incoming ─────────────────────────────────────────────────────────────────────────────────────────────────────────
+  // ── incoming ──
 
   /** Called before the turn that handles the message. */
   stepping(message: Message, { id, raft }: ObservedRaftMember, nowMs: number): void {
@@ -181,7 +181,10 @@ export class MessageChecks {
     if (history?.leader === peer) history.leaderMs = Number.NEGATIVE_INFINITY;
   }
 
-  /** Called before the turn in which member `id` handles the report. A leader that no longer names itself has stepped down. */
+  /**
+   * Called before the turn in which member `id` handles the report. A leader that no longer names itself has stepped
+   * down.
+   */
   healthReported({ from, term, leader }: HealthReport, id: MemberId): void {
     if (leader !== from && term === this.#histories.get(id)?.leaderTerm) this.linkLost(from, id);
   }
@@ -191,7 +194,8 @@ export class MessageChecks {
     const history = this.#histories.get(id);
     if (history === undefined || raft === undefined) return;
     history.turnedMs = nowMs;
-    // The connection may have broken earlier in the turn than the request was handled, and a leader may have made contact again since.
+    // The connection may have broken earlier in the turn than the request was handled, and a leader may have made
+    // contact again since.
     for (const { key, term, leaderSeenAgain } of history.uncertainRequests) {
       if (raft.leader === NO_MEMBER || raft.term !== term || leaderSeenAgain) history.mayGrant.set(key, true);
     }

@@ -1,5 +1,6 @@
 /**
- * Checks Raft's safety properties with a global view of all members and disks. It works with full nodes and with plain Raft cores.
+ * Checks Raft's safety properties with a global view of all members and disks. It works with full nodes and with plain
+ * Raft cores.
  *
  * R1 to R5: election safety, leader append-only, log matching, leader completeness and state machine safety.
  * R6: whatever a member considers synced is on its disk.
@@ -157,7 +158,10 @@ export class RaftChecks {
     if (index > (acked.get(from) ?? 0)) acked.set(from, index);
   }
 
-  /** The leader of `term` has `index` on disk, and tells `to`. Like an acknowledgement, that counts even if its disk is damaged later. */
+  /**
+   * The leader of `term` has `index` on disk, and tells `to`. Like an acknowledgement, that counts even if its disk is
+   * damaged later.
+   */
   announced({ from, to, term, index }: DurableIndex): void {
     const key = `${term} ${to}`;
     this.#announced.set(key, Math.max(index, this.#announced.get(key) ?? 0));

@@ -1,7 +1,8 @@
 /**
- * Checks quorum rounds (R12). A leader may respond to a query only after a quorum has echoed, in its term, a round number first sent after
- * the query arrived. The returned index must cover everything committed at that arrival, and the leader must have committed an entry of its
- * term. A request from a follower that is a quorum with the leader needs no round.
+ * Checks quorum rounds (R12). A leader may respond to a query only after a quorum has echoed, in its term, a round
+ * number first sent after the query arrived. The returned index must cover everything committed at that arrival, and
+ * the leader must have committed an entry of its term. A request from a follower that is a quorum with the leader needs
+ * no round.
  */
 import type { ForwardQueries, ForwardReplies } from '../../../../src/node/peer-message.ts';
 import type { Configuration } from '../../../../src/raft/confchange/membership.ts';
@@ -116,7 +117,8 @@ export class RoundChecks {
       const key = `query ${to}/${boot}/${seq}`;
       const arrivals = queries.get(key);
       if (arrivals === undefined) continue;
-      // Attribute a rejection to a copy of the term that it names, if any, and to the last, because the first has the weakest requirement.
+      // Attribute a rejection to a copy of the term that it names, if any, and to the last, because the first has the
+      // weakest requirement.
       const at =
         type === 'unavailable'
           ? arrivals.findLastIndex(({ sentTerm }) => sentTerm === term)
@@ -149,7 +151,10 @@ export class RoundChecks {
     }
   }
 
-  /** Whether a follower and the leader have been a quorum since `arrival`. Its request then confirms the term, as of when it was sent. */
+  /**
+   * Whether a follower and the leader have been a quorum since `arrival`. Its request then confirms the term, as of
+   * when it was sent.
+   */
   #isPairQuorum(arrival: Arrival, follower: MemberId, raft: Raft): boolean {
     return this.#refresh(raft.id, raft)
       .configurations.slice(Math.max(0, arrival.configurations - 1))

@@ -1,6 +1,6 @@
 /**
- * Reading through a window of any size matches reading the whole file. Startup would hide a bug here, because it falls back to another
- * reader.
+ * Reading through a window of any size matches reading the whole file. Startup would hide a bug here, because it falls
+ * back to another reader.
  * @module-tag slow
  */
 import { truncateSync, writeFileSync } from 'node:fs';

@@ -1,6 +1,6 @@
 /**
- * A member uses version files only if that does not prevent a downgrade, and records their format in IDENTITY first (D5). Merges check
- * ownership.
+ * A member uses version files only if that does not prevent a downgrade, and records their format in IDENTITY first
+ * (D5). Merges check ownership.
  * @module-tag slow
  */
 

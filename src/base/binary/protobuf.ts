@@ -7,7 +7,7 @@
  * (`putBigIntField`), or its high and low 32 bits as two int32s, `hi` and `lo` (`putInt64Field`), which spares hot
  * paths a bigint.
  */
-import { high32, low32 } from '../../../base/binary/int64.ts';
+import { high32, low32 } from './int64.ts';
 
 export const varintType = 0;
 export const bytesType = 2;
