@@ -1,8 +1,7 @@
 /** A single real etcd for comparison tests, on free ports and in a temporary directory. */
 
 import { rmSync } from 'node:fs';
-import type { ProcessCluster } from '../../cluster/launcher/cluster.ts';
-import { startEtcd } from './etcd-cluster.ts';
+import { ProcessCluster } from '../../cluster/launcher/cluster.ts';
 import { anyEtcd } from './etcd-programs.ts';
 
 /** Whether any version of etcd is available. */
@@ -13,8 +12,8 @@ export class RealEtcd {
   readonly address: string;
   readonly #cluster: ProcessCluster;
 
-  private constructor(cluster: ProcessCluster) {
-    this.address = cluster.endpoints[0] as string;
+  private constructor(cluster: ProcessCluster, address: string) {
+    this.address = address;
     this.#cluster = cluster;
   }
 
@@ -22,10 +21,25 @@ export class RealEtcd {
     return Number(this.address.split(':').pop());
   }
 
-  /** Resolves when it serves. */
+  /** Resolves when it serves. The log tells that, because the flags may change the address or require TLS. */
   static async start(extraFlags: Readonly<Record<string, string>> = {}): Promise<RealEtcd> {
     const flags = Object.entries(extraFlags).map(([flag, value]) => `--${flag}=${value}`);
-    return new RealEtcd((await startEtcd(flags, 1)).cluster);
+    const command = [anyEtcd ?? 'etcd'];
+    const cluster = await ProcessCluster.start({
+      command,
+      flags: ['--logger=zap', ...flags],
+      members: 1,
+      proxied: false,
+    });
+    const member = cluster.members[0]!;
+    const address = () => /serving client traffic[^}]*"address":"([^"]+)"/.exec(member.logTail(100))?.[1];
+    try {
+      await member.until(address, 'readiness', 30_000);
+    } catch (error) {
+      await cluster.stop();
+      throw error;
+    }
+    return new RealEtcd(cluster, address()!);
   }
 
   /** Shuts down gracefully. Files outside its temporary directory are kept. */

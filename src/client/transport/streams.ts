@@ -35,7 +35,7 @@ export class Streams {
     { timeoutMs, signal }: WaitLimit,
   ): Promise<OpenStream> {
     // A snapshot is needed most from a member that has no leader.
-    const withoutLeader = path === table.snapshot[0];
+    const withoutLeader = path === table.snapshot;
     const metadata = await this.#calls.metadata({ withoutLeader, timeoutMs, signal });
     const channel = await this.#balancer.choose({ timeoutMs, signal });
     this.#lastMetadata.set(channel, metadata);
