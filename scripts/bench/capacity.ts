@@ -61,7 +61,9 @@ async function measure(
   const { members } = cluster;
   const leader = await cluster.leader();
   progress(`creating ${leases} leases, ${keys} keys and ${watchers} watchers`);
-  await runGoLoad({ kind: 'fill', endpoints: [leader.endpoint], connections: 1, leases, ttlSeconds, keys });
+  if (leases > 0 || keys > 0) {
+    await runGoLoad({ kind: 'fill', endpoints: [leader.endpoint], connections: 1, leases, ttlSeconds, keys });
+  }
   const watching: Connection[] = [];
   for (let first = 0; first < watchers; first += watchersPerConnection) {
     watching.push(await watch(leader.endpoint, first, Math.min(watchersPerConnection, watchers - first)));

@@ -53,7 +53,9 @@ export async function runGoLoad<Spec extends Connections & (TimedLoad | BulkLoad
   const sources = readdirSync(folder).map((name) => join(folder, name));
   const program = join(await goPrograms('bench-load', { requires, sources, programs: { load: '.' } }), 'load');
   const job = JSON.stringify(spec);
-  const { stdout } = await promisify(execFile)(program, [job], { timeout: timeoutMs }).catch((error) => {
+  const { stdout } = await promisify(execFile)(program, [job], {
+    timeout: spec.kind === 'fill' || spec.kind === 'massExpiry' ? 0 : timeoutMs,
+  }).catch((error) => {
     throw new LoadError(error.stderr?.trim() || error.message);
   });
   return JSON.parse(stdout);

@@ -40,7 +40,12 @@ export function asTarget(
 
 /** Resolves when all members serve. */
 export async function startEtcd(flags: readonly string[] = [], members = 3): Promise<ReturnType<typeof asTarget>> {
-  const cluster = await ProcessCluster.start({ command: [anyEtcd ?? 'etcd'], flags, members, proxied: false });
+  const cluster = await ProcessCluster.start({
+    command: [process.env['BENCH_ETCD'] || anyEtcd || 'etcd'],
+    flags,
+    members,
+    proxied: false,
+  });
   try {
     await cluster.healthy(startTimeoutMs);
   } catch (error) {

@@ -39,7 +39,9 @@ const waitForLock: Step = async ({ admin, probe, name, lease }) => {
   return await until(
     async () => {
       if (probe.hasResponse) return await probe.next();
-      return (await admin.call('kv/range', keysUnder(name)))['count'] === '2' ? { outcome: 'ok' } : undefined;
+      return (await admin.call('kv/range', keysUnder(name)).catch(() => undefined))?.['count'] === '2'
+        ? { outcome: 'ok' }
+        : undefined;
     },
     'the lock request is queued or refused',
     60_000,
