@@ -5,7 +5,9 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { Etcd3 } from 'etcd3';
 
 const { COMPAT_CACERT: ca, COMPAT_CERT: cert, COMPAT_KEY: key, COMPAT_PASSWORD: password } = process.env;
-const hosts = (process.argv[2] ?? '').split(',').map((host) => `${ca === undefined ? 'http' : 'https'}://${host}`);
+// gRPC sends the host as the TLS server name, and Node 26 rejects an IP address there.
+const toUrl = (host) => (ca === undefined ? `http://${host}` : `https://${host.replace('127.0.0.1', 'localhost')}`);
+const hosts = (process.argv[2] ?? '').split(',').map(toUrl);
 const responses = createInterface({ input: process.stdin })[Symbol.asyncIterator]();
 const [rootCertificate, certChain, privateKey] = [ca, cert, key].map((file) => file && readFileSync(file));
 const secureOptions = { credentials: { rootCertificate, certChain, privateKey }, auth: { username: 'app', password } };

@@ -136,6 +136,10 @@ func rejections(ctx context.Context, client *clientv3.Client) (string, error) {
 	_, err = client.Revoke(ctx, 4711)
 	t.add("revoke an unknown lease: %v", err)
 	_, err = client.KeepAliveOnce(ctx, 4711)
+	// etcd sometimes rejects the token that the client has just obtained for a new stream. That is no result to compare.
+	if err != nil && strings.Contains(err.Error(), "invalid auth token") {
+		return "", err
+	}
 	t.add("renew an unknown lease: %v", err)
 	_, err = client.Grant(ctx, 9000000001)
 	t.add("TTL too large: %v", err)
