@@ -6,10 +6,11 @@
 import { get } from 'node:http';
 import { connect as connectHttp2 } from 'node:http2';
 import { connect, type Socket } from 'node:net';
-import { afterEach, describe, expect, test } from 'vitest';
+import { afterEach, describe, expect, onTestFinished, test } from 'vitest';
 import { wire } from '../../../../src/api/wire/messages.ts';
 import { Prng } from '../../../../src/base/prng.ts';
 import { Scheduler } from '../../../../src/platform/scheduler.ts';
+import { createCountingScheduler } from '../../../../src/testing/scheduler.ts';
 import { ClientListener } from '../../../../src/transport/grpc/listener/client-listener.ts';
 import type { AcceptedConnection, ProtocolServer } from '../../../../src/transport/grpc/listener/protocol-server.ts';
 import { FakeMember } from '../../../api/fake-member.ts';
@@ -152,6 +153,25 @@ describe('the ProtocolServer interface', () => {
     await listener.close(20);
     await until(() => unlimited.closed, 'it is disconnected after the grace');
     for (const { calls } of [http1, http2]) expect(calls).toEqual(['serve', 'drain 20', 'close']);
+  });
+
+  test('connections that end at the same time are closed over several iterations', async () => {
+    await start();
+    const iterations: (() => void)[] = [];
+    const scheduler = createCountingScheduler(4, (callback) => iterations.push(callback));
+    const sockets: Socket[] = [];
+    const server: ProtocolServer = { serve: ({ socket }) => sockets.push(socket.resume()), drain() {}, close() {} };
+    const listener = new ClientListener({ scheduler, servers: { http1: server, http2: server } });
+    onTestFinished(() => listener.close(0));
+    const { port } = await listener.listen('127.0.0.1', 0);
+    const clients = await Promise.all(Array.from({ length: 20 }, () => RawClient.connected(port)));
+    for (const client of clients) client.socket.end(http2Preface + emptySettings);
+    await until(() => sockets.filter((socket) => socket.readableEnded).length === 20, 'all clients have ended');
+    for (let count = 1; count <= 20; count++) {
+      expect(sockets.filter((socket) => socket.writableEnded).length).toBeLessThanOrEqual(4 * count);
+      iterations.shift()?.();
+    }
+    await until(() => clients.every(({ closed }) => closed), 'all connections are closed');
   });
 });
 
