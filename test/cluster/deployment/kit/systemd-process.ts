@@ -44,9 +44,10 @@ await guest.run('echo LEASEHOLD_INITIAL_CLUSTER_STATE=existing >>/etc/leasehold.
 
 log('the timer saves a backup');
 // Emulation is too slow for the default timeouts.
-await guest.run(
-  `printf 'ETCDCTL_%s_TIMEOUT=2m\\n' COMMAND DIAL >/etc/leasehold/backup.env; date -s '+90 minutes'; sleep 5; date -s '+30 minutes'`,
-);
+await guest.run(`printf 'ETCDCTL_%s_TIMEOUT=2m\\n' COMMAND DIAL >/etc/leasehold/backup.env`);
+// Setting the clock cannot skip the random delay: systemd counts that of a missed run from the boot.
+await guest.run(`sed -i /^RandomizedDelaySec=/d /etc/systemd/system/leasehold-backup.timer
+  systemctl daemon-reload; date -s '+90 minutes'`);
 await eventually(() => guest.run('sleep 2; ls /var/lib/leasehold-backups/*.db'), 600);
 assert.notEqual(await show('leasehold-backup.timer', 'LastTriggerUSec'), '');
 
