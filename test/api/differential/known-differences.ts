@@ -19,8 +19,12 @@ export function knownDifference(step: Step, etcd: unknown, ours: unknown): strin
 
 /** etcd caches the hashes of its last ten compactions, and reports the previous compaction revision with them. */
 export function mayHashDiffer(etcd: JsonObject, ours: JsonObject): boolean {
-  if (!('compactRevision' in etcd)) return false;
-  return isSame(ours, compacted) || isSame({ ...etcd, compactRevision: 0 }, { ...ours, compactRevision: 0 });
+  if ('code' in etcd) return false;
+  if (isSame(ours, compacted)) return true;
+  // proto3 omits the field after a compaction at revision 0.
+  const { compactRevision: previous = 0, ...etcdRest } = etcd;
+  const { compactRevision: latest = 0, ...ourRest } = ours;
+  return Number(previous) < Number(latest) && isSame(etcdRest, ourRest);
 }
 
 /** Removes from our response the lease of each key that has neither a lease nor a value in etcd's. */
