@@ -60,7 +60,7 @@ func runSessions(endpoints []string, count int, settings settings) {
 		})
 	}
 	started.Wait()
-	observe(func() { report(map[string]any{"sessionsAt": countByEndpoint(holders)}) })
+	report(map[string]any{"sessionsAt": countByEndpoint(holders)})
 
 	awaitLine()
 	log.Print("the fault starts")
@@ -82,12 +82,25 @@ func runSessions(endpoints []string, count int, settings settings) {
 	})
 }
 
+// Waits until each holder's endpoint is known, which takes its first renewal and a status response from that member.
 func countByEndpoint(holders []*holder) map[string]int {
-	counts := map[string]int{}
-	for _, h := range holders {
-		counts[observed.endpoints[h.member]]++
+	deadline := time.Now().Add(10 * time.Second)
+	for {
+		counts := map[string]int{}
+		observe(func() {
+			for _, h := range holders {
+				counts[observed.endpoints[h.member]]++
+			}
+		})
+		unknown := counts[""]
+		if unknown == 0 {
+			return counts
+		}
+		if time.Now().After(deadline) {
+			log.Fatalf("the members of %d sessions did not respond before the fault; run the row on a less busy host", unknown)
+		}
+		time.Sleep(50 * time.Millisecond)
 	}
-	return counts
 }
 
 func (h *holder) start(endpoints []string, delay time.Duration) {
