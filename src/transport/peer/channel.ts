@@ -254,8 +254,9 @@ export class Channel {
         this.onDrain?.();
       } else this.onRoundTrip?.(nowMs - sentMs);
     }
-    // Pongs are not queued up for a peer that does not read.
-    else if (this.#socket.writableLength === 0) this.write('pong', (writer) => writer.f64(sentMs));
+    // Pongs are not queued up for a peer that does not read. A pending write alone is no reason to skip one: TLS
+    // completes every write asynchronously, and a peer whose window is full would wait until its next keepalive.
+    else if (!this.#socket.writableNeedDrain) this.write('pong', (writer) => writer.f64(sentMs));
   }
 
   #handleDrain(): void {
