@@ -159,7 +159,7 @@ export class Channel {
     this.write('ping', (writer) => writer.f64(nowMs));
   }
 
-  /** Resolves when the kernel has accepted all written data, or the connection has ended. */
+  /** Resolves when the socket can take more data, or the connection has ended. */
   drained(): Promise<void> {
     if (this.#closeReason !== undefined || !this.#socket.writableNeedDrain) return Promise.resolve();
     return new Promise((resolve) => this.#drainWaiters.push(resolve));

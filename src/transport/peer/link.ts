@@ -160,7 +160,9 @@ export class Link {
     if (channel === undefined) return;
     const freeBytes = peerSocketBytesMax - channel.bufferedBytes;
     if (freeBytes <= 0) return;
-    const frames = this.#outbox.take(freeBytes, channel.freeWindowBytes);
+    // Releases before 0.4.0, which lack this capability, skip pongs over TLS. A window would stall their replication.
+    const hasWindow = this.#remoteHello?.readsAppliedTerm === true;
+    const frames = this.#outbox.take(freeBytes, hasWindow ? channel.freeWindowBytes : freeBytes);
     if (frames.length > 0) channel.send(frames);
   }
 

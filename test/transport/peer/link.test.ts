@@ -8,6 +8,7 @@ import {
 } from '../../../src/base/limits.ts';
 import type { PeerMessage } from '../../../src/node/peer-message.ts';
 import { startPair, TestMember, unreachableUrl, until } from './member.ts';
+import { startOlderMember } from './older-member.ts';
 
 function append(from: bigint, to: bigint, payload: Uint8Array): PeerMessage {
   const entries = [{ index: 1, term: 1, kind: 'commands' as const, payload }];
@@ -85,6 +86,21 @@ test('a heartbeat overtakes appends that wait', async () => {
   const heartbeatIndex = b.messages.findIndex((message) => message.type === 'heartbeat');
   expect(heartbeatIndex).toBeLessThan(24);
   expect(b.messages.filter((message) => message.type === 'append').length).toBe(24);
+});
+
+test.each([
+  ['waits for the pongs of a current member', { readsAppliedTerm: true }, 1],
+  ['does not wait for those of a release before 0.4.0', { readsAppliedTerm: false }, 4],
+])('replication %s', async (_, offers, appends) => {
+  // It answers no pings.
+  const { url, frames } = await startOlderMember(offers);
+  const a = await TestMember.listening(1n, [{ member: 2n, url }], { timings: { idleTimeoutMs: 60_000 } });
+  a.peers.start(1);
+  await until('the link', () => a.outgoing(2n).up);
+  const bytes = 32 * 1024;
+  for (let i = 0; i < 4; i++) a.peers.send(2n, append(1n, 2n, Buffer.alloc(bytes)));
+  await until('the appends', () => frames.filter(({ type }) => type === 'message').length >= appends);
+  expect(Math.round(a.outgoing(2n).queuedBytes / bytes)).toBe(4 - appends);
 });
 
 test('a full queue drops and counts new messages, and keeps the rest in order', { tags: ['slow'] }, async () => {
