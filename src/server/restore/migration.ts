@@ -4,6 +4,7 @@
  */
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
+import { defineLayout } from '../../base/binary/layout.ts';
 import { asBuffer } from '../../base/bytes.ts';
 import { asBytes, asNumber, decodeFields } from '../../format/bbolt/records.ts';
 import { openFile } from '../../storage/snapshot/open-file.ts';
@@ -22,6 +23,9 @@ const termMargin = 1_000;
 const unknownTerm = 100_000_000;
 /** The type of the WAL record that has the member ID and the cluster ID. It is the second record of every segment. */
 const metadataRecord = 1;
+/** A record is this header, a `walpb.Record`, and padding. The length is little-endian, and excludes the padding. */
+const recordHeader = defineLayout({ length: 4, paddingInfo: 4 });
+const recordAlignment = 8;
 const segmentHeadBytes = 512;
 
 export interface Migration {
@@ -79,22 +83,19 @@ function inspectWal(directory: string): bigint | undefined {
   return segment === undefined ? undefined : readClusterId(segment);
 }
 
-/**
- * A record is a little-endian u64 whose low bytes are its length, a `walpb.Record`, and padding to a multiple of 8
- * bytes.
- */
 function readClusterId(segment: string): bigint | undefined {
   const file = openFile(segment);
   const head = file.read(0, Math.min(segmentHeadBytes, file.length));
   file.close();
-  for (let offset = 8; offset < head.length; ) {
-    const length = head.readUInt32LE(offset - 8);
-    const [type, , data] = decodeFields(head.subarray(offset, offset + length), 3) ?? [];
+  for (let offset = 0; offset + recordHeader.size < head.length; ) {
+    const length = head.readUInt32LE(offset + recordHeader.length);
+    const start = offset + recordHeader.size;
+    const [type, , data] = decodeFields(head.subarray(start, start + length), 3) ?? [];
     if (type === metadataRecord) {
       const [, clusterId] = decodeFields(asBuffer(asBytes(data)), 2) ?? [];
       return BigInt.asUintN(64, BigInt(asNumber(clusterId))) || undefined;
     }
-    offset += 8 * Math.ceil(length / 8) + 8;
+    offset = start + recordAlignment * Math.ceil(length / recordAlignment);
   }
   return undefined;
 }

@@ -66,7 +66,7 @@ async function findInTable(path: string): Promise<MetaVersion[]> {
       if (shared !== 0 || keyBytes !== metaKey.length + keyTag.size || valueBytes === undefined) return [];
       const key = reader.bytes(keyBytes);
       const value = reader.bytes(valueBytes);
-      if (key === undefined || key[0] !== 0) return [];
+      if (key === undefined || key[0] !== metaKey[0]) return [];
       const sequence = key.readUIntLE(metaKey.length + keyTag.sequence, sequenceBytes);
       if (key[metaKey.length + keyTag.kind] === deletionKind) return [{ sequence, value: undefined }];
       if (value !== undefined) return [{ sequence, value }];
@@ -90,7 +90,7 @@ function* findInLog(file: Buffer): Generator<undefined, MetaVersion[]> {
       const key = reader.bytes(reader.varint());
       const value = kind === deletionKind ? undefined : reader.bytes(reader.varint());
       if (key === undefined || (kind !== deletionKind && value === undefined)) return versions;
-      if (key.length === metaKey.length && key[0] === 0) versions.push({ sequence, value });
+      if (key.length === metaKey.length && key[0] === metaKey[0]) versions.push({ sequence, value });
       if (pauses.due(valueCost(value?.length ?? 0))) yield;
     }
   }
