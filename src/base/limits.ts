@@ -107,7 +107,7 @@ export const checkpointLeasesPerSecondMax = 10_000;
 export const checkpointEveryMs = 100;
 /** Slots of the lease table that a newly elected leader scans at a time to assign deadlines. */
 export const promotionSliceLeasesMax = 10_000;
-/** A longer gap between two turns is a stall (see `LessorClock`). */
+/** The longest gap between two turns that contains no stall (see `LessorClock`). */
 export const lessorClockStepMsMax = 250;
 
 /** Changes examined by one `sweep` command. */

@@ -1,5 +1,5 @@
 /**
- * Maps int64 ids to slots. A slot is a small, dense integer that is reused after its id is removed.
+ * Maps int64 ids to slots. It keeps the slots dense by reusing those of removed ids.
  *
  * The table uses open addressing over typed arrays, so an id costs about 17 bytes and no garbage collection work. A
  * cell holds a slot and four bits of the id's hash, so a lookup usually reads one cell and one id. Removal shifts cells
