@@ -42,9 +42,17 @@ export async function putRequest(
   };
 }
 
-/** Both lists are indexed by etcd's enum values. */
-const sortOrders: readonly string[] = ['', 'ASCEND', 'DESCEND'];
-const sortTargets: readonly string[] = ['KEY', 'VERSION', 'CREATE', 'MODIFY', 'VALUE'];
+const sortOrders = new Map<string, number>([
+  ['ASCEND', SortOrder.ASCEND],
+  ['DESCEND', SortOrder.DESCEND],
+]);
+const sortTargets = new Map<string, number>([
+  ['KEY', SortTarget.KEY],
+  ['VERSION', SortTarget.VERSION],
+  ['CREATE', SortTarget.CREATE],
+  ['MODIFY', SortTarget.MOD],
+  ['VALUE', SortTarget.VALUE],
+]);
 
 export const rangeFlags: readonly Flag[] = [
   switchFlag('prefix', 'All keys that begin with <key>'),
@@ -59,8 +67,11 @@ export const consistencyFlag: Flag = {
 export const getFlags: readonly Flag[] = [
   ...rangeFlags,
   valueFlag('limit', '0', 'Maximum number of keys; 0 for no limit', 'number'),
-  { ...valueFlag('order', '', 'Sort order: ASCEND or DESCEND'), choices: sortOrders.slice(1) },
-  { ...valueFlag('sort-by', '', 'Sort field: CREATE, KEY, MODIFY, VALUE or VERSION'), choices: sortTargets },
+  { ...valueFlag('order', '', 'Sort order: ASCEND or DESCEND'), choices: [...sortOrders.keys()] },
+  {
+    ...valueFlag('sort-by', '', 'Sort field: CREATE, KEY, MODIFY, VALUE or VERSION'),
+    choices: [...sortTargets.keys()],
+  },
   switchFlag('keys-only', 'Print only the keys'),
   switchFlag('count-only', 'Print only the number of keys (json and fields formats)'),
   switchFlag('print-value-only', 'Print only the values (simple format)'),
@@ -77,9 +88,10 @@ export function getRequest(args: readonly string[], values: FlagValues): Request
   if (key === undefined) throw badArgs('get command needs one argument as key and an optional argument as range_end');
   const [order, target] = [values.text('order').toUpperCase(), values.text('sort-by').toUpperCase()];
   const range = parseRange(key, rangeEnd, values);
-  const sortTarget = target === '' ? SortTarget.KEY : sortTargets.indexOf(target);
-  if (!sortOrders.includes(order)) throw badFeature(`bad sort order ${values.text('order')}`);
-  if (sortTarget < 0) throw badFeature(`bad sort target ${values.text('sort-by')}`);
+  const sortOrder = order === '' ? SortOrder.NONE : sortOrders.get(order);
+  const sortTarget = target === '' ? SortTarget.KEY : sortTargets.get(target);
+  if (sortOrder === undefined) throw badFeature(`bad sort order ${values.text('order')}`);
+  if (sortTarget === undefined) throw badFeature(`bad sort target ${values.text('sort-by')}`);
   const serializable = isSerializable(values);
   if (values.isOn('keys-only') && values.isOn('count-only')) {
     throw badArgs('`--keys-only` and `--count-only` cannot be set at the same time, choose one');
@@ -93,7 +105,7 @@ export function getRequest(args: readonly string[], values: FlagValues): Request
     limit: values.number('limit'),
     revision: values.number('rev'),
     // Ascending key order is the default; etcd's client leaves it out as well.
-    sortOrder: order === 'ASCEND' && sortTarget === SortTarget.KEY ? SortOrder.NONE : sortOrders.indexOf(order),
+    sortOrder: order === 'ASCEND' && sortTarget === SortTarget.KEY ? SortOrder.NONE : sortOrder,
     sortTarget,
     serializable,
     keysOnly: values.isOn('keys-only'),

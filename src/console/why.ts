@@ -6,31 +6,30 @@ import { type HolderHistory, HolderTracker } from '../diagnosis/holders.ts';
 import type { Row } from '../diagnosis/rows.ts';
 import type { MemberReport } from '../diagnosis/timeline.ts';
 import { IncidentKind, LeaseEndCause, LeaseRenewalsClient } from '../schema/generated/enums.ts';
+import type { ResponseHeader, WatchResponse } from '../schema/generated/messages.ts';
 import { ApiError, type ClusterStatus, callStream, callUnary, type MemberStatus } from './api.ts';
 import type { Cause } from './events.ts';
 import { currentOrigin } from './failover.ts';
 import { decodeBase64, memberName } from './format.ts';
 import { encodeBase64, type JsonKey, parseKeyValue } from './keys.ts';
 
+type SnakeCase<Name> = Name extends `${infer First}${infer Rest}`
+  ? `${First extends Lowercase<First> ? First : `_${Lowercase<First>}`}${SnakeCase<Rest>}`
+  : '';
+
 /** The JSON API encodes integers, bytes and enums as strings, and omits fields that are 0 or empty. */
-type StringFields<Name extends string> = Readonly<Partial<Record<Name, string>>>;
+type Json<T> = T extends bigint | number | string | Uint8Array
+  ? string
+  : T extends boolean
+    ? boolean
+    : T extends readonly (infer Item)[]
+      ? readonly Json<Item>[]
+      : { readonly [Field in keyof T as SnakeCase<Field>]?: Json<NonNullable<T[Field]>> };
 
-/** The JSON form of `ExplainResponse`, which documents the fields. */
-interface JsonExplainResponse extends StringFields<'remembers_ms'> {
-  readonly header: StringFields<'member_id'>;
-  readonly life?: StringFields<'granted_ms' | 'left_ms' | 'key_count' | 'key'>;
-  readonly end?: StringFields<
-    'cause' | 'ago_ms' | 'granted_ms' | 'late_ms' | 'revision' | 'key_count' | 'key' | 'revoked_by'
-  >;
-  readonly renewals?: StringFields<'last_ago_ms' | 'address' | 'user' | 'client' | 'back_ago_ms'> & {
-    readonly only_granted?: boolean;
-  };
-  readonly incidents?: readonly StringFields<'kind' | 'ago_ms' | 'member' | 'lasted_ms'>[];
-}
+type JsonExplainResponse = Json<ExplainResponse> & { readonly header: Json<ResponseHeader> };
 
-interface JsonWatchResponse extends StringFields<'compact_revision' | 'cancel_reason'> {
-  readonly created?: boolean;
-  readonly canceled?: boolean;
+interface JsonWatchResponse
+  extends Json<Pick<WatchResponse, 'created' | 'canceled' | 'compactRevision' | 'cancelReason'>> {
   readonly events?: readonly { readonly type?: string; readonly kv: JsonKey }[];
   readonly causes?: readonly string[];
 }
@@ -93,7 +92,7 @@ async function fetchReport(member: MemberStatus, isQueriedMember: boolean, lease
 }
 
 function parseExplainResponse(json: JsonExplainResponse): ExplainResponse {
-  const { remembers_ms, life, end, renewals, incidents = [] } = json;
+  const { remembers_ms, life = null, end = null, renewals = null, incidents = [] } = json;
   return {
     remembersMs: toBigInt(remembers_ms),
     life: life && {

@@ -3,7 +3,7 @@
  * members' clocks differ. The result may be incomplete: a member loses its records when it restarts, and an unreachable
  * member contributes none.
  */
-import { IncidentKind } from '../schema/generated/enums.ts';
+import { IncidentKind, LeaseEndCause, LeaseRenewalsClient } from '../schema/generated/enums.ts';
 import { ageResponse, type ExplainResponse } from './explain-response.ts';
 
 /** A member's response, or the reason why there is none. */
@@ -17,15 +17,27 @@ export interface MemberReport {
 }
 
 /**
- * The result of the ping that a member sends to a lease's client when the lease expires, indexed by wire value.
+ * The result of the ping that a member sends to a lease's client when the lease expires.
  * - `responsive`: the client responded.
  * - `closed`: its connection was closed.
  * - `stopped`: its host acknowledged the ping, but the process did not respond.
  * - `cut`: the ping did not reach its host.
  * - `silent`: either `stopped` or `cut`; the member cannot tell which.
  */
-const clientStates = ['unknown', 'responsive', 'closed', 'stopped', 'cut', 'silent'] as const;
-export type ClientState = (typeof clientStates)[number];
+export type ClientState = 'unknown' | 'responsive' | 'closed' | 'stopped' | 'cut' | 'silent';
+
+const clientStates: Readonly<Record<number, ClientState>> = {
+  [LeaseRenewalsClient.THERE]: 'responsive',
+  [LeaseRenewalsClient.CLOSED]: 'closed',
+  [LeaseRenewalsClient.STOPPED]: 'stopped',
+  [LeaseRenewalsClient.CUT]: 'cut',
+  [LeaseRenewalsClient.SILENT]: 'silent',
+};
+const endCauses: Readonly<Record<number, 'expired' | 'revoked' | 'emptied'>> = {
+  [LeaseEndCause.EXPIRED]: 'expired',
+  [LeaseEndCause.REVOKED]: 'revoked',
+  [LeaseEndCause.EMPTIED]: 'emptied',
+};
 
 type SuccessfulReport = MemberReport & { readonly response: ExplainResponse };
 
@@ -184,7 +196,7 @@ function mergeEnds(responses: readonly ExplainResponse[]): LeaseEnd | undefined 
   );
   if (first === undefined) return undefined;
   return {
-    cause: (['unknown', 'expired', 'revoked', 'emptied'] as const)[first.cause] ?? 'unknown',
+    cause: endCauses[first.cause] ?? 'unknown',
     agoMs: Number(first.agoMs),
     predatesRecords: first.predatesRecords,
     grantedMs: Number(first.grantedMs),

@@ -5,6 +5,7 @@
  */
 import { emptyBytes, toBytes } from '../../base/bytes.ts';
 import type { Incident, RevocationRecord } from '../../node/lease-history.ts';
+import { IncidentKind, LeaseEndCause, LeaseRenewalsClient } from '../../schema/generated/enums.ts';
 import type { LeaseId } from '../../store/commands/command.ts';
 import type { ServiceMethods } from '../access-levels.ts';
 import type { CallContext } from '../call-context.ts';
@@ -22,15 +23,26 @@ const incidentsMax = 100;
 /** Timeout of the TTL query. The rest of the report is still useful if the leader does not respond. */
 const leaderTimeoutMs = 1_000;
 
-/**
- * Indexed by protobuf enum value. `emptied` means that a lease granted by a txn lost its last key. `frozen` and
- * `thawed` are the start and end of a freeze.
- */
-const causes: readonly (RevocationRecord['cause'] | undefined)[] = [undefined, 'expired', 'revoked', 'emptied'];
-/** `paused`: only the client's host acknowledged the ping. `unreachable`: not even the host did. `silent`: either. */
-const clientStates: readonly ClientState[] = ['unknown', 'responsive', 'closed', 'paused', 'unreachable', 'silent'];
-/** `stalled`: this member's process was paused. `installed`: it installed a snapshot. */
-const incidentKinds: readonly Incident['type'][] = ['leader', 'stalled', 'installed', 'frozen', 'thawed'];
+const causes: Readonly<Record<RevocationRecord['cause'], number>> = {
+  expired: LeaseEndCause.EXPIRED,
+  revoked: LeaseEndCause.REVOKED,
+  emptied: LeaseEndCause.EMPTIED,
+};
+const clientStates: Readonly<Record<ClientState, number>> = {
+  unknown: LeaseRenewalsClient.UNKNOWN,
+  responsive: LeaseRenewalsClient.THERE,
+  closed: LeaseRenewalsClient.CLOSED,
+  paused: LeaseRenewalsClient.STOPPED,
+  unreachable: LeaseRenewalsClient.CUT,
+  silent: LeaseRenewalsClient.SILENT,
+};
+const incidentKinds: Readonly<Record<Incident['type'], number>> = {
+  leader: IncidentKind.LEADER,
+  stalled: IncidentKind.STALLED,
+  installed: IncidentKind.INSTALLED,
+  frozen: IncidentKind.FROZEN,
+  thawed: IncidentKind.THAWED,
+};
 
 export function explainService({ member, headers }: Api): ServiceMethods {
   return {
@@ -50,7 +62,7 @@ export function explainService({ member, headers }: Api): ServiceMethods {
         end: revocation && describeRevocation(member, revocation, ctx),
         renewals: describeRenewals(member, id, revocation, ctx),
         incidents: leaseHistory.incidents.slice(-incidentsMax).map((incident) => ({
-          kind: incidentKinds.indexOf(incident.type),
+          kind: incidentKinds[incident.type],
           agoMs: Math.floor(leaseHistory.hostMs - incident.atMs),
           member: incident.type === 'leader' ? toInt64(incident.member) : undefined,
           lastedMs: 'ms' in incident ? Math.round(incident.ms) : undefined,
@@ -95,7 +107,7 @@ function describeRevocation(
   const mayRead = key !== undefined && authorizer.checkRead(ctx.caller, { key, rangeEnd: emptyBytes }) === undefined;
   const revoker = cause === 'revoked' ? member.leaseCallers.getRevoker(revocation.id) : undefined;
   return {
-    cause: causes.indexOf(cause),
+    cause: causes[cause],
     agoMs: Math.floor(member.leaseHistory.hostMs - revocation.atMs),
     grantedMs,
     lateMs: Math.round(revocation.lateMs),
@@ -128,7 +140,7 @@ function describeRenewals(
   const { address = '', user = '' } = isRoot(member, ctx) ? (renewal?.caller ?? {}) : {};
   return {
     ...(renewal && { lastAgoMs: ago(renewal.atMs), onlyGranted: renewal.caller.isGrant, address, user }),
-    client: clientStates.indexOf(lost?.probe.state ?? 'unknown'),
+    client: clientStates[lost?.probe.state ?? 'unknown'],
     backAgoMs: Number.isFinite(recoveredMs) ? ago(recoveredMs) : undefined,
   };
 }

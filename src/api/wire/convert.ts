@@ -2,7 +2,13 @@
 
 import { emptyBytes, longLivedCopy, toBytes } from '../../base/bytes.ts';
 import { PauseCounter, type Steps } from '../../base/steps.ts';
-import { FilterType } from '../../schema/generated/enums.ts';
+import {
+  CompareResult,
+  FilterType,
+  SortOrder,
+  SortTarget,
+  CompareTarget as WireCompareTarget,
+} from '../../schema/generated/enums.ts';
 import type { WatchSpec } from '../../state/watch/watcher.ts';
 import type { Compare, CompareTarget, DeleteRange, Put, Range, Txn, TxnOp } from '../../store/commands/command.ts';
 import type { KeyValue } from '../../store/commands/outcome.ts';
@@ -21,12 +27,31 @@ import type {
 } from './messages.ts';
 import { txnOpsPerStep } from './txn-decode.ts';
 
-/** Enum numbers of RangeRequest, in order. */
-export const sortOrders = ['none', 'ascend', 'descend'] as const;
-export const sortTargets = ['key', 'version', 'create', 'mod', 'value'] as const;
-/** Enum numbers of Compare, in order. */
-export const compareResults = ['equal', 'greater', 'less', 'notEqual'] as const;
-export const compareTargets = ['version', 'create', 'mod', 'value', 'lease'] as const;
+export const sortOrders: Readonly<Record<number, Range['sortOrder']>> = {
+  [SortOrder.NONE]: 'none',
+  [SortOrder.ASCEND]: 'ascend',
+  [SortOrder.DESCEND]: 'descend',
+};
+export const sortTargets: Readonly<Record<number, Range['sortTarget']>> = {
+  [SortTarget.KEY]: 'key',
+  [SortTarget.VERSION]: 'version',
+  [SortTarget.CREATE]: 'create',
+  [SortTarget.MOD]: 'mod',
+  [SortTarget.VALUE]: 'value',
+};
+export const compareResults: Readonly<Record<number, Compare['result']>> = {
+  [CompareResult.EQUAL]: 'equal',
+  [CompareResult.GREATER]: 'greater',
+  [CompareResult.LESS]: 'less',
+  [CompareResult.NOT_EQUAL]: 'notEqual',
+};
+export const compareTargets: Readonly<Record<number, CompareTarget>> = {
+  [WireCompareTarget.VERSION]: 'version',
+  [WireCompareTarget.CREATE]: 'create',
+  [WireCompareTarget.MOD]: 'mod',
+  [WireCompareTarget.VALUE]: 'value',
+  [WireCompareTarget.LEASE]: 'lease',
+};
 
 /** A negative limit means none. Negative revisions are left to the store. */
 export function toRange(message: RangeRequest): Range {

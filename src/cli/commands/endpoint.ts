@@ -2,6 +2,7 @@
 import { LeaseError } from '../../client/errors.ts';
 import type { CallName } from '../../client/wire/calls.ts';
 import { getHeader, type RequestOf, type ResponseOf } from '../../client/wire/codec.ts';
+import { AlarmType } from '../../schema/generated/enums.ts';
 import type { StatusResponse } from '../../schema/generated/messages.ts';
 import type { Command, Context } from '../context.ts';
 import { formatError, generalError } from '../exit.ts';
@@ -13,6 +14,7 @@ import { formatTable } from '../output/table.ts';
 
 export const clusterFlag = switchFlag('cluster', 'Use all members of the cluster instead of --endpoints');
 
+const alarmNames: Readonly<Record<number, string>> = { [AlarmType.NOSPACE]: 'NOSPACE', [AlarmType.CORRUPT]: 'CORRUPT' };
 const statusColumns = [
   'ENDPOINT',
   'ID',
@@ -187,7 +189,7 @@ async function checkHealth(context: Context, endpoint: string): Promise<Health> 
   const took = formatDuration(performance.now() - startMs);
   if (error === '') {
     const alarmList = await core.calls.call('alarm', {}, { kind: 'read' }).catch(() => undefined);
-    const names = alarmList?.alarms.map(({ alarm }) => ['UNKNOWN', 'NOSPACE', 'CORRUPT'][alarm] ?? 'UNKNOWN');
+    const names = alarmList?.alarms.map(({ alarm }) => alarmNames[alarm] ?? 'UNKNOWN');
     if (names === undefined) error = 'Unable to fetch the alarm list';
     else if (names.length > 0) error = `Active Alarm(s): ${names.map((name) => `${name} `).join('')}`;
   }

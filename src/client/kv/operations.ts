@@ -2,7 +2,7 @@
  * Builds key-value operations, each a request and a function that converts its response. Single calls and transactions
  * share them.
  */
-import { SortOrder } from '../../schema/generated/enums.ts';
+import { SortOrder, SortTarget as WireSortTarget } from '../../schema/generated/enums.ts';
 import type {
   DeleteRangeRequest,
   DeleteRangeResponse,
@@ -92,8 +92,13 @@ export interface DeleteOptions<T = Uint8Array> {
 
 export type RangeOperation<Result> = Operation<Sparse<RangeRequest>, RangeResponse, Result>;
 
-/** The wire value of a sort target is its index. */
-const sortTargets: readonly SortTarget[] = ['key', 'version', 'createRevision', 'modRevision', 'value'];
+const sortTargets = new Map<SortTarget, number>([
+  ['key', WireSortTarget.KEY],
+  ['version', WireSortTarget.VERSION],
+  ['createRevision', WireSortTarget.CREATE],
+  ['modRevision', WireSortTarget.MOD],
+  ['value', WireSortTarget.VALUE],
+]);
 
 /** Builds operations on keys under a namespace. Methods throw `invalid_argument` for invalid options. */
 export class Operations {
@@ -188,7 +193,7 @@ function revisionBoundFields(options: ListOptions<unknown>): Sparse<RangeRequest
 }
 
 export function sortFields({ by, order }: NonNullable<ListOptions['sort']>): Sparse<RangeRequest> {
-  const sortTarget = sortTargets.indexOf(by);
-  if (sortTarget < 0) throw invalidArgument(`sort.by must be one of ${sortTargets.join(', ')}`);
+  const sortTarget = sortTargets.get(by);
+  if (sortTarget === undefined) throw invalidArgument(`sort.by must be one of ${[...sortTargets.keys()].join(', ')}`);
   return { sortTarget, sortOrder: order === 'descending' ? SortOrder.DESCEND : SortOrder.ASCEND };
 }
