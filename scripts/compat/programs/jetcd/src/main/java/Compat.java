@@ -16,6 +16,7 @@ import io.etcd.jetcd.watch.WatchEvent;
 import io.grpc.stub.StreamObserver;
 import java.io.BufferedReader;
 import java.io.InputStreamReader;
+import java.nio.channels.ClosedChannelException;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.List;
@@ -24,6 +25,7 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
+import java.util.concurrent.atomic.AtomicLong;
 
 /** Test program for the unmodified jetcd, against any endpoints: Compat host:port,… */
 public final class Compat {
@@ -171,10 +173,8 @@ public final class Compat {
   private static void leaderFailover() throws Exception {
     long lease = grant("failover/leased", 15);
     BlockingQueue<Integer> events = new LinkedBlockingQueue<>();
-    var watcher = client.getWatchClient().watch(bytes("failover/puts"), Watch.listener(response -> {
-      for (WatchEvent event : response.getEvents()) events.add(Integer.parseInt(event.getKeyValue().getValue().toString()));
-    }));
     List<Integer> acknowledged = new ArrayList<>();
+    watchSequence(0, events);
     try (AutoCloseable renewals = keepAlive(lease)) {
       Thread.sleep(1000);
       putSequence(0, 50, acknowledged);
@@ -202,7 +202,24 @@ public final class Compat {
       Thread.sleep(3000);
       check("leader killed: the lease is held", () -> count("failover/leased") + " key");
     }
-    watcher.close();
+  }
+
+  /**
+   * jetcd resumes a watch after a lost connection, unless a write was the first to notice the loss. It then closes the
+   * watch, with etcd too, and the application must create another.
+   */
+  private static void watchSequence(long startRevision, BlockingQueue<Integer> events) {
+    AtomicLong nextRevision = new AtomicLong(startRevision);
+    var listener = Watch.listener(response -> {
+      for (WatchEvent event : response.getEvents()) {
+        events.add(Integer.parseInt(event.getKeyValue().getValue().toString()));
+        nextRevision.set(event.getKeyValue().getModRevision() + 1);
+      }
+    }, error -> {
+      System.err.println("watch: " + error);
+      if (error.getCause() instanceof ClosedChannelException) watchSequence(nextRevision.get(), events);
+    });
+    client.getWatchClient().watch(bytes("failover/puts"), WatchOption.builder().withRevision(startRevision).build(), listener);
   }
 
   private static void putSequence(int from, int to, List<Integer> acknowledged) throws InterruptedException {
