@@ -1,9 +1,11 @@
 /** Faults of one member. They act on packets, system calls and processes, so they treat leasehold and etcd alike. */
 import { execFileSync } from 'node:child_process';
-import { readFileSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
+import { constants, setPriority } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { MemberSpec } from '../../cluster/launcher/layout.ts';
 import { inNamespace, memberAddress } from '../../cluster/launcher/namespaces.ts';
+import { cpuSeconds } from '../bench/process-stats.ts';
 
 export interface Member extends Omit<MemberSpec, 'knownPeerPort'> {
   readonly pid: number;
@@ -110,10 +112,16 @@ export const delaySyncs: Fault = ({ pid, logFile }) => {
   });
 };
 
-/** Lets the member run on one core for 10 ms of every 100. A cgroup quota would not slow down a nearly idle member. */
+/**
+ * Lets the member run on one core for 10 ms of every 100. A cgroup quota would not slow down a nearly idle member. It
+ * gets the highest priority, because other processes on that core would otherwise take nearly all of its 10 ms.
+ */
 export const throttle: Fault = ({ pid }) => {
   const core = statusField(pid, 'Cpus_allowed_list') ?? '0';
   execFileSync('taskset', ['--all-tasks', '--cpu-list', '--pid', core, String(pid)]);
+  for (const thread of readdirSync(`/proc/${pid}/task`))
+    setPriority(Number(thread), constants.priority.PRIORITY_HIGHEST);
+  const cpuSecondsBefore = cpuSeconds([pid]);
   let pauses = 0;
   const cycle = async (): Promise<void> => {
     for (;;) {
@@ -126,7 +134,10 @@ export const throttle: Fault = ({ pid }) => {
   };
   // Signalling fails once the member has exited.
   cycle().catch(() => {});
-  return () => ({ count: pauses, unit: 'pauses of 90 ms' });
+  return () => {
+    const usedMs = Math.round(1_000 * (cpuSeconds([pid]) - cpuSecondsBefore));
+    return { count: pauses, unit: `pauses of 90 ms, ${usedMs} ms of CPU time` };
+  };
 };
 
 function isStopped(pid: number): boolean {
