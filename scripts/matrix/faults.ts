@@ -119,8 +119,9 @@ export const delaySyncs: Fault = ({ pid, logFile }) => {
 export const throttle: Fault = ({ pid }) => {
   const core = statusField(pid, 'Cpus_allowed_list') ?? '0';
   execFileSync('taskset', ['--all-tasks', '--cpu-list', '--pid', core, String(pid)]);
-  for (const thread of readdirSync(`/proc/${pid}/task`))
+  for (const thread of readdirSync(`/proc/${pid}/task`)) {
     setPriority(Number(thread), constants.priority.PRIORITY_HIGHEST);
+  }
   const cpuSecondsBefore = cpuSeconds([pid]);
   let pauses = 0;
   const cycle = async (): Promise<void> => {
