@@ -6,6 +6,7 @@ import { spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { beforeAll } from 'vitest';
 import { type OldRelease, oldReleases } from './old-releases.ts';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
@@ -18,12 +19,23 @@ if (historyMissing !== undefined) process.stderr.write(`skipping the upgrade tes
 /** Set by `npm run upgrades`: every listed release, and more load and data. */
 export const thorough: boolean = process.env['UPGRADES'] === 'all';
 
-/** Returns the path of the release's `leasehold.js`, and builds it if necessary. */
+/** Builds the missing releases before the suite, so that a build does not count towards the time limit of a test. */
+export function buildBeforeAll(releases: readonly OldRelease[]): void {
+  if (historyMissing !== undefined) return;
+  for (const release of releases) {
+    beforeAll(() => {
+      if (!existsSync(releaseProgram(release))) build(release, releaseHome(release));
+    }, 600_000);
+  }
+}
+
+/** The path of the release's `leasehold.js`, which `buildBeforeAll` creates. */
 export function releaseProgram(release: OldRelease): string {
-  const home = join(cache, release.commit.slice(0, 12));
-  const program = join(home, 'dist', 'bin', 'leasehold.js');
-  if (!existsSync(program)) build(release, home);
-  return program;
+  return join(releaseHome(release), 'dist', 'bin', 'leasehold.js');
+}
+
+function releaseHome({ commit }: OldRelease): string {
+  return join(cache, commit.slice(0, 12));
 }
 
 /** Builds in a temporary folder and renames it, so that concurrent or interrupted builds leave no partial result. */

@@ -10,11 +10,12 @@ import { MemberProcess } from '../../../cluster/launcher/member-process.ts';
 import { retry } from '../../../cluster/launcher/poll.ts';
 import { bytes } from '../../api/wire-client.ts';
 import { runLeasectl } from '../../cli/run-leasectl.ts';
-import { historyMissing, releaseProgram } from '../../support/build-release.ts';
+import { buildBeforeAll, historyMissing, releaseProgram } from '../../support/build-release.ts';
 import { oldReleases } from '../../support/old-releases.ts';
 import { openConnection } from '../support/helpers.ts';
 import { hashTree, RestoredCluster } from '../support/restored-cluster.ts';
 
+const oldRelease = oldReleases.find(({ release }) => release === '0.2.0');
 const fastElections = ['--heartbeat-interval=30', '--election-timeout=300'];
 let source: ProcessCluster;
 let backup: string;
@@ -75,6 +76,7 @@ async function prepareMembers(size) {
   }));
 }
 
+buildBeforeAll([oldRelease]);
 beforeAll(async () => {
   source = await ProcessCluster.start({ members: 1, proxied: false });
   await source.ready(60_000);
@@ -130,7 +132,7 @@ test('0.2.0 refuses a default restore, serves after --bump-revision, and blocks 
   timeout: 240_000,
 }, async ({ skip }) => {
   if (historyMissing !== undefined) skip(historyMissing);
-  const oldProgram = releaseProgram(oldReleases.find(({ release }) => release === '0.2.0'));
+  const oldProgram = releaseProgram(oldRelease);
   const alone = (await prepareMembers(1))[0].restore(backup);
   const fingerprint = hashTree(join(alone.dataDir, 'member'));
   const refused = alone.start([], oldProgram);

@@ -7,7 +7,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { ProcessCluster } from '../../../cluster/launcher/cluster.ts';
 import { defaultProgram, type MemberProcess } from '../../../cluster/launcher/member-process.ts';
 import { Client } from '../../../src/client/client.ts';
-import { historyMissing, releaseProgram, thorough } from '../../support/build-release.ts';
+import { buildBeforeAll, historyMissing, releaseProgram, thorough } from '../../support/build-release.ts';
 import { startEtcd } from '../../support/etcd-cluster.ts';
 import { referenceEtcd } from '../../support/etcd-programs.ts';
 import { oldReleases } from '../../support/old-releases.ts';
@@ -45,7 +45,8 @@ const servers = [
   ...(referenceEtcd === undefined ? [] : [{ name: 'etcd 3.7', reportsCause: false, start: () => startEtcd([], 1) }]),
 ];
 
-if (!thorough) test('the client with other servers', ({ skip }) => skip('runs only in `npm run upgrades`'));
+if (thorough) buildBeforeAll(compatible);
+else test('the client with other servers', ({ skip }) => skip('runs only in `npm run upgrades`'));
 
 describe.each(thorough ? servers : [])('the library on $name', ({ reportsCause, start }) => {
   let cluster: Awaited<ReturnType<typeof start>>;

@@ -10,7 +10,7 @@ import { afterEach, describe, expect, test } from 'vitest';
 import { ProcessCluster } from '../../../cluster/launcher/cluster.ts';
 import { defaultProgram } from '../../../cluster/launcher/member-process.ts';
 import { runLeasectl } from '../../cli/run-leasectl.ts';
-import { historyMissing, releaseProgram, thorough } from '../../support/build-release.ts';
+import { buildBeforeAll, historyMissing, releaseProgram, thorough } from '../../support/build-release.ts';
 import { formatCommits, oldReleases } from '../../support/old-releases.ts';
 import { storagePaths } from '../support/helpers.ts';
 import { newerFormat, newerFormats, raiseMembers, writeNewerSnapshot } from './newer-formats.ts';
@@ -53,6 +53,8 @@ async function bumpRevision(cluster: ProcessCluster): Promise<void> {
 
 describe.skipIf(historyMissing !== undefined)('old releases', () => {
   const known = thorough ? [...oldReleases, ...formatCommits] : oldReleases;
+  buildBeforeAll(known);
+
   test.each(known)(
     'data of $release in format $data with a truncated WAL is intact after two starts of this release',
     { timeout },

@@ -11,7 +11,7 @@ import { peerUrl } from '../../../cluster/launcher/layout.ts';
 import { defaultProgram, type MemberProcess } from '../../../cluster/launcher/member-process.ts';
 import { release as ourRelease } from '../../../src/base/data-format.ts';
 import { freePorts } from '../../../src/platform/free-ports.ts';
-import { historyMissing, releaseProgram, thorough } from '../../support/build-release.ts';
+import { buildBeforeAll, historyMissing, releaseProgram, thorough } from '../../support/build-release.ts';
 import { formatCommits, oldReleases } from '../../support/old-releases.ts';
 import { restartWithProgram, rollingUpgrade } from './rolling-upgrade.ts';
 import { hashFiles, startExpectingFailure } from './stored-data.ts';
@@ -20,6 +20,8 @@ const load = thorough ? 500 : 50;
 
 describe.skipIf(historyMissing !== undefined)('old releases', () => {
   const compatible = oldReleases.filter(({ supportsRollingUpgrade }) => supportsRollingUpgrade);
+  buildBeforeAll(thorough ? [...compatible, ...formatCommits] : compatible);
+
   test.each(compatible)('rolling upgrade from $release and back, under load', { timeout: 300_000 }, async (old) => {
     const oldProgram = releaseProgram(old);
     const report = await rollingUpgrade({
