@@ -101,7 +101,7 @@ export class Connection implements FrameSink {
     this.#host.scheduleSend();
   }
 
-  /** Ends the connection at once with a GOAWAY. */
+  /** Ends the connection at once with a GOAWAY, and discards all other pending frames. */
   end(code: number): void {
     if (this.ended) return;
     this.streams.abort();
@@ -214,11 +214,8 @@ export class Connection implements FrameSink {
   /** Called when the client has seen the first GOAWAY, so all its earlier requests have arrived. */
   #sendFinalGoAway(): void {
     this.streams.stopAccepting();
-    if (this.streams.count === 0) this.end(errorCodes.noError);
-    else {
-      this.#control.queueGoAway(this.streams.lastProcessedId, errorCodes.noError);
-      this.#host.scheduleSend();
-    }
+    this.#control.queueGoAway(this.streams.lastProcessedId, errorCodes.noError);
+    this.#host.scheduleSend();
   }
 
   /** PRIORITY, GOAWAY and unknown frames are checked and ignored. */

@@ -197,9 +197,10 @@ export class Streams implements StreamOwner {
     for (const stream of this.#open.values()) if (this.#announcedWindow(stream) <= 0) this.#refillStreamWindow(stream);
   }
 
-  /** Refuses all later streams. */
+  /** Refuses all later streams. The connection ends as soon as none is open. */
   stopAccepting(): void {
     this.acceptedIdMax = this.lastProcessedId;
+    if (this.#open.size === 0) this.ended = true;
   }
 
   resetLingering(): void {

@@ -636,7 +636,19 @@ describe('PING and GOAWAY', () => {
     client.connection.shutdown();
     client.receive();
     client.send(http2Frame(6, 1, 0, client.received[1]?.payload));
-    expect(client.goAwayCode).toBe(codes.none);
+    expect([client.goAwayCode, client.connection.ended]).toEqual([codes.none, true]);
+  });
+
+  test('graceful shutdown sends a pending reset before the final GOAWAY', () => {
+    const client = Http2Client.connect();
+    client.connection.shutdown();
+    client.receive();
+    client.send(headers(1));
+    // The acknowledgement is read before the reset is written, as when it arrives in the next TLS record.
+    client.calls[0]?.stream.reset(codes.refused);
+    client.send(http2Frame(6, 1, 0, client.received.splice(0)[1]?.payload));
+    expect(client.takeFrames()).toEqual(['3/0 1: 00000007', '7/0 0: 0000000100000000']);
+    expect(client.connection.ended).toBe(true);
   });
 });
 

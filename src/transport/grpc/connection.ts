@@ -199,10 +199,11 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
       if (writer.length > 0) this.#write(writer);
     }
     if (!this.http2.ended) return;
-    // Disconnects a client that does not read the last frames.
+    // The socket stays open until the client closes it or the timeout expires. A closed socket would respond to further
+    // input with a TCP reset, which can discard the last frames.
     this.accepted.onTimeout(undefined);
     this.accepted.setTimeout(grpcGoawayMsMax);
-    socket.destroySoon();
+    socket.end();
   }
 
   /** Large output is passed by reference if the socket buffers nothing. */

@@ -5,8 +5,10 @@
 
 import { once } from 'node:events';
 import { type ClientHttp2Session, connect, type IncomingHttpHeaders } from 'node:http2';
-import { connect as connectSocket, type Socket } from 'node:net';
+import { type AddressInfo, connect as connectSocket, createServer, type Socket } from 'node:net';
 import { Duplex } from 'node:stream';
+import { buffer } from 'node:stream/consumers';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
 import { transportErrors } from '../../../src/api/wire/errors.ts';
 import {
@@ -23,7 +25,7 @@ import { GrpcServer, type GrpcServerOptions } from '../../../src/transport/grpc/
 import type { ConnectionLiveness, ServiceTable } from '../../../src/transport/rpc/service.ts';
 import { RpcError } from '../../../src/transport/rpc/status.ts';
 import { bytes, framed, text, until } from '../../api/wire-client.ts';
-import { http2Preface } from '../../cluster/support/helpers.ts';
+import { http2Frame, http2Preface } from '../../cluster/support/helpers.ts';
 import { data, headers, literals, ping, requestFields, reset } from '../../http2/client.ts';
 import { collectGarbage } from '../../support/collect-garbage.ts';
 import { createUploadAccount } from '../../support/upload-account.ts';
@@ -496,6 +498,28 @@ test('shutdown lets open and in-flight RPCs finish', async () => {
   const closing = listener.close(3_600_000);
   for (const response of responses) expect((await response).status).toBe('0');
   await closing;
+});
+
+test('a client that writes after the server has sent its last frames still receives them', async () => {
+  const tcp = createServer({ allowHalfOpen: true }).listen(0, '127.0.0.1');
+  open.push(tcp);
+  await once(tcp, 'listening');
+  const client = connectSocket((tcp.address() as AddressInfo).port, '127.0.0.1').pause();
+  open.push({ close: () => client.destroy() });
+  const [socket] = await once(tcp, 'connection');
+  serveSocket(socket);
+  // PUSH_PROMISE from a client ends the connection.
+  client.write(Buffer.concat([http2Preface, http2Frame(5, 0, 1)]));
+  await once(socket, 'finish');
+
+  // A closed socket responds to the first write with a reset, which fails a later one.
+  client.on('error', () => {});
+  for (let count = 0; count < 3; count++) {
+    client.write(ping());
+    await sleep(20);
+  }
+  expect((await buffer(client)).subarray(-17)).toEqual(http2Frame(7, 0, 0, Buffer.from([0, 0, 0, 0, 0, 0, 0, 1])));
+  await until(() => socket.closed, 'the server closes its socket after the client');
 });
 
 test('pending output is sent when data and EOF arrive in one read, as with TLS', async () => {
