@@ -518,7 +518,8 @@ test('a client that writes after the server has sent its last frames still recei
     client.write(ping());
     await sleep(20);
   }
-  expect((await buffer(client)).subarray(-17)).toEqual(http2Frame(7, 0, 0, Buffer.from([0, 0, 0, 0, 0, 0, 0, 1])));
+  const goAwayWithProtocolError = http2Frame(7, 0, 0, Buffer.from([0, 0, 0, 0, 0, 0, 0, 1]));
+  expect((await buffer(client)).subarray(-goAwayWithProtocolError.length)).toEqual(goAwayWithProtocolError);
   await until(() => socket.closed, 'the server closes its socket after the client');
 });
 
