@@ -523,6 +523,20 @@ test('a client that writes after the server has sent its last frames still recei
   await until(() => socket.closed, 'the server closes its socket after the client');
 });
 
+test('a client that keeps writing after the last frames and never closes is disconnected', async () => {
+  const { port, listener } = await serve();
+  const client = connectSocket({ port, host: '127.0.0.1', allowHalfOpen: true }).resume();
+  client.on('error', () => {});
+  const pings = setInterval(() => client.write(ping()), 50);
+  open.push({ close: () => clearInterval(pings) }, { close: () => client.destroy() });
+  const fromMs = performance.now();
+  // PUSH_PROMISE from a client ends the connection.
+  client.write(Buffer.concat([http2Preface, http2Frame(5, 0, 1)]));
+  await once(client, 'end');
+  await until(() => listener.count === 0, 'it is disconnected');
+  expect(performance.now() - fromMs).toBeGreaterThan(grpcGoawayMsMax);
+});
+
 test('pending output is sent when data and EOF arrive in one read, as with TLS', async () => {
   let written = '';
   const socket = new Duplex({
