@@ -43,8 +43,9 @@ func runLoad(endpoints []string, kind string) {
 	}
 	close(l.started)
 	awaitLine()
-	// A single large call may still be running.
-	for end := time.Now().Add(time.Minute); l.succeeded.Load()+l.failed.Load() == 0 && time.Now().Before(end); {
+	// The first large call may still be running, even if others have failed: of concurrent compactions, those that were
+	// overtaken fail at once, and the rest wait for the whole removal.
+	for end := time.Now().Add(time.Minute); l.succeeded.Load() == 0 && time.Now().Before(end); {
 		time.Sleep(100 * time.Millisecond)
 	}
 	report(map[string]any{
