@@ -14,6 +14,7 @@ import type { Deleted, KeyValue, Listing, Written } from './kv/results.ts';
 import { Txn } from './kv/txn.ts';
 import { LeaseClient } from './lease/lease-client.ts';
 import { Cleanup, deleteKeys } from './lock/cleanup.ts';
+import { WaitDiagnoses } from './lock/diagnosis.ts';
 import { Election, type ElectionOptions } from './lock/election.ts';
 import { TryLockFastPath } from './lock/fast-path.ts';
 import type { Held } from './lock/held.ts';
@@ -142,7 +143,8 @@ export class Client extends LeaseClient implements AsyncDisposable {
     this.#closingCalls = new Calls(balancer, clock, tokens, closeMsMax);
     this.#kv = new Kv(this.core, this.leasedTxns);
     const cleanup = new Cleanup(this.core);
-    this.#queueContext = { core: this.core, watchPool: new WatchStreamPool(this.core, lockStreamsMax), cleanup };
+    const watchPool = new WatchStreamPool(this.core, lockStreamsMax);
+    this.#queueContext = { core: this.core, watchPool, cleanup, diagnoses: new WaitDiagnoses(this.core) };
     this.#sessions = new Sessions((leaseOptions) => this.lease(leaseOptions), clock);
     this.#locks = new Locks(
       this.#queueContext,

@@ -4,6 +4,7 @@ import { encodeIdentity, type Identity } from '../../listing/identity.ts';
 import { LeaseError, withFlags } from '../errors.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import { type Duration, decodeUtf8, durationMs, type KeyLike, toBytes, type WireRange } from '../values.ts';
+import { runInScope } from './callback-scope.ts';
 import type { TryLockFastPath } from './fast-path.ts';
 import { Held } from './held.ts';
 import { exclusive, type Mode, semaphoreMode, shared } from './mode.ts';
@@ -92,7 +93,9 @@ export class Locks {
 
   #hold(acquired: AcquiredKey, { callback, options }: LockRequest): Held | Promise<unknown> {
     const held = new Held(this.#context, acquired, { watchDelayMs, identity: this.#identify(options) });
-    return callback === undefined ? held : held.run(callback);
+    if (callback === undefined) return held;
+    const scope = { core: this.#context.core, key: acquired.key, isHolding: () => held.held() };
+    return runInScope(scope, () => held.run(callback));
   }
 
   #waitFor(request: LockRequest): Promise<AcquiredKey> {

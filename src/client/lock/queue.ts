@@ -5,14 +5,14 @@
  * Invariants: V9 (lock waiters eventually acquire).
  */
 
-import { parseSuffix } from '../../listing/lock-key.ts';
 import { unlessAborted, withAnySignal } from '../abort.ts';
 import type { Core } from '../core.ts';
 import { LeaseError, withFlags } from '../errors.ts';
-import { decodeUtf8, type KeyRange, keyId, type WireRange, withoutNamespace } from '../values.ts';
+import { type KeyRange, keyId, type WireRange, withoutNamespace } from '../values.ts';
 import type { WatchStreamPool } from '../watch/stream-pool.ts';
 import { Watch } from '../watch/watch.ts';
 import type { Cleanup } from './cleanup.ts';
+import type { WaitDiagnoses } from './diagnosis.ts';
 import { type Blockers, findBlockers, type Mode } from './mode.ts';
 import {
   candidateKey,
@@ -33,6 +33,7 @@ export interface QueueContext {
   readonly core: Core;
   readonly watchPool: WatchStreamPool;
   readonly cleanup: Cleanup;
+  readonly diagnoses: WaitDiagnoses;
 }
 
 /** An admitted key, which its holder must eventually delete. */
@@ -169,21 +170,19 @@ export class Candidate {
   }
 
   async #waitForAdmission(token: bigint, signal: AbortSignal): Promise<Revisions> {
-    for (;;) {
-      const position = await this.#readPosition(token, signal);
-      const blockers = findBlockers(this.#queueKey.mode, position);
-      if (blockers === undefined) return position;
-      this.#wait.blockedBy = this.#describeBlockers(blockers);
-      await this.#waitForDeletions(blockers, position.revision, signal);
+    const diagnosis = this.#context.diagnoses.open(this.#queueKey, token, this.#wait.subject);
+    try {
+      for (;;) {
+        const position = await this.#readPosition(token, signal);
+        const blockers = findBlockers(this.#queueKey.mode, position);
+        if (blockers === undefined) return position;
+        diagnosis.update(position);
+        this.#wait.blockedBy = diagnosis.explain;
+        await this.#waitForDeletions(blockers, position.revision, signal);
+      }
+    } finally {
+      diagnosis.close();
     }
-  }
-
-  #describeBlockers({ keys }: Blockers): string {
-    const { length } = this.#queueKey.queue.key;
-    const foreign = keys.find((key) => parseSuffix(decodeUtf8(key.subarray(length))) === undefined);
-    if (foreign === undefined) return 'earlier requests were still in its queue';
-    const text = JSON.stringify(decodeUtf8(withoutNamespace(foreign, this.#context.core.namespace)));
-    return `it waits for the key ${text}, as for every older key under its name; use a name with nothing else under it`;
   }
 
   async #readPosition(token: bigint, signal: AbortSignal): Promise<Position> {

@@ -14,13 +14,14 @@ export interface WaitOptions {
   readonly timeoutMs: number | undefined;
   /** Ends the wait at a failure if the client has never reached the cluster. */
   readonly failsIfUnreached?: boolean;
-  /** Names the lock or election in the timeout error. */
+  /** Names the lock or election in the timeout error and in warnings. */
   readonly subject: string;
 }
 
 export class Wait {
-  /** The last known reason for waiting, for the timeout error. */
-  blockedBy: string | undefined;
+  /** Returns the last known reason for waiting, for the timeout error. */
+  blockedBy: (() => string) | undefined;
+  readonly subject: string;
   readonly #core: Core;
   readonly #shouldRetry: boolean;
   readonly #failsIfUnreached: boolean;
@@ -42,6 +43,7 @@ export class Wait {
 
   private constructor(core: Core, { signal, timeoutMs, subject, failsIfUnreached = false }: WaitOptions) {
     const end = (reason: LeaseError): void => this.#controller.abort(reason);
+    this.subject = subject;
     this.#core = core;
     this.#shouldRetry = timeoutMs !== undefined;
     this.#failsIfUnreached = failsIfUnreached;
@@ -49,7 +51,7 @@ export class Wait {
     if (signal !== undefined) this.#cleanups.push(onAbort(signal, () => end(cancelledError(signal))));
     if (timeoutMs === undefined || timeoutMs === Number.POSITIVE_INFINITY) return;
     const timer = core.clock.after(timeoutMs, () => {
-      const blockedBy = this.blockedBy ?? core.explain('the cluster has not responded');
+      const blockedBy = this.blockedBy?.() ?? core.explain('the cluster has not responded');
       const message = `timed out after ${timeoutMs} ms waiting for ${subject}: ${blockedBy}`;
       end(new LeaseError('timeout', message, { retryable: true }));
     });
@@ -71,7 +73,7 @@ export class Wait {
         signal.throwIfAborted();
         if (!this.#shouldRetry || !(error instanceof LeaseError) || !error.retryable) throw error;
         if (this.#failsIfUnreached && !this.#core.calls.hasReachedCluster) throw error;
-        this.blockedBy = error.message;
+        this.blockedBy = () => error.message;
         await sleep(this.#core.clock, retryBackoffMs(this.#core, failures), signal);
       }
     }

@@ -139,4 +139,12 @@ export function testLockModes(fixture: () => LockFixture): void {
     await expect.poll(() => lost.signal.reason, { timeout: 20_000 }).toMatchObject({ code: 'not_held' });
     expect((await client.txn().if(kept.guard).commit()).succeeded).toBe(true);
   });
+
+  test('a timeout names a key without a lease, and no request of a lock, although their names look alike', async () => {
+    const client = fixture().client();
+    await client.readLock('orders');
+    await client.put('orders/17', 'data');
+    await client.put('orders/total', '9');
+    await expect(client.lock('orders', { timeout: '3s' })).rejects.toThrow('"orders/17", which has no lease');
+  });
 }

@@ -123,7 +123,7 @@ export const clientMutants: readonly Mutant[] = [
       edit(
         'src/client/lock/queue.ts',
         'position.revision, signal);\n',
-        'position.revision, signal);\n      return position;\n',
+        'position.revision, signal);\n        return position;\n',
       ),
     ],
     caughtBy: ['F3', 'F6', 'F7', 'F8', 'F9'],
