@@ -305,6 +305,23 @@ describe('bounds', () => {
   });
 });
 
+test('a Go mutex is told the revision behind every kind of holder', async () => {
+  const [id, negativeId] = [0x694d_7a3b_12c4_5e6fn, -0xabcn];
+  for (const each of [id, negativeId]) fixture.member.apply({ type: 'grant', id: each, ttlMs: 600_000 });
+  const holders = ['', 'shared:', `limit:${Number.MAX_SAFE_INTEGER}:`].flatMap((tag) =>
+    ['', '-1', '-ffffffffffff'].map((serial) => `a/job/${tag}${id.toString(16)}${serial}`),
+  );
+  holders.push('job/-abc', 'job/-abc-2');
+  const go = client.watch({ 'client-api-version': '3.7' });
+  for (const key of holders) {
+    go.send({ createRequest: { key: bytes(key), startRevision: 2 } });
+    await go.next();
+  }
+  for (let i = 0; i < 9; i++) put('x');
+  fixture.member.apply({ type: 'compact', revision: 5 });
+  for (const watchId of holders.keys()) expect(summarize(await go.next())).toBe(`r10 #${watchId}`);
+});
+
 test('of all watchers, only a waiting Go mutex is told the revision unasked when history is compacted', async () => {
   fixture.member.apply({ type: 'grant', id: 0xabcn, ttlMs: 600_000 });
   const [other, go] = [client.watch(), client.watch({ 'client-api-version': '3.7' })];
