@@ -2,10 +2,11 @@
  * Serves one watch stream (etcd: v3rpc/watch.go). Each watcher is a cursor into the store's history. Its next events
  * are read ("pulled") from the `WatchHub` only while the client keeps reading, so a stalled client costs one cursor per
  * watcher and one bounded buffer (W12).
- * Invariants: A1 (roles limit access), W4, W6, W9 (compaction is reported), W12.
+ * Invariants: A1 (roles limit access), W3, W4, W6, W9 (compaction is reported), W12.
  *
- * The `created` response precedes a watcher's events, and the events of one revision are sent together (W4). No header
- * revision is ahead of an undelivered event (W6), so for a watcher that starts in the past, the `created` response
+ * The `created` response precedes a watcher's events, and the events of one revision are sent together (W4). A watcher
+ * without a start revision gets every change after the revision of that response (W3). No revision at which a client
+ * may resume is ahead of an undelivered event (W6), so for a watcher that starts in the past, the `created` response
  * carries the revision before its start.
  */
 
@@ -27,7 +28,7 @@ import type { LargeResponse } from '../wire/encode/large-response.ts';
 import { buildLargeWatchResponses, sendLargeResponses } from '../wire/encode/large-watch-responses.ts';
 import { type EventCache, type FieldBytes, WatchResponses, watchIdField } from '../wire/encode/watch-responses.ts';
 import { errorText, goErrorText, rpcError } from '../wire/errors.ts';
-import { type Int, toBigInt, toInt64, toNumber } from '../wire/int64.ts';
+import { type Int, toBigInt, toInt64 } from '../wire/int64.ts';
 import { type WatchCreateRequest, type WatchResponse, wire } from '../wire/messages.ts';
 import { isLockWait, isNearCompaction, lockWaitCheckMs } from './lock-wait.ts';
 
@@ -85,6 +86,8 @@ const noWatchId = -1;
 const flushBytesMin = 16 * 1024;
 /** Once the scheduler's budget is spent, streams stop reading after this many requests in total. */
 export const requestsOverBudgetMax = 32;
+/** How often a progress request is checked while it waits for the end of a partly applied entry. */
+const progressRetryMs = 10;
 
 function specWeight({ key, rangeEnd }: WatchSpec): number {
   return watcherWeight(key.length + rangeEnd.length);
@@ -112,6 +115,9 @@ export class WatchStream {
   #isThrottled = false;
   #isScheduled = false;
   #progressRequested = false;
+  /** The store's revision at the last create or progress request. Requested progress is never lower. */
+  #progressRevisionMin = 0;
+  #progressRetry: HostTimer | undefined;
   #isNotifyingProgress = false;
   /** The send buffer is full, or a large response is being sent. */
   #blocked = false;
@@ -172,6 +178,7 @@ export class WatchStream {
       this.#cancel(message.cancelRequest.watchId);
     } else if (message.requestUnion === 'progressRequest') {
       this.#progressRequested = true;
+      this.#progressRevisionMin = this.#member.state.revision;
       if (this.#lagging.isEmpty && !this.#blocked) this.#sendRequestedProgress();
     }
   }
@@ -190,7 +197,6 @@ export class WatchStream {
   #create(message: WatchCreateRequest): void {
     const { hub } = this.#member;
     const requestedId = toBigInt(message.watchId);
-    const start = toNumber(message.startRevision);
     const spec = toWatchSpec(message);
     let entry: StreamWatcher | undefined;
     const result = this.#checkCreate(spec, requestedId) ?? this.#watch(spec, () => this.#wake(entry));
@@ -199,8 +205,8 @@ export class WatchStream {
       return;
     }
     const id = requestedId === 0n ? this.#watchers.allocateId() : requestedId;
-    const createdRevision = start === 0 ? hub.revision : Math.min(hub.revision, start - 1);
-    this.#send({ watchId: toInt64(id), created: true }, createdRevision);
+    this.#progressRevisionMin = this.#member.state.revision;
+    this.#send({ watchId: toInt64(id), created: true }, hub.createdRevision(spec));
     if ('compacted' in result) {
       this.#cancelCompacted(id, result.compacted);
       return;
@@ -213,7 +219,7 @@ export class WatchStream {
     const { progressNotify, fragment } = message;
     entry = { id, idField: watchIdField(id), watcher: result, progressNotify, fragment, quiet: true };
     this.#watchers.live.set(id, entry);
-    if (isLockWait(spec, this.#ctx, this.#member)) this.#addLockWait(entry, start);
+    if (isLockWait(spec, this.#ctx, this.#member)) this.#addLockWait(entry, spec.startRevision);
     if (hub.isSynced(result)) return;
     this.#lagging.add(entry);
     this.#scheduleSend();
@@ -384,8 +390,17 @@ export class WatchStream {
   /** Responds to a pending progress request. Call it only when no watcher lags. */
   #sendRequestedProgress(): void {
     if (!this.#progressRequested) return;
+    const { hub, clock } = this.#member;
+    if (hub.revision < this.#progressRevisionMin) {
+      // The end of the entry wakes this stream only if it has events for it.
+      this.#progressRetry ??= clock.after(progressRetryMs, () => {
+        this.#progressRetry = undefined;
+        this.#scheduleSend();
+      });
+      return;
+    }
     // While the hub is still notifying watchers of new events, some may lag without being queued yet.
-    this.#progressRequested = this.#member.hub.waking;
+    this.#progressRequested = hub.waking;
     if (this.#progressRequested) this.#scheduleSend();
     else this.#send({ watchId: noWatchId });
   }
@@ -397,7 +412,7 @@ export class WatchStream {
     const { hub } = this.#member;
     for (const entry of this.#watchers.live.values()) {
       if (this.#closed) break;
-      if (!entry.progressNotify || !hub.isSynced(entry.watcher)) continue;
+      if (!entry.progressNotify || !hub.canReportProgress(entry.watcher)) continue;
       if (entry.quiet) this.#send({ watchId: toInt64(entry.id) });
       entry.quiet = true;
       yield;
@@ -415,7 +430,7 @@ export class WatchStream {
     const { hub } = this.#member;
     for (const [entry, revision] of this.#lockWaits?.revisions ?? []) {
       if (this.#closed || this.#blocked) return;
-      if (!isNearCompaction(revision, this.#member) || hub.waking || !hub.isSynced(entry.watcher)) continue;
+      if (!isNearCompaction(revision, this.#member) || hub.waking || !hub.canReportProgress(entry.watcher)) continue;
       this.#lockWaits?.revisions.set(entry, hub.revision);
       yield this.#send({ watchId: toInt64(entry.id) });
     }
@@ -429,6 +444,7 @@ export class WatchStream {
     this.#closed = true;
     this.#lockWaits?.timer.cancel();
     this.#progressTimer.cancel();
+    this.#progressRetry?.cancel();
     this.#runSteps(this.#removeAll());
   }
 

@@ -87,9 +87,15 @@ export class WatchHub {
     return this.#watchers.size;
   }
 
-  /** The last revision for which watchers were woken. */
+  /** The last revision for which watchers were woken. The store is ahead of it while an entry is partly applied. */
   get revision(): number {
     return this.#revision;
+  }
+
+  /** The revision to report for a watch that is created now. Without a start, it delivers all later changes (W3). */
+  createdRevision({ startRevision }: WatchSpec): number {
+    const { revision } = this.#history;
+    return startRevision === 0 ? revision : Math.min(revision, startRevision - 1);
   }
 
   /**
@@ -120,9 +126,16 @@ export class WatchHub {
     this.#ranges.remove(watcher.range, watcher);
   }
 
-  /** Whether the watcher is synced. Only then may progress be reported (W6). */
   isSynced(watcher: Watcher): boolean {
     return !watcher.isUnsynced;
+  }
+
+  /**
+   * Whether `revision` may be reported as the watcher's progress. Clients resume after their last progress, so it must
+   * be neither ahead of an undelivered event (W6) nor before the watcher's start (W10).
+   */
+  canReportProgress(watcher: Watcher): boolean {
+    return !watcher.isUnsynced && this.#revision >= watcher.startsAfter;
   }
 
   advance(): void {

@@ -48,6 +48,8 @@ export class Watcher {
   readonly range: Interval;
   /** Called when a synced watcher has events to pull; not called again until it has synced. */
   readonly wake: (watcher: Watcher) => void;
+  /** The revision before the first that it delivers. */
+  readonly startsAfter: number;
   nextRevision: number;
   /** The last revision that may match an unsynced watcher. */
   lastRevision: number;
@@ -75,6 +77,7 @@ export class Watcher {
     this.spec = spec;
     this.range = range;
     this.wake = wake;
+    this.startsAfter = nextRevision - 1;
     this.nextRevision = nextRevision;
     this.lastRevision = hubRevision;
     this.isUnsynced = nextRevision <= hubRevision;

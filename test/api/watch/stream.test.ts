@@ -1,6 +1,6 @@
 /** Tests watch streams without a socket: shared encoding, backpressure and scheduling (W6, W12). */
 
-import { afterEach, expect, test } from 'vitest';
+import { afterEach, expect, test, vi } from 'vitest';
 import type { CallContext } from '../../../src/api/call-context.ts';
 import { watchService } from '../../../src/api/watch/service.ts';
 import { requestsOverBudgetMax } from '../../../src/api/watch/stream.ts';
@@ -103,6 +103,13 @@ class Server {
   put(key: string, value = 'v'): void {
     const rest = { lease: 0n, prevKv: false, ignoreValue: false, ignoreLease: false };
     this.member.apply({ type: 'put', key: bytes(key), value: bytes(value), ...rest });
+  }
+
+  /** Applies a put as a command of an entry that is still in progress. `hub.advance` ends that entry. */
+  putWithinEntry(key: string): void {
+    const advance = vi.spyOn(this.member.hub, 'advance').mockImplementation(() => {});
+    this.put(key);
+    advance.mockRestore();
   }
 }
 
@@ -234,6 +241,53 @@ test('W6: a progress response waits for all earlier events, and for a client tha
     [0, 13],
     [-1, 13],
   ]);
+});
+
+const revisionOf = ({ header }: WatchResponse): number => toNumber(header?.revision ?? 0);
+
+test('W3: a watch created within an entry gets every change after the revision of its created response', async () => {
+  const server = new Server();
+  const client = new FakeClient(server);
+  server.putWithinEntry('k');
+  client.create('k');
+  server.putWithinEntry('k');
+  server.member.hub.advance();
+  await iterations(5);
+  const responses = client.takeResponses();
+  expect(responses.map(revisionOf)).toEqual([2, 3]);
+  expect(responses.flatMap(({ events }) => events.map(({ kv }) => toNumber(kv?.modRevision ?? 0)))).toEqual([3]);
+});
+
+test('progress requested within an entry waits for its end, although it has no event for the stream', async () => {
+  const server = new Server();
+  const client = new FakeClient(server);
+  server.putWithinEntry('other');
+  client.create('k');
+  client.requestProgress();
+  await iterations(5);
+  expect(client.takeResponses().map(({ created }) => created)).toEqual([true]);
+  server.member.hub.advance();
+  await expect.poll(() => client.written.length).toBe(1);
+  expect(client.takeResponses().map(revisionOf)).toEqual([2]);
+});
+
+test('W10: periodic progress is not sent to a watcher that starts after it', async () => {
+  const server = new Server(5);
+  const client = new FakeClient(server);
+  client.create('k', { progressNotify: true, watchId: 1 });
+  server.putWithinEntry('other');
+  client.create('k', { progressNotify: true, watchId: 2 });
+  client.create('k', { progressNotify: true, watchId: 3, startRevision: 4 });
+  client.takeResponses();
+  const nextProgress = async (): Promise<Set<string>> => {
+    await expect.poll(() => client.written.length).toBeGreaterThan(5);
+    return new Set(client.takeResponses().map((each) => `#${toNumber(each.watchId)} at ${revisionOf(each)}`));
+  };
+  expect(await nextProgress()).toEqual(new Set(['#1 at 1']));
+  server.member.hub.advance();
+  expect(await nextProgress()).toEqual(new Set(['#1 at 2', '#2 at 2']));
+  server.put('other');
+  expect(await nextProgress()).toEqual(new Set(['#1 at 3', '#2 at 3', '#3 at 3']));
 });
 
 test('W4, W6: a large revision is sent whole or in fragments, and requests made meanwhile get their responses after it', async () => {

@@ -2,6 +2,7 @@
 import { edit, type Mutant } from '../mutant.ts';
 
 const hub = 'src/state/watch/hub.ts';
+const stream = 'src/api/watch/stream.ts';
 const next = 'const next = start === 0 ? revision + 1 : start;';
 
 export const watchMutants: readonly Mutant[] = [
@@ -32,6 +33,20 @@ export const watchMutants: readonly Mutant[] = [
     // V3 can fail too, because lock waiters use watchers.
     caughtBy: ['W11', 'W3', 'V3'],
     searches: ['sim:usual'],
+  },
+  {
+    id: 'M33d',
+    what: 'the created response has the revision of the last complete entry, although the watch starts later',
+    edits: [edit(stream, 'hub.createdRevision(spec));', 'Math.min(hub.revision, hub.createdRevision(spec)));')],
+    caughtBy: ['W3'],
+    searches: ['api'],
+  },
+  {
+    id: 'M33e',
+    what: 'requested progress is lower than the revision of an earlier created response',
+    edits: [edit(stream, 'if (hub.revision < this.#progressRevisionMin) {', 'if (hub.revision < 0) {')],
+    caughtBy: ['W10'],
+    searches: ['api'],
   },
   {
     id: 'M34',

@@ -15,6 +15,7 @@ import { abandonLeases, liveTtlSeconds } from './lease-clients.ts';
 import { LockClient } from './lock-client.ts';
 import { Session } from './session.ts';
 import { Stub } from './stub.ts';
+import { watchAllKeys } from './watch-client.ts';
 
 export interface RunReport {
   /** Equal for runs with the same events at the same times. */
@@ -97,6 +98,7 @@ class Run {
       ...holders.map((session) => this.#keepAlive(session)),
       ...names.map((name) => new LockClient(this.#newStub(), history, name).run(isRunning)),
       ...[1, 2].map(() => abandonLeases(this.#newStub(), history, isRunning)),
+      watchAllKeys(this.#newStub(), isRunning),
     ];
     const injection = (hasOneFaultyMember ? this.#degradeOneMember() : this.#injectAnyFaults()).then(() => {
       hasFaults = false;

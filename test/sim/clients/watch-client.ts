@@ -116,8 +116,9 @@ class WatchClient {
     }
     this.#watcher = watcher;
     if (record.createdRevision === undefined) {
-      record.createdRevision = node.machine.revision;
-      if (record.startRevision === 0) record.seenRevision = node.machine.revision;
+      // A client knows only what the `created` response tells it.
+      record.createdRevision = node.watchHub.createdRevision(spec);
+      if (record.startRevision === 0) record.seenRevision = record.createdRevision;
     }
     record.connections.push({
       member: member.index,
