@@ -5,7 +5,9 @@
  * a deleted key.
  */
 import type { Core } from '../client/core.ts';
-import { hasCode } from '../client/errors.ts';
+import { hasCode, type LeaseError } from '../client/errors.ts';
+import { isRefusal } from '../client/refusals.ts';
+import { retry } from '../client/retry.ts';
 import { getHeader, type Sparse } from '../client/wire/codec.ts';
 import { CompareResult, CompareTarget } from '../schema/generated/enums.ts';
 import type { RequestOp } from '../schema/generated/messages.ts';
@@ -28,8 +30,15 @@ export class MirrorWriter {
     this.#signal = signal;
   }
 
-  /** Applies puts and deletes of single keys atomically. If compares cannot be used, the txn is not repeated. */
-  async write(success: Operations): Promise<void> {
+  /** Applies puts and deletes of single keys atomically. Waits while the destination refuses them. */
+  write(success: Operations): Promise<void> {
+    const shouldRetry = (error: unknown): error is LeaseError => isRefusal(error) && !error.mayHaveApplied;
+    const options = { subject: 'a write to the destination', signal: this.#signal, shouldRetry };
+    return retry(this.#core, options, () => this.#write(success));
+  }
+
+  /** If compares cannot be used, a txn without a response is not repeated. */
+  async #write(success: Operations): Promise<void> {
     try {
       for (let attempt = 0; this.#canCompare && attempt < attemptsMax; attempt++) {
         if (await this.#writeIfUnchanged(success)) return;

@@ -3,6 +3,7 @@
  * fail. Unlike the client library's watch, it stops when its revision has been compacted, as etcdctl does.
  */
 import type { LeaseError } from '../client/errors.ts';
+import { isRefusal, recordRetry } from '../client/refusals.ts';
 import { Position } from '../client/watch/position.ts';
 import type { Subscriber } from '../client/watch/stream.ts';
 import { retryBackoffMs, type WatchStreamPool } from '../client/watch/stream-pool.ts';
@@ -95,8 +96,8 @@ export class RawWatcher implements Subscriber {
 
   cancelled(error: LeaseError, onCreate: boolean, response?: WatchResponse): void {
     if (response === undefined) this.#finish(error);
-    else if (onCreate || !error.retryable) this.#finishWith(response);
-    else void this.#retry();
+    else if ((error.retryable && !onCreate) || isRefusal(error)) void this.#retry(error);
+    else this.#finishWith(response);
   }
 
   #finishWith(response: WatchResponse): void {
@@ -104,8 +105,9 @@ export class RawWatcher implements Subscriber {
     this.#finish(undefined);
   }
 
-  async #retry(): Promise<void> {
+  async #retry(error: LeaseError): Promise<void> {
     const { core } = this.#streams;
+    recordRetry(core, 'a watch', error);
     this.#streams.leave(this);
     await new Promise<void>((resolve) => void core.clock.after(retryBackoffMs(core, this.#failures++), resolve));
     if (this.#end === undefined) this.#streams.join(this);

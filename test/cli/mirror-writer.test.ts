@@ -3,6 +3,7 @@ import { expect, test } from 'vitest';
 import { MirrorWriter } from '../../src/cli/mirror-writer.ts';
 import { Client } from '../../src/client/client.ts';
 import { TestCluster } from '../../src/testing/test-cluster.ts';
+import { captureWarnings, setAlarm } from '../client/alarms.ts';
 import { isTxnDelete, isTxnPut, LateRequests } from '../client/late-requests.ts';
 import { simulated } from '../client/simulated.ts';
 import { ScriptedServer } from './scripted-server.ts';
@@ -27,6 +28,18 @@ test.each([
     expect((await late.client.get('a'))?.text).toBe('last');
   });
 });
+
+test('waits for an alarm at the destination to clear', () =>
+  simulated(async ({ cluster, client, other }) => {
+    const warnings = captureWarnings();
+    await setAlarm(other, 'NOSPACE', 'ACTIVATE');
+    const written = createWriter(client).write(put('late'));
+    await cluster.advance('20s');
+    await setAlarm(other, 'NOSPACE', 'DEACTIVATE');
+    await written;
+    expect((await other.get('a'))?.text).toBe('late');
+    expect(warnings).toEqual([expect.stringMatching(/^a write to the destination .*space exceeded/)]);
+  }));
 
 test('overwrites what others have written to the destination', () =>
   simulated(async ({ client, other }) => {

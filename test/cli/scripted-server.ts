@@ -94,9 +94,9 @@ function mount(server: Server, root: protobuf.Root, name: string, script: Script
     };
   const stream = (method: string) => (call: ServerDuplexStream<Record<string, unknown>, object>) => {
     call.on('data', (request: Record<string, unknown>) => {
-      // A watch is confirmed before it delivers events.
-      if (method === 'Watch') call.write({ header: {}, created: true });
       const response = respond(method, request);
+      // A watch is confirmed before it delivers events, unless the script responds to its creation.
+      if (method === 'Watch' && !('created' in response)) call.write({ header: {}, created: true });
       if (response !== noResponse) call.write(response);
     });
     call.on('end', () => call.end());

@@ -3,6 +3,7 @@
 import { parseDurationMs } from '../../base/argv.ts';
 import type { Renewed } from '../../client/client.ts';
 import { LeaseError } from '../../client/errors.ts';
+import { isTransient, recordRetry } from '../../client/refusals.ts';
 import { type Command, type Context, parseLeaseId, requireNoArguments, requireOneArgument } from '../context.ts';
 import { badArgs, Exit, exitCodes, formatError, generalError } from '../exit.ts';
 import { parseSeconds, switchFlag, valueFlag } from '../flags.ts';
@@ -89,7 +90,11 @@ const keepAlive: Command = {
     try {
       if (isOnce) return await printRenewal(context, await client.keepAliveOnce(id));
       for await (const renewal of client.keepAlive(id, { signal: context.interrupted })) {
-        await printRenewal(context, renewal);
+        await printRenewal(context, renewal).catch((error: unknown) => {
+          if (!isTransient(error)) throw error;
+          // The lease was renewed. Only the header is missing, so the next renewal is printed instead.
+          recordRetry(client.core, 'the output of renewals', error);
+        });
       }
     } catch (error) {
       if (!(error instanceof LeaseError)) throw error;

@@ -5,6 +5,8 @@
 import { onAbort } from '../../client/abort.ts';
 import type { Client, Held, Session } from '../../client/client.ts';
 import { LeaseError } from '../../client/errors.ts';
+import { isRefusal } from '../../client/refusals.ts';
+import { retry } from '../../client/retry.ts';
 import type { RangeResponse } from '../../schema/generated/messages.ts';
 import type { Command, Context } from '../context.ts';
 import { badArgs, exitCodes, generalError } from '../exit.ts';
@@ -119,11 +121,12 @@ const elect: Command = {
 };
 
 async function campaign(context: Context, name: string, proposal: string): Promise<void> {
-  await withSession(context, {}, async (client, session) => {
+  await withSession(context, { isCampaign: true }, async (client, session) => {
     const leaderships = client.election(name, { session }).campaign(proposal, { signal: context.interrupted });
     const { value: leadership } = await awaitAcquisition(session, leaderships.next());
     if (leadership === undefined) throw generalError('context canceled');
-    context.output.show(rangeView(await readKey(context, leadership.key)));
+    const ownKey = await readLeaderKey(context, leadership.key, leadership.signal);
+    if (ownKey !== undefined) context.output.show(rangeView(ownKey));
     if ((await waitUntilInterruptedOrLost(context, leadership)) === 'lost') {
       throw generalError('elect: session expired');
     }
@@ -136,7 +139,9 @@ async function observe(context: Context, name: string): Promise<void> {
   for await (const leader of client.election(name).observe({ signal: context.interrupted })) {
     if (leader === undefined) continue;
     const { key, value, token: createRevision } = leader;
-    const { header, kvs } = await readKey(context, key);
+    const response = await readLeaderKey(context, key, context.interrupted);
+    if (response === undefined) return;
+    const { header, kvs } = response;
     // Shows the leader even if its key is gone or has another value by now.
     const current = kvs.find((kv) => kv.createRevision === createRevision);
     const kv = { ...(current ?? { modRevision: 0n, version: 0n, lease: 0n }), key, value, createRevision };
@@ -148,13 +153,30 @@ function readKey(context: Context, key: Uint8Array): Promise<RangeResponse> {
   return context.call('range', { key }, 'read');
 }
 
+/** Retries through outages and alarms. Returns undefined if `signal` aborts first. */
+async function readLeaderKey(
+  context: Context,
+  key: Uint8Array,
+  signal: AbortSignal,
+): Promise<RangeResponse | undefined> {
+  const { core } = await context.client();
+  try {
+    return await retry(core, { subject: 'the election', signal }, () =>
+      context.call('range', { key }, 'read', { signal }),
+    );
+  } catch (error) {
+    if (signal.aborted) return undefined;
+    throw error;
+  }
+}
+
 /**
  * Runs `body` with a session, and closes it afterwards. A positive `waitMs` replaces the command timeout for creating
- * the session.
+ * the session. A campaign waits while the cluster refuses to create it.
  */
 async function withSession(
   context: Context,
-  { waitMs = 0 }: { readonly waitMs?: number },
+  { waitMs = 0, isCampaign = false }: { readonly waitMs?: number; readonly isCampaign?: boolean },
   body: (client: Client, session: Session) => Promise<void>,
 ): Promise<void> {
   const { values, interrupted } = context;
@@ -163,7 +185,9 @@ async function withSession(
   const seconds = parseSeconds(values.text('ttl'));
   const timeout = waitMs > 0 ? Math.max(connectMsMin, waitMs) : undefined;
   const ttl = `${seconds > 0n ? seconds : defaultTtlSeconds}s`;
-  const session = await client.session({ ttl, signal: interrupted, timeout });
+  const open = (): Promise<Session> => client.session({ ttl, signal: interrupted, timeout });
+  const retrying = { subject: 'the election', signal: interrupted, shouldRetry: isRefusal };
+  const session = await (isCampaign ? retry(client.core, retrying, open) : open());
   // Name the key as etcd does, because scripts parse the lease ID from it.
   session.nameAsEtcd();
   try {

@@ -5,6 +5,7 @@
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { LeaseError } from '../../client/errors.ts';
+import { isTransient } from '../../client/refusals.ts';
 import { type Command, type Context, localRead } from '../context.ts';
 import { formatError, generalError } from '../exit.ts';
 import { valueFlag } from '../flags.ts';
@@ -114,7 +115,7 @@ async function fetchExpiringLeases(context: Context): Promise<ClusterSample['soo
   try {
     return await context.call('soonest', { limit: leasesMax }, 'read', { signal: context.interrupted });
   } catch (error) {
-    if (context.output.isSimple && error instanceof LeaseError && error.retryable) return undefined;
+    if (context.output.isSimple && isTransient(error)) return undefined;
     throw error;
   }
 }

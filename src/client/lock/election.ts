@@ -7,10 +7,11 @@ import { withAnySignal } from '../abort.ts';
 import { checkMethods } from '../arguments/check.ts';
 import { backoffMs } from '../backoff.ts';
 import { sleep } from '../clock.ts';
-import { LeaseError } from '../errors.ts';
+import { hasCode, type LeaseError } from '../errors.ts';
+import { isTransient, recordRetry } from '../refusals.ts';
 import { type Stoppable, stoppable } from '../stoppable.ts';
 import type { CallSettings } from '../transport/calls.ts';
-import { type Duration, type KeyLike, toBytes, type ValueLike, type WireRange } from '../values.ts';
+import { type Duration, decodeUtf8, type KeyLike, toBytes, type ValueLike, type WireRange } from '../values.ts';
 import { exclusive } from './mode.ts';
 import { type Leader, observeLeaders, readLeader } from './observe.ts';
 import { Candidate, type QueueContext } from './queue.ts';
@@ -36,19 +37,23 @@ export class Election {
   readonly #context: QueueContext;
   readonly #sessions: Sessions;
   readonly #queue: WireRange;
+  /** Names the election in warnings. */
+  readonly #subject: string;
   readonly #options: ElectionOptions;
 
   constructor(context: QueueContext, sessions: Sessions, name: KeyLike, options: ElectionOptions) {
     this.#context = context;
     this.#sessions = sessions;
     this.#queue = queueRange(name, context.core.namespace);
+    this.#subject = `election ${JSON.stringify(decodeUtf8(toBytes(name)))}`;
     this.#options = options;
   }
 
   /**
    * Campaigns for leadership. Each iteration is one term, and finishing it resigns. If the term is lost, its `signal`
    * aborts, and a new term begins when this candidate has won again. The loop ends without an error when `signal`
-   * fires. It throws if the given session is lost, the client is closed, or the cluster returns a permanent error.
+   * fires. It continues through outages and alarms, and throws if the given session is lost, the client is closed, or
+   * the cluster returns a permanent error.
    * @example for await (const term of client.election('scheduler').campaign('host-7', { signal: stop })) {
    *   await runScheduler({ signal: term.signal, fence: term.token }); }
    */
@@ -63,7 +68,7 @@ export class Election {
    * aborts.
    */
   observe({ signal }: CampaignOptions = {}): Stoppable<Leader | undefined> {
-    return stoppable(signal, (stop) => observeLeaders(this.#context, this.#queue, stop));
+    return stoppable(signal, (stop) => observeLeaders(this.#context, this.#queue, this.#subject, stop));
   }
 
   /** Returns the current leader, or undefined if there is none. */
@@ -72,7 +77,8 @@ export class Election {
   }
 
   async *#terms(value: Uint8Array, stop: AbortSignal): AsyncGenerator<Term, void, undefined> {
-    const { clock, closed } = this.#context.core;
+    const { core } = this.#context;
+    const { clock, closed } = core;
     for (let failures = 0; !stop.aborted; ) {
       let term: Term;
       try {
@@ -81,6 +87,7 @@ export class Election {
       } catch (error) {
         if (stop.aborted) return;
         if (!this.#shouldRetry(error)) throw error;
+        recordRetry(core, this.#subject, error);
         const delayMs = backoffMs(clock, failures++);
         await withAnySignal([stop, closed], (signal) => sleep(clock, delayMs, signal));
         continue;
@@ -95,8 +102,9 @@ export class Election {
 
   #acquireTerm(value: Uint8Array, stop: AbortSignal): Promise<Term> {
     const context = this.#context;
-    const options = { signal: stop, timeoutMs: Number.POSITIVE_INFINITY, subject: 'the election' };
+    const options = { signal: stop, timeoutMs: Number.POSITIVE_INFINITY, subject: this.#subject };
     return Wait.run(context.core, options, async (wait) => {
+      wait.outlastsAlarms = true;
       const handle = await this.#sessions.acquire(this.#options.session, this.#options.ttl, wait.signal);
       const candidate = new Candidate(context, { queue: this.#queue, mode: exclusive, handle, value }, wait);
       return new Term(context, await candidate.acquire(), stop);
@@ -104,10 +112,9 @@ export class Election {
   }
 
   /** Whether to campaign again after this error. */
-  #shouldRetry(error: unknown): boolean {
-    if (!(error instanceof LeaseError)) return false;
+  #shouldRetry(error: unknown): error is LeaseError {
     const { session } = this.#options;
-    return error.retryable || (error.code === 'lease_lost' && (session === undefined || session.held()));
+    return isTransient(error) || (hasCode(error, 'lease_lost') && (session === undefined || session.held()));
   }
 }
 

@@ -1,14 +1,13 @@
 /** Reads or observes the leader of an election. An observer tracks all candidates with a watch, to miss no leader. */
-import { withAnySignal } from '../abort.ts';
-import { sleep } from '../clock.ts';
 import type { Core } from '../core.ts';
-import { LeaseError } from '../errors.ts';
-import { listAll, type Page } from '../kv/pages.ts';
+import { hasCode, type LeaseError } from '../errors.ts';
+import { listAll } from '../kv/pages.ts';
 import { decodeOptions, KeyValue } from '../kv/results.ts';
+import { isTransient } from '../refusals.ts';
+import { retry } from '../retry.ts';
 import type { CallSettings } from '../transport/calls.ts';
-import { type KeyRange, keyId, type WireRange, withoutNamespace } from '../values.ts';
+import { keyId, type WireRange, withoutNamespace } from '../values.ts';
 import type { WatchEvent } from '../watch/events.ts';
-import { retryBackoffMs } from '../watch/stream-pool.ts';
 import { Watch } from '../watch/watch.ts';
 import type { QueueContext } from './queue.ts';
 import { oldestKeyRequest } from './queue-txns.ts';
@@ -39,12 +38,14 @@ function toLeader({ bytes, text, createRevision, key }: KeyValue): Leader {
 export async function* observeLeaders(
   { core, watchPool }: QueueContext,
   queue: WireRange,
+  subject: string,
   stop: AbortSignal,
 ): AsyncGenerator<Leader | undefined, void, undefined> {
   const candidates = new Candidates();
   const range = { prefix: withoutNamespace(queue.key, core.namespace) };
   try {
-    const { items, revision } = await listCandidates(core, range, stop);
+    const options = { subject, signal: stop, shouldRetry: shouldListAgain };
+    const { items, revision } = await retry(core, options, () => listAll<Uint8Array>(core, range, { signal: stop }));
     candidates.reset(items);
     yield* candidates.takeUnread();
     await using watch = new Watch(watchPool, range, { from: revision + 1n, signal: stop });
@@ -57,16 +58,9 @@ export async function* observeLeaders(
   }
 }
 
-/** Lists all candidates. Retries until it succeeds, `stop` aborts or an error is not retryable. */
-async function listCandidates(core: Core, range: KeyRange, stop: AbortSignal): Promise<Page<Uint8Array>> {
-  for (let failures = 0; ; failures++) {
-    try {
-      return await listAll(core, range, { signal: stop });
-    } catch (error) {
-      if (stop.aborted || !(error instanceof LeaseError) || !error.retryable) throw error;
-      await withAnySignal([stop, core.closed], (signal) => sleep(core.clock, retryBackoffMs(core, failures), signal));
-    }
-  }
+/** `compacted` means that compactions kept interrupting a list of several pages. */
+function shouldListAgain(error: unknown): error is LeaseError {
+  return isTransient(error) || hasCode(error, 'compacted');
 }
 
 /** The candidates in the queue, and the leaders not yet reported. */

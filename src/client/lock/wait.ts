@@ -6,6 +6,7 @@ import { onAbort } from '../abort.ts';
 import { sleep } from '../clock.ts';
 import type { Core } from '../core.ts';
 import { cancelledError, closedError, LeaseError } from '../errors.ts';
+import { isAlarm, recordRetry } from '../refusals.ts';
 import { retryBackoffMs } from '../watch/stream-pool.ts';
 
 export interface WaitOptions {
@@ -21,6 +22,8 @@ export interface WaitOptions {
 export class Wait {
   /** Returns the last known reason for waiting, for the timeout error. */
   blockedBy: (() => string) | undefined;
+  /** Whether alarms are retried too. Set for a campaign, and for a lock once it has a place in its queue. */
+  outlastsAlarms = false;
   readonly subject: string;
   readonly #core: Core;
   readonly #shouldRetry: boolean;
@@ -71,9 +74,11 @@ export class Wait {
         return await action();
       } catch (error) {
         signal.throwIfAborted();
-        if (!this.#shouldRetry || !(error instanceof LeaseError) || !error.retryable) throw error;
+        if (!this.#shouldRetry || !(error instanceof LeaseError)) throw error;
+        if (!error.retryable && !(this.outlastsAlarms && isAlarm(error))) throw error;
         if (this.#failsIfUnreached && !this.#core.calls.hasReachedCluster) throw error;
         this.blockedBy = () => error.message;
+        recordRetry(this.#core, this.subject, error);
         await sleep(this.#core.clock, retryBackoffMs(this.#core, failures), signal);
       }
     }

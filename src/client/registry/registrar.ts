@@ -9,6 +9,7 @@ import { createBudget } from '../budget.ts';
 import { sleep } from '../clock.ts';
 import { closedError, type LeaseError, wrapError } from '../errors.ts';
 import type { Lease, LeaseContext } from '../lease/lease.ts';
+import { recordRetry } from '../refusals.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import type { KeyLike } from '../values.ts';
 import type { WatchStreamPool } from '../watch/stream-pool.ts';
@@ -170,7 +171,10 @@ export class Registrar {
         const error = wrapError(cause);
         if (error.code === 'lease_not_found') return { reason: 'deleted' };
         if (isPermanent(error)) write.onRejected(error);
-        else await this.#backOff(failures++, signal);
+        else {
+          recordRetry(this.#context.core, 'the update of a registration', error);
+          await this.#backOff(failures++, signal);
+        }
       }
     }
   }
@@ -192,6 +196,7 @@ export class Registrar {
         blocker = result;
       } catch (error) {
         this.#failure = wrapError(error);
+        recordRetry(this.#context.core, 'a registration', this.#failure);
       }
     }
   }

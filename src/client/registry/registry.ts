@@ -9,6 +9,7 @@ import { sleep } from '../clock.ts';
 import { closedError, invalidArgument, type LeaseError, wrapError } from '../errors.ts';
 import { listAll } from '../kv/pages.ts';
 import type { KeyValue } from '../kv/results.ts';
+import { recordRetry } from '../refusals.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import { type Duration, toBytes } from '../values.ts';
 import type { Change } from '../watch/changes.ts';
@@ -166,6 +167,7 @@ export class Registry {
         const error = wrapError(cause);
         if (isPermanentError(error)) throw error;
         onError?.(error);
+        recordRetry(core, `the watch of service ${JSON.stringify(service)}`, error);
         await sleep(core.clock, retryBackoffMs(core, failures), signal);
       }
     }

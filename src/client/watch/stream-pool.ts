@@ -8,6 +8,7 @@ import { backoffMs } from '../backoff.ts';
 import type { Timer } from '../clock.ts';
 import type { Core } from '../core.ts';
 import { type CallFailure, closedError, LeaseError, toLeaseError, wrapError } from '../errors.ts';
+import { recordRetry } from '../refusals.ts';
 import type { Channel } from '../transport/channel.ts';
 import { type Subscriber, WatchStream } from './stream.ts';
 
@@ -197,6 +198,7 @@ class WatchGroup {
       for (const subscriber of [...this.#subscribers]) subscriber.cancelled(error, false);
       return;
     }
+    recordRetry(this.#core, 'a watch', error);
     this.#failures = stream.hasResponded ? 0 : this.#failures + 1;
     this.#timer = this.#core.clock.after(retryBackoffMs(this.#core, this.#failures), () => {
       this.#timer = undefined;

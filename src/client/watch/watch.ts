@@ -10,6 +10,7 @@ import { sleep } from '../clock.ts';
 import { closedError, type LeaseError, needsNewToken, wrapError } from '../errors.ts';
 import { listAll } from '../kv/pages.ts';
 import { type DecodeOptions, decodeOptions } from '../kv/results.ts';
+import { recordRetry } from '../refusals.ts';
 import { type Stoppable, stoppable } from '../stoppable.ts';
 import { type Codec, checkNonNegativeInt64, type KeyRange, type WireRange, wireRange } from '../values.ts';
 import type { Sparse } from '../wire/codec.ts';
@@ -166,7 +167,7 @@ export class Watch<T = Uint8Array> implements AsyncIterable<WatchEvent<T>>, Asyn
     }
     this.#pool.leave(this);
     if (isPermanentError(error)) this.#end(error, 'keepUnread');
-    else void this.#rejoin();
+    else void this.#rejoin(error);
   }
 
   /** @internal */
@@ -194,7 +195,7 @@ export class Watch<T = Uint8Array> implements AsyncIterable<WatchEvent<T>>, Asyn
       } catch (cause) {
         const error = wrapError(cause);
         if (isPermanentError(error)) this.#end(error, 'keepUnread');
-        else await this.#backOff();
+        else await this.#backOff(error);
       }
     }
   }
@@ -206,14 +207,15 @@ export class Watch<T = Uint8Array> implements AsyncIterable<WatchEvent<T>>, Asyn
     }
   }
 
-  async #rejoin(): Promise<void> {
-    await this.#backOff();
+  async #rejoin(error: LeaseError): Promise<void> {
+    await this.#backOff(error);
     this.#reauthenticated = false;
     if (!this.#closed.signal.aborted) this.#pool.join(this);
   }
 
-  async #backOff(): Promise<void> {
+  async #backOff(error: LeaseError): Promise<void> {
     const { core } = this.#pool;
+    recordRetry(core, 'a watch', error);
     await sleep(core.clock, retryBackoffMs(core, this.#failures++), this.#closed.signal);
   }
 

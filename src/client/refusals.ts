@@ -1,0 +1,66 @@
+/**
+ * A refusal is an error with which a reachable cluster rejects work for the time being: an alarm, an overload, or a
+ * member's shortage of space. Long-running calls retry it as they retry an outage. Connection events need not show it,
+ * so one that lasts is reported with a warning.
+ */
+import { escapeControls } from '../listing/identity.ts';
+import type { Core } from './core.ts';
+import { LeaseError } from './errors.ts';
+
+/** A refusal that ends sooner, for example because the retry went to another member, causes no warning. */
+const warningDelayMs = 2_000;
+/** A refusal has ended if it has not recurred for this long. It is longer than any backoff and default timeout. */
+const recurrenceMsMax = 60_000;
+
+const remedies = {
+  space: 'see "leasectl alarm list" and docs/OPERATING.md#space',
+  corruption: 'see "leasectl alarm list" and the logs of the members',
+  overload: 'reduce the requests or watches of this client, or see "leasectl top"',
+} as const;
+type RefusalKind = keyof typeof remedies;
+
+interface Refusal {
+  readonly firstMs: number;
+  lastMs: number;
+  hasWarned: boolean;
+}
+
+const refusalsByClient = new WeakMap<Core, Map<RefusalKind, Refusal>>();
+
+/** Whether the error is an alarm's. It is not `retryable`, because an alarm may last until an operator acts. */
+export function isAlarm({ code }: LeaseError): boolean {
+  return code === 'no_space' || code === 'corrupt';
+}
+
+/** Whether a long-running call should retry after this error. */
+export function isTransient(error: unknown): error is LeaseError {
+  return error instanceof LeaseError && (error.retryable || isAlarm(error));
+}
+
+export function isRefusal(error: unknown): error is LeaseError {
+  return error instanceof LeaseError && refusalKind(error) !== undefined;
+}
+
+/** Records an error that `subject` will retry. A client warns once of each refusal, however many calls it delays. */
+export function recordRetry(core: Core, subject: string, error: LeaseError): void {
+  const kind = refusalKind(error);
+  if (kind === undefined) return;
+  const nowMs = core.clock.monotonicMs();
+  const refusals = refusalsByClient.get(core) ?? new Map<RefusalKind, Refusal>();
+  refusalsByClient.set(core, refusals);
+  const last = refusals.get(kind);
+  const isOngoing = last !== undefined && nowMs - last.lastMs <= recurrenceMsMax;
+  const refusal = isOngoing ? last : { firstMs: nowMs, lastMs: nowMs, hasWarned: false };
+  refusals.set(kind, refusal);
+  refusal.lastMs = nowMs;
+  if (refusal.hasWarned || nowMs - refusal.firstMs < warningDelayMs) return;
+  refusal.hasWarned = true;
+  const message = `${subject} is delayed and keeps retrying: ${error.message}; if this lasts, ${remedies[kind]}`;
+  process.emitWarning(escapeControls(message), 'LeaseholdWarning');
+}
+
+function refusalKind({ code, message }: LeaseError): RefusalKind | undefined {
+  if (code === 'no_space' || message.includes('short of disk space or memory')) return 'space';
+  if (code === 'corrupt') return 'corruption';
+  return code === 'too_many_requests' ? 'overload' : undefined;
+}
