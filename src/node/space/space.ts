@@ -202,10 +202,14 @@ export class Space {
     return peer === undefined || (peer.shortage === undefined && peer.canStore);
   }
 
-  /** History must fit every voter's quota and disk, but only a majority's free space, which other programs can take. */
+  /**
+   * History must fit every voter's quota and disk, but only a majority's free space, which other programs can take. A
+   * compaction cannot be undone, so a voter that has not reported its free space is assumed to have enough.
+   */
   #historyBounds(): HistoryBounds {
+    const safeCapacities = this.#ofVoters('safeCapacityBytes', Infinity);
     // A compaction cannot free anything on a disk that another program has filled completely.
-    const majorityBytes = this.local.isDiskExhausted ? Infinity : majorityValue(this.#ofVoters('safeCapacityBytes'));
+    const majorityBytes = this.local.isDiskExhausted ? Infinity : majorityValue(safeCapacities);
     return {
       quotaBytes: Math.min(...this.#ofVoters('quotaBytes')),
       capacityBytes: Math.min(majorityBytes, ...this.#ofVoters('diskCapacityBytes')),
@@ -213,11 +217,12 @@ export class Space {
     };
   }
 
-  /** A voter that is down keeps its last value, and one that has reported none is assumed to have ours. */
-  #ofVoters(field: 'quotaBytes' | 'safeCapacityBytes' | 'diskCapacityBytes'): number[] {
-    const { status } = this;
-    return this.#raft.configuration.voters.map(
-      (voter) => (this.#health.peers.get(voter)?.report?.space ?? status)[field],
+  /** A voter that is down keeps its last value. One that has reported none has `assumed`, or else ours. */
+  #ofVoters(field: 'quotaBytes' | 'safeCapacityBytes' | 'diskCapacityBytes', assumed?: number): number[] {
+    const { id, configuration } = this.#raft;
+    const own = this.status[field];
+    return configuration.voters.map((voter) =>
+      voter === id ? own : (this.#health.peers.get(voter)?.report?.space?.[field] ?? assumed ?? own),
     );
   }
 

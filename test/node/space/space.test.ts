@@ -59,8 +59,7 @@ function fill(sim, member) {
   return accepted;
 }
 
-function transfer(sim) {
-  const [successor] = followersOf(sim);
+function transfer(sim, successor = followersOf(sim)[0]) {
   sim.leader.enqueue({ type: 'transfer', target: successor.id, reply: () => undefined });
   expect(sim.runUntil(() => successor.node.status().isPrimary, 3_000)).toBe(true);
 }
@@ -260,6 +259,26 @@ describe('S12: history', () => {
     other.enqueue(tight);
     sim.run(15_000);
     expect(Math.round(machine.sizeBytes / mebibyte)).toBe(13);
+  });
+
+  test('is not compacted for the free space of a leader that has never heard from a stopped voter', () => {
+    const sim = startCluster(3);
+    for (let i = 0; i < 18; i++) propose(sim, sim.leader, put('k', 'v'.repeat(mebibyte)));
+    const [stopped, restarted] = followersOf(sim);
+    stopped.crash();
+    restarted.restart(100);
+    sim.run(2_000);
+    const tight = { ...enough, freeBytes: 70 * mebibyte };
+    restarted.enqueue(tight);
+    transfer(sim, restarted);
+    sim.run(15_000);
+    expect(restarted.node.machine.compactRevision).toBe(-1);
+    // Two voters are a majority, whatever the third has.
+    followersOf(sim)
+      .find((member) => member !== stopped)
+      .enqueue(tight);
+    sim.run(15_000);
+    expect(Math.round(restarted.node.machine.sizeBytes / mebibyte)).toBe(13);
   });
 
   test.each([1n, 2n, 3n])(
