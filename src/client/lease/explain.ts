@@ -1,6 +1,6 @@
 /** Builds the result of `lease.explain()`: when the lease was last renewed, and whether this process was paused. */
 import type { LeaseError } from '../errors.ts';
-import type { LeaseLoss, LostReason } from './tracked-lease.ts';
+import { formatPause, formatSeconds, type LeaseLoss, type LostReason } from './tracked-lease.ts';
 
 /** The result of `lease.explain()`. Times are in milliseconds, measured up to now or up to the loss of the lease. */
 export interface LeaseExplanation {
@@ -22,18 +22,14 @@ export interface LeaseExplanation {
 export type LeaseStory = Omit<LeaseExplanation, 'pausedFor'>;
 
 export interface RenewalTiming {
-  readonly ttl: number;
   readonly renewedAgo: number;
   readonly pausedFor: number;
 }
 
-/** A pause of at least this fraction of the TTL is reported as the cause of the loss. */
-const pauseFractionMin = 0.5;
-
 export function explainLease(
   name: string,
   loss: LeaseLoss | undefined,
-  { ttl, renewedAgo, pausedFor }: RenewalTiming,
+  { renewedAgo, pausedFor }: RenewalTiming,
 ): LeaseExplanation {
   const cause = loss?.cause;
   return { lost: loss?.reason, renewedAgo, pausedFor, stoodStill: pausedFor, cause, text: `${name} ${describe()}` };
@@ -41,12 +37,9 @@ export function explainLease(
   function describe(): string {
     if (loss === undefined) return `is held; it was renewed ${formatSeconds(renewedAgo)} ago`;
     if (loss.reason === 'closed') return 'was released by this process';
-    const pauseText = `this process was paused for ${formatSeconds(pausedFor)}; the TTL is ${formatSeconds(ttl)}`;
-    if (pausedFor >= pauseFractionMin * ttl) return `was lost: ${pauseText}`;
+    if (loss.pause !== undefined) return `was lost: ${formatPause(loss.pause.ms, loss.pause.ttlMs)}`;
     if (loss.reason === 'revoked') return 'was revoked, by this process or another';
     const outageText = `no member responded to a renewal for ${formatSeconds(renewedAgo)}`;
     return `was lost: ${outageText}, though this process was running${cause === undefined ? '' : `: ${cause.message}`}`;
   }
 }
-
-const formatSeconds = (ms: number): string => `${Number((ms / 1_000).toFixed(1))} s`;

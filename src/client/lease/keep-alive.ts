@@ -89,7 +89,8 @@ class KeepAliveIterator implements AsyncIterableIterator<Renewed, undefined>, Le
     this.#settlePending();
   }
 
-  onLost({ reason, cause }: LeaseLoss): void {
+  onLost(loss: LeaseLoss): void {
+    const { reason, cause } = loss;
     const name = formatLeaseName(this.#id);
     if (reason === 'closed') {
       this.#finish(closedError('the client'));
@@ -98,7 +99,7 @@ class KeepAliveIterator implements AsyncIterableIterator<Renewed, undefined>, Le
     } else if (cause?.retryable === false) {
       this.#finish(cause);
     } else if (this.#hasResponse) {
-      this.#finish(leaseLostError(name, { reason, cause }));
+      this.#finish(leaseLostError(name, loss));
     } else {
       this.#finish(timeoutError(this.#core, `no member responded within ${this.#timeoutMs} ms for ${name}`, cause));
     }

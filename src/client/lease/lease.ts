@@ -277,7 +277,7 @@ export class Lease extends EventTarget implements AsyncDisposable {
   #measureTiming(): RenewalTiming {
     const { core, renewer } = this.#context;
     const renewedAgo = elapsedMs(core.clock, this.#tracked.sent ?? this.#tracked.since);
-    return { ttl: this.ttl, renewedAgo, pausedFor: renewer.pausedMs(this.#tracked) };
+    return { renewedAgo, pausedFor: renewer.pausedMs(this.#tracked) };
   }
 
   #assertHeld(): void {

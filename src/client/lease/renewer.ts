@@ -114,9 +114,12 @@ export class Renewer {
     return !lease.removed;
   }
 
-  /** Returns how long this process was paused since the last renewal, or 0. */
+  /** Returns how long this process was paused or its machine suspended since the last renewal, or 0. */
   pausedMs({ sent, since }: TrackedLease): number {
-    return this.#timer.pausedMsSince((sent ?? since).monotonicMs);
+    const { clock } = this.#core;
+    const start = sent ?? since;
+    const suspendedMs = elapsedMs(clock, start) - (clock.monotonicMs() - start.monotonicMs);
+    return Math.max(this.#timer.pausedMsSince(start.monotonicMs), suspendedMs > pauseThresholdMs ? suspendedMs : 0);
   }
 
   /** Requests a new renewal. Requests made before the next microtask are sent together. */
@@ -283,10 +286,17 @@ export class Renewer {
   }
 
   #markLost(lease: TrackedLease, reason: LostReason): void {
-    const loss: LeaseLoss = { reason, cause: reason === 'unreachable' ? this.#lastError : undefined };
+    const cause = reason === 'unreachable' ? this.#lastError : undefined;
+    const loss: LeaseLoss = { reason, cause, pause: this.#findPause(lease, reason) };
     const listeners = lease.listeners.splice(0);
     this.#remove(lease);
     for (const listener of listeners) listener.onLost(loss);
+  }
+
+  #findPause(lease: TrackedLease, reason: LostReason): LeaseLoss['pause'] {
+    if (!lease.confirmed || reason === 'revoked' || reason === 'closed') return undefined;
+    const ms = this.pausedMs(lease);
+    return ms >= pauseFractionMin * lease.ttlMs ? { ms, ttlMs: lease.ttlMs } : undefined;
   }
 
   #remove(lease: TrackedLease): void {
@@ -314,6 +324,8 @@ export class Renewer {
 const clockCheckIntervalMs = 1_000;
 /** The wall clock jumped if it gained more than this on the monotonic clock. */
 const clockJumpThresholdMs = 20;
+/** A pause of at least this fraction of the TTL is reported as the cause of a loss. */
+const pauseFractionMin = 0.5;
 /** The time allowed for reading responses that arrived during a pause. */
 const graceMs = 20;
 /**

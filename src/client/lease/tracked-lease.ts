@@ -33,6 +33,8 @@ export type LostReason = 'expired' | 'revoked' | 'unreachable' | 'closed';
 export interface LeaseLoss {
   readonly reason: LostReason;
   readonly cause?: LeaseError | undefined;
+  /** Set if a pause of this process made it miss the deadline. */
+  readonly pause?: { readonly ms: number; readonly ttlMs: number } | undefined;
 }
 
 /** Receives the events of a tracked lease. Its methods must not throw. */
@@ -109,15 +111,26 @@ export class TrackedLease {
 }
 
 /** Creates the `lease_lost` error. `name` comes from `formatLeaseName`. */
-export function leaseLostError(name: string, { reason, cause }: LeaseLoss): LeaseError {
+export function leaseLostError(name: string, { reason, cause, pause }: LeaseLoss): LeaseError {
   const description = {
     expired: 'it expired',
     revoked: 'it was revoked',
     unreachable: 'no member renewed it in time, so it may have expired',
     closed: 'it was released',
   }[reason];
-  const text = cause === undefined ? '' : `: ${cause.message}`;
-  return new LeaseError('lease_lost', `${name} is lost: ${description}${text}`, cause === undefined ? {} : { cause });
+  const text =
+    pause === undefined
+      ? `${description}${cause === undefined ? '' : `: ${cause.message}`}`
+      : `${formatPause(pause.ms, pause.ttlMs)}. Use a TTL that outlasts synchronous work and suspensions`;
+  return new LeaseError('lease_lost', `${name} is lost: ${text}`, cause === undefined ? {} : { cause });
+}
+
+export function formatPause(pausedMs: number, ttlMs: number): string {
+  return `this process was paused for ${formatSeconds(pausedMs)}; the TTL is ${formatSeconds(ttlMs)}`;
+}
+
+export function formatSeconds(ms: number): string {
+  return `${Number((ms / 1_000).toFixed(1))} s`;
 }
 
 export function formatLeaseName(id: bigint, label?: string): string {

@@ -52,3 +52,17 @@ test('reports a revoked or released lease', async () => {
   expect(other.explain()).toMatchObject({ lost: 'closed', text: 'lease 0x6 was released by this process' });
   await client.close();
 });
+
+test.each([
+  ['a blocked event loop', (time: FakeTime) => time.stall(12_000)],
+  ['a suspended machine', (time: FakeTime) => (time.wallAheadMs += 12_000)],
+])('the error of a lease that was lost to %s names the pause', async (_, pause) => {
+  const { time, client, lease } = await setUp();
+  const loop = client.keepAlive(5n)[Symbol.asyncIterator]();
+  await loop.next();
+  pause(time);
+  const message = /is lost: this process was paused for 1[12](\.\d)? s; the TTL is 10 s\. Use a TTL that/;
+  expect(lease.signal.reason).toMatchObject({ code: 'lease_lost', message: expect.stringMatching(message) });
+  await expect(loop.next()).rejects.toThrow(message);
+  await client.close();
+});
