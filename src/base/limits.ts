@@ -336,9 +336,10 @@ export const diskReserveBytes = 64 * 1024 * 1024;
 export const shortageEndMs = 5_000;
 /** Elements of one list in a peer message: bounds the memory that a small frame can make a member allocate. */
 export const peerListElementsMax = 1024 * 1024;
-/** Interval between HTTP/2 pings, and the time to wait for the acknowledgement before closing the connection. */
-export const grpcPingMs = 60_000;
-export const grpcPingAckMsMax = 10_000;
+/** The longest interval between HTTP/2 pings. It keeps idle watches within the timeouts of proxies. */
+export const grpcPingMsMax = 60_000;
+/** etcd's defaults for --grpc-keepalive-interval and --grpc-keepalive-timeout. A paused client keeps its connection. */
+export const grpcKeepaliveDefaults = { intervalMs: 7_200_000, timeoutMs: 20_000 } as const;
 
 /** Length of a JSON body relative to its binary message: base64, names and white space make it longer. */
 export const jsonBytesPerMessageByteMax = 2;

@@ -183,7 +183,7 @@ export function needsNewToken({ code, message }: LeaseError): boolean {
 }
 
 /** Whether a member sent the error, rather than the network or a proxy. */
-export function isFromMember({ message }: LeaseError): boolean {
+export function isFromMember({ message }: Error): boolean {
   return /etcdserver:|is catching up/.test(message);
 }
 

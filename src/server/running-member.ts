@@ -183,6 +183,7 @@ export class RunningMember {
       log: log.child('client'),
       onBug: this.#fatal,
       streamsPerConnection: config.streamsMax,
+      keepalive: config.grpcKeepalive,
       progressIntervalMs: config.watchProgressMs,
       logins: this.#logins,
     };

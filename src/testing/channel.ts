@@ -2,7 +2,7 @@
  * An in-memory `Channel` to one member. It connects on first use, reconnects after a loss, and backs off after a
  * refused connection. Calls behave as they do over gRPC.
  */
-import { grpcPingAckMsMax, grpcPingMs } from '../base/limits.ts';
+import { grpcKeepaliveDefaults } from '../base/limits.ts';
 import { onAbort } from '../client/abort.ts';
 import type { Timer } from '../client/clock.ts';
 import { CallFailure, grpcCodes } from '../client/errors.ts';
@@ -157,7 +157,7 @@ export class MemoryChannel implements Channel {
     const { pingMs, pingTimeoutMs = Math.min(pingMs, pingTimeoutMsDefault) } = this.#settings;
     const pings = {
       client: { intervalMs: pingMs, timeoutMs: pingTimeoutMs },
-      server: { intervalMs: grpcPingMs, timeoutMs: grpcPingAckMsMax },
+      server: grpcKeepaliveDefaults,
     };
     this.#timer = this.#host.after(dialMsMax, () => {
       if (isCurrent()) this.#onRefused('timed out');

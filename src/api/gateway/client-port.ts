@@ -10,7 +10,7 @@ import {
 import type { Logger } from '../../ops/log/logger.ts';
 import { ClientListener, type ListenerOptions } from '../../transport/grpc/listener/client-listener.ts';
 import type { ProtocolServer } from '../../transport/grpc/listener/protocol-server.ts';
-import { GrpcServer, type GrpcServerOptions } from '../../transport/grpc/server.ts';
+import { GrpcServer, type GrpcServerOptions, type Keepalive } from '../../transport/grpc/server.ts';
 import { metricsConnectionLimit } from '../../transport/socket/open-files.ts';
 import { Logins } from '../auth/logins.ts';
 import { delayPreface } from '../interceptors/catch-up.ts';
@@ -32,7 +32,8 @@ export interface ClientPortOptions extends ServicesOptions {
   readonly streamsPerConnection?: number;
   /** Unsent bytes of one stream at which backpressure starts. */
   readonly streamBufferBytes?: number;
-  readonly ping?: { readonly everyMs: number; readonly timeoutMs: number };
+  /** etcd's --grpc-keepalive-interval and --grpc-keepalive-timeout. */
+  readonly keepalive?: Keepalive;
   /** How long a gRPC connection may stay open without an RPC. */
   readonly grpcIdleMs?: number;
   /** Limits and deadlines of connections, where they differ from base/limits.ts. */
@@ -86,18 +87,29 @@ export function createProtocolServers(options: ClientPortOptions): ListenerOptio
   };
   if (options.only === 'grpc') return { http1: unsupportedProtocol, http2: new GrpcServer(table, grpc) };
   return {
-    http1: new Http1Server(handler, options.http),
+    http1: createHttp1Server(handler, options),
     http2: new GrpcServer(table, { ...grpc, http: overHttp2(handler, options.http?.requestMs) }),
   };
 }
 
+/** Whether a client is better served by another member. `guardCatchUp` adds the requests that it refuses. */
+function isUnavailable(member: Member): boolean {
+  return member.isCutOff || member.suspendReason !== undefined || member.isLearner;
+}
+
+/** Makes an HTTP/1.1 client reconnect after each response while the member is unavailable, as GOAWAY does in HTTP/2. */
+function createHttp1Server(handler: HttpHandler, { member, http }: ClientPortOptions): Http1Server {
+  return new Http1Server(handler, http, () => isUnavailable(member) || member.catchUp.refusal !== undefined);
+}
+
 function http2Options(options: ClientPortOptions): Omit<GrpcServerOptions, 'receiveBytesMax' | 'streamBufferBytesMax'> {
-  const { streamsPerConnection, ping, grpcIdleMs, metrics, onBug } = options;
+  const { streamsPerConnection, keepalive, grpcIdleMs, metrics, onBug } = options;
   return {
     streamsPerConnectionMax: streamsPerConnection ?? streamsPerConnectionMax,
-    ...(ping === undefined ? {} : { ping }),
+    keepalive,
     ...(grpcIdleMs === undefined ? {} : { idleMs: grpcIdleMs }),
     onStreamRefused: (host) => metrics.clients.rejected('streams', host),
+    isUnavailable: () => isUnavailable(options.member),
     scheduler: options.member.scheduler,
     errors: transportErrors(onBug),
   };
@@ -108,7 +120,7 @@ function createHttpServers(handler: HttpHandler, options: ClientPortOptions): Li
   const http = overHttp2(handler, options.http?.requestMs);
   const http2 = new GrpcServer({}, { ...http2Options(options), receiveBytesMax: 0, streamBufferBytesMax: 0, http });
   return {
-    http1: new Http1Server(handler, options.http),
+    http1: createHttp1Server(handler, options),
     http2: {
       serve: (connection) => (connection.socket instanceof TLSSocket ? http2 : unsupportedProtocol).serve(connection),
       drain: () => http2.drain(),

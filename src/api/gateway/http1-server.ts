@@ -41,6 +41,7 @@ export class Http1Server implements ProtocolServer, HttpConnections {
   constructor(
     handler: HttpHandler,
     { idleMs = httpIdleMsMax, requestMs = httpRequestMsMax, halfClosedMs = httpHalfClosedMsMax }: HttpTimeouts = {},
+    isUnavailable: () => boolean = () => false,
   ) {
     this.#timeouts = { idleMs, requestMs, halfClosedMs };
     // It never listens: `serve` passes connections to it.
@@ -61,6 +62,7 @@ export class Http1Server implements ProtocolServer, HttpConnections {
     this.#server.prependListener('request', (request, response) => {
       const state = this.#connections.get(request.socket);
       if (state === undefined) return;
+      if (isUnavailable()) response.shouldKeepAlive = false;
       state.open.add(response);
       this.#updateDeadline(state);
       response.once('close', () => {

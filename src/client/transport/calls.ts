@@ -20,7 +20,7 @@ import { type RequestOf, type ResponseOf, wireCall } from '../wire/codec.ts';
 import type { Balancer } from './balancer.ts';
 import type { Channel, Metadata } from './channel.ts';
 import type { Tokens } from './tokens.ts';
-import type { WaitLimit } from './wait-limit.ts';
+import { type WaitLimit, waitWithLimit } from './wait-limit.ts';
 
 /** Options of every call. */
 export interface CallSettings {
@@ -150,6 +150,8 @@ export class Calls {
     const remaining = (): WaitLimit => ({ timeoutMs: Math.max(0, deadlineMs - this.#clock.monotonicMs()), signal });
     const metadata = await this.metadata({ withoutLeader: plan.withoutLeader === true, ...remaining() });
     const channel = await this.#balancer.choose(remaining());
+    const verifying = plan.kind === 'once' ? channel.verify?.() : undefined;
+    if (verifying !== undefined) await this.#awaitVerification(channel, verifying, remaining());
     if (this.#closed.aborted) throw closedError('the client');
     const canFailOver = plan.kind !== 'once' && this.#balancer.channels.length > 1;
     const wholeMs = remaining().timeoutMs;
@@ -172,6 +174,11 @@ export class Calls {
       }
       throw failure;
     }
+  }
+
+  #awaitVerification(channel: Channel, verifying: Promise<void>, limit: WaitLimit): Promise<void> {
+    verifying.catch((failure: CallFailure) => this.#balancer.reportFailure(channel, toLeaseError(failure, 'read')));
+    return waitWithLimit(this.#clock, verifying, limit, () => `no response from ${channel.endpoint} in time`);
   }
 
   #recordTimeout(channel: Channel, sentMs: number, timeoutMs: number, error: LeaseError): void {

@@ -1,6 +1,6 @@
 /**
- * The transport interface: a connection to one member that sends and receives bytes by full method name. `GrpcChannel`
- * implements it for production, and `MemoryChannel` for `TestCluster`.
+ * The transport interface: a connection to one endpoint that sends and receives bytes by full method name.
+ * `ReconnectingChannel` implements it for production, and `MemoryChannel` for `TestCluster`.
  */
 import type { CallFailure } from '../errors.ts';
 
@@ -41,8 +41,16 @@ export interface StreamCall {
 export interface Channel {
   /** The endpoint as the user wrote it. */
   readonly endpoint: string;
-  /** Connects if needed, and resolves when the member responds. Rejects with a `CallFailure` whose `sent` is false. */
+  /**
+   * Connects if needed, and resolves when a member responds. If the endpoint stands for several members, it may be
+   * another than before. Rejects with a `CallFailure` whose `sent` is false.
+   */
   ready(timeoutMs: number, signal?: AbortSignal): Promise<void>;
+  /**
+   * Checks that the connection still works and its member serves, before a request that cannot be repeated. Returns
+   * undefined if it was used a moment ago. Rejects like `ready`.
+   */
+  verify?(): Promise<void> | undefined;
   /** Rejects with a `CallFailure`. The timeout includes the wait for a connection. */
   unary(path: string, request: Uint8Array, options: UnaryOptions): Promise<Uint8Array>;
   /** Opens a stream. For a server-streaming call, `write` once and then `end`. */

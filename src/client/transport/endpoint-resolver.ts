@@ -5,7 +5,7 @@
  */
 import { lookup } from 'node:dns/promises';
 import { isIP } from 'node:net';
-import { experimental, Metadata, status } from '@grpc/grpc-js';
+import { type ChannelOptions, experimental, Metadata, status } from '@grpc/grpc-js';
 import { socketPath } from './endpoint.ts';
 
 const scheme = 'leasehold-endpoint';
@@ -13,6 +13,24 @@ const scheme = 'leasehold-endpoint';
 const lookupMsMin = 1_000;
 /** Time for a connection to close by itself before its socket is destroyed. */
 const shutdownMs = 100;
+
+/** The channel option that passes a `KnownAddresses` to the resolver. */
+export const addressesOption = 'leasehold.addresses';
+
+/** The addresses of one host name, in the order in which to try them. All connections to an endpoint share it. */
+export class KnownAddresses {
+  hosts: readonly string[] = [];
+
+  /** New addresses come first. The others keep their order, so that `rotate` reaches each of them. */
+  update(found: readonly string[]): void {
+    const added = found.filter((host) => !this.hosts.includes(host));
+    this.hosts = [...added, ...this.hosts.filter((host) => found.includes(host))];
+  }
+
+  rotate(): void {
+    this.hosts = [...this.hosts.slice(1), ...this.hosts.slice(0, 1)];
+  }
+}
 
 /**
  * Returns the grpc-js target for an endpoint. The scheme is explicit, because grpc-js would parse a host named `unix`
@@ -29,6 +47,7 @@ class EndpointResolver implements experimental.Resolver {
   readonly #host: string;
   readonly #port: number;
   readonly #listener: experimental.ResolverListener;
+  readonly #known: KnownAddresses;
   /** Cancels the pending look-up, or the wait before it. */
   #pending: AbortController | undefined;
   #lastLookupMs = Number.NEGATIVE_INFINITY;
@@ -37,7 +56,8 @@ class EndpointResolver implements experimental.Resolver {
   /** One per IP address. Kept across look-ups, as grpc-js keeps using the first address object it got for a host. */
   readonly #sockets = new Map<string, SocketCloser>();
 
-  constructor({ path }: experimental.GrpcUri, listener: experimental.ResolverListener) {
+  constructor({ path }: experimental.GrpcUri, listener: experimental.ResolverListener, options: ChannelOptions) {
+    this.#known = options[addressesOption];
     this.#path = socketPath(path);
     const parts = this.#path === undefined ? experimental.splitHostPort(path) : { host: '' };
     this.#host = parts?.host ?? path;
@@ -76,26 +96,30 @@ class EndpointResolver implements experimental.Resolver {
   async #resolve(pending: AbortController): Promise<void> {
     if (pending.signal.aborted) return;
     if (this.#isLiteralAddress()) {
-      this.#publish(pending, [this.#host]);
+      this.#pending = undefined;
+      this.#publish([this.#host]);
       return;
     }
+    // A change of member must not wait for a name server, which may be slow or down.
+    if (!this.#hasResolved && this.#known.hosts.length > 0) this.#publish(this.#known.hosts);
     this.#lastLookupMs = performance.now();
     try {
       const found = await lookup(this.#host, { all: true });
-      const hosts = found.map(({ address }) => address);
-      this.#publish(pending, hosts);
+      if (pending.signal.aborted) return;
+      this.#pending = undefined;
+      this.#known.update(found.map(({ address }) => address));
+      this.#publish(this.#known.hosts);
     } catch (error) {
       if (pending.signal.aborted) return;
       this.#pending = undefined;
+      if (this.#known.hosts.length > 0) return this.#publish(this.#known.hosts);
       const details = `${this.#host} cannot be resolved: ${(error as NodeJS.ErrnoException).code ?? String(error)}`;
       const failure = { code: status.UNAVAILABLE, details, metadata: new Metadata() };
       this.#listener({ ok: false, error: failure }, {}, null, '');
     }
   }
 
-  #publish(pending: AbortController, hosts: readonly string[]): void {
-    if (pending.signal.aborted) return;
-    this.#pending = undefined;
+  #publish(hosts: readonly string[]): void {
     this.#hasResolved = true;
     const value = hosts.map((host) => ({ addresses: [this.#createAddress(host)] }));
     this.#listener({ ok: true, value }, {}, null, '');

@@ -1,16 +1,17 @@
 /**
- * Implements `Channel` over `@grpc/grpc-js`: one HTTP/2 connection, with pings that detect a dead member. Each failure
- * reports whether any of the request may have been sent (`CallFailure.sent`), which determines whether a write can be
- * retried.
+ * Implements a channel's connections with `@grpc/grpc-js`: each is one HTTP/2 connection, with pings that detect a dead
+ * member. Each failure reports whether any of the request may have been sent (`CallFailure.sent`), which determines
+ * whether a write can be retried.
  */
 import { isIP } from 'node:net';
 import { checkServerIdentity } from 'node:tls';
 import * as grpc from '@grpc/grpc-js';
 import { onAbort } from '../abort.ts';
-import { CallFailure, grpcCodes } from '../errors.ts';
-import type { Channel, Connect, Metadata, StreamCall, StreamSink, UnaryOptions } from './channel.ts';
+import { CallFailure, grpcCodes, isFromMember } from '../errors.ts';
+import type { Connect, Metadata, StreamCall, StreamSink, UnaryOptions } from './channel.ts';
 import { type Endpoint, parseEndpoint, parseHost, socketPath } from './endpoint.ts';
-import { channelTarget } from './endpoint-resolver.ts';
+import { addressesOption, channelTarget, KnownAddresses } from './endpoint-resolver.ts';
+import { type Dialer, type MemberConnection, ReconnectingChannel } from './reconnecting-channel.ts';
 import { type ClientTls, loadClientTls, type TlsOptions } from './tls.ts';
 import { TlsDiagnosis } from './tls-diagnosis.ts';
 
@@ -34,28 +35,29 @@ const deserialize = (bytes: Buffer): Uint8Array => bytes;
 const unreachablePath = '/leasehold.client/Unreachable';
 
 const healthCheckPath = '/grpc.health.v1.Health/Check';
+/** The encoded `HealthCheckResponse` with the status NOT_SERVING. */
+const notServing = Buffer.of(8, 2);
 
 /** The library's default transport. Throws `invalid_argument` for invalid TLS material. */
 export function grpcConnect(options: GrpcChannelOptions): Connect {
   let tls: ClientTls | undefined;
   return (text) => {
     const endpoint = parseEndpoint(text, options.tls !== undefined);
-    if (!endpoint.secure) return new GrpcChannel(endpoint, undefined, options);
-    tls ??= loadClientTls(options.tls);
-    return new GrpcChannel(endpoint, tls, options);
+    if (endpoint.secure) tls ??= loadClientTls(options.tls);
+    return new ReconnectingChannel(text, new GrpcDialer(endpoint, endpoint.secure ? tls : undefined, options));
   };
 }
 
-class GrpcChannel implements Channel {
-  readonly endpoint: string;
-  readonly #client: grpc.Client;
-  readonly #calls = new Set<{ cancel(): void }>();
+/** Creates the connections to one endpoint, and holds what they share. */
+class GrpcDialer implements Dialer {
+  readonly #addresses = new KnownAddresses();
   readonly #diagnosis: TlsDiagnosis | undefined;
-  #isClosed = false;
+  readonly #endpoint: string;
+  readonly #createClient: () => grpc.Client;
 
   constructor({ endpoint, target }: Endpoint, tls: ClientTls | undefined, options: GrpcChannelOptions) {
     const { pingMs, pingTimeoutMs, onCertificateError = options.tls?.onCertificateError } = options;
-    this.endpoint = endpoint;
+    this.#endpoint = endpoint;
     this.#diagnosis =
       tls && new TlsDiagnosis(target, tls, (reason) => onCertificateError?.(`no connection to ${endpoint}: ${reason}`));
     const host = parseHost(target);
@@ -64,7 +66,8 @@ class GrpcChannel implements Channel {
     const [ipAddress, serverName] =
       tls?.serverName === undefined && isIP(host) !== 0 ? [host, 'localhost'] : [undefined, tls?.serverName];
     const credentials = tls === undefined ? grpc.credentials.createInsecure() : secureCredentials(tls, ipAddress);
-    this.#client = new grpc.Client(channelTarget(target), credentials, {
+    const channelOptions: grpc.ChannelOptions = {
+      [addressesOption]: this.#addresses,
       'grpc.max_receive_message_length': -1,
       'grpc.max_send_message_length': -1,
       'grpc.enable_http_proxy': 0,
@@ -78,28 +81,68 @@ class GrpcChannel implements Channel {
       'grpc.enable_retries': 0,
       'grpc.default_authority': socketPath(target) === undefined ? target : 'localhost',
       ...(serverName === undefined ? {} : { 'grpc.ssl_target_name_override': serverName }),
-    });
+    };
+    this.#createClient = () => new grpc.Client(channelTarget(target), credentials, channelOptions);
   }
 
-  async ready(timeoutMs: number, signal?: AbortSignal): Promise<void> {
+  dial(): MemberConnection {
+    this.#addresses.rotate();
+    return new GrpcConnection(this.#endpoint, this.#createClient(), this.#diagnosis);
+  }
+
+  close(): void {
+    this.#diagnosis?.close();
+  }
+}
+
+class GrpcConnection implements MemberConnection {
+  readonly endpoint: string;
+  readonly #client: grpc.Client;
+  readonly #calls = new Set<{ cancel(): void }>();
+  readonly #diagnosis: TlsDiagnosis | undefined;
+  #isClosed = false;
+  #onIdle: (() => void) | undefined;
+
+  constructor(endpoint: string, client: grpc.Client, diagnosis: TlsDiagnosis | undefined) {
+    this.endpoint = endpoint;
+    this.#client = client;
+    this.#diagnosis = diagnosis;
+  }
+
+  connect(timeoutMs: number, signal: AbortSignal | undefined): Promise<void> {
+    return this.#waitForConnection(Date.now() + timeoutMs, signal);
+  }
+
+  async probe(timeoutMs: number, signal: AbortSignal | undefined): Promise<boolean> {
     const deadline = Date.now() + timeoutMs;
-    // A new connection proves that the member is running. An existing one stays open even if the process hangs, so it
-    // needs a probe.
-    if (this.#client.getChannel().getConnectivityState(false) === grpc.connectivityState.READY) {
-      await this.#probe(timeoutMs, signal);
-    }
-    await this.#waitForConnection(deadline, signal);
-  }
-
-  /** Rejects only at the timeout: an error response also shows that the member is running. */
-  async #probe(timeoutMs: number, signal: AbortSignal | undefined): Promise<void> {
-    try {
-      await this.unary(healthCheckPath, new Uint8Array(), { metadata: {}, timeoutMs, signal });
-    } catch (error) {
-      if ((error as CallFailure).grpcCode === grpcCodes.deadlineExceeded) {
-        throw unsentFailure(grpcCodes.unavailable, `no response from ${this.endpoint} in time`);
+    for (let attempt = 0; ; attempt++) {
+      await this.#waitForConnection(deadline, signal);
+      try {
+        // etcd reports SERVING without a leader, but honors `hasleader`.
+        const options = { metadata: { hasleader: 'true' }, timeoutMs: deadline - Date.now(), signal };
+        return !notServing.equals(await this.unary(healthCheckPath, new Uint8Array(), options));
+      } catch (error) {
+        const failure = error as CallFailure;
+        if (signal?.aborted === true) throw unsentFailure(grpcCodes.cancelled, 'cancelled');
+        if (failure.grpcCode === grpcCodes.deadlineExceeded) {
+          throw unsentFailure(grpcCodes.unavailable, `no response from ${this.endpoint} in time`);
+        }
+        // A proxy may not forward health checks.
+        if (failure.grpcCode !== grpcCodes.unavailable) return true;
+        // Otherwise the probe has only found that the old connection was closed.
+        if (isFromMember(failure) || attempt > 0) return false;
       }
     }
+  }
+
+  whenIdle(callback: () => void): void {
+    if (this.#calls.size === 0) callback();
+    else this.#onIdle = callback;
+  }
+
+  #removeCall(call: { cancel(): void }): void {
+    this.#calls.delete(call);
+    if (this.#calls.size === 0) this.#onIdle?.();
   }
 
   #waitForConnection(deadline: number, signal: AbortSignal | undefined): Promise<void> {
@@ -151,7 +194,7 @@ class GrpcChannel implements Channel {
         (error, response) => {
           unsubscribe();
           clearTimeout(timer);
-          this.#calls.delete(call);
+          this.#removeCall(call);
           if (timedOut) reject(new CallFailure(grpcCodes.deadlineExceeded, 'no response in time', tracker.maybeSent));
           else if (error !== null) reject(toCallFailure(error, tracker.maybeSent));
           else resolve(response ?? new Uint8Array());
@@ -178,7 +221,7 @@ class GrpcChannel implements Channel {
     const stream = new GrpcStream(call, tracker, {
       message: (bytes) => sink.message(bytes),
       end: (failure) => {
-        this.#calls.delete(stream);
+        this.#removeCall(stream);
         sink.end(failure);
       },
     });
@@ -192,7 +235,6 @@ class GrpcChannel implements Channel {
     // cancel them.
     for (const call of [...this.#calls]) call.cancel();
     this.#client.close();
-    this.#diagnosis?.close();
   }
 
   /** Returns the reason for a failed connection, which grpc-js reports only to calls. */

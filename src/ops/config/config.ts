@@ -5,6 +5,7 @@
  */
 import { type ArgvError, type FlagSpec, type ParsedArgv, parseArgv, parseBool } from '../../base/argv.ts';
 import { streamsPerConnectionMax } from '../../base/limits.ts';
+import type { Keepalive } from '../../transport/grpc/server.ts';
 import type { LogFormat, LogLevel } from '../log/logger.ts';
 import { etcdVersion, leaseholdVersion } from '../version.ts';
 import { type Addresses, readAddresses } from './addresses.ts';
@@ -20,6 +21,7 @@ import {
   type AutoCompactionRule,
   readAutoCompaction,
   readDuration,
+  readGrpcKeepalive,
   readLimitsHistory,
   readQuota,
   readRaftTimings,
@@ -59,6 +61,7 @@ export interface MemberConfig extends Addresses, BootstrapConfig {
   readonly txnOpsMax: number;
   readonly requestBytesMax: number;
   readonly streamsMax: number;
+  readonly grpcKeepalive: Keepalive;
   readonly requestTimeoutMs: number;
   readonly watchProgressMs: number;
   /** Thresholds above which a turn or a unary RPC is logged as slow. */
@@ -201,6 +204,7 @@ function buildConfig(values: FlagValues): MemberConfig {
     txnOpsMax: readTxnOpsMax(values, warnings),
     requestBytesMax: readRequestBytesMax(values, warnings),
     streamsMax: values.integer('max-concurrent-streams', 0, 2 ** 32 - 1) || streamsPerConnectionMax,
+    grpcKeepalive: readGrpcKeepalive(values, warnings),
     // The default is etcd's: five seconds for the disk, plus two election timeouts.
     requestTimeoutMs: readDuration(values, 'request-timeout', 600_000) ?? 5_000 + 2 * electionMs,
     watchProgressMs: readWatchProgressInterval(values),

@@ -1,13 +1,22 @@
 /** Parses numeric and duration flags with special values or bounds. `warnings` gets a line per clamped value. */
 import { parseDurationMs, parseInteger } from '../../base/argv.ts';
-import { requestBytesLargest, watchProgressMsDefault, watchProgressMsMin } from '../../base/limits.ts';
+import {
+  grpcKeepaliveDefaults,
+  requestBytesLargest,
+  watchProgressMsDefault,
+  watchProgressMsMin,
+} from '../../base/limits.ts';
+import type { Keepalive } from '../../transport/grpc/server.ts';
 import { ConfigError } from './error.ts';
+import type { MemberFlag } from './flags/definition.ts';
 import { findFlag } from './flags/flags.ts';
 import type { FlagValues } from './values.ts';
 
 const hourMs = 3_600_000;
 const dayMs = 24 * hourMs;
 const heartbeatMsMin = 10;
+/** The default of --grpc-keepalive-min-time. */
+const clientPingMsDefault = 5_000;
 const txnOpsLargest = 100_000;
 /** A larger --max-request-bytes causes the same warning as in etcd. */
 const recommendedRequestBytes = 10 * 1024 * 1024;
@@ -94,6 +103,29 @@ export function readWatchProgressInterval(values: FlagValues): number {
   const flag = 'watch-progress-notify-interval';
   if (parseDurationMs(values.text(flag)) === 0) return watchProgressMsDefault;
   return Math.max(watchProgressMsMin, readDuration(values, flag) ?? watchProgressMsDefault);
+}
+
+/**
+ * As in etcd, an interval or timeout of 0 turns the check off, and the interval is at least a second. Releases before
+ * 0.5.0 accepted any text for these flags, so an invalid one causes only a warning.
+ */
+export function readGrpcKeepalive(values: FlagValues, warnings: string[]): Keepalive {
+  const read = (flag: string): number => {
+    const text = values.text(flag);
+    const ms = parseDurationMs(text.replace(/^-/, ''));
+    if (ms !== undefined) return text.startsWith('-') ? 0 : ms;
+    const { defaultValue } = findFlag(flag) as MemberFlag;
+    if (text !== '') warnings.push(`${values.sourceOf(flag)} is not a duration such as 30s; using ${defaultValue}`);
+    return parseDurationMs(defaultValue) as number;
+  };
+  const minTimeFlag = 'grpc-keepalive-min-time';
+  if (read(minTimeFlag) > clientPingMsDefault) {
+    warnings.push(`${values.sourceOf(minTimeFlag)}: clients that ping more often are served too`);
+  }
+  const intervalMs = read('grpc-keepalive-interval');
+  const timeoutMs = read('grpc-keepalive-timeout');
+  if (intervalMs === 0 || timeoutMs === 0) return { ...grpcKeepaliveDefaults, intervalMs: Number.POSITIVE_INFINITY };
+  return { intervalMs: Math.max(1_000, intervalMs), timeoutMs };
 }
 
 /** 0 turns off the periodic check for damaged data files. */

@@ -15,6 +15,7 @@ import type { SharedLimit } from '../../base/shared-limit.ts';
 import type { UploadAccount } from '../../base/upload-budget.ts';
 import { Connection, writerBytes } from '../../http2/connection.ts';
 import type { FrameWriter } from '../../http2/frame-writer.ts';
+import { errorCodes } from '../../http2/protocol.ts';
 import type { RequestHeaders } from '../../http2/request-headers.ts';
 import type { Stream } from '../../http2/stream.ts';
 import type { ConnectionHost } from '../../http2/streams.ts';
@@ -63,7 +64,6 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
   /** Calls whose request arrived in the chunk being read. */
   #readyCalls: Call[] = [];
   #sendScheduled = false;
-  #isPrefaceDelayed = false;
   #isGoingAway = false;
   /** The unused part of a write buffer that the socket references. It counts against the send budget until 'drain'. */
   #pinnedBytes = 0;
@@ -72,6 +72,10 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
   lastPingMs: number;
   /** When the last stream ended. `shutdownIdle` sets it to Infinity, so that the idle timeout does not expire again. */
   idleSinceMs: number;
+  /** When the preface was sent. It is Infinity while that is delayed. */
+  readySinceMs: number;
+  /** Whether a request has arrived. */
+  isUsed = false;
 
   constructor(accepted: AcceptedConnection, host: GrpcHost) {
     this.accepted = accepted;
@@ -83,6 +87,7 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
     this.lastReadMs = performance.now();
     this.lastPingMs = this.lastReadMs;
     this.idleSinceMs = this.lastReadMs;
+    this.readySinceMs = this.lastReadMs;
     const account = host.streamLimit.account(remoteHost(accepted.socket) ?? 'unix');
     this.http2 = new Connection(this, host.options.streamsPerConnectionMax, account);
     accepted.trackBufferedBytes(() => this.#countBufferedBytes());
@@ -119,12 +124,17 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
    * the server's preface, whereas other HTTP/2 clients send their request at once.
    */
   delayPreface(delay: Promise<void>): void {
-    this.#isPrefaceDelayed = true;
+    this.readySinceMs = Number.POSITIVE_INFINITY;
     void delay.then(() => this.#sendPreface());
   }
 
+  #isPrefaceDelayed(): boolean {
+    return this.readySinceMs === Number.POSITIVE_INFINITY;
+  }
+
   #sendPreface(): void {
-    this.#isPrefaceDelayed = false;
+    if (!this.#isPrefaceDelayed()) return;
+    this.readySinceMs = performance.now();
     this.scheduleSend();
   }
 
@@ -165,15 +175,23 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
     this.http2.ping();
   }
 
-  /** Shuts down an idle connection, and destroys it after a timeout unless the client has started an RPC meanwhile. */
+  /**
+   * Shuts down an idle connection. A client that has used it may be paused, and send a request before it reads the
+   * GOAWAY, so it has until the keepalive timeout. Any other must close the connection or send a request at once.
+   */
   shutdownIdle(): void {
     this.idleSinceMs = Number.POSITIVE_INFINITY;
     this.http2.shutdown();
     this.accepted.setTimeout(grpcGoawayMsMax);
     this.accepted.onTimeout(() => {
-      if (this.http2.streams.count === 0) this.destroy();
-      else this.accepted.setTimeout(Number.POSITIVE_INFINITY);
+      if (this.isUsed) this.accepted.setTimeout(Number.POSITIVE_INFINITY);
+      else this.destroy();
     });
+  }
+
+  /** The final GOAWAY tells a client that resumes later which requests were not processed, so that it repeats them. */
+  closeUnresponsive(): void {
+    this.http2.end(errorCodes.noError);
   }
 
   destroy(): void {
@@ -192,7 +210,7 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
   send(writer: FrameWriter): void {
     this.#sendScheduled = false;
     const socket = this.#socket;
-    if (socket.destroyed || socket.writableEnded || this.#isPrefaceDelayed) return;
+    if (socket.destroyed || socket.writableEnded || this.#isPrefaceDelayed()) return;
     // The send budget may destroy the socket during the loop.
     for (let more = true; more && !socket.destroyed && socket.writableLength < clientSocketBytesMax; ) {
       more = this.http2.write(writer);
@@ -237,7 +255,8 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
   // ConnectionHost
 
   onRequest(stream: Stream, headers: RequestHeaders): void {
-    if (this.#isPrefaceDelayed) this.#sendPreface();
+    this.isUsed = true;
+    this.#sendPreface();
     this.#host.onRequest(this, stream, headers);
   }
 

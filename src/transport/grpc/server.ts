@@ -4,7 +4,7 @@
  * shutdown.
  */
 
-import { grpcIdleMsMax, grpcPingAckMsMax, grpcPingMs, streamsMax } from '../../base/limits.ts';
+import { grpcIdleMsMax, grpcKeepaliveDefaults, grpcPingMsMax, streamsMax } from '../../base/limits.ts';
 import { SharedLimit } from '../../base/shared-limit.ts';
 import { writerBytes } from '../../http2/connection.ts';
 import { FrameWriter } from '../../http2/frame-writer.ts';
@@ -18,8 +18,15 @@ import { GrpcConnection, type GrpcHost } from './connection.ts';
 import { Deadlines } from './deadlines.ts';
 import { isGrpcContentType } from './framing.ts';
 import type { AcceptedConnection, ProtocolServer } from './listener/protocol-server.ts';
+import { Reconnects } from './reconnects.ts';
 
 export type HttpStreamHandler = (stream: Stream, headers: RequestHeaders, connection: AcceptedConnection) => void;
+
+/** A client that has been silent for `intervalMs`, which may be infinite, must respond to a ping within `timeoutMs`. */
+export interface Keepalive {
+  readonly intervalMs: number;
+  readonly timeoutMs: number;
+}
 
 export interface GrpcServerOptions extends CallOptions {
   /** Serves requests whose content type is not gRPC's. Without it they are rejected. */
@@ -28,11 +35,13 @@ export interface GrpcServerOptions extends CallOptions {
   /** The stream limit across all connections. */
   readonly streamsMax?: number;
   readonly onStreamRefused?: (host: string) => void;
-  readonly ping?: { readonly everyMs: number; readonly timeoutMs: number };
+  readonly keepalive?: Keepalive | undefined;
   /** How long a connection may stay open without an RPC. */
   readonly idleMs?: number;
   /** Called for each new connection. See `GrpcConnection.delayPreface`. */
   readonly delayPreface?: () => Promise<void> | undefined;
+  /** Whether clients should use another member. They are made to reconnect meanwhile. */
+  readonly isUnavailable?: () => boolean;
 }
 
 /** How often connections are checked within the shortest of the ping interval, ping timeout and idle timeout. */
@@ -45,7 +54,7 @@ export class GrpcServer implements ProtocolServer, GrpcHost {
   readonly streamLimit: SharedLimit;
   readonly #methods: ReadonlyMap<string, Method>;
   readonly #services: ReadonlySet<string>;
-  readonly #ping: NonNullable<GrpcServerOptions['ping']>;
+  readonly #keepalive: Keepalive;
   readonly #idleMs: number;
   readonly #connections = new Set<GrpcConnection>();
   readonly #writer = new FrameWriter(writerBytes);
@@ -54,16 +63,19 @@ export class GrpcServer implements ProtocolServer, GrpcHost {
   /** Output waits until all sockets are read. Batching reads and then writes keeps the TLS code in the CPU caches. */
   #isReading = false;
   readonly #timer: NodeJS.Timeout;
+  readonly #reconnects: Reconnects | undefined;
 
   constructor(table: ServiceTable, options: GrpcServerOptions) {
     this.#methods = new Map(Object.entries(table));
     this.#services = new Set(Object.keys(table).map((name) => splitMethodName(name)[0]));
     this.options = options;
     this.streamLimit = new SharedLimit(options.streamsMax ?? streamsMax, options.onStreamRefused);
-    this.#ping = options.ping ?? { everyMs: grpcPingMs, timeoutMs: grpcPingAckMsMax };
+    this.#keepalive = options.keepalive ?? grpcKeepaliveDefaults;
     this.#idleMs = options.idleMs ?? grpcIdleMsMax;
-    const everyMs = Math.min(this.#ping.everyMs, this.#ping.timeoutMs, this.#idleMs) / checksPerPeriod;
+    const everyMs =
+      Math.min(this.#keepalive.intervalMs, this.#keepalive.timeoutMs, grpcPingMsMax, this.#idleMs) / checksPerPeriod;
     this.#timer = setInterval(() => this.#checkTimeouts(performance.now()), Math.max(checkMsMin, everyMs)).unref();
+    this.#reconnects = options.isUnavailable && new Reconnects(this.#connections, options.isUnavailable);
   }
 
   serve(accepted: AcceptedConnection): void {
@@ -93,6 +105,7 @@ export class GrpcServer implements ProtocolServer, GrpcHost {
 
   close(): void {
     clearInterval(this.#timer);
+    this.#reconnects?.close();
     this.deadlines.close();
     for (const connection of this.#connections) connection.destroy();
   }
@@ -151,12 +164,15 @@ export class GrpcServer implements ProtocolServer, GrpcHost {
   }
 
   #checkTimeouts(nowMs: number): void {
+    const { intervalMs, timeoutMs } = this.#keepalive;
     for (const connection of this.#connections) {
       if (connection.http2.streams.count === 0 && nowMs - connection.idleSinceMs >= this.#idleMs) {
         connection.shutdownIdle();
       } else if (connection.http2.isPingOutstanding) {
-        if (nowMs - connection.lastPingMs >= this.#ping.timeoutMs) connection.destroy();
-      } else if (nowMs - connection.lastPingMs >= this.#ping.everyMs) connection.ping(nowMs);
+        // Pings are also sent for other reasons, and those must not disconnect a client that is only paused.
+        const waitingSinceMs = Math.max(connection.lastPingMs, connection.lastReadMs + intervalMs);
+        if (nowMs - waitingSinceMs >= timeoutMs) connection.closeUnresponsive();
+      } else if (nowMs - connection.lastPingMs >= Math.min(intervalMs, grpcPingMsMax)) connection.ping(nowMs);
     }
   }
 }

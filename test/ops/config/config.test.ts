@@ -58,6 +58,7 @@ describe('valid configurations', () => {
       txnOpsMax: 128,
       requestBytesMax: 1_572_864,
       streamsMax: 10_000,
+      grpcKeepalive: { intervalMs: 7_200_000, timeoutMs: 20_000 },
       requestTimeoutMs: 7_000,
       watchProgressMs: 600_000,
       slowTurnMs: 100,
@@ -501,4 +502,33 @@ describe('each error is one line that names the flag and the fix', () => {
 it('warns that a tilde in the data directory is not expanded', () => {
   const { dataDir, warnings } = readConfig(['--data-dir=~/data'], {}).config;
   expect([dataDir, warnings]).toEqual(['~/data', [expect.stringContaining('"~" is not expanded')]]);
+});
+
+describe('the gRPC keepalive flags', () => {
+  const read = (...flags: string[]) => {
+    const { grpcKeepalive, warnings } = config(flags.map((flag) => `--grpc-keepalive-${flag}`));
+    return { ...grpcKeepalive, warnings: warnings.filter((line) => line.includes('keepalive')) };
+  };
+
+  it('have the defaults and special values of etcd', () => {
+    expect(read()).toEqual({ intervalMs: 7_200_000, timeoutMs: 20_000, warnings: [] });
+    expect(read('interval=30s', 'timeout=5s', 'min-time=1s')).toEqual({
+      intervalMs: 30_000,
+      timeoutMs: 5_000,
+      warnings: [],
+    });
+    expect(read('interval=10ms').intervalMs).toBe(1_000);
+    for (const flag of ['interval=0', 'timeout=0s', 'interval=-1s']) expect(read(flag).intervalMs).toBe(Infinity);
+  });
+
+  it('only warn about values that earlier releases ignored', () => {
+    expect(read('interval=often', 'min-time=1m')).toEqual({
+      intervalMs: 7_200_000,
+      timeoutMs: 20_000,
+      warnings: [
+        '--grpc-keepalive-min-time: clients that ping more often are served too',
+        '--grpc-keepalive-interval is not a duration such as 30s; using 2h',
+      ],
+    });
+  });
 });

@@ -10,6 +10,7 @@ import { Duplex } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
+import { TcpProxy } from '../../../cluster/launcher/tcp-proxy.ts';
 import { transportErrors } from '../../../src/api/wire/errors.ts';
 import {
   clientSocketBytesMax,
@@ -43,7 +44,15 @@ const seen: Observations = { ran: 0, aborted: 0, metadata: [], blocked: false };
 const lateConnections: WeakRef<object>[] = [];
 /** The liveness records that those RPCs retain, as a lease grant does. */
 const livenessRecords: (ConnectionLiveness | undefined)[] = [];
+let lastLiveness: ConnectionLiveness | undefined;
 const table: ServiceTable = {
+  '/t/liveness': {
+    kind: 'unary',
+    call: (request, ctx, reply) => {
+      lastLiveness = ctx.connection?.liveness;
+      reply.done(request);
+    },
+  },
   '/t/echo': {
     kind: 'unary',
     call: (request, ctx, reply) => {
@@ -479,12 +488,43 @@ test('the idle timeout sends GOAWAY, disconnects a client that ignores it, and s
 });
 
 test('a client that does not acknowledge a PING is disconnected', async () => {
-  const { port } = await serve({ ping: { everyMs: 50, timeoutMs: 50 } });
+  const { port } = await serve({ keepalive: { intervalMs: 50, timeoutMs: 50 } });
   const unresponsive = connectSocket(port, '127.0.0.1').resume();
   unresponsive.write(http2Preface);
   const client = session(port);
   await until(() => unresponsive.closed, 'it is disconnected');
   expect((await call(client, '/t/echo', [framed([bytes('x')])])).status).toBe('0');
+});
+
+/** A client whose process can be paused: the proxy then holds back everything in both directions. */
+async function pausableSession(port: number) {
+  const proxy = new TcpProxy({ host: '127.0.0.1', port });
+  const client = session(await proxy.listen());
+  onTestFinished(() => proxy.close());
+  expect((await call(client, '/t/liveness', [framed([bytes('x')])])).status).toBe('0');
+  return { client, proxy };
+}
+
+test('a paused client keeps its connection until the keepalive interval has passed, also if it is idle', async () => {
+  const { port } = await serve({ keepalive: { intervalMs: 3_600_000, timeoutMs: 50 }, idleMs: 100 });
+  const { client, proxy } = await pausableSession(port);
+  proxy.stall();
+  // As when one of its leases expires.
+  lastLiveness?.ping();
+  await sleep(grpcGoawayMsMax + 1_500);
+  const response = call(client, '/t/echo', [framed([bytes('x')])]);
+  // The request is sent before the client has read anything.
+  await sleep(100);
+  proxy.heal();
+  expect((await response).status).toBe('0');
+}, 20_000);
+
+test('a client that resumes after the keepalive timeout learns which requests were processed', async () => {
+  const { port } = await serve({ keepalive: { intervalMs: 200, timeoutMs: 200 } });
+  const { client, proxy } = await pausableSession(port);
+  const goAway = once(client, 'goaway');
+  proxy.stall('up');
+  expect((await goAway).slice(0, 2)).toEqual([0, 1]);
 });
 
 test('shutdown lets open and in-flight RPCs finish', async () => {

@@ -85,6 +85,21 @@ const usedFlags: readonly MemberFlag[] = [
     isExtension: true,
   }),
   used(
+    'grpc-keepalive-interval',
+    '2h',
+    'How long a client may be silent before it must respond to a ping; 0 means forever',
+    { kind: 'duration' },
+  ),
+  used('grpc-keepalive-timeout', '20s', 'How long that response may take before the connection is closed', {
+    kind: 'duration',
+  }),
+  used(
+    'grpc-keepalive-min-time',
+    '5s',
+    'Clients may ping this often. Unlike etcd, a member also serves those that ping more often',
+    { kind: 'duration' },
+  ),
+  used(
     'watch-progress-notify-interval',
     '',
     'Interval of progress notifications to idle watchers that request them (default: 10m)',

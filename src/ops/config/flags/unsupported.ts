@@ -62,9 +62,6 @@ export const unsupportedFlags: readonly MemberFlag[] = [
   ...ignored(noProxy, 'proxy-read-timeout', { harmless: ['0'] }),
 
   // Client ports
-  ...ignored(fixedTimeouts, 'grpc-keepalive-min-time', { kind: 'duration', harmless: ['5s'] }),
-  ...ignored(fixedTimeouts, 'grpc-keepalive-interval', { kind: 'duration', harmless: ['2h', '2h0m0s'] }),
-  ...ignored(fixedTimeouts, 'grpc-keepalive-timeout', { kind: 'duration', harmless: ['20s'] }),
   ...ignored('always enabled', 'socket-reuse-address', { kind: 'switch', harmless: ['true', 'false'] }),
   ...ignored('processes cannot share a port', 'socket-reuse-port', offSwitch),
   ...ignored(noV2, 'enable-v2', offSwitch),

@@ -479,7 +479,7 @@ describe('misbehaving clients', () => {
   test('survives 200 connections with random, truncated input', async () => {
     const seed = 20_261_122;
     const random = new Prng(seed, 'strangers');
-    await start({ ping: { everyMs: 100, timeoutMs: 300 }, accept: { firstRequestMs: 300 } });
+    await start({ keepalive: { intervalMs: 100, timeoutMs: 300 }, accept: { firstRequestMs: 300 } });
     const clients: RawClient[] = [];
     for (let i = 0; i < 200; i++) {
       const raw = new RawClient(fixture.port);

@@ -1,0 +1,157 @@
+/**
+ * The channel to one endpoint, which may be a name with several addresses or a load balancer (docs/decisions/0068). It
+ * replaces its connection when the member on it does not serve, because a new one may reach another member. The old
+ * connection is given up only once the new one works, and stays open until its calls have ended.
+ */
+import { elapsedMs, type Instant, readClocks, systemClock } from '../clock.ts';
+import { CallFailure, grpcCodes } from '../errors.ts';
+import type { Channel, Metadata, StreamCall, StreamSink, UnaryOptions } from './channel.ts';
+
+/** One connection, which is made again if it closes. `connect` and `probe` reject like `Channel.ready`. */
+export interface MemberConnection extends Pick<Channel, 'unary' | 'stream' | 'close'> {
+  connect(timeoutMs: number, signal: AbortSignal | undefined): Promise<void>;
+  /** Connects if needed, and asks whether the member serves. An open connection alone does not show that it runs. */
+  probe(timeoutMs: number, signal: AbortSignal | undefined): Promise<boolean>;
+  /** Calls `callback` when no call is open. */
+  whenIdle(callback: () => void): void;
+}
+
+export interface Dialer {
+  /** Creates a connection, which starts on first use. Each tries the endpoint's addresses in another order. */
+  dial(): MemberConnection;
+  close(): void;
+}
+
+/** How long a probe may take before a new connection is tried beside it. */
+const slowProbeMs = 250;
+/** Bounds of the time between two new connections. It doubles with each, for an endpoint that is a single member. */
+const reconnectMsMin = 50;
+const reconnectMsMax = 2_000;
+/**
+ * After this long without a response, the process may have been paused, and a member, a proxy or an overdue ping may
+ * have closed the connection unnoticed. It is shorter than the default timeouts of all three.
+ */
+const unverifiedMsMax = 3_000;
+/** It leaves most of a call's default timeout for another connection. */
+const verifyTimeoutMs = 1_500;
+
+export class ReconnectingChannel implements Channel {
+  readonly endpoint: string;
+  readonly #dialer: Dialer;
+  /** The current connection, one that is being tried, and replaced ones with open calls. */
+  readonly #connections = new Set<MemberConnection>();
+  #current: MemberConnection;
+  #isNew = true;
+  #isClosed = false;
+  #reconnect = { atMs: Number.NEGATIVE_INFINITY, delayMs: 0 };
+  /** When the last request that got a response was sent. */
+  #verified: Instant | undefined;
+  #verifying: Promise<void> | undefined;
+
+  constructor(endpoint: string, dialer: Dialer) {
+    this.endpoint = endpoint;
+    this.#dialer = dialer;
+    this.#current = this.#open();
+  }
+
+  async ready(timeoutMs: number, signal?: AbortSignal): Promise<void> {
+    const start = readClocks(systemClock);
+    if (this.#isNew) {
+      this.#isNew = false;
+      await this.#current.connect(timeoutMs, signal);
+    } else {
+      const probe = this.#current.probe(timeoutMs, signal);
+      if ((await isServingSoon(probe)) || !this.#mayReconnect()) await probe;
+      else await this.#replace(probe, timeoutMs - elapsedMs(systemClock, start), signal);
+    }
+    this.#verified = start;
+  }
+
+  verify(): Promise<void> | undefined {
+    if (this.#verified !== undefined && elapsedMs(systemClock, this.#verified) < unverifiedMsMax) return undefined;
+    this.#verifying ??= this.#probeBeforeWrite().finally(() => {
+      this.#verifying = undefined;
+    });
+    return this.#verifying;
+  }
+
+  async unary(path: string, request: Uint8Array, options: UnaryOptions): Promise<Uint8Array> {
+    const sent = readClocks(systemClock);
+    this.#isNew = false;
+    const response = await this.#current.unary(path, request, options);
+    if (sent.monotonicMs > (this.#verified?.monotonicMs ?? 0)) this.#verified = sent;
+    return response;
+  }
+
+  stream(path: string, metadata: Metadata, sink: StreamSink): StreamCall {
+    this.#isNew = false;
+    return this.#current.stream(path, metadata, sink);
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    for (const connection of this.#connections) this.#discard(connection);
+    this.#dialer.close();
+  }
+
+  async #probeBeforeWrite(): Promise<void> {
+    const sent = readClocks(systemClock);
+    if (!(await this.#current.probe(verifyTimeoutMs, undefined))) {
+      throw new CallFailure(
+        grpcCodes.unavailable,
+        `${this.endpoint} has no leader, is cut off or is catching up`,
+        false,
+      );
+    }
+    this.#verified = sent;
+  }
+
+  /** Whether a new connection may be made now. If so, that is recorded. */
+  #mayReconnect(): boolean {
+    const nowMs = systemClock.monotonicMs();
+    const { atMs, delayMs } = this.#reconnect;
+    if (this.#isClosed || nowMs - atMs < delayMs) return false;
+    const hasRecovered = nowMs - atMs > 4 * reconnectMsMax;
+    this.#reconnect = { atMs: nowMs, delayMs: hasRecovered ? reconnectMsMin : Math.min(reconnectMsMax, 2 * delayMs) };
+    return true;
+  }
+
+  /** Keeps the current connection if its member turns out to serve, or if it responds and the new connection fails. */
+  async #replace(probe: Promise<boolean>, timeoutMs: number, signal: AbortSignal | undefined): Promise<void> {
+    const old = this.#current;
+    const candidate = this.#open();
+    const isConnected = candidate.connect(timeoutMs, signal).then(
+      () => true,
+      () => false,
+    );
+    const isNeeded = probe.then(
+      (isServing) => !isServing && isConnected,
+      () => isConnected,
+    );
+    if ((await Promise.race([isConnected, isNeeded])) && this.#current === old) {
+      this.#current = candidate;
+      old.whenIdle(() => this.#discard(old));
+    } else {
+      this.#discard(candidate);
+      await probe;
+    }
+  }
+
+  #open(): MemberConnection {
+    const connection = this.#dialer.dial();
+    this.#connections.add(connection);
+    return connection;
+  }
+
+  #discard(connection: MemberConnection): void {
+    if (this.#connections.delete(connection)) connection.close();
+  }
+}
+
+/** Resolves with false if the probe is slow. Rejects if the probe does so before that. */
+function isServingSoon(probe: Promise<boolean>): Promise<boolean> {
+  return new Promise((resolve, reject) => {
+    const timer = systemClock.after(slowProbeMs, () => resolve(false));
+    probe.then(resolve, reject).finally(() => timer.cancel());
+  });
+}

@@ -1,0 +1,84 @@
+/**
+ * A client whose only endpoint is a name with several addresses. The members send no GOAWAY, like etcd.
+ * @module-tag linux
+ */
+import { lookup } from 'node:dns/promises';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { TcpProxy } from '../../../cluster/launcher/tcp-proxy.ts';
+import { Client } from '../../../src/client/client.ts';
+import { NO_MEMBER } from '../../../src/raft/entry.ts';
+import { Fixture } from '../../api/wire-client.ts';
+
+vi.mock('node:dns/promises', () => ({ lookup: vi.fn() }));
+
+async function connect(count: number, timeout = '20s') {
+  const members = [];
+  let port = 0;
+  for (let index = 0; index < count; index++) {
+    const fixture = await Fixture.start();
+    const proxy = new TcpProxy({ host: '127.0.0.1', port: fixture.port });
+    const address = `127.0.0.${index + 2}`;
+    port = await proxy.listen(port, address);
+    onTestFinished(() => proxy.close().then(() => fixture.stop()));
+    const loseLeader = (): void => {
+      const status = fixture.member.status();
+      fixture.member.status = () => ({ ...status, leader: NO_MEMBER });
+    };
+    members.push({ address, proxy, loseLeader, id: String(index) });
+    const direct = new Client({ endpoints: [`127.0.0.1:${fixture.port}`] });
+    await direct.put('member', String(index)).finally(() => direct.close());
+  }
+  vi.mocked(lookup).mockResolvedValue(members.map(({ address }) => ({ address, family: 4 })));
+  const client = new Client({ endpoints: [`locks.test:${port}`], timeout });
+  onTestFinished(() => client.close());
+  const whichMember = async (settings = {}) => (await client.get('member', settings))?.text;
+  return { client, members, whichMember };
+}
+
+test('a client tries each address until a member has a leader', async () => {
+  const { members, whichMember } = await connect(3);
+  expect(await whichMember()).toBe('0');
+  members[0].loseLeader();
+  members[1].loseLeader();
+  expect(await whichMember()).toBe('2');
+});
+
+test('a client leaves a member that does not respond', async () => {
+  const { members, whichMember } = await connect(2);
+  expect(await whichMember()).toBe('0');
+  members[0].proxy.stall();
+  await expect(whichMember({ timeout: '1s' })).rejects.toMatchObject({ code: 'timeout' });
+  // Pings would close the connection only after 10 s.
+  expect(await whichMember({ timeout: '8s' })).toBe('1');
+});
+
+test.each([
+  ['fails', () => Promise.reject(Object.assign(new Error('no response'), { code: 'EAI_AGAIN' }))],
+  ['hangs', () => new Promise(() => {})],
+])('a client changes its member while the name server %s', async (_, respond) => {
+  const { members, whichMember } = await connect(2);
+  expect(await whichMember()).toBe('0');
+  vi.mocked(lookup).mockImplementation(respond);
+  members[0].loseLeader();
+  expect(await whichMember()).toBe('1');
+});
+
+test('a client keeps its connection if no other can be made', async () => {
+  const { client, members, whichMember } = await connect(1);
+  expect(await whichMember()).toBe('0');
+  members[0].proxy.retarget({ host: '127.0.0.9', port: members[0].proxy.port });
+  members[0].loseLeader();
+  await expect(whichMember({ timeout: 500 })).rejects.toMatchObject({ code: 'no_leader' });
+  expect((await client.get('member', { serializable: true }))?.text).toBe('0');
+});
+
+test('many callers of a single member without a leader make few connections, and leave one open', async () => {
+  const { members, whichMember } = await connect(1, '2s');
+  const [{ proxy, loseLeader }] = members;
+  loseLeader();
+  const startMs = performance.now();
+  await Promise.all(Array.from({ length: 20 }, () => expect(whichMember()).rejects.toThrow()));
+  // The time between two connections starts at 50 ms and doubles.
+  expect(proxy.accepted).toBeLessThanOrEqual(3 + Math.log2((performance.now() - startMs) / 50));
+  await expect.poll(() => proxy.open).toBe(1);
+});
