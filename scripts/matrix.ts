@@ -11,18 +11,21 @@ import type { Server } from './compat/cluster.ts';
 import { cacheDir, findEtcd } from './etcd/program.ts';
 import { buildGoProgram } from './matrix/go-program.ts';
 import { formatSummary, formatTable, isFailure, type Result } from './matrix/results.ts';
-import { type Row, rows, selectRows, sessionCount } from './matrix/rows.ts';
+import { type Route, routes } from './matrix/routes.ts';
+import { libraryLeaseCount, type Row, rows, selectRows, sessionCount } from './matrix/rows.ts';
 import { missingRequirement, runRow } from './matrix/run.ts';
 
 const help = `Usage: npm run chaos:matrix -- [flags] [ROW...]
 
-For each row, starts three members and ${sessionCount} Go clientv3 sessions (TTL 5 s, all endpoints, default settings) beside ten puts
+For each row, starts three members and ${sessionCount} Go clientv3 sessions (TTL 5 s, default settings) beside ten puts
 per second, then injects a fault or a flood. Prints a Markdown table. Exits with 1 if leasehold loses a session, expires
 an abandoned lease late or changes its leader in the row "healthy", or if a row has no effect.
 Needs Linux, root, Go, iproute2 and nftables.
 
   ROW               runs the rows whose names contain it, such as "disk" or "flood"
   --product=NAME    leasehold or etcd (default: both)
+  --via=ROUTE       what the sessions are given: endpoints (all three; the default), name (one DNS name) or haproxy.
+                    The last two add ${libraryLeaseCount} leases of the Node.js client.
   --minutes=N       duration of each row (default: 8 to 30 s, and 30 minutes for "healthy")
   --parallel=N      fault rows that run at a time (default 4); a row with a load always runs alone
   --program=PATH    the leasehold.js to run (default: this build)
@@ -39,6 +42,7 @@ interface Plan {
   readonly parallel: number;
   readonly keepLogs: boolean;
   readonly requireLeader: boolean;
+  readonly route: Route;
   readonly goProgram: string;
 }
 
@@ -46,15 +50,17 @@ async function readPlan(): Promise<Plan> {
   const { flags, args } = new CommandLine({
     name: 'chaos:matrix',
     help,
-    values: ['product', 'minutes', 'parallel', 'program'],
+    values: ['product', 'via', 'minutes', 'parallel', 'program'],
     switches: ['keep-logs', 'require-leader'],
     takesArguments: true,
   });
-  const { product, minutes, program = defaultProgram } = Object.fromEntries(flags);
+  const { product, via = 'endpoints', minutes, program = defaultProgram } = Object.fromEntries(flags);
   const selected = selectRows(args);
   const seconds = minutes === undefined ? undefined : Math.round(60 * parseInRange('minutes', minutes, 0.1, 1_440));
   const parallel = parseInRange('parallel', flags.get('parallel') ?? '4', 1, 8);
-  const missing = missingRequirement();
+  const route = routes.find((name) => name === via);
+  if (route === undefined) throw new Error(`--via must be one of ${routes.join(', ')}`);
+  const missing = missingRequirement(route);
   if (missing !== undefined) throw new Error(missing);
   const products = product === undefined ? ['leasehold', 'etcd'] : [product];
   const servers = products.map((name) => resolveServer(name, program));
@@ -65,6 +71,7 @@ async function readPlan(): Promise<Plan> {
     parallel,
     keepLogs: flags.has('keep-logs'),
     requireLeader: flags.has('require-leader'),
+    route,
     goProgram: await buildGoProgram(),
   };
 }
@@ -118,5 +125,7 @@ process.stdout.write(
 );
 process.stderr.write(machineLine());
 const failedRows = new Set(results.filter(isFailure).map(({ row }) => row.name));
-if (failedRows.size > 0) process.stderr.write(`to repeat: npm run chaos:matrix -- ${[...failedRows].join(' ')}\n`);
+if (failedRows.size > 0) {
+  process.stderr.write(`to repeat: npm run chaos:matrix -- --via=${plan.route} ${[...failedRows].join(' ')}\n`);
+}
 process.exitCode = failedRows.size > 0 ? 1 : 0;

@@ -22,6 +22,8 @@ export interface ClusterOptions {
   readonly members?: number | undefined;
   /** Without it, the members accept any client. */
   readonly security?: Security | undefined;
+  /** The same port for all members, which need network namespaces for that. By default, free ports. */
+  readonly clientPort?: number;
   readonly extraFlags?: readonly string[];
   /** Routes peer traffic through proxies, for `partitionFollower`. etcd lacks the flag for that. */
   readonly isProxied?: boolean | undefined;
@@ -63,10 +65,13 @@ export class Cluster {
   /** Resolves when all members serve. */
   static async start(
     server: Server,
-    { members = 3, security, extraFlags = [], isProxied = false }: ClusterOptions = {},
+    { members = 3, security, clientPort, extraFlags = [], isProxied = false }: ClusterOptions = {},
   ): Promise<Cluster> {
     const folder = mkdtempSync(join(tmpdir(), 'compat-'));
-    const layout = await freeLayout(members, folder);
+    const layout = (await freeLayout(members, folder)).map((spec) => ({
+      ...spec,
+      clientPort: clientPort ?? spec.clientPort,
+    }));
     const names = layout.map(({ name }) => name);
     const credentials = security === undefined ? undefined : new Credentials(folder, names, security);
     const scheme = security === undefined ? 'http' : 'https';

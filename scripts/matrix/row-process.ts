@@ -7,17 +7,20 @@ import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { clientTarget } from '../../cluster/launcher/layout.ts';
 import { quantile } from '../../src/base/quantile.ts';
+import { Client, type Lease } from '../../src/client/client.ts';
 import { Cluster, type Server } from '../compat/cluster.ts';
 import type { Effect, Member } from './faults.ts';
 import { GoProgram } from './go-program.ts';
 import type { AbandonedLease, Measurement, Outcome } from './results.ts';
-import { type Row, rows, sessionCount } from './rows.ts';
+import { clientPort, openRoute, type Route } from './routes.ts';
+import { libraryLeaseCount, type Row, rows, sessionCount } from './rows.ts';
 
 export interface Job {
   readonly rowName: string;
   readonly server: Server;
   readonly seconds: number;
   readonly requireLeader: boolean;
+  readonly route: Route;
   readonly goProgram: string;
 }
 
@@ -32,7 +35,7 @@ interface LoadReport {
 /** How long sessions are observed after a load, while members work off its requests and clean up its connections. */
 const afterLoadMs = 3_000;
 
-const { rowName, server, seconds, requireLeader, goProgram } = JSON.parse(process.argv[2] ?? '') as Job;
+const { rowName, server, seconds, requireLeader, route, goProgram } = JSON.parse(process.argv[2] ?? '') as Job;
 // Set only now, so that tsx uses its shared cache.
 process.env['TMPDIR'] = process.argv[3];
 const row = rows.find(({ name }) => name === rowName) as Row;
@@ -42,9 +45,11 @@ process.stdout.write(JSON.stringify(outcome), () => process.exit());
 async function measure(): Promise<Measurement> {
   const command: Server['command'] =
     row.syncDelayMs === undefined ? server.command : [goProgram, 'disk', String(row.syncDelayMs), ...server.command];
-  const cluster = await Cluster.start({ ...server, command });
+  const cluster = await Cluster.start({ ...server, command }, { clientPort });
   const load = row.load === undefined ? undefined : await prepareLoad(cluster, row.load);
-  const sessions = await prepareSessions(cluster);
+  const endpoints = await openRoute(route, cluster);
+  const sessions = await prepareSessions(cluster, endpoints);
+  const leases = route === 'endpoints' ? [] : await holdLeases(endpoints);
   const members = await targetAndPeers(cluster);
   const delays = monitorEventLoopDelay({ resolution: 50 });
   delays.enable();
@@ -59,23 +64,38 @@ async function measure(): Promise<Measurement> {
     ...counts,
     renewalP99Ms: quantile(Float64Array.from(latenciesMs).sort(), 0.99),
     ...observed,
-    lost: counts.lost + observed.lost,
+    lost: counts.lost + observed.lost + countLost(leases),
     hostPauseMs: Math.round(delays.max / 1e6),
   };
 }
 
-async function prepareSessions({ endpoints, folder }: Cluster): Promise<GoProgram> {
+async function prepareSessions({ endpoints, folder }: Cluster, given: readonly string[]): Promise<GoProgram> {
   const { ttlSeconds = 5, keepAliveSeconds = 0 } = row.client ?? {};
   const sessions = new GoProgram(
     goProgram,
     'sessions',
-    [endpoints.join(), sessionCount, ttlSeconds, keepAliveSeconds, String(requireLeader)],
+    [endpoints.join(), given.join(), sessionCount, ttlSeconds, keepAliveSeconds, String(requireLeader)],
     folder,
   );
   const { sessionsAt } = await sessions.read<{ sessionsAt: Record<string, number> }>();
   const unused = endpoints.find((endpoint) => sessionsAt[endpoint] === undefined);
   if (unused !== undefined) throw new Error(`no session renews through ${unused}; run the row again`);
   return sessions;
+}
+
+/** Each lease has a client of its own. Their renewals are not timed. */
+async function holdLeases(endpoints: readonly string[]): Promise<readonly Lease[]> {
+  const leases: Lease[] = [];
+  while (leases.length < libraryLeaseCount) {
+    leases.push(await new Client({ endpoints }).lease({ ttl: `${row.client?.ttlSeconds ?? 5}s` }));
+  }
+  return leases;
+}
+
+function countLost(leases: readonly Lease[]): number {
+  const lost = leases.filter((lease) => !lease.held());
+  for (const lease of lost) process.stderr.write(`${rowName}, Node.js client: ${lease.explain().text}\n`);
+  return lost.length;
 }
 
 async function prepareLoad(cluster: Cluster, kind: string): Promise<GoProgram> {

@@ -12,6 +12,8 @@ import {
 } from './faults.ts';
 
 export const sessionCount = 30;
+/** The leases of the Node.js client, which are added if the sessions have one address. */
+export const libraryLeaseCount = 9;
 
 export interface Row {
   readonly name: string;

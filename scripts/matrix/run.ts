@@ -7,7 +7,9 @@ import { text } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
 import { namespaceEnvironment, unshareArguments } from '../../cluster/launcher/namespaces.ts';
 import { killOnExit } from '../compat/child-processes.ts';
+import { findProxy } from '../compat/clients/proxies.ts';
 import type { Outcome } from './results.ts';
+import type { Route } from './routes.ts';
 import type { Job } from './row-process.ts';
 
 const rowProcess = fileURLToPath(new URL('row-process.ts', import.meta.url));
@@ -16,7 +18,8 @@ const unshare = ['--pid', '--kill-child', '--mount-proc', ...unshareArguments];
 const setupSecondsMax = 300;
 
 /** Why the matrix cannot run on this machine; undefined if it can. */
-export function missingRequirement(): string | undefined {
+export function missingRequirement(route: Route): string | undefined {
+  if (route === 'haproxy' && spawnSync(findProxy('haproxy'), ['-v']).status !== 0) return '--via=haproxy needs HAProxy';
   const { status, error, stderr } = spawnSync('unshare', [...unshare, 'nft', 'list ruleset'], { encoding: 'utf8' });
   return status === 0
     ? undefined
@@ -49,6 +52,6 @@ export async function runRow(job: Job, logFolder: string): Promise<Outcome> {
 function copyLogs(from: string, to: string): void {
   mkdirSync(to, { recursive: true });
   for (const path of readdirSync(from, { recursive: true, encoding: 'utf8' })) {
-    if (/\/(n\d|sessions|load)\.log$/.test(path)) copyFileSync(join(from, path), join(to, basename(path)));
+    if (/\/(n\d|sessions|load|haproxy)\.log$/.test(path)) copyFileSync(join(from, path), join(to, basename(path)));
   }
 }

@@ -34,6 +34,7 @@ export function allParts(seed: number, jobs: number): readonly Part[] {
     npmPart('holders:real', 'holders', `--real --rounds=20 --seed=${seed}`),
     npmPart('mutants', 'mutants', '--minutes=10'),
     npmPart('matrix:faults', 'chaos:matrix', '--product=leasehold'),
+    ...['name', 'haproxy'].map((via) => npmPart(`matrix:${via}`, 'chaos:matrix', `--product=leasehold --via=${via}`)),
     npmPart('matrix:frozen', 'chaos:matrix', '--product=leasehold leader-frozen-keepalive follower-frozen-keepalive'),
     npmPart('matrix:healthy', 'chaos:matrix', '--product=leasehold healthy --minutes=5'),
     npmPart('chaos', 'chaos', `--minutes=10 --seed=${seed}`),

@@ -1,4 +1,4 @@
-/** A loopback DNS server that serves only SRV records, and returns NXDOMAIN for everything else. */
+/** A loopback DNS server that serves only SRV and A records, and returns NXDOMAIN for other names. */
 import { createSocket, type Socket } from 'node:dgram';
 
 export interface SrvRecord {
@@ -6,6 +6,7 @@ export interface SrvRecord {
   readonly port: number;
 }
 
+const a = 1;
 const srv = 33;
 const headerBytes = 12;
 
@@ -13,8 +14,11 @@ export class DnsServer {
   readonly #socket: Socket = createSocket('udp4');
   /** By name, as `_etcd-server._tcp.example.test`. */
   readonly #records: ReadonlyMap<string, readonly SrvRecord[]>;
+  /** The IPv4 addresses by name. Each response rotates them. */
+  readonly #addresses: ReadonlyMap<string, string[]>;
 
-  constructor(records: Readonly<Record<string, readonly SrvRecord[]>>) {
+  constructor(records: Readonly<Record<string, readonly SrvRecord[]>>, addresses: Record<string, string[]> = {}) {
+    this.#addresses = new Map(Object.entries(structuredClone(addresses)));
     this.#records = new Map(Object.entries(records));
     this.#socket.on('message', (query, { port, address }) => {
       this.#socket.send(this.#respond(query), port, address);
@@ -22,8 +26,8 @@ export class DnsServer {
   }
 
   /** Returns its `host:port`. */
-  async listen(): Promise<string> {
-    await new Promise<void>((resolve) => this.#socket.bind(0, '127.0.0.1', resolve));
+  async listen(port = 0): Promise<string> {
+    await new Promise<void>((resolve) => this.#socket.bind(port, '127.0.0.1', resolve));
     return `127.0.0.1:${this.#socket.address().port}`;
   }
 
@@ -38,27 +42,39 @@ export class DnsServer {
       labels.push(query.toString('latin1', offset + 1, offset + 1 + length));
       offset += 1 + length;
     }
-    const isSrv = query.readUInt16BE(offset + 1) === srv;
-    const records = isSrv ? this.#records.get(labels.join('.').toLowerCase()) : undefined;
+    const records = this.#find(labels.join('.').toLowerCase(), query.readUInt16BE(offset + 1));
     const header = Buffer.from(query.subarray(0, headerBytes));
     // Flags of a response to a recursive query. Code 3 is NXDOMAIN.
     header.writeUInt16BE(0x8180 | (records === undefined ? 3 : 0), 2);
     header.writeUInt16BE(records?.length ?? 0, 6);
     header.writeUInt32BE(0, 8);
-    return Buffer.concat([header, query.subarray(headerBytes, offset + 5), ...(records ?? []).map(encodeRecord)]);
+    return Buffer.concat([header, query.subarray(headerBytes, offset + 5), ...(records ?? [])]);
+  }
+
+  #find(name: string, type: number): readonly Buffer[] | undefined {
+    if (type === srv) return this.#records.get(name)?.map(encodeSrv);
+    const addresses = this.#addresses.get(name);
+    if (addresses === undefined || type !== a) return addresses && [];
+    addresses.push(addresses.shift() as string);
+    return addresses.map((address) => encodeRecord(a, Buffer.from(address.split('.').map(Number))));
   }
 }
 
-function encodeRecord({ target, port }: SrvRecord): Buffer {
+function encodeSrv({ target, port }: SrvRecord): Buffer {
   const labels = target.split('.').map((label) => Buffer.from([label.length, ...Buffer.from(label)]));
-  const name = Buffer.concat([...labels, Buffer.of(0)]);
-  // Pointer to the queried name, type SRV, class IN, TTL, length, priority, weight and port.
-  const header = Buffer.alloc(18);
+  // Priority, weight and port.
+  const numbers = Buffer.alloc(6);
+  numbers.writeUInt16BE(port, 4);
+  return encodeRecord(srv, Buffer.concat([numbers, ...labels, Buffer.of(0)]));
+}
+
+function encodeRecord(type: number, data: Buffer): Buffer {
+  // Pointer to the queried name, type, class IN, TTL and length.
+  const header = Buffer.alloc(12);
   header.writeUInt16BE(0xc000 | headerBytes, 0);
-  header.writeUInt16BE(srv, 2);
+  header.writeUInt16BE(type, 2);
   header.writeUInt16BE(1, 4);
   header.writeUInt32BE(60, 6);
-  header.writeUInt16BE(6 + name.length, 10);
-  header.writeUInt16BE(port, 16);
-  return Buffer.concat([header, name]);
+  header.writeUInt16BE(data.length, 10);
+  return Buffer.concat([header, data]);
 }

@@ -15,9 +15,13 @@ export const proxies: readonly Client[] = [
   proxy('proxy-nginx', 'nginx', 'nginx with TLS termination'),
 ];
 
+/** Debian installs both outside the PATH of ordinary users. */
+export function findProxy(kind: 'haproxy' | 'nginx'): string {
+  return existsSync(`/usr/sbin/${kind}`) ? `/usr/sbin/${kind}` : kind;
+}
+
 function proxy(name: string, kind: 'haproxy' | 'nginx', heading: string): Client {
-  // Debian installs both outside the PATH of ordinary users.
-  const program = existsSync(`/usr/sbin/${kind}`) ? `/usr/sbin/${kind}` : kind;
+  const program = findProxy(kind);
   return {
     name,
     version: 'installed',
@@ -29,7 +33,7 @@ function proxy(name: string, kind: 'haproxy' | 'nginx', heading: string): Client
       return async (cluster, log) => {
         const address = `127.0.0.1:${(await freePorts(1))[0]}`;
         const file = join(cluster.folder, 'proxy.conf');
-        const text = configuration(heading, address, cluster);
+        const text = proxyConfiguration(heading, address, cluster);
         writeFileSync(file, kind === 'nginx' ? standaloneNginx(text) : text);
         writeCertificates(cluster.folder);
         const args = kind === 'nginx' ? ['-e', 'stderr', '-p', cluster.folder, '-c', file] : ['-db', '-f', file];
@@ -40,7 +44,7 @@ function proxy(name: string, kind: 'haproxy' | 'nginx', heading: string): Client
   };
 }
 
-function configuration(heading: string, address: string, { endpoints, folder }: Cluster): string {
+export function proxyConfiguration(heading: string, address: string, { endpoints, folder }: Cluster): string {
   const section = readFileSync(join(root, 'docs/operate/networking.md'), 'utf8').split(`### ${heading}\n`)[1] ?? '';
   const text = /```\w+\n(.*?)```/s.exec(section)?.[1];
   if (text === undefined) throw new Error(`docs/operate/networking.md has no configuration under "${heading}"`);

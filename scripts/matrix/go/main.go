@@ -1,6 +1,6 @@
 // The Go programs of the chaos matrix. Each writes JSON lines to standard output.
 //
-//	matrix sessions ENDPOINTS COUNT TTL_SECONDS KEEPALIVE_SECONDS REQUIRE_LEADER
+//	matrix sessions MEMBERS ENDPOINTS COUNT TTL_SECONDS KEEPALIVE_SECONDS REQUIRE_LEADER
 //	matrix load ENDPOINTS KIND
 //	matrix disk DELAY_MS COMMAND...
 //
@@ -33,7 +33,7 @@ func main() {
 	number := func(i int) int { return must(strconv.Atoi(args[i])) }
 	switch os.Args[1] {
 	case "sessions":
-		runSessions(strings.Split(args[0], ","), number(1), settings{number(2), time.Duration(number(3)) * time.Second, args[4] == "true"})
+		runSessions(strings.Split(args[0], ","), strings.Split(args[1], ","), number(2), settings{number(3), time.Duration(number(4)) * time.Second, args[5] == "true"})
 	case "load":
 		runLoad(strings.Split(args[0], ","), args[1])
 	case "disk":

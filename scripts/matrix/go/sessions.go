@@ -45,9 +45,10 @@ type holder struct {
 	waitingSince time.Time
 }
 
-func runSessions(endpoints []string, count int, settings settings) {
-	for _, endpoint := range endpoints {
-		go pollLeader(endpoint)
+// The holders are given the endpoints, which are the members' own or one address for all.
+func runSessions(members, endpoints []string, count int, settings settings) {
+	for _, member := range members {
+		go pollLeader(member)
 	}
 	holders := make([]*holder, count)
 	var started sync.WaitGroup
@@ -104,6 +105,8 @@ func countByEndpoint(holders []*holder) map[string]int {
 }
 
 func (h *holder) start(endpoints []string, delay time.Duration) {
+	// Go merges concurrent lookups of a name, which would give all holders the same member.
+	time.Sleep(time.Duration(h.number) * 20 * time.Millisecond)
 	client := connect(clientv3.Config{
 		Endpoints:            endpoints,
 		DialKeepAliveTime:    h.keepAlive,
