@@ -9,6 +9,7 @@ import type { MemberConfig } from '../../ops/config/config.ts';
 import type { Logger } from '../../ops/log/logger.ts';
 import { type Membership, membershipVersion } from '../../raft/confchange/membership.ts';
 import type { BootResources } from '../../storage/boot.ts';
+import { supersededRemedy, withoutAdvice } from '../../storage/datadir/error.ts';
 import { disownMember } from '../../storage/datadir/member.ts';
 import { dataPaths } from '../../storage/datadir/paths.ts';
 import type { RejectionEvent } from '../../transport/peer/handshake/rejection.ts';
@@ -100,6 +101,7 @@ export async function openPeerPort(
       onMessage: (message) => enqueue({ type: 'message', message }),
       onLinkLost: (member) => enqueue({ type: 'linkLost', member }),
       onDnsWarning: (member, text) => log.warn(text, { member }),
+      onUnconfirmedBoot: (address, member, text) => log.warn(text, { address, member }),
       onRejected: (rejection) => {
         const { who, member, address, reason, text, fatal } = rejection;
         const fields = { address, reason, ...(member === undefined ? {} : { member }) };
@@ -144,13 +146,9 @@ export async function openPeerPort(
  * Stops this member, and marks its data as unusable. The mark is skipped if file locks failed and another process owns
  * the directory.
  */
-function onDataRejected(
-  dataDir: string,
-  { reason, text }: RejectionEvent,
-  booted?: BootResources,
-  host?: PeerPortHost,
-): void {
-  const isRemoved = reason === 'removed';
+function onDataRejected(dataDir: string, rejection: RejectionEvent, booted?: BootResources, host?: PeerPortHost): void {
+  const isRemoved = rejection.reason === 'removed';
+  const text = withoutAdvice(rejection.text);
   let isTakenOver = false;
   try {
     isTakenOver = !disownMember(dataPaths(dataDir), text, booted?.storage.identity, isRemoved ? 'removed' : 'stale');
@@ -158,6 +156,6 @@ function onDataRejected(
     const takeoverMessage = `--data-dir: another process has taken ${dataDir} over, and the peers have accepted it; exiting`;
     if (isTakenOver) host?.fatal(new StartupError(takeoverMessage));
     else if (isRemoved) host?.onRemoved();
-    else host?.fatal(new StartupError(`a peer rejected this member: ${text}`));
+    else host?.fatal(new StartupError(`a peer rejected this member: ${text}; ${supersededRemedy}`));
   }
 }

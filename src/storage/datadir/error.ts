@@ -42,6 +42,21 @@ export const rejoinRemedy = [
   'without one remove this member, and add a new one',
 ].join(' ');
 
+/**
+ * The remedy for a directory that peers reject because they have recorded a boot from another copy. They cannot tell
+ * which copy is the member's own, and the other one may lack acknowledged writes.
+ */
+export const supersededRemedy = [
+  "if this is a clone, delete the copy; if the wrong disk is mounted, mount the member's own;",
+  'otherwise keep this directory, remove this member, and add a new one;',
+  "never switch to a clone's directory, which may lack acknowledged writes (docs/BACKUPS.md#clones)",
+].join(' ');
+
+/** A peer's reason for a rejection, without its advice. That of releases before 0.5.0 can lead to a clone. */
+export function withoutAdvice(rejection: string): string {
+  return rejection.split(';')[0] ?? '';
+}
+
 /** `name` is what the message calls the file. */
 export function corruptFileError(path: string, name: string, reason: string): DataDirError {
   return new DataDirError('damaged', path, `the ${name} file is corrupt (${reason}); ${rejoinRemedy}`);

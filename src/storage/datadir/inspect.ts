@@ -5,7 +5,7 @@
 import { join } from 'node:path';
 import type { Membership } from '../../raft/confchange/membership.ts';
 import { pathExists, readIfExists } from '../fs/durable.ts';
-import { DataDirError, fileSystemError, isSyscallError, rejoinRemedy } from './error.ts';
+import { DataDirError, fileSystemError, isSyscallError, supersededRemedy, withoutAdvice } from './error.ts';
 import { type Identity, readIdentity } from './identity.ts';
 import { readMembers } from './members-file.ts';
 import { type DataPaths, memberPaths } from './paths.ts';
@@ -43,8 +43,9 @@ async function inspectMember(directory: string): Promise<ExistingMember> {
   const [reason = '', cause] = disowned?.toString('utf8').split('\n') ?? [];
   if (disowned !== undefined && cause !== 'diverged') {
     if (cause === 'removed') throw new DataDirError('foreign', files.disowned, `${reason}; ${removedRemedy}`);
-    const problem = `this directory is stale: peers have seen a newer boot of this member${reason === '' ? '' : ` (${reason})`}`;
-    throw new DataDirError('damaged', files.disowned, `${problem}; ${rejoinRemedy}`);
+    const details = reason === '' ? '' : ` (${withoutAdvice(reason)})`;
+    const problem = `this directory is stale: peers have seen another boot of this member${details}`;
+    throw new DataDirError('damaged', files.disowned, `${problem}; ${supersededRemedy}`);
   }
   const divergence = disowned === undefined ? undefined : reason;
   return { identity: await readMemberIdentity(directory), membership: await readMembers(files.members), divergence };

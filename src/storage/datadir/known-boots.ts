@@ -1,6 +1,6 @@
 /**
- * The PEERS file: the highest boot seen from each peer. A member started from a stale copy of its directory presents a
- * boot that its peers have already seen, and the peer handshake rejects it.
+ * The PEERS file: the highest confirmed boot of each peer. A member started from a stale copy of its directory presents
+ * a boot that its peers have already seen, and the peer handshake rejects it.
  *
  * A boot is synced before any message from that peer is read. Otherwise a crash could lose it, and the stale copy would
  * be accepted later. A failed write leaves the old file intact and is retried by the next call. After a failure that

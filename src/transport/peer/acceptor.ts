@@ -4,6 +4,9 @@
  * bytes are discarded. A message with the wrong sender or recipient closes its connection.
  * Invariants: S6 (wrong data directories are rejected), S9 (unauthenticated peers cause no damage).
  *
+ * A boot is *confirmed* once this member has reached that process by dialing it. Until then it is not recorded and its
+ * Raft messages are not read, so a clone at another address has no effect (docs/decisions/0068-clones.md).
+ *
  * Each side first sends a `Hello`. On the wire, `ask` is a bootstrap probe, `look` a status request, `refusal` a
  * rejection, and `marks` the peer secrets.
  */
@@ -18,6 +21,7 @@ import { isPeerUrl, peerUrlHost } from './address.ts';
 import { writeProbeResponse } from './bootstrap-probe.ts';
 import { Channel } from './channel.ts';
 import { createHello, type PeerContext, recordBoot } from './dial.ts';
+import { Duplicates } from './handshake/duplicates.ts';
 import { type Hello, readHello, writeHello } from './handshake/hello.ts';
 import {
   forRelease01,
@@ -28,7 +32,7 @@ import {
 } from './handshake/rejection.ts';
 import { checkSecrets, computeProof, readSecrets, type SecretMap, selectNewSecrets } from './handshake/secrets.ts';
 import { type Schemes, TlsNegotiator } from './handshake/tls-negotiator.ts';
-import { type ConnectedBoot, checkDialer, checkFormat, hex } from './handshake/validate.ts';
+import { type ConnectedBoot, checkDialer, checkFormat, hex, isSameBoot } from './handshake/validate.ts';
 import { SnapshotAcceptor, type SnapshotReceiver } from './snapshot-stream.ts';
 import { steadyClockMs } from './steady-clock.ts';
 import { ByteReader } from './wire/byte-reader.ts';
@@ -65,11 +69,12 @@ export interface AcceptorEvents {
   getRemoteHello(member: MemberId): Hello | undefined;
   /** The member reports corrupt files on its disk. */
   onDiskDamage(member: MemberId): void;
-  /**
-   * A member's message connection is open. `url` is its advertised peer URL, possibly empty, and `membershipVersion`
-   * the version of its member list.
-   */
-  onLinkUp(member: MemberId, url: string, membershipVersion: number): void;
+  /** A confirmed boot has opened its message connection. */
+  onLinkUp(hello: Hello): void;
+  /** A boot has connected, and must be dialed to be confirmed. */
+  onUnconfirmed(hello: Hello): void;
+  /** Called repeatedly while that does not succeed, with one line for the operator. */
+  onStillUnconfirmed(address: string, member: MemberId, text: string): void;
   /** A connection was rejected. `member` is undefined if the dialer did not identify itself. */
   onRejected(address: string, member: MemberId | undefined, rejection: Rejection): void;
 }
@@ -78,15 +83,10 @@ interface IncomingConnection extends Pick<Hello, 'boot' | 'token'> {
   readonly channel: Channel;
   /** Whether the dialer presented its secret, which the handshake has verified or stored. */
   readonly hasSecret: boolean;
-  /** When the last ping that it answered was sent. */
-  aliveAtMs: number;
-  /** The boot tokens of other processes that claimed to be this member, each with the time of its first attempt. */
-  readonly duplicates: Map<bigint, number>;
 }
 
 /** Two processes on one directory overlap for fewer ping intervals than this: the older one notices and exits. */
 const duplicatePings = 3;
-const duplicatesMax = 16;
 
 /** Totals for one member since the start. */
 export interface IncomingCounters {
@@ -102,8 +102,13 @@ export class Acceptor {
   readonly #servers: Server[] = [];
   readonly #tlsNegotiator: TlsNegotiator;
   readonly #channels = new Set<Channel>();
+  /** New connections may evict these. They include the unconfirmed ones. */
   readonly #unauthenticated = new Set<Channel>();
+  /** Connections that wait for their boot to be confirmed. */
+  readonly #unconfirmed = new Map<Channel, { readonly hello: Hello; readonly resume: () => void }>();
   readonly #incoming = new Map<MemberId, IncomingConnection>();
+  /** For each member's latest connected boot. They outlast its connection. */
+  readonly #duplicates = new Map<MemberId, Duplicates>();
   /** Bytes received on message connections that have since closed. */
   readonly #earlierBytes = new Map<MemberId, number>();
   #closed = false;
@@ -148,10 +153,23 @@ export class Acceptor {
     return this.#incoming.get(member)?.hasSecret === true && this.#context.secrets()?.known.has(member) === true;
   }
 
+  /** The URLs that a member's unconfirmed boots advertise, except those of known clones. */
+  claimedUrls(member: MemberId): readonly string[] {
+    const duplicates = this.#duplicates.get(member);
+    const hellos = [...this.#unconfirmed.values()].map(({ hello }) => hello).filter((hello) => hello.member === member);
+    return hellos.filter((hello) => (duplicates?.overlapMs(hello) ?? 0) === 0).map(({ url }) => url);
+  }
+
+  /** Call this when an outgoing connection has opened, which may confirm a boot. */
+  resumeConfirmed(): void {
+    for (const { hello, resume } of this.#unconfirmed.values()) if (this.#isConfirmed(hello)) resume();
+  }
+
   /** Closes the connections of a removed member, and forgets its counters. */
   drop(member: MemberId): void {
     this.#incoming.get(member)?.channel.destroy('no longer a member');
     this.#earlierBytes.delete(member);
+    this.#duplicates.delete(member);
   }
 
   /** Closes all connections at once. */
@@ -205,39 +223,92 @@ export class Acceptor {
     const sendsHelloFirst = hello.purpose === 'ask' || proveIdentity(hello, this.#context) !== undefined;
     if (sendsHelloFirst) this.#sendHello(channel, hello);
     if (hello.purpose === 'ask') return this.#serveProbe(channel, hello.member);
-    const authFailure =
-      (await authenticateDialer(channel, hello, this.#context, this.#events.getRemoteHello)) ??
-      (await this.#recordBoot(hello));
+    const authFailure = await authenticateDialer(channel, hello, this.#context, this.#events.getRemoteHello);
     if (authFailure !== undefined) return this.#reject(channel, hello, authFailure);
     if (channel.closeReason !== undefined || this.#closed) return channel.destroy('stopped');
+    // The hello does not wait for the confirmation, or two members that have just started would wait for each other.
     if (!sendsHelloFirst) this.#sendHello(channel, hello);
-    this.#unauthenticated.delete(channel);
     channel.establish(this.#context.timings);
-    await this.#serve(channel, hello);
+    if (hello.purpose === 'messages' || hello.purpose === 'snapshot') return void this.#serveRaft(channel, hello);
+    this.#unauthenticated.delete(channel);
+    if (hello.purpose === 'look') return this.#serveStatus(channel);
+    this.#events.onDiskDamage(hello.member);
+    channel.close('received', this.#context.timings.closeMs);
   }
 
   /**
    * Rejects a second process of a member for good, once the first has answered a ping that was sent well after the
    * second appeared. The second would otherwise take the member's place at its next restart, with old data (S6).
    */
-  #checkCopy({ member, token }: Hello): Rejection | undefined {
+  #checkCopy(hello: Hello): Rejection | undefined {
+    const { member } = hello;
     const original = this.#incoming.get(member);
-    if (original === undefined || token === 0n) return undefined;
-    const sinceMs = original.duplicates.get(token) ?? performance.now();
-    if (original.duplicates.size >= duplicatesMax) original.duplicates.clear();
-    original.duplicates.set(token, sinceMs);
-    if (original.aliveAtMs - sinceMs < duplicatePings * this.#context.timings.pingMs) return undefined;
+    const duplicates = this.#duplicates.get(member);
+    if (original === undefined || duplicates === undefined || hello.token === 0n) return undefined;
+    // The original may stop before its next regular ping.
+    if (duplicates.add(hello)) original.channel.ping();
+    if (duplicates.overlapMs(hello) < duplicatePings * this.#context.timings.pingMs) return undefined;
     const cause = `member ${hex(member)} runs at ${original.channel.host}, and a second process has a copy of its data directory`;
     return newRejection('staleBoot', `${cause}; delete the copy`);
   }
 
-  /** Handles an authenticated connection. */
-  async #serve(channel: Channel, hello: Hello): Promise<void> {
-    if (hello.purpose === 'messages') return this.#receiveMessages(channel, hello);
-    if (hello.purpose === 'look') return this.#serveStatus(channel);
-    if (hello.purpose === 'snapshot') return void this.#receiveSnapshot(channel, hello);
-    this.#events.onDiskDamage(hello.member);
-    channel.close('received', this.#context.timings.closeMs);
+  /** Reads messages or a snapshot, once the dialer's boot is confirmed and on disk. */
+  async #serveRaft(channel: Channel, hello: Hello): Promise<void> {
+    if (!this.#isConfirmed(hello)) await this.#waitForConfirmation(channel, hello);
+    if (channel.closeReason !== undefined) return;
+    const rejection = await this.#recordBoot(hello);
+    if (rejection !== undefined) return this.#reject(channel, hello, rejection);
+    if (channel.closeReason !== undefined) return;
+    this.#unauthenticated.delete(channel);
+    if (hello.purpose === 'messages') this.#receiveMessages(channel, hello);
+    else await this.#receiveSnapshot(channel, hello);
+  }
+
+  /** Dialing records a boot, except that of a member without its secret, for which the open connection counts. */
+  #isConfirmed(hello: Hello): boolean {
+    const { member, boot, token } = hello;
+    const dialed = this.#events.getRemoteHello(member);
+    if (dialed !== undefined && isSameBoot(dialed, hello)) return true;
+    return this.#context.local.compareBoot(member, boot, token) === 'same';
+  }
+
+  /**
+   * Resolves when the boot is confirmed or the connection has ended. That usually takes one handshake, so for one ping
+   * interval the dialer's data stays in the socket, and nothing is lost.
+   */
+  async #waitForConfirmation(channel: Channel, hello: Hello): Promise<void> {
+    const { pingMs, connectMs } = this.#context.timings;
+    const cause = `start ${hello.boot} of member ${hex(hello.member)} has connected, but was not reached at its peer URL`;
+    const remedy = 'if it is a clone, stop it; otherwise check firewalls and routes, or run `leasectl member update`';
+    const text = `${cause}, and is ignored; ${remedy}`;
+    const warning = setInterval(() => this.#events.onStillUnconfirmed(channel.address, hello.member, text), connectMs);
+    const timer = setTimeout(() => {
+      if (hello.purpose === 'messages') this.#receiveHealthReports(channel, hello);
+      else this.#reject(channel, hello, newRejection('busy', text));
+    }, pingMs);
+    await new Promise<void>((resume) => {
+      this.#unconfirmed.set(channel, { hello, resume });
+      void channel.stopped.then(resume);
+      this.#events.onUnconfirmed(hello);
+    });
+    this.#unconfirmed.delete(channel);
+    clearTimeout(timer);
+    clearInterval(warning);
+  }
+
+  /**
+   * Drops the messages of an unconfirmed boot, except for the part of its health reports that reveals a one-way link.
+   * The connection ends once another process turns out to be the member, and the next handshake says why.
+   */
+  #receiveHealthReports(channel: Channel, hello: Hello): void {
+    const { local } = this.#context;
+    channel.consume((frame) => {
+      if (checkDialer(hello, local) !== undefined) return channel.destroy('no longer accepted');
+      const message = readMessage(frame, hello.member, local.self);
+      if (typeof message === 'string') return this.#reject(channel, hello, newRejection('badMessage', message));
+      if (message.type !== 'health') return;
+      this.#options.events.onMessage({ ...message, appliedTerm: undefined, space: undefined });
+    });
   }
 
   #sendHello(channel: Channel, hello: Hello): void {
@@ -307,17 +378,18 @@ export class Acceptor {
   }
 
   #receiveMessages(channel: Channel, hello: Hello): void {
-    const { member, boot, token, url, membershipVersion } = hello;
+    const { member, boot, token } = hello;
     const previous = this.#incoming.get(member);
-    const hasSecret = hello.challenge !== undefined;
-    const incoming: IncomingConnection = { boot, token, channel, hasSecret, aliveAtMs: 0, duplicates: new Map() };
-    this.#incoming.set(member, incoming);
+    this.#incoming.set(member, { boot, token, channel, hasSecret: hello.challenge !== undefined });
+    const known = this.#duplicates.get(member);
+    const duplicates = known !== undefined && isSameBoot(known.original, hello) ? known : new Duplicates(hello);
+    this.#duplicates.set(member, duplicates);
     channel.onRoundTrip = (ms) => {
-      incoming.aliveAtMs = performance.now() - ms;
+      duplicates.aliveAtMs = performance.now() - ms;
     };
     previous?.channel.destroy('replaced by a newer connection');
     if (previous !== undefined && previous.boot < boot) this.#options.events.onLinkLost(member);
-    this.#events.onLinkUp(member, url, membershipVersion);
+    this.#events.onLinkUp(hello);
     void channel.stopped.then(() => {
       if (this.#context.local.isMember(member)) {
         this.#earlierBytes.set(member, (this.#earlierBytes.get(member) ?? 0) + channel.receivedBytes);
@@ -331,20 +403,10 @@ export class Acceptor {
       // The local data format may have been raised beyond what the member supports.
       const formatMismatch = hello.newestFormat < local.dataFormat ? checkFormat(hello, local) : undefined;
       if (formatMismatch !== undefined) return this.#reject(channel, hello, formatMismatch);
-      const error = this.#deliver(frame, member);
-      if (error !== undefined) this.#reject(channel, hello, newRejection('badMessage', error));
+      const message = readMessage(frame, member, local.self);
+      if (typeof message === 'string') this.#reject(channel, hello, newRejection('badMessage', message));
+      else this.#options.events.onMessage(message);
     });
-  }
-
-  /** Delivers the message in a frame. Returns an error text if it is not a valid message from this member. */
-  #deliver(frame: Frame, member: MemberId): string | undefined {
-    if (frame.type !== 'message') return `unexpected ${frame.type} frame`;
-    const decoded = decodePeerMessage(frame.body, frame.owned);
-    if (!decoded.ok) return decoded.reason;
-    if (decoded.message.from !== member) return 'a message in the name of another member';
-    if (decoded.message.to !== this.#context.local.self) return 'a message for another member';
-    this.#options.events.onMessage(decoded.message);
-    return undefined;
   }
 
   async #receiveSnapshot(channel: Channel, { member, dataFormat }: Hello): Promise<void> {
@@ -370,6 +432,16 @@ export class Acceptor {
     channel.write(type, fill);
     channel.close('answered', this.#context.timings.closeMs);
   }
+}
+
+/** Returns the message in a frame, or an error text if it is not a valid message between these members. */
+function readMessage(frame: Frame, from: MemberId, to: MemberId): PeerMessage | string {
+  if (frame.type !== 'message') return `unexpected ${frame.type} frame`;
+  const decoded = decodePeerMessage(frame.body, frame.owned);
+  if (!decoded.ok) return decoded.reason;
+  if (decoded.message.from !== from) return 'a message in the name of another member';
+  if (decoded.message.to !== to) return 'a message for another member';
+  return decoded.message;
 }
 
 /** Proves this member's secret to a dialer (S9). Returns undefined if either side has no secret. */

@@ -109,9 +109,14 @@ export class Channel {
       lastTickMs = nowMs;
       const isPaused = this.#socket.isPaused();
       if (!isPaused && nowMs - this.#lastActivityMs > timings.idleTimeoutMs) return this.destroy('keepalive timed out');
-      if (this.#socket.writableLength === 0) this.write('ping', (writer) => writer.f64(nowMs));
+      if (this.#socket.writableLength === 0) this.ping();
     }, timings.pingMs);
     this.#keepalive.unref();
+  }
+
+  /** Sends a ping, whose response is reported to `onRoundTrip`. */
+  ping(): void {
+    this.write('ping', (writer) => writer.f64(performance.now()));
   }
 
   /** The next frame other than a ping; undefined once the connection has ended. One caller at a time. */
@@ -124,9 +129,9 @@ export class Channel {
     });
   }
 
-  /** Passes all further frames except pings to `consume`, synchronously on arrival. */
+  /** Passes all further frames except pings to `consume`, synchronously on arrival. Replaces any earlier consumer. */
   consume(consume: (frame: Frame) => void): void {
-    assert(this.#reader === undefined && this.#consumer === undefined, 'channel: must have at most one reader');
+    assert(this.#reader === undefined, 'channel: must have at most one reader');
     this.#consumer = consume;
     this.#deliverFrames();
   }

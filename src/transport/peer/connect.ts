@@ -10,6 +10,9 @@ import type { PeerTimings } from './timings.ts';
 
 export type ConnectResult = { readonly channel: Channel; readonly url: string } | { readonly error: string };
 
+/** Ends the error text if the other side accepts the connection, but stays silent. */
+export const handshakeTimedOut = 'handshake timed out';
+
 export interface DialOptions {
   readonly timings: PeerTimings;
   /** For `https://`. */
@@ -98,7 +101,10 @@ export function connectTo(
       if (typeof result === 'string') socket.destroy();
       resolve(result);
     };
-    const timer = setTimeout(() => settle(`no connection to ${url} in time`), timeoutMs);
+    const timer = setTimeout(
+      () => settle(socket.connecting ? `no connection to ${url} in time` : `${url}: TLS ${handshakeTimedOut}`),
+      timeoutMs,
+    );
     const removeListener = onAbort(signal, () => settle('stopped'));
     socket.on('error', (error) => settle(error.message));
     socket.once('connect', () => {

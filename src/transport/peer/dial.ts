@@ -10,7 +10,7 @@ import { randomBytes } from 'node:crypto';
 import type { MemberId } from '../../raft/entry.ts';
 import { onAbort } from './abort.ts';
 import type { Channel } from './channel.ts';
-import { connectToPeer, type DialOptions } from './connect.ts';
+import { connectToPeer, type DialOptions, handshakeTimedOut } from './connect.ts';
 import type { PeerEndpoints } from './endpoints.ts';
 import { type Hello, newestPeerProtocol, type Purpose, readHello, release01, writeHello } from './handshake/hello.ts';
 import { newRejection, type Rejection, readRejection } from './handshake/rejection.ts';
@@ -39,6 +39,8 @@ export interface PeerContext extends DialOptions {
   readonly knownBoots: KnownBoots;
   /** Undefined before `Peers.start`, and if this member has no secret. */
   secrets(): PeerSecrets | undefined;
+  /** See `Acceptor.claimedUrls`. */
+  claimedUrls(member: MemberId): readonly string[];
 }
 
 /**
@@ -65,7 +67,10 @@ export interface DialEvents {
   onRejected?(rejected: DialRejection): void;
 }
 
-/** Dials a member at each of its URLs in turn. `signal` aborts at once. */
+/**
+ * Dials a member at each of its URLs in turn. Only if there is no sign of it there, it may have moved, and the URL that
+ * an unconfirmed boot advertises is dialed. `signal` aborts at once.
+ */
 export async function dial(
   context: PeerContext,
   peer: PeerEndpoints,
@@ -73,22 +78,39 @@ export async function dial(
   signal: AbortSignal,
   events: DialEvents = {},
 ): Promise<DialResult> {
-  let urls = peer.urls;
-  let last: DialResult = { type: 'failed', reason: 'stopped' };
-  while (urls.length > 0 && !signal.aborted) {
-    const connection = await connectToPeer(peer, urls, context, signal);
-    if ('error' in connection) return last.type === 'rejected' ? last : { type: 'failed', reason: connection.error };
-    const { channel, url } = connection;
-    events.onConnected?.();
-    last = await handshake(context, peer, { channel, url, purpose, protocol: newestPeerProtocol }, signal);
-    if (last.type === 'rejected' && last.by === 'peer' && last.rejection.reason === 'protocolVersion') {
-      last = await handshakeRelease01(context, peer, url, purpose, signal);
-    }
-    if (last.type === 'open') return last;
-    if (last.type === 'rejected') events.onRejected?.(last);
-    urls = urls.filter((other) => other !== url);
+  const results = await dialUrls(peer.urls);
+  if (!results.some(isSignOfMember)) {
+    results.push(...(await dialUrls(context.claimedUrls(peer.member).filter((url) => peer.isAlternative(url)))));
   }
-  return last;
+  const last = results.at(-1) ?? { type: 'failed', reason: 'stopped' };
+  return last.type === 'failed' ? (results.findLast(({ type }) => type === 'rejected') ?? last) : last;
+
+  /** Returns the result of each attempt, up to the first that succeeds. */
+  async function dialUrls(urls: readonly string[]): Promise<DialResult[]> {
+    const attempts: DialResult[] = [];
+    let remaining = urls;
+    while (remaining.length > 0 && !signal.aborted) {
+      const connection = await connectToPeer(peer, remaining, context, signal);
+      if ('error' in connection) return [...attempts, { type: 'failed', reason: connection.error }];
+      const { channel, url } = connection;
+      events.onConnected?.();
+      let result = await handshake(context, peer, { channel, url, purpose, protocol: newestPeerProtocol }, signal);
+      if (result.type === 'rejected' && result.by === 'peer' && result.rejection.reason === 'protocolVersion') {
+        result = await handshakeRelease01(context, peer, url, purpose, signal);
+      }
+      attempts.push(result);
+      if (result.type === 'open') break;
+      if (result.type === 'rejected') events.onRejected?.(result);
+      remaining = remaining.filter((other) => other !== url);
+    }
+    return attempts;
+  }
+}
+
+/** A member that is loading its data is `notReady`. One that is suspended accepts the connection and stays silent. */
+function isSignOfMember(result: DialResult): boolean {
+  if (result.type === 'failed') return result.reason.endsWith(handshakeTimedOut);
+  return result.type === 'open' || result.rejection.reason === 'notReady' || result.rejection.reason === 'busy';
 }
 
 /**
@@ -123,7 +145,7 @@ async function handshake(
   signal: AbortSignal,
 ): Promise<DialResult> {
   const { channel, purpose } = attempt;
-  const timer = setTimeout(() => channel.destroy('handshake timed out'), context.timings.handshakeMs);
+  const timer = setTimeout(() => channel.destroy(handshakeTimedOut), context.timings.handshakeMs);
   const removeListener = onAbort(signal, () => channel.destroy('stopped'));
   try {
     const challenge = createChallenge(context, attempt);
@@ -135,6 +157,7 @@ async function handshake(
       channel.establish(context.timings);
       if (purpose !== 'ask' && !hasLostSecret(hello, result.remoteHello, context.secrets())) {
         peer.setAdvertisedUrl(result.remoteHello.url);
+        peer.reachedUrl = result.url;
       }
     }
     return result;
@@ -187,7 +210,7 @@ async function completeHandshake(
   return { type: 'open', channel, url, remoteHello };
 }
 
-/** Persists the sender's boot before any of its messages is read (S6). Returns a rejection if that fails. */
+/** Persists a confirmed boot before any of its messages is read (S6). Returns a rejection if that fails. */
 export async function recordBoot(context: PeerContext, { member, boot, token }: Hello): Promise<Rejection | undefined> {
   try {
     await context.knownBoots.record(member, boot, token);

@@ -27,8 +27,10 @@ export class PeerEndpoints {
   /** From the member list, or from `--peer-dial`. */
   #address: PeerAddress;
   readonly #resolver: Resolver;
-  /** The URL that the member sent in its last handshake. */
+  /** The URL that a confirmed boot of the member sent in its last handshake. */
   #advertised: string | undefined;
+  /** Where the member was last reached. */
+  reachedUrl: string | undefined;
   readonly #cache = new Map<string, readonly LookupAddress[]>();
   readonly #lookups = new Map<string, Promise<readonly LookupAddress[]>>();
 
@@ -55,6 +57,11 @@ export class PeerEndpoints {
     const listed = listUrls(this.#address);
     const advertised = this.#address.fixed === true ? undefined : this.#advertised;
     return advertised === undefined || listed.includes(advertised) ? listed : [...listed, advertised];
+  }
+
+  /** Whether a URL that a peer has sent may be dialed in addition to `urls`. */
+  isAlternative(url: string): boolean {
+    return this.#address.fixed !== true && isPeerUrl(url) && !this.urls.includes(url);
   }
 
   /** The hosts in the member list. The advertised URL is excluded, because it is not trusted. */

@@ -37,6 +37,8 @@ export interface LinkCounters {
 }
 
 export interface LinkEvents {
+  /** A connection has opened, and `remoteHello` is set. */
+  readonly onOpen: () => void;
   /** A handshake was rejected, or a rejection ended the connection. */
   readonly onRejected: (rejection: DialRejection) => void;
   readonly onRoundTrip: (ms: number) => void;
@@ -206,6 +208,7 @@ export class Link {
       if (rejection !== undefined) this.#events.onRejected({ url, by: 'peer', isAuthenticated: false, rejection });
       channel.destroy(rejection?.text ?? `unexpected ${frame.type} frame`);
     });
+    this.#events.onOpen();
     this.#flush();
     await channel.closed;
     this.#channel = undefined;

@@ -20,7 +20,7 @@ import { isPeerUrl, listUrls, type PeerAddress, parsePeerUrl } from './address.t
 import { probeUntilDecided, type StartDecision } from './bootstrap-probe.ts';
 import { dial, type KnownBoots, type PeerContext } from './dial.ts';
 import { type DnsLookup, PeerEndpoints, type Resolver, systemLookup } from './endpoints.ts';
-import { localPeerInfo } from './handshake/hello.ts';
+import { type Hello, localPeerInfo } from './handshake/hello.ts';
 import type { RejectionEvent } from './handshake/rejection.ts';
 import type { PeerSecrets } from './handshake/secrets.ts';
 import type { Schemes } from './handshake/tls-negotiator.ts';
@@ -36,6 +36,8 @@ export interface PeerEvents extends MessageEvents {
   onRejected(rejected: RejectionEvent): void;
   /** A DNS lookup failed or was slow. Called at most once a minute per host. */
   onDnsWarning?(member: MemberId, text: string): void;
+  /** A process has connected from `address`, but dialing does not reach it. Called at most once a minute per member. */
+  onUnconfirmedBoot?(address: string, member: MemberId, text: string): void;
 }
 
 export interface PeersOptions extends AcceptorOptions {
@@ -124,16 +126,27 @@ export class Peers implements PeersPort {
       highestBoot: (peer) => knownBoots.highestBoot(peer),
       compareBoot: (peer, boot, token) => knownBoots.check(peer, boot, token),
       connectedBoot: (peer) => this.#acceptor.connectedBoot(peer),
+      reachedUrl: (peer) => this.#endpoints.get(peer)?.reachedUrl,
     };
-    this.#context = { local, knownBoots, secrets: () => options.secrets?.(), timings, tls: options.tls };
+    this.#context = {
+      local,
+      knownBoots,
+      secrets: () => options.secrets?.(),
+      claimedUrls: (peer) => this.#acceptor.claimedUrls(peer),
+      timings,
+      tls: options.tls,
+    };
     this.#acceptor = new Acceptor(this.#context, options, {
       onDiskDamage: (from) => this.onDiskDamage(from),
       getRemoteHello: (peer) => this.#links.get(peer)?.remoteHello,
       getHosts: (peer) => this.#endpoints.get(peer)?.hosts,
-      onLinkUp: (peer, url, membershipVersion) => {
-        if (!this.#endpoints.has(peer)) this.#addUnlisted(peer, url, membershipVersion);
-        this.#endpoints.get(peer)?.setAdvertisedUrl(url);
-        this.#links.get(peer)?.retryNow();
+      onLinkUp: (hello) => {
+        this.#dialBack(hello);
+        this.#endpoints.get(hello.member)?.setAdvertisedUrl(hello.url);
+      },
+      onUnconfirmed: (hello) => this.#dialBack(hello),
+      onStillUnconfirmed: (address, peer, text) => {
+        if (this.#logThrottle.tryAcquire(`unconfirmed ${hex(peer)}`)) events.onUnconfirmedBoot?.(address, peer, text);
       },
       onRejected: (address, peer, rejection) =>
         this.#notifyRejected({ ...rejection, who: 'them', member: peer, address, fatal: false }),
@@ -213,6 +226,12 @@ export class Peers implements PeersPort {
     this.setPeers(this.#options.getAddresses?.(members, membershipVersion) ?? []);
   }
 
+  /** Dials a member that has just connected, without a backoff. */
+  #dialBack({ member, url, membershipVersion }: Hello): void {
+    if (!this.#endpoints.has(member)) this.#addUnlisted(member, url, membershipVersion);
+    this.#links.get(member)?.retryNow();
+  }
+
   #addUnlisted(member: MemberId, url: string, membershipVersion: number): void {
     if (this.#unlisted.size >= unlistedPeersMax || !isPeerUrl(url)) return;
     this.#unlisted.set(member, { member, url, membershipVersion });
@@ -283,6 +302,7 @@ export class Peers implements PeersPort {
   #createLink(endpoints: PeerEndpoints): Link {
     const { member } = endpoints;
     return new Link(endpoints, this.#context, {
+      onOpen: () => this.#acceptor.resumeConfirmed(),
       onRejected: ({ url, by, isAuthenticated, rejection }) => {
         const isFinal = by === 'peer' && isFatal(rejection.reason, this.#context.local.boot);
         const ignoredNote = `; ignored, because the sender did not authenticate as member ${hex(member)}`;

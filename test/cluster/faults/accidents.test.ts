@@ -1,18 +1,17 @@
 /**
- * Everyday accidents around real members: a cloned machine, a wrong clock, a logout and a deleted directory. Also the
- * log of planned work.
+ * Everyday accidents around real members: a wrong clock, a logout and a deleted directory. Also the log of planned
+ * work.
  * @module-tag slow
  * @module-tag linux
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { cpSync, existsSync, rmSync } from 'node:fs';
+import { existsSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
 import { ProcessCluster } from '../../../cluster/launcher/cluster.ts';
-import { freeLayout } from '../../../cluster/launcher/layout.ts';
-import { defaultProgram, MemberProcess } from '../../../cluster/launcher/member-process.ts';
+import { defaultProgram } from '../../../cluster/launcher/member-process.ts';
 import { until } from '../../../cluster/launcher/poll.ts';
 import { postJson } from '../../../scripts/compat/gateway.ts';
 import { runLeasectl } from '../../cli/run-leasectl.ts';
@@ -33,32 +32,6 @@ async function restart(cluster, member, signal, env) {
 }
 
 const leasectl = ({ endpoint }, ...words) => runLeasectl([...words, `--endpoints=${endpoint}`]);
-
-test('S6: a clone of a running member stops for good, and the original can restart', async () => {
-  const cluster = await start(3);
-  const [original] = cluster.members;
-  const [spec] = await freeLayout(1, join(cluster.directory, 'clone'));
-  original.signal('SIGSTOP');
-  cpSync(original.dataDir, spec.dataDir, { recursive: true });
-  original.signal('SIGCONT');
-  await cluster.ready(30_000);
-  const clone = new MemberProcess(spec, [
-    ...original.flags,
-    `--data-dir=${spec.dataDir}`,
-    `--listen-client-urls=http://127.0.0.1:${spec.clientPort}`,
-    `--listen-peer-urls=http://127.0.0.1:${spec.peerPort}`,
-  ]);
-  onTestFinished(() => clone.stop('SIGKILL'));
-  clone.start();
-  await until(() => !clone.running, 'the clone exits', 20_000);
-  expect(clone.logTail()).toContain('delete the copy');
-  await original.stop('SIGTERM');
-  clone.start();
-  await clone.exited;
-  original.start();
-  await cluster.ready(30_000);
-  expect([clone.exits, original.exits]).toEqual([['1', '1'], ['0']]);
-});
 
 test('simple tokens are valid on all members although their clocks are ten minutes apart', async () => {
   const cluster = await start(3);

@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { ProcessCluster } from '../../../cluster/launcher/cluster.ts';
+import { findMemberId, retryChange, updateMember } from '../../../cluster/launcher/dynamic-cluster.ts';
 import { createMemberSpec } from '../../../cluster/launcher/layout.ts';
 import { MemberProcess } from '../../../cluster/launcher/member-process.ts';
 import { retry } from '../../../cluster/launcher/poll.ts';
@@ -145,6 +146,9 @@ test('if locking fails and a second process takes over a directory, the first ex
   await cluster.ready(60_000);
   const first = cluster.members[2] as MemberProcess;
   const [client = 0, peer = 0] = await freePorts(2);
+  const [other] = cluster.members as [MemberProcess];
+  const id = await findMemberId(other, first);
+  await retryChange(() => updateMember(other, id, `http://127.0.0.1:${peer}`));
   // Simulate a network file system that drops the locks of an unreachable host.
   rmSync(join(first.dataDir, 'LOCK'), { recursive: true });
   rmSync(join(storagePaths(first).backend, 'LOCK'));

@@ -144,8 +144,8 @@ export const authMutants: readonly Mutant[] = [
     edits: [
       edit(
         'src/transport/peer/acceptor.ts',
-        '(await authenticateDialer(channel, hello, this.#context, this.#events.getRemoteHello)) ??\n      (await this.#recordBoot(hello));',
-        '(await this.#recordBoot(hello)) ?? (await authenticateDialer(channel, hello, this.#context, this.#events.getRemoteHello));',
+        'const authFailure = await authenticateDialer(',
+        'const authFailure = (await this.#recordBoot(hello)) ?? await authenticateDialer(',
       ),
     ],
     caughtBy: ['S9'],

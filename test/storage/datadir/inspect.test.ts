@@ -32,10 +32,10 @@ test('rejects damage, a newer format and a disowned directory, naming the file',
   const paths = await freshMember();
   const { identity, disowned } = memberPaths(paths.member);
   expect(disownMember(paths, 'not booted yet', undefined)).toBe(false);
-  expect(disownMember(paths, 'it presented boot 1', await readIdentity(identity))).toBe(true);
+  expect(disownMember(paths, 'it presented boot 1; restore the newest', await readIdentity(identity))).toBe(true);
   await expect(inspectDataDir(paths)).rejects.toMatchObject({ kind: 'damaged', path: disowned });
   await expect(inspectDataDir(paths)).rejects.toThrow(
-    /newer boot of this member \(it presented boot 1\); put back a copy/,
+    /another boot of this member \(it presented boot 1\); if this is a clone, .*never switch to a clone's directory/,
   );
   await rm(disowned);
   await writeFile(identity, formatChecksummed('identity', 99, []));

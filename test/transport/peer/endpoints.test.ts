@@ -107,7 +107,10 @@ test('a member that has moved is dialed at its advertised URL', async () => {
   const foreign = await TestMember.listening(1n, [{ member: 2n, url: unreachableUrl }], { clusterId: 5n });
   foreign.peers.start(1);
   for (const old of [unreachableUrl, foreign.address.url, 'http://n1.test:1']) {
-    const other = await TestMember.listening(2n, [{ member: 1n, url: old }], { overrides: { lookup: hung.lookup } });
+    const other = await TestMember.listening(2n, [{ member: 1n, url: old }], {
+      timings: { connectMs: 200 },
+      overrides: { lookup: hung.lookup },
+    });
     other.peers.start(1);
     const moved = await listenAtAdvertisedUrl([other.address]);
     moved.peers.start(2);
@@ -127,7 +130,7 @@ test('a fixed address is used instead of the advertised URL', async () => {
   other.peers.start(1);
   const moved = await listenAtAdvertisedUrl([other.address]);
   moved.peers.start(1);
-  await until('the incoming link is up', () => other.peers.counters()[0]!.incoming.up);
+  await until('it has connected', () => moved.outgoing(2n).up);
   for (let attempt = 1; attempt <= 3; attempt++) {
     other.sendNumber(1n, attempt);
     await until('an attempt that fails', () => other.outgoing(1n).droppedMessages === attempt);

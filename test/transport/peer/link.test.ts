@@ -263,9 +263,9 @@ test('a new boot replaces a silent one, whose remaining bytes are not read', asy
   a.sendNumber(2n, 1);
   await until('first', () => b.messages.length === 1);
   ab.stall('up');
-  const restarted = new TestMember(1n, [b.address]);
-  await restarted.listen();
+  const restarted = await TestMember.listening(1n, [b.address]);
   restarted.peers.start(2);
+  b.peers.setPeers([restarted.address]);
   await until('link lost by the new boot', () => b.lost.length === 1);
   await until('the new boot is recorded', () => b.boots.highestBoot(1n) === 2);
   a.sendNumber(2n, 666);

@@ -137,6 +137,7 @@ export class TestMember {
   readonly lost: MemberId[] = [];
   readonly rejections: RejectionEvent[] = [];
   readonly dnsWarnings: string[] = [];
+  readonly unconfirmedWarnings: string[] = [];
   fresh: boolean;
   port = 0;
   /** Called synchronously with each message. */
@@ -161,6 +162,7 @@ export class TestMember {
         onLinkLost: (member) => void this.lost.push(member),
         onRejected: (rejections) => void this.rejections.push(rejections),
         onDnsWarning: (_, text) => void this.dnsWarnings.push(text),
+        onUnconfirmedBoot: (_address, _member, text) => void this.unconfirmedWarnings.push(text),
       },
       timings: { ...fastTimings, ...options.timings },
       ...options.overrides,

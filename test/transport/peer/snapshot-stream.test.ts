@@ -183,11 +183,11 @@ test('both sides abort a stalled stream', async () => {
 
 test('a stream from another sender replaces the current one only with a newer term', async () => {
   const { b } = await startPair();
-  const peers = [1n, 3n].map((member) => ({ member, url: 'http://127.0.0.1:1' }));
-  b.peers.setPeers(peers);
   const [a, c] = await Promise.all([1n, 3n].map((id) => TestMember.listening(id, [b.address])));
   a!.peers.start(1);
   c!.peers.start(1);
+  b.peers.setPeers([a!.address, c!.address]);
+  await until('both are reached', () => b.outgoing(1n).up && b.outgoing(3n).up);
   const first = endless(1_000);
   const running = a!.peers.sendSnapshot(makeHeader(1n, 2n, 5), first.chunks);
   await until('it streams', () => b.receiver.records.length > 3);

@@ -5,6 +5,7 @@ import { writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
+import { freePorts } from '../../../src/platform/free-ports.ts';
 import { Scheduler } from '../../../src/platform/scheduler.ts';
 import type { PeerAddress } from '../../../src/transport/peer/address.ts';
 import { connectTo } from '../../../src/transport/peer/connect.ts';
@@ -14,7 +15,7 @@ import type { TlsSettings } from '../../../src/transport/tls/settings.ts';
 import { createCrl } from '../../support/revocation.ts';
 import { tempDir } from '../../support/temp.ts';
 import { chain, intermediate, issue, loopback } from '../tls/pki.ts';
-import { TestMember, until } from './member.ts';
+import { proxyTo, TestMember, until } from './member.ts';
 
 const directory = tempDir('leasehold-peer-tls-');
 const ca = newAuthority('members', 10, Date.now());
@@ -53,7 +54,7 @@ async function openAcceptor(name: string, pair: KeyPair, overrides: Partial<TlsS
   return tls;
 }
 
-/** Starts two members, of which the second dials the first. */
+/** Starts two members, of which the second dials the first. The first already knows its boot. */
 async function pair(acceptors: readonly (TlsAcceptor | undefined)[], plain = false, scheme = 'https') {
   const [one, two] = acceptors;
   const first = new TestMember(1n, [], { overrides: { tls: one } });
@@ -63,6 +64,7 @@ async function pair(acceptors: readonly (TlsAcceptor | undefined)[], plain = fal
   const second = new TestMember(2n, [peerAddress(1n, first.port)], { overrides: { tls: two } });
   first.peers.setPeers([peerAddress(2n, 1)]);
   onTestFinished(() => second.peers.close());
+  await first.boots.record(2n, 1, 0n);
   first.peers.start(1);
   second.peers.start(1);
   return { first, second };
@@ -149,6 +151,22 @@ test('allow lists and CRLs also apply to outgoing connections', async () => {
   writeFileSync(path('crl'), createCrl(target));
   await Promise.all([once(socket, 'close'), tls.reload()]);
   expect(await dial(tls)).toContain('revoked');
+});
+
+test('S6: a clone is not dialed at its own URL while the TLS handshake at the listed one stalls', async () => {
+  const suspended = await proxyTo(await TestMember.listening(1n, []));
+  suspended.stall();
+  const peer = await TestMember.listening(2n, [{ member: 1n, url: `https://127.0.0.1:${suspended.port}` }], {
+    overrides: { tls: await openAcceptor('a', hostCertificate('127.0.0.1')) },
+    timings: { connectMs: 200, logIntervalMs: 0 },
+  });
+  peer.peers.start(1);
+  const [port = 0] = await freePorts(1);
+  const clone = new TestMember(1n, [peer.address], { overrides: { url: `http://127.0.0.1:${port}` } });
+  await clone.listen(port);
+  clone.peers.start(2);
+  await until('three warnings', () => peer.unconfirmedWarnings.length >= 3);
+  expect(peer.boots.recorded).toEqual([]);
 });
 
 test('a stalled handshake times out', async () => {

@@ -92,7 +92,7 @@ export function checkSecrets(
   presented: SecretMap | undefined,
   remoteHello: Hello | undefined,
   { known }: PeerSecrets,
-  local: Pick<HandshakeContext, 'isMember'>,
+  local: Pick<HandshakeContext, 'isMember' | 'self'>,
 ): Rejection | undefined {
   const secret = known.get(member);
   if (secret !== undefined) {
@@ -104,7 +104,10 @@ export function checkSecrets(
   if (local.isMember(member) || known.size <= 1) return undefined;
   // The dialer is only in a newer member list. Knowing one of our secrets shows that some member has accepted it.
   const isVouchedFor = [...(presented ?? [])].some(([id, value]) => secretsEqual(known.get(id), value));
-  return isVouchedFor ? undefined : authenticationFailure(member);
+  if (isVouchedFor) return undefined;
+  // This is normal for a member that has just joined, until either side has heard from a third member.
+  const cause = `member ${hex(member)} is not yet in the member list of member ${hex(local.self)}`;
+  return newRejection('notReady', `${cause}; it is accepted once that list is up to date`);
 }
 
 /** Selects the presented secrets that are not yet known and belong to the dialer or to listed members. */

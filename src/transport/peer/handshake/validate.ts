@@ -39,6 +39,8 @@ export interface HandshakeContext {
   compareBoot(member: MemberId, boot: number, token: bigint): BootVerdict;
   /** The member's boot if it is connected and responsive. */
   connectedBoot(member: MemberId): ConnectedBoot | undefined;
+  /** The URL at which this process last reached the member, for messages. */
+  reachedUrl?(member: MemberId): string | undefined;
 }
 
 /** `older` means that the member runs on a stale copy of its data directory. */
@@ -116,7 +118,7 @@ export const replaceMemberAdvice = 'or remove this member and add a new one (doc
 /**
  * Rejects a boot below the highest seen, the same boot with another token, and a higher boot whose `earlierTokens`
  * contradict the token recorded for the highest seen. In each case the member last ran from a different data directory
- * (S6).
+ * (S6). That may have been a clone's, which lacks acknowledged writes, so the text does not recommend it.
  */
 function checkBoot(hello: Hello, local: HandshakeContext): Rejection | undefined {
   const { member, boot, token } = hello;
@@ -128,9 +130,10 @@ function checkBoot(hello: Hello, local: HandshakeContext): Rejection | undefined
   }
   const another = 'another start of that number';
   const claimed = boot === highestBoot ? another : `start ${boot}${hasForked ? `, after ${another}` : ''}`;
-  const known = `member ${hex(member)} was seen at start ${highestBoot} and comes with ${claimed}`;
-  const diagnosis = boot <= 1 ? 'is new; restore the old one' : 'is an older copy; restore the newest';
-  const text = `${known}: its data directory ${diagnosis}, ${replaceMemberAdvice}`;
+  const url = local.reachedUrl?.(member);
+  const seen = `member ${hex(member)} was seen at start ${highestBoot}${url === undefined ? '' : ` (${url})`}`;
+  const diagnosis = `its data directory is ${boot <= 1 ? 'new' : 'an older copy'}, or a clone has run in its place`;
+  const text = `${seen} and comes with ${claimed}: ${diagnosis}; see docs/BACKUPS.md#clones`;
   return newRejection(boot <= 1 ? 'emptyReturn' : 'staleBoot', text);
 }
 
@@ -140,17 +143,15 @@ function checkBoot(hello: Hello, local: HandshakeContext): Rejection | undefined
  */
 function checkDuplicateProcess(hello: Hello, local: HandshakeContext): Rejection | undefined {
   const connected = local.connectedBoot(hello.member);
-  if (connected === undefined || (connected.boot === hello.boot && tokensMatch(connected.token, hello.token))) {
-    return undefined;
-  }
+  if (connected === undefined || isSameBoot(connected, hello)) return undefined;
   const existing = `member ${hex(hello.member)} is here from ${connected.address} at start ${connected.boot}`;
   const remedy = 'if this lasts, two processes run on copies of one data directory; stop one';
   return newRejection('busy', `${existing} and comes with start ${hello.boot} too: ${remedy}`);
 }
 
-/** 0n means unknown. */
-function tokensMatch(token: bigint, other: bigint): boolean {
-  return token === other || token === 0n || other === 0n;
+/** Whether two boots of a member are the same process. A token of 0n is unknown. */
+export function isSameBoot(one: Pick<Hello, 'boot' | 'token'>, other: Pick<Hello, 'boot' | 'token'>): boolean {
+  return one.boot === other.boot && (one.token === other.token || one.token === 0n || other.token === 0n);
 }
 
 /** A member or cluster id as etcd prints it. */

@@ -21,7 +21,7 @@ import type { PeersOptions } from '../../../../src/transport/peer/peers.ts';
 import { ByteReader } from '../../../../src/transport/peer/wire/byte-reader.ts';
 import { type Frame, FrameParser } from '../../../../src/transport/peer/wire/frame.ts';
 import { forgedBoot, forgedRemoval } from '../impostor-scripts.ts';
-import { MemoryBoots, MemorySecrets, TestMember, testSecret, unreachableUrl, until } from '../member.ts';
+import { fastTimings, MemoryBoots, MemorySecrets, TestMember, testSecret, unreachableUrl, until } from '../member.ts';
 import { encodePeerMessage } from '../messages.ts';
 import { encodeFrame, encodeHello, RawPeer, validHello } from '../raw.ts';
 
@@ -50,8 +50,6 @@ const impostors: readonly [string, Partial<Hello>, SecretMap | undefined][] = [
   ['a known member, in protocol 1', { member: 1n, protocol: 1 }, undefined],
   ['a known member, with a wrong secret', { member: 1n }, new Map([[1n, testSecret(9n)]])],
   ['a known member, with the secret of another member', { member: 1n }, secretsFor(3n)],
-  ['a member of a newer list, without secrets', { member: 9n, membershipVersion: 7 }, undefined],
-  ['a member of a newer list that shares no secret', { member: 9n, membershipVersion: 7 }, secretsFor(9n)],
 ];
 test.each(impostors)('a dialer that claims to be %s changes nothing', async (_, overrides, presented) => {
   const { member, secrets, boots } = await startMember2();
@@ -67,20 +65,51 @@ test.each(impostors)('a dialer that claims to be %s changes nothing', async (_, 
   expect([boots.recorded, member.messages, secrets.known]).toEqual([[], [], before]);
 });
 
+test.each([
+  ['no secrets', undefined],
+  ['only its own secret', secretsFor(9n)],
+])('a member of a newer list with %s is asked to wait, and changes nothing', async (_, presented) => {
+  const { member, secrets, boots } = await startMember2();
+  const before = secrets.known;
+  const hello = encodeHello({ member: 9n, membershipVersion: 7, url: unreachableUrl, challenge: presented && 1n });
+  const raw = new RawPeer(member.port);
+  raw.send(Buffer.concat([hello, ...(presented ? [secretsFrame(presented)] : []), messageFrame(9n)]));
+  await raw.whenClosed();
+  expect(raw.rejection).toMatchObject({
+    reason: 'notReady',
+    text: 'member 9 is not yet in the member list of member 2; it is accepted once that list is up to date',
+  });
+  expect([boots.recorded, member.messages, secrets.known]).toEqual([[], [], before]);
+});
+
+test('a new member is accepted once a peer has heard of it, and is not advised to leave until then', async () => {
+  const { member } = await startMember2();
+  const secrets = new MemorySecrets(9n);
+  const overrides = { secrets: () => secrets, membershipVersion: () => 3 };
+  const joiner = await TestMember.listening(9n, [member.address], { overrides });
+  joiner.peers.start(1, 9n);
+  await until('a rejection', () => joiner.rejections.length > 0);
+  member.peers.setPeers([joiner.address]);
+  await until('a message', () => {
+    joiner.sendNumber(2n, 1);
+    return member.messages.length > 0;
+  });
+  expect(new Set([...joiner.rejections, ...member.rejections].map(({ reason }) => reason))).toEqual(
+    new Set(['notReady']),
+  );
+});
+
 const members: readonly [string, Partial<Hello>, SecretMap][] = [
   ['a member with its secret', { member: 1n, boot: 4 }, secretsFor(1n)],
   ['a new member', { member: 4n }, secretsFor(4n)],
-  [
-    'an unlisted member that shares a secret',
-    { member: 9n, membershipVersion: 7, url: unreachableUrl },
-    secretsFor(9n, 3n),
-  ],
+  ['an unlisted member that shares a secret', { member: 9n, membershipVersion: 7 }, secretsFor(9n, 3n)],
 ];
 test.each(members)('%s is accepted, and its secret is stored', async (_, overrides, presented) => {
-  const { member, secrets } = await startMember2();
+  const { member, secrets } = await startMember2({}, { timings: { ...fastTimings, pingMs: 5_000 } });
   const id = overrides.member ?? 0n;
-  const dialer = new RawPeer(member.port);
-  dialer.send(Buffer.concat([encodeHello({ challenge: 1n, ...overrides }), secretsFrame(presented), messageFrame(id)]));
+  const { url } = await startFakeAcceptor(acceptWith({ boot: 1, ...overrides }, testSecret(id)));
+  const hello = encodeHello({ challenge: 1n, url, ...overrides });
+  new RawPeer(member.port).send(Buffer.concat([hello, secretsFrame(presented), messageFrame(id)]));
   await until('the message', () => member.messages.length === 1);
   expect(secrets.known.get(id)).toBe(testSecret(id));
   expect(member.boots.recorded).toEqual([[id, overrides.boot ?? 1]]);
@@ -91,7 +120,7 @@ test('secrets of unlisted members are not stored, and a stored one never changes
   const presented = new Map([...secretsFor(4n, 77n), [3n, testSecret(5n)]]);
   const dialer = new RawPeer(member.port).send(encodeHello({ member: 4n, challenge: 1n }));
   dialer.send(Buffer.concat([secretsFrame(presented), messageFrame(4n)]));
-  await until('the message', () => member.messages.length === 1);
+  await until('the new secret', () => secrets.known.has(4n));
   expect(secrets.known).toEqual(secretsFor(2n, 1n, 3n, 4n));
 });
 
