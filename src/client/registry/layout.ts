@@ -58,23 +58,33 @@ export interface Layout {
    * for fields that the format cannot hold.
    */
   encode(service: string, id: string, instance: InstanceInput): string;
-  /** Returns undefined if the value is not an instance of the service. If it throws, the key is skipped too. */
-  decode(service: string, bytes: Uint8Array): Read | undefined;
+  /**
+   * Returns undefined if the value is not an instance of the service. If it throws, the key is skipped too. The
+   * registry passes `id`, the part of the key after the service's name and a `/`. If that contains a slash, the key may
+   * belong to a nested service, such as `users/admin` under `users`.
+   */
+  decode(service: string, bytes: Uint8Array, id?: string): Read | undefined;
 }
 
 /** The built-in formats. */
 export type LayoutName = 'grpc-naming' | 'go-zero' | 'kratos';
 
-/** etcd's `clientv3/naming`: `SERVICE/ADDR` → `{"Op":0,"Addr":…,"Metadata":…}`. Go ignores the case of field names. */
+/**
+ * etcd's `clientv3/naming`: `SERVICE/ADDR` → `{"Op":0,"Addr":…,"Metadata":…}`. Go ignores the case of field names, and
+ * unknown fields. Names and ids may contain slashes, so the key `a/b/c` does not show whether its service is `a` or
+ * `a/b`. The field `LeaseholdID` then has the id. A key without it belongs to every service above it, as in Go.
+ */
 const grpcNaming: Layout = {
   prefix: '',
   idOf: ({ id, addr }) => id ?? addr,
-  encode: (_service, _id, { addr, metadata = null, ...other }) => {
+  encode: (service, id, { addr, metadata = null, ...other }) => {
     rejectKratosFields(other);
-    return JSON.stringify({ Op: 0, Addr: addr, Metadata: metadata });
+    const isAmbiguous = service.includes('/') || (id !== addr && id.includes('/'));
+    return JSON.stringify({ Op: 0, Addr: addr, Metadata: metadata, LeaseholdID: isAmbiguous ? id : undefined });
   },
-  decode: (_service, bytes) => {
+  decode: (_service, bytes, id) => {
     const fields = parseFields(bytes);
+    if ((fields.get('leaseholdid') ?? id) !== id) return undefined;
     const addr = fields.get('addr');
     const op = fields.get('op') ?? 0;
     if (typeof addr !== 'string' || addr === '' || op !== 0) return undefined;
@@ -95,7 +105,8 @@ const goZero: Layout = {
     rejectKratosFields(other);
     return addr;
   },
-  decode: (_service, bytes) => {
+  decode: (_service, bytes, id = '') => {
+    if (id.includes('/')) return undefined;
     const addr = decodeUtf8(bytes);
     return /^[^\s{}"]+$/.test(addr) ? { addr } : undefined;
   },

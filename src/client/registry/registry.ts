@@ -90,7 +90,7 @@ export class Registry {
     return await Registration.open(this.#context, spec, { ...settings, ttl });
   }
 
-  /** Lists the current instances of a service, in key order. */
+  /** Lists the current instances of a service, in key order. Those of `users/admin` are not instances of `users`. */
   async instances(service: string, settings: CallSettings = {}): Promise<readonly Instance[]> {
     const { items } = await listAll<Uint8Array>(this.#context.core, { prefix: this.#servicePrefix(service) }, settings);
     return this.#toInstances(service, items);
@@ -138,7 +138,7 @@ export class Registry {
         if (change.done === true) return;
         if (onRemoved !== undefined) this.#notifyRemoved(service, change.value, onRemoved);
         // The view may be ahead of `changes`, so the list that was last yielded may already include this change.
-        if (view.revision !== revision) {
+        if (view.revision !== revision && this.#changesInstance(service, change.value)) {
           ({ revision } = view);
           yield this.#toInstances(service, view.entries());
         }
@@ -147,6 +147,10 @@ export class Registry {
     } finally {
       view.close();
     }
+  }
+
+  #changesInstance(service: string, { kv, prev }: Change): boolean {
+    return [kv, prev].some((each) => each !== undefined && this.#toInstances(service, [each]).length > 0);
   }
 
   #notifyRemoved(service: string, { kv, prev, cause }: Change, onRemoved: NonNullable<FollowOptions['gone']>): void {
@@ -182,17 +186,17 @@ export class Registry {
   #toInstances(service: string, items: readonly KeyValue[]): readonly Instance[] {
     const prefix = this.#servicePrefix(service);
     return items.flatMap(({ keyText, bytes, lease }) => {
-      const decoded = this.#tryDecode(service, bytes);
+      const id = keyText.slice(prefix.length);
+      const decoded = this.#tryDecode(service, bytes, id);
       if (decoded === undefined) return [];
       const { addr, metadata, version = '', endpoints = [] } = decoded;
-      const id = keyText.slice(prefix.length);
       return [{ service, id, addr, metadata, version, endpoints, key: keyText, lease }];
     });
   }
 
-  #tryDecode(service: string, bytes: Uint8Array): ReturnType<Layout['decode']> {
+  #tryDecode(service: string, bytes: Uint8Array, id: string): ReturnType<Layout['decode']> {
     try {
-      return this.#layout.decode(service, bytes);
+      return this.#layout.decode(service, bytes, id);
     } catch {
       return undefined;
     }

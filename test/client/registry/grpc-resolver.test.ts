@@ -144,3 +144,9 @@ test('channels keep their instances after the client is closed', async () => {
 test('rejects an invalid scheme', () => {
   expect(() => registerGrpcResolver(client, { scheme: 'No Scheme' })).toThrow(/is not a valid URI scheme/);
 });
+
+test('does not call the instances of a nested service', async () => {
+  registerGrpcResolver(client);
+  await using _admin = await client.registry().register('users/admin', { addr: await serve() });
+  expect(await createCaller('leasehold:///users')()).toMatch(/^UNAVAILABLE: .*none is registered/);
+});

@@ -73,6 +73,47 @@ test('Kratos: supports the default and a custom prefix', async () => {
   }
 });
 
+test.each(['grpc-naming', 'go-zero', 'kratos'] as const)('%s: a nested service keeps its instances', async (format) => {
+  const registry = client.registry({ format });
+  await using _user = await registry.register('users', { addr: 'h:1' });
+  await using _admin = await registry.register('users/admin', { addr: 'h:2' });
+  await using _chosen = await registry.register('users/admin', { addr: 'h:3', id: '3' });
+  expect(addrs(await registry.instances('users'))).toEqual(['h:1']);
+  expect(addrs(await registry.instances('users/admin'))?.toSorted()).toEqual(['h:2', 'h:3']);
+  const underPrefix = client.registry({ format, prefix: format === 'kratos' ? '/microservices/users/' : 'users/' });
+  expect(await underPrefix.instances('admin')).toHaveLength(format === 'kratos' ? 0 : 2);
+});
+
+test.each(['grpc-naming', 'kratos'] as const)('%s: an id or address may contain slashes', async (format) => {
+  const registry = client.registry({ format });
+  await using _id = await registry.register('users', { addr: 'h:1', id: 'admin/h:1' });
+  await using _addr = await registry.register('users', { addr: 'h:2/api' });
+  expect((await registry.instances('users')).map(({ id }) => id)).toEqual(['admin/h:1', 'h:2/api']);
+  expect(await registry.instances('users/admin')).toEqual([]);
+});
+
+test('an instance from Go or an earlier release stays listed if its id contains a slash', async () => {
+  for (const id of ['eu/1', 'eu/h:1', 'unix:///run/h']) {
+    await client.put(`users/${id}`, '{"Op":0,"Addr":"h:1","Metadata":null}');
+  }
+  expect((await client.registry().instances('users')).map(({ id }) => id)).toEqual(['eu/1', 'eu/h:1', 'unix:///run/h']);
+});
+
+test('watch reports nothing of a nested service', async () => {
+  const registry = client.registry();
+  const gone: string[] = [];
+  const lists = registry.watch('users', { gone: ({ addr }) => gone.push(addr) });
+  const early = await registry.register('users/admin', { addr: 'h:2' });
+  expect((await lists.next()).value).toEqual([]);
+  const next = lists.next();
+  await using _late = await registry.register('users/admin', { addr: 'h:3' });
+  await early.close();
+  await using _user = await registry.register('users', { addr: 'h:1' });
+  expect(addrs((await next).value ?? undefined)).toEqual(['h:1']);
+  expect(gone).toEqual([]);
+  await lists.return();
+});
+
 test('supports a custom layout', async () => {
   const layout: Layout = {
     prefix: 'svc:',
