@@ -1,7 +1,8 @@
 /**
  * Explains why a request waits in a queue, and warns if the wait cannot end by itself: the request is behind a foreign
- * key, or behind the lock whose callback made it. The wait continues in both cases. A request that is admitted within
- * `searchDelayMs` causes no further call, and all waiters of a client in one queue share their searches.
+ * key, behind the lock whose callback made it, or is a campaign behind a nested name. The wait continues in each case.
+ * A request that is admitted within `searchDelayMs` causes no further call, and all waiters of a client in one queue
+ * share their searches.
  */
 import { escapeControls } from '../../listing/identity.ts';
 import { parseSuffix } from '../../listing/lock-key.ts';
@@ -12,7 +13,8 @@ import { concatBytes, decodeUtf8, hasPrefix, keyId, toBytes, type WireRange, wit
 import { type CallbackScope, enclosingScopes } from './callback-scope.ts';
 import { searchForeignKey } from './foreign-keys.ts';
 import { exclusive, type Predecessors } from './mode.ts';
-import type { QueueKey } from './queue-txns.ts';
+import { isNested, type QueueKey } from './queue-txns.ts';
+import type { Wait } from './wait.ts';
 
 /** The wait before the first search for a foreign key. It doubles while a search has to be continued or repeated. */
 const searchDelayMs = 1_000;
@@ -27,6 +29,7 @@ interface Waiter extends QueueKey {
   readonly token: bigint;
   /** Names the lock or election. */
   readonly subject: string;
+  readonly isCampaign: boolean;
   /** The callbacks that made the request, if their keys are in this queue. */
   readonly scopes: readonly CallbackScope[];
   predecessors: Predecessors | undefined;
@@ -53,14 +56,22 @@ export class WaitDiagnoses {
   }
 
   /** Must be called in the asynchronous context of the request. */
-  open(queueKey: QueueKey, token: bigint, subject: string): Diagnosis {
+  open(queueKey: QueueKey, token: bigint, { subject, isCampaign }: Wait): Diagnosis {
     const id = keyId(queueKey.queue.key);
     const queue =
       this.#queues.get(id) ??
       new QueueDiagnosis(this.#core, queueKey.queue, (cause, message) => this.#warn(`${id} ${cause}`, message));
     this.#queues.set(id, queue);
     const scopes = enclosingScopes().filter(({ key }) => hasPrefix(key, queueKey.queue.key));
-    const waiter: Waiter = { ...queueKey, token, subject, scopes, predecessors: undefined, hasWarned: false };
+    const waiter: Waiter = {
+      ...queueKey,
+      token,
+      subject,
+      isCampaign,
+      scopes,
+      predecessors: undefined,
+      hasWarned: false,
+    };
     const graceTimer =
       scopes.length === 0
         ? undefined
@@ -140,6 +151,16 @@ class QueueDiagnosis {
     this.#warnOnce(waiter, 'callback', this.#explainOwnLock(waiter));
   }
 
+  /** Locks may be nested on purpose, and are released. The leader of a nested election stays as long as it runs. */
+  #warnOfNestedName(oldestFirst: readonly KeyValue[]): void {
+    const nested = oldestFirst.find(({ key }) => isNested(key, this.#queue.key));
+    if (nested === undefined) return;
+    const explanation = `it waits for the key ${this.#quote(nested.key)} of a nested name; use names that are not nested`;
+    for (const waiter of this.#waiters) {
+      if (waiter.isCampaign && nested.createRevision < waiter.token) this.#warnOnce(waiter, 'nested', explanation);
+    }
+  }
+
   #warnOnce(waiter: Waiter, cause: string, explanation: string | undefined): void {
     if (explanation === undefined || waiter.hasWarned) return;
     waiter.hasWarned = true;
@@ -162,6 +183,7 @@ class QueueDiagnosis {
         const cause = `key ${keyId(result.foreign.key)}`;
         for (const waiter of this.#waiters) this.#warnOnce(waiter, cause, this.#explainForeignKey(waiter));
       }
+      this.#warnOfNestedName(result.listed);
     }
     this.#searchTimer = undefined;
     const isUnfinished = [...this.#waiters].some(({ token }) => token > this.#next);

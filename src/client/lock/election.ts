@@ -71,7 +71,7 @@ export class Election {
     return stoppable(signal, (stop) => observeLeaders(this.#context, this.#queue, this.#subject, stop));
   }
 
-  /** Returns the current leader, or undefined if there is none. */
+  /** Returns the current leader, or undefined if there is none. The leader of `a/b` is not reported for `a`. */
   leader(settings: CallSettings = {}): Promise<Leader | undefined> {
     return readLeader(this.#context.core, this.#queue, settings);
   }
@@ -102,9 +102,8 @@ export class Election {
 
   #acquireTerm(value: Uint8Array, stop: AbortSignal): Promise<Term> {
     const context = this.#context;
-    const options = { signal: stop, timeoutMs: Number.POSITIVE_INFINITY, subject: this.#subject };
+    const options = { signal: stop, timeoutMs: Number.POSITIVE_INFINITY, subject: this.#subject, isCampaign: true };
     return Wait.run(context.core, options, async (wait) => {
-      wait.outlastsAlarms = true;
       const handle = await this.#sessions.acquire(this.#options.session, this.#options.ttl, wait.signal);
       const candidate = new Candidate(context, { queue: this.#queue, mode: exclusive, handle, value }, wait);
       return new Term(context, await candidate.acquire(), stop);

@@ -10,7 +10,7 @@ import { keyId, type WireRange, withoutNamespace } from '../values.ts';
 import type { WatchEvent } from '../watch/events.ts';
 import { Watch } from '../watch/watch.ts';
 import type { QueueContext } from './queue.ts';
-import { oldestKeyRequest } from './queue-txns.ts';
+import { isNested, oldestKeyRequest } from './queue-txns.ts';
 
 /** A leader, as other clients see it. */
 export interface Leader {
@@ -24,10 +24,12 @@ export interface Leader {
   readonly key: Uint8Array;
 }
 
-/** Reads the current leader: the oldest key in the queue. */
+/** Reads the current leader: the oldest key in the queue, unless that belongs to a nested name. */
 export async function readLeader(core: Core, queue: WireRange, settings: CallSettings): Promise<Leader | undefined> {
   const { kvs } = await core.calls.call('range', oldestKeyRequest(queue), { kind: 'read' }, settings);
-  return kvs[0] === undefined ? undefined : toLeader(new KeyValue(kvs[0], decodeOptions(core.namespace)));
+  const [oldest] = kvs;
+  if (oldest === undefined || isNested(oldest.key, queue.key)) return undefined;
+  return toLeader(new KeyValue(oldest, decodeOptions(core.namespace)));
 }
 
 function toLeader({ bytes, text, createRevision, key }: KeyValue): Leader {
@@ -41,8 +43,8 @@ export async function* observeLeaders(
   subject: string,
   stop: AbortSignal,
 ): AsyncGenerator<Leader | undefined, void, undefined> {
-  const candidates = new Candidates();
   const range = { prefix: withoutNamespace(queue.key, core.namespace) };
+  const candidates = new Candidates(range.prefix);
   try {
     const options = { subject, signal: stop, shouldRetry: shouldListAgain };
     const { items, revision } = await retry(core, options, () => listAll<Uint8Array>(core, range, { signal: stop }));
@@ -65,10 +67,15 @@ function shouldListAgain(error: unknown): error is LeaseError {
 
 /** The candidates in the queue, and the leaders not yet reported. */
 class Candidates {
+  readonly #prefix: Uint8Array;
   readonly #kvs = new Map<string, KeyValue>();
   /** Undefined if the last report was that there is no leader; `nothing` before the first report. */
   #lastReported: KeyValue | undefined | 'nothing' = 'nothing';
   readonly #unread: (Leader | undefined)[] = [];
+
+  constructor(prefix: Uint8Array) {
+    this.#prefix = prefix;
+  }
 
   reset(items: readonly KeyValue[]): void {
     this.#kvs.clear();
@@ -99,6 +106,7 @@ class Candidates {
     for (const kv of this.#kvs.values()) {
       if (first === undefined || kv.createRevision < first.createRevision) first = kv;
     }
+    if (first !== undefined && isNested(first.key, this.#prefix)) first = undefined;
     const lastReported = this.#lastReported;
     const isUnchanged =
       lastReported !== 'nothing' &&

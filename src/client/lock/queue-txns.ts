@@ -43,6 +43,14 @@ export function candidateKey(queue: WireRange, { tag }: Mode, lease: bigint, ser
   return concatBytes(queue.key, toBytes(`${tag}${lease.toString(16)}${suffix}`));
 }
 
+/**
+ * Whether a key under `<name>/` belongs to a longer name, such as `<name>/eu`. Candidates wait for it as for any older
+ * key, so while it is the oldest, `<name>` has no holder.
+ */
+export function isNested(key: Uint8Array, prefix: Uint8Array): boolean {
+  return key.includes('/'.charCodeAt(0), prefix.length);
+}
+
 function tagRange(queue: WireRange, tag: string): WireRange {
   return wireRange({ prefix: tag }, queue.key);
 }

@@ -171,7 +171,7 @@ export class Candidate {
 
   async #waitForAdmission(token: bigint, signal: AbortSignal): Promise<Revisions> {
     this.#wait.outlastsAlarms = true;
-    const diagnosis = this.#context.diagnoses.open(this.#queueKey, token, this.#wait.subject);
+    const diagnosis = this.#context.diagnoses.open(this.#queueKey, token, this.#wait);
     try {
       for (;;) {
         const position = await this.#readPosition(token, signal);

@@ -17,13 +17,15 @@ export interface WaitOptions {
   readonly failsIfUnreached?: boolean;
   /** Names the lock or election in the timeout error and in warnings. */
   readonly subject: string;
+  readonly isCampaign?: boolean;
 }
 
 export class Wait {
   /** Returns the last known reason for waiting, for the timeout error. */
   blockedBy: (() => string) | undefined;
   /** Whether alarms are retried too. Set for a campaign, and for a lock once it has a place in its queue. */
-  outlastsAlarms = false;
+  outlastsAlarms: boolean;
+  readonly isCampaign: boolean;
   readonly subject: string;
   readonly #core: Core;
   readonly #shouldRetry: boolean;
@@ -44,9 +46,14 @@ export class Wait {
     }
   }
 
-  private constructor(core: Core, { signal, timeoutMs, subject, failsIfUnreached = false }: WaitOptions) {
+  private constructor(
+    core: Core,
+    { signal, timeoutMs, subject, failsIfUnreached = false, isCampaign = false }: WaitOptions,
+  ) {
     const end = (reason: LeaseError): void => this.#controller.abort(reason);
     this.subject = subject;
+    this.isCampaign = isCampaign;
+    this.outlastsAlarms = isCampaign;
     this.#core = core;
     this.#shouldRetry = timeoutMs !== undefined;
     this.#failsIfUnreached = failsIfUnreached;
