@@ -169,7 +169,7 @@ export class Cluster {
     const results = await Promise.all(this.#layout.map(({ dataDir }, i) => convert(i, dataDir)));
     const latest = results.reduce((a, b) => (b.index > a.index ? b : a));
     await Promise.all(results.map(({ state }, i) => state === latest.state || convert(i, latest.source)));
-    this.#processes = this.#spawn(flags);
+    this.#processes = this.#spawn(flags.map((each) => [...each, '--initial-cluster-state=existing']));
     await this.#processes.healthy(startMsMax);
   }
 

@@ -1,18 +1,35 @@
-/** Finds the process that holds a lock on a file, without taking the lock. */
-import { execFile } from 'node:child_process';
+/** Finds the process that holds a lock on a file, without keeping the lock. */
+import { execFile, spawnSync } from 'node:child_process';
 import { open, stat } from 'node:fs/promises';
 import { readKernelFile } from './proc.ts';
 
 /** As in /proc/locks: `fcntl` or `flock`. */
 type LockKind = 'POSIX' | 'FLOCK';
 
-const lsofTimeoutMs = 10_000;
+const programTimeoutMs = 10_000;
 
 /** The locking PID; undefined if none is visible. `expectedPid`: the one that last recorded itself as the holder. */
 export async function lockingProcess(path: string, kind: LockKind, expectedPid?: string): Promise<string | undefined> {
   if (process.platform === 'linux') return findInLockTable(path, kind, expectedPid);
   if (process.platform === 'win32') return (await isOpenExclusively(path)) ? expectedPid : undefined;
   return findWithLsof(path);
+}
+
+/**
+ * Whether any process on this machine, in any container, has an exclusive `flock` on the file. Node has no such call,
+ * so the program `flock` takes a shared lock for a moment. Returns false if that program is missing or fails.
+ */
+export async function isFlocked(path: string): Promise<boolean> {
+  if (process.platform !== 'linux') return false;
+  const file = await open(path).catch(() => undefined);
+  if (file === undefined) return false;
+  const { status, stderr } = spawnSync('flock', ['-n', '-s', '3'], {
+    stdio: ['ignore', 'ignore', 'pipe', file.fd],
+    timeout: programTimeoutMs,
+  });
+  await file.close();
+  // BusyBox exits with 1 for other errors too, but then prints a message.
+  return status === 1 && stderr.length === 0;
 }
 
 /**
@@ -45,6 +62,6 @@ async function isOpenExclusively(path: string): Promise<boolean> {
 /** macOS does not list locks, so any process that has the file open counts. */
 function findWithLsof(path: string): Promise<string | undefined> {
   return new Promise((resolve) => {
-    execFile('lsof', ['-t', '--', path], { timeout: lsofTimeoutMs }, (_, pids) => resolve(/^\d+/.exec(pids)?.[0]));
+    execFile('lsof', ['-t', '--', path], { timeout: programTimeoutMs }, (_, pids) => resolve(/^\d+/.exec(pids)?.[0]));
   });
 }

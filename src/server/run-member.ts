@@ -18,6 +18,7 @@ import { DataDirError } from '../storage/datadir/error.ts';
 import { inspectDataDir } from '../storage/datadir/inspect.ts';
 import { lockDataDir } from '../storage/datadir/lock.ts';
 import { createMember } from '../storage/datadir/member.ts';
+import { checkNotMigrating } from '../storage/datadir/migration-marker.ts';
 import { dataPaths } from '../storage/datadir/paths.ts';
 import { recordForced } from '../storage/force-new-cluster.ts';
 import { fsWalProvider } from '../storage/wal/fs-wal.ts';
@@ -101,6 +102,8 @@ async function startAndServe(options: StartOptions, stop: AbortSignal): Promise<
     try {
       stop.throwIfAborted();
       if (self.fresh) {
+        // A migration may have begun while this member waited for its peers.
+        await checkNotMigrating(paths);
         const { membership } = self;
         const initial = self.joins === true ? emptyLog : initialLog(encodeMembership(membership));
         await createMember(paths, { identity: self, membership, initial });

@@ -27,6 +27,8 @@ const metadataRecord = 1;
 const recordHeader = defineLayout({ length: 4, paddingInfo: 4 });
 const recordAlignment = 8;
 const segmentHeadBytes = 512;
+const missingWalNote =
+  "etcd's WAL was not found, so its clean shutdown was not verified; make its --wal-dir readable here";
 
 export interface Migration {
   readonly contents: Contents;
@@ -36,6 +38,8 @@ export interface Migration {
   /** Undefined only in a dry run. */
   readonly clusterId: bigint | undefined;
   readonly term: number;
+  /** Messages for the operator. */
+  readonly notes: readonly string[];
 }
 
 export function planMigration({ etcd, contents }: Source, options: RestoreOptions): Migration {
@@ -48,7 +52,7 @@ export function planMigration({ etcd, contents }: Source, options: RestoreOption
   }
   if (clusterId === undefined && !options.dryRun) {
     throw new RestoreError(
-      `--migrate: ${options.source} has no WAL with the cluster ID; name etcd's data directory, or add --cluster-id`,
+      `--migrate: ${options.source} has no WAL with the cluster ID; name etcd's data directory and its --wal-dir, or add --cluster-id`,
     );
   }
   const { revision, compactRevision, keyCount, appliedIndex, appliedTerm = unknownTerm } = state;
@@ -64,6 +68,7 @@ export function planMigration({ etcd, contents }: Source, options: RestoreOption
     appliedIndex,
     clusterId,
     term: appliedTerm + termMargin,
+    notes: walDirectory !== undefined && storedId === undefined ? [missingWalNote] : [],
   };
 }
 
@@ -75,9 +80,12 @@ function inspectWal(directory: string): bigint | undefined {
   const paths = readdirSync(directory).map((name) => join(directory, name));
   const spare = paths.find((path) => path.endsWith('.tmp'));
   if (spare !== undefined) {
-    const cause = `${spare} shows that etcd was killed, so its database may lack acknowledged writes`;
-    const remedy = 'remove that file, start all etcd members, and stop them with SIGTERM once they are healthy';
-    throw new RestoreError(`--migrate: ${cause}; ${remedy}`);
+    // The lock of a running etcd is not always visible, for example from another machine.
+    const cause = `${spare} shows that etcd was killed or is still running, so its database may lack acknowledged writes`;
+    const remedy = 'start any etcd members that are down, and stop all with SIGTERM once they are healthy';
+    throw new RestoreError(
+      `--migrate: ${cause}; ${remedy} (docs/operate/migrating-from-etcd.md#if-a-conversion-fails)`,
+    );
   }
   const segment = paths.find((path) => path.endsWith('.wal'));
   return segment === undefined ? undefined : readClusterId(segment);

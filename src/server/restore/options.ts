@@ -12,6 +12,7 @@ import {
   readConfig,
 } from '../../ops/config/config.ts';
 import type { Environment } from '../../ops/config/values.ts';
+import { readLocations } from './locations.ts';
 
 export interface RestoreOptions {
   readonly source: string;
@@ -20,6 +21,8 @@ export interface RestoreOptions {
   /** The source is the final state of an etcd cluster, whose revisions, history and ID are kept. */
   readonly migrate: boolean;
   readonly clusterId: bigint | undefined;
+  /** etcd's --wal-dir. */
+  readonly walDir: string | undefined;
   readonly dryRun: boolean;
   /** Accepts an etcd database without a trailing hash. */
   readonly skipHashCheck: boolean;
@@ -57,7 +60,8 @@ Keys keep their versions and leases keep their remaining TTL. Before the new clu
 according to the clock, so fencing tokens keep rising and old watchers get a compaction error and resynchronize.
 
 With --migrate, it continues a stopped etcd cluster instead, whose clients may keep running. SOURCE must hold that cluster's
-last write, or fencing tokens repeat: follow docs/operate/migrating-from-etcd.md.
+last write, or fencing tokens repeat: follow docs/operate/migrating-from-etcd.md. After a failed migration, no member starts in
+DIR until the command has been repeated successfully.
 
 Flags and their defaults:
   --data-dir                                     Directory to create the member in (<name>.leasehold)
@@ -68,6 +72,7 @@ Flags and their defaults:
   --bump-revision                                Add exactly this number to the source's revision instead of using the clock
   --migrate                                      Keep etcd's revisions, history and cluster ID
   --cluster-id                                   With --migrate: etcd's cluster ID in hexadecimal (read from a data directory)
+  --wal-dir                                      With --migrate: etcd's --wal-dir, if it had one
   --dry-run                                      Report ignored flags, the memory needed and the expected outage, and keep nothing
   --mark-compacted                               Accepted for compatibility with etcdutl; on unless --migrate is
   --skip-hash-check                              Accept a copy of etcd's db file, which has no trailing hash
@@ -115,8 +120,9 @@ export function parseRestoreArgs(argv: readonly string[], env: Environment): Res
   if (result.type === 'error') return { ...result, line: result.line.replace('leasehold:', 'leasehold restore:') };
   const skipHashCheck = isOn(parsed, 'skip-hash-check');
   const withoutUsers = isOn(parsed, 'without-users');
+  const { walDir } = readLocations(argv, env);
   return {
     type: 'run',
-    options: { source, bump, migrate, clusterId, dryRun, skipHashCheck, withoutUsers, config: result.config },
+    options: { source, bump, migrate, clusterId, walDir, dryRun, skipHashCheck, withoutUsers, config: result.config },
   };
 }

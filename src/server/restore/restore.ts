@@ -20,6 +20,7 @@ import type { DiskBackend } from '../../storage/backend/backend.ts';
 import { DataDirError, fileSystemError, isSyscallError } from '../../storage/datadir/error.ts';
 import { lockDataDir } from '../../storage/datadir/lock.ts';
 import { createMember, memberExists } from '../../storage/datadir/member.ts';
+import { markMigration, unmarkMigration } from '../../storage/datadir/migration-marker.ts';
 import { type DataPaths, dataPaths } from '../../storage/datadir/paths.ts';
 import { makeDirectory, pathExists } from '../../storage/fs/durable.ts';
 import { bumpedRevisionMax, fixedBump } from '../../store/mvcc/bump.ts';
@@ -30,6 +31,7 @@ import { StartupError } from '../startup-error.ts';
 import { type BatchWriter, buildRestoredBackend, type RestoredRevision, restoredAt } from './backend.ts';
 import { reportDryRun } from './dry-run.ts';
 import { RestoreError } from './error.ts';
+import { readLocations } from './locations.ts';
 import { planMigration } from './migration.ts';
 import { parseRestoreArgs, type RestoreOptions } from './options.ts';
 import { Progress } from './progress.ts';
@@ -46,6 +48,10 @@ export async function runRestore(argv: readonly string[], env: NodeJS.ProcessEnv
     process.stdout.write(parsed.text);
     return 0;
   }
+  const { migrationTarget } = readLocations(argv, env);
+  // This precedes every check, so that no refusal or crash leaves a directory that could start empty. If it fails, the
+  // directory is unusable, which `checkTarget` or the first write reports.
+  if (migrationTarget !== undefined) await markMigration(dataPaths(resolve(migrationTarget))).catch(() => undefined);
   if (parsed.type === 'error') {
     process.stderr.write(`${parsed.line}\n`);
     return parsed.exitCode;
@@ -70,7 +76,7 @@ function formatError(error: unknown, { source }: RestoreOptions): string {
   return cause instanceof Error ? (cause.stack ?? cause.message) : String(cause);
 }
 
-/** Returns the summary to print. After a failure or a dry run, removes everything that it created. */
+/** Returns the summary to print. After a failure or a dry run, removes everything that this function created. */
 async function restore(options: RestoreOptions, progress: Progress): Promise<string> {
   const { config } = options;
   const paths = dataPaths(resolve(config.dataDir));
@@ -87,6 +93,7 @@ async function restore(options: RestoreOptions, progress: Progress): Promise<str
     }
     const summary = formatSummary(await restoreInto(paths, sourcePath, options, progress));
     isDone = true;
+    await unmarkMigration(paths);
     return summary;
   } finally {
     await lock.release();

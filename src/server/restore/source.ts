@@ -4,11 +4,11 @@
  */
 import { randomInt } from 'node:crypto';
 import { realpathSync, statSync } from 'node:fs';
-import { basename, dirname, join } from 'node:path';
+import { basename, dirname, join, resolve } from 'node:path';
 import { EtcdFile, EtcdFileError, isEtcdFile } from '../../format/bbolt/reader.ts';
 import { EtcdState } from '../../format/bbolt/state.ts';
 import { errorCode } from '../../platform/error-code.ts';
-import { lockingProcess } from '../../platform/file-locks.ts';
+import { isFlocked, lockingProcess } from '../../platform/file-locks.ts';
 import { dataPaths, memberPaths } from '../../storage/datadir/paths.ts';
 import { pathExists } from '../../storage/fs/durable.ts';
 import { hasHash, type OpenFile, openFile, verifyHash } from '../../storage/snapshot/open-file.ts';
@@ -22,13 +22,14 @@ export interface Source {
   /** The kind of source, for the summary. */
   readonly description: string;
   readonly contents: Contents;
-  /** Set for a source in etcd's format. */
+  /** Set for a source in etcd's format. Only a data directory has `walDirectory`, which may not exist. */
   readonly etcd?: { readonly state: EtcdState; readonly walDirectory: string | undefined };
   /** Messages for the operator. */
   readonly notes: readonly string[];
 }
 
-export interface SourceOptions extends Pick<RestoreOptions, 'skipHashCheck' | 'withoutUsers'> {
+export interface SourceOptions
+  extends Pick<RestoreOptions, 'skipHashCheck' | 'withoutUsers' | 'walDir' | 'migrate' | 'dryRun'> {
   /** A directory on the target disk for a temporary copy of the source member. */
   readonly scratch: string;
   readonly progress: Progress;
@@ -62,11 +63,15 @@ export async function openSource(path: string, options: SourceOptions): Promise<
 }
 
 async function openByKind(path: string, options: SourceOptions): Promise<Source> {
-  if (!statSync(path).isDirectory()) return openSnapshot(path, options);
+  if (!statSync(path).isDirectory()) {
+    // The file may be etcd's database itself.
+    if (options.migrate && !options.dryRun) await checkEtcdStopped(path, path);
+    return openSnapshot(path, options);
+  }
   const root = basename(path) === 'member' ? dirname(path) : path;
   const { member } = dataPaths(root);
   const database = etcdDatabasePath(member);
-  if (await pathExists(database)) return openDatabase(root, database, options.progress);
+  if (await pathExists(database)) return openDatabase(root, database, options);
   if (await pathExists(memberPaths(member).identity)) {
     options.progress.show('reading the member');
     return memberSource(await readMember(dataPaths(root), options.scratch), 'a stopped member');
@@ -101,12 +106,20 @@ function openSnapshot(path: string, { progress, skipHashCheck }: SourceOptions):
   return etcdSource(file, 'a snapshot', progress);
 }
 
-async function openDatabase(root: string, database: string, progress: Progress): Promise<Source> {
-  const holder = await lockingProcess(database, 'FLOCK');
-  if (holder !== undefined) {
-    throw new RestoreError(`${root} is in use by process ${holder}; stop that etcd first, or save a snapshot of it`);
-  }
-  return etcdSource(openFile(database), 'the data directory of etcd', progress, join(dataPaths(root).member, 'wal'));
+async function openDatabase(root: string, database: string, { progress, walDir }: SourceOptions): Promise<Source> {
+  await checkEtcdStopped(root, database);
+  // etcd's directory may have been copied or mounted together with its WAL, but without the path that the flag names.
+  const isSeparate = walDir !== undefined && (await pathExists(walDir));
+  const walDirectory = isSeparate ? resolve(walDir) : join(dataPaths(root).member, 'wal');
+  return etcdSource(openFile(database), 'the data directory of etcd', progress, walDirectory);
+}
+
+/** etcd locks its database for as long as it runs. */
+async function checkEtcdStopped(source: string, database: string): Promise<void> {
+  const pid = await lockingProcess(database, 'FLOCK');
+  if (pid === undefined && !(await isFlocked(database))) return;
+  const holder = pid === undefined ? 'a process in another container or on the host' : `process ${pid}`;
+  throw new RestoreError(`${source} is in use by ${holder}; stop that etcd first, or save a snapshot of it`);
 }
 
 function etcdSource(file: OpenFile, description: string, progress: Progress, walDirectory?: string): Source {

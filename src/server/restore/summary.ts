@@ -42,7 +42,7 @@ export function formatSummary(restored: RestoreResult): string {
     `  revision    ${revision}, where the source had ${source.contents.revision}`,
     ...(migration === undefined ? [] : [`  state       ${state.digest} at etcd's index ${migration.appliedIndex}`]),
     ...(restored.bumpPending ? [`  note        ${bumpNote}`] : []),
-    ...source.notes.map((note) => `  note        ${note}`),
+    ...[...source.notes, ...(migration?.notes ?? [])].map((note) => `  note        ${note}`),
     ...options.config.initialWarnings.map((note) => `  note        ${note}`),
   ];
   if (state.sizeBytes > options.config.quotaBytes * quotaShareMax) {

@@ -1,6 +1,6 @@
 /**
  * Identifies the member in a data directory without locking or changing it. Rejects a directory that is damaged, is in
- * a newer format, or belongs to etcd. Invariants: S6 (wrong data directories are rejected).
+ * a newer format, belongs to etcd, or awaits a migration. Invariants: S6 (wrong data directories are rejected).
  */
 import { join } from 'node:path';
 import type { Membership } from '../../raft/confchange/membership.ts';
@@ -8,6 +8,7 @@ import { pathExists, readIfExists } from '../fs/durable.ts';
 import { DataDirError, fileSystemError, isSyscallError, supersededRemedy, withoutAdvice } from './error.ts';
 import { type Identity, readIdentity } from './identity.ts';
 import { readMembers } from './members-file.ts';
+import { checkNotMigrating } from './migration-marker.ts';
 import { type DataPaths, memberPaths } from './paths.ts';
 
 /**
@@ -31,7 +32,9 @@ export interface ExistingMember {
 /** The member in the data directory, if any. Throws a `DataDirError` if it must not be started. */
 export async function inspectDataDir(paths: DataPaths): Promise<ExistingMember | undefined> {
   try {
-    return (await pathExists(paths.member)) ? await inspectMember(paths.member) : undefined;
+    if (await pathExists(paths.member)) return await inspectMember(paths.member);
+    await checkNotMigrating(paths);
+    return undefined;
   } catch (error) {
     throw isSyscallError(error) ? fileSystemError(paths.root, 'read the data directory', error) : error;
   }

@@ -2,6 +2,7 @@
  * The layout of a data directory:
  *
  *     <root>/LOCK/               one process at a time (lock.ts)
+ *     <root>/MIGRATING           only until `restore --migrate` succeeds; prevents a start without a member
  *     <root>/member.new/         a member being created; temporary
  *     <root>/member/IDENTITY     cluster and member ID, current generation, boot counter
  *     <root>/member/MEMBERS      member addresses, in case the backend and the WAL have none
@@ -22,6 +23,7 @@ export interface GenerationPaths {
 export interface DataPaths {
   readonly root: string;
   readonly lock: string;
+  readonly migrating: string;
   /** A member's directory while it is being created. */
   readonly memberNew: string;
   readonly member: string;
@@ -37,7 +39,13 @@ export interface MemberPaths {
 }
 
 export function dataPaths(root: string): DataPaths {
-  return { root, lock: join(root, 'LOCK'), memberNew: join(root, 'member.new'), member: join(root, 'member') };
+  return {
+    root,
+    lock: join(root, 'LOCK'),
+    migrating: join(root, 'MIGRATING'),
+    memberNew: join(root, 'member.new'),
+    member: join(root, 'member'),
+  };
 }
 
 /** A member's files, in `member` or in `member.new`. */

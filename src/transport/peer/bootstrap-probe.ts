@@ -38,7 +38,8 @@ export type StartDecision =
 /**
  * Decides from the latest probe results. A member that any peer has seen must not start. Otherwise it may start if
  * every peer has responded, or if it forms a quorum with fresh peers. Any two quorums overlap, and no member of this
- * quorum holds acknowledged data, so the cluster is taken to be new.
+ * quorum holds acknowledged data, so the cluster is taken to be new. That does not hold beside a peer that was
+ * restored or migrated and still waits for the others: the empty members would replace its cluster.
  */
 export function decideStart(
   self: MemberId,
@@ -49,6 +50,7 @@ export function decideStart(
   const configErrors = new Set<string>();
   // This member is fresh too.
   let freshCount = 1;
+  let isRestoreIncomplete = false;
   for (const peer of peers) {
     const result = results.get(peer);
     if (result?.type === 'response') {
@@ -59,12 +61,15 @@ export function decideStart(
       }
       if (result.fresh) freshCount++;
     } else if (result?.type === 'rejected') {
-      const { reason, text } = result.rejection;
+      const { reason, text, awaitsFounders } = result.rejection;
       if (reason === 'unknownMember') {
         return { type: 'refuse', flag: 'initial-cluster', text: describeFlagMismatch(peer, text) };
       }
-      // Keep waiting: when a cluster is replaced in place, one member at a time, this peer may be next.
-      if (reason === 'clusterMismatch') {
+      if (awaitsFounders === true) {
+        isRestoreIncomplete = true;
+        configErrors.add(describeIncompleteRestore(peer));
+      } else if (reason === 'clusterMismatch') {
+        // Keep waiting: when a cluster is replaced in place, one member at a time, this peer may be next.
         configErrors.add(describeFlagMismatch(peer, text));
       } else if (reason === 'removed') {
         configErrors.add(`${text}; start its replacement with --initial-cluster-state=existing`);
@@ -77,7 +82,7 @@ export function decideStart(
   if (missing.length + configErrors.size === 0) {
     return { type: 'proceed', text: 'no member of the cluster knows this one with data' };
   }
-  if (freshCount >= quorum) {
+  if (freshCount >= quorum && !isRestoreIncomplete) {
     return { type: 'proceed', text: `first formation: ${freshCount} of ${peers.length + 1} are new` };
   }
   const pending = missing.length === 0 ? [] : [`waiting for a response from ${missing.join(', ')}`];
@@ -90,6 +95,11 @@ function describeFlagMismatch(peer: MemberId, rejectionText: string): string {
   const [cause] = rejectionText.split(';');
   const other = `member ${hex(peer)} was started with another --initial-cluster or --initial-cluster-token (${cause})`;
   return `${other}; use identical values on all members, or stop it if another cluster runs there`;
+}
+
+function describeIncompleteRestore(peer: MemberId): string {
+  const cause = `the address of member ${hex(peer)} has a member of another cluster, with data, that waits for its peers`;
+  return `${cause}; if it was restored or migrated, stop this member and do the same for it, or else stop that one`;
 }
 
 async function probePeer(context: PeerContext, peer: PeerEndpoints, signal: AbortSignal): Promise<ProbeResult> {

@@ -123,6 +123,11 @@ export class Peers implements PeersPort {
         return localPeerInfo(this.dataFormat, options.url ?? '', options.membershipVersion?.());
       },
       isMember: (peer) => this.#endpoints.has(peer),
+      awaitsFounders: () => {
+        const hasData = local.boot > 0 || !options.fresh();
+        const met = this.#listed.filter((peer) => knownBoots.highestBoot(peer.member) > 0).length;
+        return hasData && (options.membershipVersion?.() ?? 1) === 1 && 2 * met < this.#listed.length;
+      },
       highestBoot: (peer) => knownBoots.highestBoot(peer),
       compareBoot: (peer, boot, token) => knownBoots.check(peer, boot, token),
       connectedBoot: (peer) => this.#acceptor.connectedBoot(peer),

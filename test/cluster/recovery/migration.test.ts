@@ -4,7 +4,7 @@
  * @module-tag etcd
  */
 import { spawnSync } from 'node:child_process';
-import { existsSync } from 'node:fs';
+import { existsSync, readdirSync, renameSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { defaultProgram } from '../../../cluster/launcher/member-process.ts';
@@ -118,12 +118,42 @@ test('a dry run reports on a snapshot and keeps nothing, and a source that may n
   expect(migrate(snapshot, '--dry-run', '--metrics=extensive').out).toMatch(
     /^1 key and 1 lease can be.*--metrics has no effect.*memory +about.*outage +about.*leases +0 with/s,
   );
+  expect(existsSync(target)).toBe(false);
   expect(migrate(snapshot).err).toContain('add --cluster-id');
   expect(migrate(snapshot, '--bump-revision=5').err).toContain('omit --bump-revision');
   const { dataDir } = cluster.member(0);
   expect(migrate(dataDir).err).toContain('is in use');
   await cluster.killLeader();
   expect(migrate(dataDir).err).toContain('etcd was killed');
-  expect(existsSync(target)).toBe(false);
+  expect(existsSync(join(target, 'MIGRATING'))).toBe(true);
   expect(migrate(snapshot, '--cluster-id=cdf818194e3a8c32').out).toContain('id cdf818194e3a8c32');
+  expect(migrate(snapshot, '--cluster-id=cdf818194e3a8c32').err).toContain('already holds a member');
+  expect(readdirSync(target).sort()).toEqual(['LOCK', 'member']);
+});
+
+test('a running etcd is refused from another PID namespace, even if its WAL is not visible', async ({ skip }) => {
+  const namespace = ['--user', '--map-root-user', '--pid', '--fork', '--mount-proc'];
+  if (spawnSync('unshare', [...namespace, 'flock', '--version']).status !== 0) skip('needs unshare and flock');
+  const { cluster } = await startEtcd(referenceEtcd, 1, skip);
+  const member = join(cluster.member(0).dataDir, 'member');
+  const flags = ['--migrate', '--cluster-id=abc', '--skip-hash-check', `--data-dir=${join(cluster.folder, 'new')}`];
+  renameSync(join(member, 'wal'), join(cluster.folder, 'wal'));
+  for (const source of [member, join(member, 'snap', 'db')]) {
+    const args = [...namespace, ...leasehold.command, 'restore', source, ...flags];
+    expect(spawnSync('unshare', args, { encoding: 'utf8' }).stderr).toContain('is in use by a process in another');
+  }
+});
+
+test.for(['SIGKILL', 'SIGTERM'] as const)('--wal-dir shows whether etcd ended by %s', async (signal, { skip }) => {
+  const { cluster, post } = await startEtcd(referenceEtcd, 1, skip);
+  const clusterId = BigInt((await post('kv/put', { key: btoa('k') })).header.cluster_id).toString(16);
+  const { dataDir } = cluster.member(0);
+  await cluster.member(0).stop(signal);
+  const wal = join(cluster.folder, 'wal');
+  renameSync(join(dataDir, 'member', 'wal'), wal);
+  const migrate = (name, flag) => restore(dataDir, '--migrate', `--data-dir=${join(cluster.folder, name)}`, flag);
+  const { out, err } = migrate('with', `--wal-dir=${wal}`);
+  if (signal === 'SIGTERM') expect(out).toContain(`id ${clusterId}`);
+  else expect(err).toMatch(/^(?!.*remove).*was killed or is still running/);
+  expect(migrate('without', `--cluster-id=${clusterId}`).out).toContain('its clean shutdown was not verified');
 });

@@ -33,6 +33,8 @@ export interface HandshakeContext {
   /** The values to send in a hello. */
   readonly info: PeerInfo;
   isMember(member: MemberId): boolean;
+  /** Whether this member has data, but has never met a majority of its founding members, as just after a restore. */
+  awaitsFounders?(): boolean;
   /** The highest boot seen of the member; 0 if none. */
   highestBoot(member: MemberId): number;
   /** Compares a boot with the newest one seen. */
@@ -81,7 +83,8 @@ function checkIdentity(hello: Hello, local: HandshakeContext): Rejection | undef
     const theirs = `member ${hex(hello.member)} is of cluster ${hex(hello.clusterId)}`;
     const ours = `member ${hex(local.self)} of cluster ${hex(local.clusterId)}`;
     const remedy = 'stop the one that does not belong there, or correct its peer URL or --initial-cluster-token';
-    return newRejection('clusterMismatch', `cluster id mismatch: ${theirs}, ${ours}; ${remedy}`);
+    const rejection = newRejection('clusterMismatch', `cluster id mismatch: ${theirs}, ${ours}; ${remedy}`);
+    return local.awaitsFounders?.() === true ? { ...rejection, awaitsFounders: true } : rejection;
   }
   if (hello.member === local.self) return newRejection('selfDial', `member ${hex(local.self)} talks to itself`);
   if (hello.target !== local.self) {
