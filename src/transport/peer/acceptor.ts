@@ -5,7 +5,7 @@
  * Invariants: S6 (wrong data directories are rejected), S9 (unauthenticated peers cause no damage).
  *
  * A boot is *confirmed* once this member has reached that process by dialing it. Until then it is not recorded and its
- * Raft messages are not read, so a clone at another address has no effect (docs/decisions/0068-clones.md).
+ * Raft messages are not read, so a clone at another address has no effect (docs/decisions/0069-clones.md).
  *
  * Each side first sends a `Hello`. On the wire, `ask` is a bootstrap probe, `look` a status request, `refusal` a
  * rejection, and `marks` the peer secrets.
