@@ -2,7 +2,7 @@
  * Serves one watch stream (etcd: v3rpc/watch.go). Each watcher is a cursor into the store's history. Its next events
  * are read ("pulled") from the `WatchHub` only while the client keeps reading, so a stalled client costs one cursor per
  * watcher and one bounded buffer (W12).
- * Invariants: A1 (roles limit access), W3, W4, W6, W9 (compaction is reported), W12.
+ * Invariants: A1 (roles limit access), W2, W3, W4, W6, W9 (compaction is reported), W12.
  *
  * The `created` response precedes a watcher's events, and the events of one revision are sent together (W4). A watcher
  * without a start revision gets every change after the revision of that response (W3). No revision at which a client
@@ -27,7 +27,7 @@ import { toWatchSpec } from '../wire/convert.ts';
 import type { LargeResponse } from '../wire/encode/large-response.ts';
 import { buildLargeWatchResponses, sendLargeResponses } from '../wire/encode/large-watch-responses.ts';
 import { type EventCache, type FieldBytes, WatchResponses, watchIdField } from '../wire/encode/watch-responses.ts';
-import { errorText, goErrorText, rpcError } from '../wire/errors.ts';
+import { errorText, goErrorText, rpcError, toRpcError } from '../wire/errors.ts';
 import { type Int, toBigInt, toInt64 } from '../wire/int64.ts';
 import { type WatchCreateRequest, type WatchResponse, wire } from '../wire/messages.ts';
 import { isLockWait, isNearCompaction, lockWaitCheckMs } from './lock-wait.ts';
@@ -118,6 +118,9 @@ export class WatchStream {
   /** The store's revision at the last create or progress request. Requested progress is never lower. */
   #progressRevisionMin = 0;
   #progressRetry: HostTimer | undefined;
+  /** The highest `startsAfter` of any watcher so far. */
+  #startsAfterMax = 0;
+  #awaitsBarrier = false;
   #isNotifyingProgress = false;
   /** The send buffer is full, or a large response is being sent. */
   #blocked = false;
@@ -177,10 +180,31 @@ export class WatchStream {
     else if (message.requestUnion === 'cancelRequest' && message.cancelRequest !== null) {
       this.#cancel(message.cancelRequest.watchId);
     } else if (message.requestUnion === 'progressRequest') {
-      this.#progressRequested = true;
-      this.#progressRevisionMin = this.#member.state.revision;
-      if (this.#lagging.isEmpty && !this.#blocked) this.#sendRequestedProgress();
+      if (this.#startsAfterMax > this.#member.state.revision) void this.#requestProgressAfterBarrier();
+      else this.#requestProgress();
     }
+  }
+
+  #requestProgress(): void {
+    this.#progressRequested = true;
+    this.#progressRevisionMin = this.#member.state.revision;
+    if (this.#lagging.isEmpty && !this.#blocked) this.#sendRequestedProgress();
+  }
+
+  /**
+   * A watcher may have resumed from a member that is ahead of this one. Go's client would resume again after the lower
+   * revision of this one, and get events twice (W2). A request gets its response even if the barrier fails.
+   */
+  async #requestProgressAfterBarrier(): Promise<void> {
+    if (this.#awaitsBarrier) return;
+    this.#awaitsBarrier = true;
+    try {
+      await this.#member.barrier(this.#ctx);
+    } catch (error) {
+      toRpcError(error, this.#shared.onBug);
+    }
+    this.#awaitsBarrier = false;
+    if (!this.#closed) this.#requestProgress();
   }
 
   /**
@@ -219,6 +243,7 @@ export class WatchStream {
     const { progressNotify, fragment } = message;
     entry = { id, idField: watchIdField(id), watcher: result, progressNotify, fragment, quiet: true };
     this.#watchers.live.set(id, entry);
+    this.#startsAfterMax = Math.max(this.#startsAfterMax, result.startsAfter);
     if (isLockWait(spec, this.#ctx, this.#member)) this.#addLockWait(entry, spec.startRevision);
     if (hub.isSynced(result)) return;
     this.#lagging.add(entry);

@@ -271,6 +271,35 @@ test('progress requested within an entry waits for its end, although it has no e
   expect(client.takeResponses().map(revisionOf)).toEqual([2]);
 });
 
+test('W2: progress for a watcher that resumed ahead of this member waits until the member has caught up', async () => {
+  const server = new Server();
+  const client = new FakeClient(server);
+  const barrier = vi.spyOn(server.member, 'barrier').mockImplementation(async () => {
+    await iterations(3);
+    for (let count = 0; count < 2; count++) server.put('k');
+  });
+  client.create('k', { startRevision: 4 });
+  client.takeResponses();
+  for (let count = 0; count < 2; count++) client.requestProgress();
+  await iterations(10);
+  expect(client.takeResponses().map(revisionOf)).toEqual([3]);
+  expect(barrier).toHaveBeenCalledOnce();
+});
+
+test.each([undefined, 'noLeader'] as const)(
+  'a future watcher gets requested progress; the barrier fails: %s',
+  async (reason) => {
+    const server = new Server();
+    const client = new FakeClient(server);
+    server.member.failWith = reason;
+    client.create('k', { startRevision: 100 });
+    client.takeResponses();
+    client.requestProgress();
+    await iterations(10);
+    expect(client.takeResponses().map(revisionOf)).toEqual([1]);
+  },
+);
+
 test('W10: periodic progress is not sent to a watcher that starts after it', async () => {
   const server = new Server(5);
   const client = new FakeClient(server);
