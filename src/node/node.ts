@@ -413,6 +413,8 @@ export class Node {
         this.#handleDecoded(this.#decoder.decode(message));
         break;
       case 'forwardQueries':
+        // The sender authorizes its queries, but may have missed that authentication was enabled (A1).
+        if (this.#machine.users.enabled && this.raft.isReplicationPaused(message.from)) break;
         this.#syncLeadership(nowMs);
         this.#leaderTasks.receiveQueries(message, this.#ports);
         break;

@@ -333,6 +333,10 @@ export class Raft {
     this.#core.pausedFollowers = members;
   }
 
+  isReplicationPaused(member: MemberId): boolean {
+    return this.#core.pausedFollowers.includes(member);
+  }
+
   /** Records, on the leader, whether a follower is too slow to be a good transferee. */
   markSlow(member: MemberId, isSlow: boolean): void {
     const progress = this.#core.leadership?.followers.get(member);

@@ -200,7 +200,10 @@ function requiresLeader(ctx: CallContext): boolean {
   return ctx.metadata.get(hasLeaderKey) === 'true';
 }
 
-/** Whether a member that has not caught up serves renewals. One out of space may miss a user's deletion (A1). */
+/**
+ * Whether a member that has not caught up serves renewals. One out of space may miss a user's deletion (A1). If it has
+ * missed that authentication was enabled, the leader ignores its renewals.
+ */
 export function forwardsRenewals({ catchUp, state }: Member): boolean {
   return catchUp.phase === 'checking' || (catchUp.phase === 'outOfSpace' && !state.users.enabled);
 }

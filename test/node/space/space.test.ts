@@ -10,6 +10,7 @@ import { allChecks, runSchedule } from '../../sim/run.ts';
 import { emptySchedule } from '../../sim/scenarios/fault-free.ts';
 import { generateSchedule } from '../../sim/schedule/generate.ts';
 import { Simulation } from '../../sim/simulation.ts';
+import { setUp } from '../../state/auth/fixture.ts';
 import { put } from '../../state/support/commands.ts';
 
 function startCluster(members: number, quotaBytes?: number, limitsHistory = true): Simulation {
@@ -334,6 +335,21 @@ describe.each([
     sick.enqueue(enough);
     sim.run(7_000);
     expect([sick.node.machine.keyCount, sick.node.space.redirectsClients]).toEqual([100, false]);
+  });
+
+  test('A1: ends the renewals through a member that has missed that authentication was enabled', () => {
+    const sim = startCluster(3);
+    const { leader } = sim;
+    const [sick, healthy] = followersOf(sim);
+    sick.enqueue(shortage);
+    expect(propose(sim, leader, { type: 'grant', id: 1n, ttlMs: 60_000 })).toBe('ok');
+    fill(sim, leader);
+    sim.run(2_000);
+    for (const change of setUp()) expect(propose(sim, leader, change)).toBe('ok');
+    expect(keepAlive(sim, sick, 1n)).toEqual({ type: 'unavailable', reason: 'timedOut' });
+    expect(keepAlive(sim, healthy, 1n)).toMatchObject({ type: 'alive' });
+    expect(propose(sim, sick, del('00'))).toBe('timedOut');
+    expect([sick.node.machine.users.enabled, leader.node.machine.keyCount]).toEqual([false, 100]);
   });
 
   test.each([
