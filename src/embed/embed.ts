@@ -17,6 +17,7 @@ export type { ClusterOptions, MemberOptions, ServerOptions } from './options.ts'
 
 /**
  * Starts one member, alone or as one of `peers`. Resolves when it serves clients, which needs a majority of the peers.
+ * A member that is short of disk space or memory counts as started once it has a leader, although it refuses requests.
  * Rejects with a `LeaseError` that names the cause, and then leaves no process behind.
  * @example
  * await using member = await startMember({ dataDir: 'locks' });

@@ -47,7 +47,7 @@ const startGraceMs = 4_000;
 
 /**
  * Runs until `stop` or a fatal error, and resolves with the exit code. Never rejects. Calls `ready` once the member
- * serves clients.
+ * serves clients, or follows a leader and only a shortage keeps it from serving.
  */
 export async function runMember(
   config: MemberConfig,

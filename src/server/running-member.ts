@@ -98,6 +98,7 @@ export class RunningMember {
   #resolveExitCode: (code: number) => void = () => undefined;
   readonly #exitCode = new Promise<number>((resolve) => (this.#resolveExitCode = resolve));
   #isStopping = false;
+  #hasReportedStart = false;
 
   constructor(deps: RunningMemberDeps, { machine, entries }: BootState) {
     this.#deps = deps;
@@ -266,6 +267,7 @@ export class RunningMember {
       if (compactor !== undefined) this.#every(compactor.intervalMs, () => void compactor.step());
       const advertisedConfig = { ...config, advertiseClientUrls: clientUrls };
       const publication = { config: advertisedConfig, self: raft.id, member: this.#member, log };
+      this.#every(leaderPollMs, () => this.#reportStartedIfShort());
       void catchUp
         .whenCurrent()
         .then(() => publish(publication, () => this.#isStopping))
@@ -302,6 +304,18 @@ export class RunningMember {
     void this.#logins.syncTokenActivity();
     // The same message as in etcd, because scripts wait for it.
     this.#deps.log.info('ready to serve client requests');
+    this.#reportStarted();
+  }
+
+  /** A shortage can last for any time, and a supervisor that gave up waiting would stop a working voter. */
+  #reportStartedIfShort(): void {
+    const { catchUp, isCutOff } = this.#member;
+    if (catchUp.phase === 'outOfSpace' && this.#node.raft.leader !== NO_MEMBER && !isCutOff) this.#reportStarted();
+  }
+
+  #reportStarted(): void {
+    if (this.#hasReportedStart) return;
+    this.#hasReportedStart = true;
     this.#deps.ready();
   }
 
