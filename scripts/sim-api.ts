@@ -9,7 +9,8 @@ const help = `Usage: npm run sim:api [-- flags]
 
 Simulated clients use etcd's lease, lock and election RPCs on members with the real API layer. They set short deadlines, cancel
 calls, and retry with the same lease on any member, under faults that include limited bandwidth and expensive requests. What they
-saw is checked for mutual exclusion, rising tokens and the lease guarantees. See docs/internals/testing.md.
+saw is checked for mutual exclusion, rising tokens and the lease guarantees. Every fourth seed instead gives one member a long
+fault, and checks that the clients of that member leave no lock unused. See docs/internals/testing.md.
 
   --seeds=N     number of seeds (default 50)
   --seed=0x…    run this seed and print its faults; with --seeds, the first seed (default: random)

@@ -44,6 +44,8 @@ const remedies: Readonly<Partial<Record<ErrorName, string>>> = {
   backendUnreadable: 'See [Disk corruption](../operate/troubleshooting.md#disk-corruption).',
   memberLacksSpace:
     'Use another member; see [Space](../OPERATING.md#space). Not applied, except for a `Lock` or `Campaign` that was waiting.',
+  memberLags:
+    'Ends a `Lock` or `Campaign` that was waiting. Its key may remain; see [the rules](../develop/other-languages.md#using-the-lock-and-election-rpcs).',
   behindLeader: 'Not applied. Use another member; see [Catching up](../operate/availability.md#catching-up).',
   internal: 'A bug. Report it with the log of the member.',
 };

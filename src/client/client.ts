@@ -13,6 +13,7 @@ import type { ScanOptions } from './kv/pages.ts';
 import type { Deleted, KeyValue, Listing, Written } from './kv/results.ts';
 import { Txn } from './kv/txn.ts';
 import { LeaseClient } from './lease/lease-client.ts';
+import { BlockerChecks } from './lock/blocker-checks.ts';
 import { Cleanup, deleteKeys } from './lock/cleanup.ts';
 import { WaitDiagnoses } from './lock/diagnosis.ts';
 import { Election, type ElectionOptions } from './lock/election.ts';
@@ -144,7 +145,14 @@ export class Client extends LeaseClient implements AsyncDisposable {
     this.#kv = new Kv(this.core, this.leasedTxns);
     const cleanup = new Cleanup(this.core);
     const watchPool = new WatchStreamPool(this.core, lockStreamsMax);
-    this.#queueContext = { core: this.core, watchPool, cleanup, diagnoses: new WaitDiagnoses(this.core) };
+    const blockerChecks = new BlockerChecks(this.core);
+    this.#queueContext = {
+      core: this.core,
+      watchPool,
+      cleanup,
+      blockerChecks,
+      diagnoses: new WaitDiagnoses(this.core),
+    };
     this.#sessions = new Sessions((leaseOptions) => this.lease(leaseOptions), clock);
     this.#locks = new Locks(
       this.#queueContext,

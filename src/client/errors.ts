@@ -136,6 +136,7 @@ const errorMappings: readonly (ErrorMapping & { readonly text: string })[] = [
   { text: 'raft proposal dropped', code: 'unavailable', retryable: true },
   { text: 'rpc not supported for learner', code: 'unavailable', retryable: true },
   { text: 'is catching up with the leader', code: 'unavailable', retryable: true },
+  { text: 'is short of disk space or memory', code: 'unavailable', retryable: true },
   { text: 'authentication is not enabled', code: 'auth_not_enabled' },
   { text: 'authentication failed', code: 'auth_failed' },
   { text: 'invalid auth token', code: 'invalid_auth_token', retryable: true },

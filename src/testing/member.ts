@@ -81,6 +81,8 @@ export class TestMember implements Acceptor {
   readonly prng: Prng;
   readonly #environment: MemberEnvironment;
   node: Node | undefined;
+  /** No WAL write completes before this virtual time. */
+  diskHangsUntilMs = 0;
   #server: ServerContext | undefined;
   /**
    * True if the current turn applied an entry or sent a response. Either may settle promises, which `Driver` must then
@@ -285,7 +287,8 @@ function createMemberPorts(member: TestMember, { peers }: MemberEnvironment): Po
     wal: {
       write: (group) => {
         disks.wal.write(group, () => member.enqueue(boot, { type: 'persisted' }));
-        later(syncMsMin, syncMsMax, () => disks.wal.completeSync());
+        const hangMs = Math.max(0, member.diskHangsUntilMs - timeline.nowMs);
+        later(hangMs + syncMsMin, hangMs + syncMsMax, () => disks.wal.completeSync());
       },
       dropUpTo: (index) => disks.dropLogUpTo(index),
     },

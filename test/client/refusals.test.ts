@@ -129,7 +129,7 @@ describe.each([
     }),
   );
 
-  test('a lock that is already queued keeps its place', () =>
+  test('a lock that is already queued keeps its place for a TTL', () =>
     simulated(async ({ cluster, other }) => {
       const warnings = captureWarnings();
       await using refused = new RefusedClient(cluster);
@@ -138,7 +138,7 @@ describe.each([
       await cluster.advance('2s');
       refused.failure = failure;
       await first.release();
-      await cluster.advance('30s');
+      await cluster.advance('14s');
       refused.failure = undefined;
       expect((await waiting).token).toBe(first.token + 1n);
       expect(warnings).toEqual([expect.stringContaining(`lock "job" is delayed and keeps retrying: ${text}`)]);

@@ -8,6 +8,7 @@ import { checkFollowerCommits, checkWithheldAnnouncements } from '../raft/suppor
 import { shorterAppend } from '../raft/support/shorter-append.ts';
 import { checkLaggingLeader } from '../sim/api/lagging-leader.ts';
 import { checkReturningMember } from '../sim/api/returning-member.ts';
+import { runUnusedLocks } from '../sim/api/unused-locks/run.ts';
 import { modelCases, runModelCase } from '../sim/lease-model/cases.ts';
 import { leaderDies, linkFlaps } from '../sim/scenarios/failover.ts';
 import {
@@ -109,6 +110,9 @@ export const scenarios: Readonly<Record<string, Scenario>> = {
   'slowness-follows-the-leader': slownessFollowsTheLeader,
   'lagging-leader': checkLaggingLeader,
   'restarted-member': checkReturningMember,
+  'locks-on-full-disk': (seed) => runUnusedLocks(BigInt(seed), undefined, 'full-disk'),
+  'locks-on-isolated-member': (seed) => runUnusedLocks(BigInt(seed), undefined, 'isolate'),
+  'locks-in-corrupt-alarm': (seed) => runUnusedLocks(BigInt(seed), undefined, 'corrupt-alarm'),
   'link-flaps': linkFlaps,
   'requests-from-two-boots': requestsFromTwoBoots,
   'abandoned-snapshot': abandonedSnapshot,

@@ -3,13 +3,15 @@
  * (docs/decisions/0058). New gRPC connections become ready late, so that load balancers choose other members. An RPC
  * that arrives anyway is refused in a way that its client retries, and its connection is shut down, so that the retry
  * goes elsewhere.
- * Invariants: K5 (serializable reads return real past states), V6 (pending work is bounded).
+ * Invariants: K5 (serializable reads return real past states), V6 (pending work is bounded), V14 (unused locks are
+ * granted).
  */
 import { waitingBytesMax } from '../../base/limits.ts';
 import { hasCallEnded, type Incoming, type Method, onCallEnd, type Sink } from '../../transport/rpc/service.ts';
 import { RpcError, TryAnotherMember } from '../../transport/rpc/status.ts';
 import { requestWeight } from '../admission/costs.ts';
 import type { CallContext } from '../call-context.ts';
+import { isReleaseRequest } from '../lock/release-request.ts';
 import type { Member } from '../member.ts';
 import type { Api, Interceptor } from '../method.ts';
 import { rpcError, toRpcError } from '../wire/errors.ts';
@@ -47,6 +49,7 @@ const memberMethods: ReadonlySet<string> = new Set([
   '/leasehold.v1.Lease/Soonest',
 ]);
 const snapshotMethod = '/etcdserverpb.Maintenance/Snapshot';
+const txnMethod = '/etcdserverpb.KV/Txn';
 const memberListMethod = '/etcdserverpb.Cluster/MemberList';
 
 /** An RPC that has not reached its method. */
@@ -65,10 +68,11 @@ export function guardCatchUp(api: Api): Interceptor {
   return (method, name) => {
     if (memberMethods.has(name) || name.startsWith('/grpc.')) return method;
     const isKeepAlive = name.endsWith('KeepAlive');
-    const isServed = (request?: Uint8Array): boolean => {
+    const isServed = (ctx: CallContext, request?: Uint8Array): boolean => {
       if (!member.catchUp.isInProgress) return true;
       // The leader responds to renewals, and they have no time to wait.
       if (isKeepAlive) return forwardsRenewals(member) && member.suspendReason === undefined;
+      if (name === txnMethod) return forwardsRelease(member, ctx, request as Uint8Array);
       // A state that has stopped advancing would replace good backups.
       if (name === snapshotMethod) return member.catchUp.phase !== 'outOfSpace';
       return name === memberListMethod && request !== undefined && !wire.MemberListRequest.decode(request).linearizable;
@@ -78,7 +82,7 @@ export function guardCatchUp(api: Api): Interceptor {
         return {
           kind: 'unary',
           call: (request, ctx, reply) => {
-            if (isServed(request)) return method.call(request, ctx, reply);
+            if (isServed(ctx, request)) return method.call(request, ctx, reply);
             const run = (): void => method.call(request, ctx, reply);
             held.add({ ctx, method, requestBytes: request.length, run, fail: (error) => reply.failed(error) });
           },
@@ -87,7 +91,7 @@ export function guardCatchUp(api: Api): Interceptor {
         return {
           kind: 'serverStream',
           call: (request, outgoing, ctx) => {
-            if (isServed()) return method.call(request, outgoing, ctx);
+            if (isServed(ctx)) return method.call(request, outgoing, ctx);
             const run = (): void => method.call(request, outgoing, ctx);
             held.add({ ctx, method, requestBytes: request.length, run, fail: (error) => outgoing.fail(error) });
           },
@@ -96,13 +100,26 @@ export function guardCatchUp(api: Api): Interceptor {
         return {
           kind: 'bidi',
           call: (incoming, outgoing, ctx) => {
-            if (isServed()) return method.call(incoming, outgoing, ctx);
+            if (isServed(ctx)) return method.call(incoming, outgoing, ctx);
             const run = pauseUntilStarted(incoming, (resumed) => method.call(resumed, outgoing, ctx));
             held.add({ ctx, method, requestBytes: 0, run, fail: (error) => outgoing.fail(error) });
           },
         };
     }
   };
+}
+
+/**
+ * Renewals keep a lock's key alive, so its deletion must reach the leader too, even if this member does not get to
+ * apply it and respond. Like any write, it is authorized when it is applied, by the users of that time (A1). clientv3
+ * would not repeat it after a timeout, so that client is sent to another member instead.
+ */
+function forwardsRelease({ catchUp }: Member, ctx: CallContext, txn: Uint8Array): boolean {
+  return catchUp.refusal !== undefined && !isClientv3(ctx) && isReleaseRequest(txn);
+}
+
+function isClientv3(ctx: CallContext): boolean {
+  return ctx.metadata.get(clientVersionKey) !== undefined;
 }
 
 /** Holds RPCs while the phase is `checking`. The next phase decides whether they run or are refused. */
@@ -164,9 +181,10 @@ const clientv3RetryText = 'there is no connection available';
 function refuse({ ctx, method, fail }: HeldCall, { refusal }: Member['catchUp']): void {
   ctx.connection?.goAway?.();
   const { code, message } = rpcError(refusal ?? 'behindLeader');
-  const isClientv3 = ctx.metadata.get(clientVersionKey) !== undefined;
   fail(
-    isClientv3 && method.kind === 'unary' ? new RpcError(code, clientv3RetryText) : new TryAnotherMember(code, message),
+    isClientv3(ctx) && method.kind === 'unary'
+      ? new RpcError(code, clientv3RetryText)
+      : new TryAnotherMember(code, message),
   );
 }
 

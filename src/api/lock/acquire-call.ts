@@ -7,7 +7,8 @@
  * Calls with the same lease share a key, on any member. Two rules keep the cleanup of one from releasing the lock of
  * another (docs/decisions/0016): a call succeeds only if the latest write of the key is its own, and the key of a
  * failed call is deleted only if the latest write is that call's.
- * Invariants: A1 (roles limit access), F3 (one owner per lock), F10 (cleanup releases no lock).
+ * Invariants: A1 (roles limit access), F3 (one owner per lock), F10 (cleanup releases no lock), V14
+ * (unused locks are granted).
  */
 
 import {
@@ -30,6 +31,7 @@ import type { CallContext } from '../call-context.ts';
 import type { Member } from '../member.ts';
 import { type WriteResult, write } from '../method.ts';
 import { isNoLeaderOrTimeout, rpcError, throwIfDenied } from '../wire/errors.ts';
+import type { LagMonitor } from './lag-monitor.ts';
 
 export interface AcquireRequest {
   readonly name: Uint8Array;
@@ -57,6 +59,7 @@ export type AcquireResult = Acquisition | 'gone';
 
 export class AcquireCall {
   readonly #member: Member;
+  readonly #lagMonitor: LagMonitor;
   readonly #request: AcquireRequest;
   readonly #ctx: CallContext;
   readonly #result: Waiter<AcquireResult>;
@@ -65,11 +68,19 @@ export class AcquireCall {
   #writeRevision = 0;
   #queueWaiter: QueueWaiter | undefined;
   #unsubscribe: (() => void) | undefined;
+  #memberLags = false;
   /** Whether the RPC is idle until the next call of `#wake`. */
   #isIdle = false;
 
-  constructor(member: Member, request: AcquireRequest, ctx: CallContext, result: Waiter<AcquireResult>) {
+  constructor(
+    member: Member,
+    lagMonitor: LagMonitor,
+    request: AcquireRequest,
+    ctx: CallContext,
+    result: Waiter<AcquireResult>,
+  ) {
     this.#member = member;
+    this.#lagMonitor = lagMonitor;
     this.#request = request;
     this.#ctx = ctx;
     this.#result = result;
@@ -124,7 +135,10 @@ export class AcquireCall {
   #wait(): void {
     this.#queueWaiter = new QueueWaiter(this.#member.hub, this.#candidate as Candidate, this.#wake);
     onCallEnd(this.#ctx, this.#wake);
-    this.#unsubscribe = this.#member.catchUp.onChange(this.#wake);
+    this.#unsubscribe = this.#lagMonitor.onLag(() => {
+      this.#memberLags = true;
+      this.#wake();
+    });
     this.#scheduleCheck();
   }
 
@@ -147,6 +161,7 @@ export class AcquireCall {
     if (hasCallEnded(this.#ctx)) throw rpcError('canceled');
     const { state, catchUp } = this.#member;
     if (catchUp.phase === 'outOfSpace') throw rpcError('memberLacksSpace');
+    if (this.#memberLags) throw rpcError('memberLags');
     if (state.authorizer.enabled) this.#checkPermissions();
     this.#isIdle = true;
     const position = (this.#queueWaiter as QueueWaiter).check(state);

@@ -19,6 +19,7 @@ import type { RequestContext } from '../member.ts';
 import { type Api, write } from '../method.ts';
 import { rpcError, toRpcError, UnavailableError } from '../wire/errors.ts';
 import { AcquireCall, type AcquireRequest, type AcquireResult } from './acquire-call.ts';
+import { LagMonitor } from './lag-monitor.ts';
 
 /** TTL of the lease that the server grants to a caller without one, as in etcd. The server never renews it. */
 const sessionTtlSeconds = 60;
@@ -50,10 +51,12 @@ interface KeyUsage {
 
 export class LockQueues {
   readonly #api: Api;
+  readonly #lagMonitor: LagMonitor;
   readonly #keyUsage = new Map<string, KeyUsage>();
 
   constructor(api: Api) {
     this.#api = api;
+    this.#lagMonitor = new LagMonitor(api.member);
   }
 
   /** Joins the queue. Resolves when the key is first, or with 'gone' if it is deleted before that. */
@@ -86,7 +89,7 @@ export class LockQueues {
     const { request, ctx, client, costUs } = rpc;
     const { member, admission } = this.#api;
     return toPromise((waiter) => {
-      const call = new AcquireCall(member, { ...request, lease }, ctx, waiter);
+      const call = new AcquireCall(member, this.#lagMonitor, { ...request, lease }, ctx, waiter);
       rpc.call = call;
       admission.writes.run(client.writes, costUs, () => call.start()).catch((error: unknown) => waiter.failed(error));
     });

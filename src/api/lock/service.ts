@@ -96,9 +96,12 @@ function lockUnary<Name extends RpcName>(name: Name, handler: NoInfer<UnaryHandl
 
 function throwUnknown(error: unknown): never {
   if (error instanceof UnavailableError) throw unknownError(unavailableError(error.reason));
-  // Clients retry on another member only after Unavailable.
-  const keepsCode = !(error instanceof RpcError) || error.message === rpcError('memberLacksSpace').message;
-  throw keepsCode ? error : unknownError(error);
+  throw error instanceof RpcError && !endsWaitOnThisMember(error) ? unknownError(error) : error;
+}
+
+/** These errors keep their code, because clients retry on another member only after Unavailable. */
+function endsWaitOnThisMember({ message }: RpcError): boolean {
+  return message === rpcError('memberLacksSpace').message || message === rpcError('memberLags').message;
 }
 
 function parseLeaderKey(leader: Message<'LeaderKey'> | null) {

@@ -118,6 +118,7 @@ const errorsByName = {
   backendUnreadable: ['Unavailable', 'leasehold: the image of this member cannot be read now; ask another member'],
   catchingUp: ['Unavailable', 'leasehold: this member is still applying its log; try again, or ask another member'],
   memberLacksSpace: ['Unavailable', 'leasehold: this member is short of disk space or memory'],
+  memberLags: ['Unavailable', 'leasehold: this member does not keep up with a leader; wait on another member'],
   behindLeader: ['Unavailable', 'leasehold: this member is catching up with the leader'],
   internal: ['Internal', 'leasehold: internal error'],
 } as const satisfies Record<string, readonly [CodeName, string]>;

@@ -72,7 +72,7 @@ lost, and ${exitCodes.lockBusy} if --no-wait or --wait gave up. See docs/develop
   },
 };
 
-/** Runs `body` once under the lock. Until `--wait` elapses, a waiter whose lease expires requeues with a new one. */
+/** Runs `body` once under the lock. Until `--wait` elapses, a waiter that loses its place requeues with a new lease. */
 async function withLock(
   context: Context,
   request: LockRequest,
@@ -89,7 +89,8 @@ async function withLock(
         held = await awaitAcquisition(session, acquisition);
       } catch (error) {
         const { lost } = session.lease;
-        if ((lost === 'unreachable' || lost === 'expired') && remainingMs() > 0) return;
+        // The client closes the session of a waiter that cannot read its queue.
+        if ((lost === 'unreachable' || lost === 'expired' || lost === 'closed') && remainingMs() > 0) return;
         throw error;
       }
       await body({ client, session, held }).finally(() => held?.recordLoss({ timeout: closeMsMin }));

@@ -1,7 +1,8 @@
 /**
  * Deletes a key from the queue of a lock or election after a cancelled wait or a release. A failed deletion is retried
- * in the background. If the request that creates a key got no response, the key may still appear, so its deletion is
- * repeated for a while.
+ * in the background for as long as something else keeps the key's lease alive. If the request that creates a key got no
+ * response, the key may still appear, so its deletion is repeated for a while.
+ * Invariants: V14 (unused locks are granted).
  */
 import { createBudget } from '../budget.ts';
 import { sleep } from '../clock.ts';
@@ -9,7 +10,7 @@ import type { Core } from '../core.ts';
 import { LeaseError } from '../errors.ts';
 import type { CallSettings, Calls } from '../transport/calls.ts';
 import { retryBackoffMs } from '../watch/stream-pool.ts';
-import { leaveTxn, rewriteTxn } from './queue-txns.ts';
+import { leaveTxn, rewriteTxn, txnOpsMax } from './queue-txns.ts';
 import type { SessionHandle } from './session.ts';
 
 export interface Removal {
@@ -20,7 +21,7 @@ export interface Removal {
   readonly lastValue?: Uint8Array | undefined;
   /** An unanswered request to create the key may still arrive. */
   readonly createInDoubt: boolean;
-  /** A reference to the session that owns the key's lease. It is released once the key is deleted or left to expire. */
+  /** A reference to the session that owns the key's lease. It is released after the first attempt to delete the key. */
   readonly handle: SessionHandle;
 }
 
@@ -36,8 +37,6 @@ const strayRechecksMax = 5;
  * restart TTLs after an outage, and the key would block other waiters until it expires.
  */
 const retriesWithoutSessionMax = 16;
-/** Deletions per transaction; the default of `--max-txn-ops` is 128. */
-const batchMax = 64;
 
 export class Cleanup {
   readonly #core: Core;
@@ -113,12 +112,18 @@ export class Cleanup {
     return inDoubt || (response.responses[0]?.responseDeleteRange?.deleted ?? 0n) > 0n;
   }
 
-  /** After a permanent error, the key is left to expire with its session. */
+  /**
+   * An implicit session gets no new users, and ends with the last of its others, so that the key expires. Until then no
+   * error is final, because the key would block its lock for as long as the session lasts.
+   */
   async #retry(removal: Removal, failure: unknown): Promise<void> {
     const { clock, closed } = this.#core;
+    const { handle } = removal;
+    handle.discard();
+    if (handle.session.held()) void handle.release();
     let retriesLeft = retriesWithoutSessionMax;
-    for (let failures = 1; isTransient(failure) && retriesLeft > 0; failures++) {
-      if (!removal.handle.session.held()) retriesLeft--;
+    for (let failures = 1; !closed.aborted; failures++) {
+      if (!handle.session.held() && (!isTransient(failure) || retriesLeft-- === 0)) break;
       await sleep(clock, retryBackoffMs(this.#core, failures), closed);
       try {
         await this.delete(removal, {});
@@ -154,8 +159,8 @@ export async function deleteKeys(calls: Calls, keys: readonly Deletion[], timeou
   const timeout = rewrites.length > 0 ? timeoutMs / 2 : timeoutMs;
   await Promise.allSettled(rewrites.map((txn) => calls.call('txn', txn, { kind: 'repeatable' }, { timeout })));
   const batches: Promise<unknown>[] = [];
-  for (let start = 0; start < keys.length; start += batchMax) {
-    const success = keys.slice(start, start + batchMax).map(({ key }) => ({ requestDeleteRange: { key } }));
+  for (let start = 0; start < keys.length; start += txnOpsMax) {
+    const success = keys.slice(start, start + txnOpsMax).map(({ key }) => ({ requestDeleteRange: { key } }));
     batches.push(calls.call('txn', { success }, { kind: 'repeatable' }, { timeout }));
   }
   await Promise.allSettled(batches);

@@ -16,6 +16,9 @@ type Range = RequestOf<'range'>;
 type Txn = RequestOf<'txn'>;
 type TxnResponse = ResponseOf<'txn'>;
 
+/** Operations per batched transaction; the default of `--max-txn-ops` is 128. */
+export const txnOpsMax = 64;
+
 const oldestFirst = sortFields({ by: 'createRevision', order: 'ascending' });
 const newestFirst = sortFields({ by: 'createRevision', order: 'descending' });
 

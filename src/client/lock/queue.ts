@@ -1,16 +1,19 @@
 /**
  * The queue of a lock or an election. A candidate watches only the keys just ahead of it, so a release does not wake
  * all waiters. It is admitted when one linearizable read shows its own key and no blocker (see `findBlockers`). A wait
- * that ends early deletes its key.
- * Invariants: V9 (lock waiters eventually acquire).
+ * that ends early deletes its key. So does a candidate that cannot read its queue although its lease lives on, because
+ * its key would reach the front unnoticed. Its caller then tries again with a new candidate.
+ * Invariants: V9 (lock waiters eventually acquire), V14 (unused locks are granted).
  */
 
 import { unlessAborted, withAnySignal } from '../abort.ts';
+import type { Timer } from '../clock.ts';
 import type { Core } from '../core.ts';
 import { LeaseError, withFlags } from '../errors.ts';
 import { type KeyRange, keyId, type WireRange, withoutNamespace } from '../values.ts';
 import type { WatchStreamPool } from '../watch/stream-pool.ts';
 import { Watch } from '../watch/watch.ts';
+import { type BlockerChecks, checkIntervalMs } from './blocker-checks.ts';
 import type { Cleanup } from './cleanup.ts';
 import type { WaitDiagnoses } from './diagnosis.ts';
 import { type Blockers, findBlockers, type Mode } from './mode.ts';
@@ -33,6 +36,7 @@ export interface QueueContext {
   readonly core: Core;
   readonly watchPool: WatchStreamPool;
   readonly cleanup: Cleanup;
+  readonly blockerChecks: BlockerChecks;
   readonly diagnoses: WaitDiagnoses;
 }
 
@@ -63,9 +67,12 @@ export class Candidate {
   readonly #handle: SessionHandle;
   readonly #value: Uint8Array;
   readonly #queueKey: QueueKey;
-  /** Requests to create the key that got no response, and may still be applied. */
-  #unanswered = 0;
+  /** A request to create the key got no response, and may still be applied. */
+  #createInDoubt = false;
   #queued = false;
+  /** Aborts when the candidate has not learned its position for too long. */
+  readonly #givenUp = new AbortController();
+  #giveUpTimer: Timer | undefined;
 
   constructor(context: QueueContext, { queue, mode, value, handle }: CandidateOptions, wait: Wait) {
     this.#context = context;
@@ -99,16 +106,37 @@ export class Candidate {
     return undefined;
   }
 
-  /** Runs `action` until the wait or the session ends. Leaves the queue if it fails. */
+  /** Runs `action` until the wait or the session ends, or the candidate gives up. Leaves the queue if it fails. */
   async #underSession<T>(action: (signal: AbortSignal) => Promise<T>): Promise<T> {
+    this.#restartGiveUpTimer();
     try {
-      return await withAnySignal([this.#wait.signal, this.#handle.session.signal], action);
+      return await withAnySignal([this.#wait.signal, this.#handle.session.signal, this.#givenUp.signal], action);
     } catch (error) {
       const reported = this.#translateError(error);
       // Not awaited: a cancelled caller returns at once, even if no member responds.
       void this.#leave();
       throw reported;
+    } finally {
+      this.#giveUpTimer?.cancel();
     }
+  }
+
+  /**
+   * Call whenever the candidate has learned its position. The next check gets a whole TTL, so the candidate keeps its
+   * place in any outage that its lease survives, and at least the time that any other call gets.
+   */
+  #restartGiveUpTimer(): void {
+    const { clock, timeoutMs } = this.#context.core;
+    const { session } = this.#handle;
+    const limitMs = checkIntervalMs + Math.max(session.ttl, timeoutMs);
+    this.#giveUpTimer?.cancel();
+    this.#giveUpTimer = clock.after(limitMs, () => {
+      const message = `the queue of ${this.#wait.subject} could not be read for ${limitMs} ms`;
+      this.#givenUp.abort(new LeaseError('unavailable', message, { retryable: true }));
+      this.#handle.discard();
+      // Such a session has no name for a second key.
+      if (session.isSingleKey) void session.lease.detach();
+    });
   }
 
   #translateError(error: unknown): unknown {
@@ -133,7 +161,7 @@ export class Candidate {
       throw lostError(ended);
     }
     this.#context.cleanup.untrack(key);
-    return { key, token, modRevision, revision, createInDoubt: this.#unanswered > 0, handle };
+    return { key, token, modRevision, revision, createInDoubt: this.#createInDoubt, handle };
   }
 
   /** Leaves the queue and releases the session handle. Never rejects. */
@@ -142,7 +170,7 @@ export class Candidate {
     const removal = {
       key: this.#queueKey.key,
       token: undefined,
-      createInDoubt: this.#unanswered > 0,
+      createInDoubt: this.#createInDoubt,
       handle: this.#handle,
     };
     if (this.#queued || removal.createInDoubt) await cleanup.remove(removal).catch(() => {});
@@ -154,16 +182,19 @@ export class Candidate {
 
   async #enter(when: 'always' | 'ifFree', signal: AbortSignal): Promise<Entry | undefined> {
     const { core, cleanup } = this.#context;
-    const onAttempt = (): void => {
-      this.#unanswered++;
+    const onAttempt = (inDoubt: boolean): void => {
+      this.#createInDoubt ||= inDoubt;
       cleanup.track(this.#queueKey.key);
+    };
+    const onFailure = (error: unknown): never => {
+      this.#createInDoubt ||= !(error instanceof LeaseError) || error.mayHaveApplied;
+      throw error;
     };
     const request = enterTxn(this.#queueKey, this.#handle.session.id, this.#value, when);
     const response = await this.#wait.retry(
-      () => core.calls.call('txn', request, { kind: 'repeatable', onAttempt }, { signal }),
+      () => core.calls.call('txn', request, { kind: 'repeatable', onAttempt }, { signal }).catch(onFailure),
       signal,
     );
-    this.#unanswered--;
     const entry = parseEntry(this.#queueKey, response);
     this.#queued = entry !== undefined;
     return entry;
@@ -177,6 +208,7 @@ export class Candidate {
         const position = await this.#readPosition(token, signal);
         const blockers = findBlockers(this.#queueKey.mode, position);
         if (blockers === undefined) return position;
+        this.#restartGiveUpTimer();
         diagnosis.update(position);
         this.#wait.blockedBy = diagnosis.explain;
         await this.#waitForDeletions(blockers, position.revision, signal);
@@ -196,8 +228,9 @@ export class Candidate {
   }
 
   /** Resolves when enough blockers or the candidate's key may have been deleted after `revision`, or on abort. */
-  async #waitForDeletions({ keys, count }: Blockers, revision: bigint, signal: AbortSignal): Promise<void> {
-    const { core, watchPool } = this.#context;
+  async #waitForDeletions(blockers: Blockers, revision: bigint, signal: AbortSignal): Promise<void> {
+    const { core, watchPool, blockerChecks } = this.#context;
+    const { keys, count } = blockers;
     const stripNamespace = (key: Uint8Array): Uint8Array => withoutNamespace(key, core.namespace);
     const own = stripNamespace(this.#queueKey.key);
     const ownId = keyId(own);
@@ -215,9 +248,15 @@ export class Candidate {
         if (id === ownId || keys.length - remainingIds.size >= count) return;
       }
     };
+    let stopChecks = (): void => {};
+    const checkedFree = new Promise<void>((resolve) => {
+      const onChecked = (isBlocked: boolean): void => (isBlocked ? this.#restartGiveUpTimer() : resolve());
+      stopChecks = blockerChecks.add({ blockers, revision, onChecked });
+    });
     try {
-      await Promise.race(watches.map(follow));
+      await Promise.race([...watches.map(follow), checkedFree]);
     } finally {
+      stopChecks();
       for (const watch of watches) watch.close();
     }
   }

@@ -37,6 +37,7 @@ export class Session implements AsyncDisposable {
   /** The session's lease, to which you can attach other keys. */
   readonly lease: Lease;
   #lastSerial: bigint;
+  #isSingleKey = false;
 
   /** Use `client.session()`. */
   constructor(lease: Lease, lastSerial = 0n) {
@@ -90,6 +91,12 @@ export class Session implements AsyncDisposable {
    */
   nameAsEtcd(): void {
     this.#lastSerial = -1n;
+    this.#isSingleKey = true;
+  }
+
+  /** @internal Whether `nameAsEtcd` was called. */
+  get isSingleKey(): boolean {
+    return this.#isSingleKey;
   }
 
   /** Internal: a number that distinguishes the session's keys; never repeats. */
@@ -107,7 +114,7 @@ export interface SessionHandle {
   readonly implicit: boolean;
   /** Releases this reference. Releasing the last one closes an implicit session. Idempotent; never rejects. */
   release(settings?: CallSettings): Promise<void>;
-  /** Reports that the lease was not found, so that the session is not reused. */
+  /** Keeps later calls from using an implicit session: its lease was not found, or has a key that must expire. */
   discard(): void;
 }
 

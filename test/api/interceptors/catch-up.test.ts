@@ -185,6 +185,29 @@ describe('a member that is behind', () => {
     expect(await put({ 'client-api-version': '3.7' })).toEqual({ code: 14, text: 'there is no connection available' });
   });
 
+  const txn = (request, headers = {}) => client.raw('/etcdserverpb.KV/Txn', wire.TxnRequest.encode(request), headers);
+  const del = (key, rangeEnd = '') => ({ requestDeleteRange: { key: bytes(key), rangeEnd: bytes(rangeEnd) } });
+  const release = del('job/694d7a1b-1');
+
+  test('V14: serves the release of a lock, except to clientv3', async () => {
+    for (const key of ['job/694d7a1b-1', 'job/shared:5-1f', 'job/limit:3:5-2', 'job/694d7a1b2c3d4e5f']) {
+      fixture.member.put(key, '');
+      const { responses } = wire.TxnResponse.decode((await txn({ success: [del(key)] })) as Uint8Array);
+      expect(toNumber(responses[0]?.responseDeleteRange?.deleted ?? 0)).toBe(1);
+    }
+    expect(await txn({ success: [release] }, { 'client-api-version': '3.7' })).toMatchObject({ code: 14 });
+  });
+
+  test.each([
+    ['is empty', {}],
+    ['deletes another key', { success: [del('orders/42')] }],
+    ['deletes a range', { success: [del('job/694d7a1b-1', 'job0')] }],
+    ['releases a lock and reads', { success: [release, { requestRange: rangeRequest }] }],
+    ['releases a lock or reads', { success: [release], failure: [{ requestRange: rangeRequest }] }],
+  ])('refuses a txn that %s', async (_, request) => {
+    expect(await txn(request)).toEqual(refused);
+  });
+
   test('refuses keep-alive streams', async () => {
     expect(await client.keepAlive().raw.status).toEqual(refused);
   });

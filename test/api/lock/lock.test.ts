@@ -19,7 +19,9 @@ class ControlledMember extends FakeMember {
   /** Called before a command is applied; may throw. */
   before: ((command: Command) => void) | undefined;
 
-  override async barrier(): Promise<void> {
+  override async barrier(context?: RequestContext): Promise<void> {
+    // Only the periodic barriers of `LagMonitor` have a timeout.
+    if (context?.timeoutMs !== undefined) return;
     await super.barrier();
     if (this.heldBarriers !== undefined) await new Promise<void>((resolve) => this.heldBarriers?.push(resolve));
     if (this.failWith !== undefined) throw new UnavailableError(this.failWith);

@@ -12,6 +12,7 @@ import {
   openSync,
   readdirSync,
   rmSync,
+  statfsSync,
   statSync,
   writeFileSync,
   writeSync,
@@ -23,6 +24,8 @@ import { type ClusterSettings, ProcessCluster } from '../../../cluster/launcher/
 import type { MemberProcess } from '../../../cluster/launcher/member-process.ts';
 import { retry, until } from '../../../cluster/launcher/poll.ts';
 import { Client } from '../../../src/client/client.ts';
+import { startMember } from '../../../src/embed/embed.ts';
+import { freePorts } from '../../../src/platform/free-ports.ts';
 import { runLeasectl } from '../../cli/run-leasectl.ts';
 import { tempDir } from '../../support/temp.ts';
 import { type GrpcConnection, openConnection, settledDigests, storagePaths, TestClient } from '../support/helpers.ts';
@@ -381,3 +384,43 @@ function damageBackend(directory: string): number {
   }
   return names.length;
 }
+
+test('V14: an embedded member with a full disk passes on releases, ends the waits of leasectl, and starts again', {
+  timeout: 120_000,
+}, async ({ skip }) => {
+  const mount = mountSmall(300, 'c');
+  if (mount instanceof Error) return skip(mount.message);
+  const [portA, portB, portC] = await freePorts(3);
+  const peers = { a: `127.0.0.1:${portA}`, b: `127.0.0.1:${portB}`, c: `127.0.0.1:${portC}` };
+  const startOne = (name) => startMember({ name, peers, dataDir: join(home, name), timeout: '30s', log: () => {} });
+  const members = await Promise.all(['a', 'b', 'c'].map(startOne));
+  try {
+    const [healthy, sick] = [members[0].client(), members[2].client()];
+    const [url] = members[2].endpoints;
+    const [released, kept] = [await sick.lock('released'), await sick.lock('kept')];
+    await healthy.lock('awaited');
+    const waits = [
+      runLeasectl(['--endpoints', url, 'lock', '--ttl=3', 'awaited']),
+      runLeasectl(['--endpoints', url, 'elect', '--ttl=3', 'awaited', 'proposal']),
+    ];
+    await until(async () => (await healthy.count({ prefix: 'awaited/' })) === 3, 'both commands wait');
+
+    const { bavail, bsize } = statfsSync(mount);
+    writeFileSync(join(mount, 'ballast'), Buffer.alloc(bavail * bsize - 40 * mebibyte));
+    await until(async () => (await fetch(`${url}/readyz`)).status === 503, 'the member has noticed its disk');
+    await released.release({ timeout: '20s' });
+    expect(await healthy.tryLock('released', () => 'free')).toBe('free');
+    for (const { code, err } of await Promise.all(waits)) expect([code, err]).toEqual([1, 'Error: session expired\n']);
+    await until(async () => (await healthy.count({ prefix: 'awaited/' })) === 1, 'their keys are gone');
+    expect(kept.held()).toBe(true);
+
+    // A member may also catch up, and so become ready, just before it notices its disk.
+    for (let restarts = 0; restarts < 2; restarts++) {
+      await members[2].close();
+      members[2] = await startOne('c');
+      await until(async () => (await fetch(`${members[2].endpoints[0]}/readyz`)).status === 503, 'it refuses requests');
+    }
+  } finally {
+    await Promise.all(members.map((member) => member.close()));
+  }
+});

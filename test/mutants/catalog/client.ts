@@ -1,9 +1,10 @@
 /**
  * Planted bugs in the client library, most of which let a client believe that it holds a lost lease or lock. The
- * simulation in `test/client/faults` finds them.
+ * simulation in `test/client/faults` finds them, and `test/sim/api/unused-locks` those that leave a lock unused.
  */
 import { edit, type Mutant } from '../mutant.ts';
 
+const cleanup = 'src/client/lock/cleanup.ts';
 const clock = 'src/client/clock.ts';
 const lease = 'src/client/lease/lease.ts';
 const renewer = 'src/client/lease/renewer.ts';
@@ -181,5 +182,26 @@ export const clientMutants: readonly Mutant[] = [
     ],
     caughtBy: ['F3'],
     searches,
+  },
+  {
+    id: 'H16',
+    what: 'a waiter that cannot read its queue keeps its key and renews its lease',
+    edits: [edit('src/client/lock/queue.ts', ', this.#givenUp.signal]', ']')],
+    caughtBy: ['V14'],
+    searches: ['scenario:locks-on-full-disk'],
+  },
+  {
+    id: 'H17',
+    what: 'a key is left in its queue after a permanent error, although another lock keeps its lease alive',
+    edits: [edit(cleanup, '    let retriesLeft =', '    if (!isTransient(failure)) return;\n    let retriesLeft =')],
+    caughtBy: ['V14'],
+    searches: ['scenario:locks-in-corrupt-alarm'],
+  },
+  {
+    id: 'H18',
+    what: 'a failed release ends the lease, although another lock needs it',
+    edits: [edit(cleanup, 'void handle.release();', 'void handle.session.close();')],
+    caughtBy: ['V13'],
+    searches: ['scenario:locks-on-full-disk'],
   },
 ];

@@ -115,4 +115,18 @@ export const lockMutants: readonly Mutant[] = [
     caughtBy: ['F3', 'F10'],
     searches: ['api'],
   },
+  {
+    id: 'Y9',
+    what: 'a member that refuses requests forwards renewals, but not releases',
+    edits: [edit('src/api/interceptors/catch-up.ts', '&& isReleaseRequest(txn)', '&& isReleaseRequest(txn) && false')],
+    caughtBy: ['V14'],
+    searches: ['scenario:locks-on-full-disk'],
+  },
+  {
+    id: 'Y10',
+    what: 'a Lock call keeps waiting on a member that is cut off',
+    edits: [edit(acquireCall, "if (this.#memberLags) throw rpcError('memberLags');", '')],
+    caughtBy: ['V14'],
+    searches: ['scenario:locks-on-isolated-member'],
+  },
 ];

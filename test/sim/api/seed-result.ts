@@ -1,6 +1,7 @@
 /** The result of one seed, as `npm run sim:api` receives it from its workers. */
 import { Violation } from '../violation.ts';
 import { type RunReport, runApiSimulation, type Trace } from './run.ts';
+import { runUnusedLocks } from './unused-locks/run.ts';
 
 export interface ApiSeedPassed extends RunReport {
   readonly type: 'passed';
@@ -12,9 +13,11 @@ export interface ApiSeedFailed {
   readonly message: string;
 }
 
+/** Every fourth seed has one long fault instead of many short ones. */
 export async function runApiSeed(seed: bigint, trace?: Trace): Promise<ApiSeedPassed | ApiSeedFailed> {
+  const run = seed % 4n === 3n ? runUnusedLocks : runApiSimulation;
   try {
-    return { type: 'passed', ...(await runApiSimulation(seed, trace)) };
+    return { type: 'passed', ...(await run(seed, trace)) };
   } catch (error) {
     const message = error instanceof Violation ? error.message : `${error instanceof Error ? error.stack : error}`;
     return { type: 'failed', seed: `0x${seed.toString(16)}`, message };

@@ -88,10 +88,10 @@ export class Session {
 
   /** Opens a stream on the next member. gRPC skips those without a connection. */
   #open(): Stream {
-    const { channels, cluster } = this.#stub;
+    const { channels, cluster, members } = this.#stub;
     for (let skipped = 0; skipped < channels.length; skipped++) {
       this.#member = (this.#member + 1) % channels.length;
-      if (cluster.members[this.#member]?.up === true) break;
+      if (members[this.#member]?.up === true) break;
     }
     const sentMs: number[] = [];
     const call = (channels[this.#member] as Channel).stream(

@@ -4,6 +4,7 @@ import type { Prng } from '../../../src/base/prng.ts';
 import { CallFailure } from '../../../src/client/errors.ts';
 import type { Channel } from '../../../src/client/transport/channel.ts';
 import type { ClientProcess } from '../../../src/testing/client-process.ts';
+import type { TestMember } from '../../../src/testing/member.ts';
 import type { Cluster } from './cluster.ts';
 
 export const paths = {
@@ -30,7 +31,7 @@ export function decode<Response>(method: Method, bytes: Uint8Array): Response {
 }
 
 export interface CallOptions {
-  /** The member's index; random by default. */
+  /** The index in `Stub.members`; random by default. */
   readonly member?: number;
   readonly timeoutMs?: number;
   readonly signal?: AbortSignal;
@@ -48,13 +49,16 @@ export class Stub {
   readonly cluster: Cluster;
   readonly random: Prng;
   readonly process: ClientProcess;
+  /** The members that it uses, and a channel to each. */
+  readonly members: readonly TestMember[];
   readonly channels: readonly Channel[];
 
-  constructor(cluster: Cluster, random: Prng) {
+  constructor(cluster: Cluster, random: Prng, members = cluster.members) {
     this.cluster = cluster;
     this.random = random;
     this.process = cluster.newProcess();
-    this.channels = cluster.members.map(({ plan }) => this.process.connect(plan.endpoint));
+    this.members = members;
+    this.channels = members.map(({ plan }) => this.process.connect(plan.endpoint));
   }
 
   async call<Response>(method: Method, request: object, options: CallOptions = {}): Promise<Call<Response>> {

@@ -1,0 +1,136 @@
+/** Tests that a client whose lease is renewed, but whose other requests fail, leaves no lock unused (V14). */
+import { expect, test } from 'vitest';
+import { wire } from '../../../src/api/wire/messages.ts';
+import { Client } from '../../../src/client/client.ts';
+import { CallFailure, grpcCodes } from '../../../src/client/errors.ts';
+import type { Connect } from '../../../src/client/transport/channel.ts';
+import type { ClientProcess, TestCluster } from '../../../src/testing/test-cluster.ts';
+import { simulated } from '../simulated.ts';
+
+const queue = { prefix: 'job/' };
+const noSpace = new CallFailure(grpcCodes.unavailable, 'leasehold: this member is short of disk space or memory', true);
+const corrupt = new CallFailure(15, 'etcdserver: corrupt cluster', true);
+const tooManyOps = new CallFailure(grpcCodes.invalidArgument, 'etcdserver: too many operations in txn request', true);
+
+/** Returns a client whose watches never respond, and whose unary calls fail as `faults.reject` says. */
+function faultyClient(cluster: TestCluster, host: ClientProcess) {
+  const faults = { reject: (_path: string, _request: Uint8Array): CallFailure | undefined => undefined, calls: 0 };
+  const connect: Connect = (endpoint) => {
+    const channel = host.connect(endpoint);
+    return {
+      endpoint,
+      ready: (timeoutMs, signal) => channel.ready(timeoutMs, signal),
+      unary: (path, request, options) => {
+        faults.calls++;
+        const failure = faults.reject(path, request);
+        return failure === undefined ? channel.unary(path, request, options) : Promise.reject(failure);
+      },
+      stream: (path, metadata, sink) =>
+        channel.stream(path, metadata, path.includes('Watch') ? { message: () => {}, end: () => {} } : sink),
+      close: () => channel.close(),
+    };
+  };
+  return { faults, client: new Client({ endpoints: cluster.endpoints, clock: host.clock, connect }) };
+}
+
+const txnOf = (path: string, request: Uint8Array) =>
+  path.endsWith('KV/Txn') ? wire.TxnRequest.decode(request).success : [];
+const isRelease = (path: string, request: Uint8Array): boolean =>
+  txnOf(path, request)[0]?.request === 'requestDeleteRange';
+
+test.each([
+  ['its reads succeed', () => undefined],
+  ['the cluster rejects batches', (path, request) => (txnOf(path, request).length > 4 ? tooManyOps : undefined)],
+])('a waiter with a silent watch keeps its place and acquires the lock, if %s', (_, reject) =>
+  simulated(async ({ cluster, host, other, timed }) => {
+    const { client, faults } = faultyClient(cluster, host);
+    faults.reject = reject;
+    const held = await other.lock('job');
+    const waits = Array.from({ length: 6 }, () => client.lock('job', { ttl: '2s' }));
+    await cluster.advance('60s');
+    await held.release();
+    const { value, ms } = await timed(Promise.race(waits));
+    expect(value).toMatchObject({ token: held.token + 1n });
+    expect(ms).toBeLessThan(5_100);
+  }),
+);
+
+test('the checks of 640 waiters take 10 calls every 5 s, and end with the waits', () =>
+  simulated(async ({ cluster, host, other }) => {
+    const { client, faults } = faultyClient(cluster, host);
+    await other.lock('job');
+    const stop = new AbortController();
+    const waits = Array.from({ length: 640 }, () => client.lock('job', { signal: stop.signal }).catch(() => {}));
+    await cluster.advance('32s');
+    faults.calls = 0;
+    await cluster.advance('20s');
+    expect(faults.calls).toBe(40);
+    stop.abort();
+    await Promise.all(waits);
+    await cluster.advance('2s');
+    faults.calls = 0;
+    await cluster.advance('20s');
+    expect(faults.calls).toBe(0);
+  }));
+
+test('a waiter keeps its place while it cannot read for less than its TTL', () =>
+  simulated(async ({ cluster, host, other }) => {
+    const { client, faults } = faultyClient(cluster, host);
+    const held = await other.lock('job');
+    const waiting = client.lock('job', { ttl: '30s' });
+    await cluster.advance('4900ms');
+    faults.reject = () => noSpace;
+    await cluster.advance('26s');
+    faults.reject = () => undefined;
+    await held.release();
+    expect((await waiting).token).toBe(held.token + 1n);
+  }));
+
+test.each(['implicit', 'explicit'])(
+  'a waiter that cannot read leaves its queue and joins it again later, and its %s session lives on',
+  (kind) =>
+    simulated(async ({ cluster, host, other }) => {
+      const { client, faults } = faultyClient(cluster, host);
+      const options = kind === 'explicit' ? { session: await client.session({ ttl: '6s' }) } : { ttl: '6s' };
+      const [kept, held] = [await client.lock('kept', options), await other.lock('job')];
+      const waiting = client.lock('job', options);
+      await cluster.advance('1s');
+      let releases = 0;
+      faults.reject = (path, request) => (isRelease(path, request) ? void releases++ : noSpace);
+      await held.release();
+      await cluster.advance('11s');
+      expect(await other.count(queue)).toBe(0);
+      // A request that was refused left no key to delete.
+      await cluster.advance('60s');
+      expect(releases).toBe(1);
+      faults.reject = () => undefined;
+      expect([(await waiting).held(), kept.held()]).toEqual([true, true]);
+    }),
+);
+
+test('a lease whose key cannot be deleted expires after its last holder, although another call waits', () =>
+  simulated(async ({ cluster, host, other }) => {
+    const { client, faults } = faultyClient(cluster, host);
+    const [held, kept] = [await client.lock('job', { ttl: '3s' }), await client.lock('kept', { ttl: '3s' })];
+    faults.reject = () => noSpace;
+    await expect(held.release()).rejects.toMatchObject({ code: 'unavailable' });
+    void client.lock('next', { ttl: '3s' }).catch(() => {});
+    await cluster.advance('1s');
+    expect([kept.held(), await other.count(queue)]).toEqual([true, 1]);
+    await expect(kept.release({ timeout: '1s' })).rejects.toMatchObject({ code: 'unavailable' });
+    await cluster.advance('3500ms');
+    expect(await other.count(queue)).toBe(0);
+  }));
+
+test('a release that failed with a permanent error is repeated while its session lives', () =>
+  simulated(async ({ cluster, host, other }) => {
+    const { client, faults } = faultyClient(cluster, host);
+    const session = await client.session();
+    const held = await client.lock('job', { session });
+    faults.reject = () => corrupt;
+    await expect(held.release()).rejects.toMatchObject({ code: 'corrupt', retryable: false });
+    await cluster.advance('120s');
+    faults.reject = () => undefined;
+    await cluster.advance('3100ms');
+    expect([await other.count(queue), session.held()]).toEqual([0, true]);
+  }));
