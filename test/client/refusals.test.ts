@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { Client } from '../../src/client/client.ts';
 import { CallFailure, grpcCodes } from '../../src/client/errors.ts';
 import type { Channel } from '../../src/client/transport/channel.ts';
-import type { TestCluster } from '../../src/testing/test-cluster.ts';
+import { TestCluster } from '../../src/testing/test-cluster.ts';
 import { captureWarnings, setAlarm } from './alarms.ts';
 import { simulated } from './simulated.ts';
 
@@ -11,6 +11,8 @@ import { simulated } from './simulated.ts';
 class RefusedClient implements AsyncDisposable {
   readonly client: Client;
   failure: CallFailure | undefined;
+  /** If set, only this member's calls fail. */
+  endpoint: string | undefined;
   requests = 0;
 
   constructor(cluster: TestCluster) {
@@ -21,7 +23,8 @@ class RefusedClient implements AsyncDisposable {
       close: () => channel.close(),
       unary: (path, request, options) => {
         this.requests++;
-        return this.failure === undefined ? channel.unary(path, request, options) : Promise.reject(this.failure);
+        const isRefused = this.failure !== undefined && (this.endpoint ?? channel.endpoint) === channel.endpoint;
+        return isRefused ? Promise.reject(this.failure) : channel.unary(path, request, options);
       },
       stream: (path, metadata, sink) => {
         const { failure } = this;
@@ -143,6 +146,19 @@ describe.each([
       expect((await waiting).token).toBe(first.token + 1n);
       expect(warnings).toEqual([expect.stringContaining(`lock "job" is delayed and keeps retrying: ${text}`)]);
     }));
+});
+
+test('a campaign leaves a corrupt member for a healthy one', async () => {
+  await using cluster = await TestCluster.start({ members: 3 });
+  for (const endpoint of cluster.endpoints) {
+    await using refused = new RefusedClient(cluster);
+    await cluster.until(refused.client.get('key'));
+    Object.assign(refused, { endpoint, failure: new CallFailure(15, 'etcdserver: corrupt cluster', true) });
+    const { value: term } = await cluster.until(refused.client.election(endpoint).campaign('me').next(), {
+      within: '10s',
+    });
+    expect(term?.held()).toBe(true);
+  }
 });
 
 test('a short alarm causes no warning, and each long one causes its own', () =>

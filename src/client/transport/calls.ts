@@ -142,7 +142,7 @@ export class Calls {
   /** Records the error of a call or stream, which may invalidate the token or mark the member as failed. */
   reportError(channel: Channel, metadata: Metadata, error: LeaseError): void {
     if (needsNewToken(error)) this.#tokens?.invalidate(metadata['token']);
-    else if (error.retryable) this.#balancer.reportFailure(channel, error);
+    else if (error.retryable || error.code === 'corrupt') this.#balancer.reportFailure(channel, error);
     else this.#balancer.reportSuccess(channel);
   }
 
