@@ -1,7 +1,7 @@
 /**
  * Go's mutex and election wait by watching the key before theirs. After a reconnect they resume at the last revision
  * that they were told, and fail if that has been compacted. Such a watcher therefore gets progress notifications
- * without asking, which those clients ignore.
+ * without asking, which those clients ignore. Its stream also ends if the member is cut off.
  */
 import { byteString } from '../../base/bytes.ts';
 import { NO_SLOT } from '../../base/collections/id-table.ts';

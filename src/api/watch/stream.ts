@@ -446,7 +446,11 @@ export class WatchStream {
   }
 
   #addLockWait(entry: StreamWatcher, revision: number): void {
-    const check = (): void => this.#runSteps(this.#notifyLockWaits());
+    // A member that is cut off would never report that the waiter owns the lock. Go resumes the watch elsewhere.
+    const check = (): void => {
+      if (this.#member.isCutOff && this.#lockWaits?.revisions.size !== 0) this.#outgoing.fail(rpcError('memberLags'));
+      else this.#runSteps(this.#notifyLockWaits());
+    };
     this.#lockWaits ??= { revisions: new Map(), timer: this.#member.clock.every(lockWaitCheckMs, check) };
     this.#lockWaits.revisions.set(entry, revision);
   }

@@ -322,6 +322,19 @@ test('a Go mutex is told the revision behind every kind of holder', async () => 
   for (const watchId of holders.keys()) expect(summarize(await go.next())).toBe(`r10 #${watchId}`);
 });
 
+test('a member that is cut off ends the stream of a waiting Go mutex, and no other', async () => {
+  fixture.member.apply({ type: 'grant', id: 0xabcn, ttlMs: 600_000 });
+  const [other, go] = [client.watch(), client.watch({ 'client-api-version': '3.7' })];
+  for (const watch of [other, go]) {
+    watch.send({ createRequest: { key: bytes('job/abc'), startRevision: 2 } });
+    await watch.next();
+  }
+  fixture.member.isCutOff = true;
+  expect(await go.raw.status).toMatchObject({ code: 14, text: expect.stringContaining('wait on another member') });
+  put('job/abc');
+  expect(summarize(await other.next())).toBe('r2 #0 +job/abc@2');
+});
+
 test('of all watchers, only a waiting Go mutex is told the revision unasked when history is compacted', async () => {
   fixture.member.apply({ type: 'grant', id: 0xabcn, ttlMs: 600_000 });
   const [other, go] = [client.watch(), client.watch({ 'client-api-version': '3.7' })];
