@@ -163,10 +163,15 @@ export function guardLeader(member: Member): Interceptor {
     ...guard,
     check: (ctx) => (member.isCutOff ? redirect(lenient.check(ctx) ?? cutOffError(ctx)) : lenient.check(ctx)),
   };
+  // A write would only time out, with an unknown outcome, and its client could not repeat it on another member.
+  const strict: Guard = {
+    ...guard,
+    check: (ctx) => (requiresLeader(ctx) && member.isCutOff ? rpcError('noLeader') : guard.check(ctx)),
+  };
   return (method, name) => {
     if (name === keepAliveMethod) return withGuard(method, redirectsIfCutOff);
     const isEtcdStream = method.kind !== 'unary' && !name.startsWith('/leasehold.');
-    return withGuard(method, isEtcdStream ? lenient : guard);
+    return withGuard(method, isEtcdStream ? lenient : strict);
   };
 }
 

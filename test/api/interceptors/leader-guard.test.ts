@@ -3,6 +3,7 @@
 import { once } from 'node:events';
 import { connect, constants } from 'node:http2';
 import { expect, onTestFinished, test } from 'vitest';
+import { wire } from '../../../src/api/wire/messages.ts';
 import { FakeMember } from '../fake-member.ts';
 import { bytes, Fixture } from '../wire-client.ts';
 
@@ -42,6 +43,16 @@ test('V13: a member that is cut off makes gRPC retry a keep-alive stream, and gi
   expect(first.rstCode).toBe(constants.NGHTTP2_REFUSED_STREAM);
   expect(response).toMatchObject({ 'grpc-status': '14', 'grpc-message': 'etcdserver: request timed out' });
   expect((await fetch(`http://127.0.0.1:${fixture.port}/readyz`)).status).toBe(503);
+});
+
+test('a member that is cut off but knows a leader rejects a write that requires one, without applying it', async () => {
+  const fixture = await Fixture.start();
+  onTestFinished(() => fixture.stop());
+  fixture.member.isCutOff = true;
+  const request = wire.PutRequest.encode({ key: bytes('a') });
+  const status = await fixture.client().raw('/etcdserverpb.KV/Put', request, { hasleader: 'true' });
+  expect(status).toEqual({ code: 14, text: 'etcdserver: no leader' });
+  expect(fixture.member.state.revision).toBe(1);
 });
 
 test('a member that is cut off ends a watch that requires a leader with an error after which clients resume it', async () => {
