@@ -43,6 +43,13 @@ export const oldReleases: readonly OldRelease[] = [
     data: 6,
     supportsRollingUpgrade: true,
   },
+  {
+    release: '0.4.0',
+    commit: '298f9ecc76b340f306532b07506359cd6a3d34ba',
+    backend: 3,
+    data: 6,
+    supportsRollingUpgrade: true,
+  },
 ];
 
 /** Commits that introduced a data format between releases. `npm run upgrades` tests their data too. */
