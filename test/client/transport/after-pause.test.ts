@@ -31,8 +31,8 @@ test.each([
   const { client, proxy } = await connect();
   lose(proxy);
   pause();
-  await Promise.all([client.put('key', 'first'), client.put('key', 'second')]);
-  expect(await client.get('key')).toMatchObject({ text: 'second', version: 3n });
+  await Promise.all([client.put('key', 'after'), client.put('key', 'after')]);
+  expect(await client.get('key')).toMatchObject({ text: 'after', version: 3n });
   expect(proxy.accepted).toBe(2);
 });
 

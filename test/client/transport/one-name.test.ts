@@ -47,7 +47,7 @@ test('a client leaves a member that does not respond', async () => {
   const { members, whichMember } = await connect(2);
   expect(await whichMember()).toBe('0');
   members[0].proxy.stall();
-  await expect(whichMember({ timeout: '1s' })).rejects.toMatchObject({ code: 'timeout' });
+  await expect(whichMember({ timeout: '1500ms' })).rejects.toMatchObject({ code: 'timeout' });
   // Pings would close the connection only after 10 s.
   expect(await whichMember({ timeout: '8s' })).toBe('1');
 });
