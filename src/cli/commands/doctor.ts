@@ -1,7 +1,14 @@
 /** `leasectl doctor` checks the health of every member and suggests a remedy for each problem. */
 import { getHeader, type Messages } from '../../client/wire/codec.ts';
 import type { Command, Context } from '../context.ts';
-import { diagnose, type Finding, healthFindings, type MemberStatus, type UnreachableMember } from '../doctor/checks.ts';
+import {
+  diagnose,
+  type Finding,
+  healthFindings,
+  type MemberStatus,
+  notStarted,
+  type UnreachableMember,
+} from '../doctor/checks.ts';
 import { fetchPage } from '../doctor/fetch-page.ts';
 import { ParsedMetrics } from '../doctor/metrics.ts';
 import { generalError } from '../exit.ts';
@@ -56,7 +63,7 @@ async function examineMember(
   { name, endpoint }: MemberEndpoint,
   endpoints: readonly MemberEndpoint[],
 ): Promise<MemberStatus | UnreachableMember> {
-  if (endpoint === '') return { name, error: 'it has not started yet' };
+  if (endpoint === '') return { name, error: notStarted };
   const fetchMetrics = async (): ReturnType<typeof fetchPage> =>
     fetchPage(endpoint, '/metrics', loadTlsOptions(context.values), context.values.ms('command-timeout'));
   const [status, page] = await Promise.allSettled([context.readFrom(endpoint, 'status', {}), fetchMetrics()]);

@@ -26,6 +26,9 @@ export interface UnreachableMember {
   readonly metrics?: ParsedMetrics | undefined;
 }
 
+/** The error of a member that has published no client URL. */
+export const notStarted = 'it has not started yet';
+
 export type Finding = {
   readonly check: string;
   readonly ok: boolean;
@@ -169,6 +172,10 @@ function suggestRemedy(unreachable: readonly UnreachableMember[], isLeaderless: 
     return 'root can reset the password; for a lost root password, see docs/operate/authentication.md#recovering-a-lost-password';
   }
   if (unreachable.every(isCatchingUp)) return 'wait; to examine the other members, list one of them in --endpoints';
+  // Members that had ever formed a majority would have published their URLs.
+  if (isLeaderless && unreachable.every(({ error }) => error === notStarted)) {
+    return 'start the other members; if they run, this one has never reached them: see its log, and pass each of them alone in --endpoints';
+  }
   const start = 'start the members that are down, or check their advertised addresses';
   const noLeader =
     'a member that reports "no leader" is running, but needs a leader or a snapshot: check its log and its peers';

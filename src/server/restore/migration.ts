@@ -29,6 +29,8 @@ const recordAlignment = 8;
 const segmentHeadBytes = 512;
 const missingWalNote =
   "etcd's WAL was not found, so its clean shutdown was not verified; make its --wal-dir readable here";
+const snapshotNote =
+  "WARNING: if etcd served any write after this snapshot, locks can get two holders with the same token; unless you are sure that it did not, convert etcd's stopped data directory, or restore without --migrate";
 
 export interface Migration {
   readonly contents: Contents;
@@ -51,9 +53,11 @@ export function planMigration({ etcd, contents }: Source, options: RestoreOption
     throw new RestoreError(`--cluster-id: the source belongs to cluster ${storedId.toString(16)}; omit the flag`);
   }
   if (clusterId === undefined && !options.dryRun) {
-    throw new RestoreError(
-      `--migrate: ${options.source} has no WAL with the cluster ID; name etcd's data directory and its --wal-dir, or add --cluster-id`,
-    );
+    const remedy =
+      walDirectory === undefined
+        ? 'stop etcd and name its data directory, or restore this file without --migrate, which is safe with any snapshot'
+        : "name etcd's data directory and its --wal-dir, or add --cluster-id";
+    throw new RestoreError(`--migrate: ${options.source} has no WAL with the cluster ID; ${remedy}`);
   }
   const { revision, compactRevision, keyCount, appliedIndex, appliedTerm = unknownTerm } = state;
   return {
@@ -68,7 +72,10 @@ export function planMigration({ etcd, contents }: Source, options: RestoreOption
     appliedIndex,
     clusterId,
     term: appliedTerm + termMargin,
-    notes: walDirectory !== undefined && storedId === undefined ? [missingWalNote] : [],
+    notes: [
+      ...(walDirectory === undefined && !options.dryRun ? [snapshotNote] : []),
+      ...(walDirectory !== undefined && storedId === undefined ? [missingWalNote] : []),
+    ],
   };
 }
 

@@ -65,7 +65,7 @@ export async function openSource(path: string, options: SourceOptions): Promise<
 async function openByKind(path: string, options: SourceOptions): Promise<Source> {
   if (!statSync(path).isDirectory()) {
     // The file may be etcd's database itself.
-    if (options.migrate && !options.dryRun) await checkEtcdStopped(path, path);
+    if (options.migrate && !options.dryRun) await checkEtcdStopped(path, path, options);
     return openSnapshot(path, options);
   }
   const root = basename(path) === 'member' ? dirname(path) : path;
@@ -106,8 +106,9 @@ function openSnapshot(path: string, { progress, skipHashCheck }: SourceOptions):
   return etcdSource(file, 'a snapshot', progress);
 }
 
-async function openDatabase(root: string, database: string, { progress, walDir }: SourceOptions): Promise<Source> {
-  await checkEtcdStopped(root, database);
+async function openDatabase(root: string, database: string, options: SourceOptions): Promise<Source> {
+  const { progress, walDir } = options;
+  await checkEtcdStopped(root, database, options);
   // etcd's directory may have been copied or mounted together with its WAL, but without the path that the flag names.
   const isSeparate = walDir !== undefined && (await pathExists(walDir));
   const walDirectory = isSeparate ? resolve(walDir) : join(dataPaths(root).member, 'wal');
@@ -115,11 +116,13 @@ async function openDatabase(root: string, database: string, { progress, walDir }
 }
 
 /** etcd locks its database for as long as it runs. */
-async function checkEtcdStopped(source: string, database: string): Promise<void> {
+async function checkEtcdStopped(source: string, database: string, { migrate, dryRun }: SourceOptions): Promise<void> {
   const pid = await lockingProcess(database, 'FLOCK');
   if (pid === undefined && !(await isFlocked(database))) return;
   const holder = pid === undefined ? 'a process in another container or on the host' : `process ${pid}`;
-  throw new RestoreError(`${source} is in use by ${holder}; stop that etcd first, or save a snapshot of it`);
+  // A migration from a snapshot would repeat the revisions that etcd issues after it.
+  const alternative = migrate && !dryRun ? '' : ', or save a snapshot of it';
+  throw new RestoreError(`${source} is in use by ${holder}; stop that etcd first${alternative}`);
 }
 
 function etcdSource(file: OpenFile, description: string, progress: Progress, walDirectory?: string): Source {

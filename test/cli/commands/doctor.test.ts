@@ -35,6 +35,13 @@ function member(name: string, metrics = healthyMetrics, overrides: Partial<Membe
   return { ...plain, metrics: new ParsedMetrics(metrics), ...overrides };
 }
 
+test('a member that has never reached its peers is no reason to recover from a lost majority', () => {
+  const unreachable = ['n1', 'n2', 'n3'].map((name) => ({ name, error: 'it has not started yet' }));
+  const [{ fix }] = diagnose([], unreachable, nowSeconds);
+  expect(fix).toContain('this one has never reached them');
+  expect(fix).not.toContain('majority');
+});
+
 test('a healthy cluster passes every check', () => {
   const found = diagnose([member('n1'), member('n2')], [], nowSeconds);
   expect(found.filter(({ ok, fix }) => !ok || fix !== '')).toEqual([]);

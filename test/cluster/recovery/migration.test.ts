@@ -119,14 +119,16 @@ test('a dry run reports on a snapshot and keeps nothing, and a source that may n
     /^1 key and 1 lease can be.*--metrics has no effect.*memory +about.*outage +about.*leases +0 with/s,
   );
   expect(existsSync(target)).toBe(false);
-  expect(migrate(snapshot).err).toContain('add --cluster-id');
+  expect(migrate(snapshot).err).toMatch(/restore this file without --migrate, which is safe with any snapshot$/m);
   expect(migrate(snapshot, '--bump-revision=5').err).toContain('omit --bump-revision');
   const { dataDir } = cluster.member(0);
   expect(migrate(dataDir).err).toContain('is in use');
   await cluster.killLeader();
   expect(migrate(dataDir).err).toContain('etcd was killed');
   expect(existsSync(join(target, 'MIGRATING'))).toBe(true);
-  expect(migrate(snapshot, '--cluster-id=cdf818194e3a8c32').out).toContain('id cdf818194e3a8c32');
+  expect(migrate(snapshot, '--cluster-id=cdf818194e3a8c32').out).toMatch(
+    /^(?=.*id cdf818194e3a8c32)(?=.*two holders with the same token)/s,
+  );
   expect(migrate(snapshot, '--cluster-id=cdf818194e3a8c32').err).toContain('already holds a member');
   expect(readdirSync(target).sort()).toEqual(['LOCK', 'member']);
 });

@@ -88,7 +88,8 @@ function checkIdentity(hello: Hello, local: HandshakeContext): Rejection | undef
   }
   if (hello.member === local.self) return newRejection('selfDial', `member ${hex(local.self)} talks to itself`);
   if (hello.target !== local.self) {
-    return newRejection('wrongTarget', `looking for member ${hex(hello.target)}, this is ${hex(local.self)}`);
+    const cause = 'a peer URL is wrong, or the two directories come from different restores or conversions';
+    return newRejection('wrongTarget', `looking for member ${hex(hello.target)}, this is ${hex(local.self)}: ${cause}`);
   }
   return checkMember(hello, local) ?? checkFormat(hello, local);
 }
