@@ -8,7 +8,14 @@ import { checkServerIdentity } from 'node:tls';
 import * as grpc from '@grpc/grpc-js';
 import { onAbort } from '../abort.ts';
 import { CallFailure, grpcCodes, isFromMember } from '../errors.ts';
-import type { Connect, Metadata, StreamCall, StreamSink, UnaryOptions } from './channel.ts';
+import {
+  type Connect,
+  libraryUserAgent,
+  type Metadata,
+  type StreamCall,
+  type StreamSink,
+  type UnaryOptions,
+} from './channel.ts';
 import { type Endpoint, parseEndpoint, parseHost, socketPath } from './endpoint.ts';
 import { addressesOption, channelTarget, KnownAddresses } from './endpoint-resolver.ts';
 import { type Dialer, type MemberConnection, ReconnectingChannel } from './reconnecting-channel.ts';
@@ -68,6 +75,7 @@ class GrpcDialer implements Dialer {
     const credentials = tls === undefined ? grpc.credentials.createInsecure() : secureCredentials(tls, ipAddress);
     const channelOptions: grpc.ChannelOptions = {
       [addressesOption]: this.#addresses,
+      'grpc.primary_user_agent': libraryUserAgent,
       'grpc.max_receive_message_length': -1,
       'grpc.max_send_message_length': -1,
       'grpc.enable_http_proxy': 0,

@@ -22,8 +22,11 @@ export interface Dialer {
   close(): void;
 }
 
-/** How long a probe may take before a new connection is tried beside it. */
-const slowProbeMs = 250;
+/** How long a probe or a new connection may take before another connection is tried beside it, and how many are. */
+const slowAttemptMs = 250;
+const candidatesMax = 4;
+/** The first connection gets longer, because a member that is catching up delays it by a second. */
+const slowFirstConnectMs = 1_200;
 /** Bounds of the time between two new connections. It doubles with each, for an endpoint that is a single member. */
 const reconnectMsMin = 50;
 const reconnectMsMax = 2_000;
@@ -38,7 +41,7 @@ const verifyTimeoutMs = 1_500;
 export class ReconnectingChannel implements Channel {
   readonly endpoint: string;
   readonly #dialer: Dialer;
-  /** The current connection, one that is being tried, and replaced ones with open calls. */
+  /** The current connection, those being tried, and replaced ones with open calls. */
   readonly #connections = new Set<MemberConnection>();
   #current: MemberConnection;
   #isNew = true;
@@ -56,14 +59,13 @@ export class ReconnectingChannel implements Channel {
 
   async ready(timeoutMs: number, signal?: AbortSignal): Promise<void> {
     const start = readClocks(systemClock);
-    if (this.#isNew) {
-      this.#isNew = false;
-      await this.#current.connect(timeoutMs, signal);
-    } else {
-      const probe = this.#current.probe(timeoutMs, signal);
-      if ((await isServingSoon(probe)) || !this.#mayReconnect()) await probe;
-      else await this.#replace(probe, timeoutMs - elapsedMs(systemClock, start), signal);
-    }
+    const isNew = this.#isNew;
+    this.#isNew = false;
+    const probe = isNew
+      ? this.#current.connect(timeoutMs, signal).then(() => true)
+      : this.#current.probe(timeoutMs, signal);
+    const isServing = await resultWithin(probe, isNew ? slowFirstConnectMs : slowAttemptMs);
+    if (isServing !== true) await this.#replace(probe, start.monotonicMs + timeoutMs, signal);
     this.#verified = start;
   }
 
@@ -116,25 +118,29 @@ export class ReconnectingChannel implements Channel {
     return true;
   }
 
-  /** Keeps the current connection if its member turns out to serve, or if it responds and the new connection fails. */
-  async #replace(probe: Promise<boolean>, timeoutMs: number, signal: AbortSignal | undefined): Promise<void> {
+  /**
+   * Opens connections until one works, a further one whenever the last is slow: a balancer may have given it to a member
+   * that hangs. Keeps the current connection if its member turns out to serve, or if it responds and no other works.
+   */
+  async #replace(probe: Promise<boolean>, deadlineMs: number, signal: AbortSignal | undefined): Promise<void> {
     const old = this.#current;
-    const candidate = this.#open();
-    const isConnected = candidate.connect(timeoutMs, signal).then(
-      () => true,
-      () => false,
-    );
-    const isNeeded = probe.then(
-      (isServing) => !isServing && isConnected,
-      () => isConnected,
-    );
-    if ((await Promise.race([isConnected, isNeeded])) && this.#current === old) {
-      this.#current = candidate;
-      old.whenIdle(() => this.#discard(old));
-    } else {
-      this.#discard(candidate);
-      await probe;
+    const candidates: MemberConnection[] = [];
+    const attempts = [probe.then((isServing) => (isServing ? old : Promise.reject()))];
+    const firstWorking = (): Promise<MemberConnection | false> => Promise.any(attempts).catch(() => false);
+    let chosen: MemberConnection | false | undefined;
+    while (chosen === undefined && candidates.length < candidatesMax && this.#mayReconnect()) {
+      const candidate = this.#open();
+      candidates.push(candidate);
+      attempts.push(candidate.connect(deadlineMs - systemClock.monotonicMs(), signal).then(() => candidate));
+      chosen = await resultWithin(firstWorking(), slowAttemptMs);
     }
+    chosen ??= await firstWorking();
+    if (chosen !== false && chosen !== old && this.#current === old) {
+      this.#current = chosen;
+      old.whenIdle(() => this.#discard(old));
+    }
+    for (const candidate of candidates) if (candidate !== this.#current) this.#discard(candidate);
+    if (chosen === false) await probe;
   }
 
   #open(): MemberConnection {
@@ -148,10 +154,10 @@ export class ReconnectingChannel implements Channel {
   }
 }
 
-/** Resolves with false if the probe is slow. Rejects if the probe does so before that. */
-function isServingSoon(probe: Promise<boolean>): Promise<boolean> {
+/** Settles as `promise` does, or resolves with undefined after `ms`. */
+function resultWithin<T>(promise: Promise<T>, ms: number): Promise<T | undefined> {
   return new Promise((resolve, reject) => {
-    const timer = systemClock.after(slowProbeMs, () => resolve(false));
-    probe.then(resolve, reject).finally(() => timer.cancel());
+    const timer = systemClock.after(ms, () => resolve(undefined));
+    promise.then(resolve, reject).finally(() => timer.cancel());
   });
 }

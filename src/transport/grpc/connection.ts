@@ -13,6 +13,7 @@ import {
 } from '../../base/limits.ts';
 import type { SharedLimit } from '../../base/shared-limit.ts';
 import type { UploadAccount } from '../../base/upload-budget.ts';
+import { libraryUserAgent } from '../../client/transport/channel.ts';
 import { Connection, writerBytes } from '../../http2/connection.ts';
 import type { FrameWriter } from '../../http2/frame-writer.ts';
 import { errorCodes } from '../../http2/protocol.ts';
@@ -76,6 +77,7 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
   readySinceMs: number;
   /** Whether a request has arrived. */
   isUsed = false;
+  #isLibrary = false;
 
   constructor(accepted: AcceptedConnection, host: GrpcHost) {
     this.accepted = accepted;
@@ -164,6 +166,11 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
 
   addBacklog(bytes: number): void {
     this.http2.streams.addBacklog(bytes);
+  }
+
+  /** Whether RPCs of the Node.js library, 0.5.0 or later, are open. */
+  get hasOpenLibraryCalls(): boolean {
+    return this.#isLibrary && this.http2.streams.count > 0;
   }
 
   get full(): boolean {
@@ -255,6 +262,7 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
   // ConnectionHost
 
   onRequest(stream: Stream, headers: RequestHeaders): void {
+    if (!this.isUsed) this.#isLibrary = headers.get('user-agent')?.startsWith(libraryUserAgent) === true;
     this.isUsed = true;
     this.#sendPreface();
     this.#host.onRequest(this, stream, headers);

@@ -10,6 +10,7 @@
 interface OpenConnection {
   readonly readySinceMs: number;
   readonly isUsed: boolean;
+  readonly hasOpenLibraryCalls: boolean;
   goAway(): void;
 }
 
@@ -44,6 +45,8 @@ export class Reconnects {
     for (const connection of this.#connections) {
       // Go's client keeps a connection to each of its endpoints, and would replace an unused one forever.
       if (lifetimeMs === lifetimeMsMax && !connection.isUsed) continue;
+      // The library reconnects by itself, and grpc-js would drop its open calls at the first ping after a GOAWAY.
+      if (connection.hasOpenLibraryCalls) continue;
       if (nowMs - connection.readySinceMs >= lifetimeMs) connection.goAway();
     }
   }

@@ -2,8 +2,10 @@
 
 import { once } from 'node:events';
 import { connect, constants } from 'node:http2';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
 import { wire } from '../../../src/api/wire/messages.ts';
+import { Client } from '../../../src/client/client.ts';
 import { FakeMember } from '../fake-member.ts';
 import { bytes, Fixture } from '../wire-client.ts';
 
@@ -53,6 +55,26 @@ test('a member that is cut off but knows a leader rejects a write that requires 
   const status = await fixture.client().raw('/etcdserverpb.KV/Put', request, { hasleader: 'true' });
   expect(status).toEqual({ code: 14, text: 'etcdserver: no leader' });
   expect(fixture.member.state.revision).toBe(1);
+});
+
+test('a write of the library that is open when its member is cut off succeeds afterwards', async () => {
+  const fixture = await Fixture.start();
+  const { member } = fixture;
+  const client = new Client({
+    endpoints: [`127.0.0.1:${fixture.port}`],
+    ping: 100,
+    pingTimeout: '20s',
+    timeout: '20s',
+  });
+  onTestFinished(() => client.close().then(() => fixture.stop()));
+  const propose = member.propose.bind(member);
+  member.propose = async (...args) => {
+    member.isCutOff = true;
+    // Several pings fall into this time.
+    await sleep(500);
+    return propose(...args);
+  };
+  expect(await client.put('a', 'b')).toMatchObject({ revision: 2n });
 });
 
 test('a member that is cut off ends a watch that requires a leader with an error after which clients resume it', async () => {

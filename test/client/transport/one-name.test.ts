@@ -4,6 +4,7 @@
  */
 import { lookup } from 'node:dns/promises';
 import { expect, onTestFinished, test, vi } from 'vitest';
+import { until } from '../../../cluster/launcher/poll.ts';
 import { TcpProxy } from '../../../cluster/launcher/tcp-proxy.ts';
 import { Client } from '../../../src/client/client.ts';
 import { NO_MEMBER } from '../../../src/raft/entry.ts';
@@ -50,6 +51,26 @@ test('a client leaves a member that does not respond', async () => {
   await expect(whichMember({ timeout: '1500ms' })).rejects.toMatchObject({ code: 'timeout' });
   // Pings would close the connection only after 10 s.
   expect(await whichMember({ timeout: '8s' })).toBe('1');
+});
+
+test('behind a balancer, a client tries further connections beside those that hang', async () => {
+  const { members } = await connect(2);
+  const [frozen, running] = members.map(({ address, proxy }) => ({ host: address, port: proxy.port }));
+  const balancer = new TcpProxy(frozen);
+  // Without further attempts, the client would wait this long for each connection.
+  const client = new Client({
+    endpoints: [`127.0.0.1:${await balancer.listen()}`],
+    connectTimeout: '60s',
+    ping: '60s',
+  });
+  onTestFinished(() => client.close().then(() => balancer.close()));
+  await client.get('member');
+  members[0].proxy.stall();
+  await expect(client.get('member', { timeout: '1500ms' })).rejects.toMatchObject({ code: 'timeout' });
+  const read = client.get('member', { timeout: '20s' });
+  await until(() => balancer.accepted > 1, 'a new connection reaches the frozen member');
+  balancer.retarget(running);
+  expect((await read)?.text).toBe('1');
 });
 
 test.each([
