@@ -79,7 +79,7 @@ const grpcNaming: Layout = {
   idOf: ({ id, addr }) => id ?? addr,
   encode: (service, id, { addr, metadata = null, ...other }) => {
     rejectKratosFields(other);
-    const isAmbiguous = service.includes('/') || (id !== addr && id.includes('/'));
+    const isAmbiguous = service.includes('/') || id.includes('/');
     return JSON.stringify({ Op: 0, Addr: addr, Metadata: metadata, LeaseholdID: isAmbiguous ? id : undefined });
   },
   decode: (_service, bytes, id) => {

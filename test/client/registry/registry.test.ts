@@ -90,6 +90,7 @@ test.each(['grpc-naming', 'kratos'] as const)('%s: an id or address may contain 
   await using _addr = await registry.register('users', { addr: 'h:2/api' });
   expect((await registry.instances('users')).map(({ id }) => id)).toEqual(['admin/h:1', 'h:2/api']);
   expect(await registry.instances('users/admin')).toEqual([]);
+  expect(await registry.instances('users/h:2')).toEqual([]);
 });
 
 test('an instance from Go or an earlier release stays listed if its id contains a slash', async () => {
