@@ -185,7 +185,7 @@ export function needsNewToken({ code, message }: LeaseError): boolean {
 
 /** Whether a member sent the error, rather than the network or a proxy. */
 export function isFromMember({ message }: Error): boolean {
-  return /etcdserver:|is catching up/.test(message);
+  return /etcdserver:|leasehold: this member|is catching up/.test(message);
 }
 
 export function hasCode(error: unknown, code: ErrorCode): error is LeaseError {

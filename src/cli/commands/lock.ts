@@ -23,6 +23,8 @@ const connectMsMin = 2_000;
  * expires anyway.
  */
 const closeMsMin = 500;
+/** If closing the session takes longer than this, its key is deleted as well. */
+const slowRevokeMs = 250;
 /** Replaces a TTL that is not positive, as in etcd's client. */
 const defaultTtlSeconds = 60n;
 
@@ -83,7 +85,7 @@ async function withLock(
   const label = context.values.text('label') || undefined;
   let held: Held | undefined;
   while (held === undefined) {
-    await withSession(context, { waitMs: remainingMs() }, async (client, session) => {
+    await withSession(context, { waitMs: remainingMs() }, async (client, session, onAcquired) => {
       try {
         const acquisition = acquire(client, request, { session, label, signal: context.interrupted }, remainingMs());
         held = await awaitAcquisition(session, acquisition);
@@ -93,6 +95,7 @@ async function withLock(
         if ((lost === 'unreachable' || lost === 'expired' || lost === 'closed') && remainingMs() > 0) return;
         throw error;
       }
+      onAcquired(held);
       await body({ client, session, held }).finally(() => held?.recordLoss({ timeout: closeMsMin }));
     });
   }
@@ -122,10 +125,11 @@ const elect: Command = {
 };
 
 async function campaign(context: Context, name: string, proposal: string): Promise<void> {
-  await withSession(context, { isCampaign: true }, async (client, session) => {
+  await withSession(context, { isCampaign: true }, async (client, session, onAcquired) => {
     const leaderships = client.election(name, { session }).campaign(proposal, { signal: context.interrupted });
     const { value: leadership } = await awaitAcquisition(session, leaderships.next());
     if (leadership === undefined) throw generalError('context canceled');
+    onAcquired(leadership);
     const ownKey = await readLeaderKey(context, leadership.key, leadership.signal);
     if (ownKey !== undefined) context.output.show(rangeView(ownKey));
     if ((await waitUntilInterruptedOrLost(context, leadership)) === 'lost') {
@@ -178,7 +182,7 @@ async function readLeaderKey(
 async function withSession(
   context: Context,
   { waitMs = 0, isCampaign = false }: { readonly waitMs?: number; readonly isCampaign?: boolean },
-  body: (client: Client, session: Session) => Promise<void>,
+  body: (client: Client, session: Session, onAcquired: (held: Held) => void) => Promise<void>,
 ): Promise<void> {
   const { values, interrupted } = context;
   const client = await context.client();
@@ -191,11 +195,17 @@ async function withSession(
   const session = await (isCampaign ? retry(client.core, retrying, open) : open());
   // Name the key as etcd does, because scripts parse the lease ID from it.
   session.nameAsEtcd();
+  let acquired: Held | undefined;
   try {
-    await body(client, session);
+    await body(client, session, (held) => {
+      acquired = held;
+    });
   } finally {
+    // A member that refuses the revoke still passes on the deletion of the key.
+    const fallback = setTimeout(() => void acquired?.[Symbol.asyncDispose](), slowRevokeMs);
     const closeTimeoutMs = Math.min(values.ms('command-timeout'), session.lease.remaining);
     await session.close({ timeout: Math.max(closeMsMin, Math.ceil(closeTimeoutMs)) });
+    clearTimeout(fallback);
   }
 }
 

@@ -146,6 +146,8 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
   }
 
   tryRedirect(): boolean {
+    // The library retries after an ordinary error too, and can then report its cause.
+    if (this.#isLibrary) return false;
     // After a GOAWAY, no retry can arrive on this connection.
     if (this.#isGoingAway) return true;
     if (this.lastReadMs - this.#lastRedirectMs < retryMsMax) return false;
