@@ -119,8 +119,8 @@ export class ReconnectingChannel implements Channel {
   }
 
   /**
-   * Opens connections until one works, a further one whenever the last is slow: a balancer may have given it to a member
-   * that hangs. Keeps the current connection if its member turns out to serve, or if it responds and no other works.
+   * Opens connections until one works, a further one whenever the last is slow: a balancer may have given it to a
+   * member that hangs. Keeps the current one if its member turns out to serve, or if it responds and no other works.
    */
   async #replace(probe: Promise<boolean>, deadlineMs: number, signal: AbortSignal | undefined): Promise<void> {
     const old = this.#current;
