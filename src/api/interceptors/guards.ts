@@ -137,7 +137,8 @@ const leaderlessChecksMax = 3;
 /**
  * Implements the `hasleader: true` metadata. A member without a leader rejects such RPCs, and ends open streams with
  * the same error after three election timeouts. A member that is cut off (broken peer links or a hung disk keep it from
- * serving) ends them with a timeout instead, so that clients resume on another member.
+ * serving) ends them with a timeout instead, so that clients resume on another member. It rejects new unary RPCs and
+ * leasehold's streams even if it still knows a leader.
  */
 export function guardLeader(member: Member): Interceptor {
   const isLeaderless = (): boolean => member.status().leader === NO_MEMBER;

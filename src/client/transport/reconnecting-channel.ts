@@ -101,7 +101,7 @@ export class ReconnectingChannel implements Channel {
     if (!(await this.#current.probe(verifyTimeoutMs, undefined))) {
       throw new CallFailure(
         grpcCodes.unavailable,
-        `${this.endpoint} has no leader, is cut off or is catching up`,
+        `${this.endpoint} has no leader, or is cut off, catching up or short of space`,
         false,
       );
     }
