@@ -5,12 +5,14 @@ import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { fileFaults, listFiles } from '../../cluster/chaos/damage/file-faults.ts';
 import { Prng } from '../../src/base/prng.ts';
 import { loadState } from '../../src/state/state-loader.ts';
+import { LevelStore } from '../../src/storage/backend/leveldb/store.ts';
 import * as ownerFile from '../../src/storage/backend/owner-file.ts';
 import { nextBoot, readIdentity, writeIdentity } from '../../src/storage/datadir/identity.ts';
 import { createMember } from '../../src/storage/datadir/member.ts';
 import { dataPaths } from '../../src/storage/datadir/paths.ts';
 import { recordForced, wasForced } from '../../src/storage/force-new-cluster.ts';
 import * as space from '../../src/storage/fs/space.ts';
+import * as levelMetadata from '../../src/storage/scrub/level-metadata.ts';
 import { unpackRecords } from '../../src/store/schema/version-pack.ts';
 import { scratchDirectory } from './scratch.ts';
 import {
@@ -101,6 +103,28 @@ test('corrupt memory is neither written nor saved, and the old files stay', asyn
   await expect(member.repair.openSnapshotFile()).rejects.toThrow(/^memory: .*digest/);
   expect(member.callbacks.onMemoryDamage).toHaveBeenCalled();
   expect(listGenerations(member.paths)).toEqual(['gen-1']);
+  await member.storage.close();
+});
+
+test('a compaction during every check of the files is not damage', async () => {
+  const member = await openMember();
+  const expectations = vi.spyOn(LevelStore.prototype, 'expectedFiles');
+  const { findMetadataDamage } = levelMetadata;
+  const findings = [];
+  let written = Promise.resolve();
+  const checks = vi.spyOn(levelMetadata, 'findMetadataDamage').mockImplementation(async (...args) => {
+    await expectations.mock.contexts.at(-1).compact();
+    findings.push(await findMetadataDamage(...args));
+    written = member.write();
+    return findings.at(-1);
+  });
+  onTestFinished(() => {
+    for (const spy of [expectations, checks]) spy.mockRestore();
+  });
+  await member.scrub();
+  await written;
+  expect(findings[0]).toMatch(/lacks the last write/);
+  expect(member.repair.damage).toBeUndefined();
   await member.storage.close();
 });
 

@@ -15,8 +15,8 @@ import { findMetadataDamage } from './level-metadata.ts';
 import type { ScrubReader } from './reader.ts';
 
 /**
- * Damage to LevelDB's metadata is rechecked after these delays, because a background compaction can cause a false
- * positive.
+ * Damage to LevelDB's metadata counts only if it is found again, unchanged, after each of these delays. A compaction
+ * that replaces a file during a check looks like damage, but never twice for the same file.
  */
 const confirmAfterMs = [20, 100];
 
@@ -36,11 +36,13 @@ export async function scrubBackend(backend: DiskBackend, identity: WalIdentity, 
 async function confirmedMetadataDamage(backend: DiskBackend): Promise<string | undefined> {
   const find = (): Promise<string | undefined> =>
     backend.betweenWrites(() => findMetadataDamage(backend.level.expectedFiles(), backend.scheduler));
+  const damage = await find();
+  if (damage === undefined) return undefined;
   for (const delayMs of confirmAfterMs) {
-    if ((await find()) === undefined) return undefined;
     await sleep(delayMs);
+    if ((await find()) !== damage) return undefined;
   }
-  return find();
+  return damage;
 }
 
 async function verifyRecords(backend: DiskBackend, reader: ScrubReader): Promise<void> {
