@@ -21,7 +21,7 @@ const commandLine: CommandLine = new CommandLine({ name: 'kit', help, takesArgum
 const name = commandLine.args.join(' ');
 if (!['chart', 'chart-upgrade', 'systemd', 'kubelet'].includes(name)) commandLine.fail('name one test, such as chart');
 if (process.getuid?.() !== 0) commandLine.fail('run it as root');
-if (name.startsWith('chart')) findEtcd({}, cacheDir);
+if (name.startsWith('chart')) findEtcd({ ...process.env, BENCH_ETCD: '' }, cacheDir);
 
 const folder = mkdtempSync(join(tmpdir(), 'leasehold-kit-'));
 const tests = join(root, 'test/cluster/deployment/kit');
