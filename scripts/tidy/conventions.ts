@@ -1,4 +1,4 @@
-/** Rules for every file: line width, braces, headers, no barrel files, no unfinished work. */
+/** Rules for every file: line width, braces, headers, no barrel files, no empty tests, no unfinished work. */
 import ts from 'typescript';
 import { lineOf, type Problem, type Source, walk } from './source.ts';
 
@@ -13,6 +13,7 @@ export function checkConventions(sources: readonly Source[]): readonly Problem[]
   return sources.flatMap((source) => [
     ...checkText(source),
     ...checkBraces(source),
+    ...checkTests(source),
     ...(/^(src|cluster)\//.test(source.path) ? checkShape(source) : []),
   ]);
 }
@@ -43,6 +44,24 @@ function checkBraces(source: Source): readonly Problem[] {
     check(node.getStart(), node.thenStatement);
     const { elseStatement } = node;
     if (elseStatement !== undefined && !ts.isIfStatement(elseStatement)) check(elseStatement.pos, elseStatement);
+  });
+  return problems;
+}
+
+/** A test that calls nothing passes without checking anything. */
+function checkTests(source: Source): readonly Problem[] {
+  const problems: Problem[] = [];
+  walk(source.tree, (node) => {
+    if (!ts.isCallExpression(node) || !/^(test|it)\b/.test(node.expression.getText())) return;
+    const body = node.arguments
+      .slice(1)
+      .find((each) => ts.isArrowFunction(each) || ts.isFunctionExpression(each))?.body;
+    if (body === undefined) return;
+    let hasCall = ts.isCallExpression(body);
+    walk(body, (inner) => {
+      hasCall ||= ts.isCallExpression(inner);
+    });
+    if (!hasCall) problems.push({ file: source.path, line: lineOf(source, node), reason: 'test without a check' });
   });
   return problems;
 }

@@ -286,3 +286,11 @@ test('a cited document must exist, unless it belongs to another project', () => 
     'src/base/a.ts:1 names plan.md, which is not in the project',
   ]);
 });
+
+test('a test must call something', () => {
+  const check = (code) => violations({ 'test/a.test.ts': code });
+  for (const code of ["test('a', () => {});", "it.each([1])('a', { tags: [] }, async (n) => { n; });"]) {
+    expect(check(code)).toEqual(['test/a.test.ts:1 test without a check']);
+  }
+  expect(check("test('a', () => expect(1).toBe(1));\ntest.each([() => {}])('b', check);")).toEqual([]);
+});

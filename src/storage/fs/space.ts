@@ -40,6 +40,8 @@ export function computeFreeBytes({ type, bavail, bsize, frsize }: FileSystemSpac
 /** Measures the disk of `path`, which must exist. */
 export async function measureSpace(path: string): Promise<DiskSpace> {
   const measured = await statfs(path);
+  // ramfs, and tmpfs without a size, count no blocks.
+  if (measured.blocks === 0) return { freeBytes: Number.MAX_SAFE_INTEGER, reserveBytes: diskReserveBytes };
   const totalBytes = computeFreeBytes({ ...measured, bavail: measured.blocks });
   return { freeBytes: computeFreeBytes(measured), reserveBytes: diskReserveBytes, totalBytes };
 }

@@ -1,15 +1,31 @@
-import { rm } from 'node:fs/promises';
+import { rm, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { diskReserveBytes } from '../../../src/base/limits.ts';
 import { segmentName } from '../../../src/format/wal-segment.ts';
+import { LocalSpace } from '../../../src/node/space/local-space.ts';
 import { computeFreeBytes, measureSpace } from '../../../src/storage/fs/space.ts';
 import { fsWalProvider } from '../../../src/storage/wal/fs-wal.ts';
 import { realWalSyscalls } from '../../../src/storage/wal/segment-files.ts';
 import { scratchDirectory } from '../scratch.ts';
 import { boot, freshMember, memberGeneration } from '../test-member.ts';
 
-test('space is low below the reserve, but not at it', () => {});
+test('space is low below the reserve, but not at it', () => {
+  const shortageAt = (freeBytes) => {
+    const space = new LocalSpace();
+    space.onReport({ freeBytes, reserveBytes: 100 }, 0, 0);
+    return space.shortage;
+  };
+  expect([shortageAt(99), shortageAt(100)]).toEqual(['disk', undefined]);
+});
+
+test('a file system that counts no blocks is not full', { tags: ['linux'] }, async () => {
+  expect(await statfs('/proc')).toMatchObject({ blocks: 0, bavail: 0 });
+  const space = new LocalSpace();
+  space.onReport(await measureSpace('/proc'), 0, 0);
+  expect(space.shortage).toBeUndefined();
+  expect(Math.min(space.safeCapacityBytes, space.diskCapacityBytes)).toBeGreaterThan(2 ** 40);
+});
 
 test('measures a real disk', async () => {
   const directory = await scratchDirectory();
