@@ -31,8 +31,8 @@ const table = {
   '/leasehold.v1.Lease/KeepAlive': 'keys',
   '/leasehold.v1.Lease/Grant': 'user',
   '/leasehold.v1.Lease/Freeze': 'root',
-  '/leasehold.v1.Lease/Soonest': 'keys',
-  // Leaves out leases with keys that the caller may not read.
+  // These two leave out leases with keys that the caller may not read.
+  '/leasehold.v1.Lease/Soonest': 'user',
   '/leasehold.v1.Lease/List': 'user',
   '/leasehold.v1.Lease/Explain': 'keys',
   '/v3lockpb.Lock/Lock': 'keys',

@@ -7,13 +7,17 @@
 import { NO_SLOT } from '../base/collections/id-table.ts';
 import { keysPerStep, PauseCounter, type Steps } from '../base/steps.ts';
 import type { LeaseId } from '../store/commands/command.ts';
-import type { Interval, KeyIndex, Page } from '../store/mvcc/key-index.ts';
+import { containsKey, type Ranges } from '../store/mvcc/intervals.ts';
+import { covers, type Interval, type KeyIndex, type Page } from '../store/mvcc/key-index.ts';
 import type { KeyVersion } from '../store/mvcc/memory/key-version.ts';
 import type { Lessor } from './lessor.ts';
+import { listLeaseKeys } from './list.ts';
 
 export interface LeaseSearch {
   /** Selects only leases with a key in this interval. */
   readonly keys: Interval | undefined;
+  /** Selects only leases whose keys are all in these ranges. The others affect neither the page nor its cursor. */
+  readonly readable?: Ranges | undefined;
   /** Selects only ids greater than this one. 0 starts at the beginning. */
   readonly after: LeaseId;
   readonly countMax: number;
@@ -42,78 +46,120 @@ export interface FoundLeases {
 const slotsPerStep = 8_192;
 /** Collecting one id costs about as much as skipping this many slots. */
 const slotsPerCollectedId = 32;
+/** Reading a key costs about as much as skipping this many slots. */
+const slotsPerKey = 32;
 /** A page ends early once the total size of its keys reaches this limit. */
 const keyBytesMax = 1024 * 1024;
 
 export function* searchLeases(lessor: Lessor, index: KeyIndex, search: LeaseSearch): Steps<FoundLeases> {
-  const { keys: interval, withoutKeys, keysMax } = search;
   const smallest = new SmallestIds(search.after, search.countMax);
-  yield* interval === undefined ? scanLeases(lessor, withoutKeys, smallest) : scanKeys(index, interval, smallest);
+  const ranges = search.keys === undefined ? search.readable : [search.keys];
+  if (ranges !== undefined && hasFewKeys(lessor, index, ranges, search.countMax)) {
+    if (!search.withoutKeys) yield* scanKeys(lessor, index, ranges, search, smallest);
+    if (search.keys === undefined) yield* scanLeases(lessor, { ...search, withoutKeys: true }, smallest);
+  } else {
+    yield* scanLeases(lessor, search, smallest);
+  }
   yield* smallest.trim();
   const { ids, next } = smallest.result();
-  const keysByLease = interval === undefined ? undefined : yield* listKeysByLease(index, interval, ids, keysMax);
   const pauses = new PauseCounter(keysPerStep);
   const leases: FoundLease[] = [];
   let remainingBytes = keyBytesMax;
   for (const id of ids) {
-    if (pauses.due(1 + keysMax)) yield;
-    // Since the scan, the lease may have been revoked, gained a key, or lost its keys in the interval.
+    if (pauses.due(1 + search.keysMax)) yield;
+    // Since the scan, the lease may have been revoked, or gained or lost keys.
+    const found = yield* selectKeys(lessor, id, search);
     const slot = lessor.slotOf(id);
-    if (slot === NO_SLOT) continue;
-    const keyCount = lessor.keyCountAt(slot);
-    const keysInInterval = keysByLease?.get(id);
-    if ((withoutKeys && keyCount > 0) || keysInInterval?.length === 0) continue;
+    if (found === undefined || slot === NO_SLOT) continue;
     const keys: KeyVersion[] = [];
-    for (const version of keysInInterval ?? lessor.newestKeysOf(id, keysMax).sort((a, b) => (a.key < b.key ? -1 : 1))) {
+    for (const version of found) {
       if (remainingBytes <= 0) break;
       remainingBytes -= version.keyLength;
       keys.push(version);
     }
-    leases.push({ id, keyCount, withItsKeys: lessor.isKeyBoundAt(slot), keys });
+    leases.push({ id, keyCount: lessor.keyCountAt(slot), withItsKeys: lessor.isKeyBoundAt(slot), keys });
     if (remainingBytes <= 0) return { leases, next: id };
+    if (pauses.due(lessor.keyCountAt(slot))) yield;
   }
   return { leases, next };
 }
 
-function* scanLeases(lessor: Lessor, withoutKeys: boolean, smallest: SmallestIds): Steps<void> {
+/**
+ * Whether to find the leases through the keys. Every page then reads all keys in the ranges, so this is chosen only if
+ * all pages together read no more than a few keys per lease.
+ */
+function hasFewKeys(lessor: Lessor, index: KeyIndex, ranges: Ranges, countMax: number): boolean {
+  const keyCount = ranges.reduce((sum, interval) => sum + index.countLive(interval), 0);
+  return keyCount * Math.ceil(keyCount / countMax) <= 4 * lessor.count;
+}
+
+function* scanLeases(lessor: Lessor, search: LeaseSearch, smallest: SmallestIds): Steps<void> {
+  const isFiltered = search.keys !== undefined || search.readable !== undefined;
   const pauses = new PauseCounter(slotsPerStep);
   for (let slot = 0; slot < lessor.slotCount; slot++) {
     if (pauses.due()) yield;
-    if (!lessor.isLive(slot) || (withoutKeys && lessor.keyCountAt(slot) > 0)) continue;
+    if (!lessor.isLive(slot) || (search.withoutKeys && lessor.keyCountAt(slot) > 0)) continue;
     if (!smallest.mayInclude(lessor.idPrefixAt(slot))) continue;
-    smallest.add(lessor.idAt(slot));
+    const [id, keyCount] = [lessor.idAt(slot), lessor.keyCountAt(slot)];
+    if (!isFiltered || (smallest.accepts(id) && (yield* isSelected(lessor, id, search)))) smallest.add(id);
     if (smallest.isFull) yield* smallest.trim();
-    if (pauses.due(slotsPerCollectedId)) yield;
+    if (pauses.due(slotsPerCollectedId + (isFiltered ? keyCount * slotsPerKey : 0))) yield;
   }
 }
 
-function* scanKeys(index: KeyIndex, interval: Interval, smallest: SmallestIds): Steps<void> {
-  for (const { versions } of iteratePages(index, interval)) {
-    for (const version of versions) {
-      if (version.hasLease) smallest.add(version.lease);
-      if (smallest.isFull) yield* smallest.trim();
-    }
-    yield;
-  }
-}
-
-/** Returns up to `keysMax` keys in the interval for each of the leases. */
-function* listKeysByLease(
+function* scanKeys(
+  lessor: Lessor,
   index: KeyIndex,
-  interval: Interval,
-  ids: BigInt64Array,
-  keysMax: number,
-): Steps<ReadonlyMap<LeaseId, readonly KeyVersion[]>> {
-  const found = new Map<LeaseId, KeyVersion[]>();
-  for (const id of ids) found.set(id, []);
-  for (const { versions } of iteratePages(index, interval)) {
-    for (const version of versions) {
-      const list = version.hasLease ? found.get(version.lease) : undefined;
-      if (list !== undefined && list.length < keysMax) list.push(version);
+  ranges: Ranges,
+  search: LeaseSearch,
+  smallest: SmallestIds,
+): Steps<void> {
+  const pauses = new PauseCounter(keysPerStep);
+  // Checking a lease may read all its keys, so it is not repeated for each of them.
+  const checked = new Set<LeaseId>();
+  for (const interval of ranges) {
+    for (const { versions } of iteratePages(index, interval)) {
+      for (const id of versions.filter(({ hasLease }) => hasLease).map(({ lease }) => lease)) {
+        if (checked.has(id) || !smallest.accepts(id)) continue;
+        checked.add(id);
+        if (search.readable === undefined || (yield* isSelected(lessor, id, search))) smallest.add(id);
+        if (smallest.isFull) yield* smallest.trim();
+        const slot = lessor.slotOf(id);
+        if (slot !== NO_SLOT && pauses.due(lessor.keyCountAt(slot))) yield;
+      }
+      yield;
     }
-    yield;
   }
-  return found;
+}
+
+/** Whether the lease's keys meet the search. Its newest key often decides that. */
+function* isSelected(lessor: Lessor, id: LeaseId, search: LeaseSearch): Steps<boolean> {
+  const { keys: interval, readable } = search;
+  const [newest, second] = lessor.newestKeysOf(id, 2);
+  if (newest === undefined) return interval === undefined;
+  if (readable !== undefined && !containsKey(readable, newest.key)) return false;
+  const isInInterval = interval === undefined || covers(interval, newest.key);
+  if (second === undefined || (isInInterval && readable === undefined)) return isInInterval;
+  return (yield* selectKeys(lessor, id, search)) !== undefined;
+}
+
+/** Returns the keys to list for the lease, or undefined if its keys do not meet the search. */
+function* selectKeys(lessor: Lessor, id: LeaseId, search: LeaseSearch): Steps<readonly KeyVersion[] | undefined> {
+  const { keys: interval, readable, withoutKeys, keysMax } = search;
+  const newest = lessor.newestKeysOf(id, keysMax).sort((a, b) => (a.key < b.key ? -1 : 1));
+  if (withoutKeys && newest.length > 0) return undefined;
+  if (interval === undefined && readable === undefined) return newest;
+  const inInterval: KeyVersion[] = [];
+  const pauses = new PauseCounter(keysPerStep);
+  for (const version of newest.length < keysMax ? newest : yield* listLeaseKeys(lessor, id)) {
+    if (readable !== undefined && !containsKey(readable, version.key)) return undefined;
+    if (interval !== undefined && inInterval.length < keysMax && covers(interval, version.key)) {
+      inInterval.push(version);
+    }
+    if (pauses.due()) yield;
+  }
+  if (interval === undefined) return newest;
+  return inInterval.length === 0 ? undefined : inInterval;
 }
 
 function* iteratePages(index: KeyIndex, interval: Interval): Generator<Page> {
@@ -151,6 +197,12 @@ class SmallestIds {
     return prefix >= this.#afterPrefix && prefix <= this.#lastPrefix;
   }
 
+  /** Whether `add` would accept the id. */
+  accepts(id: LeaseId): boolean {
+    const unsignedId = BigInt.asUintN(64, id);
+    return unsignedId > this.#after && unsignedId <= this.#last;
+  }
+
   /** Whether `trim` must run before the next `add`. */
   get isFull(): boolean {
     return this.#length === this.#found.length;
@@ -158,9 +210,7 @@ class SmallestIds {
 
   /** Adds an id. Duplicates are allowed. */
   add(id: LeaseId): void {
-    const unsignedId = BigInt.asUintN(64, id);
-    if (unsignedId <= this.#after || unsignedId > this.#last) return;
-    this.#found[this.#length++] = unsignedId;
+    if (this.accepts(id)) this.#found[this.#length++] = BigInt.asUintN(64, id);
   }
 
   /** Returns the page of ids. Call it after a final `trim`. */

@@ -39,3 +39,24 @@ test('a page ends once its keys reach a megabyte, and the next continues after i
   expect([first.leases.length, first.next]).toEqual([1, 1n]);
   expect(runToCompletion(driver.machine.findLeases({ ...search, after: 2n })).leases.map(({ id }) => id)).toEqual([3n]);
 });
+
+test('listing all leases of a prefix takes steps in proportion to their number', () => {
+  const countSteps = (leaseCount) => {
+    const driver = new MachineDriver(new StateMachine());
+    for (let n = 1; n <= leaseCount; n++) {
+      const id = BigInt(n) << 20n;
+      driver.entry({ type: 'grant', id, ttlMs: 1_000 }, put(`k/${n}`, '', { lease: id }));
+    }
+    const search = { keys: toInterval('k/', 'k0'), countMax: 500, withoutKeys: false, keysMax: 1 };
+    let [steps, found, after] = [0, 0, 0n];
+    do {
+      const searching = driver.machine.findLeases({ ...search, after });
+      let step = searching.next();
+      for (; !step.done; step = searching.next()) steps++;
+      [found, after] = [found + step.value.leases.length, step.value.next];
+    } while (after !== 0n);
+    expect(found).toBe(leaseCount);
+    return steps;
+  };
+  expect(countSteps(20_000)).toBeLessThan(8 * countSteps(4_000));
+});

@@ -3,10 +3,11 @@
  * renews it. The members' clocks differ, so an event's time (`agoMs`) is the number of milliseconds from the event to
  * the response. proto/leasehold/v1/lease.proto documents the fields.
  */
-import { emptyBytes, toBytes } from '../../base/bytes.ts';
+import { toBytes } from '../../base/bytes.ts';
 import type { Incident, RevocationRecord } from '../../node/lease-history.ts';
 import { IncidentKind, LeaseEndCause, LeaseRenewalsClient } from '../../schema/generated/enums.ts';
 import type { LeaseId } from '../../store/commands/command.ts';
+import { containsKey } from '../../store/mvcc/intervals.ts';
 import type { ServiceMethods } from '../access-levels.ts';
 import type { CallContext } from '../call-context.ts';
 import type { Member } from '../member.ts';
@@ -19,6 +20,8 @@ import type { LeaseCaller } from './callers.ts';
 import { type ClientState, revocationTimeMs } from './lost-leases.ts';
 
 const keyBytesMax = 256;
+/** Bounds the search for a key that the caller may read. */
+const searchedKeysMax = 1_000;
 const incidentsMax = 100;
 /** Timeout of the TTL query. The rest of the report is still useful if the leader does not respond. */
 const leaderTimeoutMs = 1_000;
@@ -100,11 +103,7 @@ function describeRevocation(
   revocation: RevocationRecord,
   ctx: CallContext,
 ): Sparse<Message<'LeaseEnd'>> {
-  const { history, authorizer, compactRevision } = member.state;
   const { revision, keyCount, cause, grantedMs } = revocation;
-  const isInHistory = revision >= compactRevision && history.changeCount(revision) > 0;
-  const key = isInHistory ? toBytes(history.changeAt(revision, 0).key) : undefined;
-  const mayRead = key !== undefined && authorizer.checkRead(ctx.caller, { key, rangeEnd: emptyBytes }) === undefined;
   const revoker = cause === 'revoked' ? member.leaseCallers.getRevoker(revocation.id) : undefined;
   return {
     cause: causes[cause],
@@ -113,9 +112,22 @@ function describeRevocation(
     lateMs: Math.round(revocation.lateMs),
     revision,
     keyCount,
-    key: mayRead ? key.subarray(0, keyBytesMax) : undefined,
+    key: findReadableKey(member, revision, ctx),
     revokedBy: revoker !== undefined && isRoot(member, ctx) ? formatCaller(revoker) : undefined,
   };
+}
+
+/** Returns the first key that changed at the revision and that the caller may read. Other keys do not affect it. */
+function findReadableKey({ state }: Member, revision: number, { caller }: CallContext): Uint8Array | undefined {
+  const { history, authorizer, compactRevision } = state;
+  const readable = authorizer.readableRanges(caller);
+  const changeCount = revision < compactRevision ? 0 : history.changeCount(revision);
+  if (readable !== undefined && changeCount > searchedKeysMax) return undefined;
+  for (let sub = 0; sub < changeCount; sub++) {
+    const { key } = history.changeAt(revision, sub);
+    if (readable === undefined || containsKey(readable, key)) return toBytes(key.slice(0, keyBytesMax));
+  }
+  return undefined;
 }
 
 /** Describes the last renewal through this member, the ping of its client at expiry, and the client's recovery. */

@@ -175,8 +175,7 @@ class KeepAliveStream implements QuerySource, Sink, LeaseIdSink, Flushable, Task
   }
 
   onLeaseId(hi: number, lo: number): void {
-    const { member, request } = this.#shared;
-    member.leaseCallers.recordRenewal(hi, lo, this.#caller, request.receivedMs);
+    const { request } = this.#shared;
     const renewal = new Renewal(hi, lo, request.header as HeaderField, this, (this.#permit as RenewalPermit).use());
     renewal.receivedMs = request.receivedMs;
     // There is usually only one, and pushing onto an empty array would allocate 17 slots.
@@ -187,6 +186,7 @@ class KeepAliveStream implements QuerySource, Sink, LeaseIdSink, Flushable, Task
   }
 
   #submit(renewal: Renewal): void {
+    this.#shared.member.leaseCallers.recordRenewal(renewal.hi, renewal.lo, this.#caller, renewal.receivedMs);
     // The renewals of a stream reach the node in order.
     this.#submitDelayed();
     // Use the current time, because the renewal may have become urgent while it waited for admission.

@@ -35,7 +35,8 @@ export function leaseListService(api: Api): ServiceMethods {
       await admission.admitLargeRead(ctx);
       await member.whenFullyApplied();
       const { authorizer } = member.state;
-      const { leases, next } = await member.scheduler.runSteps('bulk', member.state.findLeases(search), ctx.peer);
+      const finding = member.state.findLeases({ ...search, readable: authorizer.readableRanges(ctx.caller) });
+      const { leases, next } = await member.scheduler.runSteps('bulk', finding, ctx.peer);
       throwIfDenied(authorizer.checkCaller(ctx.caller));
       const readable = await member.scheduler.runSteps('bulk', filterReadable(authorizer, leases, ctx), ctx.peer);
       const ttlBelowMs = toNumber(message.leftBelowMs);
@@ -52,7 +53,7 @@ function clampLimit(requested: Int, { byDefault, max }: { byDefault: number; max
   return count > 0 ? Math.min(count, max) : byDefault;
 }
 
-/** Leaves out leases with keys that the caller may not read. */
+/** Leaves out leases that the caller may no longer read, because keys or permissions changed during the search. */
 function* filterReadable(
   authorizer: Authorizer,
   leases: readonly FoundLease[],

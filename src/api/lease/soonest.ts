@@ -1,13 +1,20 @@
-/** leasehold.v1.Lease/Soonest: returns the leases that expire first. The response has a bounded size. */
+/**
+ * leasehold.v1.Lease/Soonest: returns the leases that expire first, among those whose keys the caller may read. The
+ * response has a bounded size.
+ */
 import { toBytes } from '../../base/bytes.ts';
+import { NO_SLOT } from '../../base/collections/id-table.ts';
+import type { Steps } from '../../base/steps.ts';
 import type { LeaseId } from '../../store/commands/command.ts';
 import type { ServiceMethods } from '../access-levels.ts';
 import type { CallContext } from '../call-context.ts';
 import { candidatesMax, fetchPeerReport, soonestMax } from '../cluster/look.ts';
 import type { Member } from '../member.ts';
 import { type Api, unary } from '../method.ts';
+import type { Sparse } from '../wire/codec.ts';
 import { throwIfDenied } from '../wire/errors.ts';
 import { toBigInt, toInt64, toNumber } from '../wire/int64.ts';
+import type { Message } from '../wire/messages.ts';
 import { type LeaseTtl, unwrapTtl } from './time-to-live.ts';
 
 const keysMax = 5;
@@ -21,25 +28,73 @@ export function soonestService({ member, headers, admission }: Api): ServiceMeth
       const requested = toNumber(limit);
       const countMax = requested > 0 ? Math.min(requested, soonestMax) : soonestMax;
       await admission.admitLargeRead(ctx);
-      const { ids: candidates, exact } = await findCandidates(member, ctx);
-      const live = await admission.admitLeaseQueries(ctx, candidates.length, () => queryTtls(member, candidates, ctx));
-      const soonest = live.sort((a, b) => a.remainingMs - b.remainingMs).slice(0, countMax);
+      const { ids, exact, count } = await findCandidates(member, countMax, ctx);
+      const live = await admission.admitLeaseQueries(ctx, ids.length, () => queryTtls(member, ids, ctx));
+      live.sort((a, b) => a.remainingMs - b.remainingMs);
       await member.whenFullyApplied();
-      const { lessor, authorizer } = member.state;
-      const ids = soonest.map(({ id }) => id);
-      if (authorizer.enabled) {
-        throwIfDenied(await member.scheduler.runSteps('bulk', authorizer.checkLeases(ctx.caller, ids), ctx.peer));
-      }
-      const leases = soonest.map(({ id, grantedMs, remainingMs }) => ({
-        id: toInt64(id),
-        ttlMs: Math.floor(remainingMs),
-        grantedTtlMs: grantedMs,
-        keys: lessor.newestKeysOf(id, keysMax).map(({ key }) => toBytes(key.slice(0, keyBytesMax))),
-        keyCount: lessor.keyCountAt(lessor.slotOf(id)),
-      }));
-      return { header: headers.now(), leases, count: lessor.count, exact };
+      throwIfDenied(member.state.authorizer.checkCaller(ctx.caller));
+      const leases = await member.scheduler.runSteps('bulk', describeReadable(member, live, countMax, ctx), ctx.peer);
+      return { header: headers.now(), leases, count: count ?? member.state.lessor.count, exact };
     }),
   };
+}
+
+/** Describes the first `countMax` leases whose keys the caller may read. */
+function* describeReadable(
+  { state }: Member,
+  live: readonly LiveLease[],
+  countMax: number,
+  { caller }: CallContext,
+): Steps<Sparse<Message<'SoonLease'>>[]> {
+  const { lessor, authorizer } = state;
+  const leases: Sparse<Message<'SoonLease'>>[] = [];
+  for (const { id, grantedMs, remainingMs } of live) {
+    if (leases.length === countMax) break;
+    const slot = lessor.slotOf(id);
+    const [keys, keyCount] = [lessor.newestKeysOf(id, keysMax), slot === NO_SLOT ? 0 : lessor.keyCountAt(slot)];
+    // The keys may move to other leases during the first check.
+    const denial = (yield* authorizer.checkLease(caller, id, 'read')) ?? (yield* authorizer.checkKeys(caller, keys));
+    if (denial !== undefined) continue;
+    leases.push({
+      id: toInt64(id),
+      ttlMs: Math.floor(remainingMs),
+      grantedTtlMs: grantedMs,
+      keys: keys.map(({ key }) => toBytes(key.slice(0, keyBytesMax))),
+      keyCount,
+    });
+  }
+  return leases;
+}
+
+interface Candidates {
+  readonly ids: readonly LeaseId[];
+  /** Whether they are known to include the leases that expire first. */
+  readonly exact: boolean;
+  /** The number of leases that the caller may read, if that is not all of them and they were counted. */
+  readonly count?: number;
+}
+
+/**
+ * A caller who may read only some keys gets all its leases as candidates, if they are few enough. Otherwise it gets as
+ * many of them, and those of its leases that are among the first of the whole cluster.
+ */
+async function findCandidates(member: Member, countMax: number, ctx: CallContext): Promise<Candidates> {
+  const { state, scheduler } = member;
+  const readable = state.authorizer.readableRanges(ctx.caller);
+  if (readable === undefined) return await findAmongAll(member, ctx);
+  await member.whenFullyApplied();
+  const search = { keys: undefined, readable, after: 0n, countMax: candidatesMax, withoutKeys: false, keysMax: 0 };
+  const { leases, next } = await scheduler.runSteps('bulk', state.findLeases(search), ctx.peer);
+  const own = leases.map(({ id }) => id);
+  if (next === 0n) return { ids: own, exact: true, count: own.length };
+  const all = await findAmongAll(member, ctx);
+  const first: LeaseId[] = [];
+  for (const id of all.ids) {
+    const check = state.authorizer.checkLease(ctx.caller, id, 'read');
+    if ((await scheduler.runSteps('bulk', check, ctx.peer)) === undefined) first.push(id);
+  }
+  if (all.exact && first.length >= countMax) return { ids: first, exact: true };
+  return { ids: [...new Set([...first, ...own])], exact: false };
 }
 
 /**
@@ -47,10 +102,7 @@ export function soonestService({ member, headers, admission }: Api): ServiceMeth
  * leader's list, unless there are few enough leases to query each. `exact` is false if the leader sent no list, so that
  * the candidates are only the leases with the shortest granted TTLs.
  */
-async function findCandidates(
-  member: Member,
-  { peer }: CallContext,
-): Promise<{ readonly ids: readonly LeaseId[]; readonly exact: boolean }> {
+async function findAmongAll(member: Member, { peer }: CallContext): Promise<Candidates> {
   const { isLeader, leader } = member.status();
   const hasFew = member.state.lessor.count <= candidatesMax;
   const leaderIds = isLeader || hasFew ? undefined : (await fetchPeerReport(member, leader))?.soonest;

@@ -12,7 +12,7 @@ import { type Keyed, listLeaseKeys } from '../../lessor/list.ts';
 import { type Caller, type Denial, internalCaller } from '../../store/commands/caller.ts';
 import { type Command, type Compare, type LeaseId, NO_LEASE, type TxnOp } from '../../store/commands/command.ts';
 import { commandTraits } from '../../store/commands/kinds.ts';
-import { containsInterval, type Ranges } from '../../store/mvcc/intervals.ts';
+import { containsInterval, containsKey, type Ranges } from '../../store/mvcc/intervals.ts';
 import { type RequestRange, requestInterval } from '../../store/mvcc/key-index.ts';
 import type { User } from '../../store/schema/auth-record.ts';
 import { type AuthStore, root } from './store.ts';
@@ -78,6 +78,15 @@ export class Authorizer {
   /** Checks only that the caller is authenticated. */
   checkCaller(caller: Caller | undefined): Denial | undefined {
     return this.#check(caller, () => true);
+  }
+
+  /** Returns the keys that the caller may read, or undefined if it may read all. */
+  readableRanges(caller: Caller | undefined): Ranges | undefined {
+    const user = this.#restrictedUser(caller);
+    if (typeof user !== 'object') return user === undefined ? undefined : [];
+    const { read } = this.#users.effectivePermissions(user);
+    // No key is empty.
+    return containsInterval(read, { from: '\0', to: undefined }) ? undefined : read;
   }
 
   /** Checks access to all keys of a lease. The state may change between steps. */
@@ -202,7 +211,7 @@ export class Authorizer {
 function* coversAll(ranges: Ranges, keys: Iterable<Keyed>): Steps<boolean> {
   const pauses = new PauseCounter(keysPerStep);
   for (const { key } of keys) {
-    if (!containsInterval(ranges, { from: key, to: `${key}\0` })) return false;
+    if (!containsKey(ranges, key)) return false;
     if (pauses.due()) yield;
   }
   return true;

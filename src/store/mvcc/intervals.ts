@@ -42,6 +42,10 @@ export function containsInterval(ranges: Ranges, { from, to }: Interval): boolea
   return to !== undefined && to <= range.to;
 }
 
+export function containsKey(ranges: Ranges, key: string): boolean {
+  return containsInterval(ranges, { from: key, to: key });
+}
+
 /** A permission needs a non-empty key and a non-empty range. */
 export function isValidPermissionRange(key: string, rangeEnd: string): boolean {
   return key !== '' && isNonEmpty(toInterval(key, rangeEnd));

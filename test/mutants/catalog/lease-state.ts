@@ -155,7 +155,7 @@ export const leaseStateMutants: readonly Mutant[] = [
   {
     id: 'M68',
     what: 'a page of leases begins with the last one of the page before',
-    edits: [edit('src/lessor/search.ts', 'if (unsignedId <= this.#after ||', 'if (unsignedId < this.#after ||')],
+    edits: [edit('src/lessor/search.ts', 'return unsignedId > this.#after &&', 'return unsignedId >= this.#after &&')],
     caughtBy: ['L15'],
     searches: ['scenario:lease-listing'],
   },
