@@ -32,7 +32,7 @@ const layers: ReadonlyMap<string, Layer> = new Map([
   ['storage', impure('base', 'raft', 'store', 'state', 'format', 'platform')],
   // It reads PEM files as the client does.
   ['transport', impure('base', 'raft', 'store', 'node', 'http2', 'platform', 'client')],
-  ['ops', impure('base', 'store', 'platform', 'transport')],
+  ['ops', impure('base', 'store', 'platform', 'listing', 'transport')],
   ['api', impure(...core, 'http2', 'schema', 'platform', 'listing', 'transport', 'ops')],
   // A new member uses the client to query a discovery service.
   ['server', impure(...core, 'format', 'platform', 'client', 'storage', 'transport', 'ops', 'api')],

@@ -7,6 +7,7 @@ import { onAbort } from '../client/abort.ts';
 import { Client } from '../client/client.ts';
 import { LeaseError } from '../client/errors.ts';
 import type { Credentials } from '../client/transport/tokens.ts';
+import { escapeControls } from '../listing/escape.ts';
 import { allCommands, groups, resolveCommand } from './command-table.ts';
 import { formatCompletions } from './completion.ts';
 import { type Command, type Context, localRead } from './context.ts';
@@ -51,7 +52,7 @@ export async function leasectl(argv: readonly string[], host: Host): Promise<num
     const reason = error instanceof LeaseError ? timeoutReason(error) : undefined;
     if (reason !== undefined) printReason(sink, reason);
     const text = error instanceof LeaseError ? formatError(error) : error.message;
-    if (text !== '') sink.err(`Error: ${text}\n`);
+    if (text !== '') sink.err(`Error: ${escapeControls(text, '\n\t')}\n`);
     if (error instanceof Exit) return error.code;
     // etcdctl authenticates while it connects, so it reports a failed login as a connection error.
     return error.code === 'auth_failed' ? exitCodes.badConnection : exitCodes.error;
@@ -135,7 +136,13 @@ function createContext({ command, flags, args, argsAfterDashes }: Invocation, ho
     get output() {
       const keyStyle = { hex: values.isOn('hex'), valueOnly: values.isOn('print-value-only') };
       const prints = typeof command.prints === 'function' ? command.prints(values) : command.prints;
-      output ??= new Output(sink, values.text('write-out'), keyStyle, prints ?? 'responses');
+      output ??= new Output(
+        sink,
+        values.text('write-out'),
+        keyStyle,
+        prints ?? 'responses',
+        host.terminals?.out === true,
+      );
       return output;
     },
     client: () => {

@@ -3,7 +3,7 @@
  * member's shortage of space. Long-running calls retry it as they retry an outage. Connection events need not show it,
  * so one that lasts is reported with a warning.
  */
-import { escapeControls } from '../listing/identity.ts';
+import { escapeControls } from '../listing/escape.ts';
 import type { Core } from './core.ts';
 import { LeaseError } from './errors.ts';
 

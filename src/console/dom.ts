@@ -1,4 +1,5 @@
 /** DOM helpers. Untrusted strings are only ever inserted as text, never as markup. */
+import { escapeControls } from '../listing/escape.ts';
 
 /** The element of `page.html` with this id. */
 export function byId<T extends HTMLElement = HTMLElement>(id: string): T {
@@ -14,11 +15,12 @@ export function element<Name extends keyof HTMLElementTagNameMap>(
 ): HTMLElementTagNameMap[Name] {
   const created = document.createElement(name);
   if (className !== '') created.className = className;
-  created.append(...content);
+  created.append(...content.map((each) => (typeof each === 'string' ? escapeControls(each) : each)));
   return created;
 }
 
 /** Sets the text only if it differs, to preserve selections and avoid repeated screen reader announcements. */
 export function setText(target: Node, text: string): void {
-  if (target.textContent !== text) target.textContent = text;
+  const escaped = escapeControls(text);
+  if (target.textContent !== escaped) target.textContent = escaped;
 }

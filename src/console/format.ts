@@ -1,4 +1,5 @@
 /** Formats numbers, durations, IDs and keys for display. */
+import { escapeControls } from '../listing/escape.ts';
 
 /** Formats a duration in at most two units: `0.4 s`, `12 s`, `3 min 20 s`, `2 h 5 min`, `4 d 3 h`. */
 export function formatDuration(ms: number): string {
@@ -48,17 +49,6 @@ export function decodeBase64(base64 = ''): Uint8Array {
   return Uint8Array.from(atob(base64), (letter) => letter.charCodeAt(0));
 }
 
-/** Decodes a base64 key. Unprintable bytes are escaped, as in `\x00`. */
 export function formatKey(base64: string): string {
-  const raw = decodeBase64(base64);
-  const escapeControls = (text: string): string =>
-    // biome-ignore lint/suspicious/noControlCharactersInRegex: these are the characters to escape
-    text.replace(/[\0-\x1f\x7f]/g, (letter) => `\\x${letter.charCodeAt(0).toString(16).padStart(2, '0')}`);
-  try {
-    return escapeControls(new TextDecoder('utf-8', { fatal: true }).decode(raw));
-  } catch {
-    return Array.from(raw, (byte) =>
-      byte > 126 ? `\\x${byte.toString(16)}` : escapeControls(String.fromCharCode(byte)),
-    ).join('');
-  }
+  return escapeControls(decodeBase64(base64));
 }

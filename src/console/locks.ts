@@ -6,8 +6,9 @@ import { encodeBase64, type JsonKey, parseKeyValue } from './keys.ts';
 
 const locksPerScreen = 25;
 const keysPerPage = 250;
-/** Bounds the work for one screen if few keys are locks. */
+/** Bounds the work for one screen if few keys are locks. Pages with locks do not count: one lock may fill many. */
 const pagesPerScreenMax = 8;
+export const holdersShownMax = 10;
 
 interface JsonRange {
   readonly header: { readonly revision: string };
@@ -19,13 +20,17 @@ export class LockList {
   readonly #pages: AsyncGenerator<readonly LockQueue[], void, undefined>;
   readonly #unshown: LockQueue[] = [];
   #isRead = false;
+  #hasReadLocks = false;
 
   constructor(prefix: string) {
     const bytes = new TextEncoder().encode(prefix);
     this.#pages = readQueues({
       pages: readPages(bytes),
       prefixLength: bytes.length,
-      read: async (from, to, revision) => ((await readRange(from, to, revision)).kvs ?? []).map(parseKeyValue),
+      read: async (from, to, revision) => {
+        this.#hasReadLocks = true;
+        return ((await readRange(from, to, revision)).kvs ?? []).map(parseKeyValue);
+      },
     });
   }
 
@@ -35,12 +40,16 @@ export class LockList {
 
   /** May return few locks, or none, although there are more. */
   async next(): Promise<readonly LockInfo[]> {
-    for (let page = 0; page < pagesPerScreenMax && !this.#isRead && this.#unshown.length <= locksPerScreen; page++) {
+    for (let page = 0; page < pagesPerScreenMax && !this.#isRead && this.#unshown.length <= locksPerScreen; ) {
+      this.#hasReadLocks = false;
       const { done, value } = await this.#pages.next();
       if (done) this.#isRead = true;
       else this.#unshown.push(...value);
+      if (!this.#hasReadLocks) page++;
     }
-    return await addRemaining(this.#unshown.splice(0, locksPerScreen), readRemainingMs);
+    const queues = this.#unshown.splice(0, locksPerScreen);
+    const shown = new Set(queues.flatMap(({ holders }) => holders.slice(0, holdersShownMax).map(({ lease }) => lease)));
+    return await addRemaining(queues, async (lease) => (shown.has(lease) ? await readRemainingMs(lease) : undefined));
   }
 }
 

@@ -18,7 +18,7 @@ import { formatDuration, formatError, memberName } from './format.ts';
 import { RateHistory } from './rates.ts';
 import { showCharts } from './views/charts.ts';
 import { showClients } from './views/clients.ts';
-import { recordExpiries, recordReleases, showEvents } from './views/events.ts';
+import { clearEvents, recordExpiries, recordReleases, showEvents } from './views/events.ts';
 import { countDown, type RemovedLease, showLeases } from './views/leases.ts';
 import { clearLocks, refreshLocks } from './views/locks.ts';
 import { findLeader, showMembers } from './views/members.ts';
@@ -51,10 +51,22 @@ let pendingExpiries: readonly RemovedLease[] = [];
 /** How long a lease stays in `pendingExpiries` after it has left the table. */
 const pendingMsMax = 3_000;
 
+/** Aborts when the user signs out, so that late responses are not shown to the next one. */
+let session = new AbortController();
+
+/** Rejects if the user signs out before the promise resolves. */
+async function inSession<T>(promise: Promise<T>): Promise<T> {
+  const { signal } = session;
+  const result = await promise;
+  signal.throwIfAborted();
+  return result;
+}
+
 async function poll(): Promise<void> {
+  const { signal } = session;
   void failBack();
   try {
-    lastStatus = await fetchStatus({ history: lastStatus === undefined });
+    lastStatus = await inSession(fetchStatus({ history: lastStatus === undefined }));
     ownMemberId ??= lastStatus.header.member_id;
     lastPollTime = new Date().toLocaleTimeString('en-GB');
     showMembers(lastStatus);
@@ -66,7 +78,7 @@ async function poll(): Promise<void> {
     setText(summary, `${responding} of ${lastStatus.members.length} members responding, ${leaderText}`);
     const rates = history.add(lastStatus, performance.now());
     const sinceMs = performance.now() - pendingMsMax;
-    pendingExpiries = [...pendingExpiries, ...(await refreshLeases())].filter(
+    pendingExpiries = [...pendingExpiries, ...(await inSession(refreshLeases()))].filter(
       ({ removedAtMs }) => removedAtMs > sinceMs,
     );
     recordExpiries(rates, pendingExpiries.slice(0, rates.expired));
@@ -77,6 +89,7 @@ async function poll(): Promise<void> {
     showFailover(lastStatus);
     showFreeze(lastStatus);
   } catch (error) {
+    if (signal.aborted) return;
     if (error instanceof ApiError && error.needsSignIn) showSignIn();
     else {
       showError(error);
@@ -88,10 +101,10 @@ async function poll(): Promise<void> {
 /** Updates the lease table, records the leases that clients released, and returns those that expired. */
 async function refreshLeases(): Promise<readonly RemovedLease[]> {
   try {
-    const removed = showLeases(await fetchExpiringLeases(leasesMax)).slice(0, lookupsPerPollMax);
-    const ended = await Promise.all(removed.map(({ id }) => hasEnded(id)));
+    const removed = showLeases(await inSession(fetchExpiringLeases(leasesMax))).slice(0, lookupsPerPollMax);
+    const ended = await inSession(Promise.all(removed.map(({ id }) => hasEnded(id))));
     const endedLeases = removed.filter((_lease, index) => ended[index]);
-    const causes = await Promise.all(endedLeases.map(({ id }) => fetchCause(id)));
+    const causes = await inSession(Promise.all(endedLeases.map(({ id }) => fetchCause(id))));
     const endedBy = (cause: Cause): RemovedLease[] => endedLeases.filter((_lease, index) => causes[index] === cause);
     for (const cause of ['revoked', 'deleted'] as const) recordReleases(cause, endedBy(cause));
     return endedLeases.filter(({ isDue }, index) =>
@@ -100,6 +113,7 @@ async function refreshLeases(): Promise<readonly RemovedLease[]> {
   } catch (error) {
     if (!(error instanceof ApiError) || error.needsSignIn) throw error;
     showLeases({});
+    // Members before 0.5.0 refuse the whole list.
     const message =
       error.status === 403
         ? 'You may not read the keys of these leases: sign in as root, or as a user who may.'
@@ -112,8 +126,7 @@ async function refreshLeases(): Promise<readonly RemovedLease[]> {
 function showSignIn(): void {
   const wasSignedIn = isSignedIn();
   signOut();
-  clearWhy();
-  clearLocks();
+  clearUserData();
   if (wasSignedIn) setText(signInError, 'You are signed out: the token is no longer valid.');
   setText(summary, 'Sign in to see more');
   errorBanner.hidden = true;
@@ -121,6 +134,19 @@ function showSignIn(): void {
     showPanel(form);
     form.querySelector('input')?.focus();
   }
+}
+
+/** Removes everything that depends on the user's permissions, and what the user typed. */
+function clearUserData(): void {
+  session.abort();
+  session = new AbortController();
+  pendingExpiries = [];
+  for (const field of view.querySelectorAll('input')) field.value = '';
+  clearWhy();
+  clearLocks();
+  clearEvents();
+  showLeases({});
+  if (lastStatus !== undefined) showClients({ ...lastStatus, members: [] });
 }
 
 function showFailover({ header, members }: ClusterStatus): void {
@@ -152,7 +178,11 @@ function showError(error: unknown): void {
   });
   const isUnreachable = error instanceof ApiError && error.isUnreachable;
   errorBanner.replaceChildren(
-    isUnreachable ? `${ownName()} is not responding.` : `${ownName()} returned an error: ${formatError(error)}.`,
+    element(
+      'span',
+      '',
+      `${ownName()} ${isUnreachable ? 'is not responding' : `returned an error: ${formatError(error)}`}.`,
+    ),
     ...(links.length > 0 ? [' Try'] : []),
     ...links,
   );
@@ -194,7 +224,7 @@ byId('why-form').addEventListener('submit', (event) => {
 });
 signOutButton.addEventListener('click', () => {
   signOut();
-  void poll();
+  showSignIn();
 });
 pauseButton.addEventListener('click', () => {
   paused = !paused;

@@ -1,6 +1,5 @@
 /** Explains a lease, key or lock, for `leasectl why` and the console. The caller supplies the queries. */
 
-import { escapeControls } from '../listing/identity.ts';
 import { parseSuffix } from '../listing/lock-key.ts';
 import { inferCause, type TimeFormatter } from './conclusion.ts';
 import type { Holder, HolderHistory } from './holders.ts';
@@ -83,7 +82,7 @@ function modeRows(name: string, present: readonly Holder[]): readonly Row[] {
 function otherKeyRows(name: string, others: readonly string[]): readonly Row[] {
   const [oldest] = others;
   if (oldest === undefined) return [];
-  const keys = `${escapeControls(oldest)}${others.length === 1 ? '' : ` and ${others.length - 1} more`}`;
+  const keys = `${oldest}${others.length === 1 ? '' : ` and ${others.length - 1} more`}`;
   return [
     [`${name}/`, `has other keys, which would block a lock named ${name}: ${keys}`],
     ['  see', `"leasectl locks ${name}/" for the locks among them`],

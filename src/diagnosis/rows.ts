@@ -5,7 +5,7 @@ import { isRevokedByHolder, type TimeFormatter } from './conclusion.ts';
 import type { Holder } from './holders.ts';
 import type { Interval, LeaderChange, LeaseEnd, LeaseTimeline, Renewal } from './timeline.ts';
 
-/** A label and its text. */
+/** A label and its text. Both may contain users' text, which whoever shows them must escape. */
 export type Row = readonly [string, string];
 
 const dayMs = 24 * 60 * 60 * 1_000;

@@ -1,5 +1,6 @@
 /** The table of locks that `leasectl locks` and the console show. */
-import { escapeControls, formatIdentity } from './identity.ts';
+import { escapeControls } from './escape.ts';
+import { formatIdentity } from './identity.ts';
 import type { LockParticipant } from './queues.ts';
 import type { LockInfo } from './read.ts';
 

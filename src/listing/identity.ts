@@ -1,4 +1,5 @@
 /** The value of a lock's key: a JSON object that identifies the process that holds or awaits the lock. */
+import { escapeControls } from './escape.ts';
 
 export interface Identity {
   readonly host?: string | undefined;
@@ -46,12 +47,4 @@ function parseObject(text: string): Readonly<Record<string, unknown>> {
 /** Returns one line, such as `web-1 pid 812 (order 42)`. It is empty if nothing is known. */
 export function formatIdentity({ host, pid, label = '' }: Identity): string {
   return escapeControls(host === undefined ? label : `${host} pid ${pid}${label === '' ? '' : ` (${label})`}`);
-}
-
-/** Escapes the characters that would control a terminal or reorder the surrounding text. */
-export function escapeControls(text: string): string {
-  return text.replace(
-    /[\p{Cc}\p{Bidi_Control}\u2028\u2029]/gu,
-    (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`,
-  );
 }

@@ -144,6 +144,27 @@ describe('the console', () => {
     await listLocks('');
   });
 
+  test('lists a lock with thousands of readers', async () => {
+    await using client = new Client({ endpoints: cluster.endpoints });
+    await using session = await client.session({ ttl: '60s' });
+    const first = await client.readLock('readers', { session });
+    const keyOf = (n) =>
+      Buffer.from(first.key)
+        .toString()
+        .replace(/-\w+/, `-${1_000 + n}`);
+    for (let from = 1; from < 3_000; from += 100) {
+      const keys = Array.from({ length: 100 }, (_, n) => keyOf(from + n));
+      await client
+        .txn()
+        .then((t) => keys.map((each) => t.put(each, '', { lease: session.lease })))
+        .commit();
+    }
+    await listLocks('readers');
+    await expectText('#locks', 'and 2\u202f991 more holders');
+    expect(await page.locator('#locks tbody tr').count()).toBe(11);
+    await listLocks('');
+  });
+
   test('shows a lease freeze with a countdown', async () => {
     await post('/v1/lease/freeze', { for_ms: 1_200_000, why: 'new switch' });
     await expectText('#frozen', 'suspended for another 19 min 5');
@@ -214,12 +235,18 @@ describe('the console', () => {
     };
     for (const name of ['root', 'app']) await post('/v3/auth/user/add', { name, password: `${name}-secret` });
     await post('/v3/auth/user/grant', { user: 'root', role: 'root' });
+    await post('/v3/auth/role/add', { name: 'app' });
+    await post('/v3/auth/role/grant', { name: 'app', perm: { key: btoa('app/'), range_end: btoa('app0') } });
+    await post('/v3/auth/user/grant', { user: 'app', role: 'app' });
+    await post('/v3/lease/grant', { TTL: 600, ID: 0xa4 });
+    await post('/v3/kv/put', { key: btoa('app/own'), lease: 0xa4 });
     await post('/v3/auth/enable', {});
     await page.locator('#sign-in').waitFor();
     await signIn('app', 'wrong');
     await expectText('#sign-in-error', 'authentication failed');
     await signIn('app', 'app-secret');
-    await expectText('#leases-note', 'You may not read the keys');
+    await expectText('#leases', 'app/own');
+    expect(await page.locator('#leases').textContent()).not.toContain('workers/');
     await expectText('#events-note', 'only to root');
     await expectText('#locks-note', 'Enter a prefix whose keys you may read');
     expect(await page.locator('#locks td').count()).toBe(0);
@@ -236,5 +263,23 @@ describe('the console', () => {
     expect(await page.evaluate('JSON.stringify([localStorage.length, sessionStorage.length, document.cookie])')).toBe(
       '[0,0,""]',
     );
+  });
+
+  test('signing out leaves nothing of the user on the page, even if a response arrives later', async () => {
+    await using root = new Client({ endpoints: cluster.endpoints, auth: { user: 'root', password: 'root-secret' } });
+    await root.put('secret/brief', '', { ttl: '3s' });
+    await root.lock('secret/held\u202e', { ttl: '5s' });
+    await listLocks('secret/');
+    await search('secret/held\u202e');
+    for (const part of ['#locks', '#leases', '#why']) await expectText(part, 'secret/held\\u202e');
+    await expectText('#events', 'secret/brief');
+    const route = await new Promise((resolve) => page.route('**/v1/lease/soonest', resolve, { times: 1 }));
+    await page.locator('#sign-out').click();
+    await route.continue();
+    await (await route.request().response()).finished();
+    await page.waitForTimeout(500);
+    expect(await page.content()).not.toMatch(/secret\/|workers\/|invoice/);
+    expect(await page.locator('#view input').evaluateAll((all) => all.map(({ value }) => value))).toEqual(['', '']);
+    expect(await page.locator('#sign-in').isVisible()).toBe(true);
   });
 });

@@ -30,6 +30,7 @@ test('formats counts, sizes and IDs', () => {
 
 test('escapes the unprintable bytes of keys', () => {
   const key = (raw: string | readonly number[]): string => formatKey(Buffer.from(raw as string).toString('base64'));
-  expect([key('workers/7'), key('<b>ü</b>'), key('a\0\n')]).toEqual(['workers/7', '<b>ü</b>', 'a\\x00\\x0a']);
-  expect(key([97, 200, 1])).toBe('a\\xc8\\x01');
+  expect([key('workers/7'), key('<b>ü</b>'), key('a\0\n')]).toEqual(['workers/7', '<b>ü</b>', 'a\\u0000\\u000a']);
+  expect(key([97, 200, 1])).toBe('a\\xc8\\u0001');
+  expect(key('a\u202e\u009b')).toBe('a\\u202e\\u009b');
 });

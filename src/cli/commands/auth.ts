@@ -1,5 +1,7 @@
 /** `leasectl auth …` and `user …`: authentication and users. */
+
 import { LeaseError } from '../../client/errors.ts';
+import { escapeControls } from '../../listing/escape.ts';
 import { type Command, type Context, requireNoArguments, requireOneArgument } from '../context.ts';
 import { badArgs } from '../exit.ts';
 import { type Flag, switchFlag, valueFlag } from '../flags.ts';
@@ -113,7 +115,7 @@ const userGet: Command = {
     const name = requireOneArgument(context, 'user get command requires user name as its argument');
     const message = await context.call('userGet', { name }, 'read');
     if (context.values.isOn('detail')) {
-      context.sink.out(`User: ${name}\n`);
+      context.sink.out(`User: ${escapeControls(name)}\n`);
       for (const role of message.roles) {
         context.sink.out('\n');
         context.output.show(roleView(role, await context.call('roleGet', { role }, 'read')));

@@ -1,5 +1,7 @@
 /** `leasectl doctor` checks the health of every member and suggests a remedy for each problem. */
+
 import { getHeader, type Messages } from '../../client/wire/codec.ts';
+import { escapeControls } from '../../listing/escape.ts';
 import type { Command, Context } from '../context.ts';
 import {
   diagnose,
@@ -55,7 +57,7 @@ clients (with authentication, only to root). Exits with 1 if it finds a problem.
 
 function formatFinding({ style }: Context, { check, ok, says, fix }: Finding): string {
   const status = ok ? style.good('ok   ') : style.bad('FAIL ');
-  return `${status}  ${check.padEnd(12)}  ${says}\n${fix === '' ? '' : `       ${''.padEnd(12)}  fix: ${fix}\n`}`;
+  return `${status}  ${check.padEnd(12)}  ${escapeControls(says)}\n${fix === '' ? '' : `       ${''.padEnd(12)}  fix: ${escapeControls(fix)}\n`}`;
 }
 
 async function examineMember(

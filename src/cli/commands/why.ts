@@ -10,13 +10,14 @@ import { explain, type LeaseExplanation } from '../../diagnosis/explain.ts';
 import { type HolderHistory, HolderTracker } from '../../diagnosis/holders.ts';
 import type { Row } from '../../diagnosis/rows.ts';
 import type { MemberReport } from '../../diagnosis/timeline.ts';
+import { escapeControls } from '../../listing/escape.ts';
 import { SortOrder, SortTarget } from '../../schema/generated/enums.ts';
 import { type Command, type Context, requireOneArgument } from '../context.ts';
 import { formatError, generalError } from '../exit.ts';
 import { listMemberEndpoints, type MemberEndpoint } from '../member-endpoints.ts';
 import { hex16, type JsonValue } from '../output/go-format.ts';
 import { messageJson } from '../output/message.ts';
-import { formatTable } from '../output/table.ts';
+import { columnWidth, formatTable } from '../output/table.ts';
 import { isProgress, RawWatcher } from '../raw-watcher.ts';
 
 const progressIntervalMs = 50;
@@ -64,14 +65,15 @@ For a key or lock, lists the most recent holders since the last compaction.`,
 };
 
 function show({ output }: Context, rows: readonly Row[], json: JsonValue): void {
-  const width = Math.max(...rows.map(([label]) => label.length));
+  const escaped = rows.map(([label, text]): Row => [escapeControls(label), escapeControls(text)]);
+  const width = columnWidth(escaped.map(([label]) => label));
   output.rows({
-    simple: () => rows.map(([label, text]) => `${label.padEnd(width)}  ${text}\n`),
+    simple: () => escaped.map(([label, text]) => `${label.padEnd(width)}  ${text}\n`),
     table: () => formatTable(['SUBJECT', 'DETAILS'], rows),
     json: () => json,
     fields: (lines) => {
       // The `fields` and JSON formats name the cause `so`, and scripts depend on that name.
-      for (const [label, text] of rows) lines.quoted(label === '  cause' ? 'so' : label.trim(), text);
+      for (const [label, text] of rows) lines.quoted(label === '  cause' ? 'so' : escapeControls(label.trim()), text);
     },
   });
 }

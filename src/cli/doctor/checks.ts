@@ -2,7 +2,7 @@
 
 import type { Messages } from '../../client/wire/codec.ts';
 import { describeClients, describeProblems } from '../../diagnosis/health.ts';
-import { escapeControls, formatDuration } from '../output/go-format.ts';
+import { escapeGo, formatDuration } from '../output/go-format.ts';
 import type { ParsedMetrics } from './metrics.ts';
 
 export interface MemberStatus {
@@ -318,7 +318,7 @@ export function healthFindings(members: readonly Member[]): readonly Finding[] {
   const problems = describeProblems(members);
   const found = Object.entries(remedies).flatMap(([check, fix]) => {
     const texts = problems.filter(({ topic }) => topic === check).map(({ text }) => text);
-    return texts.length === 0 ? [] : [{ check, ok: false, says: escapeControls(texts.join('; ')), fix }];
+    return texts.length === 0 ? [] : [{ check, ok: false, says: escapeGo(texts.join('; ')), fix }];
   });
   return [...found, ...clientFindings(members)];
 }
@@ -332,5 +332,5 @@ function clientFindings(members: readonly Member[]): readonly Finding[] {
     .slice(0, clientsShown)
     .map(({ client, member, load }) => `${client} at ${member} (${load})`);
   const fix = `reduce that client's concurrency, or look for leaked watchers and streams: ${guide}#overload`;
-  return [finding('clients', ok, escapeControls(`${ok ? 'heaviest' : 'throttled'}: ${texts.join('; ')}`), fix)];
+  return [finding('clients', ok, escapeGo(`${ok ? 'heaviest' : 'throttled'}: ${texts.join('; ')}`), fix)];
 }

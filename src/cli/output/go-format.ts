@@ -47,14 +47,11 @@ function formatDecimal(ns: number, unit: number): string {
 
 /** Like `%q`. */
 export function quoteGo(text: string | Uint8Array): string {
-  return `"${escapeControls(text)}"`;
+  return `"${escapeGo(text)}"`;
 }
 
-/**
- * Like `%q` without the quotes: keeps printable UTF-8 and escapes the rest, so that untrusted text is safe to print on
- * a terminal.
- */
-export function escapeControls(text: string | Uint8Array): string {
+/** Like `%q` without the quotes: keeps printable UTF-8 and escapes the rest. */
+export function escapeGo(text: string | Uint8Array): string {
   const bytes = typeof text === 'string' ? Buffer.from(text) : text;
   let out = '';
   for (let i = 0; i < bytes.length; ) {

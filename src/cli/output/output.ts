@@ -5,6 +5,7 @@
  * that count columns. `json` and `fields` have the new values by name.
  */
 import type { Messages } from '../../client/wire/codec.ts';
+import { escapeControls } from '../../listing/escape.ts';
 import type { MessageName } from '../../schema/declarations.ts';
 import { badArgs, badFeature } from '../exit.ts';
 import { formatJson, type JsonObject, type JsonValue } from './go-format.ts';
@@ -62,9 +63,11 @@ export class Output {
   readonly #sink: Sink;
   readonly #format: Format;
   readonly #style: KeyStyle;
+  readonly #isTerminal: boolean;
 
   /** Throws if the format is unknown or does not support this `kind` of output. */
-  constructor(sink: Sink, formatName: string, style: KeyStyle, kind: OutputKind) {
+  constructor(sink: Sink, formatName: string, style: KeyStyle, kind: OutputKind, isTerminal: boolean) {
+    this.#isTerminal = isTerminal;
     this.#sink = sink;
     this.#style = style;
     const format = formats.find((each) => each === formatName);
@@ -84,7 +87,7 @@ export class Output {
       this.#write([protobuf?.() ?? messageBytes(type, message as never)]);
     } else {
       this.rows({
-        simple: () => simple(this.#style),
+        simple: () => this.#escapeForTerminal(simple(this.#style)),
         json: () => json?.(this.#style.hex) ?? messageJson(type, message),
         table: () => table?.() ?? '',
         fields: (lines) => {
@@ -111,7 +114,7 @@ export class Output {
   }
 
   rows({ simple, fields, json, table }: Rows): void {
-    if (this.#format === 'json') this.#write([formatJson(json()), '\n']);
+    if (this.#format === 'json') this.#write(this.#escapeForTerminal([formatJson(json()), '\n']));
     else if (this.#format === 'table') this.#write([table()]);
     else if (this.#format === 'simple') this.#write(simple());
     else {
@@ -119,6 +122,11 @@ export class Output {
       fields(lines);
       this.#write([lines.text]);
     }
+  }
+
+  /** Programs get etcdctl's exact bytes, but a terminal would interpret them. */
+  #escapeForTerminal(pieces: readonly Piece[]): readonly Piece[] {
+    return this.#isTerminal ? pieces.map((piece) => escapeControls(piece, '\n\t')) : pieces;
   }
 
   #write(pieces: readonly Piece[]): void {
@@ -132,5 +140,8 @@ export function tableView(
   headers: readonly string[],
   rows: readonly (readonly string[])[],
 ): Pick<Rows, 'simple' | 'table'> {
-  return { simple: () => rows.map((row) => `${row.join(', ')}\n`), table: () => formatTable(headers, rows) };
+  return {
+    simple: () => rows.map((row) => `${escapeControls(row.join(', '))}\n`),
+    table: () => formatTable(headers, rows),
+  };
 }

@@ -3,14 +3,20 @@
  * headers, right-aligned cells, and long cells wrapped at spaces.
  */
 
+import { escapeControls } from '../../listing/escape.ts';
+
 const cellWidthMax = 30;
+/** A longer text does not widen its column, so that it shifts only its own row. */
+const columnWidthMax = 120;
+
+export function columnWidth(texts: readonly string[]): number {
+  return texts.reduce((max, { length }) => (length > columnWidthMax ? max : Math.max(max, length)), 0);
+}
 
 /** Draws rows under headers; without rows, only the headers. */
 export function formatTable(headers: readonly string[], rows: readonly (readonly string[])[]): string {
-  const cells = rows.map((row) => row.map(wrap));
-  const widths = headers.map((header, column) =>
-    cells.reduce((max, row) => Math.max(max, ...(row[column] ?? []).map((line) => line.length)), header.length),
-  );
+  const cells = rows.map((row) => row.map((cell) => wrap(escapeControls(cell))));
+  const widths = headers.map((header, column) => columnWidth([header, ...cells.flatMap((row) => row[column] ?? [])]));
   const rule = `+${widths.map((width) => '-'.repeat(width + 2)).join('+')}+\n`;
   const headerLine = `|${headers.map((header, i) => ` ${centre(header, widths[i] ?? 0)} `).join('|')}|\n`;
   const body = cells.map((row) => {
@@ -50,7 +56,7 @@ export function alignColumns(
   rows: readonly (readonly string[])[],
   { leftAligned }: { readonly leftAligned: number },
 ): readonly string[] {
-  const widths = (rows[0] ?? []).map((_, i) => rows.reduce((max, row) => Math.max(max, row[i]?.length ?? 0), 0));
+  const widths = (rows[0] ?? []).map((_, i) => columnWidth(rows.map((row) => row[i] ?? '')));
   return rows.map((row) =>
     row
       .map((cell, i) =>

@@ -1,7 +1,7 @@
 /** Builds lines of output from text and from the bytes of keys and values, which stay unchanged. */
 
 import type { KeyValue, ResponseHeader } from '../../schema/generated/messages.ts';
-import { escapeControls, hex16, quoteGo } from './go-format.ts';
+import { escapeGo, hex16, quoteGo } from './go-format.ts';
 
 export type Piece = string | Uint8Array;
 
@@ -22,7 +22,7 @@ export function formatRemaining(ttlMs: number): string {
 /** Lists some of the `keyCount` keys of a lease. */
 export function formatKeyList(keys: readonly Uint8Array[], keyCount: number): string {
   const more = keyCount > keys.length ? `and ${formatCount(keyCount - keys.length)} more` : '';
-  return [...keys.map(escapeControls), more].filter(Boolean).join('  ');
+  return [...keys.map(escapeGo), more].filter(Boolean).join('  ');
 }
 
 /** The `fields` format: one `"Name" : value` per line. `hex` prints ids in hexadecimal. */

@@ -1,7 +1,7 @@
 /** Renders the screen of `leasectl top` as lines of text. Performs no I/O. */
 import type { Messages } from '../../client/wire/codec.ts';
 import { type DescribedClient, describeClients, describeProblems } from '../../diagnosis/health.ts';
-import { escapeControls, formatBytes } from './go-format.ts';
+import { escapeGo, formatBytes } from './go-format.ts';
 import type { ScreenSize, Style } from './style.ts';
 import { alignColumns } from './table.ts';
 import { formatCount, formatKeyList, formatRemaining } from './text.ts';
@@ -42,7 +42,7 @@ export function renderScreen(
   const clientRows = describeClients(members).slice(0, clientsShown).map(clientRow);
   const upperLines = [
     style.title(truncate(summary(current))),
-    ...warnings(members).map((line) => style.bad(truncate(escapeControls(line)))),
+    ...warnings(members).map((line) => style.bad(truncate(escapeGo(line)))),
     ...section(memberTitles, memberRows),
     ...(clientRows.length === 0 ? [] : section(clientTitles, clientRows)),
   ];
@@ -79,7 +79,7 @@ const memberTitles = [
 
 function memberCells(member: Member, current: ClusterSample, previous: ClusterSample | undefined): readonly string[] {
   const { id, name, isLearner, report } = member;
-  const label = escapeControls(name);
+  const label = escapeGo(name);
   if (!report) return [label, 'unreachable'];
   const previousReport = previous?.members.find((each) => each.id === id)?.report;
   const seconds = previous === undefined ? 0 : (current.atMs - previous.atMs) / 1_000;
@@ -93,7 +93,7 @@ function memberCells(member: Member, current: ClusterSample, previous: ClusterSa
   return [
     label,
     report.leader === id ? 'leader' : isLearner ? 'learner' : 'follower',
-    escapeControls(report.release),
+    escapeGo(report.release),
     formatCount(report.appliedIndex),
     formatBytes(report.sizeBytes),
     roundTrip(id, current.members),
@@ -114,7 +114,7 @@ const clientTitles = ['HEAVIEST CLIENTS', 'MEMBER', 'LOAD'];
 const leaseTitles = ['EXPIRES', '', 'TTL', 'LEASE', 'KEYS'];
 
 function clientRow({ client, member, load, isThrottled }: DescribedClient): Row {
-  return { cells: [escapeControls(client), escapeControls(member), load], isBad: isThrottled };
+  return { cells: [escapeGo(client), escapeGo(member), load], isBad: isThrottled };
 }
 
 function leaseRow({ id, ttlMs, grantedTtlMs, keys, keyCount }: Messages['SoonLease']): Row {

@@ -4,7 +4,7 @@
  * A request that is admitted within `searchDelayMs` causes no further call, and all waiters of a client in one queue
  * share their searches.
  */
-import { escapeControls } from '../../listing/identity.ts';
+import { escapeControls } from '../../listing/escape.ts';
 import { parseSuffix } from '../../listing/lock-key.ts';
 import type { KeyValue } from '../../schema/generated/messages.ts';
 import type { Timer } from '../clock.ts';

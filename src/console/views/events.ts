@@ -48,6 +48,13 @@ export function recordReleases(cause: 'revoked' | 'deleted', listed: readonly Re
   record(releases, releasesMax, { text, details, cause });
 }
 
+/** Call when the user changes, because events name keys and clients. */
+export function clearEvents(): void {
+  for (const events of [observed, releases]) events.length = 0;
+  renderedState = '';
+  list.replaceChildren();
+}
+
 /** Adds an event to the front of `events`, and drops the oldest beyond `eventsMax`. */
 function record(events: ClusterEvent[], eventsMax: number, event: Omit<ClusterEvent, 'atMs' | 'level'>): void {
   events.unshift({ atMs: Date.now(), level: 'info', ...event });

@@ -41,7 +41,7 @@ const rowsById = new Map<string, Row>();
 export function showLeases({ leases = [], count: all = '0', exact = false }: ExpiringLeases): readonly RemovedLease[] {
   const total = Number(all);
   table.hidden = leases.length === 0;
-  const selection = exact ? 'the next to expire' : 'those with the shortest TTLs; only the leader has the exact order';
+  const selection = exact ? 'the next to expire' : 'others may expire sooner';
   if (total === 0) setText(note, 'No leases. Create one with: leasectl lease grant 60');
   else if (total > leases.length) setText(note, `${formatCount(leases.length)} of ${formatCount(total)}: ${selection}`);
   else setText(note, `${formatCount(total)} in total`);

@@ -6,8 +6,8 @@ import { lockRows } from '../../listing/format.ts';
 import type { LockInfo } from '../../listing/read.ts';
 import { ApiError } from '../api.ts';
 import { byId, element, setText } from '../dom.ts';
-import { formatDuration, formatError } from '../format.ts';
-import { LockList } from '../locks.ts';
+import { formatCount, formatDuration, formatError } from '../format.ts';
+import { holdersShownMax, LockList } from '../locks.ts';
 
 const refreshIntervalMs = 3_000;
 const table = byId('locks');
@@ -30,7 +30,7 @@ export function refreshLocks(): void {
 
 /** Call when the user changes, because the next one may have other permissions. */
 export function clearLocks(): void {
-  [list, screen, isLoading, refreshAtMs] = [undefined, 0, false, 0];
+  [list, screen, isLoading, refreshAtMs, prefix] = [undefined, 0, false, 0, ''];
   render([], '', false);
 }
 
@@ -62,7 +62,7 @@ function describeScreen(count: number, hasMore: boolean): string {
 }
 
 function render(locks: readonly LockInfo[], text: string, hasMore: boolean): void {
-  const rows = locks.flatMap((lock) => lockRows(lock, (ms) => formatDuration(ms).replace('.0', '')));
+  const rows = locks.flatMap(shownRows);
   // Rows are reused, so that a refresh keeps the user's selection.
   while (body.children.length > rows.length) body.lastElementChild?.remove();
   for (const [index, cells] of rows.entries()) {
@@ -72,6 +72,14 @@ function render(locks: readonly LockInfo[], text: string, hasMore: boolean): voi
   table.hidden = rows.length === 0;
   nextButton.hidden = !hasMore;
   setText(note, text);
+}
+
+function shownRows(lock: LockInfo): readonly (readonly string[])[] {
+  const rows = lockRows(lock, (ms) => formatDuration(ms).replace('.0', ''));
+  const [name = '', kind = '', , , waiters = ''] = rows[0] ?? [];
+  const more = rows.length - holdersShownMax;
+  if (more <= 0) return rows;
+  return [...rows.slice(0, holdersShownMax), [name, kind, '-', '-', waiters, `and ${formatCount(more)} more holders`]];
 }
 
 /** A narrow screen shows each cell's title beside it. */

@@ -2,6 +2,7 @@
  * The member's logger. Writes one JSON object per line in etcd's format (`level`, `ts`, `caller`, `msg` and fields), or
  * a human-readable console format. Call `flush` before the process exits.
  */
+import { escapeControls } from '../../listing/escape.ts';
 import type { GapFormatter } from './output.ts';
 
 /** The values of etcd's --log-level. Nothing is logged at `panic`. */
@@ -59,7 +60,8 @@ export function createLogger(
 
 function formatLine(format: LogFormat, level: LineLevel, caller: string, msg: string, fields?: LogFields): string {
   const line = formatJson({ level, ts: new Date().toISOString(), caller, ...fields, msg });
-  return format === 'json' ? line : formatConsole(line);
+  const parts = format === 'json' ? [line] : toConsoleParts(line);
+  return `${parts.map((part) => escapeControls(part)).join('\t')}\n`;
 }
 
 /** JSON has no bigint, and would print an Error as `{}`. */
@@ -68,13 +70,13 @@ function formatJson(fields: LogFields): string {
     if (typeof value === 'bigint') return BigInt.asUintN(64, value).toString(16);
     return value instanceof Error ? value.message : value;
   };
-  return `${JSON.stringify(fields, replacer)}\n`;
+  return JSON.stringify(fields, replacer);
 }
 
 /** zap's console encoding: time, level, caller, message and the remaining fields, separated by tabs. */
-function formatConsole(json: string): string {
+function toConsoleParts(json: string): readonly string[] {
   const { level, ts, caller, msg, ...fields } = JSON.parse(json) as Record<string, unknown>;
   const parts = [String(ts), String(level).toUpperCase(), String(caller), String(msg)];
   if (Object.keys(fields).length > 0) parts.push(JSON.stringify(fields));
-  return `${parts.join('\t')}\n`;
+  return parts;
 }

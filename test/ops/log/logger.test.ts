@@ -58,3 +58,16 @@ it('messages below the log level are suppressed', () => {
     'f',
   ]);
 });
+
+it('control characters are escaped in both formats, and JSON keeps its meaning', () => {
+  const text = 'a\u001b[2J\n\t\u009b\u202e\u2028\u007f';
+  const escaped = 'a\\u001b[2J\\n\\t\\u009b\\u202e\\u2028\\u007f';
+  const [json] = logged('info', 'json', (log) => log.info(text, { key: text }));
+  expect(json).toContain(`"key":"${escaped}","msg":"${escaped}"}\n`);
+  expect(JSON.parse(json)).toMatchObject({ key: text, msg: text });
+  const [line] = logged('info', 'console', (log) => log.info(text, { key: text }));
+  expect(line.split('\t').slice(3)).toEqual([
+    'a\\u001b[2J\\u000a\\u0009\\u009b\\u202e\\u2028\\u007f',
+    `{"key":"${escaped}"}\n`,
+  ]);
+});
