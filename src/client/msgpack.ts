@@ -19,12 +19,18 @@ const integers = { int64AsType: 'auto' } as object;
 /** Writes only what every msgpack library reads: no extensions except dates. */
 const packr = new Packr({ useRecords: false, variableMapSize: true, encodeUndefinedAsNil: true, ...integers });
 
+/** Each kind of loss is reported once per process. */
+const reportedLosses = new Set<string>();
+
 /**
  * A codec for msgpack: JSON's values, and bytes, dates, and bigints of up to 64 bits. Integers are decoded as numbers
  * if exact, else as bigints. As in JSON, `toJSON` is used, undefined properties are left out, and class instances are
- * decoded as plain objects. A `Map` with string or number keys is decoded as an object, and a `Set` as an array.
- * `encode` throws `invalid_argument` for any other value, such as a function or a `Float32Array`. `decode` throws a
- * SyntaxError for anything but msgpack.
+ * decoded as plain objects. A `Map` is decoded as an object, a `Set` as an array, an `Error` as
+ * `[name, message, cause]`, and a `RegExp` as `[source, flags]`. Half of a surrogate pair becomes U+FFFD.
+ *
+ * A function is stored as null, and a built-in object such as a `Promise` without its contents; both cause a process
+ * warning. `encode` throws `invalid_argument` for a symbol, a circular reference, and a typed array with elements wider
+ * than a byte, such as a `Float32Array`. `decode` throws a SyntaxError for anything but msgpack.
  */
 export function msgpack<T>(): Codec<T> {
   return { encode: (value) => packr.pack(prepare(value, 'value', [])), decode: (bytes) => unpack(bytes) as T };
@@ -39,15 +45,17 @@ function unpack(bytes: Uint8Array): unknown {
 }
 
 /**
- * Copies a value into the few types that msgpackr writes correctly. It would drop or garble others, and fill wide typed
- * arrays with uninitialized memory. `ancestors` are the objects that contain the value, which may be from another
- * realm.
+ * Copies a value into the few types that msgpackr writes correctly. It would fill wide typed arrays with uninitialized
+ * memory. `ancestors` are the objects that contain the value, which may be from another realm.
  */
 function prepare(value: unknown, path: string, ancestors: readonly object[]): unknown {
   if (typeof value !== 'object' || value === null) return preparePrimitive(value, path);
   if (types.isDate(value)) return new Date(value.getTime());
-  if (types.isArrayBuffer(value)) return Buffer.from(value);
-  if (types.isUint8Array(value) || types.isUint8ClampedArray(value)) return Buffer.from(value);
+  if (types.isAnyArrayBuffer(value)) return Buffer.from(value);
+  const type = Object.prototype.toString.call(value).slice('[object '.length, -1);
+  if (ArrayBuffer.isView(value) && (types.isDataView(value) || (value as Uint8Array).BYTES_PER_ELEMENT === 1)) {
+    return Buffer.from(value.buffer, value.byteOffset, value.byteLength);
+  }
   if (ancestors.includes(value)) return refuse(path, 'a circular reference');
   const inner = [...ancestors, value];
   if (Array.isArray(value) || types.isSet(value)) {
@@ -55,11 +63,13 @@ function prepare(value: unknown, path: string, ancestors: readonly object[]): un
   }
   if (types.isMap(value)) return prepareEntries([...value], path, inner);
   if ('toJSON' in value && typeof value.toJSON === 'function') return prepare(value.toJSON(), path, inner);
-  const type = Object.prototype.toString.call(value).slice('[object '.length, -1);
-  // A class may name its own type. Built-in types keep their contents outside their properties.
-  if (type !== 'Object' && (type in globalThis || ArrayBuffer.isView(value) || Object.keys(value).length === 0)) {
-    return refuse(path, `of type ${type}`);
+  if (ArrayBuffer.isView(value)) return refuse(path, `of type ${type}`);
+  if (value instanceof Error || types.isNativeError(value)) {
+    return prepare([value.name, value.message, value.cause], path, inner);
   }
+  if (types.isRegExp(value)) return prepare([value.source, value.flags], path, inner);
+  // A class may name its own type. Built-in types keep their contents outside their properties.
+  if (type !== 'Object' && type in globalThis) warnOfLoss(path, `of type ${type}, so its contents are not stored`);
   return prepareEntries(
     Object.entries(value).filter(([, each]) => each !== undefined),
     path,
@@ -68,10 +78,13 @@ function prepare(value: unknown, path: string, ancestors: readonly object[]): un
 }
 
 function preparePrimitive(value: unknown, path: string): unknown {
-  if (typeof value === 'function' || typeof value === 'symbol') return refuse(path, `a ${typeof value}`);
-  if (typeof value === 'string' && /\p{Surrogate}/u.test(value)) {
-    return refuse(path, 'a string with half of a surrogate pair');
+  if (typeof value === 'symbol') return refuse(path, 'a symbol');
+  if (typeof value === 'function') {
+    warnOfLoss(path, 'a function, so it is stored as null');
+    return null;
   }
+  // msgpackr writes half of a surrogate pair in a short string as invalid UTF-8.
+  if (typeof value === 'string') return value.replace(/\p{Surrogate}/gu, '\ufffd');
   if (typeof value === 'bigint' && (value < -(2n ** 63n) || value >= 2n ** 64n)) {
     return refuse(path, 'longer than 64 bits');
   }
@@ -89,14 +102,24 @@ function prepareEntries(
   const names = new Set<string>();
   const prepared = new Map<unknown, unknown>();
   for (const [key, value] of entries) {
-    if (!['string', 'number', 'bigint'].includes(typeof key)) refuse(path, `a Map with a key of type ${typeof key}`);
+    const preparedKey = prepare(key, `a key of ${path}`, ancestors);
     // Keys are decoded as strings, and msgpackr renames `__proto__`.
-    const name = String(key);
-    if (name === '__proto__' || names.has(name)) refuse(`${path}.${name}`, 'a key that would not be decoded');
+    const isObject = typeof preparedKey === 'object' && preparedKey !== null;
+    const name = isObject ? '(object)' : String(preparedKey ?? null);
+    if (isObject || name === '__proto__' || names.has(name)) {
+      warnOfLoss(`${path}.${name}`, 'under a key that this codec cannot decode as it was');
+    }
     names.add(name);
-    prepared.set(preparePrimitive(key, `a key of ${path}`), prepare(value, `${path}.${name}`, ancestors));
+    prepared.set(preparedKey, prepare(value, `${path}.${name}`, ancestors));
   }
   return prepared;
+}
+
+function warnOfLoss(path: string, problem: string): void {
+  if (reportedLosses.has(problem)) return;
+  reportedLosses.add(problem);
+  const remedy = 'convert it first, or give its owner a toJSON method';
+  process.emitWarning(`msgpack: ${JSON.stringify(path)} is ${problem}; ${remedy}`, 'LeaseholdWarning');
 }
 
 function refuse(path: string, problem: string): never {

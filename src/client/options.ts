@@ -52,10 +52,12 @@ export const pingMsDefault = 6_000;
 /** Checks the options and adds the defaults. Throws `invalid_argument`. */
 export function resolveOptions(options: ClientOptions) {
   checkCall('new Client({ endpoints, tls, auth })', [options]);
-  const { endpoints, tls, auth, prefer = 'any' } = options;
+  const { tls, prefer = 'any' } = options;
+  const auth = options.auth || undefined;
+  const endpoints = Array.from(options.endpoints ?? [], String);
   const pingMs = durationMs(options.ping ?? pingMsDefault, 'ping');
   const pingTimeoutMs = options.pingTimeout === undefined ? undefined : durationMs(options.pingTimeout, 'pingTimeout');
-  if (!Array.isArray(endpoints) || endpoints.length === 0) {
+  if (endpoints.length === 0) {
     throw invalidArgument("endpoints is empty; specify at least one, such as ['127.0.0.1:2379']");
   }
   for (const endpoint of endpoints) parseEndpoint(endpoint, tls !== undefined);

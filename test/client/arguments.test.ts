@@ -35,6 +35,11 @@ const mistakes = [
   [(c) => c.scanLocks('a/'), /scanLocks\(\{ prefix/],
   [(c) => c.election('a').campaign('me', work), /for await \(const term of/],
   [(c) => c.registry().register('svc', 'host:80'), /\{ addr: 'host:80' \}/],
+  ...['grpc-naming', 'go-zero', 'kratos'].map((format) => [
+    (c) => c.registry({ format }).register('svc', { address: 'host:80' }),
+    /\{ addr: 'host:80' \}/,
+  ]),
+  [(c) => c.put('a', 'v', { lease: false }), /a lease or its ID/],
   [
     (c) =>
       c.txn().else(
@@ -91,6 +96,43 @@ test('unusual calls that the types allow keep working', () =>
     expect(await Promise.all(['a', 'c'].map(client.count, client))).toEqual([1, 0]);
     await (await client.lock('job')).release('SIGTERM', 15);
     await (await client.session()).close('SIGTERM', 15);
+  }));
+
+test('a falsy value counts as omitted', () =>
+  simulated(async ({ client }) => {
+    for (const falsy of [false, '', 0]) {
+      await new Client({ endpoints: ['127.0.0.1:1'], auth: falsy }).close();
+      const { revision } = await client.put('a', 'v', falsy);
+      expect((await client.get('a', { codec: falsy })).value).toEqual(Buffer.from('v'));
+      expect(await client.lock('job', falsy, work)).toBe('ran');
+      expect(await client.lock('job', work, falsy)).toBe('ran');
+      await (await client.lock('job', {}, falsy)).release();
+      await (await client.session(falsy)).close();
+      for await (const event of client.watch('a', { from: revision, only: falsy })) {
+        expect(event.type).toBe('put');
+        break;
+      }
+    }
+  }));
+
+test('arguments beyond the types keep working if they gave the intended result in 0.3.0', () =>
+  simulated(async ({ client }) => {
+    await new Client({ endpoints: [new URL('http://127.0.0.1:1')] }).close();
+    const { revision } = await client.put('b', '1');
+    await client.put('a', '2');
+    const { items } = await client.list({ all: true }, { sort: { by: 'value', order: 'asc' } });
+    expect(items.map(({ keyText }) => keyText)).toEqual(['b', 'a']);
+    expect((await client.get('a', { timeout: '1s', encode() {}, decode() {} })).text).toBe('2');
+    new Set(['b']).forEach(client.delete, client);
+    for await (const event of client.watch('b', { from: revision, only: 'DELETE' })) {
+      expect(event.type).toBe('delete');
+      break;
+    }
+    const kratos = client.registry({ format: 'kratos' });
+    for (const port of [1, 2]) await kratos.register('s', { endpoints: [`grpc://a:${port}`] });
+    expect((await kratos.instances('s')).map(({ addr }) => addr)).toEqual(['a:1', 'a:2']);
+    await client.registry().register(7, { addr: 'a:1', id: 3 });
+    expect((await client.registry().instances(7)).map(({ key }) => key)).toEqual(['7/3']);
   }));
 
 test('a likely mistake that the types allow causes one warning', () =>

@@ -177,6 +177,21 @@ describe('leases', () => {
     expect(await client.leases()).toEqual([]);
   });
 
+  scenario("the revoke of another client's generated ID is repeated", async ({ late, client, other }) => {
+    const [first, second] = [await other.grant('1m'), await other.grant('1m')];
+    late.loseResponse(isRevoke);
+    await client.revoke(first.id);
+    late.delay(isRevoke);
+    await client.revoke(second.id);
+    expect(await client.leases()).toEqual([]);
+  });
+
+  scenario('the revoke of a large ID is not repeated by a client that chooses such IDs', async ({ late, client }) => {
+    const { id } = await client.grant('1m', { id: 2n ** 60n });
+    late.delay(isRevoke);
+    await expect(client.revoke(id)).rejects.toMatchObject({ mayHaveApplied: true });
+  });
+
   for (const caller of ['client', 'lease']) {
     scenario(
       `${caller}.revoke reports no success for a chosen ID while a request is pending`,

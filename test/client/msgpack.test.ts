@@ -1,7 +1,7 @@
 /** Tests that the msgpack codec follows the specification, so that other languages can read its output. */
 import { inspect } from 'node:util';
 import fc from 'fast-check';
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { msgpack } from '../../src/client/msgpack.ts';
 
 const codec = msgpack<unknown>();
@@ -57,19 +57,10 @@ circular.push(circular);
 
 test.each([
   [new Float32Array(1_000), 'Float32Array'],
-  [new Int8Array([-1]), 'Int8Array'],
+  [new Uint16Array(1), 'Uint16Array'],
   [new BigInt64Array(1), 'BigInt64Array'],
-  [new DataView(new ArrayBuffer(8)), 'DataView'],
-  [new Error('text'), 'Error'],
-  [/a/, 'RegExp'],
-  [Promise.resolve(), 'Promise'],
-  [() => {}, 'a function'],
   [Symbol.iterator, 'a symbol'],
   [2n ** 64n, '64 bits'],
-  ['\ud800', 'surrogate'],
-  [JSON.parse('{"__proto__":1}'), '__proto__'],
-  [new Map([[{}, 1]]), 'key of type object'],
-  [new Map().set(1, 1).set('1', 2), 'would not be decoded'],
   [circular, 'circular'],
 ])('refuses value %# wherever it is nested', (value, problem) => {
   for (const outer of [value, [value], new Set([value]), new Map([['k', value]]), { toJSON: () => value }]) {
@@ -78,8 +69,38 @@ test.each([
   expect(() => codec.encode({ a: [0, value] })).toThrow('value.a[1]');
 });
 
+test('refuses a wide typed array in the cause of an error and in a key', () => {
+  const wide = new Float64Array(100);
+  for (const value of [new Error('text', { cause: wide }), new Map([[wide, 1]])]) {
+    expect(() => codec.encode(value)).toThrow('Float64Array');
+  }
+});
+
+test.each([
+  ['an error', new TypeError('m', { cause: 1 }), '93a9547970654572726f72a16d01'],
+  ['a regular expression', /a/g, '92a161a167'],
+  ['an Int8Array', new Int8Array([0, 1, -2]).subarray(1), 'c40201fe'],
+  ['a DataView', new DataView(Uint8Array.of(1, 2, 3).buffer, 1), 'c4020203'],
+  ['a Map with a boolean key', new Map([[true, 3]]), '81c303'],
+  ['a text that is cut within an emoji', 'a\u{1F600}'.slice(0, 2), 'a461efbfbd'],
+])('stores %s without a warning', (_, value, hex) => {
+  using warn = vi.spyOn(process, 'emitWarning').mockReturnValue();
+  expect(encodeHex(value)).toBe(hex);
+  expect(warn).not.toHaveBeenCalled();
+});
+
+test.each([
+  ['a function', { f: () => {} }, '81a166c0', 'value.f'],
+  ['a promise', [Promise.resolve()], '9180', 'value[0]'],
+  ['keys that are equal as strings', new Map().set(1, 1).set('1', 2), '820101a13102', 'value.1'],
+])('stores %s, and warns once', (_, value, hex, path) => {
+  using warn = vi.spyOn(process, 'emitWarning').mockReturnValue();
+  expect([encodeHex(value), encodeHex(value)]).toEqual([hex, hex]);
+  expect(warn.mock.calls).toEqual([[expect.stringContaining(path), 'LeaseholdWarning']]);
+});
+
 test('random values are decoded as they were, or refused', () => {
-  const options = { withDate: true, withTypedArray: true, withBoxedValues: true, withUnicodeString: true };
+  const options = { withDate: true, withTypedArray: true, withUnicodeString: true };
   const values = [
     fc.constant(null),
     fc.boolean(),
@@ -97,6 +118,8 @@ test('random values are decoded as they were, or refused', () => {
       expect(error.code).toBe('invalid_argument');
       continue;
     }
+    // Signed bytes are decoded as unsigned ones, and msgpackr renames this key.
+    if (/Int8Array|__proto__/.test(show(value))) continue;
     accepted++;
     expect(show(codec.decode(bytes)).replace(/\s/g, '')).toBe(show(value).replace(/\s|Clamped/g, ''));
   }

@@ -2,10 +2,10 @@
  * Checks the arguments of public methods, for callers without type checking. A *usage* such as
  * `await client.get(key, { codec }?)` both specifies a method and appears in its errors. `?` marks an optional
  * parameter, and `kinds.ts` says what each name accepts. All options are optional here, and unlisted ones are ignored,
- * as TypeScript ignores them in a variable.
+ * as TypeScript ignores them in a variable. A falsy value for an optional parameter counts as omitted.
  */
 import { invalidArgument, type LeaseError } from '../errors.ts';
-import { describe, type Kind, kinds, objectKind } from './kinds.ts';
+import { conditionalOptions, describe, type Kind, kinds, objectKind } from './kinds.ts';
 
 interface Parameter {
   readonly name: string;
@@ -37,13 +37,14 @@ export function checkMethods(owner: object, usages: readonly string[]): void {
     const [parameters, alternatives] = [parseParameters(usage), others.map(parseParameters)];
     const method = methods[name] as (...args: unknown[]) => unknown;
     function checked(this: unknown, ...args: unknown[]): unknown {
-      // `keys.map(method)` also passes the index and the array.
-      if (typeof args[1] === 'number' && Array.isArray(args[2])) args.length = 1;
+      // `keys.map(method)` also passes the index and the array, and a set's `forEach` the key again and the set.
+      if (typeof args[1] === 'number' ? Array.isArray(args[2]) : args[2] instanceof Set && args[0] === args[1]) {
+        args.length = 1;
+      }
       const mistake = findMistake(parameters, args);
       if (mistake === undefined || alternatives.some((each) => findMistake(each, args) === undefined)) {
         for (const [index, each] of args.entries()) if (parameters[index]?.isOptional) warnIfMisread(each, usage);
-        // Null stands for an omitted argument, as undefined does.
-        const given = args.map((each, index) => (parameters[index]?.isOptional ? (each ?? undefined) : each));
+        const given = args.map((each, index) => normalize(each, parameters[index]));
         return method.apply(this, given);
       }
       if (usage.startsWith('await ')) return Promise.reject(usageError(mistake, usage));
@@ -70,12 +71,13 @@ function parseParameters(usage: string): readonly Parameter[] {
 function findMistake(parameters: readonly Parameter[], args: readonly unknown[]): string | undefined {
   for (const [index, { name, kind, isOptional, options }] of parameters.entries()) {
     const value = args[index];
-    if (isOptional && isOmitted(value)) continue;
-    if (!kind.accepts(value, args)) {
+    if (isOptional && !value) continue;
+    if (!kind.accepts(value, args) && !hasAnyOption(value, options)) {
       return `argument ${index + 1} is ${describe(value)}, but ${name} must be ${kind.expected}`;
     }
     for (const option of options) {
       const given = (value as Readonly<Record<string, unknown>>)[option];
+      if (!given && conditionalOptions.includes(option)) continue;
       const isGiven = given === null ? ['signal', 'session'].includes(option) : given !== undefined;
       if (isGiven && kinds[option]?.accepts(given, args) === false) {
         return `the option ${option} must be ${kinds[option].expected}; it is ${describe(given)}`;
@@ -85,9 +87,25 @@ function findMistake(parameters: readonly Parameter[], args: readonly unknown[])
   // A surplus argument can be harmless, such as the key that `forEach` passes. A function is not, and nor is anything
   // after a callback.
   const endsWithCallback = parameters.at(-1)?.name === 'callback';
-  const isMisplaced = (value: unknown): boolean => (endsWithCallback ? !isOmitted(value) : typeof value === 'function');
+  const isMisplaced = (value: unknown): boolean => (endsWithCallback ? Boolean(value) : typeof value === 'function');
   const surplus = args.findIndex((each, index) => index >= parameters.length && isMisplaced(each));
   return surplus < 0 ? undefined : `argument ${surplus + 1} is ${describe(args[surplus])}, which would be ignored`;
+}
+
+/** An object with one of the options is meant as the options, even if its methods are those of a codec or promise. */
+function hasAnyOption(value: unknown, options: readonly string[]): boolean {
+  return typeof value === 'object' && value !== null && !Array.isArray(value) && options.some((name) => name in value);
+}
+
+/** Replaces each value that counts as omitted with undefined. */
+function normalize(value: unknown, parameter: Parameter | undefined): unknown {
+  if (parameter === undefined) return value;
+  if (!value) return parameter.isOptional ? undefined : value;
+  const options = value as Readonly<Record<string, unknown>>;
+  const omitted = parameter.options.filter(
+    (name) => conditionalOptions.includes(name) && !options[name] && options[name] !== undefined,
+  );
+  return omitted.length === 0 ? value : { ...options, ...Object.fromEntries(omitted.map((name) => [name, undefined])) };
 }
 
 /** The types allow these options, so they cannot be refused. */
@@ -105,8 +123,4 @@ function warnIfMisread(options: unknown, usage: string): void {
   }
   warnedUsages.add(usage);
   process.emitWarning(usageError(mistake, usage).message, 'LeaseholdWarning');
-}
-
-function isOmitted(value: unknown): boolean {
-  return value === undefined || value === null;
 }

@@ -14,6 +14,8 @@ function property(value: unknown, name: string): unknown {
 const hasMethod = (value: unknown, name: string): boolean => typeof property(value, name) === 'function';
 const isText = (value: unknown): boolean => typeof value === 'string' || value instanceof Uint8Array;
 const isCodec = (value: unknown): boolean => hasMethod(value, 'encode') || hasMethod(value, 'decode');
+/** Any order but `descending` sorts in ascending order, so other spellings of that are accepted. */
+const isOrder = (value: unknown): boolean => !value || value === 'descending' || /^(asc|1$)/i.test(String(value));
 const isSignal = (value: unknown): boolean =>
   hasMethod(value, 'addEventListener') && property(value, 'aborted') !== undefined;
 
@@ -34,6 +36,9 @@ const ofType = (expected: string, ...types: readonly string[]): Kind => ({
   expected,
   accepts: (value) => types.includes(typeof value),
 });
+
+/** These options may be written as `condition && value`, so any falsy value counts as omitted. */
+export const conditionalOptions: readonly string[] = ['auth', 'codec', 'gone', 'onError', 'only', 'troubled'];
 
 export const objectKind: Kind = { expected: 'an object', accepts: isObject };
 const text: Kind = { expected: 'a string or bytes', accepts: isText };
@@ -56,10 +61,14 @@ export const kinds: Readonly<Record<string, Kind>> = {
   },
   id: ofType('a bigint or a string, such as lease.id', 'bigint', 'string'),
   revision: ofType('a bigint, such as 7n', 'bigint'),
-  service: ofType('a string', 'string'),
+  service: {
+    expected: 'a string',
+    accepts: (value) => ['string', 'number', 'bigint'].includes(typeof value) || Buffer.isBuffer(value),
+  },
+  // The layout checks the fields.
   instance: {
     expected: "an object such as { addr: 'host:80' }",
-    accepts: (value) => typeof property(value, 'addr') === 'string',
+    accepts: (value) => isObject(value) || typeof property(value, 'addr') === 'string',
   },
   // Methods that give something up are also bound as listeners, which receive a signal's name or an event.
   settings: { expected: '{ timeout, signal }', accepts: (value) => typeof value !== 'function' },
@@ -78,15 +87,14 @@ export const kinds: Readonly<Record<string, Kind>> = {
     expected: 'a lease or its ID',
     accepts: (value) => ['bigint', 'string'].includes(typeof (property(value, 'id') ?? value)),
   },
-  only: { expected: "'put' or 'delete'", accepts: (value) => value === 'put' || value === 'delete' },
+  only: { expected: "'put' or 'delete'", accepts: (value) => value === 'put' || /^del/i.test(String(value)) },
   sort: {
     expected: "{ by, order }, with 'ascending' or 'descending' as the order",
-    accepts: (value) =>
-      isObject(value) && ['ascending', 'descending'].includes(String(property(value, 'order') ?? 'ascending')),
+    accepts: (value) => isObject(value) && isOrder(property(value, 'order')),
   },
   endpoints: {
     expected: "an array of strings, such as ['127.0.0.1:2379']",
-    accepts: (value) => Array.isArray(value) && value.every((each) => typeof each === 'string'),
+    accepts: (value) => Array.isArray(value) && value.every((each) => typeof each === 'string' || each instanceof URL),
   },
   auth: { expected: '{ user, password } or { token }', accepts: isObject },
   client: { expected: 'a Client', accepts: (value) => hasMethod(value, 'registry') },

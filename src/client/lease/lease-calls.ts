@@ -15,7 +15,7 @@ import {
   ttlSeconds,
   withoutNamespace,
 } from '../values.ts';
-import { LeaseIds } from './lease-ids.ts';
+import { LeaseIds, looksGenerated } from './lease-ids.ts';
 
 export interface GrantOptions extends CallSettings {
   /** The lease id; random by default. Fails with `lease_exists` if the id is in use. */
@@ -53,13 +53,15 @@ export interface TimeToLive {
 }
 
 interface RevokeOptions {
-  /** The ID will never be granted again. By default, that is assumed only of the IDs that this client generated. */
+  /** The ID will never be granted again. By default, `#isUnique` decides. */
   readonly isUnique?: boolean;
 }
 
 export class LeaseCalls {
   readonly #core: Core;
   readonly #ids: LeaseIds;
+  /** This application chooses IDs that look generated, such as hashes, so their size says nothing. */
+  #choosesLargeIds = false;
 
   constructor(core: Core) {
     this.#core = core;
@@ -69,6 +71,7 @@ export class LeaseCalls {
   async grant(ttl: Duration, { id, exact, ...settings }: GrantOptions = {}): Promise<Granted> {
     const { calls } = this.#core;
     const newId = id === undefined ? this.newId() : parseLeaseId(id);
+    if (id !== undefined && looksGenerated(newId)) this.#choosesLargeIds = true;
     const seconds = ttlSeconds(ttl);
     const exactMs = Math.ceil(durationMs(ttl, 'ttl'));
     const identity = { id: newId, isGeneratedId: id === undefined };
@@ -127,12 +130,16 @@ export class LeaseCalls {
     const onAttempt = (mayHaveApplied: boolean): void => {
       inDoubt = mayHaveApplied;
     };
-    const kind = (isUnique ?? this.isGenerated(ID)) ? 'repeatable' : 'once';
+    const kind = (isUnique ?? this.#isUnique(ID)) ? 'repeatable' : 'once';
     try {
       await this.#core.calls.call('leaseRevoke', { ID }, { kind, onAttempt }, settings);
     } catch (error) {
       if (!hasCode(error, 'lease_not_found') || !inDoubt) throw error;
     }
+  }
+
+  #isUnique(id: bigint): boolean {
+    return this.isGenerated(id) || (looksGenerated(id) && !this.#choosesLargeIds);
   }
 
   async timeToLive(id: LeaseIdLike, options: CallSettings & { readonly keys?: boolean } = {}): Promise<TimeToLive> {

@@ -81,8 +81,8 @@ export class LeaseClient {
   }
 
   /**
-   * Revokes a lease and deletes its keys. Unless this client generated the ID, the request is not repeated if it may
-   * have been applied, because the ID may have been granted again.
+   * Revokes a lease and deletes its keys. If the ID looks chosen, as one below 2^44 does, the request is not repeated
+   * if it may have been applied, because the ID may have been granted again.
    */
   revoke(id: LeaseIdLike, settings?: CallSettings): Promise<void> {
     return this.#leaseCalls.revoke(id, settings);

@@ -8,6 +8,14 @@ import type { Clock } from '../clock.ts';
 const multiplier = 0x1e37_79b9_7f4a_7c15n;
 const inverse = 0x71de_83e1_9937_733dn;
 
+/** Members of leasehold and etcd generate larger IDs. Counters, process IDs and times in milliseconds are smaller. */
+const generatedIdMin = 2n ** 44n;
+
+/** Whether the ID is presumed to come from a member or a client library, which never generate it again. */
+export function looksGenerated(id: bigint): boolean {
+  return id >= generatedIdMin;
+}
+
 export class LeaseIds {
   readonly #clock: Clock;
   /** The random start of the sequence, chosen at its first use. */

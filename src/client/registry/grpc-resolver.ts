@@ -34,7 +34,7 @@ export interface HasRegistry {
  */
 export function registerGrpcResolver(client: HasRegistry, options: GrpcResolverOptions = {}): void {
   checkCall('registerGrpcResolver(client, { scheme, registry }?)', [client, options]);
-  const { scheme = 'leasehold', registry: given } = options;
+  const { scheme = 'leasehold', registry: given } = options || {};
   if (typeof experimental?.registerResolver !== 'function') {
     throw new LeaseError('unimplemented', 'this version of @grpc/grpc-js has no experimental.registerResolver');
   }

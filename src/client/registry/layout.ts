@@ -78,9 +78,10 @@ const grpcNaming: Layout = {
   prefix: '',
   idOf: ({ id, addr }) => id ?? addr,
   encode: (service, id, { addr, metadata = null, ...other }) => {
+    checkAddress(addr);
     rejectKratosFields(other);
-    const isAmbiguous = service.includes('/') || id.includes('/');
-    return JSON.stringify({ Op: 0, Addr: addr, Metadata: metadata, LeaseholdID: isAmbiguous ? id : undefined });
+    const isAmbiguous = `${service}${id}`.includes('/');
+    return JSON.stringify({ Op: 0, Addr: addr, Metadata: metadata, LeaseholdID: isAmbiguous ? `${id}` : undefined });
   },
   decode: (_service, bytes, id) => {
     const fields = parseFields(bytes);
@@ -102,6 +103,7 @@ const goZero: Layout = {
   },
   encode: (_service, _id, { addr, id, metadata, ...other }) => {
     if (metadata !== undefined) throw invalidArgument('metadata is not supported by the go-zero layout');
+    checkAddress(addr);
     rejectKratosFields(other);
     return addr;
   },
@@ -118,8 +120,10 @@ const goZero: Layout = {
  */
 const kratos: Layout = {
   prefix: '/microservices/',
-  idOf: ({ id, addr }) => id ?? addr,
-  encode: (service, id, { addr, metadata = null, version = '', endpoints = [`grpc://${addr}`] }) => {
+  idOf: ({ id, addr, endpoints }) => id ?? addr ?? parseEndpoints(endpoints).addr,
+  encode: (service, id, { addr, metadata = null, version = '', endpoints: given }) => {
+    if (parseEndpoints(given).addr === undefined) checkAddress(addr);
+    const endpoints = given === undefined ? [`grpc://${addr}`] : given;
     if (!isStringMap(metadata)) throw invalidArgument('Kratos metadata must be an object whose values are strings');
     return JSON.stringify({ id, name: service, version, metadata, endpoints });
   },
@@ -160,6 +164,10 @@ function parseEndpoints(field: unknown): { readonly endpoints: readonly string[]
 function isStringMap(metadata: unknown): boolean {
   if (metadata === null) return true;
   return typeof metadata === 'object' && Object.values(metadata).every((each) => typeof each === 'string');
+}
+
+function checkAddress(addr: unknown): void {
+  if (typeof addr !== 'string') throw invalidArgument("an instance needs an address, such as { addr: 'host:80' }");
 }
 
 function rejectKratosFields({ version, endpoints }: Pick<InstanceInput, 'version' | 'endpoints'>): void {

@@ -6,7 +6,7 @@ import protobuf from 'protobufjs/light.js';
 import { declarations, type MessageName, messageOf } from '../../schema/declarations.ts';
 import type { Messages, ResponseHeader } from '../../schema/generated/messages.ts';
 import { methods } from '../../schema/generated/methods.ts';
-import { CallFailure, grpcCodes } from '../errors.ts';
+import { CallFailure, grpcCodes, invalidArgument } from '../errors.ts';
 import { type CallName, calls } from './calls.ts';
 
 export type { Messages };
@@ -32,6 +32,10 @@ export interface WireCall<N extends CallName> {
   decode(bytes: Uint8Array): ResponseOf<N>;
 }
 
+/** Members accept 129 nested transactions. Each is two levels of messages, and the innermost operation a few more. */
+const txnDepthMax = 129;
+const messageDepthMax = 2 * txnDepthMax + 4;
+
 let root: protobuf.Root | undefined;
 
 export function wireCall<N extends CallName>(name: N): WireCall<N> {
@@ -46,15 +50,35 @@ export function wireCall<N extends CallName>(name: N): WireCall<N> {
 
 export function encode<M extends MessageName>(name: M, message: Sparse<Messages[M]>): Uint8Array {
   const type = lookupType(name);
-  return type.encode(type.fromObject(toProtobufObject(message, type))).finish();
+  try {
+    return withDepthLimit(() => type.encode(type.fromObject(toProtobufObject(message, type))).finish());
+  } catch (error) {
+    if (!(error instanceof Error) || error.message !== 'max depth exceeded') throw error;
+    throw invalidArgument(`the transaction is nested more than ${txnDepthMax} deep; split it`);
+  }
 }
 
 export function decode<M extends MessageName>(name: M, bytes: Uint8Array): Messages[M] {
   const type = lookupType(name);
   try {
-    return type.toObject(type.decode(bytes), { longs: BigInt, defaults: true, arrays: true }) as Messages[M];
+    const options = { longs: BigInt, defaults: true, arrays: true };
+    return withDepthLimit(() => type.toObject(type.decode(bytes), options)) as Messages[M];
   } catch (error) {
     throw new CallFailure(grpcCodes.internal, `the response is not a valid ${name}: ${String(error)}`, true);
+  }
+}
+
+/** The limits of protobufjs are global, and the application may rely on them, so they are restored afterwards. */
+function withDepthLimit<T>(convert: () => T): T {
+  const { util, Reader } = protobuf;
+  const [utilLimit, readerLimit] = [util.recursionLimit, Reader.recursionLimit];
+  util.recursionLimit = messageDepthMax;
+  Reader.recursionLimit = messageDepthMax;
+  try {
+    return convert();
+  } finally {
+    util.recursionLimit = utilLimit;
+    Reader.recursionLimit = readerLimit;
   }
 }
 
