@@ -20,7 +20,7 @@ const retryMs = 100;
 const clockSkewMsMax = 5_000;
 
 /** Lua's cjson prints 14 digits. This scale stays within them until the year 2083. */
-const shortScale = { epochMs: Date.UTC(2020, 0), revisionsPerMs: 50, revisionMax: 1e14 };
+export const shortScale = { epochMs: Date.UTC(2020, 0), revisionsPerMs: 50, revisionMax: 1e14 };
 /** The Unix time in microseconds, as in release 0.3.0. It applies to a revision that has more digits already. */
 const longScale = { epochMs: 0, revisionsPerMs: 1_000, revisionMax: bumpedRevisionMax / 2 };
 

@@ -2,6 +2,7 @@
 
 import type { MemberDescriptor, Membership } from '../../raft/confchange/membership.ts';
 import type { DataPaths } from '../../storage/datadir/paths.ts';
+import { shortScale } from '../bootstrap/revision-bump.ts';
 import type { RestoredRevision, RestoredState } from './backend.ts';
 import type { Migration } from './migration.ts';
 import type { RestoreOptions } from './options.ts';
@@ -25,6 +26,10 @@ const quotaShareMax = 0.8;
 const advisedQuotaFactor = 1.5;
 const gibibyte = 2 ** 30;
 const bumpNote = 'the revision moves ahead according to the clock when the cluster starts; check the clocks first';
+/** A source with a short revision does not show whether 0.3.0 restored the cluster after the source was saved. */
+const longTokensNote =
+  'if clients have seen fencing tokens of 16 digits, as after a restore by leasehold 0.3.0, the new ones will be lower. ' +
+  'In that case, run `date +%s000000` once, delete this data, and restore every member with that number as --bump-revision';
 
 /** Says what was restored, the new IDs and revision, and the next steps. */
 export function formatSummary(restored: RestoreResult): string {
@@ -42,6 +47,7 @@ export function formatSummary(restored: RestoreResult): string {
     `  revision    ${revision}, where the source had ${source.contents.revision}`,
     ...(migration === undefined ? [] : [`  state       ${state.digest} at etcd's index ${migration.appliedIndex}`]),
     ...(restored.bumpPending ? [`  note        ${bumpNote}`] : []),
+    ...(restored.bumpPending && revision < shortScale.revisionMax ? [`  note        ${longTokensNote}`] : []),
     ...[...source.notes, ...(migration?.notes ?? [])].map((note) => `  note        ${note}`),
     ...options.config.initialWarnings.map((note) => `  note        ${note}`),
   ];

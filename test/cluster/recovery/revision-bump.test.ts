@@ -63,7 +63,8 @@ async function prepareMembers(size) {
   return cluster.layouts.map((layout) => ({
     dataDir: layout.dataDir,
     restore(file, ...flags) {
-      expect(cluster.restore(layout, file, ...flags)).toMatchObject({ code: 0, err: '' });
+      this.result = cluster.restore(layout, file, ...flags);
+      expect(this.result).toMatchObject({ code: 0, err: '' });
       return this;
     },
     start(flags = [], program = undefined) {
@@ -102,6 +103,19 @@ test('revisions rise and old watchers resynchronize after each restore of the sa
     await expectCompacted(member, highest + 1);
     highest = await put(member, 'lost');
   }
+});
+
+test('a restore that may lower the tokens of a restore by 0.3.0 says so, and its remedy prevents that', async () => {
+  const restore = async (...args) => (await prepareMembers(1))[0].restore(...args);
+  const microseconds = Date.now() * 1_000;
+  expect((await restore(backup)).result.out).toMatch(/16 digits.*0\.3\.0.*--bump-revision/);
+  const remedied = await restore(backup, `--bump-revision=${microseconds}`);
+  const member = remedied.start();
+  const token = await put(member, 'long');
+  expect(token).toBeGreaterThan(microseconds);
+  const later = await restore(await save(member, 'long.db'));
+  expect(remedied.result.out + later.result.out).not.toContain('0.3.0');
+  expect(await put(later.start(), 'later')).toBeGreaterThan(token);
 });
 
 test('a member that is restored late joins, and when it lags it can be forced without reusing revisions', async () => {
