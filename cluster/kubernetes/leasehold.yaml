@@ -4,7 +4,7 @@
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
-  name: leasehold
+  name: "leasehold"
   labels:
     app.kubernetes.io/instance: leasehold
     app.kubernetes.io/name: leasehold
@@ -13,8 +13,8 @@ spec:
   selector:
     matchLabels:
       app.kubernetes.io/name: leasehold
-      app.kubernetes.io/instance: leasehold
-      leasehold/template: "088c7b801adc"
+      app.kubernetes.io/instance: "leasehold"
+      leasehold/template: "bc52b3277c3a"
 ---
 # A rollout stops the next member even if a drain has just evicted another, so drains wait until it has finished.
 apiVersion: policy/v1
@@ -29,22 +29,22 @@ spec:
   selector:
     matchLabels:
       app.kubernetes.io/name: leasehold
-      app.kubernetes.io/instance: leasehold
+      app.kubernetes.io/instance: "leasehold"
     matchExpressions:
-      - {key: leasehold/template, operator: NotIn, values: ["088c7b801adc"]}
+      - {key: leasehold/template, operator: NotIn, values: ["bc52b3277c3a"]}
 ---
 # Routes clients to the members that are ready.
 apiVersion: v1
 kind: Service
 metadata:
-  name: leasehold
+  name: "leasehold"
   labels:
     app.kubernetes.io/instance: leasehold
     app.kubernetes.io/name: leasehold
 spec:
   selector:
     app.kubernetes.io/name: leasehold
-    app.kubernetes.io/instance: leasehold
+    app.kubernetes.io/instance: "leasehold"
   ports:
     - name: client
       port: 2379
@@ -62,7 +62,7 @@ spec:
   publishNotReadyAddresses: true
   selector:
     app.kubernetes.io/name: leasehold
-    app.kubernetes.io/instance: leasehold
+    app.kubernetes.io/instance: "leasehold"
   ports:
     - name: client
       port: 2379
@@ -74,7 +74,7 @@ spec:
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  name: leasehold
+  name: "leasehold"
   labels:
     app.kubernetes.io/instance: leasehold
     app.kubernetes.io/name: leasehold
@@ -88,7 +88,7 @@ spec:
   selector:
     matchLabels:
       app.kubernetes.io/name: leasehold
-      app.kubernetes.io/instance: leasehold
+      app.kubernetes.io/instance: "leasehold"
   template:
     metadata:
       annotations:
@@ -96,8 +96,8 @@ spec:
       labels:
         app.kubernetes.io/instance: leasehold
         app.kubernetes.io/name: leasehold
-        leasehold/separate-nodes: required
-        leasehold/template: "088c7b801adc"
+        leasehold/separate-nodes: undecided
+        leasehold/template: "bc52b3277c3a"
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
@@ -105,17 +105,14 @@ spec:
       terminationGracePeriodSeconds: 155
       affinity:
         podAntiAffinity:
-          requiredDuringSchedulingIgnoredDuringExecution:
-          - labelSelector:
-              matchExpressions:
-              - key: leasehold/separate-nodes
-                operator: NotIn
-                values:
-                - preferred
-              matchLabels:
-                app.kubernetes.io/instance: leasehold
-                app.kubernetes.io/name: leasehold
-            topologyKey: kubernetes.io/hostname
+          preferredDuringSchedulingIgnoredDuringExecution:
+          - podAffinityTerm:
+              labelSelector:
+                matchLabels:
+                  app.kubernetes.io/instance: leasehold
+                  app.kubernetes.io/name: leasehold
+              topologyKey: kubernetes.io/hostname
+            weight: 100
       # A requirement would exclude nodes without a zone, and could conflict with the zones of existing volumes.
       topologySpreadConstraints:
         - maxSkew: 1
@@ -124,7 +121,7 @@ spec:
           labelSelector:
             matchLabels:
               app.kubernetes.io/name: leasehold
-              app.kubernetes.io/instance: leasehold
+              app.kubernetes.io/instance: "leasehold"
       securityContext:
         runAsNonRoot: true
         runAsUser: 1000
@@ -136,7 +133,7 @@ spec:
       initContainers:
         # Exits at once, unless the ConfigMap below exists. Then it keeps the member from starting, so that a backup can be restored.
         - name: maintenance
-          image: leasehold:0.4.0
+          image: "leasehold:0.4.0"
           command: [sh, -c, 'test -z "$HOLD" || exec sleep infinity']
           env:
             - name: HOLD
@@ -164,15 +161,15 @@ spec:
             - name: LEASEHOLD_INITIAL_CLUSTER
               value: leasehold-0=https://leasehold-0.$(DOMAIN):2380,leasehold-1=https://leasehold-1.$(DOMAIN):2380,leasehold-2=https://leasehold-2.$(DOMAIN):2380
             - name: LEASEHOLD_INITIAL_CLUSTER_TOKEN
-              value: leasehold
+              value: "leasehold"
             - name: LEASEHOLD_QUOTA_BACKEND_BYTES
               value: "805306368"
           resources:
             requests:
-              cpu: 500m
-              memory: 1536Mi
+              cpu: "500m"
+              memory: "1536Mi"
             limits:
-              memory: 1536Mi
+              memory: "1536Mi"
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
@@ -183,7 +180,7 @@ spec:
               mountPath: /var/lib/leasehold
       containers:
         - name: leasehold
-          image: leasehold:0.4.0
+          image: "leasehold:0.4.0"
           env:
             - name: POD_NAME
               valueFrom:
@@ -204,7 +201,7 @@ spec:
             - name: LEASEHOLD_INITIAL_CLUSTER
               value: leasehold-0=https://leasehold-0.$(DOMAIN):2380,leasehold-1=https://leasehold-1.$(DOMAIN):2380,leasehold-2=https://leasehold-2.$(DOMAIN):2380
             - name: LEASEHOLD_INITIAL_CLUSTER_TOKEN
-              value: leasehold
+              value: "leasehold"
             - name: LEASEHOLD_QUOTA_BACKEND_BYTES
               value: "805306368"
             - name: LEASEHOLD_LISTEN_CLIENT_URLS
@@ -266,10 +263,10 @@ spec:
             failureThreshold: 2
           resources:
             requests:
-              cpu: 500m
-              memory: 1536Mi
+              cpu: "500m"
+              memory: "1536Mi"
             limits:
-              memory: 1536Mi
+              memory: "1536Mi"
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
@@ -284,7 +281,7 @@ spec:
       volumes:
         - name: certificates
           secret:
-            secretName: leasehold-members
+            secretName: "leasehold-members"
             defaultMode: 0440
   volumeClaimTemplates:
     - metadata:
@@ -293,4 +290,4 @@ spec:
         accessModes: [ReadWriteOnce]
         resources:
           requests:
-            storage: 4Gi
+            storage: "4Gi"

@@ -23,7 +23,7 @@ historyRetention: ""
 extraArgs: []
 extraEnv: []
 
-# The quota is capped at 60 % of the memory limit. See "Space" in docs/OPERATING.md.
+# The quota is capped at 60 % of the memory limit, and -1 means none. See "Space" in docs/OPERATING.md.
 quotaBytes: 805306368
 memory: 1536Mi
 cpu: 500m
@@ -33,8 +33,8 @@ disk: 4Gi
 # The storage class of all volumes; by default the cluster's. It cannot change after the installation.
 storageClassName: ""
 
-# Whether a node of its own is "required" for each member, or only "preferred", as in a single-node cluster. If this is empty, it is
-# required unless the members of an existing installation already share a node.
+# Whether a node of its own is "required" for each member, or only "preferred". If this is empty, it is preferred at first, and
+# the upgrade that sets `existing` makes it required if the members run on different nodes.
 separateNodes: ""
 # Added to that rule.
 affinity: {}
@@ -58,7 +58,7 @@ skipHealthCheckAtRevision: 0
 
 # A cron schedule, such as "0 * * * *", enables backups.
 backupSchedule: ""
-# The number of backups to keep, and the size of their volume, which must hold one more than that.
+# The number of backups to keep (0 keeps all), and the size of their volume, which must hold one more than that.
 backupKeep: 24
 backupDisk: 32Gi
 # The Secret with the backup job's client certificate.

@@ -25,8 +25,10 @@ function helm(command, values) {
   return stdout;
 }
 
-function render(values) {
-  const all = parseAllDocuments(helm('template leasehold', values)).map((document) => document.toJS());
+function render(values, release = 'leasehold') {
+  const all = parseAllDocuments(helm(`template ${release}`, values), { version: '1.1' }).map((document) =>
+    document.toJS(),
+  );
   const find = (kind) => all.find((each) => each.kind === kind)?.spec;
   return { all, find, member: find('StatefulSet').template, backup: find('CronJob')?.jobTemplate.spec.template };
 }
@@ -54,6 +56,7 @@ test('each value reaches the resources that it is for', () => {
     ...metadata,
     podLabels: { tier: '1', 'app.kubernetes.io/name': 'other' },
     podAnnotations: { scrape: 'true' },
+    separateNodes: 'required',
     affinity: { podAntiAffinity: { requiredDuringSchedulingIgnoredDuringExecution: [rack] } },
     extraArgs: ['--log-level=warn'],
     extraEnv: [{ name: 'TZ', value: 'UTC' }],
@@ -62,7 +65,7 @@ test('each value reaches the resources that it is for', () => {
     backupSchedule: '0 * * * *',
   });
   for (const resource of all) expect(resource.metadata).toMatchObject(metadata);
-  for (const pod of [member, backup]) {
+  for (const pod of [member, backup, find('Job').template]) {
     expect(pod).toMatchObject({ metadata: { labels: metadata.labels }, spec: common });
   }
   expect(member.metadata).toMatchObject({
@@ -80,6 +83,42 @@ test('each value reaches the resources that it is for', () => {
   for (const claim of [find('PersistentVolumeClaim'), find('StatefulSet').volumeClaimTemplates[0].spec]) {
     expect(claim.storageClassName).toBe('fast');
   }
+});
+
+test('the defaults do not require a node for each member', () => {
+  expect(Object.keys(render({}).member.spec.affinity.podAntiAffinity)).toEqual([
+    'preferredDuringSchedulingIgnoredDuringExecution',
+  ]);
+});
+
+test.each(['123', 'true', 'no', '1e3', 'null', 'a: b #c'])('the name %s stays a string', (name) => {
+  const names = { image: name, certificates: name, backupCertificate: name, backupSchedule: '0 * * * *' };
+  const { member, backup } = render(names);
+  const tls = render({ ...names, serverTlsSecret: name, peerTlsSecret: name, backupTlsSecret: name });
+  expect([
+    ...[...member.spec.initContainers, ...member.spec.containers, ...backup.spec.containers].map(({ image }) => image),
+    member.spec.volumes[0].secret.secretName,
+    backup.spec.containers[0].env[0].valueFrom.secretKeyRef.name,
+    ...[backup, tls.backup].map(({ spec }) => spec.volumes[1].secret.secretName),
+    ...tls.member.spec.volumes[0].projected.sources.map(({ secret }) => secret.name),
+  ]).toEqual(Array(9).fill(name));
+});
+
+test('a release name stays a string', () => {
+  expect(JSON.stringify(render({}, 'on').all)).toBe(
+    JSON.stringify(render({}, 'release').all)
+      .replaceAll('release', 'on')
+      .replace(/"[0-9a-f]{12}"/g, JSON.stringify(render({}, 'on').member.metadata.labels['leasehold/template'])),
+  );
+});
+
+test('false, 0 and -1 keep their meaning, also as strings', () => {
+  for (const off of ['false', 'False', '0', 0]) expect(render({ existing: off }).all).toEqual(render({}).all);
+  for (const on of ['true', 1]) expect(render({ existing: on }).all).toEqual(render({ existing: true }).all);
+  expect(render({ backupSchedule: 'false' }).all).toEqual(render({}).all);
+  const { member, backup } = render({ quotaBytes: -1, backupKeep: 0, backupSchedule: '0 * * * *' });
+  expect(member.spec.containers[0].env).toContainEqual({ name: 'LEASEHOLD_QUOTA_BACKEND_BYTES', value: '-1' });
+  expect(backup.spec.containers[0].command).toContain('--keep=1000000000');
 });
 
 test('values that an earlier release did not store have their defaults', () => {

@@ -93,7 +93,7 @@ function expandVariables(env: readonly Variable[], host: string): Record<string,
 function backupCommand() {
   const template = readFileSync(join(root, 'cluster/helm/leasehold/templates/backup.yaml'), 'utf8');
   const [list] = /(?<=command:\n)( +- .*\n)+/.exec(template);
-  return parse(list.replace('{{ .Release.Name }}', 'leasehold').replace(/\{\{.* default (\d+) \}\}/, '$1')).join(' ');
+  return parse(list.replace('{{ .Release.Name }}', 'leasehold').replace('{{ $keep }}', '24')).join(' ');
 }
 
 /**

@@ -52,3 +52,25 @@ test('the chart installs, schedules backups, resizes, and refuses unsafe upgrade
   const claims = await sh('kubectl get pvc data-leasehold-3 leasehold-backups');
   expect(claims).not.toContain('Terminating');
 });
+
+test('an upgrade that enables backups ends on storage that binds late', { timeout: 300_000 }, async ({ skip }) => {
+  const missing = controlPlaneMissing();
+  if (missing !== undefined) skip(missing);
+  const { sh } = await startControlPlane(onTestFinished);
+  const create = (apiVersion, kind, fields) =>
+    sh(`echo '${JSON.stringify({ apiVersion, kind, metadata: { name: 'late' }, ...fields })}' | kubectl create -f -`);
+  await create('storage.k8s.io/v1', 'StorageClass', {
+    provisioner: 'kubernetes.io/no-provisioner',
+    volumeBindingMode: 'WaitForFirstConsumer',
+  });
+  const volume = { capacity: { storage: '32Gi' }, accessModes: ['ReadWriteOnce'], hostPath: { path: '/unused' } };
+  await create('v1', 'PersistentVolume', { spec: { ...volume, storageClassName: 'late' } });
+  await create('v1', 'Node', { status: { capacity: { cpu: 4, memory: '16Gi', pods: 110 } } });
+  await sh('helm install leasehold cluster/helm/leasehold --set members=0,storageClassName=late');
+  const upgrade = (values) =>
+    sh(`helm upgrade leasehold cluster/helm/leasehold --reuse-values --wait --timeout=1m --set ${values}`);
+  await upgrade("backupSchedule='0 3 1 1 *'");
+  expect(await sh('kubectl get pvc leasehold-backups')).toContain('Bound');
+  await upgrade('image=other');
+  await retry(async () => expect(await sh('kubectl get jobs -o name')).toBe(''));
+});

@@ -2,7 +2,7 @@
 
 {{- define "leasehold.selector" -}}
 app.kubernetes.io/name: leasehold
-app.kubernetes.io/instance: {{ .Release.Name }}
+app.kubernetes.io/instance: {{ quote .Release.Name }}
 {{- end }}
 
 {{/* The labels and annotations of a resource. Takes a list of the root context and the component's name. */}}
@@ -15,6 +15,16 @@ labels:
 annotations:
   {{- toYaml . | nindent 2 }}
 {{- end }}
+{{- end }}
+
+{{/* Is empty if the value is missing or means "off", also as a string. */}}
+{{- define "leasehold.isOn" -}}
+{{ if and . (not (has (toString . | lower | trim) (list "" "false" "no" "off" "0"))) }}true{{ end }}
+{{- end }}
+
+{{/* Takes a list of a value and its default. Unlike `default`, it keeps 0. */}}
+{{- define "leasehold.orDefault" -}}
+{{ if has (toJson (first .)) (list "null" `""`) }}{{ last . }}{{ else }}{{ toJson (first .) | trimAll `"` }}{{ end }}
 {{- end }}
 
 {{- define "leasehold.delay" -}}
@@ -30,35 +40,45 @@ annotations:
 {{- end }}
 {{- end }}
 
-{{/* Resolves `separateNodes`. Members that have shared a node may have no other, or volumes that cannot move. */}}
+{{/*
+Resolves `separateNodes`. The chart may not list nodes, so an installation begins as "undecided", which is scheduled like "preferred".
+An upgrade decides by where the members run. Members that have shared a node may have no other, or volumes that cannot move.
+*/}}
 {{- define "leasehold.separateNodes" -}}
-{{- $mode := "required" }}
+{{- $mode := "" }}
 {{- if .Release.IsUpgrade }}
-  {{- $set := lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name }}
-  {{- $mode = dig "spec" "template" "metadata" "labels" "leasehold/separate-nodes" $mode $set }}
   {{- $nodes := list }}
   {{- range $i := until (int .Values.members) }}
-    {{- with lookup "v1" "Pod" $.Release.Namespace (printf "%s-%d" $.Release.Name $i) | dig "spec" "nodeName" "" }}
-      {{- if has . $nodes }}{{ $mode = "preferred" }}{{ end }}
-      {{- $nodes = append $nodes . }}
+    {{- $pod := lookup "v1" "Pod" $.Release.Namespace (printf "%s-%d" $.Release.Name $i) }}
+    {{- $mode = dig "metadata" "labels" "leasehold/separate-nodes" $mode $pod }}
+    {{- with dig "spec" "nodeName" "" $pod }}{{ $nodes = append $nodes . }}{{ end }}
+  {{- end }}
+  {{- $set := lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name }}
+  {{- $mode = dig "spec" "template" "metadata" "labels" "leasehold/separate-nodes" $mode $set }}
+  {{- /* Deciding restarts the members, so it waits for an upgrade that does that anyway: one from 0.3.0, or to `existing`. */}}
+  {{- if or (ne $mode "undecided") (include "leasehold.isOn" .Values.existing) }}
+    {{- if lt (len (uniq $nodes)) (len $nodes) }}
+      {{- $mode = "preferred" }}
+    {{- else if and (ne $mode "preferred") $nodes (eq (len $nodes) (int .Values.members)) }}
+      {{- $mode = "required" }}
     {{- end }}
   {{- end }}
 {{- end }}
-{{- .Values.separateNodes | default $mode }}
+{{- .Values.separateNodes | default $mode | default "undecided" }}
 {{- end }}
 
 {{/* Adds the rule that separates the members to the user's affinity. */}}
 {{- define "leasehold.affinity" -}}
 {{- $mode := include "leasehold.separateNodes" . }}
 {{- $term := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" (include "leasehold.selector" . | fromYaml)) }}
-{{- if eq $mode "preferred" }}
+{{- if ne $mode "required" }}
   {{- $term = dict "weight" 100 "podAffinityTerm" $term }}
 {{- else }}
   {{- /* The rule of a running pod also binds new ones. Without this exception, a rollout that relaxes it could never begin. */}}
   {{- $exception := dict "key" "leasehold/separate-nodes" "operator" "NotIn" "values" (list "preferred") }}
   {{- $_ := set $term.labelSelector "matchExpressions" (list $exception) }}
 {{- end }}
-{{- $field := printf "%sDuringSchedulingIgnoredDuringExecution" $mode }}
+{{- $field := printf "%sDuringSchedulingIgnoredDuringExecution" (ternary "required" "preferred" (eq $mode "required")) }}
 {{- $affinity := deepCopy (.Values.affinity | default dict) }}
 {{- $terms := append (get ($affinity.podAntiAffinity | default dict) $field | default list) $term }}
 {{- mergeOverwrite $affinity (dict "podAntiAffinity" (dict $field $terms)) | toYaml }}
@@ -87,7 +107,7 @@ annotations:
     {{ if $i }},{{ end }}{{ $.Release.Name }}-{{ $i }}=https://{{ $.Release.Name }}-{{ $i }}.$(DOMAIN):2380
     {{- end }}
 - name: LEASEHOLD_INITIAL_CLUSTER_TOKEN
-  value: {{ .Release.Name }}
+  value: {{ quote .Release.Name }}
 - name: LEASEHOLD_QUOTA_BACKEND_BYTES
   value: {{ .Values.quotaBytes | int64 | quote }}
 {{- end }}
@@ -95,10 +115,10 @@ annotations:
 {{- define "leasehold.memberResources" -}}
 resources:
   requests:
-    cpu: {{ .Values.cpu }}
-    memory: {{ .Values.memory }}
+    cpu: {{ toJson .Values.cpu }}
+    memory: {{ toJson .Values.memory }}
   limits:
-    memory: {{ .Values.memory }}
+    memory: {{ toJson .Values.memory }}
 {{- end }}
 
 {{- define "leasehold.podSecurity" -}}

@@ -20,7 +20,7 @@ topologySpreadConstraints:
 initContainers:
   # Exits at once, unless the ConfigMap below exists. Then it keeps the member from starting, so that a backup can be restored.
   - name: maintenance
-    image: {{ .Values.image }}
+    image: {{ quote .Values.image }}
     command: [sh, -c, 'test -z "$HOLD" || exec sleep infinity']
     env:
       - name: HOLD
@@ -37,7 +37,7 @@ initContainers:
         mountPath: /var/lib/leasehold
 containers:
   - name: leasehold
-    image: {{ .Values.image }}
+    image: {{ quote .Values.image }}
     {{- with .Values.extraArgs }}
     args: {{ toJson . }}
     {{- end }}
@@ -49,7 +49,7 @@ containers:
         value: https://$(POD_NAME).$(DOMAIN):2379
       - name: LEASEHOLD_LISTEN_PEER_URLS
         value: https://0.0.0.0:2380
-      {{- if .Values.existing }}
+      {{- if include "leasehold.isOn" .Values.existing }}
       - name: LEASEHOLD_INITIAL_CLUSTER_STATE
         value: existing
       {{- end }}
@@ -124,14 +124,14 @@ volumes:
       defaultMode: 0440
       sources:
         - secret:
-            name: {{ required "peerTlsSecret also needs serverTlsSecret" .Values.serverTlsSecret }}
+            name: {{ required "peerTlsSecret also needs serverTlsSecret" .Values.serverTlsSecret | quote }}
             items: [{key: tls.crt, path: server.crt}, {key: tls.key, path: server.key}, {key: ca.crt, path: clients-ca.crt}]
         - secret:
-            name: {{ required "serverTlsSecret also needs peerTlsSecret" .Values.peerTlsSecret }}
+            name: {{ required "serverTlsSecret also needs peerTlsSecret" .Values.peerTlsSecret | quote }}
             items: [{key: tls.crt, path: peer.crt}, {key: tls.key, path: peer.key}, {key: ca.crt, path: members-ca.crt}]
     {{- else }}
     secret:
-      secretName: {{ .Values.certificates }}
+      secretName: {{ quote .Values.certificates }}
       defaultMode: 0440
     {{- end }}
 {{- end }}

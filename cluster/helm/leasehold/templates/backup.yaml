@@ -1,6 +1,8 @@
 {{- /* Defaults are repeated here because `helm upgrade --reuse-values` ignores new entries in values.yaml. */}}
-{{- if .Values.backupSchedule }}
+{{- if include "leasehold.isOn" .Values.backupSchedule }}
 {{- $metadata := include "leasehold.metadata" (list . "leasehold-backup") | fromYaml }}
+{{- /* 0 keeps all backups. */}}
+{{- $keep := include "leasehold.orDefault" (list .Values.backupKeep 24) | int | default 1000000000 }}
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
@@ -13,7 +15,7 @@ spec:
   {{- end }}
   resources:
     requests:
-      storage: {{ .Values.backupDisk | default "32Gi" }}
+      storage: {{ include "leasehold.orDefault" (list .Values.backupDisk "32Gi") | quote }}
 ---
 apiVersion: batch/v1
 kind: CronJob
@@ -41,13 +43,13 @@ spec:
           {{- include "leasehold.podSecurity" . | nindent 10 }}
           containers:
             - name: backup
-              image: {{ .Values.image }}
+              image: {{ quote .Values.image }}
               command:
                 - leasectl
                 - snapshot
                 - backup
                 - /var/lib/leasehold-backups
-                - --keep={{ .Values.backupKeep | default 24 }}
+                - --keep={{ $keep }}
                 - --endpoints=https://{{ .Release.Name }}:2379
                 - --cacert=/etc/leasehold/backup/ca.crt
                 - --cert=/etc/leasehold/backup/client.crt
@@ -56,7 +58,7 @@ spec:
                 - name: ETCDCTL_USER
                   valueFrom:
                     secretKeyRef:
-                      name: {{ .Values.backupCertificate | default "leasehold-backup" }}
+                      name: {{ .Values.backupCertificate | default "leasehold-backup" | quote }}
                       key: user
                       optional: true
               resources:
@@ -76,9 +78,51 @@ spec:
                 claimName: {{ .Release.Name }}-backups
             - name: certificate
               secret:
-                secretName: {{ .Values.backupTlsSecret | default .Values.backupCertificate | default "leasehold-backup" }}
+                secretName: {{ .Values.backupTlsSecret | default .Values.backupCertificate | default "leasehold-backup" | quote }}
                 {{- if .Values.backupTlsSecret }}
                 items: [{key: tls.crt, path: client.crt}, {key: tls.key, path: client.key}, {key: ca.crt, path: ca.crt}]
                 {{- end }}
                 defaultMode: 0440
+{{- if ne (lookup "v1" "PersistentVolumeClaim" .Release.Namespace (printf "%s-backups" .Release.Name) | dig "status" "phase" "") "Bound" }}
+{{- $spec := include "leasehold.volumePod" . }}
+---
+# `helm upgrade --wait` waits until the claim is bound, which most storage classes delay until a pod uses it.
+apiVersion: batch/v1
+kind: Job
+metadata:
+  # A Job cannot be changed, so other values need another name.
+  name: {{ .Release.Name }}-volume-{{ list $spec $metadata.labels | toJson | sha256sum | trunc 8 }}
+  {{- toYaml $metadata | nindent 2 }}
+spec:
+  template:
+    metadata:
+      labels:
+        {{- toYaml $metadata.labels | nindent 8 }}
+    spec:
+      {{- $spec | nindent 6 }}
+{{- end }}
+{{- end }}
+
+{{- define "leasehold.volumePod" -}}
+restartPolicy: Never
+automountServiceAccountToken: false
+enableServiceLinks: false
+{{- include "leasehold.podOptions" . }}
+{{- include "leasehold.podSecurity" . | nindent 0 }}
+containers:
+  - name: volume
+    image: {{ quote .Values.image }}
+    command: ["true"]
+    resources:
+      requests:
+        cpu: 100m
+        memory: 256Mi
+    {{- include "leasehold.containerSecurity" . | nindent 4 }}
+    volumeMounts:
+      - name: backups
+        mountPath: /var/lib/leasehold-backups
+volumes:
+  - name: backups
+    persistentVolumeClaim:
+      claimName: {{ .Release.Name }}-backups
 {{- end }}

@@ -1,12 +1,13 @@
 {{- $spec := include "leasehold.memberPod" . }}
 {{- $labels := merge (include "leasehold.selector" . | fromYaml) (.Values.podLabels | default dict) (.Values.labels | default dict) }}
 {{- $annotations := merge (dict "kubectl.kubernetes.io/default-container" "leasehold") (.Values.podAnnotations | default dict) }}
-{{- $hash := list (fromYaml $spec) $labels $annotations | toJson | sha256sum | trunc 12 -}}
+{{- $separateNodes := include "leasehold.separateNodes" . }}
+{{- $hash := list (fromYaml $spec) $labels $annotations $separateNodes | toJson | sha256sum | trunc 12 -}}
 # Routes clients to the members that are ready.
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ quote .Release.Name }}
   {{- include "leasehold.metadata" (list . "leasehold") | nindent 2 }}
 spec:
   selector:
@@ -38,7 +39,7 @@ spec:
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ quote .Release.Name }}
   {{- include "leasehold.metadata" (list . "leasehold") | nindent 2 }}
 spec:
   maxUnavailable: 1
@@ -64,10 +65,10 @@ spec:
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ quote .Release.Name }}
   {{- include "leasehold.metadata" (list . "leasehold") | nindent 2 }}
 spec:
-  replicas: {{ .Values.members }}
+  replicas: {{ int .Values.members }}
   serviceName: {{ .Release.Name }}-members
   # No member is ready until a majority runs, so pods must start in parallel.
   podManagementPolicy: Parallel
@@ -82,7 +83,7 @@ spec:
         {{- toYaml $annotations | nindent 8 }}
       labels:
         {{- toYaml $labels | nindent 8 }}
-        leasehold/separate-nodes: {{ include "leasehold.separateNodes" . }}
+        leasehold/separate-nodes: {{ $separateNodes }}
         leasehold/template: {{ $hash | quote }}
     spec:
       {{- $spec | nindent 6 }}
@@ -96,4 +97,4 @@ spec:
         {{- end }}
         resources:
           requests:
-            storage: {{ .Values.disk }}
+            storage: {{ toJson .Values.disk }}

@@ -13,7 +13,7 @@ its quorum. The override names one revision, so that --reuse-values does not car
     {{- end }}
   {{- end }}
   {{- $problems := list }}
-  {{- if and (gt $replicas 0) (ge $members (mul 2 $replicas)) (not .Values.existing) }}
+  {{- if and (gt $replicas 0) (ge $members (mul 2 $replicas)) (not (include "leasehold.isOn" .Values.existing)) }}
     {{- $problems = append $problems "the new members could form a cluster of their own. Set existing=true, and add one at a time" }}
   {{- end }}
   {{- $isUpdated := true }}

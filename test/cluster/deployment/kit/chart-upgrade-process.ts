@@ -24,9 +24,16 @@ async function upgradeOldRelease(installFlags, upgradeFlags, notes) {
   await release();
 }
 
-log('an installation with too few nodes can be relaxed');
+log('the defaults install on one node');
 await addNode('a');
 await sh(`${documented('certs/members')} helm install leasehold cluster/helm/leasehold --set dnsDelaySeconds=6`);
+await rollout();
+assert.match(await upgrade('existing=true'), /may share a node/);
+await rollout();
+await uninstall();
+
+log('an installation with too few nodes can be relaxed');
+await sh('helm install leasehold cluster/helm/leasehold --set dnsDelaySeconds=6,separateNodes=required');
 await eventually(async () => assert.equal((await Promise.all([0, 1, 2].map(nodeOf))).join(''), 'a'));
 await upgrade('separateNodes=preferred,skipHealthCheckAtRevision=2');
 await rollout();

@@ -35,7 +35,7 @@ export async function startKubernetes(dns) {
     sh(`echo '${JSON.stringify({ apiVersion: 'v1', kind: 'List', items })}' | kubectl create -f -`);
   const volume = { capacity: { storage: '32Gi' }, accessModes: ['ReadWriteOnce'], hostPath: { path: '/unused' } };
   await create(
-    Array.from({ length: 12 }, (_, n) => ({
+    Array.from({ length: 15 }, (_, n) => ({
       apiVersion: 'v1',
       kind: 'PersistentVolume',
       metadata: { name: `v${n}` },
