@@ -15,7 +15,7 @@ jobs:
           - model sim api-sim holders
           - mutants fuzz
           - matrix chaos soak members damage
-          - tests upgrades anywhere
+          - tests upgrades released-tests anywhere
           - compat
           - kit
     runs-on: ubuntu-latest

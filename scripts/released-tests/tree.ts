@@ -1,0 +1,71 @@
+/**
+ * Unpacks a release, and replaces what it offered with this tree's: the library's entry points, leasectl, the programs
+ * and the chart. Its tests keep their own helpers and fake servers.
+ */
+import { execFileSync } from 'node:child_process';
+import {
+  copyFileSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
+import { dirname, join } from 'node:path';
+import ts from 'typescript';
+import type { OldRelease } from '../../test/support/old-releases.ts';
+import { cacheDir } from '../etcd/program.ts';
+import { root } from '../steps.ts';
+
+const entryPoints = [
+  'src/client/client.ts',
+  'src/client/msgpack.ts',
+  'src/testing/test-cluster.ts',
+  'src/embed/embed.ts',
+  'src/cli/leasectl.ts',
+];
+/** The option `connect` takes channels and failures from these modules, and the client checks their classes. */
+const transportModules = ['src/client/errors.ts', 'src/client/transport/grpc-channel.ts'];
+const linkedFolders = ['dist', 'node_modules', '.cache', 'cluster/helm', 'cluster/kubernetes'];
+const testFolders = /^test\/(client|cli|testing|embed|examples)\//;
+const chartTests = ['test/cluster/deployment/chart.test.ts', 'test/cluster/deployment/kubernetes.test.ts'];
+
+/** Returns the folder of the tree, which is created anew. */
+export function prepareTree({ commit }: OldRelease): string {
+  const home = join(cacheDir, 'released-tests', commit.slice(0, 12));
+  rmSync(home, { recursive: true, force: true });
+  mkdirSync(home, { recursive: true });
+  const archive = execFileSync('git', ['archive', commit], { cwd: root, maxBuffer: 2 ** 28 });
+  execFileSync('tar', ['-xf', '-'], { cwd: home, input: archive });
+  for (const path of [...entryPoints, ...transportModules].filter((each) => existsSync(join(home, each)))) {
+    writeFileSync(join(home, path), `export * from ${JSON.stringify(join(root, path))};\n`);
+  }
+  for (const folder of linkedFolders) {
+    rmSync(join(home, folder), { recursive: true, force: true });
+    symlinkSync(join(root, folder), join(home, folder));
+  }
+  copyFileSync(join(root, 'package.json'), join(home, 'package.json'));
+  return home;
+}
+
+/** The test files that use something which `prepareTree` has replaced. */
+export function selectFiles(home: string): readonly string[] {
+  const files = readdirSync(join(home, 'test'), { recursive: true, encoding: 'utf8' }).map((each) => `test/${each}`);
+  const usesEntryPoint = (path: string, seen: Set<string>): boolean => {
+    if (path.startsWith('src/') || seen.has(path)) return entryPoints.includes(path);
+    seen.add(path);
+    return relativeImports(home, path).some((each) => usesEntryPoint(each, seen));
+  };
+  return files.filter(
+    (path) =>
+      chartTests.includes(path) ||
+      (testFolders.test(path) && path.endsWith('.test.ts') && usesEntryPoint(path, new Set())),
+  );
+}
+
+function relativeImports(home: string, path: string): readonly string[] {
+  const { importedFiles } = ts.preProcessFile(readFileSync(join(home, path), 'utf8'));
+  return importedFiles.flatMap(({ fileName }) => (fileName.startsWith('.') ? [join(dirname(path), fileName)] : []));
+}
