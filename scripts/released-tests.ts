@@ -4,6 +4,7 @@ import { join, relative } from 'node:path';
 import { CommandLine } from '../cluster/command-line.ts';
 import { differences } from '../test/released/differences.ts';
 import { type OldRelease, oldReleases } from '../test/support/old-releases.ts';
+import { cacheDir, findEtcd } from './etcd/program.ts';
 import { prepareTree, selectFiles } from './released-tests/tree.ts';
 import { root, runStep } from './steps.ts';
 
@@ -50,6 +51,7 @@ const filters = flags.has('quick') ? quickFiles : args;
 const releases = oldReleases.slice(-2).filter(({ release }) => (flags.get('release') ?? release) === release);
 if (releases.length === 0) commandLine.fail('--release must name one of the last two releases');
 
+if (!flags.has('quick')) findEtcd(process.env, cacheDir);
 for (const release of releases) {
   const results = await runTests(release);
   const problems = findProblems(release, results);
@@ -82,6 +84,7 @@ function findProblems({ release }: OldRelease, results: readonly Result[]): read
   const problems = results.flatMap(({ file, title, status }) => {
     const isListed = listed.some((each) => each.file === file && each.titles.some((part) => title.includes(part)));
     if (status === 'failed' && !isListed) return [`UNEXPECTED DIFFERENCE ${file}: ${title}`];
+    if (status === 'skipped' && process.env.FAIL_ON_SKIP === '1') return [`SKIPPED ${file}: ${title}`];
     return status === 'passed' && isListed ? [`LISTED, BUT PASSES ${file}: ${title}`] : [];
   });
   return results.length > 0 || filters.length > 0 ? problems : ['no test ran'];

@@ -15,6 +15,7 @@ import {
 } from 'node:fs';
 import { dirname, join } from 'node:path';
 import ts from 'typescript';
+import { release as currentRelease } from '../../src/base/data-format.ts';
 import type { OldRelease } from '../../test/support/old-releases.ts';
 import { cacheDir } from '../etcd/program.ts';
 import { root } from '../steps.ts';
@@ -26,21 +27,36 @@ const entryPoints = [
   'src/embed/embed.ts',
   'src/cli/leasectl.ts',
 ];
-/** The option `connect` takes channels and failures from these modules, and the client checks their classes. */
-const transportModules = ['src/client/errors.ts', 'src/client/transport/grpc-channel.ts'];
+/** The client checks the classes of the first two, tests observe the third, and the last says where etcd is built. */
+const sharedModules = [
+  'src/client/errors.ts',
+  'src/client/transport/grpc-channel.ts',
+  'src/client/watch/stream.ts',
+  'scripts/etcd/program.ts',
+];
+/** These expect the programs to report the release's own number. */
+const filesWithRelease = ['src/base/data-format.ts', 'test/cli/leasectl.test.ts', 'test/cli/commands/top.test.ts'];
 const linkedFolders = ['dist', 'node_modules', '.cache', 'cluster/helm', 'cluster/kubernetes'];
 const testFolders = /^test\/(client|cli|testing|embed|examples)\//;
 const chartTests = ['test/cluster/deployment/chart.test.ts', 'test/cluster/deployment/kubernetes.test.ts'];
 
 /** Returns the folder of the tree, which is created anew. */
-export function prepareTree({ commit }: OldRelease): string {
+export function prepareTree({ commit, release }: OldRelease): string {
   const home = join(cacheDir, 'released-tests', commit.slice(0, 12));
   rmSync(home, { recursive: true, force: true });
   mkdirSync(home, { recursive: true });
   const archive = execFileSync('git', ['archive', commit], { cwd: root, maxBuffer: 2 ** 28 });
   execFileSync('tar', ['-xf', '-'], { cwd: home, input: archive });
-  for (const path of [...entryPoints, ...transportModules].filter((each) => existsSync(join(home, each)))) {
+  for (const path of [...entryPoints, ...sharedModules].filter((each) => existsSync(join(home, each)))) {
     writeFileSync(join(home, path), `export * from ${JSON.stringify(join(root, path))};\n`);
+  }
+  const escapeDots = (text: string): string => text.replaceAll('.', '\\.');
+  for (const path of filesWithRelease) {
+    const text = readFileSync(join(home, path), 'utf8')
+      .replace(`release = '${release}'`, `release = '${currentRelease}'`)
+      .replace(`version: ${release}`, `version: ${currentRelease}`)
+      .replace(escapeDots(release), escapeDots(currentRelease));
+    writeFileSync(join(home, path), text);
   }
   for (const folder of linkedFolders) {
     rmSync(join(home, folder), { recursive: true, force: true });
