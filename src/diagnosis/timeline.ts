@@ -154,11 +154,11 @@ export function buildTimeline(reports: readonly MemberReport[], nowMs = 0): Leas
   );
   const leaderChanges = mostReliable?.leaderChanges ?? [];
   // The uptime below which a restart may have erased a member's record of the last renewal. The member must have been
-  // running since `lastTtlAgoMs`. If it lost leadership earlier, it must have been running since that leader change,
-  // which its crash may have caused.
+  // running since `lastTtlAgoMs`, or since a later renewal that is known. If it lost leadership earlier, it must have
+  // been running since that leader change, which its crash may have caused.
   const requiredUptimeMs = (name: string): number =>
     Math.max(
-      lastTtlAgoMs,
+      Math.min(lastTtlAgoMs, renewal?.agoMs ?? lastTtlAgoMs),
       ...leaderChanges.flatMap(({ agoMs }, index) => (leaderChanges[index - 1]?.leader === name ? [agoMs] : [])),
     );
   const restarted = received.flatMap(({ name, response: { remembersMs } }) =>

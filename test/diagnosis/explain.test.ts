@@ -89,6 +89,17 @@ test('detects a failed leader whose client knew no other member', () => {
   expect(conclude([dead(1), report(2, after, { end: expired }), withRenewal])).toMatch(/^the client was paused/);
 });
 
+test('a member that has run since the last renewal is not called restarted, however long the TTL', () => {
+  const end = { ...expired, cause: 2, agoMs: 1_000n, grantedMs: 600_000n };
+  const missing = (remembersMs: bigint) =>
+    buildTimeline([
+      report(1, [], { end, remembersMs: 9_000n, renewals: renewed(5_000) }),
+      report(2, [], { end, remembersMs }),
+    ]).missing;
+  expect(missing(9_000n)).toEqual([]);
+  expect(missing(3_000n)).toEqual([{ name: 'n2', reason: 'has restarted since' }]);
+});
+
 test('detects a TTL that is too short for a leader change', () => {
   const end = { ...expired, grantedMs: 150n };
   const change = (gapMs: number) => [[1, 90_000] as const, [0, 20_650] as const, [2, 20_650 - gapMs] as const];
