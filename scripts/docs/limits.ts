@@ -28,7 +28,11 @@ export function limitSections(): Sections {
     ['Response to a read', size(limits.readBytesMax), error('responseTooLarge')],
     ['Response to a write', size(limits.responseBytesMax), error('responseTooLarge')],
     ['Operations in a transaction (`--max-txn-ops`)', count(limits.txnOpsMax), error('tooManyOps')],
-    ['Nesting of transactions', count(limits.txnDepthMax), error('tooManyOps')],
+    [
+      'Nesting of transactions',
+      `${count(limits.txnDepthMax)}, or one less if the innermost has operations`,
+      error('tooManyOps'),
+    ],
     ['Leases', count(limits.leasesMax), error('noSpace')],
     ['TTL', `${count(limits.leaseTtlSecondsMax)} s`, error('leaseTtlTooLarge')],
     ['Leases in a batched keep-alive', count(limits.leasesPerKeepAliveMax), error('tooManyKeepAlives')],

@@ -165,6 +165,15 @@ describe('the console', () => {
     await listLocks('');
   });
 
+  test('shortens a long lock name', async () => {
+    await using client = new Client({ endpoints: cluster.endpoints });
+    await using _held = await client.lock(`long/${'x'.repeat(10_000)}`);
+    await listLocks('long/');
+    await expectText('#locks', 'long/xxx');
+    expect((await page.locator('#locks').boundingBox()).height).toBeLessThan(300);
+    await listLocks('');
+  });
+
   test('shows a lease freeze with a countdown', async () => {
     await post('/v1/lease/freeze', { for_ms: 1_200_000, why: 'new switch' });
     await expectText('#frozen', 'suspended for another 19 min 5');

@@ -125,7 +125,11 @@ const userGet: Command = {
     context.output.show({
       type: 'AuthUserGetResponse',
       message,
-      simple: () => [`User: ${name}\nRoles:${message.roles.map((role) => ` ${role}`).join('')}\n`],
+      simple: ({ showName }) => [
+        `User: ${showName(name)}\nRoles:`,
+        ...message.roles.map((role) => ` ${showName(role)}`),
+        '\n',
+      ],
       fields: (lines) => {
         for (const role of message.roles) lines.quoted('Role', role);
       },
@@ -142,7 +146,7 @@ const userList: Command = {
     context.output.show({
       type: 'AuthUserListResponse',
       message,
-      simple: () => message.users.map((user) => `${user}\n`),
+      simple: ({ showName }) => message.users.map((user) => `${showName(user)}\n`),
       fields: (lines) => {
         for (const user of message.users) lines.quoted('User', user);
       },

@@ -8,6 +8,7 @@ import { type Command, type Context, parseLeaseId, requireNoArguments, requireOn
 import { badArgs, Exit, exitCodes, formatError, generalError } from '../exit.ts';
 import { parseSeconds, switchFlag, valueFlag } from '../flags.ts';
 import { formatDuration, hex16, parseInt64 } from '../output/go-format.ts';
+import type { SimpleStyle } from '../output/output.ts';
 import type { Piece } from '../output/text.ts';
 import { leaseList } from './lease-list.ts';
 
@@ -53,10 +54,10 @@ const timeToLive: Command = {
     const withKeys = context.values.isOn('keys');
     const message = await context.call('leaseTimeToLive', { ID: id, keys: withKeys }, 'read');
     const { ID, TTL, grantedTTL } = message;
-    const simple = (): readonly Piece[] => {
+    const simple = ({ showName }: SimpleStyle): readonly Piece[] => {
       if (grantedTTL === 0n && TTL === -1n) return [`lease ${hex16(ID)} already expired\n`];
       const text = `lease ${hex16(ID)} granted with TTL(${grantedTTL}s), remaining(${TTL}s)`;
-      const listed = message.keys.flatMap((key, i) => (i === 0 ? [key] : [' ', key]));
+      const listed = message.keys.map(showName).flatMap((key, i) => (i === 0 ? [key] : [' ', key]));
       return withKeys ? [`${text}, attached keys([`, ...listed, '])\n'] : [`${text}\n`];
     };
     context.output.showLease({

@@ -5,7 +5,7 @@ import { PermissionType } from '../../schema/generated/enums.ts';
 import { type Command, type Context, requireNoArguments, requireOneArgument } from '../context.ts';
 import { badArgs } from '../exit.ts';
 import { rangeFlags, toWireRange } from '../kv-requests.ts';
-import type { ResponseView } from '../output/output.ts';
+import type { ResponseView, SimpleStyle } from '../output/output.ts';
 import type { Piece } from '../output/text.ts';
 
 /** Indexed by etcd's enum values. */
@@ -14,26 +14,33 @@ const { READ, WRITE, READWRITE } = PermissionType;
 
 type Permission = ResponseOf<'roleGet'>['perm'][number];
 
-function rangeLine({ key, rangeEnd }: Permission): readonly Piece[] {
-  if (rangeEnd.length === 0) return ['\t', key, '\n'];
+function rangeLine({ key, rangeEnd }: Permission, { showName }: SimpleStyle): readonly Piece[] {
+  if (rangeEnd.length === 0) return ['\t', showName(key), '\n'];
   const isOpen = rangeEnd.length === 1 && rangeEnd[0] === 0;
   const isPrefix = key.length > 0 && Buffer.from(toWireRange({ prefix: key }).rangeEnd).equals(rangeEnd);
-  const prefix = isPrefix ? [' (prefix ', key, ')'] : [];
-  return ['\t[', key, ', ', ...(isOpen ? ['<open ended>'] : [rangeEnd, ')']), ...prefix, '\n'];
+  const prefix = isPrefix ? [' (prefix ', showName(key), ')'] : [];
+  return ['\t[', showName(key), ', ', ...(isOpen ? ['<open ended>'] : [showName(rangeEnd), ')']), ...prefix, '\n'];
 }
 
 /** Formats the permissions of a role. The root role has no permission list, because it may access every key. */
 export function roleView(role: string, message: ResponseOf<'roleGet'>): ResponseView<'AuthRoleGetResponse'> {
   const { perm } = message;
   const isRoot = role === 'root' && perm.length === 0;
-  const rangeLines = (kind: number): readonly Piece[] =>
+  const rangeLines = (kind: number, style: SimpleStyle): readonly Piece[] =>
     isRoot
       ? ['\t[, <open ended>\n']
-      : perm.filter(({ permType }) => permType === kind || permType === READWRITE).flatMap(rangeLine);
+      : perm
+          .filter(({ permType }) => permType === kind || permType === READWRITE)
+          .flatMap((each) => rangeLine(each, style));
   return {
     type: 'AuthRoleGetResponse',
     message,
-    simple: () => [`Role ${role}\nKV Read:\n`, ...rangeLines(READ), 'KV Write:\n', ...rangeLines(WRITE)],
+    simple: (style) => [
+      `Role ${style.showName(role)}\nKV Read:\n`,
+      ...rangeLines(READ, style),
+      'KV Write:\n',
+      ...rangeLines(WRITE, style),
+    ],
     fields: (lines) => {
       for (const { permType, key, rangeEnd } of perm) {
         lines
@@ -85,7 +92,7 @@ const list: Command = {
     context.output.show({
       type: 'AuthRoleListResponse',
       message,
-      simple: () => message.roles.map((role) => `${role}\n`),
+      simple: ({ showName }) => message.roles.map((role) => `${showName(role)}\n`),
       fields: (lines) => lines.list('Roles', message.roles),
     });
   },

@@ -102,7 +102,10 @@ async function fetchReport(
     return { ...member, response, receivedAtMs: Date.now() };
   } catch (error) {
     if (!(error instanceof LeaseError)) throw error;
-    if (error.code === 'permission_denied') throw generalError(formatError(error));
+    if (error.code === 'permission_denied') {
+      const remedy = '"leasectl locks NAME" shows a lock\'s holder without its lease';
+      throw generalError(`${formatError(error)}; the lease has a key that the user may not read. ${remedy}`);
+    }
     return { ...member, failure: error.code === 'unimplemented' ? 'does not support this query' : 'is not responding' };
   }
 }

@@ -16,12 +16,12 @@ import type {
 } from '../../schema/generated/messages.ts';
 import { escapeBytes } from './go-format.ts';
 import { messageBytes, messageJson } from './message.ts';
-import type { KeyStyle, ResponseView } from './output.ts';
+import type { ResponseView, SimpleStyle } from './output.ts';
 import { type FieldLines, formatId, type Piece } from './text.ts';
 
-function keyLines({ key, value }: KeyValue, { hex, valueOnly }: KeyStyle): readonly Piece[] {
+function keyLines({ key, value }: KeyValue, { hex, valueOnly, showName }: SimpleStyle): readonly Piece[] {
   const format = (bytes: Uint8Array): Piece => (hex ? escapeBytes(bytes) : bytes);
-  return valueOnly ? [format(value), '\n'] : [format(key), '\n', format(value), '\n'];
+  return valueOnly ? [format(value), '\n'] : [showName(format(key)), '\n', format(value), '\n'];
 }
 
 export function rangeView(message: RangeResponse): ResponseView<'RangeResponse'> {
@@ -129,7 +129,7 @@ function describeDeletion(event: EventWithCause): Deletion {
 /** An event without a `kv` is printed with default values. */
 const keyValueOf = ({ kv }: Event): KeyValue => kv ?? decode('KeyValue', emptyBytes);
 
-function eventLines(event: Event, { cause, ended_lease: lease }: Deletion, style: KeyStyle): readonly Piece[] {
+function eventLines(event: Event, { cause, ended_lease: lease }: Deletion, style: SimpleStyle): readonly Piece[] {
   const leaseText = lease === undefined ? '' : ` with lease ${formatId(lease)}`;
   const title = `${eventTypeName(event)}${cause === undefined ? '' : ` ${cause}${leaseText}`}\n`;
   return [title, ...(event.prevKv ? keyLines(event.prevKv, style) : []), ...keyLines(keyValueOf(event), style)];

@@ -27,8 +27,8 @@ type HeaderOnly = Messages['LeaseRevokeResponse'];
 export interface ResponseView<N extends MessageName> {
   readonly type: N;
   readonly message: Messages[N];
-  /** Lines of the simple format. `style` applies to keys and values. */
-  readonly simple: (style: KeyStyle) => readonly Piece[];
+  /** Lines of the simple format. */
+  readonly simple: (style: SimpleStyle) => readonly Piece[];
   /** Adds the fields that follow the response header. */
   readonly fields?: (lines: FieldLines) => void;
   /** Defaults to the whole message. `hex` is the value of `--hex`. */
@@ -52,6 +52,11 @@ export interface KeyStyle {
   readonly valueOnly: boolean;
 }
 
+export interface SimpleStyle extends KeyStyle {
+  /** Prepares a key, or the name of a user or role. On a terminal, only a value may span lines. */
+  readonly showName: <T extends Piece>(name: T) => T | string;
+}
+
 export const formats = ['simple', 'json', 'fields', 'table', 'protobuf'] as const;
 type Format = (typeof formats)[number];
 
@@ -62,14 +67,14 @@ export type OutputKind = 'responses' | 'rows' | 'anything';
 export class Output {
   readonly #sink: Sink;
   readonly #format: Format;
-  readonly #style: KeyStyle;
+  readonly #style: SimpleStyle;
   readonly #isTerminal: boolean;
 
   /** Throws if the format is unknown or does not support this `kind` of output. */
   constructor(sink: Sink, formatName: string, style: KeyStyle, kind: OutputKind, isTerminal: boolean) {
     this.#isTerminal = isTerminal;
     this.#sink = sink;
-    this.#style = style;
+    this.#style = { ...style, showName: (name) => (isTerminal ? escapeControls(name) : name) };
     const format = formats.find((each) => each === formatName);
     if (format === undefined) throw badFeature('unsupported output format');
     const isUnsupported = format === 'table' ? kind === 'responses' : format === 'protobuf' && kind === 'rows';
@@ -108,9 +113,9 @@ export class Output {
     });
   }
 
-  /** Prints a response that has only a header. The simple format prints `text` instead. */
+  /** Prints a response that has only a header. The simple format prints the line `text` instead. */
   confirm(message: HeaderOnly, text: string): void {
-    this.show({ type: 'LeaseRevokeResponse', message, simple: () => [`${text}\n`] });
+    this.show({ type: 'LeaseRevokeResponse', message, simple: ({ showName }) => [`${showName(text)}\n`] });
   }
 
   rows({ simple, fields, json, table }: Rows): void {

@@ -10,6 +10,7 @@ import { formatCount, formatDuration, formatError } from '../format.ts';
 import { holdersShownMax, LockList } from '../locks.ts';
 
 const refreshIntervalMs = 3_000;
+const cellLengthMax = 120;
 const table = byId('locks');
 const body = table.querySelector('tbody') as HTMLElement;
 const titles = Array.from(table.querySelectorAll('th'), ({ textContent }) => textContent ?? '');
@@ -67,7 +68,7 @@ function render(locks: readonly LockInfo[], text: string, hasMore: boolean): voi
   while (body.children.length > rows.length) body.lastElementChild?.remove();
   for (const [index, cells] of rows.entries()) {
     const row = body.children[index] ?? body.appendChild(newRow());
-    for (const [column, cell] of cells.entries()) setText(row.children[column] as Element, cell);
+    for (const [column, cell] of cells.entries()) setText(row.children[column] as Element, shorten(cell));
   }
   table.hidden = rows.length === 0;
   nextButton.hidden = !hasMore;
@@ -80,6 +81,11 @@ function shownRows(lock: LockInfo): readonly (readonly string[])[] {
   const more = rows.length - holdersShownMax;
   if (more <= 0) return rows;
   return [...rows.slice(0, holdersShownMax), [name, kind, '-', '-', waiters, `and ${formatCount(more)} more holders`]];
+}
+
+function shorten(text: string): string {
+  const characters = [...text];
+  return characters.length > cellLengthMax ? `${characters.slice(0, cellLengthMax).join('')}…` : text;
 }
 
 /** A narrow screen shows each cell's title beside it. */

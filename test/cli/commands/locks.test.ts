@@ -76,7 +76,8 @@ test('a label cannot control the terminal in any format', async () => {
 
 test('a user sees only the locks that they may read', async () => {
   await using member = await startMember({ log });
-  for (const name of ['app/job', 'secret']) await member.client().lock(name, { ttl: '5m' });
+  const session = await member.client().session({ ttl: '5m' });
+  for (const name of ['app/job', 'secret']) await member.client().lock(name, { session });
   const setup = ['user add root:pw', 'user add ann:pw', 'role add app', 'role grant-permission app read app/ --prefix'];
   for (const line of [...setup, 'user grant-role ann app', 'auth enable']) {
     expect((await leasectl(line, member)).code).toBe(0);
@@ -89,6 +90,7 @@ test('a user sees only the locks that they may read', async () => {
   expect(cells(await leasectl('locks app/ --user=ann:pw', member)).slice(1)).toEqual([
     ['app/job', 'lock', '2', expect.stringMatching(/^2\d\d s$/), '0', self],
   ]);
+  expect((await leasectl('why app/job --user=ann:pw', member)).err).toMatch(/permission denied.*leasectl locks/);
 });
 
 test('why does not take the holders of longer names for holders or waiters', async () => {

@@ -64,11 +64,18 @@ test("etcdctl's commands escape names on a terminal, and give programs the exact
     ['role', 'get', name],
   ];
   for (const words of commands) {
-    expectText(await run(words, true), words);
+    const shown = await run(words, true);
+    expectText(shown, words);
+    // Only a value may span lines.
+    expect.soft(shown.match(/^ *forged/gm) ?? [], words.join(' ')).toHaveLength(words[0] === 'get' ? 1 : 0);
     expect.soft(await run(words), words.join(' ')).toContain(name);
   }
   for (const words of [['user', 'get', '--detail', name], ['locks', '-w', 'json'], [name]]) {
     expectText(await run(words, true), words);
+  }
+  const grant = ['role', 'grant-permission', '--prefix', name, 'read', name];
+  for (const words of [grant, ['user', 'grant-role', name, name], ['user', 'get', name], ['role', 'get', name]]) {
+    expect.soft(await run(words, true), words.join(' ')).not.toMatch(/^ *forged/m);
   }
   expect(JSON.parse(await run(['locks', '-w', 'json'], true)).locks[0].name).toBe(name);
 });
