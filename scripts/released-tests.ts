@@ -6,6 +6,7 @@ import { differences } from '../test/released/differences.ts';
 import { type OldRelease, oldReleases } from '../test/support/old-releases.ts';
 import { cacheDir, findEtcd } from './etcd/program.ts';
 import { prepareTree, selectFiles } from './released-tests/tree.ts';
+import { failsOnSkip } from './skips.ts';
 import { root, runStep } from './steps.ts';
 
 const help = `Usage: npm run released-tests [-- FILTER… flags]
@@ -84,7 +85,7 @@ function findProblems({ release }: OldRelease, results: readonly Result[]): read
   const problems = results.flatMap(({ file, title, status }) => {
     const isListed = listed.some((each) => each.file === file && each.titles.some((part) => title.includes(part)));
     if (status === 'failed' && !isListed) return [`UNEXPECTED DIFFERENCE ${file}: ${title}`];
-    if (status === 'skipped' && process.env.FAIL_ON_SKIP === '1') return [`SKIPPED ${file}: ${title}`];
+    if (status === 'skipped' && failsOnSkip) return [`SKIPPED ${file}: ${title}`];
     return status === 'passed' && isListed ? [`LISTED, BUT PASSES ${file}: ${title}`] : [];
   });
   return results.length > 0 || filters.length > 0 ? problems : ['no test ran'];

@@ -1,6 +1,6 @@
 /**
- * The tests of earlier releases that fail against this tree (`scripts/released-tests.ts`). An entry is valid if the test
- * expects a wrong result, the wording of a message, or a behavior that a later release's tests rule out.
+ * The tests of earlier releases that fail against this tree (`scripts/released-tests.ts`). An entry is valid if the
+ * test expects a wrong result, the wording of a message, or a behavior that a later release's tests rule out.
  */
 export interface Difference {
   readonly releases: readonly string[];
