@@ -1,5 +1,5 @@
 /** `npm run released-tests`: runs the tests of the last two releases against this tree. */
-import { readFileSync } from 'node:fs';
+import { readFileSync, realpathSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { CommandLine } from '../cluster/command-line.ts';
 import { differences } from '../test/released/differences.ts';
@@ -73,7 +73,7 @@ async function runTests(release: OldRelease): Promise<readonly Result[]> {
   await runStep({ name: release.release, args: [...vitest, ...reporters, '--retry=1', ...files] }, true);
   const { testResults } = JSON.parse(readFileSync(reportPath, 'utf8')) as Report;
   return testResults.flatMap(({ name, status, assertionResults }) => {
-    const file = relative(home, name);
+    const file = relative(realpathSync(home), name);
     const results = assertionResults.map((each) => ({ file, title: each.fullName, status: each.status }));
     const hasFailedOutsideTests = status === 'failed' && !results.some((each) => each.status === 'failed');
     return hasFailedOutsideTests ? [...results, { file, title: '(setup)', status }] : results;
