@@ -13,7 +13,11 @@ import { peerPartBytesMin } from '../../base/limits.ts';
  * down.
  */
 const queueDelayMs = 150;
-const windowBytesMin = 2 * peerPartBytesMin;
+/**
+ * The base round trip is measured with this window, and includes the queueing that it causes on a slow link, also for
+ * the connections to other members. A larger one would raise the targets of all of them.
+ */
+const windowBytesMin = peerPartBytesMin;
 /** A ping follows this many bytes, or half the window if that is less. One per small append would cost too much CPU. */
 const bytesPerPingMax = 32 * 1024;
 /** A long base round trip is remeasured after this many times its length: a full window hides that it shrank. */
@@ -76,7 +80,7 @@ export class SendWindow {
   }
 
   #updateBaseRoundTrip({ sentMs, inFlightBytes }: Ping, nowMs: number): void {
-    const wasSmallestWindow = inFlightBytes <= windowBytesMin + 2 * peerPartBytesMin;
+    const wasSmallestWindow = inFlightBytes <= windowBytesMin + peerPartBytesMin;
     if (wasSmallestWindow) this.#measuredMs = nowMs;
     const baseMs = wasSmallestWindow ? nowMs - sentMs : Math.min(nowMs - sentMs, this.#baseRoundTripMs);
     this.#baseRoundTripMs = baseMs;

@@ -7,40 +7,44 @@ import { SendWindow } from '../../../src/transport/peer/send-window.ts';
 const kibibyte = 1024;
 
 class SimulatedLink {
-  readonly #window = new SendWindow();
-  readonly #pongs: { readonly sentMs: number; readonly arrivalMs: number }[] = [];
+  readonly #connections: { window: SendWindow; pongs: { sentMs: number; arrivalMs: number }[] }[];
   #nowMs = 0;
   /** When the link has transmitted all that was sent. */
   #freeMs = 0;
 
+  constructor(connections = 1) {
+    this.#connections = Array.from({ length: connections }, () => ({ window: new SendWindow(), pongs: [] }));
+  }
+
   /**
-   * Sends as much as the window allows. Returns the share of the link's capacity that was used, and the longest
-   * queueing delay.
+   * Sends as much as the windows allow. Returns the share of the link's capacity that was used, and the longest and
+   * the mean queueing delay.
    */
-  saturate(durationMs: number, megabits: number, roundTripMs: number): { usage: number; waitMs: number } {
-    const window = this.#window;
+  saturate(durationMs: number, megabits: number, roundTripMs: number) {
     const bytesPerMs = megabits * 125;
     let sentBytes = 0;
     let waitMs = 0;
-    const pingIfNeeded = (): void => {
-      if (!window.needsPing) return;
-      window.recordPing(this.#nowMs);
-      this.#pongs.push({ sentMs: this.#nowMs, arrivalMs: Math.max(this.#freeMs, this.#nowMs) + roundTripMs });
-    };
+    let meanWaitMs = 0;
     for (const endMs = this.#nowMs + durationMs; this.#nowMs < endMs; this.#nowMs += 0.25) {
-      while ((this.#pongs[0]?.arrivalMs ?? Number.POSITIVE_INFINITY) <= this.#nowMs) {
-        window.acknowledge(this.#pongs.shift()!.sentMs, this.#nowMs);
+      for (const { window, pongs } of this.#connections) {
+        while ((pongs[0]?.arrivalMs ?? Number.POSITIVE_INFINITY) <= this.#nowMs) {
+          window.acknowledge(pongs.shift()!.sentMs, this.#nowMs);
+        }
+        if (window.freeBytes > 0) {
+          const bytes = Math.min(256 * kibibyte, Math.max(4 * kibibyte, window.freeBytes));
+          window.recordSent(bytes);
+          this.#freeMs = Math.max(this.#freeMs, this.#nowMs) + bytes / bytesPerMs;
+          sentBytes += bytes;
+        }
+        if (window.needsPing) {
+          window.recordPing(this.#nowMs);
+          pongs.push({ sentMs: this.#nowMs, arrivalMs: Math.max(this.#freeMs, this.#nowMs) + roundTripMs });
+        }
       }
-      if (window.freeBytes > 0) {
-        const bytes = Math.min(256 * kibibyte, Math.max(4 * kibibyte, window.freeBytes));
-        window.recordSent(bytes);
-        this.#freeMs = Math.max(this.#freeMs, this.#nowMs) + bytes / bytesPerMs;
-        sentBytes += bytes;
-      }
-      pingIfNeeded();
       waitMs = Math.max(waitMs, this.#freeMs - this.#nowMs);
+      meanWaitMs += (Math.max(0, this.#freeMs - this.#nowMs) * 0.25) / durationMs;
     }
-    return { usage: sentBytes / bytesPerMs / durationMs, waitMs };
+    return { usage: sentBytes / bytesPerMs / durationMs, waitMs, meanWaitMs };
   }
 }
 
@@ -48,6 +52,13 @@ test.each([1, 2, 5, 12, 50, 1_000])('a link of %i Mbit/s stays busy, and queues 
   const { usage, waitMs } = new SimulatedLink().saturate(20_000, megabits, 1);
   expect(usage).toBeGreaterThan(0.95);
   expect(waitMs).toBeLessThan(300);
+});
+
+// An echo that takes longer than a third of the default election timeout counts as late (`peer-health.ts`).
+test.each([1, 2, 5, 12])('two connections that share %i Mbit/s queue for less than 333 ms on average', (megabits) => {
+  const { usage, meanWaitMs } = new SimulatedLink(2).saturate(30_000, megabits, 1);
+  expect(usage).toBeGreaterThan(0.95);
+  expect(meanWaitMs).toBeLessThan(333);
 });
 
 test.each([50, 300, 600])('a link stays busy after its round trip has risen to %i ms', (roundTripMs) => {
