@@ -21,7 +21,7 @@ import { DiskLatency } from './disk-latency.ts';
 import { LeaderMonitor } from './leader-monitor.ts';
 import { PeerHealth, reportsPerTimeout } from './peer-health.ts';
 import { type Latency, SlowLeaderDetector } from './slow-leader.ts';
-import { SlownessDetector } from './slowness.ts';
+import { SlownessDetector, slowThresholdMs } from './slowness.ts';
 
 /**
  * These names appear in metrics, logs and the API. `unreachable`: none of the member's reports arrive. `one_way_link`:
@@ -244,12 +244,15 @@ export class Health {
     } else if (nowMs >= this.#recoveredAtMs || this.#hasFastLinks()) this.#cutOffSinceMs = undefined;
   }
 
-  /** Whether the link to the leader is fast or, if no other member leads, the links to a majority. */
+  /**
+   * Whether the link to the leader is fast. The links to a majority decide if no other member leads, and if the leader
+   * is slow to reach a majority: the clients would then find no better member.
+   */
   #hasFastLinks(): boolean {
-    const { leader, configuration } = this.#raft;
-    return (
-      this.#peers.get(leader)?.isFast ?? hasQuorum(configuration, (voter) => this.#peers.get(voter)?.isFast ?? true)
-    );
+    const leader = this.#peers.get(this.#raft.leader);
+    if (leader?.isFast === true) return true;
+    if (leader !== undefined && (leader.report?.linkMs ?? 0) < slowThresholdMs(this.#timeoutMs)) return false;
+    return hasQuorum(this.#raft.configuration, (voter) => this.#peers.get(voter)?.isFast ?? true);
   }
 
   /** Whether this member reaches neither its leader nor a majority, or cannot reach a leader that serves others. */

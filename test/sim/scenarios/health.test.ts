@@ -3,6 +3,7 @@ import { expect, test } from 'vitest';
 import { runSchedule } from '../run.ts';
 import { generateSchedule } from '../schedule/generate.ts';
 import {
+  congest,
   congestedLeaderStepsDown,
   expectElections,
   inject,
@@ -94,6 +95,27 @@ test('a follower whose messages are lost reports its links, fails requests early
   expect(problemsAt(leader)).toEqual([`${mute.name} unreachable`]);
   sim.run(startMs + 3_250 - sim.nowMs);
   expect(sim.members.flatMap(problemsAt)).toEqual([]);
+});
+
+/** Returns how long a follower stays cut off after its link from the leader has stalled, as after packet loss. */
+function cutOffAfterStallMs(seed, { slowLinks }) {
+  const { sim, leader, followers } = startWithWriter(seed);
+  const { health } = followers[0].node;
+  congest(sim, leader, 200, 200, followers.slice(0, slowLinks));
+  inject(sim, 'cutLink', leader, { to: followers[0].index }, 1_200);
+  sim.run(1_300);
+  expect(health.isCutOff).toBe(true);
+  const stallEndMs = sim.nowMs;
+  sim.runUntil(() => !health.isCutOff, 10_000);
+  return sim.nowMs - stallEndMs;
+}
+
+test.each([1, 2, 4])('after a stall, a follower serves again if the leader is slow for all (seed %i)', (seed) => {
+  expect(cutOffAfterStallMs(seed, { slowLinks: 2 })).toBeLessThan(700);
+});
+
+test.each([1, 2, 4])('after a stall, clients stay away from the only follower with a slow link (seed %i)', (seed) => {
+  expect(cutOffAfterStallMs(seed, { slowLinks: 1 })).toBeGreaterThan(2_000);
 });
 
 test('every member reports a slow disk and a hung disk', () => {

@@ -70,9 +70,15 @@ export function slownessFollowsTheLeader(seed: number): void {
  * Delays the leader's messages as a congested link does: appends by `appendMs`, and the messages that overtake them by
  * `urgentMs`.
  */
-function congest(sim: Simulation, leader: SimMember, appendMs: number, urgentMs: number): void {
+export function congest(
+  sim: Simulation,
+  leader: SimMember,
+  appendMs: number,
+  urgentMs: number,
+  to = sim.members,
+): void {
   const leaderId = (leader.node as Node).raft.id;
-  for (const node of sim.members.map((member) => member.node as Node)) {
+  for (const node of to.map((member) => member.node as Node)) {
     const enqueue = node.enqueue.bind(node);
     node.enqueue = (input) => {
       if (input.type !== 'message' || input.message.from !== leaderId) enqueue(input);
