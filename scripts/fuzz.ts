@@ -4,7 +4,7 @@
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { closeSync, mkdirSync, openSync, readFileSync, writeFileSync } from 'node:fs';
+import { closeSync, mkdirSync, openSync, readFileSync, realpathSync, writeFileSync } from 'node:fs';
 import { join, sep } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { CommandLine } from '../cluster/command-line.ts';
@@ -117,7 +117,8 @@ async function prepare({ name, sources, sync }: Target, folder: string): Promise
   const { seeds } = (await import(pathToFileURL(entry).href)) as { seeds(): readonly Uint8Array[] };
   mkdirSync(corpus, { recursive: true });
   for (const [i, seed] of seeds().entries()) writeFileSync(join(corpus, `seed-${i}`), seed);
-  const includes = sources.split(/\s+/).map((source) => `--includes=${join(build, 'src', source)}`);
+  // Jazzer compares these with the paths that Node.js loads, in which symbolic links are resolved.
+  const includes = sources.split(/\s+/).map((source) => `--includes=${join(realpathSync(build), 'src', source)}`);
   return [entry, corpus, ...includes, '--disableBugDetectors=.*', `--timeout=${inputMsMax}`, `--sync=${sync}`];
 }
 
