@@ -53,12 +53,19 @@ test('a holder, a waiter, a watcher and a writer continue through the migration 
     while (isWriting) await write();
   })();
   await watcher.waitForOutput('<20>');
+  // This watch requires a leader, so the last etcd member to stop may cancel it. No new member may.
+  const etcdMember = cluster.member(0);
+  let isCanceledByEtcd = false;
+  void watcher.ended.then(() => (isCanceledByEtcd = cluster.member(0) === etcdMember));
   await cluster.migrateTo(leasehold).finally(() => (isWriting = false));
   await writer;
   await write();
 
-  await watcher.waitForOutput(`<${headers.length - 1}>`, 40_000);
-  expect([...new Set(watcher.out.match(/<\d+>/g))]).toEqual(headers.map((_, i) => `<${i}>`));
+  const valuesIn = (text) => [...new Set(text.match(/<\d+>/g))];
+  const lastSeen = headers[valuesIn(watcher.out).length - 1];
+  const resumed = isCanceledByEtcd ? run('watch', `--rev=${lastSeen.revision}`, 'count') : watcher;
+  await resumed.waitForOutput(`<${headers.length - 1}>`, 40_000);
+  expect(valuesIn(watcher.out + resumed.out)).toEqual(headers.map((_, i) => `<${i}>`));
   expect(new Set(headers.map(({ cluster_id }) => cluster_id)).size).toBe(1);
   expect(new Set(headers.map(({ revision }) => revision)).size).toBe(headers.length);
   expect(Number(headers.at(-1).raft_term)).toBeGreaterThan(Number(headers[0].raft_term));
