@@ -1,14 +1,14 @@
 /**
- * The client's single keep-alive stream. It is reopened on another member if it breaks or stops responding, and uses
+ * The client's keep-alive stream. It is reopened on another member if it breaks or stops responding, and uses
  * leasehold's batch protocol (many ids per message) if the member supports it, or else etcd's. Each id has at most one
- * renewal in flight, so each response belongs to exactly one batch, from whose send time the new TTL is counted. Lease
- * state is managed by `Renewer`.
+ * renewal in flight on a stream, so each response belongs to exactly one batch, from whose send time the new TTL is
+ * counted. Lease state is managed by `Renewer`.
  */
 import { onAbort } from '../abort.ts';
 import { readClocks, sleep } from '../clock.ts';
 import type { Core } from '../core.ts';
 import { type CallFailure, LeaseError, toLeaseError } from '../errors.ts';
-import type { Channel, StreamSink } from '../transport/channel.ts';
+import type { Channel, StreamCall, StreamSink } from '../transport/channel.ts';
 import type { OpenStream } from '../transport/streams.ts';
 import { batchProtocol, etcdProtocol, type RenewalProtocol } from '../wire/keep-alive.ts';
 import { reconnectBackoffMs, responseTimeoutMs } from './timing.ts';
@@ -21,7 +21,7 @@ export interface RenewalStreamListener {
   /** The stream can take renewals again. */
   onWritable(): void;
   onResponse(id: bigint, ttlMs: number, batch: RenewalBatch): void;
-  /** The stream broke, and these renewals will get no response. A new stream is opened next. */
+  /** The stream broke, and these renewals may get no response. A new stream is opened next. */
   onBroken(unanswered: Iterable<bigint>, error: LeaseError): void;
   shortestTtlMs(): number;
 }
@@ -32,6 +32,8 @@ interface ActiveStream extends OpenStream {
   readonly end: (error: LeaseError) => void;
   /** Ends the stream to open one on a preferred member. */
   readonly move: () => void;
+  /** Like `end`, but its pending responses are still accepted. */
+  readonly abandon: (error: LeaseError) => void;
 }
 
 interface StreamEnd {
@@ -55,6 +57,11 @@ export class RenewalStream {
   #batchCount = 0;
   #stop: AbortController | undefined;
   #active: ActiveStream | undefined;
+  /**
+   * The last stream that timed out, until a newer one responds. Its member may only be waiting for an election, and
+   * then responds before another one can be reached.
+   */
+  #abandoned: StreamCall | undefined;
   #failures = 0;
   /** The stream's write buffer is full. */
   #full = false;
@@ -105,6 +112,7 @@ export class RenewalStream {
     this.#stop = undefined;
     this.#inFlight = new Map();
     this.#active = undefined;
+    this.#replaceAbandoned(undefined);
   }
 
   /** Sends one batch of at most `capacity()` ids, none of which may be in flight. */
@@ -139,7 +147,7 @@ export class RenewalStream {
 
   /** Abandons the stream and opens another. */
   fail(text: string): void {
-    this.#active?.end(new LeaseError('unavailable', text, { retryable: true }));
+    this.#active?.abandon(new LeaseError('unavailable', text, { retryable: true }));
   }
 
   async #run(signal: AbortSignal): Promise<void> {
@@ -158,6 +166,7 @@ export class RenewalStream {
 
   /** Opens a stream, and resolves with the reason when it ends. */
   async #runStream(signal: AbortSignal): Promise<StreamEnd> {
+    const inFlight = this.#inFlight;
     let moved = false;
     let endError: LeaseError | undefined;
     let resolve: (error: LeaseError) => void = () => undefined;
@@ -176,7 +185,9 @@ export class RenewalStream {
     };
     const sink: StreamSink = {
       message: (bytes: Uint8Array): void => {
-        if (endError === undefined && !signal.aborted) this.#onMessage(bytes, protocol, end);
+        if (signal.aborted) return;
+        if (endError === undefined) this.#onMessage(bytes, protocol, end);
+        else if (this.#abandoned === stream.call) this.#onLateMessage(bytes, protocol, inFlight);
       },
       end: (failure) => end(failure === undefined ? streamEndedError() : toLeaseError(failure, 'write')),
     };
@@ -192,13 +203,17 @@ export class RenewalStream {
         moved = true;
         end(streamEndedError());
       };
-      this.#active = { ...stream, protocol, end, move };
+      const abandon = (error: LeaseError): void => {
+        this.#replaceAbandoned(stream.call);
+        end(error);
+      };
+      this.#active = { ...stream, protocol, end, move, abandon };
       this.#full = false;
       this.#listener.onOpen();
     }
     const error = await ended;
     unsubscribe();
-    stream.call.cancel();
+    if (this.#abandoned !== stream.call) stream.call.cancel();
     if (moved) return { error, reason: 'moved' };
     if (signal.aborted) return { error, reason: 'failed' };
     if (error.code === 'unimplemented' && protocol === batchProtocol) {
@@ -212,12 +227,8 @@ export class RenewalStream {
 
   #onMessage(bytes: Uint8Array, protocol: RenewalProtocol, end: (error: LeaseError) => void): void {
     try {
-      protocol.decode(bytes, (id, ttlMs) => {
-        const batch = this.#inFlight.get(id);
-        if (batch === undefined) return;
-        this.#inFlight.delete(id);
-        this.#listener.onResponse(id, ttlMs, batch);
-      });
+      this.#replaceAbandoned(undefined);
+      this.#deliver(bytes, protocol, this.#inFlight);
       if (this.#active !== undefined) this.#core.streams.reportSuccess(this.#active.channel);
       this.#failures = 0;
       this.#waitingSinceMs = this.#core.clock.monotonicMs();
@@ -225,6 +236,29 @@ export class RenewalStream {
     } catch (error) {
       end(toLeaseError(error as CallFailure, 'write'));
     }
+  }
+
+  #onLateMessage(bytes: Uint8Array, protocol: RenewalProtocol, inFlight: Map<bigint, RenewalBatch>): void {
+    try {
+      this.#deliver(bytes, protocol, inFlight);
+    } catch {
+      this.#replaceAbandoned(undefined);
+    }
+  }
+
+  #deliver(bytes: Uint8Array, protocol: RenewalProtocol, inFlight: Map<bigint, RenewalBatch>): void {
+    protocol.decode(bytes, (id, ttlMs) => {
+      const batch = inFlight.get(id);
+      if (batch === undefined) return;
+      inFlight.delete(id);
+      this.#listener.onResponse(id, ttlMs, batch);
+    });
+  }
+
+  #replaceAbandoned(call: StreamCall | undefined): void {
+    const previous = this.#abandoned;
+    this.#abandoned = call;
+    previous?.cancel();
   }
 }
 

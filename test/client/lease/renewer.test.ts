@@ -243,6 +243,25 @@ test('fails over from an unresponsive member in time', async () => {
   expect(members.requests.at(-1)?.member).not.toBe(used.endpoint);
 });
 
+test('accepts a response from the member that it left, if no other one responds', async () => {
+  start(3);
+  const [lease] = await grantLeases(1, '12s');
+  // Longer than the response timeout of 3 s, as while a follower waits for an election.
+  for (const each of members.members) each.delayMs = 3_500;
+  await advanceInSteps(60_000, 500, () => expect(members.streams).toBeLessThanOrEqual(2));
+  expect(lease?.held()).toBe(true);
+});
+
+test('closes the stream that it left once the new one responds', async () => {
+  start(2);
+  await grantLeases(1, '12s');
+  await time.advance(100);
+  const first = members.members.find(({ streams }) => streams.size > 0) as FakeMember;
+  first.silent = true;
+  await time.advance(8_000);
+  expect([first.streams.size, members.streams]).toEqual([0, 1]);
+});
+
 test('replaces the stream in time if a single renewal gets no response', async () => {
   start(2);
   const held = await grantLeases(10, '10s');
