@@ -3,6 +3,8 @@ import { Client, type ClientOptions, type Held, type LockOptions } from '../../s
 import { type Clock, sleep } from '../../src/client/clock.ts';
 import type { Connect } from '../../src/client/transport/channel.ts';
 import { decodeWatchResponse } from '../../src/client/watch/causes.ts';
+import { calls } from '../../src/client/wire/calls.ts';
+import { decode } from '../../src/client/wire/codec.ts';
 
 const name = 'bench/waiters';
 
@@ -17,7 +19,7 @@ export const workloads: Readonly<Record<string, Workload>> = {
 };
 
 export interface Traffic {
-  /** Unary calls, including the release. */
+  /** Calls, including the request and the release, but not the reads with which waiting clients check their watches. */
   calls: number;
   /** Watches that were created. */
   watches: number;
@@ -27,32 +29,40 @@ export interface Traffic {
 
 type Connection = ClientOptions & { readonly connect: Connect; readonly clock: Clock };
 
-/**
- * Average traffic per waiter, from the first release until the last. Waiters share a connection and a session, and
- * nothing else.
- */
-export async function trafficPerHandOff(connection: Connection, workload: Workload, count: number): Promise<Traffic> {
+/** Average traffic per waiter, from its request until its release. The waiters are spread evenly over the clients. */
+export async function trafficPerHandOff(
+  connection: Connection,
+  workload: Workload,
+  { waiters, clients: clientCount }: { readonly waiters: number; readonly clients: number },
+): Promise<Traffic> {
   const { clock } = connection;
   const traffic = { calls: 0, watches: 0, events: 0 };
-  await using client = new Client({ ...connection, timeout: '1m', connect: countTraffic(connection.connect, traffic) });
-  await using session = await client.session({ ttl: '5m' });
-  const gate = await client.lock(name, { session });
-  let releases = Promise.resolve();
-  const hold = async (index: number): Promise<void> => {
-    const held = await workload(client, { session }, index);
-    // One release at a time, so that no waiter saves calls by seeing several at once.
-    releases = releases.then(() => sleep(clock, 5)).then(() => held.release());
-    await releases;
-  };
-  const drained = Promise.all(Array.from({ length: count }, (_, index) => hold(index)));
-  // Waits until every waiter has joined the queue, read its position and created its watches.
-  for (let watches = 0; traffic.calls < 2 * count + 2 || traffic.watches < count || watches !== traffic.watches; ) {
-    ({ watches } = traffic);
-    await Promise.race([sleep(clock, 1_000), drained]);
+  const options = { ...connection, timeout: '1m', connect: countTraffic(connection.connect, traffic) } as const;
+  const clients = Array.from({ length: clientCount }, () => new Client(options));
+  await using gatekeeper = new Client(connection);
+  try {
+    const sessions = await Promise.all(clients.map((client) => client.session({ ttl: '5m' })));
+    const gate = await gatekeeper.lock(name);
+    traffic.calls = 0;
+    let releases = Promise.resolve();
+    const hold = async (index: number): Promise<void> => {
+      const held = await workload(
+        clients[index % clientCount] as Client,
+        { session: sessions[index % clientCount] },
+        index,
+      );
+      // One release at a time, so that no waiter saves calls by seeing several at once.
+      releases = releases.then(() => sleep(clock, 10)).then(() => held.release());
+      await releases;
+    };
+    const drained = Promise.all(Array.from({ length: waiters }, (_, index) => hold(index)));
+    while ((await gatekeeper.count({ prefix: `${name}/` })) <= waiters)
+      await Promise.race([sleep(clock, 100), drained]);
+    await Promise.all([gate.release(), drained]);
+    return { calls: traffic.calls / waiters, watches: traffic.watches / waiters, events: traffic.events / waiters };
+  } finally {
+    await Promise.all(clients.map((client) => client.close()));
   }
-  Object.assign(traffic, { calls: 0, watches: 0, events: 0 });
-  await Promise.all([gate.release(), drained]);
-  return { calls: traffic.calls / count, watches: traffic.watches / count, events: traffic.events / count };
 }
 
 function countTraffic(connect: Connect, traffic: Traffic): Connect {
@@ -67,7 +77,10 @@ function countTraffic(connect: Connect, traffic: Traffic): Connect {
       endpoint,
       ready: (...args) => channel.ready(...args),
       close: () => channel.close(),
-      unary: (...args) => channel.unary(...args).finally(() => traffic.calls++),
+      unary: (path, request, options) => {
+        if (!isBlockerCheck(path, request)) traffic.calls++;
+        return channel.unary(path, request, options);
+      },
       stream: (path, metadata, sink) =>
         channel.stream(path, metadata, {
           end: (failure) => sink.end(failure),
@@ -78,4 +91,10 @@ function countTraffic(connect: Connect, traffic: Traffic): Connect {
         }),
     };
   };
+}
+
+/** These grow with the time spent waiting, and not with the hand-offs. */
+function isBlockerCheck(path: string, request: Uint8Array): boolean {
+  if (path !== calls.txn) return false;
+  return decode('TxnRequest', request).success.every(({ requestRange }) => requestRange?.rangeEnd.length === 0);
 }

@@ -7,7 +7,7 @@ import type { Benchmark } from './options.ts';
 import { progress, type Row, table } from './report.ts';
 
 export const waiters: Benchmark = {
-  summary: 'requests, watches and events per lock hand-off with 100 and 1,000 waiters',
+  summary: 'requests, watches and events per lock hand-off with up to 1,000 waiters',
   defaults: { endpoint: '' },
   run: ({ endpoint }) =>
     endpoint === '' ? withLeasehold(1, ({ endpoints }) => measure(endpoints)) : measure([endpoint]),
@@ -17,11 +17,16 @@ async function measure(endpoints: readonly string[]): Promise<string> {
   const connection = { endpoints, clock: systemClock, connect: grpcConnect({ pingMs: 60_000 }) };
   const rows: Row[] = [];
   for (const [label, workload] of Object.entries(workloads)) {
-    for (const count of [100, 1_000]) {
-      progress(`${label}, ${count} waiters`);
-      const { calls, watches, events } = await trafficPerHandOff(connection, workload, count);
-      rows.push([label, count, calls, watches, events]);
+    for (const [waiters, clients] of [
+      [100, 1],
+      [1_000, 1],
+      [100, 100],
+      [400, 400],
+    ] as const) {
+      progress(`${label}, ${waiters} waiters in ${clients} clients`);
+      const { calls, watches, events } = await trafficPerHandOff(connection, workload, { waiters, clients });
+      rows.push([label, waiters, clients, calls, watches, events]);
     }
   }
-  return table(['Per hand-off', 'Waiters', 'Calls', 'Watches', 'Events'], rows);
+  return table(['Per hand-off', 'Waiters', 'Clients', 'Calls', 'Watches', 'Events'], rows);
 }

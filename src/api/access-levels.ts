@@ -20,6 +20,8 @@ const table = {
   '/etcdserverpb.KV/DeleteRange': 'keys',
   '/etcdserverpb.KV/Txn': 'keys',
   '/leasehold.v1.KV/Txn': 'keys',
+  // Each call in a batch has the level of its own method.
+  '/leasehold.v1.Batch/Call': 'none',
   '/etcdserverpb.KV/Compact': 'root',
   '/etcdserverpb.Watch/Watch': 'keys',
   '/leasehold.v1.Watch/Watch': 'keys',

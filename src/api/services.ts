@@ -11,6 +11,7 @@ import { Admission } from './admission/admission.ts';
 import { admitMethod } from './admission/interceptor.ts';
 import { Logins } from './auth/logins.ts';
 import { authService } from './auth/service.ts';
+import { batchService } from './batch/service.ts';
 import { lookService } from './cluster/look.ts';
 import { clusterService } from './cluster/service.ts';
 import { ResponseHeaders } from './header.ts';
@@ -84,9 +85,13 @@ export function createServices(member: Member, { metrics, onBug, ...options }: S
     // Rejects access to keys and leases while this member's state is corrupt or missing.
     (method, name) => (name in stateMethods ? stateGuard(method, name) : method),
   ];
-  const table: Record<string, Method> = {};
-  for (const [name, method] of Object.entries({ ...methods, ...reflectionService(Object.keys(methods)) })) {
+  // The calls in a batch pass the interceptors, and the batch itself does not.
+  const batchMethods = batchService(api, () => served);
+  const reflectionMethods = reflectionService(Object.keys({ ...methods, ...batchMethods }));
+  const table: Record<string, Method> = { ...batchMethods };
+  for (const [name, method] of Object.entries({ ...methods, ...reflectionMethods })) {
     table[name] = interceptors.reduceRight((inner, intercept) => intercept(inner, name), method);
   }
-  return instrument(table, api);
+  const served: ServiceTable = instrument(table, api);
+  return served;
 }

@@ -6,7 +6,13 @@ import { durationMs } from './values.ts';
 /** Returns the settings for the next call: the caller's signal and the remaining milliseconds. */
 export type Budget = () => CallSettings & { readonly timeout: number };
 
-export function createBudget({ clock, timeoutMs }: Core, { signal, timeout = timeoutMs }: CallSettings): Budget {
-  const deadlineMs = clock.monotonicMs() + durationMs(timeout, 'timeout');
-  return () => ({ signal, timeout: Math.max(0, deadlineMs - clock.monotonicMs()) });
+export function createBudget({ clock, timeoutMs }: Core, settings: CallSettings): Budget {
+  const { signal, timeout = timeoutMs } = settings;
+  let deadlineMs = clock.monotonicMs() + durationMs(timeout, 'timeout');
+  const extend = (waitedMs: number): void => {
+    deadlineMs += waitedMs;
+    settings.onQueued?.(waitedMs);
+  };
+  const onQueued = settings.timeout === undefined || settings.onQueued !== undefined ? extend : undefined;
+  return () => ({ signal, timeout: Math.max(0, deadlineMs - clock.monotonicMs()), onQueued });
 }

@@ -19,10 +19,12 @@ import { WaitDiagnoses } from './lock/diagnosis.ts';
 import { Election, type ElectionOptions } from './lock/election.ts';
 import { TryLockFastPath } from './lock/fast-path.ts';
 import type { Held } from './lock/held.ts';
+import { ImplicitSessions } from './lock/implicit-sessions.ts';
 import { type LockCallback, type LockOptions, Locks, type SemaphoreOptions } from './lock/locks.ts';
 import type { QueueContext } from './lock/queue.ts';
+import { QueueMonitors } from './lock/queue-monitor.ts';
 import { type ScanLocksOptions, scanLocks } from './lock/scan.ts';
-import { type Session, type SessionOptions, Sessions } from './lock/session.ts';
+import { openSession, type Session, type SessionOptions } from './lock/session.ts';
 import { type ClientOptions, resolveOptions } from './options.ts';
 import type { RegistrationContext } from './registry/registrar.ts';
 import { type RegisterSettings, Registration } from './registry/registration.ts';
@@ -108,7 +110,7 @@ export class Client extends LeaseClient implements AsyncDisposable {
   readonly connection: Connection;
   readonly #kv: Kv;
   readonly #queueContext: QueueContext;
-  readonly #sessions: Sessions;
+  readonly #sessions: ImplicitSessions;
   readonly #locks: Locks;
   readonly #balancer: Balancer;
   readonly #closed: AbortController;
@@ -150,10 +152,10 @@ export class Client extends LeaseClient implements AsyncDisposable {
       core: this.core,
       watchPool,
       cleanup,
-      blockerChecks,
+      monitors: new QueueMonitors({ core: this.core, watchPool, blockerChecks }),
       diagnoses: new WaitDiagnoses(this.core),
     };
-    this.#sessions = new Sessions((leaseOptions) => this.lease(leaseOptions), clock);
+    this.#sessions = new ImplicitSessions(this.leaseParts);
     this.#locks = new Locks(
       this.#queueContext,
       this.#sessions,
@@ -232,7 +234,7 @@ export class Client extends LeaseClient implements AsyncDisposable {
 
   /** Creates a session: a lease that locks, elections and registrations can share, kept alive until closed or lost. */
   session(options: SessionOptions = {}): Promise<Session> {
-    return this.#sessions.open(options);
+    return openSession(this.leaseParts, options);
   }
 
   /**
@@ -342,9 +344,9 @@ export class Client extends LeaseClient implements AsyncDisposable {
   }
 
   /**
-   * Closes the client; pending calls fail with `closed`. Removes its waiters from their queues, which takes at most a
-   * second. Leases, and locks that are still held, remain until their TTL expires, because the work under them may
-   * still be running.
+   * Closes the client; pending calls fail with `closed`. Removes its waiters from their queues and revokes its idle
+   * sessions, which takes at most a second. Leases, and locks that are still held, remain until their TTL expires,
+   * because the work under them may still be running.
    */
   async close(): Promise<void> {
     if (!this.#closed.signal.aborted) this.#closing = this.#close();
@@ -357,10 +359,13 @@ export class Client extends LeaseClient implements AsyncDisposable {
 
   async #close(): Promise<void> {
     const keys = this.#queueContext.cleanup.tracked;
+    const { idleLeases } = this.#sessions;
     this.#closed.abort();
-    if (keys.length > 0) {
-      const deleted = deleteKeys(this.#closingCalls, keys, closeMsMax);
-      await (this.core.clock.advanceUntil?.(deleted, closeMsMax) ?? deleted);
+    if (keys.length > 0 || idleLeases.length > 0) {
+      const calls = this.#closingCalls;
+      const revokes = idleLeases.map((ID) => calls.call('leaseRevoke', { ID }, { kind: 'once', isUrgent: true }));
+      const cleaned = Promise.allSettled([deleteKeys(calls, keys, closeMsMax), ...revokes]).then(() => {});
+      await (this.core.clock.advanceUntil?.(cleaned, closeMsMax) ?? cleaned);
     }
     this.#balancer.close();
   }

@@ -4,6 +4,7 @@ import { Client } from '../client/client.ts';
 import type { Clock } from '../client/clock.ts';
 import { invalidArgument } from '../client/errors.ts';
 import { type ClientOptions, pingMsDefault } from '../client/options.ts';
+import { BatchingChannel } from '../client/transport/batching-channel.ts';
 import type { Channel, Connect } from '../client/transport/channel.ts';
 import { parseEndpoint } from '../client/transport/endpoint.ts';
 import { durationMs } from '../client/values.ts';
@@ -156,7 +157,7 @@ export class ClientProcess {
     for (const each of this.#channels) if (each.channel.closed) this.#channels.delete(each);
     const channel = new MemoryChannel(endpoint, this.#host, member, network, { pingMs, pingTimeoutMs, onRequest });
     this.#channels.add({ index, channel });
-    return channel;
+    return new BatchingChannel(channel, this.#host, (flush) => this.#host.after(0, flush));
   }
 
   #links(index: number): readonly [Link, Link] {

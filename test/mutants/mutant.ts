@@ -12,7 +12,8 @@ export interface Edit {
 
 /**
  * The simulation to run: a simulator profile (`sim:usual`), Raft alone (`raft`, or `changes` with membership changes),
- * three primaries over one log (`primary`), the client library (`holders`), clients of the API layer (`api`), a
+ * three primaries over one log (`primary`), the client library (`holders`, or `busy-holders` with concurrent calls),
+ * clients of the API layer (`api`), a
  * scripted scenario (`scenario:cut-at-every-stage`), or a stored input that once failed (`regression:V2-60`).
  */
 export type SearchName =
@@ -20,6 +21,7 @@ export type SearchName =
   | 'changes'
   | 'primary'
   | 'holders'
+  | 'busy-holders'
   | 'api'
   | `${'sim' | 'scenario' | 'regression'}:${string}`;
 

@@ -2,6 +2,7 @@
  * Runs a named search for one seed. A failure catches a mutant only if its message begins with an invariant id. Other
  * failures are reported as crashes.
  */
+import { runBusyRound } from '../client/faults/busy-round.ts';
 import { generatePlan } from '../client/faults/plan.ts';
 import { runRound } from '../client/faults/round.ts';
 import { PrimarySimulation } from '../lessor/primary/simulation.ts';
@@ -22,6 +23,8 @@ export async function runSearch(name: SearchName, seed: number): Promise<void> {
     for (let part = 0; part < 20; part++) new PrimarySimulation(seed * 20 + part).run(250);
   } else if (name === 'holders') {
     await runRound(generatePlan(BigInt(seed)));
+  } else if (name === 'busy-holders') {
+    await runBusyRound(BigInt(seed));
   } else if (name === 'api') {
     await runApiSimulation(BigInt(seed));
   } else if (name.startsWith('scenario:')) {

@@ -20,6 +20,7 @@ import {
   type UnaryResponse,
 } from '../../transport/rpc/service.ts';
 import { RpcError } from '../../transport/rpc/status.ts';
+import { batchMethod } from '../batch/service.ts';
 import type { CallContext } from '../call-context.ts';
 import type { Api } from '../method.ts';
 import { declaredMethods } from '../wire/codec.ts';
@@ -59,7 +60,9 @@ function createMeter(name: string, type: string, { metrics, onBug }: Api): Meter
     const reason = authFailureReasons.get(message);
     if (reason !== undefined) metrics.access.rejected(reason);
   };
-  return { ...meter, failed, onBug };
+  // The messages in a batch are counted for their own methods.
+  const messages = name === batchMethod ? { received: () => {}, sent: () => {} } : {};
+  return { ...meter, ...messages, failed, onBug };
 }
 
 function instrumentMethod(method: Method, meter: Meter): Method {

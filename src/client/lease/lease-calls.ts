@@ -132,7 +132,7 @@ export class LeaseCalls {
     };
     const kind = (isUnique ?? this.#isUnique(ID)) ? 'repeatable' : 'once';
     try {
-      await this.#core.calls.call('leaseRevoke', { ID }, { kind, onAttempt }, settings);
+      await this.#core.calls.call('leaseRevoke', { ID }, { kind, isUrgent: true, onAttempt }, settings);
     } catch (error) {
       if (!hasCode(error, 'lease_not_found') || !inDoubt) throw error;
     }

@@ -67,7 +67,7 @@ export interface LeaseContext {
 /** Grants a lease and keeps it alive. */
 export async function createLease(context: LeaseContext, { ttl, label, ...options }: LeaseOptions): Promise<Lease> {
   const budget = createBudget(context.core, options);
-  const lease = new Lease(context, await context.calls.grant(ttl, options), label);
+  const lease = new Lease(context, await context.calls.grant(ttl, { ...options, ...budget() }), label);
   if (lease.lost !== 'unreachable' || options.id !== undefined || budget().timeout === 0) return lease;
   // An unanswered attempt may have created the lease, so the client counts the TTL from the first such attempt. The
   // whole TTL passed in an outage before the grant succeeded, so the lease already counts as lost. Grant another.
@@ -249,6 +249,12 @@ export class Lease extends EventTarget implements AsyncDisposable {
   override removeEventListener(...args: Parameters<EventTarget['removeEventListener']>): void;
   override removeEventListener(type: string, listener: unknown, options?: ListenOptions): void {
     super.removeEventListener(type, listener as (event: Event) => void, options);
+  }
+
+  /** @internal The lease's ID and TTL, and when its last successful renewal, or else its grant, was sent. */
+  get lastConfirmation(): Granted {
+    const { id, ttl: ttlMs } = this;
+    return { id, ttl: BigInt(Math.floor(ttlMs / 1_000)), ttlMs, sent: this.#tracked.sent ?? this.#tracked.since };
   }
 
   #sendRevoke(settings: CallSettings): Promise<void> {

@@ -38,7 +38,7 @@ export class LeasedTxns {
     const budget = createBudget(this.#core, settings);
     if (!this.#unsupported) {
       try {
-        return await this.#runCombined(ttl, buildTxn, settings);
+        return await this.#runCombined(ttl, buildTxn, budget());
       } catch (error) {
         if (!hasCode(error, 'unimplemented') || error.mayHaveApplied) throw error;
         this.#unsupported = true;

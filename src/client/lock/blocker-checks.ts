@@ -10,13 +10,13 @@ import type { Core } from '../core.ts';
 import { wrapError } from '../errors.ts';
 import { keyId } from '../values.ts';
 import { retryBackoffMs } from '../watch/stream-pool.ts';
-import type { Blockers } from './mode.ts';
 import { firstKv, txnOpsMax } from './queue-txns.ts';
 
 export const checkIntervalMs = 5_000;
 
 export interface CheckedWaiter {
-  readonly blockers: Blockers;
+  /** The waiter is blocked while all of these keys exist. */
+  readonly blockers: readonly Uint8Array[];
   /** A revision at which the blockers existed. */
   readonly revision: bigint;
   /** Receives the result of each check that got a response. If it is false, the waiter must read its position. */
@@ -64,7 +64,7 @@ export class BlockerChecks {
   async #checkAll(stop: AbortSignal): Promise<boolean> {
     const waiters = [...this.#waiters];
     const distinct = new Map<string, Uint8Array>();
-    for (const { blockers } of waiters) for (const key of blockers.keys) distinct.set(keyId(key), key);
+    for (const { blockers } of waiters) for (const key of blockers) distinct.set(keyId(key), key);
     const keys = [...distinct.values()];
     const created: CreateRevisions = new Map();
     const reads: Promise<void>[] = [];
@@ -74,13 +74,12 @@ export class BlockerChecks {
     await Promise.all(reads);
     for (const waiter of waiters) {
       const { blockers, revision } = waiter;
-      const found = blockers.keys.map((key) => created.get(keyId(key)));
+      const found = blockers.map((key) => created.get(keyId(key)));
       if (!this.#waiters.has(waiter) || found.includes(undefined)) continue;
       // etcd's clients create a key of the same name again, which is then behind the waiter.
-      const deleted = (found as bigint[]).filter(
-        (createRevision) => createRevision === 0n || createRevision > revision,
+      waiter.onChecked(
+        (found as bigint[]).every((createRevision) => createRevision > 0n && createRevision <= revision),
       );
-      waiter.onChecked(deleted.length < blockers.count);
     }
     return created.size === keys.length;
   }
@@ -89,7 +88,7 @@ export class BlockerChecks {
   async #read(keys: readonly Uint8Array[], created: CreateRevisions, signal: AbortSignal): Promise<void> {
     const success = keys.map((key) => ({ requestRange: { key, keysOnly: true } }));
     try {
-      const response = await this.#core.calls.call('txn', { success }, { kind: 'read' }, { signal });
+      const response = await this.#core.calls.call('txn', { success }, { kind: 'read', isUrgent: true }, { signal });
       for (const [index, key] of keys.entries()) {
         created.set(keyId(key), firstKv(response, index)?.createRevision ?? 0n);
       }

@@ -10,8 +10,8 @@ import type { Core } from '../core.ts';
 import { LeaseError } from '../errors.ts';
 import type { CallSettings, Calls } from '../transport/calls.ts';
 import { retryBackoffMs } from '../watch/stream-pool.ts';
+import type { SessionHandle } from './implicit-sessions.ts';
 import { leaveTxn, rewriteTxn, txnOpsMax } from './queue-txns.ts';
-import type { SessionHandle } from './session.ts';
 
 export interface Removal {
   readonly key: Uint8Array;
@@ -68,7 +68,7 @@ export class Cleanup {
     this.#tracked.set(removal.key, removal);
     try {
       const budget = createBudget(this.#core, settings);
-      const found = await this.delete(removal, settings);
+      const found = await this.delete(removal, budget());
       await this.#finish(removal, budget());
       return found;
     } catch (error) {
@@ -96,7 +96,7 @@ export class Cleanup {
   async delete({ key, token, lastValue }: Deletion, settings: CallSettings): Promise<boolean> {
     if (token !== undefined && lastValue !== undefined) {
       await this.#core.calls
-        .call('txn', rewriteTxn(key, token, lastValue), { kind: 'repeatable' }, settings)
+        .call('txn', rewriteTxn(key, token, lastValue), { kind: 'repeatable', isUrgent: true }, settings)
         .catch((error) => {
           // A full quota must not prevent the deletion.
           if (isTransient(error)) throw error;
@@ -106,7 +106,7 @@ export class Cleanup {
     const onAttempt = (mayHaveApplied: boolean): void => {
       inDoubt = mayHaveApplied;
     };
-    const plan = { kind: 'repeatable', onAttempt } as const;
+    const plan = { kind: 'repeatable', isUrgent: true, onAttempt } as const;
     const response = await this.#core.calls.call('txn', leaveTxn(key, token), plan, settings);
     // A retry finds no key if an earlier, unanswered attempt has deleted it.
     return inDoubt || (response.responses[0]?.responseDeleteRange?.deleted ?? 0n) > 0n;
@@ -137,7 +137,10 @@ export class Cleanup {
 
   async #finish(removal: Removal, settings: CallSettings): Promise<void> {
     this.untrack(removal.key);
-    if (removal.createInDoubt) void this.#recheck(removal);
+    if (removal.createInDoubt) {
+      removal.handle.discard();
+      void this.#recheck(removal);
+    }
     await removal.handle.release(settings);
   }
 

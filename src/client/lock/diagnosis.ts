@@ -32,14 +32,12 @@ interface Waiter extends QueueKey {
   readonly isCampaign: boolean;
   /** The callbacks that made the request, if their keys are in this queue. */
   readonly scopes: readonly CallbackScope[];
-  predecessors: Predecessors | undefined;
+  readonly predecessors: () => Predecessors;
   hasWarned: boolean;
 }
 
 /** The diagnosis of one wait. */
 export interface Diagnosis {
-  /** Records the keys that are now directly ahead of the request. */
-  update(predecessors: Predecessors): void;
   /** Returns the best known reason for the wait. */
   explain(): string;
   close(): void;
@@ -56,7 +54,7 @@ export class WaitDiagnoses {
   }
 
   /** Must be called in the asynchronous context of the request. */
-  open(queueKey: QueueKey, token: bigint, { subject, isCampaign }: Wait): Diagnosis {
+  open(queueKey: QueueKey, token: bigint, { subject, isCampaign }: Wait, predecessors: () => Predecessors): Diagnosis {
     const id = keyId(queueKey.queue.key);
     const queue =
       this.#queues.get(id) ??
@@ -69,7 +67,7 @@ export class WaitDiagnoses {
       subject,
       isCampaign,
       scopes,
-      predecessors: undefined,
+      predecessors,
       hasWarned: false,
     };
     const graceTimer =
@@ -78,9 +76,6 @@ export class WaitDiagnoses {
         : this.#core.clock.after(callbackGraceMs, () => queue.warnOfOwnLock(waiter), 'background');
     queue.add(waiter);
     return {
-      update: (predecessors) => {
-        waiter.predecessors = predecessors;
-      },
       explain: () => queue.explain(waiter),
       close: () => {
         graceTimer?.cancel();
@@ -200,7 +195,7 @@ class QueueDiagnosis {
     if (blocker === undefined && holding.length > 0) {
       // The request could share the lock with its callback, unless a request of another mode has queued between them,
       // or every slot belongs to a callback that waits for one more.
-      const otherMode = predecessors?.otherMode;
+      const otherMode = predecessors().otherMode;
       const slots = [...this.#waitingScopes.keys()].filter((scope) => isHolding(scope) && hasOwnMode(scope)).length;
       if (slots >= mode.capacity || (otherMode !== undefined && this.#isRequest(otherMode))) blocker = holding[0];
     }
@@ -220,7 +215,7 @@ class QueueDiagnosis {
 
   /** Uses only the names of the nearest keys, which are known before any search. */
   #explainPredecessors({ mode, predecessors }: Waiter): string {
-    const { sameMode = [], otherMode } = predecessors ?? {};
+    const { sameMode, otherMode } = predecessors();
     const keys = [...(sameMode.length >= mode.capacity ? sameMode : []), ...(otherMode ? [otherMode] : [])];
     const other = keys.find((key) => !this.#isRequest(key));
     if (other === undefined) return 'earlier requests were still in its queue';

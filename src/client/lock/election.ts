@@ -12,11 +12,12 @@ import { isTransient, recordRetry } from '../refusals.ts';
 import { type Stoppable, stoppable } from '../stoppable.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import { type Duration, decodeUtf8, type KeyLike, toBytes, type ValueLike, type WireRange } from '../values.ts';
+import type { ImplicitSessions } from './implicit-sessions.ts';
 import { exclusive } from './mode.ts';
 import { type Leader, observeLeaders, readLeader } from './observe.ts';
 import { Candidate, type QueueContext } from './queue.ts';
 import { queueRange } from './queue-txns.ts';
-import type { Session, Sessions } from './session.ts';
+import type { Session } from './session.ts';
 import { Term } from './term.ts';
 import { Wait } from './wait.ts';
 
@@ -35,13 +36,13 @@ export interface CampaignOptions {
 /** A named election. Created by `client.election()`; sends no request until it is used. */
 export class Election {
   readonly #context: QueueContext;
-  readonly #sessions: Sessions;
+  readonly #sessions: ImplicitSessions;
   readonly #queue: WireRange;
   /** Names the election in warnings. */
   readonly #subject: string;
   readonly #options: ElectionOptions;
 
-  constructor(context: QueueContext, sessions: Sessions, name: KeyLike, options: ElectionOptions) {
+  constructor(context: QueueContext, sessions: ImplicitSessions, name: KeyLike, options: ElectionOptions) {
     this.#context = context;
     this.#sessions = sessions;
     this.#queue = queueRange(name, context.core.namespace);

@@ -11,10 +11,11 @@ import { hasCode, LeaseError } from '../errors.ts';
 import { Lease, type LeaseContext } from '../lease/lease.ts';
 import { type Duration, ttlSeconds, type WireRange } from '../values.ts';
 import type { Cleanup } from './cleanup.ts';
+import type { SessionHandle } from './implicit-sessions.ts';
 import { exclusive } from './mode.ts';
 import type { AcquiredKey } from './queue.ts';
 import { candidateKey, enterTxn, parseEntry, type QueueKey } from './queue-txns.ts';
-import { Session, type SessionHandle } from './session.ts';
+import { Session } from './session.ts';
 import type { Wait } from './wait.ts';
 
 /** How long an `unimplemented` response is cached. It expires because the cluster may be upgraded. */

@@ -1,20 +1,22 @@
 /** Acquires locks of every mode, with or without waiting, and runs callbacks under them. */
 import { hostname } from 'node:os';
 import { encodeIdentity, type Identity } from '../../listing/identity.ts';
-import { LeaseError, withFlags } from '../errors.ts';
+import { hasCode, LeaseError, withFlags } from '../errors.ts';
+import { Limiter } from '../limiter.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import { type Duration, decodeUtf8, durationMs, type KeyLike, toBytes, type WireRange } from '../values.ts';
 import { runInScope } from './callback-scope.ts';
 import type { TryLockFastPath } from './fast-path.ts';
 import { Held } from './held.ts';
+import type { ImplicitSessions } from './implicit-sessions.ts';
 import { exclusive, type Mode, semaphoreMode, shared } from './mode.ts';
 import { type AcquiredKey, Candidate, type QueueContext } from './queue.ts';
 import { queueRange } from './queue-txns.ts';
-import { defaultSessionTtl, type Session, type Sessions } from './session.ts';
+import { defaultSessionTtl, type Session } from './session.ts';
 import { Wait } from './wait.ts';
 
 export interface LockOptions extends CallSettings {
-  /** The session for the lock. By default the client creates one, and closes it when its last lock is released. */
+  /** The session for the lock. By default the client creates one, and closes it a few seconds after its last use. */
   readonly session?: Session | undefined;
   /** The TTL of the session that the client creates; 15 s by default. */
   readonly ttl?: Duration | undefined;
@@ -55,18 +57,28 @@ interface LockRequest {
 
 /** A lock that is released sooner opens no watch on its key. The release shows whether the key was deleted. */
 const watchDelayMs = 250;
+/**
+ * The requests that may be on their way into a queue. The others wait before any work is done for them, so that a burst
+ * of them neither blocks the event loop nor delays the calls of the callbacks that are running.
+ */
+const enteringMax = 128;
+
+/** One attempt at a request. It calls `onEntered` when the cluster has responded. */
+type Attempt<T> = (wait: Wait, onEntered: () => void) => Promise<T>;
 
 export class Locks {
   readonly #context: QueueContext;
-  readonly #sessions: Sessions;
+  readonly #sessions: ImplicitSessions;
   readonly #fastPath: TryLockFastPath;
   readonly #identity: Identity;
+  readonly #entering: Limiter;
 
-  constructor(context: QueueContext, sessions: Sessions, fastPath: TryLockFastPath, label?: string) {
+  constructor(context: QueueContext, sessions: ImplicitSessions, fastPath: TryLockFastPath, label?: string) {
     this.#context = context;
     this.#sessions = sessions;
     this.#fastPath = fastPath;
     this.#identity = { host: hostname(), pid: process.pid, label };
+    this.#entering = new Limiter(context.core.clock, enteringMax);
   }
 
   /**
@@ -100,8 +112,8 @@ export class Locks {
 
   #waitFor(request: LockRequest): Promise<AcquiredKey> {
     const { timeoutMs = Number.POSITIVE_INFINITY } = request;
-    return this.#runWithinWait(timeoutMs, request, async (wait) =>
-      (await this.#createCandidate(request, wait)).acquire(),
+    return this.#runWithinWait(timeoutMs, request, (wait, onEntered) =>
+      this.#withCandidate(request, wait, onEntered, (candidate) => candidate.acquire()),
     );
   }
 
@@ -109,31 +121,73 @@ export class Locks {
     const { queue, mode, timeoutMs } = request;
     const { session, ttl = defaultSessionTtl } = request.options;
     // A timeout of 0 means a single attempt, which gets the client's request timeout.
-    return this.#runWithinWait(timeoutMs === 0 ? undefined : timeoutMs, request, async (wait) => {
+    return this.#runWithinWait(timeoutMs === 0 ? undefined : timeoutMs, request, async (wait, onEntered) => {
       // Without a session to reuse, one request can create both the lease and the key.
-      if (mode === exclusive && session === undefined && !this.#sessions.hasImplicit(ttl)) {
+      if (mode === exclusive && session === undefined && !this.#sessions.isActive(ttl)) {
         const result = await this.#fastPath.try(queue, encodeIdentity(this.#identify(request.options)), ttl, wait);
         if (result !== 'undecided') return result === 'taken' ? undefined : result;
       }
-      return await (await this.#createCandidate(request, wait)).tryAcquire();
+      return await this.#withCandidate(request, wait, onEntered, (candidate) => candidate.tryAcquire());
     });
   }
 
-  async #createCandidate({ queue, mode, options }: LockRequest, wait: Wait): Promise<Candidate> {
-    const handle = await this.#sessions.acquire(options.session, options.ttl, wait.signal);
-    return new Candidate(this.#context, { queue, mode, handle, value: encodeIdentity(this.#identify(options)) }, wait);
+  async #withCandidate<T>(
+    { queue, mode, options }: LockRequest,
+    wait: Wait,
+    onEntered: () => void,
+    action: (candidate: Candidate) => Promise<T>,
+  ): Promise<T> {
+    const value = encodeIdentity(this.#identify(options));
+    for (;;) {
+      const handle = await this.#sessions.acquire(options.session, options.ttl, wait.signal);
+      const candidate = new Candidate(this.#context, { queue, mode, handle, value, onEntered }, wait);
+      try {
+        return await action(candidate);
+      } catch (error) {
+        // Whoever revoked the idle lease did not mean this request.
+        if (handle.isReused !== true || candidate.hasEntered || !hasCode(error, 'lease_lost')) throw error;
+      }
+    }
   }
 
-  async #runWithinWait<T>(
-    timeoutMs: number | undefined,
-    request: LockRequest,
-    attempt: (wait: Wait) => Promise<T>,
-  ): Promise<T> {
+  /** Repeats `attempt` as the wait allows, once it is the request's turn to enter a queue. */
+  async #runInTurn<T>(wait: Wait, attempt: Attempt<T>): Promise<T> {
+    const entering = this.#entering;
+    if (!entering.tryAcquire(1)) await this.#waitForTurn(wait);
+    let isEntering = true;
+    const finishEntering = (hasResponse: boolean): void => {
+      if (isEntering) entering.release(1, hasResponse);
+      isEntering = false;
+    };
+    try {
+      const result = await wait.retry(() => attempt(wait, () => finishEntering(true)));
+      finishEntering(true);
+      return result;
+    } catch (error) {
+      finishEntering(error instanceof LeaseError && !error.retryable && error.code !== 'cancelled');
+      throw error;
+    }
+  }
+
+  async #waitForTurn(wait: Wait): Promise<void> {
+    const { clock, timeoutMs, explain } = this.#context.core;
+    const queuedMs = clock.monotonicMs();
+    const deadlineMs = (): number =>
+      wait.endsAtFailure ? Math.max(queuedMs, this.#entering.progressMs) + timeoutMs : Number.POSITIVE_INFINITY;
+    const describe = (): string => explain('earlier lock requests of this client have got no response yet');
+    wait.blockedBy = describe;
+    if (!(await this.#entering.wait(1, { signal: wait.signal, deadlineMs }))) {
+      throw new LeaseError('timeout', `${wait.subject} was not requested: ${describe()}`, { retryable: true });
+    }
+    wait.blockedBy = undefined;
+  }
+
+  async #runWithinWait<T>(timeoutMs: number | undefined, request: LockRequest, attempt: Attempt<T>): Promise<T> {
     const { signal, session } = request.options;
     const failsIfUnreached = signal === undefined && request.timeoutMs === undefined;
     const options = { signal, timeoutMs, failsIfUnreached, subject: request.subject };
     try {
-      return await Wait.run(this.#context.core, options, (wait) => wait.retry(() => attempt(wait)));
+      return await Wait.run(this.#context.core, options, (wait) => this.#runInTurn(wait, attempt));
     } catch (error) {
       if (!(error instanceof LeaseError)) throw error;
       // The callback has not run and the key is being deleted, so nothing was applied. A lost lease is retryable if the

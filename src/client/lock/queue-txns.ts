@@ -85,6 +85,8 @@ export interface Revisions {
   readonly revision: bigint;
 }
 
+export type EntryCondition = 'always' | 'behindWaiter' | 'ifFree';
+
 export interface Entry extends Revisions {
   /** True if the response proves that the candidate holds the lock. If false, `positionTxn` decides. */
   readonly admitted: boolean;
@@ -93,21 +95,22 @@ export interface Entry extends Revisions {
 /**
  * Builds the idempotent transaction that enters the queue. A semaphore does not enter if one with a different limit is
  * queued. With `'ifFree'`, a candidate does not enter if any key excludes it. A full semaphore is still entered,
- * because a transaction cannot compare counts.
+ * because a transaction cannot compare counts. With `'behindWaiter'`, the candidate expects to wait, so the queue is not
+ * read, which would take time in proportion to its length.
  *
  * The responses, by index:
  * - 0: the put of the candidate's key, or a read of that key if a compare failed.
  * - For an exclusive lock, 1: the oldest key in the queue.
  * - For other modes, 1: the number of keys in the queue, and 2: the number of those with this mode.
- * - For a semaphore whose compare failed, 3 and 4: a key with another limit, if there is one.
+ * - For a semaphore whose compare failed, the last two: a key with another limit, if there is one.
  */
-export function enterTxn(candidate: QueueKey, lease: bigint, value: Uint8Array, when: 'always' | 'ifFree'): Txn {
+export function enterTxn(candidate: QueueKey, lease: bigint, value: Uint8Array, when: EntryCondition): Txn {
   const { queue, mode, key } = candidate;
   const excluding = mode === exclusive ? [queue] : otherModeRanges(candidate);
   const absent = [{ key }, ...(when === 'ifFree' ? excluding : otherLimitRanges(candidate))];
   const counts = (): readonly Range[] =>
     [queue, tagRange(queue, mode.tag)].map((range) => ({ ...range, countOnly: true }));
-  const state = mode === exclusive ? [oldestKeyRequest(queue)] : counts();
+  const state = when === 'behindWaiter' ? [] : mode === exclusive ? [oldestKeyRequest(queue)] : counts();
   const conflicts = otherLimitRanges(candidate).map((range) => ({ ...range, keysOnly: true, limit: 1n }));
   return {
     // A compare on a range holds if it does for every key in it.
@@ -133,7 +136,9 @@ export function parseEntry(candidate: QueueKey, response: TxnResponse): Entry | 
   const { revision } = getHeader(response);
   const own = firstKv(response, 0);
   if (!response.succeeded && own === undefined) {
-    const conflict = firstKv(response, 3) ?? firstKv(response, 4);
+    const last = response.responses.length - 1;
+    const isSemaphore = candidate.mode.tag.startsWith(semaphoreTag);
+    const conflict = isSemaphore ? (firstKv(response, last - 1) ?? firstKv(response, last)) : undefined;
     if (conflict !== undefined) throw limitConflictError(candidate, conflict.key);
     return undefined;
   }
@@ -146,7 +151,8 @@ export function parseEntry(candidate: QueueKey, response: TxnResponse): Entry | 
 /** Whether all keys in the queue have this mode and can hold it together. */
 function allFit({ capacity }: Mode, { responses }: TxnResponse): boolean {
   const count = (index: number): number => Number(responses[index]?.responseRange?.count);
-  return count(1) === count(2) && count(2) <= capacity;
+  // With `'behindWaiter'`, these responses are missing or are those of the other limits, which have no keys.
+  return count(1) > 0 && count(1) === count(2) && count(2) <= capacity;
 }
 
 function limitConflictError({ queue, mode }: QueueKey, other: Uint8Array): LeaseError {
@@ -165,9 +171,30 @@ export function positionTxn(candidate: QueueKey, token: bigint): Txn {
   return { success: [{ key: candidate.key }, ...others, ...same].map(toRangeOp) };
 }
 
+/** Like `positionTxn`, and also lists the oldest keys of the queue. */
+export function frontTxn(candidate: QueueKey, token: bigint, length: number): Txn {
+  const front = { ...oldestKeyRequest(candidate.queue), keysOnly: true, limit: BigInt(length) };
+  return { success: [...(positionTxn(candidate, token).success ?? []), toRangeOp(front)] };
+}
+
+export interface Front {
+  /** Oldest first. */
+  readonly kvs: readonly KeyValue[];
+  /** The list has every key that was created up to this revision. */
+  readonly completeThrough: bigint;
+  readonly revision: bigint;
+}
+
+/** Reads the last response to `frontTxn`. */
+export function parseFront(response: TxnResponse): Front {
+  const { revision } = getHeader(response);
+  const { kvs = [], more = false } = response.responses.at(-1)?.responseRange ?? {};
+  return { kvs, revision, completeThrough: more ? (kvs.at(-1)?.createRevision ?? 0n) : revision };
+}
+
 export interface Position extends Revisions, Predecessors {}
 
-/** Reads the response to `positionTxn`; undefined if the candidate's key was deleted. */
+/** Reads the response to `positionTxn` or `frontTxn`; undefined if the candidate's key was deleted. */
 export function parsePosition(candidate: QueueKey, response: TxnResponse, token: bigint): Position | undefined {
   const own = firstKv(response, 0);
   if (own?.createRevision !== token) return undefined;
@@ -177,7 +204,7 @@ export function parsePosition(candidate: QueueKey, response: TxnResponse, token:
     token,
     modRevision: own.modRevision,
     revision: getHeader(response).revision,
-    sameMode: ranges.flat().map(({ key }) => key),
+    sameMode: lookahead(candidate.mode) === 0 ? [] : (ranges[0] ?? []).map(({ key }) => key),
     otherMode: others.sort((a, b) => Number(b.createRevision - a.createRevision))[0]?.key,
   };
 }

@@ -1,25 +1,26 @@
 /**
- * The queue of a lock or an election. A candidate watches only the keys just ahead of it, so a release does not wake
- * all waiters. It is admitted when one linearizable read shows its own key and no blocker (see `findBlockers`). A wait
- * that ends early deletes its key. So does a candidate that cannot read its queue although its lease lives on, because
- * its key would reach the front unnoticed. Its caller then tries again with a new candidate.
+ * A place in the queue of a lock or an election. A candidate writes its key, and is admitted by the response or later by
+ * its `QueueMonitor`. A wait that ends early deletes its key. So does a candidate that cannot read its queue although
+ * its lease lives on, because its key would reach the front unnoticed. Its caller then tries again with a new candidate.
  * Invariants: V9 (lock waiters eventually acquire), V14 (unused locks are granted).
  */
 
-import { unlessAborted, withAnySignal } from '../abort.ts';
+import { onAbort, unlessAborted } from '../abort.ts';
 import type { Timer } from '../clock.ts';
 import type { Core } from '../core.ts';
 import { LeaseError, withFlags } from '../errors.ts';
-import { type KeyRange, keyId, type WireRange, withoutNamespace } from '../values.ts';
+import type { WireRange } from '../values.ts';
 import type { WatchStreamPool } from '../watch/stream-pool.ts';
-import { Watch } from '../watch/watch.ts';
-import { type BlockerChecks, checkIntervalMs } from './blocker-checks.ts';
+import { checkIntervalMs } from './blocker-checks.ts';
 import type { Cleanup } from './cleanup.ts';
 import type { WaitDiagnoses } from './diagnosis.ts';
-import { type Blockers, findBlockers, type Mode } from './mode.ts';
+import type { SessionHandle } from './implicit-sessions.ts';
+import { findBlockers, type Mode } from './mode.ts';
+import { keyDeletedError, type QueueMonitor, type QueueMonitors } from './queue-monitor.ts';
 import {
   candidateKey,
   type Entry,
+  type EntryCondition,
   enterTxn,
   type Position,
   parseEntry,
@@ -28,7 +29,6 @@ import {
   type QueueKey,
   type Revisions,
 } from './queue-txns.ts';
-import type { SessionHandle } from './session.ts';
 import { lostError, type Wait } from './wait.ts';
 
 /** Shared by all locks and elections of a client. */
@@ -36,7 +36,7 @@ export interface QueueContext {
   readonly core: Core;
   readonly watchPool: WatchStreamPool;
   readonly cleanup: Cleanup;
-  readonly blockerChecks: BlockerChecks;
+  readonly monitors: QueueMonitors;
   readonly diagnoses: WaitDiagnoses;
 }
 
@@ -55,10 +55,9 @@ export interface CandidateOptions {
   readonly value: Uint8Array;
   /** Passed on to the `AcquiredKey`, or released if the candidate is not admitted. */
   readonly handle: SessionHandle;
+  /** Called when the request to enter the queue has got its response. */
+  readonly onEntered?: () => void;
 }
-
-/** With this many blockers or more, a waiter opens one watch on the whole queue instead of one per key. */
-const keyWatchesMax = 16;
 
 /** A single attempt to acquire a lock or win an election. */
 export class Candidate {
@@ -67,25 +66,34 @@ export class Candidate {
   readonly #handle: SessionHandle;
   readonly #value: Uint8Array;
   readonly #queueKey: QueueKey;
+  readonly #onEntered: (() => void) | undefined;
   /** A request to create the key got no response, and may still be applied. */
   #createInDoubt = false;
   #queued = false;
-  /** Aborts when the candidate has not learned its position for too long. */
-  readonly #givenUp = new AbortController();
+  /** Aborts when the wait or the session ends, or the candidate has not learned its position for too long. */
+  readonly #stop = new AbortController();
+  #monitor: QueueMonitor | undefined;
   #giveUpTimer: Timer | undefined;
 
-  constructor(context: QueueContext, { queue, mode, value, handle }: CandidateOptions, wait: Wait) {
+  constructor(context: QueueContext, { queue, mode, value, handle, onEntered }: CandidateOptions, wait: Wait) {
     this.#context = context;
     this.#wait = wait;
     this.#handle = handle;
     this.#value = value;
+    this.#onEntered = onEntered;
     this.#queueKey = { queue, mode, key: candidateKey(queue, mode, handle.session.id, handle.session.nextSerial()) };
+  }
+
+  /** Whether its key is known to have been in the queue. */
+  get hasEntered(): boolean {
+    return this.#queued;
   }
 
   /** Enters the queue and waits until it is admitted. */
   async acquire(): Promise<AcquiredKey> {
     const admitted = await this.#underSession(async (signal) => {
-      const entry = await this.#enter('always', signal);
+      const isBehindWaiter = this.#context.monitors.hasWaiters(this.#queueKey.queue);
+      const entry = await this.#enter(isBehindWaiter ? 'behindWaiter' : 'always', signal);
       if (entry === undefined) throw new LeaseError('internal', 'the queue was not entered');
       return entry.admitted ? entry : await this.#waitForAdmission(entry.token, signal);
     });
@@ -108,31 +116,39 @@ export class Candidate {
 
   /** Runs `action` until the wait or the session ends, or the candidate gives up. Leaves the queue if it fails. */
   async #underSession<T>(action: (signal: AbortSignal) => Promise<T>): Promise<T> {
-    this.#restartGiveUpTimer();
+    const { session, renewal } = this.#handle;
+    const stop = this.#stop;
+    const unsubscribes = [this.#wait.signal, session.signal].map((each) =>
+      onAbort(each, () => stop.abort(each.reason)),
+    );
     try {
-      return await withAnySignal([this.#wait.signal, this.#handle.session.signal, this.#givenUp.signal], action);
+      const result = await action(stop.signal);
+      if (renewal !== undefined && result !== undefined) await unlessAborted(renewal, stop.signal);
+      return result;
     } catch (error) {
       const reported = this.#translateError(error);
       // Not awaited: a cancelled caller returns at once, even if no member responds.
       void this.#leave();
       throw reported;
     } finally {
+      for (const unsubscribe of unsubscribes) unsubscribe();
       this.#giveUpTimer?.cancel();
     }
   }
 
   /**
-   * Call whenever the candidate has learned its position. The next check gets a whole TTL, so the candidate keeps its
-   * place in any outage that its lease survives, and at least the time that any other call gets.
+   * Gives up if the candidate learns nothing about its position after `sinceMs`. The next check gets a whole TTL, so the
+   * candidate keeps its place in any outage that its lease survives, and at least the time that any other call gets.
    */
-  #restartGiveUpTimer(): void {
+  #startGiveUpTimer(sinceMs: number): void {
     const { clock, timeoutMs } = this.#context.core;
     const { session } = this.#handle;
     const limitMs = checkIntervalMs + Math.max(session.ttl, timeoutMs);
-    this.#giveUpTimer?.cancel();
-    this.#giveUpTimer = clock.after(limitMs, () => {
+    this.#giveUpTimer = clock.after(Math.ceil(sinceMs + limitMs - clock.monotonicMs()), () => {
+      const confirmedMs = this.#monitor?.confirmedMs ?? sinceMs;
+      if (confirmedMs > sinceMs) return this.#startGiveUpTimer(confirmedMs);
       const message = `the queue of ${this.#wait.subject} could not be read for ${limitMs} ms`;
-      this.#givenUp.abort(new LeaseError('unavailable', message, { retryable: true }));
+      this.#stop.abort(new LeaseError('unavailable', message, { retryable: true }));
       this.#handle.discard();
       // Such a session has no name for a second key.
       if (session.isSingleKey) void session.lease.detach();
@@ -180,11 +196,12 @@ export class Candidate {
     }
   }
 
-  async #enter(when: 'always' | 'ifFree', signal: AbortSignal): Promise<Entry | undefined> {
+  async #enter(when: EntryCondition, signal: AbortSignal): Promise<Entry | undefined> {
     const { core, cleanup } = this.#context;
     const onAttempt = (inDoubt: boolean): void => {
       this.#createInDoubt ||= inDoubt;
       cleanup.track(this.#queueKey.key);
+      if (this.#giveUpTimer === undefined) this.#startGiveUpTimer(core.clock.monotonicMs());
     };
     const onFailure = (error: unknown): never => {
       this.#createInDoubt ||= !(error instanceof LeaseError) || error.mayHaveApplied;
@@ -195,24 +212,23 @@ export class Candidate {
       () => core.calls.call('txn', request, { kind: 'repeatable', onAttempt }, { signal }).catch(onFailure),
       signal,
     );
+    this.#onEntered?.();
     const entry = parseEntry(this.#queueKey, response);
     this.#queued = entry !== undefined;
     return entry;
   }
 
   async #waitForAdmission(token: bigint, signal: AbortSignal): Promise<Revisions> {
-    this.#wait.outlastsAlarms = true;
-    const diagnosis = this.#context.diagnoses.open(this.#queueKey, token, this.#wait);
+    const { monitors, diagnoses } = this.#context;
+    const queueKey = this.#queueKey;
+    const wait = this.#wait;
+    const monitor = monitors.of(queueKey.queue);
+    const diagnosis = diagnoses.open(queueKey, token, wait, () => monitor.predecessors(queueKey));
+    this.#monitor = monitor;
+    wait.outlastsAlarms = true;
+    wait.blockedBy = () => monitor.failure?.message ?? diagnosis.explain();
     try {
-      for (;;) {
-        const position = await this.#readPosition(token, signal);
-        const blockers = findBlockers(this.#queueKey.mode, position);
-        if (blockers === undefined) return position;
-        this.#restartGiveUpTimer();
-        diagnosis.update(position);
-        this.#wait.blockedBy = diagnosis.explain;
-        await this.#waitForDeletions(blockers, position.revision, signal);
-      }
+      return await monitor.waitForAdmission({ ...queueKey, token, subject: wait.subject }, signal);
     } finally {
       diagnosis.close();
     }
@@ -221,43 +237,10 @@ export class Candidate {
   async #readPosition(token: bigint, signal: AbortSignal): Promise<Position> {
     const { calls } = this.#context.core;
     const request = positionTxn(this.#queueKey, token);
-    const response = await this.#wait.retry(() => calls.call('txn', request, { kind: 'read' }, { signal }), signal);
+    const plan = { kind: 'read', isUrgent: true } as const;
+    const response = await this.#wait.retry(() => calls.call('txn', request, plan, { signal }), signal);
     const position = parsePosition(this.#queueKey, response, token);
-    if (position !== undefined) return position;
-    throw new LeaseError('lease_lost', "the waiter's key was deleted, or its lease was revoked");
-  }
-
-  /** Resolves when enough blockers or the candidate's key may have been deleted after `revision`, or on abort. */
-  async #waitForDeletions(blockers: Blockers, revision: bigint, signal: AbortSignal): Promise<void> {
-    const { core, watchPool, blockerChecks } = this.#context;
-    const { keys, count } = blockers;
-    const stripNamespace = (key: Uint8Array): Uint8Array => withoutNamespace(key, core.namespace);
-    const own = stripNamespace(this.#queueKey.key);
-    const ownId = keyId(own);
-    const blockerKeys = keys.map(stripNamespace);
-    const remainingIds = new Set(blockerKeys.map(keyId));
-    const ranges: readonly KeyRange[] =
-      keys.length < keyWatchesMax ? [...blockerKeys, own] : [{ prefix: stripNamespace(this.#queueKey.queue.key) }];
-    const watches = ranges.map((range) => new Watch(watchPool, range, { from: revision + 1n, only: 'delete', signal }));
-    const follow = async (watch: Watch): Promise<void> => {
-      for await (const event of watch) {
-        // Any other event is a resync: the history was compacted, so deletions may have been missed.
-        if (event.type !== 'delete') return;
-        const id = keyId(event.key);
-        remainingIds.delete(id);
-        if (id === ownId || keys.length - remainingIds.size >= count) return;
-      }
-    };
-    let stopChecks = (): void => {};
-    const checkedFree = new Promise<void>((resolve) => {
-      const onChecked = (isBlocked: boolean): void => (isBlocked ? this.#restartGiveUpTimer() : resolve());
-      stopChecks = blockerChecks.add({ blockers, revision, onChecked });
-    });
-    try {
-      await Promise.race([...watches.map(follow), checkedFree]);
-    } finally {
-      stopChecks();
-      for (const watch of watches) watch.close();
-    }
+    if (position === undefined) throw keyDeletedError();
+    return position;
   }
 }

@@ -1,18 +1,12 @@
 /**
  * A session is one lease shared by the locks, elections and registrations of a process, so that only one lease needs
- * renewing. `Sessions` manages the implicit sessions that the client creates when the caller supplies none.
+ * renewing.
  */
 
-import { unlessAborted } from '../abort.ts';
 import { checkMethods } from '../arguments/check.ts';
-import type { Clock } from '../clock.ts';
-import { invalidArgument } from '../errors.ts';
-import type { Lease, LeaseOptions } from '../lease/lease.ts';
+import { createLease, type Lease, type LeaseContext } from '../lease/lease.ts';
 import type { CallSettings } from '../transport/calls.ts';
-import { type Duration, durationMs } from '../values.ts';
-import { lostError } from './wait.ts';
-
-type LeaseFactory = (options: LeaseOptions) => Promise<Lease>;
+import type { Duration } from '../values.ts';
 
 export interface SessionOptions extends CallSettings {
   /**
@@ -99,6 +93,11 @@ export class Session implements AsyncDisposable {
     return this.#isSingleKey;
   }
 
+  /** @internal The last result of `nextSerial`. */
+  get lastSerial(): bigint {
+    return this.#lastSerial;
+  }
+
   /** Internal: a number that distinguishes the session's keys; never repeats. */
   nextSerial(): bigint {
     return ++this.#lastSerial;
@@ -107,112 +106,13 @@ export class Session implements AsyncDisposable {
 
 checkMethods(Session.prototype, ['await session.revoke(settings?)', 'await session.close(settings?)']);
 
-/** A counted reference to a session. */
-export interface SessionHandle {
-  readonly session: Session;
-  /** The client created the session, and can replace it. */
-  readonly implicit: boolean;
-  /** Releases this reference. Releasing the last one closes an implicit session. Idempotent; never rejects. */
-  release(settings?: CallSettings): Promise<void>;
-  /** Keeps later calls from using an implicit session: its lease was not found, or has a key that must expire. */
-  discard(): void;
-}
-
-interface ImplicitSession {
-  readonly ttlMs: number;
-  readonly ready: Promise<Session>;
-  session: Session | undefined;
-  refCount: number;
-}
-
-/** Opens sessions for the user, and shares one implicit session per TTL among locks and elections. */
-export class Sessions {
-  readonly #createLease: LeaseFactory;
-  readonly #clock: Clock;
-  readonly #implicitByTtl = new Map<number, ImplicitSession>();
-
-  constructor(createLease: LeaseFactory, clock: Clock) {
-    this.#clock = clock;
-    this.#createLease = createLease;
-  }
-
-  async open({ ttl = defaultSessionTtl, ...settings }: SessionOptions): Promise<Session> {
-    // The options of a lease are accepted too. A chosen ID may have been used before, and the keys of that session must
-    // not be used again.
-    const lastSerial = 'id' in settings ? BigInt(Math.floor(this.#clock.random() * 2 ** 48)) : 0n;
-    return new Session(await this.#createLease({ ttl, ...settings }), lastSerial);
-  }
-
-  /**
-   * Returns a handle to the given session, or else to the implicit one for that TTL. Rejects with `lease_lost` or the
-   * signal's reason.
-   */
-  async acquire(explicit: Session | undefined, ttl: Duration | undefined, signal: AbortSignal): Promise<SessionHandle> {
-    if (explicit !== undefined) {
-      if (ttl !== undefined) throw invalidArgument('session and ttl cannot be combined; a session has its own ttl');
-      if (!explicit.held()) throw lostError(explicit.signal);
-      return { session: explicit, implicit: false, release: async () => {}, discard: () => {} };
-    }
-    const ttlMs = durationMs(ttl ?? defaultSessionTtl, 'ttl');
-    const entry = this.#getOrCreate(ttlMs);
-    entry.refCount++;
-    try {
-      const session = await unlessAborted(entry.ready, signal);
-      return this.#createHandle(entry, session);
-    } catch (error) {
-      // If the lease is granted later and has no other user, it is revoked.
-      void entry.ready.then(
-        (session) => this.#release(entry, session),
-        () => {},
-      );
-      throw error;
-    }
-  }
-
-  /** Whether an implicit session for this TTL exists or is being created. */
-  hasImplicit(ttl: Duration): boolean {
-    const found = this.#implicitByTtl.get(durationMs(ttl, 'ttl'));
-    return found !== undefined && found.session?.held() !== false;
-  }
-
-  #getOrCreate(ttlMs: number): ImplicitSession {
-    const found = this.#implicitByTtl.get(ttlMs);
-    if (found !== undefined && found.session?.held() !== false) return found;
-    const entry: ImplicitSession = {
-      ttlMs,
-      ready: this.#createLease({ ttl: ttlMs }).then((lease) => {
-        entry.session = new Session(lease);
-        return entry.session;
-      }),
-      session: undefined,
-      refCount: 0,
-    };
-    entry.ready.catch(() => this.#forget(entry));
-    this.#implicitByTtl.set(ttlMs, entry);
-    return entry;
-  }
-
-  #forget(entry: ImplicitSession): void {
-    if (this.#implicitByTtl.get(entry.ttlMs) === entry) this.#implicitByTtl.delete(entry.ttlMs);
-  }
-
-  #createHandle(entry: ImplicitSession, session: Session): SessionHandle {
-    let released = false;
-    return {
-      session,
-      implicit: true,
-      release: async (settings) => {
-        if (released) return;
-        released = true;
-        await this.#release(entry, session, settings);
-      },
-      discard: () => this.#forget(entry),
-    };
-  }
-
-  async #release(entry: ImplicitSession, session: Session, settings?: CallSettings): Promise<void> {
-    if (--entry.refCount > 0) return;
-    this.#forget(entry);
-    await session.close(settings);
-  }
+/** Implements `client.session`. */
+export async function openSession(
+  context: LeaseContext,
+  { ttl = defaultSessionTtl, ...settings }: SessionOptions,
+): Promise<Session> {
+  // The options of a lease are accepted too. A chosen ID may have been used before, and the keys of that session must
+  // not be used again.
+  const lastSerial = 'id' in settings ? BigInt(Math.floor(context.core.clock.random() * 2 ** 48)) : 0n;
+  return new Session(await createLease(context, { ttl, ...settings }), lastSerial);
 }

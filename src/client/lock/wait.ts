@@ -73,6 +73,11 @@ export class Wait {
     return this.#controller.signal;
   }
 
+  /** Whether an outage ends the wait. */
+  get endsAtFailure(): boolean {
+    return !this.#shouldRetry || (this.#failsIfUnreached && !this.#core.calls.hasReachedCluster);
+  }
+
   /** Repeats `action` after retryable errors, with backoff, until `signal` aborts. */
   async retry<T>(action: () => Promise<T>, signal: AbortSignal = this.signal): Promise<T> {
     for (let failures = 0; ; failures++) {
@@ -81,9 +86,8 @@ export class Wait {
         return await action();
       } catch (error) {
         signal.throwIfAborted();
-        if (!this.#shouldRetry || !(error instanceof LeaseError)) throw error;
+        if (this.endsAtFailure || !(error instanceof LeaseError)) throw error;
         if (!error.retryable && !(this.outlastsAlarms && isAlarm(error))) throw error;
-        if (this.#failsIfUnreached && !this.#core.calls.hasReachedCluster) throw error;
         this.blockedBy = () => error.message;
         recordRetry(this.#core, this.subject, error);
         await sleep(this.#core.clock, retryBackoffMs(this.#core, failures), signal);

@@ -96,7 +96,7 @@ export class SessionKey {
       success: [{ requestDeleteRange: { key } }],
       failure: [{ requestRange: { key } }],
     };
-    const { responses } = await this.#core.calls.call('txn', request, { kind: 'once' });
+    const { responses } = await this.#core.calls.call('txn', request, { kind: 'once', isUrgent: true });
     const current = responses[0]?.responseRange?.kvs[0];
     return current?.lease === lease.id && lease.held() ? current.modRevision : undefined;
   }

@@ -1,6 +1,6 @@
 /**
  * Sends unary RPCs, with member selection, retries and timeouts. Reads and idempotent writes are retried until their
- * timeout; other writes only if they are known not to have been applied.
+ * timeout; other writes only if they are known not to have been applied. The number of calls in flight is bounded.
  */
 import { withAnySignal } from '../abort.ts';
 import { backoffMs } from '../backoff.ts';
@@ -14,9 +14,10 @@ import {
   toLeaseError,
   withFlags,
 } from '../errors.ts';
+import { Limiter } from '../limiter.ts';
 import { type Duration, durationMs } from '../values.ts';
 import type { CallName } from '../wire/calls.ts';
-import { type RequestOf, type ResponseOf, wireCall } from '../wire/codec.ts';
+import { type RequestOf, type ResponseOf, type WireCall, wireCall } from '../wire/codec.ts';
 import type { Balancer } from './balancer.ts';
 import type { Channel, Metadata } from './channel.ts';
 import type { Tokens } from './tokens.ts';
@@ -26,8 +27,13 @@ import { type WaitLimit, waitWithLimit } from './wait-limit.ts';
 export interface CallSettings {
   /** Cancels the call, which then rejects with `cancelled`. */
   readonly signal?: AbortSignal | undefined;
-  /** Maximum time including retries; by default the client's `timeout`. */
+  /**
+   * Maximum time including retries. By default the client's `timeout`, which does not count the wait behind other
+   * calls of this client while those get responses.
+   */
   readonly timeout?: Duration | undefined;
+  /** @internal If set, `timeout` does not count that wait either, and this function receives its length in ms. */
+  readonly onQueued?: ((waitedMs: number) => void) | undefined;
 }
 
 /**
@@ -40,12 +46,15 @@ export interface CallPlan {
   readonly kind: CallKind;
   /** Allows a member without a leader to respond from its local state. */
   readonly withoutLeader?: boolean;
+  /** The call frees or hands over a lock or lease, and waits only behind other such calls. */
+  readonly isUrgent?: boolean;
   /** Called right before each attempt is sent. `inDoubt`: an earlier attempt may have been applied, or may still be. */
   readonly onAttempt?: (inDoubt: boolean) => void;
 }
 
 interface Attempt {
   readonly plan: CallPlan;
+  readonly isSmall: boolean;
   readonly deadlineMs: number;
   readonly signal: AbortSignal | undefined;
   readonly inDoubt: boolean;
@@ -69,6 +78,18 @@ const attemptMsMin = 50;
 const unresponsiveMsMin = 1_000;
 const backoffMsMin = 20;
 const backoffMsMax = 500;
+/** For urgent and for other calls. A call counts once more for each `bytesPerCall` of its request. */
+const callsInFlightMax = 256;
+const bytesPerCall = 32 * 1024;
+const smallCalls: readonly CallName[] = [
+  'put',
+  'deleteRange',
+  'txn',
+  'leasedTxn',
+  'leaseGrant',
+  'grant',
+  'leaseRevoke',
+];
 
 export class Calls {
   readonly #balancer: Balancer;
@@ -76,6 +97,8 @@ export class Calls {
   readonly #tokens: Tokens | undefined;
   readonly #timeoutMs: number;
   readonly #closed: AbortSignal;
+  readonly #urgentLimiter: Limiter;
+  readonly #limiter: Limiter;
   /** A channel's entry is deleted whenever the channel responds. */
   readonly #unresponsive = new WeakMap<Channel, UnresponsiveTime>();
 
@@ -92,6 +115,8 @@ export class Calls {
     this.#clock = clock;
     this.#tokens = tokens;
     this.#timeoutMs = timeoutMs;
+    this.#urgentLimiter = new Limiter(clock, callsInFlightMax);
+    this.#limiter = new Limiter(clock, callsInFlightMax);
   }
 
   /** Whether a member has ever responded. Until then, the endpoints or the certificates may be wrong. */
@@ -104,24 +129,24 @@ export class Calls {
     name: N,
     request: RequestOf<N>,
     plan: CallPlan,
-    { signal, timeout = this.#timeoutMs }: CallSettings = {},
+    settings: CallSettings = {},
   ): Promise<ResponseOf<N>> {
+    const { signal, timeout = this.#timeoutMs } = settings;
     const wire = wireCall(name);
     const body = wire.encode(request);
-    const deadlineMs = this.#clock.monotonicMs() + durationMs(timeout, 'timeout');
-    let mayHaveApplied = false;
-    for (let attempt = 0; ; attempt++) {
-      try {
-        return wire.decode(await this.#attempt(wire.path, body, { plan, deadlineMs, signal, inDoubt: mayHaveApplied }));
-      } catch (cause) {
-        const error = this.#toCallerError(cause, plan.kind, signal, mayHaveApplied);
-        mayHaveApplied = error.mayHaveApplied;
-        const delayMs = backoffMs(this.#clock, attempt, backoffMsMin, backoffMsMax);
-        const shouldRetry = this.#isRetryable(error) && (plan.kind !== 'once' || !mayHaveApplied);
-        if (!shouldRetry || this.#clock.monotonicMs() + delayMs + attemptMsMin >= deadlineMs) throw error;
-        await withAnySignal([signal, this.#closed], (either) => sleep(this.#clock, delayMs, either));
-        if (signal?.aborted === true) throw cancelledError(signal, { mayHaveApplied });
-      }
+    const isSmall = name === 'range' ? !(request as RequestOf<'range'>).rangeEnd?.length : smallCalls.includes(name);
+    const limiter = plan.isUrgent === true ? this.#urgentLimiter : this.#limiter;
+    const weight = 1 + Math.floor(body.length / bytesPerCall);
+    let deadlineMs = this.#clock.monotonicMs() + durationMs(timeout, 'timeout');
+    if (!limiter.tryAcquire(weight)) deadlineMs += await this.#waitForTurn(limiter, weight, deadlineMs, settings);
+    let hasResponse = true;
+    try {
+      return await this.#send(wire, body, { plan, isSmall, deadlineMs, signal, inDoubt: false });
+    } catch (error) {
+      hasResponse = error instanceof LeaseError && !error.retryable && error.code !== 'cancelled';
+      throw error;
+    } finally {
+      limiter.release(weight, hasResponse);
     }
   }
 
@@ -146,7 +171,47 @@ export class Calls {
     else this.#balancer.reportSuccess(channel);
   }
 
-  async #attempt(path: string, body: Uint8Array, { plan, deadlineMs, signal, inDoubt }: Attempt): Promise<Uint8Array> {
+  /** Resolves with the part of the wait that does not count against the call's timeout. */
+  async #waitForTurn(limiter: Limiter, weight: number, deadlineMs: number, settings: CallSettings): Promise<number> {
+    const { signal, timeout, onQueued } = settings;
+    const queuedMs = this.#clock.monotonicMs();
+    const isStrict = timeout !== undefined && onQueued === undefined;
+    const extensionMs = (): number => (isStrict ? 0 : Math.max(0, limiter.progressMs - queuedMs));
+    const isAdmitted = await limiter.wait(weight, { signal, deadlineMs: () => deadlineMs + extensionMs() });
+    const extendedMs = extensionMs();
+    // A call that is sent with almost no time left would only get an unknown outcome.
+    const neededMs = Math.min(attemptMsMin, (deadlineMs - queuedMs) / 2);
+    if (isAdmitted && !this.#closed.aborted && this.#clock.monotonicMs() + neededMs <= deadlineMs + extendedMs) {
+      onQueued?.(extendedMs);
+      return extendedMs;
+    }
+    if (isAdmitted) limiter.release(weight, false);
+    if (this.#closed.aborted) throw closedError('the client');
+    if (signal?.aborted === true) throw cancelledError(signal);
+    const message = 'the call was not sent, because earlier calls of this client did not finish in time';
+    throw new LeaseError('timeout', this.#balancer.explain(message), { retryable: true });
+  }
+
+  async #send<N extends CallName>(wire: WireCall<N>, body: Uint8Array, first: Attempt): Promise<ResponseOf<N>> {
+    const { plan, deadlineMs, signal } = first;
+    let mayHaveApplied = false;
+    for (let attempt = 0; ; attempt++) {
+      try {
+        return wire.decode(await this.#attempt(wire.path, body, mayHaveApplied ? { ...first, inDoubt: true } : first));
+      } catch (cause) {
+        const error = this.#toCallerError(cause, plan.kind, signal, mayHaveApplied);
+        mayHaveApplied = error.mayHaveApplied;
+        const delayMs = backoffMs(this.#clock, attempt, backoffMsMin, backoffMsMax);
+        const shouldRetry = this.#isRetryable(error) && (plan.kind !== 'once' || !mayHaveApplied);
+        if (!shouldRetry || this.#clock.monotonicMs() + delayMs + attemptMsMin >= deadlineMs) throw error;
+        await withAnySignal([signal, this.#closed], (either) => sleep(this.#clock, delayMs, either));
+        if (signal?.aborted === true) throw cancelledError(signal, { mayHaveApplied });
+      }
+    }
+  }
+
+  async #attempt(path: string, body: Uint8Array, attempt: Attempt): Promise<Uint8Array> {
+    const { plan, isSmall, deadlineMs, signal, inDoubt } = attempt;
     const remaining = (): WaitLimit => ({ timeoutMs: Math.max(0, deadlineMs - this.#clock.monotonicMs()), signal });
     const metadata = await this.metadata({ withoutLeader: plan.withoutLeader === true, ...remaining() });
     const channel = await this.#balancer.choose(remaining());
@@ -159,7 +224,7 @@ export class Calls {
     const sentMs = this.#clock.monotonicMs();
     plan.onAttempt?.(inDoubt);
     try {
-      const response = await channel.unary(path, body, { metadata, timeoutMs, wholeMs, signal });
+      const response = await channel.unary(path, body, { metadata, timeoutMs, wholeMs, signal, isSmall });
       this.#unresponsive.delete(channel);
       this.#balancer.reportSuccess(channel, plan.withoutLeader);
       return response;

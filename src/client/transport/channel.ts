@@ -17,6 +17,8 @@ export interface UnaryOptions {
   /** The timeout for receiving the complete response. */
   readonly wholeMs?: number;
   readonly signal?: AbortSignal | undefined;
+  /** The response is usually small and comes soon, so the call may share an RPC with others. */
+  readonly isSmall?: boolean;
 }
 
 /** Receives a stream's messages in order, then one `end`. Its methods must not throw. */

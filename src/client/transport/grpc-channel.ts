@@ -7,7 +7,9 @@ import { isIP } from 'node:net';
 import { checkServerIdentity } from 'node:tls';
 import * as grpc from '@grpc/grpc-js';
 import { onAbort } from '../abort.ts';
+import { systemClock } from '../clock.ts';
 import { CallFailure, grpcCodes, isFromMember } from '../errors.ts';
+import { BatchingChannel } from './batching-channel.ts';
 import {
   type Connect,
   libraryUserAgent,
@@ -51,7 +53,8 @@ export function grpcConnect(options: GrpcChannelOptions): Connect {
   return (text) => {
     const endpoint = parseEndpoint(text, options.tls !== undefined);
     if (endpoint.secure) tls ??= loadClientTls(options.tls);
-    return new ReconnectingChannel(text, new GrpcDialer(endpoint, endpoint.secure ? tls : undefined, options));
+    const dialer = new GrpcDialer(endpoint, endpoint.secure ? tls : undefined, options);
+    return new BatchingChannel(new ReconnectingChannel(text, dialer), systemClock);
   };
 }
 

@@ -81,19 +81,28 @@ export class ReconnectingChannel implements Channel {
     const sent = readClocks(systemClock);
     this.#isNew = false;
     const response = await this.#current.unary(path, request, options);
-    if (sent.monotonicMs > (this.#verified?.monotonicMs ?? 0)) this.#verified = sent;
+    this.#recordResponse(sent);
     return response;
   }
 
   stream(path: string, metadata: Metadata, sink: StreamSink): StreamCall {
+    const sent = readClocks(systemClock);
     this.#isNew = false;
-    return this.#current.stream(path, metadata, sink);
+    const message = (bytes: Uint8Array): void => {
+      this.#recordResponse(sent);
+      sink.message(bytes);
+    };
+    return this.#current.stream(path, metadata, { message, end: (failure) => sink.end(failure) });
   }
 
   close(): void {
     this.#isClosed = true;
     for (const connection of this.#connections) this.#discard(connection);
     this.#dialer.close();
+  }
+
+  #recordResponse(sent: Instant): void {
+    if (sent.monotonicMs > (this.#verified?.monotonicMs ?? 0)) this.#verified = sent;
   }
 
   async #probeBeforeWrite(): Promise<void> {

@@ -47,6 +47,7 @@ export const calls = {
 
   // leasehold's extensions. Other servers return `unimplemented`.
   leasedTxn: '/leasehold.v1.KV/Txn',
+  batch: '/leasehold.v1.Batch/Call',
   watchCauses: '/leasehold.v1.Watch/Watch',
   keepAlive: '/leasehold.v1.Lease/KeepAlive',
   grant: '/leasehold.v1.Lease/Grant',

@@ -159,6 +159,13 @@ export const protoFiles: readonly { path: string; packageName: string; nested: R
   ServiceResponse: {fields:{name:{type:"string",id:1}}},
   ErrorResponse: {fields:{errorCode:{type:"int32",id:1,protoName:"error_code"},errorMessage:{type:"string",id:2,protoName:"error_message"}}},
 } },
+{ path: 'leasehold/v1/batch.proto', packageName: 'leasehold.v1', nested: {
+  Batch: {methods:{Call:{requestType:"BatchRequest",responseType:"BatchResponse",responseStream:true}}},
+  BatchRequest: {fields:{calls:{rule:"repeated",type:"BatchedCall",id:1}}},
+  BatchedCall: {fields:{method:{type:"string",id:1},request:{type:"bytes",id:2},timeoutMs:{type:"uint32",id:3,protoName:"timeout_ms"}}},
+  BatchResponse: {fields:{results:{rule:"repeated",type:"BatchedResult",id:1}}},
+  BatchedResult: {fields:{index:{type:"uint32",id:1},code:{type:"uint32",id:2},error:{type:"string",id:3},response:{type:"bytes",id:4}}},
+} },
 { path: 'leasehold/v1/cluster.proto', packageName: 'leasehold.v1', nested: {
   Cluster: {methods:{Look:{requestType:"LookRequest",responseType:"LookResponse"}}},
   LookRequest: {fields:{history:{type:"bool",id:1}}},

@@ -1,7 +1,7 @@
 /** Tests that the services queue or reject a heavy client, keep serving the others, and report it (V6). */
 
 import { setImmediate as nextIteration } from 'node:timers/promises';
-import { expect, test, vi } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { Admission } from '../../../src/api/admission/admission.ts';
 import { hostClock } from '../../../src/api/host-clock.ts';
 import { createServices } from '../../../src/api/services.ts';
@@ -93,6 +93,52 @@ test.each([
   expect(member.entered).toBe(entered + 1);
   member.resume();
   expect(new Set(await Promise.all([...flood, other]))).toEqual(new Set(['ok']));
+});
+
+describe('a flood of batches', () => {
+  const batch = '/leasehold.v1.Batch/Call';
+  const batchOf = (method, fields, more = {}) => ({
+    calls: times(128, () => ({ method, request: wireType(methodTypes(method).request).encode(fields), ...more })),
+  });
+  const resultsOf = (streams) => streams.flatMap(({ responses }) => responses.flatMap(({ results }) => results));
+
+  test('gets the same share of the writes as single calls, and succeeds', async () => {
+    const { member, call, open } = start();
+    const flood = times(20, () => open(batch, heavy, batchOf(put, { key })));
+    const others = times(1_000, () => call(put, { key }, light));
+    for (let i = 0; i < 50; i++) await nextIteration();
+    // These have filled the first window.
+    const { entered } = member;
+    member.resume();
+    expect(new Set(await Promise.all(others))).toEqual(new Set(['ok']));
+    expect(resultsOf(flood).length).toBeLessThan(1_000 + entered);
+    expect(entered).toBeLessThan(500);
+    await until(() => flood.every(({ status }) => status === 'ok'));
+    expect(resultsOf(flood).filter(({ code }) => code === 0)).toHaveLength(20 * 128);
+  });
+
+  test('is refused call by call at the shared limit, and another connection is not', async () => {
+    const { member, call, open } = start({ request_bytes: 1_000_000 });
+    const flood = times(5, () => open(batch, heavy, batchOf(range, { key })));
+    await until(() => resultsOf(flood).length > 0);
+    const other = call(range, { key }, light);
+    member.resume();
+    expect(await other).toBe('ok');
+    await until(() => flood.every(({ status }) => status === 'ok'));
+    expect(new Set(resultsOf(flood).map(({ error }) => error))).toEqual(new Set(['', refused]));
+  });
+
+  test.each(['is canceled', 'times out'])('leaves its queued writes unapplied if it %s', async (reason) => {
+    const { member, open } = start();
+    const flood = times(5, () => open(batch, heavy, batchOf(put, { key }, { timeoutMs: 50 })));
+    for (let i = 0; i < 50; i++) await nextIteration();
+    const { entered } = member;
+    if (reason === 'times out') member.nowMs += 100;
+    else for (const stream of flood) stream.close();
+    member.resume();
+    for (let i = 0; i < 50; i++) await nextIteration();
+    expect([member.entered, entered < 5 * 128]).toEqual([entered, true]);
+  });
 });
 
 test('a queued write counts as backlog, and is dropped if it is canceled or its deadline passes', async () => {

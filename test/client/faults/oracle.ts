@@ -53,7 +53,7 @@ export class OwnerOracle {
 }
 
 /** How many of the oldest keys own the lock. */
-function ownerCount(keys: readonly string[]): number {
+export function ownerCount(keys: readonly string[]): number {
   const [tag, limit = 'Infinity'] = /\/(?:shared|limit:(\d+)):/.exec(keys[0] ?? '') ?? [];
   if (tag === undefined) return 1;
   const firstOther = keys.findIndex((key) => !key.includes(tag));

@@ -2,6 +2,7 @@
  * Runs rounds in a separate process, prints each result, and exits at the first failure. Arguments: first seed, number
  * of rounds, stride, kind (or `any`), and optionally `naive`.
  */
+import { runBusyRound } from './busy-round.ts';
 import { generatePlan, type Kind } from './plan.ts';
 import type { RoundResult } from './results.ts';
 import { runRound } from './round.ts';
@@ -28,6 +29,7 @@ for (let i = 0; i < Number(count); i++) {
   const cpuAtStart = process.cpuUsage();
   try {
     const report = await runRound(plan);
+    if (kindArgument === 'any' && naive !== 'naive') await runBusyRound(seed);
     const { user, system } = process.cpuUsage(cpuAtStart);
     print({ type: 'passed', ...identity, cpuMs: (user + system) / 1_000, report });
   } catch (error) {

@@ -1,5 +1,6 @@
 /** Runs a short version of `npm run holders`, the regression seeds, and a naive holder. */
 import { expect, test } from 'vitest';
+import { runBusyRound } from './busy-round.ts';
 import { generatePlan } from './plan.ts';
 import { regressionSeeds } from './regression-seeds.ts';
 import { Totals } from './results.ts';
@@ -30,6 +31,16 @@ test.each(['semaphore', 'read-write'] as const)(
     expect(sharedHolds).toBeGreaterThan(0);
   },
 );
+
+test('calls and locks keep their results if batches are lost, late or answered in part', {
+  tags: ['slow'],
+}, async () => {
+  const totals = { batches: 0, lost: 0, late: 0, partial: 0, acquisitions: 0, puts: 0 };
+  for (let seed = 1n; seed <= 12n; seed++) {
+    for (const [name, count] of Object.entries(await runBusyRound(seed))) totals[name] += count;
+  }
+  expect(Math.min(...Object.values(totals))).toBeGreaterThan(10);
+});
 
 test('the same seed produces the same round', async () => {
   const [one, other] = [await runRound(generatePlan(0x2an)), await runRound(generatePlan(0x2an))];

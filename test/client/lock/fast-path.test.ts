@@ -33,8 +33,10 @@ async function runScenario(
     await cluster.untilLeader();
     await cluster.advance('1s');
     const other = cluster.client();
-    await scenario(cluster.client(), other, cluster);
-    expect(await other.leases()).toEqual([]);
+    const client = cluster.client();
+    await scenario(client, other, cluster);
+    await Promise.all([client.close(), other.close()]);
+    expect(await cluster.client().leases()).toEqual([]);
   });
 }
 
@@ -67,12 +69,10 @@ test('rounds the TTL like a grant: whole seconds, at least the server minimum', 
       [2_100, 3n],
     ] as const) {
       await using _held = await client.tryLock('a', { ttl });
-      const [lease = 0n] = await other.leases();
+      const [{ lease }] = (await other.list({ prefix: 'a/' })).items;
       expect((await other.timeToLive(lease)).grantedTtl).toBe(seconds);
     }
-    expect(sent.filter((name) => /^(leasedTxn|leaseGrant)$/.test(name)).join()).toBe(
-      'leasedTxn,leaseGrant,leaseGrant,leasedTxn',
-    );
+    expect(sent.filter((name) => /^(leasedTxn|leaseGrant)$/.test(name)).join()).toBe('leasedTxn,leaseGrant,leasedTxn');
   }));
 
 test('its guard holds, and a deleted key is reported as not_held', () =>

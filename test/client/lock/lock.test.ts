@@ -5,6 +5,7 @@ import { toInt64 } from '../../../src/api/wire/int64.ts';
 import type { Held } from '../../../src/client/client.ts';
 import { systemClock } from '../../../src/client/clock.ts';
 import { CallFailure, grpcCodes } from '../../../src/client/errors.ts';
+import { grpcConnect } from '../../../src/client/transport/grpc-channel.ts';
 import type { Fields } from '../../api/plain-call.ts';
 import { hang, intercept, LockFixture, latch, lostResponse, txnPath } from './fixture.ts';
 
@@ -193,7 +194,7 @@ describe('a session', () => {
     await expect(client.lock('a', { session })).rejects.toMatchObject({ code: 'lease_lost' });
   });
 
-  test('is shared per TTL if implicit, and closed after its last use', async () => {
+  test('is shared per TTL if implicit, and revoked with its client after its last use', async () => {
     const before = await fixture.leases();
     const client = fixture.client();
     const held = await Promise.all(['a', 'b', 'c'].map((name) => client.lock(name, { ttl: '20s' })));
@@ -201,10 +202,11 @@ describe('a session', () => {
     expect(await fixture.leasesSince(before)).toHaveLength(2);
     await other.release();
     for (const [i, each] of held.entries()) {
-      expect(await fixture.leasesSince(before)).toHaveLength(1);
       await each.release();
       expect(await fixture.keys(['a', 'b', 'c'][i] as string)).toEqual([]);
     }
+    expect(await fixture.leasesSince(before)).toHaveLength(2);
+    await client.close();
     expect(await fixture.leasesSince(before)).toEqual([]);
   });
 
@@ -253,6 +255,7 @@ describe('an abandoned wait', () => {
     await blocker.release();
     await (await behind).release();
     await fixture.waitForQueue('leave', 0);
+    await fixture.closeClients();
     await fixture.expectNoNewLeases(before);
   });
 
@@ -271,11 +274,12 @@ describe('an abandoned wait', () => {
       }),
     });
     const stop = new AbortController();
-    const waiting = client.lock('early', { signal: stop.signal });
+    const waiting = client.lock('early', { ttl: '3s', signal: stop.signal });
     await requested.opened;
     stop.abort();
     await expect(waiting).rejects.toMatchObject({ code: 'cancelled' });
     response.open();
+    await expect.poll(() => fixture.leasesSince(before)).toHaveLength(1);
     await fixture.expectNoNewLeases(before);
     expect(await fixture.keys('early')).toEqual([]);
   });
@@ -374,26 +378,32 @@ describe('an abandoned wait', () => {
 
   test('does not acquire the lock after a pause longer than the TTL', async () => {
     let aheadMs = 0;
-    const response = latch();
-    let txns = 0;
+    let watchResponses = 0;
+    const connect = grpcConnect({ pingMs: 5_000 });
     const client = fixture.client({
       clock: { ...systemClock, monotonicMs: () => systemClock.monotonicMs() + aheadMs },
-      connect: intercept((path, forward) => {
-        if (path !== txnPath || ++txns !== 3) return undefined;
-        return forward().then(async (bytes) => {
-          response.open();
-          aheadMs = 60_000;
-          return bytes;
-        });
-      }),
+      // The pause begins when the deletion that admits the waiter has arrived.
+      connect: (endpoint) => {
+        const channel = connect(endpoint);
+        const stream = channel.stream.bind(channel);
+        channel.stream = (path, metadata, sink) =>
+          stream(path, metadata, {
+            end: (failure) => sink.end(failure),
+            message: (bytes) => {
+              if (path.endsWith('/Watch')) watchResponses++;
+              if (watchResponses === 2) aheadMs = 60_000;
+              sink.message(bytes);
+            },
+          });
+        return channel;
+      },
     });
     const blocker = await fixture.client().lock('slept');
     const waiting = client.lock('slept');
     waiting.catch(() => {});
     await fixture.waitForQueue('slept', 2);
-    await expect.poll(() => txns).toBe(2);
+    await expect.poll(() => watchResponses).toBe(1);
     await blocker.release();
-    await response.opened;
     await expect(waiting).rejects.toMatchObject({ code: 'lease_lost' });
     await fixture.waitForQueue('slept', 0);
   });

@@ -110,7 +110,7 @@ describe.each([
     simulated(async ({ client, other }) => {
       for (const timeout of [0, Number.POSITIVE_INFINITY]) expect(await lock(client, { timeout }, ran)).toBe('ran');
       expect(await tryLock(client, {}, ran)).toBe('ran');
-      expect(await other.leases()).toEqual([]);
+      expect(await other.count(queue)).toBe(0);
       await other.lock('job');
       expect(await tryLock(client, {}, ran)).toBeUndefined();
       await expect(lock(client, { timeout: 0 }, ran)).rejects.toMatchObject({ code: 'timeout', retryable: true });

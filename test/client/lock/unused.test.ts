@@ -55,7 +55,7 @@ test.each([
   }),
 );
 
-test('the checks of 640 waiters take 10 calls every 5 s, and end with the waits', () =>
+test('the checks of 640 waiters take one call every 5 s, and end with the waits', () =>
   simulated(async ({ cluster, host, other }) => {
     const { client, faults } = faultyClient(cluster, host);
     await other.lock('job');
@@ -64,10 +64,10 @@ test('the checks of 640 waiters take 10 calls every 5 s, and end with the waits'
     await cluster.advance('32s');
     faults.calls = 0;
     await cluster.advance('20s');
-    expect(faults.calls).toBe(40);
+    expect(faults.calls).toBe(4);
     stop.abort();
     await Promise.all(waits);
-    await cluster.advance('2s');
+    await cluster.advance('7s');
     faults.calls = 0;
     await cluster.advance('20s');
     expect(faults.calls).toBe(0);

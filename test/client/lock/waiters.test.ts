@@ -2,17 +2,98 @@
  * Tests which waiters a release wakes, and how many RPCs that takes.
  * @module-tag slow
  */
-import { expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { trafficPerHandOff, workloads } from '../../../scripts/bench/hand-offs.ts';
 import { Prng } from '../../../src/base/prng.ts';
 import type { Held } from '../../../src/client/client.ts';
+import { sleep } from '../../../src/client/clock.ts';
+import { TestCluster } from '../../../src/testing/test-cluster.ts';
 import { simulated } from '../simulated.ts';
 
-test.each(Object.entries(workloads))('a hand-off takes two to three calls: %s', (_label, workload) =>
-  simulated(async ({ cluster: { endpoints }, host: { connect, clock } }) => {
-    const { calls } = await trafficPerHandOff({ endpoints, connect, clock }, workload, 60);
-    expect(calls).toBeGreaterThanOrEqual(2);
-    expect(calls).toBeLessThanOrEqual(3);
+describe.each(Object.entries(workloads))('%s', (label, workload) => {
+  const measure = async (waiters: number, clients: number) => {
+    await using cluster = await TestCluster.start({ members: 1 });
+    const { connect, clock } = cluster.process();
+    const connection = { endpoints: cluster.endpoints, connect, clock };
+    return await cluster.until(trafficPerHandOff(connection, workload, { waiters, clients }));
+  };
+
+  test('the waiters of one client share their reads and their watch', async () => {
+    const { calls, watches, events } = await measure(200, 1);
+    expect(calls).toBeLessThan(2.1);
+    expect(watches).toBeLessThan(0.1);
+    expect(events).toBeLessThan(1.1);
+  });
+
+  test('the traffic per hand-off between clients does not grow with the waiters', async () => {
+    const [few, many] = [await measure(80, 80), await measure(240, 240)];
+    // The request, a read far from the front and one near it, the search for foreign keys, and the release.
+    expect(many.calls).toBeLessThanOrEqual(5);
+    expect(many.events).toBeLessThan(1.3 * few.events);
+  });
+
+  test.each([1, 30])('with %i clients, a hand-off takes as long as one write', async (clientCount) => {
+    await using cluster = await TestCluster.start({ members: 3 });
+    const host = cluster.process();
+    const { clock } = host;
+    const delayMs = 5;
+    const clients = Array.from({ length: clientCount }, () => host.client());
+    await cluster.until(async () => {
+      const gate = await clients[0].lock('bench/waiters');
+      let lastReleaseMs = 0;
+      let releases = Promise.resolve();
+      const release = (held: Held) => {
+        releases = releases.then(async () => {
+          await sleep(clock, 10 * delayMs);
+          lastReleaseMs = clock.monotonicMs();
+          await held.release();
+        });
+        return releases;
+      };
+      const handOffsMs: number[] = [];
+      const waits = Array.from({ length: 30 }, async (_, index) => {
+        const held = await workload(clients[index % clientCount], {}, index);
+        handOffsMs.push(clock.monotonicMs() - lastReleaseMs);
+        await release(held);
+      });
+      // The queue drains before the first periodic check, which could coincide with a hand-off.
+      await cluster.advance('500ms');
+      for (const index of cluster.endpoints.keys()) host.slow(index, delayMs);
+      const startMs = clock.monotonicMs();
+      await clients[0].put('key', '');
+      const writeMs = clock.monotonicMs() - startMs;
+      await Promise.all([release(gate), ...waits]);
+      // Readers that wait far from the front are admitted by a read.
+      const readMs = clientCount > 1 && label.includes('readers') ? writeMs : 0;
+      expect(Math.max(...handOffsMs)).toBeLessThan(writeMs + readMs + delayMs);
+    });
+  });
+});
+
+test('10,000 readers that are admitted together take few reads', () =>
+  simulated(async ({ cluster, client, other }) => {
+    const writer = await other.lock('job');
+    const readers = Promise.all(Array.from({ length: 10_000 }, () => client.readLock('job')));
+    await cluster.advance('2s');
+    const call = vi.spyOn(client.core.calls, 'call');
+    await writer.release();
+    await readers;
+    expect(call.mock.calls.length).toBeLessThan(10);
+  }));
+
+test.each([0, 10])('a waiter behind %i other clients and one of its own notices the deletion of its key', (count) =>
+  simulated(async ({ cluster, client, other, timed }) => {
+    for (let i = 0; i <= count; i++) other.lock('job').catch(() => {});
+    await cluster.advance('100ms');
+    client.lock('job').catch(() => {});
+    await cluster.advance('100ms');
+    const last = timed(client.lock('job'));
+    await cluster.advance('100ms');
+    const { items } = await other.list({ prefix: 'job/' }, { sort: { by: 'createRevision', order: 'descending' } });
+    await other.delete(items[0].key);
+    const { error, ms } = await last;
+    expect(error).toMatchObject({ code: 'lease_lost' });
+    expect(ms).toBeLessThan(200);
   }),
 );
 

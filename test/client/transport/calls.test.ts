@@ -38,7 +38,11 @@ async function createCalls(...servers: readonly StubMember[]) {
   return { balancer, calls, streams: new Streams(balancer, calls), put };
 }
 
-const ok: OnCall = (stream) => afterRequest(stream, () => respond(stream, encode('PutResponse', {})));
+const batchPath = '/leasehold.v1.Batch/Call';
+const ok: OnCall = (stream, path) =>
+  afterRequest(stream, () =>
+    respond(stream, encode('PutResponse', {}), path === batchPath ? grpcCodes.unimplemented : 0),
+  );
 const failWith =
   (code: number, text: string): OnCall =>
   (stream) =>
@@ -167,9 +171,9 @@ describe('an unresponsive member', () => {
     await Promise.all([put('read'), put('repeatable')]);
     const tookMs = performance.now() - fromMs;
     expect(tookMs).toBeGreaterThan(2_500);
-    expect(member.calls).toHaveLength(2);
+    expect(member.calls).toEqual([batchPath]);
     await put('once');
-    expect(other.calls).toHaveLength(3);
+    expect(other.calls.filter((path) => path !== batchPath)).toHaveLength(3);
   });
 
   test('a response may take longer once it has begun', async () => {

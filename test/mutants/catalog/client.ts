@@ -7,9 +7,12 @@ import { edit, type Mutant } from '../mutant.ts';
 const cleanup = 'src/client/lock/cleanup.ts';
 const clock = 'src/client/clock.ts';
 const lease = 'src/client/lease/lease.ts';
+const monitor = 'src/client/lock/queue-monitor.ts';
+const sessions = 'src/client/lock/implicit-sessions.ts';
 const renewer = 'src/client/lease/renewer.ts';
 const staleHolderInvariants = ['F6', 'F7'];
 const searches = ['holders'] as const;
+const busySearches = ['busy-holders'] as const;
 
 export const clientMutants: readonly Mutant[] = [
   {
@@ -122,9 +125,9 @@ export const clientMutants: readonly Mutant[] = [
     what: 'a woken waiter assumes that it is first in the queue',
     edits: [
       edit(
-        'src/client/lock/queue.ts',
-        'position.revision, signal);\n',
-        'position.revision, signal);\n        return position;\n',
+        monitor,
+        'this.#front.delete(id);',
+        'this.#front.delete(id);\n        this.#admit(next, { ...next, ...event, modRevision: next.token });',
       ),
     ],
     caughtBy: ['F3', 'F6', 'F7', 'F8', 'F9'],
@@ -140,13 +143,7 @@ export const clientMutants: readonly Mutant[] = [
   {
     id: 'H12',
     what: 'a semaphore admits one waiter too many',
-    edits: [
-      edit(
-        'src/client/lock/mode.ts',
-        'sameMode.length >= capacity)',
-        'sameMode.length >= capacity + Number(capacity > 1))',
-      ),
-    ],
+    edits: [edit(monitor, 'holderCount < capacity)', 'holderCount < capacity + Number(capacity > 1))')],
     caughtBy: ['F8'],
     searches,
   },
@@ -160,33 +157,21 @@ export const clientMutants: readonly Mutant[] = [
   {
     id: 'H14',
     what: 'a reader does not wait for an earlier writer',
-    edits: [
-      edit(
-        'src/client/lock/mode.ts',
-        'if (otherMode !== undefined)',
-        'if (otherMode !== undefined && Number.isFinite(capacity))',
-      ),
-    ],
+    edits: [edit(monitor, 'tag === holdersTag &&', '(tag === holdersTag || !Number.isFinite(capacity)) &&')],
     caughtBy: ['F9'],
     searches,
   },
   {
     id: 'H15',
     what: 'a writer ignores earlier readers',
-    edits: [
-      edit(
-        'src/client/lock/queue-txns.ts',
-        'sameMode: ranges.flat()',
-        'sameMode: ranges.flat().filter(({ key }) => !decodeUtf8(key).includes("shared:"))',
-      ),
-    ],
+    edits: [edit(monitor, 'holderCount === 0 ||', "holderCount === 0 || (tag === '' && holdersTag === 'shared:') ||")],
     caughtBy: ['F3'],
     searches,
   },
   {
     id: 'H16',
     what: 'a waiter that cannot read its queue keeps its key and renews its lease',
-    edits: [edit('src/client/lock/queue.ts', ', this.#givenUp.signal]', ']')],
+    edits: [edit('src/client/lock/queue.ts', 'this.#stop.abort(new LeaseError', 'void (new LeaseError')],
     caughtBy: ['V14'],
     searches: ['scenario:locks-on-full-disk'],
   },
@@ -203,5 +188,102 @@ export const clientMutants: readonly Mutant[] = [
     edits: [edit(cleanup, 'void handle.release();', 'void handle.session.close();')],
     caughtBy: ['V13'],
     searches: ['scenario:locks-on-full-disk'],
+  },
+  {
+    id: 'H19',
+    what: 'the status of a failed batch is reported for each of its calls',
+    edits: [
+      edit(
+        'src/client/transport/batch.ts',
+        'isSent ? toUnknownOutcome(failure) : failure',
+        'failure ?? toUnknownOutcome(failure)',
+      ),
+    ],
+    caughtBy: ['K7'],
+    searches: busySearches,
+  },
+  {
+    id: 'H20',
+    what: 'the results of a batch are matched with its calls by their order',
+    edits: [
+      edit(
+        'src/client/transport/batch.ts',
+        "for (const { index, code, error, response } of decode('BatchResponse', bytes).results) {",
+        "for (const { code, error, response } of decode('BatchResponse', bytes).results) {\n        const [index = 0] = this.#pending.keys();",
+      ),
+    ],
+    caughtBy: ['K7', 'F1', 'F3', 'F8', 'F9'],
+    searches: busySearches,
+  },
+  {
+    id: 'H21',
+    what: 'a batch without any result is taken as not sent',
+    edits: [edit('src/client/transport/batch.ts', 'hasResults || failure?.sent !== false', 'hasResults')],
+    caughtBy: ['K7', 'V14'],
+    searches: busySearches,
+  },
+  {
+    id: 'H22',
+    what: 'a waiter is admitted before all deletions of a revision are applied',
+    edits: [
+      edit(monitor, 'this.#front.delete(id);', 'this.#front.delete(id);\n        this.#admitAtFront(event.revision);'),
+    ],
+    caughtBy: ['F3', 'F8', 'F9'],
+    searches: busySearches,
+  },
+  {
+    id: 'H23',
+    what: 'a lease is kept for later locks although a key may still be created under it',
+    edits: [edit(cleanup, '      removal.handle.discard();\n', '')],
+    caughtBy: ['V14'],
+    searches: busySearches,
+  },
+  {
+    id: 'H24',
+    what: 'a reused lease begins the names of its keys anew',
+    edits: [edit(sessions, 'granted), lastSerial)', 'granted), 0n * lastSerial)')],
+    caughtBy: ['F10'],
+    searches: busySearches,
+  },
+  {
+    id: 'H25',
+    what: 'a reused lease counts its TTL from its reuse',
+    edits: [
+      edit(
+        sessions,
+        'new Lease(this.#context, granted)',
+        'new Lease(this.#context, { ...granted, sent: { monotonicMs: core.clock.monotonicMs(), wallMs: core.clock.wallMs() } })',
+      ),
+      edit(sessions, 'const freshTtlFraction = 0.01', 'const freshTtlFraction = 1'),
+    ],
+    caughtBy: staleHolderInvariants,
+    searches,
+    without: 'the renewal before a reused lease holds a lock',
+  },
+  {
+    id: 'H26',
+    what: 'a failed call keeps its place among the calls in flight',
+    edits: [
+      edit(
+        'src/client/transport/calls.ts',
+        '      limiter.release(weight, hasResponse);',
+        '      if (hasResponse) limiter.release(weight, hasResponse);',
+      ),
+    ],
+    caughtBy: ['V9', 'V14'],
+    searches: busySearches,
+  },
+  {
+    id: 'H27',
+    what: 'a semaphore that reads its position counts one older key too few',
+    edits: [
+      edit(
+        'src/client/lock/mode.ts',
+        'sameMode.length >= capacity)',
+        'sameMode.length >= capacity + Number(capacity > 1))',
+      ),
+    ],
+    caughtBy: ['F8'],
+    searches: busySearches,
   },
 ];

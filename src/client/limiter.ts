@@ -1,0 +1,81 @@
+/**
+ * Bounds the work that a client has in flight. The excess waits in order of arrival, where it costs no CPU time.
+ * Without a bound, all calls of a burst would be sent at once, delay each other and the renewals, and time out together.
+ */
+import { onAbort } from './abort.ts';
+import type { Clock, Timer } from './clock.ts';
+
+export interface QueueLimit {
+  readonly signal: AbortSignal | undefined;
+  /** When the wait times out, in monotonic ms. It is read again at that time, and may have moved, even to infinity. */
+  deadlineMs(): number;
+}
+
+interface Waiter {
+  readonly weight: number;
+  finish(isAdmitted: boolean): void;
+}
+
+export class Limiter {
+  readonly #clock: Clock;
+  readonly #capacity: number;
+  readonly #waiters = new Set<Waiter>();
+  /** Yields the oldest waiter. A new iterator would first have to skip the places of all deleted ones. */
+  #oldest: Iterator<Waiter> | undefined;
+  #used = 0;
+  #progressMs = Number.NEGATIVE_INFINITY;
+
+  /** Work is admitted while less than `capacity` is in use, so work of any weight gets its turn. */
+  constructor(clock: Clock, capacity: number) {
+    this.#clock = clock;
+    this.#capacity = capacity;
+  }
+
+  /** When the cluster last responded to admitted work, in monotonic ms. */
+  get progressMs(): number {
+    return this.#progressMs;
+  }
+
+  /** Admits the work if it need not wait. */
+  tryAcquire(weight: number): boolean {
+    if (this.#used >= this.#capacity) return false;
+    this.#used += weight;
+    return true;
+  }
+
+  /** Call after `tryAcquire` has failed. Resolves to false if the signal aborts or the deadline passes first. */
+  wait(weight: number, limit: QueueLimit): Promise<boolean> {
+    return new Promise((resolve) => {
+      let timer: Timer | undefined;
+      let unsubscribe: (() => void) | undefined;
+      const finish = (isAdmitted: boolean): void => {
+        timer?.cancel();
+        unsubscribe?.();
+        this.#waiters.delete(waiter);
+        if (this.#waiters.size === 0) this.#oldest = undefined;
+        resolve(isAdmitted);
+      };
+      const checkDeadline = (): void => {
+        const remainingMs = limit.deadlineMs() - this.#clock.monotonicMs();
+        if (remainingMs <= 0) finish(false);
+        else if (Number.isFinite(remainingMs)) timer = this.#clock.after(Math.ceil(remainingMs), checkDeadline);
+      };
+      const waiter: Waiter = { weight, finish };
+      this.#waiters.add(waiter);
+      unsubscribe = onAbort(limit.signal, () => finish(false));
+      if (limit.signal?.aborted !== true) checkDeadline();
+    });
+  }
+
+  /** Call once for each admission. */
+  release(weight: number, hasResponse: boolean): void {
+    this.#used -= weight;
+    if (hasResponse) this.#progressMs = this.#clock.monotonicMs();
+    while (this.#waiters.size > 0 && this.#used < this.#capacity) {
+      this.#oldest ??= this.#waiters.values();
+      const next: Waiter = this.#oldest.next().value;
+      this.#used += next.weight;
+      next.finish(true);
+    }
+  }
+}

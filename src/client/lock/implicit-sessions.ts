@@ -1,0 +1,191 @@
+/**
+ * Provides the sessions of locks and elections whose caller supplies none: one for each TTL. After its last use, a
+ * session's lease is kept for a few seconds, so that the next lock needs no grant. It is not renewed meanwhile, and so
+ * does not keep the process running.
+ */
+import { onAbort, unlessAborted } from '../abort.ts';
+import { elapsedMs, type Timer } from '../clock.ts';
+import { invalidArgument } from '../errors.ts';
+import { keepAliveOnce } from '../lease/keep-alive.ts';
+import { createLease, Lease, type LeaseContext } from '../lease/lease.ts';
+import type { Granted } from '../lease/lease-calls.ts';
+import type { CallSettings } from '../transport/calls.ts';
+import { type Duration, durationMs } from '../values.ts';
+import { defaultSessionTtl, Session } from './session.ts';
+import { lostError } from './wait.ts';
+
+/** A counted reference to a session. */
+export interface SessionHandle {
+  readonly session: Session;
+  /** The client created the session, and can replace it. */
+  readonly implicit: boolean;
+  /** Its lease was idle before, and may have been revoked unnoticed. */
+  readonly isReused?: boolean;
+  /** Set while the first renewal after an idle time is pending. Never rejects. */
+  readonly renewal?: Promise<void> | undefined;
+  /** Releases this reference. Idempotent; never rejects. */
+  release(settings?: CallSettings): Promise<void>;
+  /**
+   * Keeps later calls from using an implicit session, and revokes it after the last reference: its lease was not found,
+   * or has a key that must not outlast its users.
+   */
+  discard(): void;
+}
+
+interface ActiveSession {
+  readonly ttlMs: number;
+  readonly ready: Promise<Session>;
+  readonly isReused: boolean;
+  renewal: Promise<void> | undefined;
+  session: Session | undefined;
+  refCount: number;
+}
+
+interface IdleLease {
+  /** Its `sent` is that of the last renewal. */
+  readonly granted: Granted;
+  readonly lastSerial: bigint;
+  readonly revokeTimer: Timer;
+}
+
+/**
+ * An idle lease is revoked when this much has passed since its last renewal. At half the TTL, the leader would write a
+ * checkpoint for it.
+ */
+const idleTtlFraction = 0.4;
+const idleMsMax = 10_000;
+/**
+ * A lock under a new lease begins with its whole TTL. An idle lease is therefore renewed before its next lock is held,
+ * unless less than this part of the TTL has passed.
+ */
+const freshTtlFraction = 0.01;
+
+export class ImplicitSessions {
+  readonly #context: LeaseContext;
+  /** Both by TTL in ms. */
+  readonly #active = new Map<number, ActiveSession>();
+  readonly #idle = new Map<number, IdleLease>();
+
+  constructor(context: LeaseContext) {
+    this.#context = context;
+    onAbort(context.core.closed, () => {
+      for (const { revokeTimer } of this.#idle.values()) revokeTimer.cancel();
+    });
+  }
+
+  /** The IDs of the leases that have no keys, and that the client revokes when it is closed. */
+  get idleLeases(): readonly bigint[] {
+    return [...this.#idle.values()].map(({ granted }) => granted.id);
+  }
+
+  /**
+   * Returns a handle to the given session, or else to the implicit one for that TTL. Rejects with `lease_lost` or the
+   * signal's reason.
+   */
+  async acquire(explicit: Session | undefined, ttl: Duration | undefined, signal: AbortSignal): Promise<SessionHandle> {
+    if (explicit !== undefined) {
+      if (ttl !== undefined) throw invalidArgument('session and ttl cannot be combined; a session has its own ttl');
+      if (!explicit.held()) throw lostError(explicit.signal);
+      return { session: explicit, implicit: false, release: async () => {}, discard: () => {} };
+    }
+    const ttlMs = durationMs(ttl ?? defaultSessionTtl, 'ttl');
+    const entry = this.#findActive(ttlMs) ?? this.#reuseIdle(ttlMs) ?? this.#grant(ttlMs);
+    this.#active.set(ttlMs, entry);
+    entry.refCount++;
+    try {
+      return this.#createHandle(entry, entry.session ?? (await unlessAborted(entry.ready, signal)));
+    } catch (error) {
+      void entry.ready.then(
+        (session) => this.#release(entry, session),
+        () => {},
+      );
+      throw error;
+    }
+  }
+
+  /** Whether a session for this TTL is in use or is being created. */
+  isActive(ttl: Duration): boolean {
+    return this.#findActive(durationMs(ttl, 'ttl')) !== undefined;
+  }
+
+  #findActive(ttlMs: number): ActiveSession | undefined {
+    const found = this.#active.get(ttlMs);
+    return found?.session?.held() === false ? undefined : found;
+  }
+
+  #reuseIdle(ttlMs: number): ActiveSession | undefined {
+    const idle = this.#idle.get(ttlMs);
+    if (idle === undefined) return undefined;
+    const { core, renewer } = this.#context;
+    const { granted, lastSerial } = idle;
+    // The timer is late if the process was paused.
+    if (this.#remainingIdleMs(granted) <= 0) return void this.#revokeIdle(ttlMs);
+    idle.revokeTimer.cancel();
+    this.#idle.delete(ttlMs);
+    const session = new Session(new Lease(this.#context, granted), lastSerial);
+    const ready = Promise.resolve(session);
+    const entry: ActiveSession = { ttlMs, ready, isReused: true, renewal: undefined, session, refCount: 0 };
+    if (elapsedMs(core.clock, granted.sent) > freshTtlFraction * granted.ttlMs) {
+      // A loss aborts the session's signal. After any other failure, the lease is still valid.
+      const onSettled = (): void => {
+        entry.renewal = undefined;
+      };
+      entry.renewal = keepAliveOnce(core, renewer, granted.id, { signal: session.signal }).then(onSettled, onSettled);
+    }
+    return entry;
+  }
+
+  #grant(ttlMs: number): ActiveSession {
+    const ready = createLease(this.#context, { ttl: ttlMs }).then((lease) => {
+      entry.session = new Session(lease);
+      return entry.session;
+    });
+    const entry: ActiveSession = { ttlMs, ready, isReused: false, renewal: undefined, session: undefined, refCount: 0 };
+    ready.catch(() => this.#forget(entry));
+    return entry;
+  }
+
+  /** Returns whether it was the active session for its TTL. */
+  #forget(entry: ActiveSession): boolean {
+    return this.#active.get(entry.ttlMs) === entry && this.#active.delete(entry.ttlMs);
+  }
+
+  #createHandle(entry: ActiveSession, session: Session): SessionHandle {
+    let released = false;
+    return {
+      session,
+      implicit: true,
+      isReused: entry.isReused,
+      renewal: entry.renewal,
+      release: async (settings) => {
+        if (released) return;
+        released = true;
+        await this.#release(entry, session, settings);
+      },
+      discard: () => void this.#forget(entry),
+    };
+  }
+
+  async #release(entry: ActiveSession, session: Session, settings?: CallSettings): Promise<void> {
+    if (--entry.refCount > 0) return;
+    const granted = session.lease.lastConfirmation;
+    const idleMs = this.#remainingIdleMs(granted);
+    if (!this.#forget(entry) || !session.held() || idleMs <= 0) return await session.close(settings);
+    const revokeTimer = this.#context.core.clock.after(idleMs, () => this.#revokeIdle(entry.ttlMs), 'background');
+    this.#idle.set(entry.ttlMs, { granted, lastSerial: session.lastSerial, revokeTimer });
+    void session.lease.detach();
+  }
+
+  #remainingIdleMs({ sent, ttlMs }: Granted): number {
+    return Math.min(idleMsMax, idleTtlFraction * ttlMs - elapsedMs(this.#context.core.clock, sent));
+  }
+
+  #revokeIdle(ttlMs: number): void {
+    const idle = this.#idle.get(ttlMs);
+    if (idle === undefined) return;
+    idle.revokeTimer.cancel();
+    this.#idle.delete(ttlMs);
+    // If this fails, the lease expires.
+    this.#context.calls.revoke(idle.granted.id).catch(() => {});
+  }
+}

@@ -1,0 +1,132 @@
+/** One RPC that carries several calls. It settles each of them as its own RPC would have. */
+import { onAbort } from '../abort.ts';
+import type { Clock, Timer } from '../clock.ts';
+import { CallFailure, grpcCodes, toLeaseError } from '../errors.ts';
+import { calls as paths } from '../wire/calls.ts';
+import { decode, encode } from '../wire/codec.ts';
+import type { Channel, StreamCall, StreamSink, UnaryOptions } from './channel.ts';
+
+export interface BatchedCall {
+  readonly path: string;
+  readonly request: Uint8Array;
+  readonly options: UnaryOptions;
+  /** When its timeouts began, in monotonic ms. */
+  readonly startMs: number;
+  readonly resolve: (response: Uint8Array) => void;
+  readonly reject: (failure: unknown) => void;
+}
+
+/** A member never ends a batch with these. They come from a server or proxy that has run none of its calls. */
+const unsupportedCodes: readonly number[] = [
+  grpcCodes.unimplemented,
+  grpcCodes.permissionDenied,
+  grpcCodes.unauthenticated,
+];
+const timeoutMsMax = 2 ** 32 - 1;
+
+export class Batch implements StreamSink {
+  readonly #clock: Clock;
+  readonly #onUnsupported: (calls: Iterable<BatchedCall>) => void;
+  /** The calls without a result, by index. */
+  readonly #pending: Map<number, BatchedCall>;
+  readonly #unsubscribes: (() => void)[] = [];
+  #stream: StreamCall | undefined;
+  #timer: Timer | undefined;
+  /** When results last arrived. */
+  #progressMs = Number.NEGATIVE_INFINITY;
+  /** Calls that were given up last. They fail when the end of the stream shows whether they were sent. */
+  readonly #abandoned: { readonly call: BatchedCall; readonly code: number; readonly text: string }[] = [];
+
+  /** The calls must have the same metadata. `onUnsupported` receives them if the server lacks the service. */
+  constructor(clock: Clock, calls: readonly BatchedCall[], onUnsupported: (calls: Iterable<BatchedCall>) => void) {
+    this.#clock = clock;
+    this.#pending = new Map(calls.entries());
+    this.#onUnsupported = onUnsupported;
+  }
+
+  send(channel: Channel): void {
+    const nowMs = this.#clock.monotonicMs();
+    const calls = [...this.#pending.values()];
+    const request = encode('BatchRequest', {
+      calls: calls.map((call) => ({
+        method: call.path,
+        request: call.request,
+        timeoutMs: Math.min(timeoutMsMax, Math.max(1, Math.floor(deadlineMs(call) - nowMs))),
+      })),
+    });
+    this.#stream = channel.stream(paths.batch, calls[0]?.options.metadata ?? {}, this);
+    this.#stream.write(request);
+    this.#stream.end();
+    for (const [index, { options }] of this.#pending) {
+      this.#unsubscribes.push(onAbort(options.signal, () => this.#abandon([index], grpcCodes.cancelled, 'cancelled')));
+    }
+    this.#checkTimeouts();
+  }
+
+  message(bytes: Uint8Array): void {
+    this.#progressMs = this.#clock.monotonicMs();
+    try {
+      for (const { index, code, error, response } of decode('BatchResponse', bytes).results) {
+        const call = this.#pending.get(index);
+        this.#pending.delete(index);
+        if (code === 0) call?.resolve(response);
+        else call?.reject(new CallFailure(code, error, true));
+      }
+    } catch (failure) {
+      this.#stream?.cancel();
+      this.end(failure as CallFailure);
+    }
+  }
+
+  end(failure: CallFailure | undefined): void {
+    this.#timer?.cancel();
+    for (const unsubscribe of this.#unsubscribes) unsubscribe();
+    const hasResults = this.#progressMs !== Number.NEGATIVE_INFINITY;
+    const isSent = hasResults || failure?.sent !== false;
+    for (const { call, code, text } of this.#abandoned.splice(0)) call.reject(new CallFailure(code, text, isSent));
+    const calls = [...this.#pending.values()];
+    this.#pending.clear();
+    if (!hasResults && failure !== undefined && unsupportedCodes.includes(failure.grpcCode)) this.#onUnsupported(calls);
+    else for (const call of calls) call.reject(isSent ? toUnknownOutcome(failure) : failure);
+  }
+
+  /** A call times out at its deadline, or after `timeoutMs` without any result of its batch. */
+  #checkTimeouts(): void {
+    const nowMs = this.#clock.monotonicMs();
+    const expired: number[] = [];
+    let nextMs = Number.POSITIVE_INFINITY;
+    for (const [index, call] of this.#pending) {
+      const dueMs = Math.min(deadlineMs(call), Math.max(call.startMs, this.#progressMs) + call.options.timeoutMs);
+      if (dueMs <= nowMs) expired.push(index);
+      else nextMs = Math.min(nextMs, dueMs);
+    }
+    this.#abandon(expired, grpcCodes.deadlineExceeded, 'no response in time');
+    if (this.#pending.size > 0) this.#timer = this.#clock.after(nextMs - nowMs, () => this.#checkTimeouts());
+    // Only the end of the stream is missing, and a member that hangs now would never send it.
+    else this.#stream?.cancel();
+  }
+
+  /** The RPC is cancelled with the last call. Until then, the member may still run the others. */
+  #abandon(indexes: readonly number[], code: number, text: string): void {
+    const calls = indexes.flatMap((index) => this.#pending.get(index) ?? []);
+    if (calls.length === 0) return;
+    for (const index of indexes) this.#pending.delete(index);
+    if (this.#pending.size > 0) {
+      for (const call of calls) call.reject(new CallFailure(code, text, true));
+      return;
+    }
+    this.#abandoned.push(...calls.map((call) => ({ call, code, text })));
+    this.#stream?.cancel();
+  }
+}
+
+function deadlineMs({ startMs, options }: BatchedCall): number {
+  return startMs + (options.wholeMs ?? options.timeoutMs);
+}
+
+/** The status of a batch says nothing about its calls, even if it would mean "not applied" for a single one. */
+function toUnknownOutcome(failure: CallFailure | undefined): CallFailure {
+  if (failure !== undefined && toLeaseError(failure, 'write').mayHaveApplied) return failure;
+  const status = `gRPC status ${failure?.grpcCode ?? 0}`;
+  return new CallFailure(grpcCodes.unavailable, `the batch of this call ended without its result (${status})`, true);
+}
