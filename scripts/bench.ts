@@ -10,6 +10,7 @@ import { failover } from './bench/failover.ts';
 import { LoadError } from './bench/go-load.ts';
 import { late } from './bench/late/late.ts';
 import { power } from './bench/late/power.ts';
+import { locks } from './bench/locks/locks.ts';
 import { massExpiry } from './bench/mass-expiry.ts';
 import { type Benchmark, flagNames, flagsHelp, parseOptions, UsageError } from './bench/options.ts';
 import { machineLine } from './bench/report.ts';
@@ -19,6 +20,7 @@ import { EtcdUnavailableError } from './etcd/program.ts';
 
 const benchmarks = new Map<string, Benchmark>(
   Object.entries({
+    locks,
     stock,
     'round-trips': roundTrips,
     freshness,

@@ -1,5 +1,6 @@
 /** Formats the progress and the results of a benchmark. */
 import { availableParallelism, loadavg } from 'node:os';
+import { median } from '../../src/base/quantile.ts';
 
 export type Row = readonly (string | number)[];
 
@@ -17,6 +18,12 @@ export function table(header: Row, rows: readonly Row[]): string {
 function format(cell: string | number): string {
   if (typeof cell === 'string') return cell;
   return cell.toLocaleString('en', { maximumFractionDigits: cell >= 100 ? 0 : cell >= 10 ? 1 : 2 });
+}
+
+/** For example `1.3 (1.1–1.6)`. */
+export function medianWithRange(values: readonly number[]): string {
+  const range = values.length > 1 ? ` (${format(Math.min(...values))}–${format(Math.max(...values))})` : '';
+  return `${format(median(values))}${range}`;
 }
 
 export function machineLine(): string {

@@ -13,6 +13,7 @@ import type { ScanOptions } from './kv/pages.ts';
 import type { Deleted, KeyValue, Listing, Written } from './kv/results.ts';
 import { Txn } from './kv/txn.ts';
 import { LeaseClient } from './lease/lease-client.ts';
+import { Limiter } from './limiter.ts';
 import { BlockerChecks } from './lock/blocker-checks.ts';
 import { Cleanup, deleteKeys } from './lock/cleanup.ts';
 import { WaitDiagnoses } from './lock/diagnosis.ts';
@@ -103,6 +104,7 @@ const closeMsMax = 1_000;
  * times as long.
  */
 const lockStreamsMax = 32;
+const startingRegistrationsMax = 128;
 
 /** A client for one cluster, configured with `ClientOptions`. Close it after use, or create it with `await using`. */
 export class Client extends LeaseClient implements AsyncDisposable {
@@ -112,6 +114,7 @@ export class Client extends LeaseClient implements AsyncDisposable {
   readonly #queueContext: QueueContext;
   readonly #sessions: ImplicitSessions;
   readonly #locks: Locks;
+  readonly #startingRegistrations: Limiter;
   readonly #balancer: Balancer;
   readonly #closed: AbortController;
   /** Sends the requests that `close` itself makes. */
@@ -142,6 +145,7 @@ export class Client extends LeaseClient implements AsyncDisposable {
     });
     this.connection = balancer.connection;
     this.#balancer = balancer;
+    this.#startingRegistrations = new Limiter(clock, startingRegistrationsMax);
     this.#closed = closed;
     this.#closingCalls = new Calls(balancer, clock, tokens, closeMsMax);
     this.#kv = new Kv(this.core, this.leasedTxns);
@@ -371,7 +375,7 @@ export class Client extends LeaseClient implements AsyncDisposable {
   }
 
   #registrationContext(): RegistrationContext {
-    return { ...this.leaseParts, watchPool: this.lanes };
+    return { ...this.leaseParts, watchPool: this.lanes, starting: this.#startingRegistrations };
   }
 }
 

@@ -4,6 +4,7 @@
  */
 import { onAbort } from './abort.ts';
 import type { Clock, Timer } from './clock.ts';
+import { LeaseError } from './errors.ts';
 
 export interface QueueLimit {
   readonly signal: AbortSignal | undefined;
@@ -78,4 +79,9 @@ export class Limiter {
       next.finish(true);
     }
   }
+}
+
+/** Whether work that failed with this error shows that the cluster responds. */
+export function isResponse(error: unknown): boolean {
+  return error instanceof LeaseError && !error.retryable && error.code !== 'cancelled';
 }

@@ -27,10 +27,10 @@ test.each([
 
 const round = (operations) => ({ operations, seconds: 1, msMedian: 1, msP99: 2, memberCpuSeconds: 1, memoryMib: 90 });
 
-test('a ratio is the median of the ratios of the rounds', () => {
+test('a ratio is the median of the ratios of the rounds, with their range', () => {
   const rounds = { leasehold: [200, 1_000, 4_000].map(round), etcd: [100, 2_000, 1_000].map(round) };
   expect(comparisonTable([{ name: 'put', rounds }], ['leasehold', 'etcd'])).toContain(
-    '| put | leasehold | 1,000 | 1 | 2 | 1,000 | 90 | 2 | 0.5 |',
+    '| put | leasehold | 1,000 | 1 | 2 | 1,000 | 90 | 2 (0.5–4) | 0.5 (0.25–2) |',
   );
 });
 

@@ -1,7 +1,7 @@
 /** Summarizes the measurements of leasehold and etcd. */
 import { median } from '../../../src/base/quantile.ts';
 import type { Target } from '../options.ts';
-import { table } from '../report.ts';
+import { medianWithRange, table } from '../report.ts';
 
 export interface Sample {
   readonly operations: number;
@@ -46,20 +46,28 @@ const columns: Readonly<Record<string, Figure>> = {
   'Memory MiB': ({ memoryMib }) => memoryMib,
 };
 
-/** Leasehold's figure divided by etcd's: the median over the rounds, as the machine's speed drifts between them. */
-function ratio({ rounds }: Comparison, figure: Figure): number {
-  return median(rounds.leasehold.map((ours, round) => figure(ours) / figure(rounds.etcd[round] as Round)));
+/** Leasehold's figure divided by etcd's, for each round, as the machine's speed drifts between them. */
+function ratios({ rounds }: Comparison, figure: Figure): readonly number[] {
+  return rounds.leasehold.map((ours, round) => figure(ours) / figure(rounds.etcd[round] as Round));
+}
+
+function speedRatios(result: Comparison): readonly number[] {
+  return ratios(result, result.compareBy === 'latency' ? ({ msMedian }) => 1 / msMedian : throughput);
 }
 
 /** Above 1 if leasehold is faster. Undefined if only CPU time is compared. */
 export function speedRatio(result: Comparison): number | undefined {
-  if (result.compareBy === 'cpu') return undefined;
-  return ratio(result, result.compareBy === 'latency' ? ({ msMedian }) => 1 / msMedian : throughput);
+  return result.compareBy === 'cpu' ? undefined : median(speedRatios(result));
 }
 
 /** Below 1 if leasehold uses less CPU time per operation. */
 export function cpuRatio(result: Comparison): number {
-  return ratio(result, cpuMicros);
+  return median(ratios(result, cpuMicros));
+}
+
+function ratioCells(result: Comparison): readonly string[] {
+  const speed = result.compareBy === 'cpu' ? '' : medianWithRange(speedRatios(result));
+  return [speed, medianWithRange(ratios(result, cpuMicros))];
 }
 
 export function comparisonTable(results: readonly Comparison[], targets: readonly Target[]): string {
@@ -68,7 +76,7 @@ export function comparisonTable(results: readonly Comparison[], targets: readonl
       index === 0 ? result.name : '',
       target,
       ...Object.values(columns).map((figure) => median(result.rounds[target].map(figure))),
-      ...(index === 0 && targets.length > 1 ? [speedRatio(result) ?? '', cpuRatio(result)] : ['', '']),
+      ...(index === 0 && targets.length > 1 ? ratioCells(result) : ['', '']),
     ]),
   );
   return table(['Workload', 'Server', ...Object.keys(columns), 'Speed ratio', 'CPU ratio'], rows);

@@ -9,7 +9,6 @@ import {
   existsSync,
   mkdirSync,
   mkdtempSync,
-  readdirSync,
   readFileSync,
   rmSync,
   writeFileSync,
@@ -27,6 +26,7 @@ import { killOnExit } from '../child-processes.ts';
 import { type Check, type Client, type Log, MissingPrerequisite } from '../client.ts';
 import { Cluster } from '../cluster.ts';
 import { type Credentials, password } from '../credentials.ts';
+import { findUnprivilegedUser, postgresBin } from '../postgres.ts';
 
 const version = '4.1.5';
 
@@ -106,24 +106,6 @@ interface Tools {
   readonly user: { readonly uid: number; readonly gid: number } | undefined;
   readonly python: string;
   readonly env: NodeJS.ProcessEnv;
-}
-
-function postgresBin(): string {
-  const home = '/usr/lib/postgresql';
-  const found = (existsSync(home) ? readdirSync(home) : []).sort().map((version) => join(home, version, 'bin'));
-  const bin = found.findLast((each) => existsSync(join(each, 'initdb')));
-  if (bin === undefined) throw new MissingPrerequisite("there is no PostgreSQL server (Debian's postgresql)");
-  return bin;
-}
-
-/** PostgreSQL refuses to run as root. */
-async function findUnprivilegedUser(): Promise<Tools['user']> {
-  if (process.getuid?.() !== 0) return undefined;
-  const [uid = 0, gid = 0] = (await runCommand('sh', ['-c', 'id -u postgres; id -g postgres']))
-    .trim()
-    .split('\n')
-    .map(Number);
-  return { uid, gid };
 }
 
 /** Copies the certificate into a folder that PostgreSQL's user may read, and returns the settings for it. */

@@ -1,8 +1,8 @@
 /** Acquires locks of every mode, with or without waiting, and runs callbacks under them. */
 import { hostname } from 'node:os';
 import { encodeIdentity, type Identity } from '../../listing/identity.ts';
-import { hasCode, LeaseError, withFlags } from '../errors.ts';
-import { Limiter } from '../limiter.ts';
+import { cancelledError, hasCode, LeaseError, withFlags } from '../errors.ts';
+import { isResponse, Limiter } from '../limiter.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import { type Duration, decodeUtf8, durationMs, type KeyLike, toBytes, type WireRange } from '../values.ts';
 import { runInScope } from './callback-scope.ts';
@@ -13,7 +13,7 @@ import { exclusive, type Mode, semaphoreMode, shared } from './mode.ts';
 import { type AcquiredKey, Candidate, type QueueContext } from './queue.ts';
 import { queueRange } from './queue-txns.ts';
 import { defaultSessionTtl, type Session } from './session.ts';
-import { Wait } from './wait.ts';
+import { endsAtFailure, Wait, type WaitOptions, waitTimedOutError } from './wait.ts';
 
 export interface LockOptions extends CallSettings {
   /** The session for the lock. By default the client creates one, and closes it a few seconds after its last use. */
@@ -151,50 +151,46 @@ export class Locks {
   }
 
   /** Repeats `attempt` as the wait allows, once it is the request's turn to enter a queue. */
-  async #runInTurn<T>(wait: Wait, attempt: Attempt<T>): Promise<T> {
-    const entering = this.#entering;
-    if (!entering.tryAcquire(1)) await this.#waitForTurn(wait);
-    let isEntering = true;
-    const finishEntering = (hasResponse: boolean): void => {
-      if (isEntering) entering.release(1, hasResponse);
-      isEntering = false;
-    };
-    try {
-      const result = await wait.retry(() => attempt(wait, () => finishEntering(true)));
-      finishEntering(true);
-      return result;
-    } catch (error) {
-      finishEntering(error instanceof LeaseError && !error.retryable && error.code !== 'cancelled');
-      throw error;
-    }
-  }
-
-  async #waitForTurn(wait: Wait): Promise<void> {
-    const { clock, timeoutMs, explain } = this.#context.core;
-    const queuedMs = clock.monotonicMs();
-    const deadlineMs = (): number =>
-      wait.endsAtFailure ? Math.max(queuedMs, this.#entering.progressMs) + timeoutMs : Number.POSITIVE_INFINITY;
-    const describe = (): string => explain('earlier lock requests of this client have got no response yet');
-    wait.blockedBy = describe;
-    if (!(await this.#entering.wait(1, { signal: wait.signal, deadlineMs }))) {
-      throw new LeaseError('timeout', `${wait.subject} was not requested: ${describe()}`, { retryable: true });
-    }
-    wait.blockedBy = undefined;
-  }
-
   async #runWithinWait<T>(timeoutMs: number | undefined, request: LockRequest, attempt: Attempt<T>): Promise<T> {
     const { signal, session } = request.options;
     const failsIfUnreached = signal === undefined && request.timeoutMs === undefined;
     const options = { signal, timeoutMs, failsIfUnreached, subject: request.subject };
+    const entering = this.#entering;
+    const waitedMs = entering.tryAcquire(1) ? 0 : await this.#waitForTurn(options);
+    let isEntering = true;
+    const finishEntering = (hasResponse = true): void => {
+      if (isEntering) entering.release(1, hasResponse);
+      isEntering = false;
+    };
     try {
-      return await Wait.run(this.#context.core, options, (wait) => this.#runInTurn(wait, attempt));
+      const result = await Wait.run(this.#context.core, { ...options, waitedMs }, (wait) =>
+        wait.retry(() => attempt(wait, finishEntering)),
+      );
+      finishEntering();
+      return result;
     } catch (error) {
+      finishEntering(isResponse(error));
       if (!(error instanceof LeaseError)) throw error;
       // The callback has not run and the key is being deleted, so nothing was applied. A lost lease is retryable if the
       // client created the session, because the next call gets a new one.
       const retryable = error.retryable || (error.code === 'lease_lost' && session === undefined);
       throw withFlags(error, { retryable, mayHaveApplied: false });
     }
+  }
+
+  /** Resolves with the time that it took. */
+  async #waitForTurn(options: WaitOptions): Promise<number> {
+    const { core } = this.#context;
+    const { signal, timeoutMs = Number.POSITIVE_INFINITY } = options;
+    const queuedMs = core.clock.monotonicMs();
+    const deadlineMs = (): number =>
+      endsAtFailure(core, options)
+        ? Math.max(queuedMs, this.#entering.progressMs) + core.timeoutMs
+        : queuedMs + timeoutMs;
+    if (await this.#entering.wait(1, { signal, deadlineMs })) return core.clock.monotonicMs() - queuedMs;
+    if (signal?.aborted === true) throw cancelledError(signal);
+    const reason = core.explain('earlier lock requests of this client have got no response yet');
+    throw waitTimedOutError(Number.isFinite(timeoutMs) ? options : { ...options, timeoutMs: core.timeoutMs }, reason);
   }
 }
 

@@ -13,6 +13,8 @@ export interface WaitOptions {
   readonly signal?: AbortSignal | undefined;
   /** May be infinite. If undefined, each request has the client's timeout, and the first failure ends the wait. */
   readonly timeoutMs: number | undefined;
+  /** The part of `timeoutMs` that has passed already. */
+  readonly waitedMs?: number;
   /** Ends the wait at a failure if the client has never reached the cluster. */
   readonly failsIfUnreached?: boolean;
   /** Names the lock or election in the timeout error and in warnings. */
@@ -28,8 +30,7 @@ export class Wait {
   readonly isCampaign: boolean;
   readonly subject: string;
   readonly #core: Core;
-  readonly #shouldRetry: boolean;
-  readonly #failsIfUnreached: boolean;
+  readonly #options: WaitOptions;
   readonly #controller = new AbortController();
   readonly #cleanups: (() => void)[] = [];
 
@@ -46,36 +47,26 @@ export class Wait {
     }
   }
 
-  private constructor(
-    core: Core,
-    { signal, timeoutMs, subject, failsIfUnreached = false, isCampaign = false }: WaitOptions,
-  ) {
+  private constructor(core: Core, options: WaitOptions) {
+    const { signal, timeoutMs, subject, isCampaign = false, waitedMs = 0 } = options;
     const end = (reason: LeaseError): void => this.#controller.abort(reason);
     this.subject = subject;
     this.isCampaign = isCampaign;
     this.outlastsAlarms = isCampaign;
     this.#core = core;
-    this.#shouldRetry = timeoutMs !== undefined;
-    this.#failsIfUnreached = failsIfUnreached;
+    this.#options = options;
     this.#cleanups.push(onAbort(core.closed, () => end(closedError('the client'))));
     if (signal !== undefined) this.#cleanups.push(onAbort(signal, () => end(cancelledError(signal))));
     if (timeoutMs === undefined || timeoutMs === Number.POSITIVE_INFINITY) return;
-    const timer = core.clock.after(timeoutMs, () => {
-      const blockedBy = this.blockedBy?.() ?? core.explain('the cluster has not responded');
-      const message = `timed out after ${timeoutMs} ms waiting for ${subject}: ${blockedBy}`;
-      end(new LeaseError('timeout', message, { retryable: true }));
-    });
+    const timer = core.clock.after(Math.max(0, timeoutMs - waitedMs), () =>
+      end(waitTimedOutError(options, this.blockedBy?.() ?? core.explain('the cluster has not responded'))),
+    );
     this.#cleanups.push(() => timer.cancel());
   }
 
   /** Aborts with a `LeaseError` when the wait is interrupted. */
   get signal(): AbortSignal {
     return this.#controller.signal;
-  }
-
-  /** Whether an outage ends the wait. */
-  get endsAtFailure(): boolean {
-    return !this.#shouldRetry || (this.#failsIfUnreached && !this.#core.calls.hasReachedCluster);
   }
 
   /** Repeats `action` after retryable errors, with backoff, until `signal` aborts. */
@@ -86,7 +77,7 @@ export class Wait {
         return await action();
       } catch (error) {
         signal.throwIfAborted();
-        if (this.endsAtFailure || !(error instanceof LeaseError)) throw error;
+        if (endsAtFailure(this.#core, this.#options) || !(error instanceof LeaseError)) throw error;
         if (!error.retryable && !(this.outlastsAlarms && isAlarm(error))) throw error;
         this.blockedBy = () => error.message;
         recordRetry(this.#core, this.subject, error);
@@ -94,6 +85,17 @@ export class Wait {
       }
     }
   }
+}
+
+/** Whether an outage ends the wait now. */
+export function endsAtFailure({ calls }: Core, { timeoutMs, failsIfUnreached }: WaitOptions): boolean {
+  return timeoutMs === undefined || (failsIfUnreached === true && !calls.hasReachedCluster);
+}
+
+export function waitTimedOutError({ timeoutMs, subject }: WaitOptions, reason: string): LeaseError {
+  return new LeaseError('timeout', `timed out after ${timeoutMs} ms waiting for ${subject}: ${reason}`, {
+    retryable: true,
+  });
 }
 
 /** Returns the abort reason of the signal of a lease, lock or term as a `LeaseError`. */

@@ -9,6 +9,7 @@ import { createBudget } from '../budget.ts';
 import { sleep } from '../clock.ts';
 import { closedError, type LeaseError, wrapError } from '../errors.ts';
 import type { Lease, LeaseContext } from '../lease/lease.ts';
+import type { Limiter } from '../limiter.ts';
 import { recordRetry } from '../refusals.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import type { KeyLike } from '../values.ts';
@@ -21,6 +22,8 @@ import type { LeaseSource } from './lease-source.ts';
 
 export interface RegistrationContext extends LeaseContext {
   readonly watchPool: WatchStreamPool;
+  /** Bounds the registrations that are on their way to their first put. The others wait before any work is done. */
+  readonly starting: Limiter;
 }
 
 export interface RegistrarOptions {

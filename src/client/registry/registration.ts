@@ -1,6 +1,8 @@
 /** The public interface of a registration: its key, value and events. `Registrar` does the work. */
 import { checkMethods } from '../arguments/check.ts';
+import { createBudget } from '../budget.ts';
 import { closedError, invalidArgument, type LeaseError } from '../errors.ts';
+import { isResponse } from '../limiter.ts';
 import type { ListenOptions } from '../listen-options.ts';
 import { defaultSessionTtl, type Session } from '../lock/session.ts';
 import type { CallSettings } from '../transport/calls.ts';
@@ -41,11 +43,16 @@ export class Registration<T> extends EventTarget implements AsyncDisposable {
   readonly #desired: DesiredValue;
   readonly #registrar: Registrar;
 
-  private constructor(context: RegistrationContext, spec: RegistrationSpec<T>, leaseSource: LeaseSource) {
+  private constructor(
+    context: RegistrationContext,
+    spec: RegistrationSpec<T>,
+    desired: DesiredValue,
+    leaseSource: LeaseSource,
+  ) {
     super();
     this.#spec = spec;
     this.#timeoutMs = context.core.timeoutMs;
-    this.#desired = new DesiredValue(spec.encode(spec.value), context.core.clock);
+    this.#desired = desired;
     this.#registrar = new Registrar(context, {
       keyOf: spec.keyOf,
       leaseSource,
@@ -64,10 +71,22 @@ export class Registration<T> extends EventTarget implements AsyncDisposable {
     if (session !== undefined && ttl !== undefined) {
       throw invalidArgument('session and ttl cannot be combined; a session has its own ttl');
     }
-    const leaseSource = createLeaseSource(context, session ?? ttl ?? defaultSessionTtl);
-    const registration = new Registration(context, spec, leaseSource);
-    await registration.#registrar.start(settings);
-    return registration;
+    const { core, starting } = context;
+    const desired = new DesiredValue(spec.encode(spec.value), core.clock);
+    const budget = createBudget(core, settings);
+    if (!starting.tryAcquire(1)) await core.calls.waitForTurn(starting, 1, budget());
+    let hasResponse = true;
+    try {
+      const leaseSource = createLeaseSource(context, session ?? ttl ?? defaultSessionTtl);
+      const registration = new Registration(context, spec, desired, leaseSource);
+      await registration.#registrar.start(budget());
+      return registration;
+    } catch (error) {
+      hasResponse = isResponse(error);
+      throw error;
+    } finally {
+      starting.release(1, hasResponse);
+    }
   }
 
   /** Whether the key is registered, as far as this process knows. Checks its lease's deadline and sends nothing. */

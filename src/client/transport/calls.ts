@@ -14,7 +14,7 @@ import {
   toLeaseError,
   withFlags,
 } from '../errors.ts';
-import { Limiter } from '../limiter.ts';
+import { isResponse, Limiter } from '../limiter.ts';
 import { type Duration, durationMs } from '../values.ts';
 import type { CallName } from '../wire/calls.ts';
 import { type RequestOf, type ResponseOf, type WireCall, wireCall } from '../wire/codec.ts';
@@ -138,16 +138,41 @@ export class Calls {
     const limiter = plan.isUrgent === true ? this.#urgentLimiter : this.#limiter;
     const weight = 1 + Math.floor(body.length / bytesPerCall);
     let deadlineMs = this.#clock.monotonicMs() + durationMs(timeout, 'timeout');
-    if (!limiter.tryAcquire(weight)) deadlineMs += await this.#waitForTurn(limiter, weight, deadlineMs, settings);
+    if (!limiter.tryAcquire(weight)) deadlineMs += await this.waitForTurn(limiter, weight, settings);
     let hasResponse = true;
     try {
       return await this.#send(wire, body, { plan, isSmall, deadlineMs, signal, inDoubt: false });
     } catch (error) {
-      hasResponse = error instanceof LeaseError && !error.retryable && error.code !== 'cancelled';
+      hasResponse = isResponse(error);
       throw error;
     } finally {
       limiter.release(weight, hasResponse);
     }
+  }
+
+  /**
+   * Waits until the limiter admits a call, or an operation of several. Resolves with the part of the wait that does not
+   * count against its timeout.
+   */
+  async waitForTurn(limiter: Limiter, weight: number, settings: CallSettings): Promise<number> {
+    const { signal, timeout, onQueued } = settings;
+    const queuedMs = this.#clock.monotonicMs();
+    const deadlineMs = queuedMs + durationMs(timeout ?? this.#timeoutMs, 'timeout');
+    const isStrict = timeout !== undefined && onQueued === undefined;
+    const extensionMs = (): number => (isStrict ? 0 : Math.max(0, limiter.progressMs - queuedMs));
+    const isAdmitted = await limiter.wait(weight, { signal, deadlineMs: () => deadlineMs + extensionMs() });
+    const extendedMs = extensionMs();
+    // A call that is sent with almost no time left would only get an unknown outcome.
+    const neededMs = Math.min(attemptMsMin, (deadlineMs - queuedMs) / 2);
+    if (isAdmitted && !this.#closed.aborted && this.#clock.monotonicMs() + neededMs <= deadlineMs + extendedMs) {
+      onQueued?.(extendedMs);
+      return extendedMs;
+    }
+    if (isAdmitted) limiter.release(weight, false);
+    if (this.#closed.aborted) throw closedError('the client');
+    if (signal?.aborted === true) throw cancelledError(signal);
+    const message = 'the call was not sent, because earlier calls of this client did not finish in time';
+    throw new LeaseError('timeout', this.#balancer.explain(message), { retryable: true });
   }
 
   /** Returns the metadata for a call or stream: etcd's require-leader flag and the auth token. */
@@ -169,27 +194,6 @@ export class Calls {
     if (needsNewToken(error)) this.#tokens?.invalidate(metadata['token']);
     else if (error.retryable || error.code === 'corrupt') this.#balancer.reportFailure(channel, error);
     else this.#balancer.reportSuccess(channel);
-  }
-
-  /** Resolves with the part of the wait that does not count against the call's timeout. */
-  async #waitForTurn(limiter: Limiter, weight: number, deadlineMs: number, settings: CallSettings): Promise<number> {
-    const { signal, timeout, onQueued } = settings;
-    const queuedMs = this.#clock.monotonicMs();
-    const isStrict = timeout !== undefined && onQueued === undefined;
-    const extensionMs = (): number => (isStrict ? 0 : Math.max(0, limiter.progressMs - queuedMs));
-    const isAdmitted = await limiter.wait(weight, { signal, deadlineMs: () => deadlineMs + extensionMs() });
-    const extendedMs = extensionMs();
-    // A call that is sent with almost no time left would only get an unknown outcome.
-    const neededMs = Math.min(attemptMsMin, (deadlineMs - queuedMs) / 2);
-    if (isAdmitted && !this.#closed.aborted && this.#clock.monotonicMs() + neededMs <= deadlineMs + extendedMs) {
-      onQueued?.(extendedMs);
-      return extendedMs;
-    }
-    if (isAdmitted) limiter.release(weight, false);
-    if (this.#closed.aborted) throw closedError('the client');
-    if (signal?.aborted === true) throw cancelledError(signal);
-    const message = 'the call was not sent, because earlier calls of this client did not finish in time';
-    throw new LeaseError('timeout', this.#balancer.explain(message), { retryable: true });
   }
 
   async #send<N extends CallName>(wire: WireCall<N>, body: Uint8Array, first: Attempt): Promise<ResponseOf<N>> {

@@ -1,0 +1,82 @@
+/**
+ * One round of `npm run bench -- locks`: takes locks through one library, and prints the rate as JSON. Each library is
+ * called as its README shows. Exits with 1 if a lock has two holders, or a token does not rise.
+ */
+import { createRequire } from 'node:module';
+import { setImmediate as nextIteration, setTimeout as sleep } from 'node:timers/promises';
+
+const { system, endpoints, packages, prefix, clients, callers, names, millis } = JSON.parse(process.argv[2]);
+const requireOwn = createRequire(import.meta.url);
+const requirePeer = createRequire(`${packages}/`);
+
+/** Each creates a client, and returns a function that gives a caller its way to run a callback under a lock. */
+const connectors = {
+  leasehold() {
+    const client = new (requireOwn('leasehold/client').Client)({ endpoints });
+    return () => (name, body) => client.lock(name, ({ token }) => body(token));
+  },
+  etcd3() {
+    const { Etcd3, EtcdLockFailedError } = requireOwn('etcd3');
+    const client = new Etcd3({ hosts: endpoints });
+    // Its lock does not wait.
+    return () => async (name, body) => {
+      for (;;) {
+        try {
+          return await client.lock(name).do(() => body());
+        } catch (error) {
+          if (!(error instanceof EtcdLockFailedError)) throw error;
+        }
+        await sleep(Math.random() * 10);
+      }
+    };
+  },
+  Redlock() {
+    const [Redis, Redlock] = [requirePeer('ioredis'), requirePeer('redlock').default];
+    const servers = endpoints.map((endpoint) => new Redis(endpoint));
+    // The default delay of 200 ms would dominate the contended rows.
+    const redlock = new Redlock(servers, { retryCount: -1, retryDelay: 5, retryJitter: 5 });
+    return () => (name, body) => redlock.using([name], 15_000, () => body());
+  },
+  PostgreSQL() {
+    // A lock belongs to a connection, so each caller needs its own.
+    return async () => {
+      const connection = new (requirePeer('pg').Client)(`postgres://bench@${endpoints[0]}/postgres`);
+      await connection.connect();
+      return async (name, body) => {
+        await connection.query('SELECT pg_advisory_lock(hashtextextended($1, 0))', [name]);
+        await body();
+        await connection.query('SELECT pg_advisory_unlock(hashtextextended($1, 0))', [name]);
+      };
+    };
+  },
+};
+
+const connected = Array.from({ length: clients }, connectors[system]);
+const lockers = await Promise.all(Array.from({ length: callers }, (_, index) => connected[index % clients]()));
+const held = new Set();
+const tokens = new Map();
+let count = 0;
+
+async function hold(name, token) {
+  if (held.has(name)) throw new Error(`${name} has two holders`);
+  if (token !== undefined && token <= tokens.get(name)) throw new Error(`the token ${token} of ${name} does not rise`);
+  tokens.set(name, token);
+  held.add(name);
+  await nextIteration();
+  held.delete(name);
+  count++;
+}
+
+for (const [index, withLock] of lockers.entries()) {
+  const name = `${prefix}-${index % names}`;
+  void (async () => {
+    for (;;) await withLock(name, (token) => hold(name, token));
+  })();
+}
+// The warm-up is as long as the measurement. Callers are not awaited, because those of Redlock may never finish.
+await sleep(millis);
+const [startMs, startCount] = [performance.now(), count];
+await sleep(millis);
+process.stdout.write(JSON.stringify((1_000 * (count - startCount)) / (performance.now() - startMs)), () =>
+  process.exit(0),
+);
