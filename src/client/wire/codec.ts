@@ -51,7 +51,7 @@ export function wireCall<N extends CallName>(name: N): WireCall<N> {
 export function encode<M extends MessageName>(name: M, message: Sparse<Messages[M]>): Uint8Array {
   const type = lookupType(name);
   try {
-    return withDepthLimit(() => type.encode(type.fromObject(toProtobufObject(message, type))).finish());
+    return withDepthLimit(() => type.encode(toProtobufObject(message, type)).finish());
   } catch (error) {
     if (!(error instanceof Error) || error.message !== 'max depth exceeded') throw error;
     throw invalidArgument(`the transaction is nested more than ${txnDepthMax} deep; split it`);
@@ -107,23 +107,27 @@ function lookupType(name: MessageName): protobuf.Type {
 }
 
 /**
- * Prepares a message for protobufjs: 64-bit numbers become decimal strings, and empty bytes are omitted as in proto3.
- * The latter matters because etcd treats a `rangeEnd` that is present but empty as "no upper bound", even for a delete.
+ * Prepares a message for protobufjs: 64-bit numbers become `Long`s, and empty bytes are omitted as in proto3. The latter
+ * matters because etcd treats a `rangeEnd` that is present but empty as "no upper bound", even for a delete.
  */
-function toProtobufObject(message: object, type: protobuf.Type | null): Record<string, unknown> {
+function toProtobufObject(message: object, type: protobuf.Type): Record<string, unknown> {
   const fields: Record<string, unknown> = {};
-  for (const [name, value] of Object.entries(message)) {
-    if (value === undefined || value === null) continue;
-    const field = type?.fields[name]?.resolve();
-    if (value instanceof Uint8Array && value.length === 0 && field?.partOf === null) continue;
-    fields[name] = toProtobufValue(value, field?.resolvedType instanceof protobuf.Type ? field.resolvedType : null);
+  for (const name in message) {
+    const value: unknown = message[name as keyof object];
+    const field = type.fields[name];
+    if (value === undefined || value === null || field === undefined) continue;
+    if (ArrayBuffer.isView(value) && value.byteLength === 0 && field.partOf === null) continue;
+    fields[name] = toProtobufValue(value, field.resolve().resolvedType);
   }
   return fields;
 }
 
-function toProtobufValue(value: unknown, type: protobuf.Type | null): unknown {
-  if (typeof value === 'bigint') return String(value);
+function toProtobufValue(value: unknown, type: protobuf.Field['resolvedType']): unknown {
+  if (typeof value === 'bigint') return toLong(value);
   if (Array.isArray(value)) return value.map((each) => toProtobufValue(each, type));
-  if (typeof value !== 'object' || value === null || value instanceof Uint8Array) return value;
-  return toProtobufObject(value, type);
+  return type instanceof protobuf.Type ? toProtobufObject(value as object, type) : value;
+}
+
+export function toLong(value: bigint): protobuf.Long {
+  return { low: Number(BigInt.asIntN(32, value)), high: Number(BigInt.asIntN(32, value >> 32n)), unsigned: false };
 }

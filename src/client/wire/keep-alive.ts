@@ -5,6 +5,7 @@
 import protobuf from 'protobufjs/light.js';
 import { CallFailure, grpcCodes } from '../errors.ts';
 import { calls } from './calls.ts';
+import { toLong } from './codec.ts';
 
 export interface RenewalProtocol {
   /** Full name of the streaming method. */
@@ -76,10 +77,6 @@ const responsePackedIdsTag = (2 << 3) | 2;
 const responsePackedTtlsTag = (3 << 3) | 2;
 const responseIdTag = 2 << 3;
 const responseTtlTag = 3 << 3;
-
-function toLong(value: bigint): protobuf.Long {
-  return { low: Number(BigInt.asIntN(32, value)), high: Number(BigInt.asIntN(32, value >> 32n)), unsigned: false };
-}
 
 class Reader {
   readonly #bytes: Uint8Array;
