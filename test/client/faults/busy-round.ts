@@ -45,11 +45,13 @@ export async function runBusyRound(seed: bigint) {
       if (random.chance(0.7)) await sleep(clock, random.between(1, 60));
     };
     const name = random.pick(names);
-    const kind = random.below(10);
+    const kind = random.below(12);
     if (kind < 3) await client.lock(name, options, hold);
     else if (kind < 6) await client.readLock(name, options, hold);
     else if (kind < 9) await client.semaphore(name, { ...options, limit }, hold);
-    else await client.tryLock(name, options, hold);
+    else if (kind < 10) await client.tryLock(name, options, hold);
+    else if (kind < 11) await client.tryReadLock(name, options, hold);
+    else await client.trySemaphore(name, { ...options, limit }, hold);
   };
   const putOnce = async (client: Client) => {
     const key = `put/${puts.size}`;

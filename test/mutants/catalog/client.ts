@@ -235,7 +235,7 @@ export const clientMutants: readonly Mutant[] = [
     id: 'H23',
     what: 'a lease is kept for later locks although a key may still be created under it',
     edits: [edit(cleanup, '      removal.handle.discard();\n', '')],
-    caughtBy: ['V14'],
+    caughtBy: ['V9', 'V14'],
     searches: busySearches,
   },
   {
@@ -284,6 +284,19 @@ export const clientMutants: readonly Mutant[] = [
       ),
     ],
     caughtBy: ['F8'],
+    searches: busySearches,
+  },
+  {
+    id: 'H28',
+    what: 'a reader that is far from the front does not wait for an earlier writer',
+    edits: [
+      edit(
+        'src/client/lock/mode.ts',
+        'otherMode === undefined ?',
+        'otherMode === undefined || !Number.isFinite(capacity) ?',
+      ),
+    ],
+    caughtBy: ['F9'],
     searches: busySearches,
   },
 ];
