@@ -117,6 +117,17 @@ describe('a flood of batches', () => {
     expect(resultsOf(flood).filter(({ code }) => code === 0)).toHaveLength(20 * 128);
   });
 
+  test('has at most 1,024 calls in progress on a connection, and the others follow', async () => {
+    const { member, open } = start();
+    const barrier = vi.spyOn(member, 'barrier');
+    const flood = times(20, () => open(batch, heavy, batchOf(range, { key })));
+    for (let i = 0; i < 50; i++) await nextIteration();
+    expect(barrier).toHaveBeenCalledTimes(1_024);
+    member.resume();
+    await until(() => flood.every(({ status }) => status === 'ok'));
+    expect(resultsOf(flood).filter(({ code }) => code === 0)).toHaveLength(20 * 128);
+  });
+
   test('is refused call by call at the shared limit, and another connection is not', async () => {
     const { member, call, open } = start({ request_bytes: 1_000_000 });
     const flood = times(5, () => open(batch, heavy, batchOf(range, { key })));
