@@ -3,6 +3,7 @@
 import { type ErrorName, errorText } from '../../src/api/wire/errors.ts';
 import * as limits from '../../src/base/limits.ts';
 import { findFlag } from '../../src/ops/config/flags/flags.ts';
+import { batchBytesMax, batchCallsMax } from '../../src/schema/batch-limits.ts';
 import { code, type Sections, table } from './markdown.ts';
 
 const count = (value: number): string => value.toLocaleString('en-US');
@@ -63,6 +64,8 @@ export function limitSections(): Sections {
       count(limits.streamsPerConnectionMax),
       'A stream is rejected',
     ],
+    ['Calls in one batch, and its size', `${count(batchCallsMax)} calls, ${size(batchBytesMax)}`, '`InvalidArgument`'],
+    ['Batched calls in progress per connection', count(limits.batchedCallsPerConnectionMax), 'Further batches wait'],
     [
       'Stream resets per connection',
       `${count(limits.cancelledCallsMax)}, plus ${count(limits.cancelledCallsPerSecondMax)} per second`,

@@ -175,6 +175,8 @@ export const watchStreamBufferBytesMax = 4 * 1024 * 1024;
 export const connectionsMax = 20_000;
 /** Concurrent streams per connection: the default of --max-concurrent-streams. */
 export const streamsPerConnectionMax = 10_000;
+/** The calls from batches that one connection has in progress. The Node.js client stays below it. */
+export const batchedCallsPerConnectionMax = 1_024;
 /** Shared limit on HTTP/2 streams per client port. An idle stream takes about 6 KB of memory. */
 export const streamsMax = 100_000;
 /** A stream counts against `streamsMax` once per this many bytes of request headers. */

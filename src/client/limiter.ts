@@ -1,6 +1,6 @@
 /**
  * Bounds the work that a client has in flight. The excess waits in order of arrival, where it costs no CPU time.
- * Without a bound, all calls of a burst would be sent at once, delay each other and the renewals, and time out together.
+ * Without a bound, the calls of a burst would be sent at once, delay each other and the renewals, and all time out.
  */
 import { onAbort } from './abort.ts';
 import type { Clock, Timer } from './clock.ts';
@@ -19,7 +19,8 @@ interface Waiter {
 
 export class Limiter {
   readonly #clock: Clock;
-  readonly #capacity: number;
+  /** A change takes effect at the next `release`. */
+  capacity: number;
   readonly #waiters = new Set<Waiter>();
   /** Yields the oldest waiter. A new iterator would first have to skip the places of all deleted ones. */
   #oldest: Iterator<Waiter> | undefined;
@@ -29,7 +30,7 @@ export class Limiter {
   /** Work is admitted while less than `capacity` is in use, so work of any weight gets its turn. */
   constructor(clock: Clock, capacity: number) {
     this.#clock = clock;
-    this.#capacity = capacity;
+    this.capacity = capacity;
   }
 
   /** When the cluster last responded to admitted work, in monotonic ms. */
@@ -39,7 +40,7 @@ export class Limiter {
 
   /** Admits the work if it need not wait. */
   tryAcquire(weight: number): boolean {
-    if (this.#used >= this.#capacity) return false;
+    if (this.#used >= this.capacity || this.#waiters.size > 0) return false;
     this.#used += weight;
     return true;
   }
@@ -72,7 +73,7 @@ export class Limiter {
   release(weight: number, hasResponse: boolean): void {
     this.#used -= weight;
     if (hasResponse) this.#progressMs = this.#clock.monotonicMs();
-    while (this.#waiters.size > 0 && this.#used < this.#capacity) {
+    while (this.#waiters.size > 0 && this.#used < this.capacity) {
       this.#oldest ??= this.#waiters.values();
       const next: Waiter = this.#oldest.next().value;
       this.#used += next.weight;

@@ -3,11 +3,9 @@
  * many calls, and so many reads could end at once that the member would stall.
  */
 import { type Linked, LinkedQueue } from '../../base/collections/linked-queue.ts';
+import { batchedCallsPerConnectionMax } from '../../base/limits.ts';
 import { batchCallsMax } from '../../schema/batch-limits.ts';
 import type { CallContext } from '../call-context.ts';
-
-/** Twice what the Node.js client has in flight. */
-const slotsPerConnection = 1_024;
 
 /** Returns slots. The sum of the counts must be `batchCallsMax`. */
 export type ReleaseSlots = (count: number) => void;
@@ -26,7 +24,7 @@ export class CallSlots {
     this.#byConnection.set(key, slots);
     const release: ReleaseSlots = (count) => {
       slots.used -= count;
-      while (!slots.waiting.isEmpty && slots.used + batchCallsMax <= slotsPerConnection) {
+      while (!slots.waiting.isEmpty && slots.used + batchCallsMax <= batchedCallsPerConnectionMax) {
         slots.used += batchCallsMax;
         slots.waiting.take()?.start(release);
       }

@@ -1,7 +1,7 @@
 /** Acquires locks of every mode, with or without waiting, and runs callbacks under them. */
 import { hostname } from 'node:os';
 import { encodeIdentity, type Identity } from '../../listing/identity.ts';
-import { cancelledError, hasCode, LeaseError, withFlags } from '../errors.ts';
+import { cancelledError, closedError, hasCode, LeaseError, withFlags } from '../errors.ts';
 import { isResponse, Limiter } from '../limiter.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import { type Duration, decodeUtf8, durationMs, type KeyLike, toBytes, type WireRange } from '../values.ts';
@@ -187,7 +187,13 @@ export class Locks {
       endsAtFailure(core, options)
         ? Math.max(queuedMs, this.#entering.progressMs) + core.timeoutMs
         : queuedMs + timeoutMs;
-    if (await this.#entering.wait(1, { signal, deadlineMs })) return core.clock.monotonicMs() - queuedMs;
+    if (await this.#entering.wait(1, { signal, deadlineMs })) {
+      const nowMs = core.clock.monotonicMs();
+      // The requests ahead fail shortly before their timeout, and this one must not then wait for another.
+      if (!endsAtFailure(core, options) || deadlineMs() - nowMs > core.timeoutMs / 4) return nowMs - queuedMs;
+      this.#entering.release(1, false);
+      if (core.closed.aborted) throw closedError('the client');
+    }
     if (signal?.aborted === true) throw cancelledError(signal);
     const reason = core.explain('earlier lock requests of this client have got no response yet');
     throw waitTimedOutError(Number.isFinite(timeoutMs) ? options : { ...options, timeoutMs: core.timeoutMs }, reason);

@@ -1,10 +1,10 @@
 /**
- * Tells the waiters of one client in one queue when they are admitted (docs/decisions/0072). Keys are admitted in order,
- * so only the client's oldest waiter determines what is read and watched.
+ * Tells the waiters of one client in one queue when they are admitted (docs/decisions/0072). Keys are admitted in
+ * order, so only the client's oldest waiter determines what is read and watched.
  *
  * Each round begins with a linearizable read of the front of the queue. If a waiter is near the front, one watch on the
- * whole queue then keeps that list exact, and the deletion of its last blocker admits it with no further call. Otherwise
- * the round watches a few keys some places ahead of it, so that a release does not reach every waiting client.
+ * whole queue then keeps that list exact, and the deletion of its last blocker admits it with no further call.
+ * Otherwise the round watches a few keys some places ahead of it, so that a release does not reach every client.
  * Invariants: F8 (semaphores respect their limit), F9 (lock modes exclude each other), V9 (lock waiters eventually
  * acquire), V14 (unused locks are granted).
  */

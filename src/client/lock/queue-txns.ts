@@ -95,8 +95,8 @@ export interface Entry extends Revisions {
 /**
  * Builds the idempotent transaction that enters the queue. A semaphore does not enter if one with a different limit is
  * queued. With `'ifFree'`, a candidate does not enter if any key excludes it. A full semaphore is still entered,
- * because a transaction cannot compare counts. With `'behindWaiter'`, the candidate expects to wait, so the queue is not
- * read, which would take time in proportion to its length.
+ * because a transaction cannot compare counts. With `'behindWaiter'`, the candidate expects to wait, so the queue is
+ * not read, which would take time in proportion to its length.
  *
  * The responses, by index:
  * - 0: the put of the candidate's key, or a read of that key if a compare failed.

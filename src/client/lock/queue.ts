@@ -1,7 +1,8 @@
 /**
- * A place in the queue of a lock or an election. A candidate writes its key, and is admitted by the response or later by
- * its `QueueMonitor`. A wait that ends early deletes its key. So does a candidate that cannot read its queue although
- * its lease lives on, because its key would reach the front unnoticed. Its caller then tries again with a new candidate.
+ * A place in the queue of a lock or an election. A candidate writes its key, and is admitted by the response or later
+ * by its `QueueMonitor`. A wait that ends early deletes its key. So does a candidate that cannot read its queue
+ * although its lease lives on, because its key would reach the front unnoticed. Its caller then tries again with a new
+ * candidate.
  * Invariants: V9 (lock waiters eventually acquire), V14 (unused locks are granted).
  */
 
@@ -137,8 +138,8 @@ export class Candidate {
   }
 
   /**
-   * Gives up if the candidate learns nothing about its position after `sinceMs`. The next check gets a whole TTL, so the
-   * candidate keeps its place in any outage that its lease survives, and at least the time that any other call gets.
+   * Gives up if the candidate learns nothing about its position after `sinceMs`. The next check gets a whole TTL, so
+   * the candidate keeps its place in any outage that its lease survives, and at least the time of any other call.
    */
   #startGiveUpTimer(sinceMs: number): void {
     const { clock, timeoutMs } = this.#context.core;

@@ -67,7 +67,7 @@ export class BatchingChannel implements Channel {
   #collect(call: BatchedCall): void {
     const [first] = this.#collected;
     if (first !== undefined && !isSameMetadata(first.options.metadata, call.options.metadata)) this.#flush();
-    // A lone call waits only for the pending promise callbacks. Under load, calls also come from separate I/O and timers.
+    // A lone call waits only for the pending promise callbacks. Under load, calls also come from separate callbacks.
     if (this.#openCalls === 0) process.nextTick(this.#flush);
     else if (this.#collected.length === 0) this.#defer(this.#flush);
     if (this.#collected.push(call) === batchCallsMax) this.#flush();

@@ -1,6 +1,7 @@
 /**
  * Sends unary RPCs, with member selection, retries and timeouts. Reads and idempotent writes are retried until their
  * timeout; other writes only if they are known not to have been applied. The number of calls in flight is bounded.
+ * Invariants: K7 (each call has its own result).
  */
 import { withAnySignal } from '../abort.ts';
 import { backoffMs } from '../backoff.ts';
@@ -78,9 +79,13 @@ const attemptMsMin = 50;
 const unresponsiveMsMin = 1_000;
 const backoffMsMin = 20;
 const backoffMsMax = 500;
-/** For urgent and for other calls. A call counts once more for each `bytesPerCall` of its request. */
+/** For urgent calls, for reads and for writes. A call counts once more for each `bytesPerCall` of its request. */
 const callsInFlightMax = 256;
 const bytesPerCall = 32 * 1024;
+/** Fewer reads are in flight while their responses are large, and until some have shown that they are not. */
+const readsInFlightMin = 16;
+const initialReadBytes = 8 * bytesPerCall;
+const readBytesDecay = 0.75;
 const smallCalls: readonly CallName[] = [
   'put',
   'deleteRange',
@@ -98,7 +103,10 @@ export class Calls {
   readonly #timeoutMs: number;
   readonly #closed: AbortSignal;
   readonly #urgentLimiter: Limiter;
-  readonly #limiter: Limiter;
+  readonly #writeLimiter: Limiter;
+  readonly #readLimiter: Limiter;
+  /** The size of the largest recent response to a read. */
+  #readBytes = initialReadBytes;
   /** A channel's entry is deleted whenever the channel responds. */
   readonly #unresponsive = new WeakMap<Channel, UnresponsiveTime>();
 
@@ -116,7 +124,8 @@ export class Calls {
     this.#tokens = tokens;
     this.#timeoutMs = timeoutMs;
     this.#urgentLimiter = new Limiter(clock, callsInFlightMax);
-    this.#limiter = new Limiter(clock, callsInFlightMax);
+    this.#writeLimiter = new Limiter(clock, callsInFlightMax);
+    this.#readLimiter = new Limiter(clock, readsInFlightMax(initialReadBytes));
   }
 
   /** Whether a member has ever responded. Until then, the endpoints or the certificates may be wrong. */
@@ -135,7 +144,7 @@ export class Calls {
     const wire = wireCall(name);
     const body = wire.encode(request);
     const isSmall = name === 'range' ? !(request as RequestOf<'range'>).rangeEnd?.length : smallCalls.includes(name);
-    const limiter = plan.isUrgent === true ? this.#urgentLimiter : this.#limiter;
+    const limiter = this.#limiterFor(plan);
     const weight = 1 + Math.floor(body.length / bytesPerCall);
     let deadlineMs = this.#clock.monotonicMs() + durationMs(timeout, 'timeout');
     if (!limiter.tryAcquire(weight)) deadlineMs += await this.waitForTurn(limiter, weight, settings);
@@ -196,6 +205,11 @@ export class Calls {
     else this.#balancer.reportSuccess(channel);
   }
 
+  #limiterFor({ isUrgent, kind }: CallPlan): Limiter {
+    if (isUrgent === true) return this.#urgentLimiter;
+    return kind === 'read' ? this.#readLimiter : this.#writeLimiter;
+  }
+
   async #send<N extends CallName>(wire: WireCall<N>, body: Uint8Array, first: Attempt): Promise<ResponseOf<N>> {
     const { plan, deadlineMs, signal } = first;
     let mayHaveApplied = false;
@@ -229,6 +243,10 @@ export class Calls {
     plan.onAttempt?.(inDoubt);
     try {
       const response = await channel.unary(path, body, { metadata, timeoutMs, wholeMs, signal, isSmall });
+      if (this.#limiterFor(plan) === this.#readLimiter) {
+        this.#readBytes = Math.max(response.length, readBytesDecay * this.#readBytes);
+        this.#readLimiter.capacity = readsInFlightMax(this.#readBytes);
+      }
       this.#unresponsive.delete(channel);
       this.#balancer.reportSuccess(channel, plan.withoutLeader);
       return response;
@@ -278,4 +296,8 @@ export class Calls {
     if (signal?.aborted === true) return cancelledError(signal, { mayHaveApplied });
     return withFlags(this.classify(error), { mayHaveApplied });
   }
+}
+
+function readsInFlightMax(responseBytes: number): number {
+  return Math.max(readsInFlightMin, Math.min(callsInFlightMax, (callsInFlightMax * bytesPerCall) / responseBytes));
 }

@@ -107,8 +107,8 @@ function lookupType(name: MessageName): protobuf.Type {
 }
 
 /**
- * Prepares a message for protobufjs: 64-bit numbers become `Long`s, and empty bytes are omitted as in proto3. The latter
- * matters because etcd treats a `rangeEnd` that is present but empty as "no upper bound", even for a delete.
+ * Prepares a message for protobufjs: 64-bit numbers become `Long`s, and empty bytes are omitted as in proto3. The
+ * latter matters because etcd treats a `rangeEnd` that is present but empty as "no upper bound", even for a delete.
  */
 function toProtobufObject(message: object, type: protobuf.Type): Record<string, unknown> {
   const fields: Record<string, unknown> = {};

@@ -127,6 +127,20 @@ describe('a burst', () => {
     }),
   );
 
+  test('of reads has fewer in flight if their values are large', () =>
+    simulated(async ({ cluster, host }) => {
+      const { client, rpcs } = countingClient(cluster, host);
+      await Promise.all([client.put('large', 'x'.repeat(600_000)), client.put('small', 'x')]);
+      const largestBatch = async (key: string, count: number) => {
+        rpcs.length = 0;
+        await Promise.all(times(count, () => client.get(key)));
+        return Math.max(...rpcs);
+      };
+      expect(await largestBatch('large', 60)).toBe(32);
+      expect(await largestBatch('large', 60)).toBe(16);
+      expect(await largestBatch('small', 1_000)).toBe(128);
+    }));
+
   test('is applied in order, behind a release, and within a timeout that the caller gave', () =>
     simulated(async ({ host, client, timed }) => {
       const held = await client.lock('job');
@@ -140,15 +154,17 @@ describe('a burst', () => {
     }));
 
   test.each([
-    ['puts', (client: Client, i: number) => client.put(`k${i}`, '')],
-    ['tries', (client: Client, i: number) => client.tryLock(`k${i}`)],
-  ])('of %s fails within about one timeout if no member responds', (_, start) =>
+    ['puts', 'paused', (client: Client, i: number) => client.put(`k${i}`, '')],
+    ['tries', 'paused', (client: Client, i: number) => client.tryLock(`k${i}`)],
+    ['tries', 'down', (client: Client, i: number) => client.tryLock(`k${i}`)],
+  ])('of %s fails within one timeout if the member is %s', (_, fault, start) =>
     simulated(async ({ cluster, client, timed }) => {
       await client.get('a');
-      cluster.pause(0);
+      if (fault === 'paused') cluster.pause(0);
+      else cluster.kill(0);
       const { value, ms } = await timed(codesOf(times(2_000, (i) => start(client, i))));
       expect(value).not.toContain('ok');
-      expect(ms).toBeLessThan(10_100);
+      expect(ms).toBeLessThan(5_100);
     }),
   );
 
