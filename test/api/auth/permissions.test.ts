@@ -106,6 +106,8 @@ const table: Record<string, readonly [allowed: string[], request?: object, resul
   '/etcdserverpb.Auth/RoleDelete': [rootOnly, { role: 'reader' }],
   '/etcdserverpb.Auth/RoleGrantPermission': [rootOnly, { name: 'reader', perm: { key } }],
   '/etcdserverpb.Auth/RoleRevokePermission': [rootOnly, { role: 'reader', key: name, range_end: btoa('l') }],
+  // Its calls are checked one by one, which test/api/batch.test.ts covers.
+  '/leasehold.v1.Batch/Call': [everyone, { calls: [{ method: '/etcdserverpb.KV/Range' }] }],
   '/grpc.health.v1.Health/Check': [everyone],
   '/grpc.health.v1.Health/Watch': [everyone],
   '/grpc.reflection.v1.ServerReflection/ServerReflectionInfo': [everyone, { list_services: '*' }],

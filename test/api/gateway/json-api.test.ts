@@ -33,8 +33,8 @@ describe('routes', () => {
   test('come from the proto files and cover every etcd method', () => {
     const routes = buildRoutes({});
     const reached = new Set([...routes.values()].map((route) => route.name));
-    // etcd has RangeStream over gRPC alone, too.
-    const etcd = [...declaredMethods().keys()].filter((name) => !/^\/grpc\.|RangeStream$/.test(name));
+    // etcd has RangeStream over gRPC alone, too. A batch holds encoded messages.
+    const etcd = [...declaredMethods().keys()].filter((name) => !/^\/grpc\.|RangeStream$|Batch\/Call$/.test(name));
     expect([...reached].sort()).toEqual(etcd.sort());
     expect(routes.size).toBe(etcd.length + 3);
     expect(routes.get('/v3/kv/lease/revoke')).toBe(routes.get('/v3/lease/revoke'));
