@@ -143,11 +143,13 @@ export class Calls {
     const { signal, timeout = this.#timeoutMs } = settings;
     const wire = wireCall(name);
     const body = wire.encode(request);
-    const isSmall = name === 'range' ? !(request as RequestOf<'range'>).rangeEnd?.length : smallCalls.includes(name);
     const limiter = this.#limiterFor(plan);
     const weight = 1 + Math.floor(body.length / bytesPerCall);
     let deadlineMs = this.#clock.monotonicMs() + durationMs(timeout, 'timeout');
     if (!limiter.tryAcquire(weight)) deadlineMs += await this.waitForTurn(limiter, weight, settings);
+    // Large responses would share one stream's part of the bandwidth, and the last would be late.
+    const expectsLarge = limiter === this.#readLimiter && this.#readBytes > bytesPerCall;
+    const isSmall = !expectsLarge && isSmallCall(name, request);
     let hasResponse = true;
     try {
       return await this.#send(wire, body, { plan, isSmall, deadlineMs, signal, inDoubt: false });
@@ -296,6 +298,10 @@ export class Calls {
     if (signal?.aborted === true) return cancelledError(signal, { mayHaveApplied });
     return withFlags(this.classify(error), { mayHaveApplied });
   }
+}
+
+function isSmallCall(name: CallName, request: object): boolean {
+  return name === 'range' ? !(request as RequestOf<'range'>).rangeEnd?.length : smallCalls.includes(name);
 }
 
 function readsInFlightMax(responseBytes: number): number {

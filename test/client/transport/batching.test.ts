@@ -45,17 +45,23 @@ const times = <T>(count: number, make: (index: number) => T): T[] => Array.from(
 const codesOf = async (promises: Promise<unknown>[]) =>
   (await Promise.allSettled(promises)).map((each) => (each.status === 'fulfilled' ? 'ok' : each.reason.code));
 
+async function showThatReadsAreSmall(client: Client, rpcs: number[]): Promise<void> {
+  await Promise.all(times(10, () => client.get('a')));
+  rpcs.length = 0;
+}
+
 describe('concurrent calls', () => {
   test('share an RPC, and each has its own revision and error', () =>
     simulated(async ({ cluster, host }) => {
       const { client, rpcs } = countingClient(cluster, host);
       await client.put('old', 'value');
+      await showThatReadsAreSmall(client, rpcs);
       const puts = times(100, (i) => client.put(`k${i}`, ''));
       const read = client.get('old');
       expect(await codesOf([client.put('x', '', { lease: 7n }), read])).toEqual(['lease_not_found', 'ok']);
       expect(new Set((await Promise.all(puts)).map(({ revision }) => revision)).size).toBe(100);
       expect(Buffer.from((await read).value).toString()).toBe('value');
-      expect(rpcs).toEqual([1, 102]);
+      expect(rpcs).toEqual([102]);
     }));
 
   test('100 locks take two RPCs', () =>
@@ -71,14 +77,14 @@ describe('concurrent calls', () => {
   test('a list and a large value are sent alone', () =>
     simulated(async ({ cluster, host }) => {
       const { client, rpcs } = countingClient(cluster, host);
-      await client.get('a');
+      await showThatReadsAreSmall(client, rpcs);
       await Promise.all([
         client.list({ prefix: '' }),
         client.put('a', 'x'.repeat(2_000)),
         client.get('a'),
         client.get('b'),
       ]);
-      expect(rpcs).toEqual([1, 1, 1, 2]);
+      expect(rpcs).toEqual([1, 1, 2]);
     }));
 
   test.each([grpcCodes.unimplemented, grpcCodes.permissionDenied])(
@@ -127,18 +133,23 @@ describe('a burst', () => {
     }),
   );
 
-  test('of reads has fewer in flight if their values are large', () =>
+  test('of reads has fewer in flight, and no batches, if their values are large', () =>
     simulated(async ({ cluster, host }) => {
       const { client, rpcs } = countingClient(cluster, host);
       await Promise.all([client.put('large', 'x'.repeat(600_000)), client.put('small', 'x')]);
-      const largestBatch = async (key: string, count: number) => {
+      host.slow(0, 100);
+      const sentAtOnce = async (key: string, count: number) => {
         rpcs.length = 0;
-        await Promise.all(times(count, () => client.get(key)));
-        return Math.max(...rpcs);
+        const reads = Promise.all(times(count, () => client.get(key)));
+        await cluster.advance(50);
+        const sent = [...rpcs];
+        await reads;
+        return sent;
       };
-      expect(await largestBatch('large', 60)).toBe(32);
-      expect(await largestBatch('large', 60)).toBe(16);
-      expect(await largestBatch('small', 1_000)).toBe(128);
+      expect(await sentAtOnce('large', 60)).toEqual(Array(32).fill(1));
+      expect(await sentAtOnce('large', 60)).toEqual(Array(16).fill(1));
+      await sentAtOnce('small', 20);
+      expect(await sentAtOnce('small', 1_000)).toEqual([128, 128]);
     }));
 
   test('is applied in order, behind a release, and within a timeout that the caller gave', () =>
