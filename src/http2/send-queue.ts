@@ -1,6 +1,7 @@
 /**
  * Schedules the output of a connection's streams round-robin, a few frames each. When the connection window reopens,
- * streams with the least to send go first, so that small responses do not wait behind large ones.
+ * streams with the least to send go first, so that small responses do not wait behind large ones. Now and then,
+ * the stream that has waited longest goes first instead.
  */
 
 import type { FrameWriter } from './frame-writer.ts';
@@ -11,6 +12,8 @@ import type { Stream } from './stream.ts';
 const consumedMax = 256;
 /** How many streams may overtake the one that has waited longest for the window. */
 const overtakingMax = 8;
+/** A few overtaking streams can fill the window, so at every this many openings, none overtakes. */
+const strictOpeningInterval = 4;
 /** How many closed streams may stay in the queue without a cleanup. */
 const closedMax = 256;
 
@@ -19,8 +22,10 @@ export class SendQueue {
   #ready: Stream[] = [];
   /** Index of the next stream in `#ready`. */
   #next = 0;
-  /** Streams that wait for the connection window, oldest first. */
+  /** Streams that wait for the connection window. */
   #blocked: Stream[] = [];
+  /** How often the window has opened for waiting streams. */
+  #openings = 0;
   /** Streams closed while queued, since the last cleanup. */
   #closedCount = 0;
 
@@ -31,6 +36,7 @@ export class SendQueue {
 
   add(stream: Stream): void {
     stream.queued = true;
+    stream.waitingSinceOpening = this.#openings;
     this.#ready.push(stream);
   }
 
@@ -49,13 +55,14 @@ export class SendQueue {
 
   /** Queues the streams that waited for the connection's window. Returns whether there were any. */
   unblock(): boolean {
-    const [oldest] = this.#blocked;
-    if (oldest === undefined) return false;
+    if (this.#blocked.length === 0) return false;
+    const oldest = this.#blocked.reduce((a, b) => (b.waitingSinceOpening < a.waitingSinceOpening ? b : a));
     const waiting = this.#blocked.sort((a, b) => a.unsentBytes - b.unsentBytes);
     const index = waiting.indexOf(oldest);
-    if (index > overtakingMax) {
-      waiting.copyWithin(overtakingMax + 1, overtakingMax, index);
-      waiting[overtakingMax] = oldest;
+    const indexMax = ++this.#openings % strictOpeningInterval === 0 ? 0 : overtakingMax;
+    if (index > indexMax) {
+      waiting.copyWithin(indexMax + 1, indexMax, index);
+      waiting[indexMax] = oldest;
     }
     for (const stream of waiting) this.#ready.push(stream);
     this.#blocked = [];
@@ -66,7 +73,9 @@ export class SendQueue {
   write(out: FrameWriter): boolean {
     while (this.#next < this.#ready.length) {
       const stream = this.#ready[this.#next] as Stream;
+      const { unsentBytes } = stream;
       const reason = stream.closed ? 'idle' : stream.write(out, this.encoder);
+      if (stream.unsentBytes < unsentBytes) stream.waitingSinceOpening = this.#openings;
       if (reason === 'full') return true;
       this.#next++;
       if (reason === 'yield') this.#ready.push(stream);

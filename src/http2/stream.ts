@@ -94,6 +94,8 @@ export class Stream {
   closed = false;
   /** In the connection's `SendQueue`. */
   queued = false;
+  /** When it was queued or last sent data, as the number of times that the connection's window had opened. */
+  waitingSinceOpening = 0;
   /** Bytes of messages, with prefixes, not yet written into frames. */
   unsentBytes = 0;
   /** -1 if no `onDrain` call is requested. */

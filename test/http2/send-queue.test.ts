@@ -84,3 +84,17 @@ test('when the window opens, at most eight short responses overtake the oldest',
   expect(unsent.get(3)?.unsentBytes).toBe(2_000_005);
   expect(unsent.get(1)?.unsentBytes).toBeLessThan(3_000_005 - 65_535);
 });
+
+test('a long response is not starved by shorter ones that each fill the window', () => {
+  const { streams, respond, write } = connection();
+  streams.setInitialWindowSize(10_000_000);
+  const long = respond(1, 500_000);
+  write();
+  for (let id = 3; id < 3 + 2 * 100; id += 2) {
+    respond(id, 65_530);
+    write();
+    streams.increaseSendWindow(65_535);
+    write();
+  }
+  expect(long.unsentBytes).toBe(0);
+});

@@ -11,6 +11,9 @@ export interface Difference {
   readonly reason: string;
 }
 
+const keepsLease =
+  'It expects no lease right after the last release. Since 0.5.0, the client keeps that lease for a few seconds.';
+
 export const differences: readonly Difference[] = [
   {
     releases: ['0.4.0'],
@@ -48,5 +51,40 @@ export const differences: readonly Difference[] = [
     reason:
       'It expects a holder to notice a manual deletion within 100 ms of acquiring. A test of 0.4.0 requires that a hold ' +
       'of 200 ms opens no watch, and that the deletion is noticed within 300 ms.',
+  },
+  {
+    releases: ['0.3.0', '0.4.0'],
+    file: 'test/client/lock/fast-path.test.ts',
+    titles: [
+      'its lease is not shared',
+      'rounds the TTL like a grant',
+      'after a try with the result taken',
+      'its own key does not block the fallback',
+    ],
+    reason: keepsLease,
+  },
+  {
+    releases: ['0.3.0', '0.4.0'],
+    file: 'test/client/lock/lock.test.ts',
+    titles: ['closed after its last use', 'leaves no key after a signal or timeout'],
+    reason: keepsLease,
+  },
+  {
+    releases: ['0.3.0', '0.4.0'],
+    file: 'test/client/lock/outages.test.ts',
+    titles: ['a try, or a timeout of 0, runs the callback only if the lock is free'],
+    reason: keepsLease,
+  },
+  {
+    releases: ['0.3.0', '0.4.0'],
+    file: 'test/client/lock/lock.test.ts',
+    titles: ['does not acquire the lock after a pause longer than the TTL'],
+    reason: 'It simulates the pause in the read that followed a release. Since 0.5.0, a waiter needs no such read.',
+  },
+  {
+    releases: ['0.3.0', '0.4.0'],
+    file: 'test/client/lock/waiters.test.ts',
+    titles: ['a hand-off takes two to three calls'],
+    reason: 'It waits for a read and a watch by each waiter. Since 0.5.0, the waiters of a client share them.',
   },
 ];
