@@ -95,10 +95,12 @@ export class ImplicitSessions {
     try {
       return this.#createHandle(entry, entry.session ?? (await unlessAborted(entry.ready, signal)));
     } catch (error) {
-      void entry.ready.then(
-        (session) => this.#release(entry, session),
-        () => {},
-      );
+      // If the lease is granted later and has no other user, it is revoked.
+      const abandon = (session: Session): Promise<void> => {
+        if (entry.refCount === 1) this.#forget(entry);
+        return this.#release(entry, session);
+      };
+      void entry.ready.then(abandon, () => {});
       throw error;
     }
   }

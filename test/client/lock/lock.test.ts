@@ -274,12 +274,12 @@ describe('an abandoned wait', () => {
       }),
     });
     const stop = new AbortController();
-    const waiting = client.lock('early', { ttl: '3s', signal: stop.signal });
+    const waiting = client.lock('early', { signal: stop.signal });
     await requested.opened;
     stop.abort();
     await expect(waiting).rejects.toMatchObject({ code: 'cancelled' });
+    await expect.poll(() => fixture.leasesSince(before), { timeout: 5_000 }).toHaveLength(1);
     response.open();
-    await expect.poll(() => fixture.leasesSince(before)).toHaveLength(1);
     await fixture.expectNoNewLeases(before);
     expect(await fixture.keys('early')).toEqual([]);
   });
