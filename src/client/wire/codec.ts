@@ -128,6 +128,7 @@ function toProtobufValue(value: unknown, type: protobuf.Field['resolvedType']): 
   return type instanceof protobuf.Type ? toProtobufObject(value as object, type) : value;
 }
 
-export function toLong(value: bigint): protobuf.Long {
+/** Its type is spelled out, so that the package's declarations do not depend on those of protobufjs. */
+export function toLong(value: bigint): { low: number; high: number; unsigned: boolean } {
   return { low: Number(BigInt.asIntN(32, value)), high: Number(BigInt.asIntN(32, value >> 32n)), unsigned: false };
 }

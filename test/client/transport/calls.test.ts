@@ -168,12 +168,12 @@ describe('an unresponsive member', () => {
     const other = await startMember(ok);
     const { put } = await createCalls(member, other);
     const fromMs = performance.now();
-    await Promise.all([put('read'), put('repeatable')]);
+    await Promise.all([put('read'), put('repeatable'), put('repeatable')]);
     const tookMs = performance.now() - fromMs;
     expect(tookMs).toBeGreaterThan(2_500);
-    expect(member.calls).toEqual([batchPath]);
+    expect(member.calls.toSorted()).toEqual(['/etcdserverpb.KV/Put', batchPath]);
     await put('once');
-    expect(other.calls.filter((path) => path !== batchPath)).toHaveLength(3);
+    expect(other.calls.filter((path) => path !== batchPath)).toHaveLength(4);
   });
 
   test('a response may take longer once it has begun', async () => {
