@@ -144,7 +144,7 @@ describe.each([
       await cluster.advance('14s');
       refused.failure = undefined;
       expect((await waiting).token).toBe(first.token + 1n);
-      expect(warnings).toEqual([expect.stringContaining(`is delayed and keeps retrying: ${text}`)]);
+      expect(warnings).toEqual([expect.stringContaining(`a watch is delayed and keeps retrying: ${text}`)]);
     }));
 });
 
