@@ -85,10 +85,14 @@ async function prepareSessions({ endpoints, folder }: Cluster, given: readonly s
 
 /** Each lease has a client of its own. Their renewals are not timed. */
 async function holdLeases(endpoints: readonly string[]): Promise<readonly Lease[]> {
+  const ttl = (row.client?.ttlSeconds ?? 5) * 1_000;
   const leases: Lease[] = [];
   while (leases.length < libraryLeaseCount) {
-    leases.push(await new Client({ endpoints }).lease({ ttl: `${row.client?.ttlSeconds ?? 5}s` }));
+    leases.push(await new Client({ endpoints }).lease({ ttl }));
+    // A fault must also meet a lease just before its renewal, when it has the least time left.
+    await sleep(ttl / 3 / libraryLeaseCount);
   }
+  await sleep(ttl / 3);
   return leases;
 }
 

@@ -48,6 +48,13 @@ export class ReadyQueue {
     this.#slots.remove(lease, slot);
   }
 
+  /** Ignores leases that have had no response yet. Takes linear time. */
+  leastRemainingMs(): number {
+    let leastMs = Number.POSITIVE_INFINITY;
+    for (const lease of this) if (lease.confirmed) leastMs = Math.min(leastMs, lease.remainingMs(this.#clock));
+    return leastMs;
+  }
+
   /** Removes and returns the most urgent lease. */
   take(): TrackedLease | undefined {
     const lease = this.#slots.takeFirst();

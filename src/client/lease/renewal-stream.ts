@@ -24,6 +24,8 @@ export interface RenewalStreamListener {
   /** The stream broke, and these renewals may get no response. A new stream is opened next. */
   onBroken(unanswered: Iterable<bigint>, error: LeaseError): void;
   shortestTtlMs(): number;
+  /** The least time that a lease with a due renewal has left; infinity if there is none. */
+  leastRemainingMs(): number;
 }
 
 interface ActiveStream extends OpenStream {
@@ -159,8 +161,9 @@ export class RenewalStream {
       this.#inFlight = new Map();
       this.#listener.onBroken(unanswered, error);
       if (reason === 'unsupported') continue;
-      const backoffMs = reconnectBackoffMs(this.#failures++, this.#listener.shortestTtlMs(), this.#core.clock.random());
-      await sleep(this.#core.clock, backoffMs, signal);
+      const { clock } = this.#core;
+      const [ttlMs, remainingMs] = [this.#listener.shortestTtlMs(), this.#listener.leastRemainingMs()];
+      await sleep(clock, reconnectBackoffMs(this.#failures++, ttlMs, clock.random(), remainingMs), signal);
     }
   }
 

@@ -145,6 +145,7 @@ export class Renewer {
       onResponse: (id, ttlMs, batch) => this.#onResponse(id, ttlMs, batch),
       onBroken: (unanswered, error) => this.#onBroken(unanswered, error),
       shortestTtlMs: () => this.#shortestTtl.ttlMs,
+      leastRemainingMs: () => this.#ready.leastRemainingMs(),
     };
   }
 

@@ -57,9 +57,12 @@ export function responseTimeoutMs(ttlMs: number): number {
   return Math.min(3_000, ttlMs / 4);
 }
 
-/** The backoff before reopening the stream after `failures` consecutive failures. */
-export function reconnectBackoffMs(failures: number, ttlMs: number, random: number): number {
-  const ceilingMs = Math.min(2_000, ttlMs / 8);
+/**
+ * The backoff before reopening the stream after `failures` consecutive failures. It shrinks again as the most urgent
+ * lease runs out of time, so that a cluster that recovers before the deadline is reached in time.
+ */
+export function reconnectBackoffMs(failures: number, ttlMs: number, random: number, remainingMs = ttlMs): number {
+  const ceilingMs = Math.min(2_000, ttlMs / 8, Math.max(50, remainingMs / 8));
   return Math.min(ceilingMs, 50 * 2 ** failures) * (0.5 + random);
 }
 

@@ -85,6 +85,22 @@ test('a lease is lost at the send time of its last successful renewal + TTL - ma
   expect(lease?.remaining).toBe(0);
 });
 
+test.each([0.1, 0.3, 0.5, 0.7, 0.9])(
+  'survives an outage that ends just before the deadline (jitter %f)',
+  async (random) => {
+    time.randomValue = random;
+    const [lease] = await grantLeases(1, '5s');
+    await time.advance(5_000);
+    member.rejection = new CallFailure(grpcCodes.unavailable, 'etcdserver: no leader', true);
+    members.break(member);
+    await time.advance(lease.remaining - 150);
+    member.rejection = undefined;
+    await time.advance(5_000);
+    expect(lease.held()).toBe(true);
+    expect(member.opened).toBeLessThan(50);
+  },
+);
+
 test('measures the TTL from the request, not from the response', async () => {
   member.delayMs = 1_500;
   const [lease] = await grantLeases(1, '10s');
