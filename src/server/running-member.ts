@@ -7,7 +7,7 @@
  */
 
 import { randomBytes } from 'node:crypto';
-import { setImmediate as nextIteration } from 'node:timers/promises';
+import { setImmediate as nextIteration, setTimeout as sleep } from 'node:timers/promises';
 import { Logins } from '../api/auth/logins.ts';
 import { encodeLocalReport } from '../api/cluster/look.ts';
 import type { ClientPortOptions } from '../api/gateway/client-port.ts';
@@ -25,6 +25,7 @@ import { Metrics } from '../ops/metrics/metrics.ts';
 import type { Scheduler } from '../platform/scheduler.ts';
 import { decodeMembership, membershipVersion } from '../raft/confchange/membership.ts';
 import { type Entry, NO_MEMBER } from '../raft/entry.ts';
+import { batchStreamMs } from '../schema/batch-limits.ts';
 import type { BootResources, BootState } from '../storage/boot.ts';
 import type { DataDirLock } from '../storage/datadir/lock.ts';
 import { disownMember } from '../storage/datadir/member.ts';
@@ -343,7 +344,9 @@ export class RunningMember {
     const deadline = new ShutdownDeadline(log);
     await deadline.waitFor('the leadership transfer', transferLeadership(this.#node, this.#member, log));
     const drained = Promise.all(this.#listeners.map(({ listener }) => listener.close(drainMsMax)));
-    await new Promise((resolve) => setTimeout(resolve, nodeStopDelayMs));
+    await sleep(nodeStopDelayMs);
+    // Clients do not know that they should stop using a stream that is open.
+    await Promise.race([drained, sleep(batchStreamMs, undefined, { ref: false })]);
     this.#node.enqueue({ type: 'stop' });
     await deadline.waitFor('client requests', drained);
     this.#listeners.length = 0;

@@ -157,7 +157,8 @@ export class ClientProcess {
     for (const each of this.#channels) if (each.channel.closed) this.#channels.delete(each);
     const channel = new MemoryChannel(endpoint, this.#host, member, network, { pingMs, pingTimeoutMs, onRequest });
     this.#channels.add({ index, channel });
-    return new BatchingChannel(channel, this.#host, (flush) => this.#host.after(0, flush));
+    // An open stream would make the outcome of a write unknown if a test kills the member just before it.
+    return new BatchingChannel(channel, this.#host, { defer: (flush) => this.#host.after(0, flush), reuseMs: 0 });
   }
 
   #links(index: number): readonly [Link, Link] {

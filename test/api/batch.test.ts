@@ -1,5 +1,5 @@
 /** Tests that each call of `leasehold.v1.Batch` behaves as an RPC of its own. Admission has its own tests. */
-import { afterEach, beforeEach, expect, test } from 'vitest';
+import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { Logins } from '../../src/api/auth/logins.ts';
 import { wire } from '../../src/api/wire/messages.ts';
 import { authChange } from '../../src/store/commands/auth-change.ts';
@@ -90,4 +90,24 @@ test('an empty batch ends, and one that is too large runs no call', async () => 
   }
   const { results } = await send([range({ key: bytes('a') })]);
   expect(wire.RangeResponse.decode(results[0].response).kvs).toEqual([]);
+});
+
+test('a stream takes one batch after another, and ends when the client closes its side', async () => {
+  const stream = fixture.client().bidi('/leasehold.v1.Batch/Call');
+  const revisions = [];
+  for (const key of ['a', 'b', 'c']) {
+    stream.write(wire.BatchRequest.encode({ calls: [put(key)] }));
+    const [{ index, response }] = wire.BatchResponse.decode(await stream.next()).results;
+    revisions.push([index, Number(wire.PutResponse.decode(response).header.revision)]);
+  }
+  stream.end();
+  expect(revisions).toEqual([2, 3, 4].map((revision) => [0, revision]));
+  expect((await stream.status).code).toBe(0);
+});
+
+test('a batch that does not wait for the results of the last one fails the stream', async () => {
+  vi.spyOn(fixture.member, 'barrier').mockReturnValue(new Promise(() => {}));
+  const stream = fixture.client().bidi('/leasehold.v1.Batch/Call');
+  for (const key of ['a', 'b']) stream.write(wire.BatchRequest.encode({ calls: [range({ key: bytes(key) })] }));
+  expect(await stream.status).toEqual({ code: 3, text: expect.stringContaining('wait, or use another stream') });
 });

@@ -1,6 +1,6 @@
 /**
- * Sends the results of one batch as they arrive, and ends its stream after the last. Small results that are ready
- * together share a message. A large one is sent in chunks, as it would be in an RPC of its own.
+ * Sends the results of one batch as they arrive. Small results that are ready together share a message. A large one is
+ * sent in chunks, as it would be in an RPC of its own.
  */
 import protobuf from 'protobufjs';
 import { sendLarge } from '../../transport/rpc/framed-messages.ts';
@@ -17,6 +17,7 @@ export class ResultWriter {
   readonly #api: Api;
   readonly #outgoing: Outgoing;
   readonly #ctx: CallContext;
+  readonly #onFinished: () => void;
   #unsentCount: number;
   readonly #small: Sparse<Message<'BatchedResult'>>[] = [];
   readonly #large: { readonly call: BatchedCall; readonly response: ChunkedMessage }[] = [];
@@ -24,12 +25,13 @@ export class ResultWriter {
   /** Release the memory of the small results that wait for a large one. */
   readonly #releases: (() => void)[] = [];
 
-  constructor(api: Api, outgoing: Outgoing, ctx: CallContext, callCount: number) {
+  /** Calls `onFinished` when the last result has been written. */
+  constructor(api: Api, outgoing: Outgoing, ctx: CallContext, callCount: number, onFinished: () => void) {
     this.#api = api;
     this.#outgoing = outgoing;
     this.#ctx = ctx;
     this.#unsentCount = callCount;
-    if (callCount === 0) outgoing.end();
+    this.#onFinished = onFinished;
   }
 
   done(call: BatchedCall, response: UnaryResponse): void {
@@ -77,7 +79,7 @@ export class ResultWriter {
       this.#unsentCount--;
     }
     this.#state = 'idle';
-    if (this.#unsentCount === 0) this.#outgoing.end();
+    if (this.#unsentCount === 0) this.#onFinished();
   }
 }
 

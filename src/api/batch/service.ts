@@ -5,12 +5,13 @@
  */
 import { batchBytesMax, batchCallsMax } from '../../schema/batch-limits.ts';
 import {
+  type BidiStream,
   hasCallEnded,
   type Outgoing,
   onCallEnd,
   type Reply,
-  type ServerStream,
   type ServiceTable,
+  type Sink,
 } from '../../transport/rpc/service.ts';
 import { callEnded, RpcError } from '../../transport/rpc/status.ts';
 import type { ServiceMethods } from '../access-levels.ts';
@@ -39,64 +40,100 @@ const batchableMethods: ReadonlySet<string> = new Set([
 
 /** `served` returns the methods with their interceptors. */
 export function batchService(api: Api, served: () => ServiceTable): ServiceMethods {
-  const { member, admission } = api;
-  const slots = new CallSlots();
-  const run = async (request: Uint8Array, outgoing: Outgoing, ctx: CallContext): Promise<void> => {
+  const shared = { api, served, slots: new CallSlots() };
+  const call: BidiStream = (incoming, outgoing, ctx) => incoming.listen(new BatchStream(shared, outgoing, ctx));
+  return { [batchMethod]: { kind: 'bidi', call } };
+}
+
+interface Shared {
+  readonly api: Api;
+  readonly served: () => ServiceTable;
+  readonly slots: CallSlots;
+}
+
+/** Runs the batches of one RPC, of which at most one is in progress. */
+class BatchStream implements Sink {
+  readonly #shared: Shared;
+  readonly #outgoing: Outgoing;
+  readonly #ctx: CallContext;
+  /** The RPC's deadline, on the member's clock. */
+  readonly #deadlineMs: number;
+  /** The calls of the batch in progress, empty until they start. */
+  #calls: readonly BatchedCall[] | undefined;
+  #isHalfClosed = false;
+
+  constructor(shared: Shared, outgoing: Outgoing, ctx: CallContext) {
+    this.#shared = shared;
+    this.#outgoing = outgoing;
+    this.#ctx = ctx;
+    this.#deadlineMs = shared.api.member.clock.nowMs() + (ctx.timeoutMs ?? Number.POSITIVE_INFINITY);
+    onCallEnd(ctx, (reason) => {
+      for (const call of this.#calls ?? []) call.end(reason instanceof RpcError ? reason : callEnded);
+    });
+  }
+
+  message(request: Uint8Array): void {
+    if (this.#calls !== undefined) throw new RpcError('InvalidArgument', tooEarlyText);
     if (request.length > batchBytesMax) throw batchTooLarge();
-    const batch = { request, outgoing, ctx, arrivedMs: member.clock.nowMs() };
+    this.#calls = [];
+    this.#run(request).catch((error) => this.#outgoing.fail(toRpcError(error, this.#shared.api.onBug)));
+  }
+
+  end(): void {
+    this.#isHalfClosed = true;
+    if (this.#calls === undefined) this.#outgoing.end();
+  }
+
+  async #run(request: Uint8Array): Promise<void> {
+    const { api, served, slots } = this.#shared;
+    const arrivedMs = api.member.clock.nowMs();
     const weight = requestWeight(request.length);
-    const client = admission.getClient(ctx);
+    const client = api.admission.getClient(this.#ctx);
     if (!client.tryReserve('request_bytes', weight)) {
       // Each call is refused, because a client must assume that the calls of a failed batch were applied.
-      for (const { call } of createCalls(api, batch)) call.failed(rpcError('tooManyRequests'));
+      for (const { call } of this.#createCalls(request, arrivedMs)) call.failed(rpcError('tooManyRequests'));
       return;
     }
-    const release = await slots.take(ctx);
+    const release = await slots.take(this.#ctx);
     let unusedSlots = batchCallsMax;
     const start = (): void => {
-      for (const { message, call } of createCalls(api, batch)) {
+      for (const { message, call } of this.#createCalls(request, arrivedMs)) {
         unusedSlots--;
         runCall(served(), message, call, () => release(1));
       }
     };
     try {
-      await member.scheduler.run('request', start, ctx.peer);
+      await api.member.scheduler.run('request', start, this.#ctx.peer);
     } finally {
       client.release('request_bytes', weight);
       release(unusedSlots);
     }
-  };
-  const call: ServerStream = (request, outgoing, ctx) => {
-    run(request, outgoing, ctx).catch((error) => outgoing.fail(toRpcError(error, api.onBug)));
-  };
-  return { [batchMethod]: { kind: 'serverStream', call } };
-}
+  }
 
-interface Batch {
-  readonly request: Uint8Array;
-  readonly outgoing: Outgoing;
-  readonly ctx: CallContext;
-  readonly arrivedMs: number;
-}
+  /** Returns none if the RPC has ended. */
+  #createCalls(request: Uint8Array, arrivedMs: number): { message: Message<'BatchedCall'>; call: BatchedCall }[] {
+    if (hasCallEnded(this.#ctx)) return [];
+    const { api } = this.#shared;
+    const messages = wire.BatchRequest.decode(request).calls;
+    if (messages.length > batchCallsMax) throw batchTooLarge();
+    if (messages.length === 0) {
+      this.#onFinished();
+      return [];
+    }
+    const nowMs = api.member.clock.nowMs();
+    const writer = new ResultWriter(api, this.#outgoing, this.#ctx, messages.length, () => this.#onFinished());
+    const calls = messages.map((message, index) => {
+      const leftMs = Math.min(arrivedMs + (message.timeoutMs || Number.POSITIVE_INFINITY), this.#deadlineMs) - nowMs;
+      return { message, call: new BatchedCall(this.#ctx, writer, index, Number.isFinite(leftMs) ? leftMs : undefined) };
+    });
+    this.#calls = calls.map(({ call }) => call);
+    return calls;
+  }
 
-/** Returns none if the RPC has ended. */
-function createCalls(api: Api, { request, outgoing, ctx, arrivedMs }: Batch) {
-  if (hasCallEnded(ctx)) return [];
-  const messages = wire.BatchRequest.decode(request).calls;
-  if (messages.length > batchCallsMax) throw batchTooLarge();
-  const waitedMs = api.member.clock.nowMs() - arrivedMs;
-  const writer = new ResultWriter(api, outgoing, ctx, messages.length);
-  const calls = messages.map((message, index) => {
-    const limitMs = Math.min(message.timeoutMs || Number.POSITIVE_INFINITY, ctx.timeoutMs ?? Number.POSITIVE_INFINITY);
-    return {
-      message,
-      call: new BatchedCall(ctx, writer, index, Number.isFinite(limitMs) ? limitMs - waitedMs : undefined),
-    };
-  });
-  onCallEnd(ctx, (reason) => {
-    for (const { call } of calls) call.end(reason instanceof RpcError ? reason : callEnded);
-  });
-  return calls;
+  #onFinished(): void {
+    this.#calls = undefined;
+    if (this.#isHalfClosed) this.#outgoing.end();
+  }
 }
 
 /** Calls `onReply` when the method has finished, which may be after the client has left. */
@@ -117,6 +154,7 @@ function runCall(table: ServiceTable, message: Message<'BatchedCall'>, call: Bat
   else method.call(message.request, call, reply);
 }
 
+const tooEarlyText = 'leasehold: a batch was sent before all results of the last one; wait, or use another stream';
 const notBatchableText = 'leasehold: this method cannot be called in a batch; send it as an RPC of its own';
 
 function batchTooLarge(): RpcError {

@@ -1,10 +1,10 @@
-/** One RPC that carries several calls. It settles each of them as its own RPC would have. */
+/** Calls that are sent in one message. Each is settled as its own RPC would have been. */
 import { onAbort } from '../abort.ts';
 import type { Clock, Timer } from '../clock.ts';
 import { CallFailure, grpcCodes, toLeaseError } from '../errors.ts';
-import { calls as paths } from '../wire/calls.ts';
 import { decode, encode } from '../wire/codec.ts';
-import type { Channel, StreamCall, StreamSink, UnaryOptions } from './channel.ts';
+import type { BatchStream } from './batch-stream.ts';
+import type { StreamSink, UnaryOptions } from './channel.ts';
 
 export interface BatchedCall {
   readonly path: string;
@@ -30,21 +30,30 @@ export class Batch implements StreamSink {
   /** The calls without a result, by index. */
   readonly #pending: Map<number, BatchedCall>;
   readonly #unsubscribes: (() => void)[] = [];
-  #stream: StreamCall | undefined;
+  readonly #stream: BatchStream;
+  /** The results that have not arrived, including those of calls that were given up. */
+  #missingCount: number;
   #timer: Timer | undefined;
   /** When results last arrived. */
   #progressMs = Number.NEGATIVE_INFINITY;
   /** Calls that were given up last. They fail when the end of the stream shows whether they were sent. */
   readonly #abandoned: { readonly call: BatchedCall; readonly code: number; readonly text: string }[] = [];
 
-  /** The calls must have the same metadata. `onUnsupported` receives them if the server lacks the service. */
-  constructor(clock: Clock, calls: readonly BatchedCall[], onUnsupported: (calls: Iterable<BatchedCall>) => void) {
+  /** The calls must have the stream's metadata. `onUnsupported` receives them if the server lacks the service. */
+  constructor(
+    clock: Clock,
+    stream: BatchStream,
+    calls: readonly BatchedCall[],
+    onUnsupported: (calls: Iterable<BatchedCall>) => void,
+  ) {
     this.#clock = clock;
+    this.#stream = stream;
     this.#pending = new Map(calls.entries());
+    this.#missingCount = calls.length;
     this.#onUnsupported = onUnsupported;
   }
 
-  send(channel: Channel): void {
+  send(): void {
     const nowMs = this.#clock.monotonicMs();
     const calls = [...this.#pending.values()];
     const request = encode('BatchRequest', {
@@ -54,9 +63,7 @@ export class Batch implements StreamSink {
         timeoutMs: Math.min(timeoutMsMax, Math.max(1, Math.floor(deadlineMs(call) - nowMs))),
       })),
     });
-    this.#stream = channel.stream(paths.batch, calls[0]?.options.metadata ?? {}, this);
-    this.#stream.write(request);
-    this.#stream.end();
+    this.#stream.send(request, this);
     for (const [index, { options }] of this.#pending) {
       this.#unsubscribes.push(onAbort(options.signal, () => this.#abandon([index], grpcCodes.cancelled, 'cancelled')));
     }
@@ -69,19 +76,25 @@ export class Batch implements StreamSink {
       for (const { index, code, error, response } of decode('BatchResponse', bytes).results) {
         const call = this.#pending.get(index);
         this.#pending.delete(index);
+        this.#missingCount--;
         if (code === 0) call?.resolve(response);
         else call?.reject(new CallFailure(code, error, true));
       }
     } catch (failure) {
-      this.#stream?.cancel();
+      this.#stream.cancel();
       this.end(failure as CallFailure);
+      return;
     }
+    if (this.#pending.size > 0) return;
+    if (this.#missingCount === 0) this.#stream.finishBatch();
+    else this.#stream.cancel();
+    this.end(undefined);
   }
 
   end(failure: CallFailure | undefined): void {
     this.#timer?.cancel();
     for (const unsubscribe of this.#unsubscribes) unsubscribe();
-    const hasResults = this.#progressMs !== Number.NEGATIVE_INFINITY;
+    const hasResults = this.#stream.hasResponded;
     const isSent = hasResults || failure?.sent !== false;
     for (const { call, code, text } of this.#abandoned.splice(0)) call.reject(new CallFailure(code, text, isSent));
     const calls = [...this.#pending.values()];
@@ -102,8 +115,6 @@ export class Batch implements StreamSink {
     }
     this.#abandon(expired, grpcCodes.deadlineExceeded, 'no response in time');
     if (this.#pending.size > 0) this.#timer = this.#clock.after(nextMs - nowMs, () => this.#checkTimeouts());
-    // Only the end of the stream is missing, and a member that hangs now would never send it.
-    else this.#stream?.cancel();
   }
 
   /** The RPC is cancelled with the last call. Until then, the member may still run the others. */
@@ -116,7 +127,7 @@ export class Batch implements StreamSink {
       return;
     }
     this.#abandoned.push(...calls.map((call) => ({ call, code, text })));
-    this.#stream?.cancel();
+    this.#stream.cancel();
   }
 }
 

@@ -1,20 +1,29 @@
 /**
- * Sends the small calls that are made in one turn of the event loop in a single RPC, `leasehold.v1.Batch/Call`
- * (docs/decisions/0071). A lone call is sent by itself, and so are all calls to a server without that service. Each
- * call keeps its own result, timeout and signal.
+ * Sends the small calls that are made in one turn of the event loop in a single message of `leasehold.v1.Batch/Call`
+ * (docs/decisions/0071). An occasional lone call is sent as an RPC of its own, and so are all calls to a server without
+ * that service. Each call keeps its own result, timeout and signal.
  */
-import { batchBytesMax, batchCallsMax } from '../../schema/batch-limits.ts';
+import { batchBytesMax, batchCallsMax, batchStreamMs } from '../../schema/batch-limits.ts';
 import type { Clock } from '../clock.ts';
 import { Batch, type BatchedCall } from './batch.ts';
+import { BatchStream } from './batch-stream.ts';
 import type { Channel, Metadata, StreamCall, StreamSink, UnaryOptions } from './channel.ts';
 
 /** With their other fields, the most requests of this size still fit into a batch. */
 const requestBytesMax = batchBytesMax / batchCallsMax - 64;
 /** How long a server counts as lacking the service. It may be upgraded, or the endpoint may reach another member. */
 const unsupportedMs = 60_000;
+/** A lone call opens a stream after this many requests in a row, each within `busyGapMs` of the last. */
+const busyRequestsMin = 8;
+const busyGapMs = batchStreamMs / 4;
 
-/** Runs the callback after the other work of this iteration of the event loop. */
-type Defer = (callback: () => void) => unknown;
+export interface BatchingOptions {
+  /** Runs the callback after the other work of this iteration of the event loop. */
+  readonly defer?: (callback: () => void) => unknown;
+  /** How long a stream takes further batches. */
+  readonly reuseMs?: number;
+}
+
 /** An application's tests may replace the global function later, with one that waits for their fake clock. */
 const realSetImmediate = setImmediate;
 
@@ -22,21 +31,28 @@ export class BatchingChannel implements Channel {
   readonly endpoint: string;
   readonly #channel: Channel;
   readonly #clock: Clock;
-  readonly #defer: Defer;
+  readonly #defer: (callback: () => void) => unknown;
+  readonly #reuseMs: number;
+  #streams: BatchStream[] = [];
+  #busyRequests = 0;
+  #lastSentMs = Number.NEGATIVE_INFINITY;
   #collected: BatchedCall[] = [];
   /** The small calls without a result, including the collected ones. */
   #openCalls = 0;
   #unsupportedUntilMs = Number.NEGATIVE_INFINITY;
 
-  constructor(channel: Channel, clock: Clock, defer: Defer = (callback) => realSetImmediate(callback)) {
+  constructor(channel: Channel, clock: Clock, { defer, reuseMs = batchStreamMs }: BatchingOptions = {}) {
     this.endpoint = channel.endpoint;
     this.#channel = channel;
     this.#clock = clock;
-    this.#defer = defer;
+    this.#defer = defer ?? ((callback) => realSetImmediate(callback));
+    this.#reuseMs = reuseMs;
   }
 
-  ready(timeoutMs: number, signal?: AbortSignal): Promise<void> {
-    return this.#channel.ready(timeoutMs, signal);
+  async ready(timeoutMs: number, signal?: AbortSignal): Promise<void> {
+    await this.#channel.ready(timeoutMs, signal);
+    // The channel may now use a connection to another member.
+    for (const stream of this.#streams.splice(0)) stream.close();
   }
 
   verify(): Promise<void> | undefined {
@@ -88,9 +104,27 @@ export class BatchingChannel implements Channel {
       if (signal?.aborted === true || call.startMs + timeoutMs <= nowMs) this.#sendAlone(call);
       else shared.push(call);
     }
-    if (shared.length === 1) this.#sendAlone(shared[0] as BatchedCall);
-    else if (shared.length > 1) new Batch(this.#clock, shared, this.#onUnsupported).send(this.#channel);
+    const [first] = shared;
+    if (first === undefined) return;
+    this.#busyRequests = nowMs - this.#lastSentMs < busyGapMs ? this.#busyRequests + 1 : 0;
+    this.#lastSentMs = nowMs;
+    const isBusy = this.#reuseMs > 0 && this.#busyRequests >= busyRequestsMin;
+    const { metadata } = first.options;
+    const stream = this.#findIdleStream(metadata) ?? (shared.length > 1 || isBusy ? this.#open(metadata) : undefined);
+    if (stream === undefined) this.#sendAlone(first);
+    else new Batch(this.#clock, stream, shared, this.#onUnsupported).send();
   };
+
+  #findIdleStream(metadata: Metadata): BatchStream | undefined {
+    this.#streams = this.#streams.filter(({ isOpen }) => isOpen);
+    return this.#streams.find((stream) => stream.isIdle && isSameMetadata(stream.metadata, metadata));
+  }
+
+  #open(metadata: Metadata): BatchStream {
+    const stream = new BatchStream(this.#channel, this.#clock, metadata, this.#reuseMs);
+    this.#streams.push(stream);
+    return stream;
+  }
 
   readonly #onUnsupported = (calls: Iterable<BatchedCall>): void => {
     this.#unsupportedUntilMs = this.#clock.monotonicMs() + unsupportedMs;

@@ -160,7 +160,7 @@ export const protoFiles: readonly { path: string; packageName: string; nested: R
   ErrorResponse: {fields:{errorCode:{type:"int32",id:1,protoName:"error_code"},errorMessage:{type:"string",id:2,protoName:"error_message"}}},
 } },
 { path: 'leasehold/v1/batch.proto', packageName: 'leasehold.v1', nested: {
-  Batch: {methods:{Call:{requestType:"BatchRequest",responseType:"BatchResponse",responseStream:true}}},
+  Batch: {methods:{Call:{requestType:"BatchRequest",requestStream:true,responseType:"BatchResponse",responseStream:true}}},
   BatchRequest: {fields:{calls:{rule:"repeated",type:"BatchedCall",id:1}}},
   BatchedCall: {fields:{method:{type:"string",id:1},request:{type:"bytes",id:2},timeoutMs:{type:"uint32",id:3,protoName:"timeout_ms"}}},
   BatchResponse: {fields:{results:{rule:"repeated",type:"BatchedResult",id:1}}},

@@ -63,7 +63,10 @@ function start(capacities = {}) {
       abort.abort();
     };
     const incoming = {
-      listen: (sink) => (stream.send = (fields) => sink.message(encode(path, fields))),
+      listen: (sink) => {
+        stream.send = (fields) => sink.message(encode(path, fields));
+        stream.end = () => sink.end();
+      },
       pause: () => (stream.paused = true),
       resume: () => (stream.paused = false),
     };
@@ -100,11 +103,17 @@ describe('a flood of batches', () => {
   const batchOf = (method, fields, more = {}) => ({
     calls: times(128, () => ({ method, request: wireType(methodTypes(method).request).encode(fields), ...more })),
   });
+  const sendBatch = (open, request) => {
+    const stream = open(batch, heavy);
+    stream.send(request);
+    stream.end();
+    return stream;
+  };
   const resultsOf = (streams) => streams.flatMap(({ responses }) => responses.flatMap(({ results }) => results));
 
   test('gets the same share of the writes as single calls, and succeeds', async () => {
     const { member, call, open } = start();
-    const flood = times(20, () => open(batch, heavy, batchOf(put, { key })));
+    const flood = times(20, () => sendBatch(open, batchOf(put, { key })));
     const others = times(1_000, () => call(put, { key }, light));
     for (let i = 0; i < 50; i++) await nextIteration();
     // These have filled the first window.
@@ -120,7 +129,7 @@ describe('a flood of batches', () => {
   test('has at most 1,024 calls in progress on a connection, and the others follow', async () => {
     const { member, open } = start();
     const barrier = vi.spyOn(member, 'barrier');
-    const flood = times(20, () => open(batch, heavy, batchOf(range, { key })));
+    const flood = times(20, () => sendBatch(open, batchOf(range, { key })));
     for (let i = 0; i < 50; i++) await nextIteration();
     expect(barrier).toHaveBeenCalledTimes(1_024);
     member.resume();
@@ -130,7 +139,7 @@ describe('a flood of batches', () => {
 
   test('is refused call by call at the shared limit, and another connection is not', async () => {
     const { member, call, open } = start({ request_bytes: 1_000_000 });
-    const flood = times(5, () => open(batch, heavy, batchOf(range, { key })));
+    const flood = times(5, () => sendBatch(open, batchOf(range, { key })));
     await until(() => resultsOf(flood).length > 0);
     const other = call(range, { key }, light);
     member.resume();
@@ -141,7 +150,7 @@ describe('a flood of batches', () => {
 
   test.each(['is canceled', 'times out'])('leaves its queued writes unapplied if it %s', async (reason) => {
     const { member, open } = start();
-    const flood = times(5, () => open(batch, heavy, batchOf(put, { key }, { timeoutMs: 50 })));
+    const flood = times(5, () => sendBatch(open, batchOf(put, { key }, { timeoutMs: 50 })));
     for (let i = 0; i < 50; i++) await nextIteration();
     const { entered } = member;
     if (reason === 'times out') member.nowMs += 100;

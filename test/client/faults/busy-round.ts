@@ -53,10 +53,10 @@ export async function runBusyRound(seed: bigint) {
     else if (kind < 11) await client.tryReadLock(name, options, hold);
     else await client.trySemaphore(name, { ...options, limit }, hold);
   };
-  const putOnce = async (client: Client) => {
+  const putOnce = async (client: Client, random: Prng) => {
     const key = `put/${puts.size}`;
     puts.set(key, 'unknown');
-    const outcome = await client.put(key, '').then(
+    const outcome = await client.put(key, '', { timeout: random.chance(0.2) ? random.between(1, 12) : undefined }).then(
       ({ revision }): PutOutcome => revision,
       (error: LeaseError): PutOutcome => (error.mayHaveApplied ? 'unknown' : 'notApplied'),
     );
@@ -66,7 +66,7 @@ export async function runBusyRound(seed: bigint) {
     while (clock.monotonicMs() < endMs) {
       // Once in a while, there are more calls than a client sends at once.
       const count = random.chance(0.01) ? 300 : random.between(0, 3);
-      const calls = Array.from({ length: count }, () => putOnce(client));
+      const calls = Array.from({ length: count }, () => putOnce(client, random));
       const locks = Array.from({ length: random.between(1, 6) }, () => lockOnce(client, random).catch(ignoreExpected));
       await Promise.all([...calls, ...locks]);
       await sleep(clock, random.pick([1, 1, 50, 400]));

@@ -16,7 +16,7 @@ const ignored: StreamSink = { message: () => {}, end: () => {} };
 export class UnreliableCalls {
   /** The share of RPCs that fail. */
   rate: number;
-  readonly counts = { batches: 0, lost: 0, late: 0, partial: 0 };
+  readonly counts = { batches: 0, reused: 0, lost: 0, late: 0, partial: 0 };
   readonly #prng: Prng;
 
   constructor(prng: Prng, rate: number) {
@@ -39,10 +39,12 @@ export class UnreliableCalls {
         if (fault === 'partial') await send(options.signal);
         throw dropped;
       },
-      stream: (path, metadata, sink) =>
-        path === calls.batch ? this.#batch(channel, metadata, sink, later) : channel.stream(path, metadata, sink),
+      stream: (path, metadata, sink) => {
+        if (path !== calls.batch) return channel.stream(path, metadata, sink);
+        return this.#batch(channel, metadata, this.#prng.chance(0.3) ? this.#spread(process, sink) : sink, later);
+      },
     };
-    return new BatchingChannel(unreliable, process.clock, (flush) => process.clock.after(0, flush));
+    return new BatchingChannel(unreliable, process.clock, { defer: (flush) => process.clock.after(0, flush) });
   }
 
   #pickFault() {
@@ -52,38 +54,61 @@ export class UnreliableCalls {
     return fault;
   }
 
+  /** Delivers the results of a message in two, as a member does if some calls take longer. */
+  #spread({ clock }: ClientProcess, sink: StreamSink): StreamSink {
+    let lastMs = 0;
+    const deliverAfter = (delayMs: number, deliver: () => void) => {
+      lastMs = Math.max(lastMs, clock.monotonicMs()) + delayMs;
+      clock.after(lastMs - clock.monotonicMs(), deliver);
+    };
+    return {
+      message: (bytes) => {
+        const results = [...decode('BatchResponse', bytes).results];
+        const [slow] = results.splice(this.#prng.below(results.length), 1);
+        deliverAfter(this.#prng.between(1, 10), () => sink.message(encode('BatchResponse', { results })));
+        deliverAfter(this.#prng.between(1, 10), () => sink.message(encode('BatchResponse', { results: [slow] })));
+      },
+      end: (failure) => deliverAfter(1, () => sink.end(failure)),
+    };
+  }
+
+  /** The first batch with a fault breaks the stream. */
   #batch(channel: Channel, metadata: Metadata, sink: StreamSink, later: (send: () => void) => void): StreamCall {
-    this.counts.batches++;
-    const fault = this.#pickFault();
-    if (fault === undefined) return channel.stream(calls.batch, metadata, sink);
-    if (fault === 'partial') return channel.stream(calls.batch, metadata, this.#loseSomeResults(sink));
-    const call = channel.stream(calls.batch, metadata, { ...ignored, end: () => sink.end(dropped) });
+    let fault: string | undefined;
+    let isSilent = false;
+    let batchCount = 0;
+    const call = channel.stream(calls.batch, metadata, {
+      message: (bytes) => {
+        if (fault === undefined) return sink.message(bytes);
+        const results = decode('BatchResponse', bytes).results.filter(() => this.#prng.chance(0.5));
+        if (results.length > 0) sink.message(encode('BatchResponse', { results }));
+      },
+      end: (failure) => {
+        if (fault === undefined) sink.end(failure);
+        else sink.end(fault === 'partial' ? (failure ?? this.#prng.pick([dropped, overloaded, undefined])) : dropped);
+      },
+    });
     const send = (request: Uint8Array): void => {
       const repeated = channel.stream(calls.batch, metadata, ignored);
       repeated.write(request);
       repeated.end();
     };
-    const isSilent = this.#prng.chance(0.3);
     return {
       write: (request) => {
+        this.counts.batches++;
+        if (batchCount++ > 0) this.counts.reused++;
+        fault ??= this.#pickFault();
+        if (fault === undefined || fault === 'partial') return call.write(request);
         if (fault === 'late') later(() => send(request));
+        isSilent = this.#prng.chance(0.3);
+        if (!isSilent) call.cancel();
         return true;
       },
-      end: () => (isSilent ? undefined : call.cancel()),
+      end: () => (isSilent ? undefined : call.end()),
       cancel: () => call.cancel(),
       whenWritable: async () => {},
       pause: () => {},
       resume: () => {},
-    };
-  }
-
-  #loseSomeResults(sink: StreamSink): StreamSink {
-    return {
-      message: (bytes) => {
-        const results = decode('BatchResponse', bytes).results.filter(() => this.#prng.chance(0.5));
-        if (results.length > 0) sink.message(encode('BatchResponse', { results }));
-      },
-      end: (failure) => sink.end(failure ?? this.#prng.pick([dropped, overloaded, undefined])),
     };
   }
 }

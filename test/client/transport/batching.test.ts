@@ -3,15 +3,17 @@ import { describe, expect, test } from 'vitest';
 import { Client } from '../../../src/client/client.ts';
 import { CallFailure, grpcCodes } from '../../../src/client/errors.ts';
 import { BatchingChannel } from '../../../src/client/transport/batching-channel.ts';
-import type { Channel } from '../../../src/client/transport/channel.ts';
+import type { Channel, StreamSink } from '../../../src/client/transport/channel.ts';
 import { calls } from '../../../src/client/wire/calls.ts';
-import { decode } from '../../../src/client/wire/codec.ts';
+import { decode, encode } from '../../../src/client/wire/codec.ts';
 import type { ClientProcess, TestCluster } from '../../../src/testing/test-cluster.ts';
+import { FakeTime, flush } from '../lease/fake-time.ts';
 import { simulated } from '../simulated.ts';
 
-/** Returns a client, and the number of calls in each of its RPCs. `refusal` ends every batch. */
+/** Returns a client, and the number of calls in each of its requests. `refusal` ends every batch. */
 function countingClient(cluster: TestCluster, host: ClientProcess, refusal?: CallFailure) {
   const rpcs: number[] = [];
+  const streams: number[] = [];
   const connect = (endpoint: string): Channel => {
     const channel = host.connect(endpoint);
     const counting: Channel = {
@@ -29,16 +31,18 @@ function countingClient(cluster: TestCluster, host: ClientProcess, refusal?: Cal
           ? channel.stream('/unknown/Method', metadata, refused)
           : channel.stream(path, metadata, sink);
         const write = call.write.bind(call);
+        const index = streams.push(0) - 1;
         call.write = (bytes) => {
+          streams[index]++;
           rpcs.push(decode('BatchRequest', bytes).calls.length);
           return write(bytes);
         };
         return call;
       },
     };
-    return new BatchingChannel(counting, host.clock, (flush) => host.clock.after(0, flush));
+    return new BatchingChannel(counting, host.clock, { defer: (flush) => host.clock.after(0, flush) });
   };
-  return { rpcs, client: new Client({ endpoints: cluster.endpoints, clock: host.clock, connect }) };
+  return { rpcs, streams, client: new Client({ endpoints: cluster.endpoints, clock: host.clock, connect }) };
 }
 
 const times = <T>(count: number, make: (index: number) => T): T[] => Array.from({ length: count }, (_, i) => make(i));
@@ -113,6 +117,50 @@ describe('concurrent calls', () => {
       expect(late).toMatchObject({ error: { code: 'timeout', mayHaveApplied: true }, ms: 200 });
       expect(patient.error).toBeUndefined();
     }));
+});
+
+describe('consecutive calls', () => {
+  test('share a stream for 100 ms, which then ends, and occasional ones open none', () =>
+    simulated(async ({ cluster, host, timed }) => {
+      const { client, streams } = countingClient(cluster, host);
+      for (let i = 0; i < 12; i++) await Promise.all([client.put('a', ''), cluster.advance(200)]);
+      expect(streams).toEqual([]);
+      const pendingWhenIdle = host.pending;
+      const { ms } = await timed(
+        (async () => {
+          for (let i = 0; i < 200; i++) await client.put('a', `${i}`);
+        })(),
+      );
+      expect(streams.reduce((sum, count) => sum + count)).toBe(192);
+      expect(streams.length).toBeGreaterThanOrEqual(Math.floor(ms / 120));
+      expect(streams.length).toBeLessThanOrEqual(Math.ceil(ms / 100));
+      await cluster.advance(150);
+      expect(host.pending).toBe(pendingWhenIdle);
+    }));
+
+  test('do not get the late result of a call that was given up', async () => {
+    const sinks: StreamSink[] = [];
+    const stream = (_path, _metadata, sink: StreamSink) => {
+      sinks.push(sink);
+      return { write: () => true, end: () => {}, cancel: () => {} };
+    };
+    const channel = new BatchingChannel({ stream } as Channel, new FakeTime());
+    const send = (signal?: AbortSignal) =>
+      channel.unary(calls.put, Buffer.of(), { metadata: {}, timeoutMs: 1_000, isSmall: true, signal });
+    const respond = (sink: StreamSink, index: number, text: string) =>
+      sink.message(encode('BatchResponse', { results: [{ index, response: Buffer.from(text) }] }));
+    const stop = new AbortController();
+    const first = Promise.allSettled([send(stop.signal), send()]);
+    await flush();
+    stop.abort();
+    respond(sinks[0], 1, 'in time');
+    await first;
+    const [next] = [send(), send()];
+    await flush();
+    respond(sinks[0], 0, 'late');
+    respond(sinks.at(-1), 0, 'own');
+    expect(Buffer.from(await next).toString()).toBe('own');
+  });
 });
 
 describe('a burst', () => {

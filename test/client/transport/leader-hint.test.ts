@@ -1,6 +1,7 @@
 /** Tests leader preference with stub members, and the polling schedule with a manual clock. */
 import { afterEach, describe, expect, test } from 'vitest';
 import { type Clock, systemClock } from '../../../src/client/clock.ts';
+import { grpcCodes } from '../../../src/client/errors.ts';
 import { Balancer } from '../../../src/client/transport/balancer.ts';
 import { Calls } from '../../../src/client/transport/calls.ts';
 import type { Channel } from '../../../src/client/transport/channel.ts';
@@ -25,6 +26,7 @@ afterEach(() => {
 
 async function startMember(stub: StubStatus): Promise<StubMember> {
   const member = await StubMember.start((stream, path) => {
+    if (path.includes('.Batch/')) return respond(stream, new Uint8Array(), grpcCodes.unimplemented);
     const { id, leader, term, isLearner = false } = stub;
     const status = { header: { memberId: id }, leader, raftTerm: term, isLearner };
     const reply = path.endsWith('Status') ? encode('StatusResponse', status) : encode('PutResponse', {});

@@ -7,8 +7,10 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { status as codes } from '@grpc/grpc-js';
 import { afterEach, expect, test } from 'vitest';
 import { ProcessCluster } from '../../../cluster/launcher/cluster.ts';
+import { clientTarget } from '../../../cluster/launcher/layout.ts';
 import { type MemberProcess, metric } from '../../../cluster/launcher/member-process.ts';
 import { retry } from '../../../cluster/launcher/poll.ts';
+import { Client } from '../../../src/client/client.ts';
 import { type GrpcConnection, openConnection, TestClient } from '../support/helpers.ts';
 
 /** Long enough to tell, even on a busy machine, whether the members waited for it. */
@@ -109,6 +111,28 @@ test('a leader transfers leadership on SIGTERM, and all of its requests complete
     expect(await agreedTerm(cluster)).toBe(before + 1);
   }
 });
+
+test('the consecutive writes of Node.js clients all succeed while their member shuts down', async () => {
+  const cluster = await startCluster(false);
+  const { leader } = await connectToFollowers(cluster);
+  const endpoints = cluster.members.map(clientTarget);
+  for (const member of cluster.members.filter((each) => each !== leader)) {
+    const clients = Array.from({ length: 12 }, () => new Client({ endpoints }));
+    const failures: string[] = [];
+    let isRunning = true;
+    const writing = clients.map(async (client) => {
+      while (isRunning) await client.put('key', '').catch((error) => failures.push(error.message));
+    });
+    await pause(2_000);
+    await member.stop('SIGTERM');
+    isRunning = false;
+    await Promise.all(writing);
+    await Promise.all(clients.map((client) => client.close()));
+    expect(failures).toEqual([]);
+    member.start();
+    await cluster.ready(60_000);
+  }
+}, 120_000);
 
 test('L7: a leadership transfer does not restart the TTL of a lease', { timeout: 120_000 }, async () => {
   const cluster = await startCluster(false);

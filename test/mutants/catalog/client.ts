@@ -299,4 +299,11 @@ export const clientMutants: readonly Mutant[] = [
     caughtBy: ['F9'],
     searches: busySearches,
   },
+  {
+    id: 'H29',
+    what: 'a stream is reused before every result of its last batch has arrived',
+    edits: [edit('src/client/transport/batch.ts', 'if (this.#missingCount === 0)', 'if (this.#missingCount >= 0)')],
+    caughtBy: ['K7'],
+    searches: busySearches,
+  },
 ];
