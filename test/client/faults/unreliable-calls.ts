@@ -64,9 +64,9 @@ export class UnreliableCalls {
     return {
       message: (bytes) => {
         const results = [...decode('BatchResponse', bytes).results];
-        const [slow] = results.splice(this.#prng.below(results.length), 1);
+        const slow = results.splice(this.#prng.below(results.length), 1);
         deliverAfter(this.#prng.between(1, 10), () => sink.message(encode('BatchResponse', { results })));
-        deliverAfter(this.#prng.between(1, 10), () => sink.message(encode('BatchResponse', { results: [slow] })));
+        deliverAfter(this.#prng.between(1, 10), () => sink.message(encode('BatchResponse', { results: slow })));
       },
       end: (failure) => deliverAfter(1, () => sink.end(failure)),
     };
