@@ -35,7 +35,7 @@ const layers: ReadonlyMap<string, Layer> = new Map([
   ['ops', impure('base', 'store', 'platform', 'listing', 'transport')],
   ['api', impure(...core, 'http2', 'schema', 'platform', 'listing', 'transport', 'ops')],
   // A new member uses the client to query a discovery service.
-  ['server', impure(...core, 'format', 'platform', 'client', 'storage', 'transport', 'ops', 'api')],
+  ['server', impure(...core, 'format', 'schema', 'platform', 'client', 'storage', 'transport', 'ops', 'api')],
   ['testing', impure(...core, 'format', 'platform', 'client', 'storage', 'transport', 'ops', 'api', 'server')],
   // `leasectl log` and `leasectl snapshot` read a member's files, and `leasectl cert` writes its certificates.
   [
