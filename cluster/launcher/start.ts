@@ -105,10 +105,11 @@ async function run(
   const names = specs.map(({ name }) => name);
   const client = tls ? ensureCertificates(certs, names) : undefined;
   const settings = { program: context.memberProgram, ownGroup: true, tls: client?.pem };
-  const buildFlags = (spec: MemberSpec): readonly string[] =>
-    tls
-      ? [...buildMemberFlags(spec, specs, { scheme: 'https' }), ...certificateFlags(certs, spec.name)]
-      : buildMemberFlags(spec, specs);
+  const buildFlags = (spec: MemberSpec): readonly string[] => [
+    ...buildMemberFlags(spec, specs, { scheme: tls ? 'https' : 'http' }),
+    ...(tls ? certificateFlags(certs, spec.name) : []),
+    '--same-origin-only',
+  ];
   const cluster = new Cluster(specs.map((spec) => new MemberProcess(spec, buildFlags(spec), settings)));
   context.onStarted(cluster);
   context.stopNow.addEventListener('abort', () => cluster.kill());

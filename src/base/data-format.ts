@@ -46,8 +46,8 @@ export const extrasDataFormat = 4;
 export const versionFilesDataFormat = 5;
 
 /**
- * Required for the `bump` command and for a restored backend that awaits one. Only recovered clusters use it
- * (docs/decisions/0053).
+ * Required for the `bump` command and for a restored backend that awaits one. Only clusters that took a revision from
+ * the clock use it (docs/decisions/0053).
  */
 export const bumpDataFormat = 6;
 

@@ -22,19 +22,26 @@ export class MemberFailedEvent extends Event {
 export abstract class Server extends EventTarget implements AsyncDisposable {
   /** The URLs for clients, such as `http://127.0.0.1:21874`. */
   readonly endpoints: readonly string[];
+  /** @internal The default of `client`. If `endpoints` need TLS, these are private Unix sockets. */
+  readonly ownEndpoints: readonly string[];
   readonly #clients = new Set<Client>();
   #closing: Promise<void> | undefined;
 
   /** @internal */
-  constructor(endpoints: readonly string[]) {
+  constructor(endpoints: readonly string[], ownEndpoints: readonly string[]) {
     super();
     this.endpoints = endpoints;
+    this.ownEndpoints = ownEndpoints;
   }
 
-  /** Creates a client, by default for `endpoints`. `close` closes it too. */
+  /**
+   * Creates a client, by default for `endpoints`. If those need TLS and `options` has no `tls`, it uses a Unix socket
+   * that only this user can open. `close` closes it too.
+   */
   client(options: Partial<ClientOptions> = {}): Client {
     if (this.#closing !== undefined) throw closedError('the server');
-    const client = new Client({ ...options, endpoints: options.endpoints ?? this.endpoints });
+    const endpoints = options.endpoints ?? (options.tls ? this.endpoints : this.ownEndpoints);
+    const client = new Client({ ...options, endpoints });
     this.#clients.add(client);
     client.core.closed.addEventListener('abort', () => this.#clients.delete(client));
     return client;
@@ -75,13 +82,14 @@ checkMethods(Server.prototype, ['server.client({ namespace, label, timeout }?)']
 export class Member extends Server {
   readonly name: string;
   readonly dataDir: string;
-  /** The ID of its process. A test can kill it. */
+  /** The ID of its process. A test can kill it, but it ignores SIGINT and SIGUSR2. */
   readonly pid: number;
   readonly #process: MemberProcess;
 
   /** @internal */
   constructor(process: MemberProcess, endpoints: readonly string[]) {
-    super(endpoints);
+    const { socketPath } = process.plan;
+    super(endpoints, socketPath === undefined ? endpoints : [`unix://${socketPath}`]);
     this.name = process.name;
     this.dataDir = process.dataDir;
     this.pid = process.pid;
@@ -100,7 +108,10 @@ export class Cluster extends Server {
 
   /** @internal */
   constructor(members: readonly Member[]) {
-    super(members.flatMap(({ endpoints }) => endpoints));
+    super(
+      members.flatMap(({ endpoints }) => endpoints),
+      members.flatMap(({ ownEndpoints }) => ownEndpoints),
+    );
     this.members = members;
     for (const member of members) {
       member.addEventListener('failed', ({ error }) => this.dispatchEvent(new MemberFailedEvent(member.name, error)));

@@ -3,10 +3,11 @@
  * handlers or umask (docs/decisions/0064). `platform/embedding.ts` is the child's side.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
-import { existsSync, mkdtempSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, writeFileSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
+import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import { LeaseError } from '../client/errors.ts';
@@ -26,6 +27,7 @@ const stopMsMax = 120_000;
 export class MemberProcess {
   readonly name: string;
   readonly dataDir: string;
+  readonly plan: MemberPlan;
   /** Resolves with the client URLs once it serves clients. */
   readonly ready: Promise<readonly string[]>;
   /** Resolves if it exits without a call of `stop`. */
@@ -35,13 +37,22 @@ export class MemberProcess {
   readonly #lastLines: string[] = [];
   #isStopping = false;
 
-  constructor({ name, dataDir, flags }: MemberPlan, options: ServerOptions) {
+  constructor(plan: MemberPlan, options: ServerOptions) {
+    const { name, dataDir, flags, socketPath } = plan;
     const program = findProgram();
     this.name = name;
+    this.plan = plan;
     this.dataDir = dataDir ?? mkdtempSync(join(tmpdir(), 'leasehold-'));
-    const tempDir = dataDir === undefined ? this.dataDir : '';
+    const tempDirs = dataDir === undefined ? [this.dataDir] : [];
+    if (socketPath !== undefined) {
+      mkdirSync(dirname(socketPath), { mode: 0o700 });
+      tempDirs.push(dirname(socketPath));
+    }
+    const preload = process.versions['pnp'] === undefined ? undefined : writeYarnPreload(program);
+    if (preload !== undefined) tempDirs.push(dirname(preload));
     const logFlags = options.log === undefined ? ['--log-level=warn', '--log-format=console'] : [];
     const args = [
+      ...(preload === undefined ? [] : ['--require', preload]),
       program,
       `--name=${name}`,
       `--data-dir=${this.dataDir}`,
@@ -51,7 +62,7 @@ export class MemberProcess {
     ];
     const inherited = Object.entries(process.env).filter(([variable]) => !applicationVariables.test(variable));
     this.#child = spawn(process.execPath, args, {
-      env: { ...Object.fromEntries(inherited), ...options.env, [embeddedVariable]: tempDir },
+      env: { ...Object.fromEntries(inherited), ...options.env, [embeddedVariable]: JSON.stringify(tempDirs) },
       stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
       // Ctrl-C must reach only the application, which still needs the member to release its locks.
       detached: true,
@@ -60,7 +71,7 @@ export class MemberProcess {
     for (const input of [this.#child.stdout, this.#child.stderr]) {
       if (input) createInterface({ input }).on('line', (line) => this.#onLine(line, options.log));
     }
-    this.#exited = this.#waitForExit(tempDir, options.log);
+    this.#exited = this.#waitForExit(tempDirs, options.log);
     this.ready = new Promise((resolve) =>
       this.#child.once('message', ({ clientUrls }: ReadyMessage) => resolve(clientUrls)),
     );
@@ -94,7 +105,7 @@ export class MemberProcess {
     else if (!this.#isStopping) console.error(`leasehold member ${this.name}: ${line}`);
   }
 
-  async #waitForExit(tempDir: string, log: ServerOptions['log']): Promise<LeaseError> {
+  async #waitForExit(tempDirs: readonly string[], log: ServerOptions['log']): Promise<LeaseError> {
     const problem = await new Promise<string>((resolve) => {
       this.#child.on(
         'error',
@@ -106,7 +117,7 @@ export class MemberProcess {
     });
     const error = new LeaseError('unavailable', this.describe(problem));
     if (!this.#isStopping) this.#onLine(problem, log);
-    if (tempDir !== '') await rm(tempDir, { recursive: true, force: true, maxRetries: 3 }).catch(() => {});
+    for (const path of tempDirs) await rm(path, { recursive: true, force: true, maxRetries: 3 }).catch(() => {});
     return error;
   }
 }
@@ -118,4 +129,20 @@ function findProgram(): string {
     'unimplemented',
     `${program} is missing; leasehold/server cannot be bundled, so make leasehold external`,
   );
+}
+
+/**
+ * Yarn's Plug'n'Play keeps packages in archives, which Node reads only with its loader. That loader also replaces file
+ * handles by its own, which cannot sync. Returns a temporary script that installs it without them.
+ */
+function writeYarnPreload(program: string): string {
+  const loader = JSON.stringify(createRequire(program).resolve('pnpapi'));
+  const path = join(mkdtempSync(join(tmpdir(), 'leasehold-')), 'preload.cjs');
+  const lines = [
+    "const fs = require('node:fs/promises'), { open } = fs;",
+    `require(${loader}).setup();`,
+    'fs.open = open;',
+  ];
+  writeFileSync(path, lines.join('\n'));
+  return path;
 }

@@ -84,3 +84,13 @@ export function checkOptions(name: keyof typeof kindsByFunction, options: Server
 export function toPeerUrl(address: string): string {
   return address.includes('://') ? address : `http://${address}`;
 }
+
+/** Returns the value that the member will use for a flag, if the options set it. A switch alone is `true`. */
+export function givenFlag({ flags = [], env = {} }: ServerOptions, name: string, readsEnv = true): string | undefined {
+  const index = flags.findLastIndex((flag) => new RegExp(`^--?${name}(=|$)`).test(flag));
+  const flag = flags[index];
+  if (flag?.includes('=')) return flag.slice(flag.indexOf('=') + 1);
+  if (flag !== undefined) return flags[index + 1]?.startsWith('-') === false ? flags[index + 1] : 'true';
+  const variable = name.toUpperCase().replaceAll('-', '_');
+  return readsEnv ? env[`LEASEHOLD_${variable}`] || env[`ETCD_${variable}`] : undefined;
+}

@@ -1,11 +1,11 @@
 /** Chooses the names, directories and addresses of embedded members, and expresses them as flags. */
-import { lookup } from 'node:dns/promises';
-import { isIPv6 } from 'node:net';
 import { join, resolve } from 'node:path';
 import { invalidArgument } from '../client/errors.ts';
 import { freePorts, listenError } from '../platform/free-ports.ts';
 import { inspectDataDir } from '../storage/datadir/inspect.ts';
 import { dataPaths } from '../storage/datadir/paths.ts';
+import { planClientPort } from './client-port.ts';
+import { toListenUrls } from './listen-addresses.ts';
 import { type ClusterOptions, type MemberOptions, toPeerUrl } from './options.ts';
 
 export interface MemberPlan {
@@ -13,26 +13,26 @@ export interface MemberPlan {
   /** Undefined for a temporary directory. */
   readonly dataDir: string | undefined;
   readonly flags: readonly string[];
+  /** See `ClientPort`. */
+  readonly socketPath: string | undefined;
+  /** Where it waits for its peers, for error messages. */
+  readonly listenPeerUrls: readonly string[];
 }
 
 interface Peer {
   readonly name: string;
   /** Its URL in the member list, which is stored at the first start. */
   readonly listedUrl: string;
-  /** Differs if another program has since taken the port that was chosen. */
+  /** Differs if the member has moved, or if another program has since taken the port that was chosen. */
   readonly url: string;
 }
 
 const loopback = '127.0.0.1';
 
-export async function planMember({
-  name = 'default',
-  peers,
-  dataDir,
-  host = loopback,
-  port,
-}: MemberOptions): Promise<MemberPlan> {
-  const clientUrl = `http://${formatHost(host)}:${port || (await freePort())}`;
+export async function planMember(options: MemberOptions): Promise<MemberPlan> {
+  const { name = 'default', peers, dataDir } = options;
+  // Data in a temporary directory is meant to be lost, and tests may expect small revisions.
+  const flags = dataDir === undefined ? [] : ['--bump-revision-if-new'];
   const stored = await readPeerUrls(dataDir);
   if (stored.size === 0 && (await readPeerUrls(dataDir && join(dataDir, 'n1'))).size > 0) {
     throw invalidArgument(`${dataDir} has the data of a whole cluster; use startCluster, or another dataDir`);
@@ -42,11 +42,11 @@ export async function planMember({
       throw invalidArgument(`${dataDir} belongs to a cluster of ${stored.size} members; give its name and peers`);
     }
     const self = await localPeer(name, stored.get(name));
-    return await plan(self, [self], clientUrl, dataDir);
+    return await plan(self, [self], options, flags);
   }
   const all = Object.entries(peers).map(([each, address]) => ({
     name: each,
-    listedUrl: toPeerUrl(address),
+    listedUrl: stored.get(each) ?? toPeerUrl(address),
     url: toPeerUrl(address),
   }));
   const self = all.find((peer) => peer.name === name);
@@ -66,11 +66,17 @@ export async function planMember({
         'start all peers with empty directories, or restore a backup into each (docs/BACKUPS.md)',
     );
   }
-  return await plan(self, all, clientUrl, dataDir);
+  const hints = all.filter((peer) => peer !== self).map((peer) => `${peer.name}=${peer.url}`);
+  return await plan(self, all, options, [
+    ...flags,
+    `--initial-advertise-peer-urls=${self.url}`,
+    ...(stored.size === 0 ? [] : [`--peer-hints=${hints.join()}`]),
+  ]);
 }
 
 /** The names and directories are those of `leasehold-cluster`. */
-export async function planCluster({ members, dataDir }: ClusterOptions): Promise<readonly MemberPlan[]> {
+export async function planCluster(options: ClusterOptions): Promise<readonly MemberPlan[]> {
+  const { members, dataDir } = options;
   if ((await readPeerUrls(dataDir)).size > 0) {
     throw invalidArgument(`${dataDir} has the data of a single member; use startMember, or another dataDir`);
   }
@@ -85,28 +91,33 @@ export async function planCluster({ members, dataDir }: ClusterOptions): Promise
     Array.from({ length }, (_, index) => localPeer(`n${index + 1}`, stored.get(`n${index + 1}`))),
   );
   return await Promise.all(
-    all.map(async (self) =>
-      plan(self, all, `http://${loopback}:${await freePort()}`, dataDir && join(dataDir, self.name)),
-    ),
+    all.map((self) => {
+      const moved = all.filter((peer) => peer !== self && peer.url !== peer.listedUrl);
+      const dialFlag = `--peer-dial=${moved.map(({ name, url }) => `${name}=${url}`).join()}`;
+      return plan(self, all, { ...options, dataDir: dataDir && join(dataDir, self.name) }, [dialFlag]);
+    }),
   );
 }
 
+/** `moreFlags` override the others. */
 async function plan(
   self: Peer,
   all: readonly Peer[],
-  clientUrl: string,
-  dataDir: string | undefined,
+  options: MemberOptions,
+  moreFlags: readonly string[],
 ): Promise<MemberPlan> {
-  const moved = all.filter((peer) => peer !== self && peer.url !== peer.listedUrl);
+  const otherUrls = all.filter((peer) => peer !== self).map(({ url }) => url);
+  const listenPeerUrls = await toListenUrls(self.url, otherUrls);
+  const clientPort = await planClientPort(options, otherUrls);
   const flags = [
-    `--listen-client-urls=${await toListenUrl(clientUrl)}`,
-    `--advertise-client-urls=${clientUrl}`,
-    `--listen-peer-urls=${await toListenUrl(self.url)}`,
+    ...clientPort.flags,
+    `--listen-peer-urls=${listenPeerUrls.join()}`,
     `--initial-advertise-peer-urls=${self.listedUrl}`,
     `--initial-cluster=${all.map(({ name, listedUrl }) => `${name}=${listedUrl}`).join()}`,
-    `--peer-dial=${moved.map(({ name, url }) => `${name}=${url}`).join()}`,
+    ...moreFlags,
   ];
-  return { name: self.name, dataDir: dataDir && resolve(dataDir), flags };
+  const dataDir = options.dataDir && resolve(options.dataDir);
+  return { name: self.name, dataDir, flags, socketPath: clientPort.socketPath, listenPeerUrls };
 }
 
 /** Returns the stored peer URLs by name. If the directory is unusable, the member reports why. */
@@ -119,23 +130,6 @@ async function localPeer(name: string, storedUrl: string | undefined): Promise<P
   const prefix = `http://${loopback}:`;
   const isUsable =
     storedUrl?.startsWith(prefix) && (await listenError(Number(storedUrl.slice(prefix.length)))) === undefined;
-  const url = isUsable ? (storedUrl as string) : `${prefix}${await freePort()}`;
+  const url = isUsable ? (storedUrl as string) : `${prefix}${(await freePorts(1))[0]}`;
   return { name, listedUrl: storedUrl ?? url, url };
-}
-
-async function freePort(): Promise<number> {
-  return (await freePorts(1))[0] as number;
-}
-
-/** A member listens only on IP addresses. */
-async function toListenUrl(url: string): Promise<string> {
-  const [, scheme, host = '', port] = /^(.*?):\/\/\[?(.*?)\]?:(\d+)$/.exec(url) ?? [];
-  const { address } = await lookup(host).catch((error: Error) => {
-    throw invalidArgument(`cannot listen at ${url} (${error.message}); use an IP address of this machine`);
-  });
-  return `${scheme}://${formatHost(address)}:${port}`;
-}
-
-function formatHost(host: string): string {
-  return isIPv6(host) ? `[${host}]` : host;
 }

@@ -1,8 +1,11 @@
 /** The link between an embedded member's process and its application (`src/embed`), over Node's IPC channel. */
 import { rmSync } from 'node:fs';
 
-/** Set for an embedded member: a temporary directory to delete if the application ends first, or else empty. */
+/** Set for an embedded member: a JSON array of the temporary directories to delete if the application ends first. */
 export const embeddedVariable = 'EMBEDDED_LEASEHOLD';
+
+/** PM2 and nodemon send these to all descendants of an application, which needs its member to release its locks. */
+export const applicationSignals: readonly NodeJS.Signals[] = ['SIGINT', 'SIGUSR2'];
 
 export interface ReadyMessage {
   readonly clientUrls: readonly string[];
@@ -10,12 +13,13 @@ export interface ReadyMessage {
 
 /** If this member is embedded, ends it with its application. Returns a function that reports that it serves clients. */
 export function attachToApplication(): ((message: ReadyMessage) => void) | undefined {
-  const tempDir = process.env[embeddedVariable];
-  if (tempDir === undefined || process.send === undefined) return undefined;
+  const text = process.env[embeddedVariable];
+  if (text === undefined || process.send === undefined) return undefined;
+  const tempDirs = JSON.parse(text) as string[];
   // A graceful shutdown would keep the ports and the directory from an application that is restarted at once.
   const kill = (): void => {
     try {
-      if (tempDir !== '') rmSync(tempDir, { recursive: true, force: true, maxRetries: 3 });
+      for (const path of tempDirs) rmSync(path, { recursive: true, force: true, maxRetries: 3 });
     } finally {
       process.kill(process.pid, 'SIGKILL');
     }

@@ -17,8 +17,9 @@ export const shutdownSignals: readonly NodeJS.Signals[] = isWindows
   : ['SIGTERM', 'SIGINT'];
 
 /** Calls `listener` whenever this process is asked to shut down, or its terminal hangs up. */
-export function onShutdownRequest(listener: () => void): void {
-  for (const signal of shutdownSignals) process.on(signal, listener);
+export function onShutdownRequest(listener: () => void, ignored: readonly NodeJS.Signals[] = []): void {
+  for (const signal of shutdownSignals) if (!ignored.includes(signal)) process.on(signal, listener);
+  for (const signal of ignored) process.on(signal, () => undefined);
   if (!isWindows) return void process.on('SIGHUP', usesTerminal() && !isUnderNohup() ? listener : () => undefined);
   process.on('message', (message) => message === shutdownMessage && listener());
   process.on('disconnect', listener);

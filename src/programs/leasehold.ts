@@ -10,7 +10,7 @@ import { openLogDestinations } from '../ops/log/destinations.ts';
 import { createLogger, type Logger } from '../ops/log/logger.ts';
 import { createNotifier } from '../ops/systemd.ts';
 import { setMemoryFlags } from '../ops/v8-flags.ts';
-import { attachToApplication } from '../platform/embedding.ts';
+import { applicationSignals, attachToApplication } from '../platform/embedding.ts';
 import { onShutdownRequest } from '../platform/shutdown.ts';
 import { runRestore } from '../server/restore/restore.ts';
 import { runMember } from '../server/run-member.ts';
@@ -35,8 +35,8 @@ async function serve(given: MemberConfig): Promise<void> {
   // Install the handler before logging anything, because a launcher may react to the first line. Further signals are
   // ignored.
   const stop = new AbortController();
-  onShutdownRequest(() => stop.abort());
   const notifyApplication = attachToApplication();
+  onShutdownRequest(() => stop.abort(), notifyApplication === undefined ? [] : applicationSignals);
   const config = { ...given, dataDir: resolveDataDir(given) };
   // Each of these returns an error message if it fails.
   const log = checkDataDir(config.dataDir) ?? openLogger(config);
@@ -46,9 +46,9 @@ async function serve(given: MemberConfig): Promise<void> {
   for (const warning of [...config.warnings, limitWarning]) if (warning !== undefined) log.warn(warning);
   const notify = createNotifier(process.env, log);
   stop.signal.addEventListener('abort', () => notify('STOPPING=1'));
-  const code = await runMember(config, log, stop.signal, () => {
+  const code = await runMember(config, log, stop.signal, (clientUrls) => {
     notify('READY=1');
-    notifyApplication?.({ clientUrls: config.advertiseClientUrls });
+    notifyApplication?.({ clientUrls });
   });
   log.flush();
   // Everything is closed and synced. Pending work for disconnected callers would only keep the process alive.

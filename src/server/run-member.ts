@@ -53,7 +53,7 @@ export async function runMember(
   config: MemberConfig,
   baseLog: Logger,
   stop: AbortSignal,
-  ready: () => void = () => undefined,
+  ready: (clientUrls: readonly string[]) => void = () => undefined,
 ): Promise<number> {
   const recentLines = new RecentLines();
   const log = recentLines.wrap(baseLog);

@@ -80,7 +80,7 @@ export interface RunningMemberDeps {
   readonly scheduler: Scheduler;
   readonly recentLines: RecentLines;
   /** Called once, when the member has published its name and client URLs, and serves clients. */
-  readonly ready: () => void;
+  readonly ready: (clientUrls: readonly string[]) => void;
 }
 
 export class RunningMember {
@@ -100,6 +100,7 @@ export class RunningMember {
   readonly #exitCode = new Promise<number>((resolve) => (this.#resolveExitCode = resolve));
   #isStopping = false;
   #hasReportedStart = false;
+  #clientUrls: readonly string[] = [];
 
   constructor(deps: RunningMemberDeps, { machine, entries }: BootState) {
     this.#deps = deps;
@@ -262,6 +263,7 @@ export class RunningMember {
       if (this.#isStopping) return await this.#exitCode;
       catchUp.begin();
       const clientUrls = await this.#listen();
+      this.#clientUrls = clientUrls;
       if (signal.aborted) stop();
       else signal.addEventListener('abort', stop);
       const compactor = createAutoCompactor(config.autoCompaction, this.#member, log.child('compaction'));
@@ -317,7 +319,7 @@ export class RunningMember {
   #reportStarted(): void {
     if (this.#hasReportedStart) return;
     this.#hasReportedStart = true;
-    this.#deps.ready();
+    this.#deps.ready(this.#clientUrls);
   }
 
   #every(periodMs: number, task: () => void): void {

@@ -1,5 +1,5 @@
 /**
- * The documented installations that take too long for CI: globally from git, with pnpm, and with locked versions.
+ * The documented installations that take too long for CI: globally from git, with pnpm or Yarn, and locked versions.
  * @module-tag extended
  * @module-tag posix
  */
@@ -35,6 +35,15 @@ test('pnpm installs the package without running scripts', { timeout }, async () 
     '(cd clone; npm pack); mkdir app; cd app; echo {} >package.json; npx --yes pnpm@12 add --ignore-scripts ../clone/leasehold-*.tgz',
   );
   expect(await sh(`cd app; ${takeLock}`)).toBe('locked\n');
+});
+
+test("Yarn installs the package in its default mode, Plug'n'Play", { timeout }, async () => {
+  const output = await sh(`(cd clone; npm pack) >&2; mkdir yarn-app; cd yarn-app; echo {} >package.json; touch yarn.lock
+    export YARN_NPM_REGISTRY_SERVER=$(npm config get registry) YARN_UNSAFE_HTTP_WHITELIST='*' YARN_GLOBAL_FOLDER=$PWD/cache
+    export YARN_ENABLE_TELEMETRY=0 YARN_ENABLE_SCRIPTS=0 YARN_ENABLE_IMMUTABLE_INSTALLS=0
+    yarn='npx --yes --package=@yarnpkg/cli-dist@4 yarn'
+    $yarn add ../clone/leasehold-*.tgz >&2; test -f .pnp.cjs; $yarn ${takeLock}`);
+  expect(output).toBe('locked\n');
 });
 
 test('install-package.sh installs a locked version although a newer one is compatible', {

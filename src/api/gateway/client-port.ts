@@ -45,7 +45,7 @@ export interface ClientPortOptions extends ServicesOptions {
   readonly gateway?: boolean;
   /** Whether to serve the web console, which needs the gateway; true by default. */
   readonly console?: boolean;
-  /** etcd's --host-whitelist and --cors. */
+  /** --host-whitelist, --cors and --same-origin-only. */
   readonly guard?: HttpAccessRules;
   /** Whether the common name of a client certificate authenticates a user. */
   readonly certificatesNameUsers?: boolean;

@@ -144,18 +144,18 @@ function hasHostName(url: string): boolean {
   return /^https?:/.test(url) && isIP(new URL(url).hostname.replace(/^\[|\]$/g, '')) === 0;
 }
 
-/** Parses --peer-dial, `n2=http://host:port,…`. The names are checked against the member list later. */
-export function parsePeerDial(text: string): ReadonlyMap<string, string> {
+/** Parses --peer-dial or --peer-hints, `n2=http://host:port,…`. The names are checked against the member list later. */
+export function parsePeerDial(text: string, flagName = 'peer-dial'): ReadonlyMap<string, string> {
   const dial = new Map<string, string>();
   for (const part of text === '' ? [] : text.split(',')) {
     const equals = part.indexOf('=');
     const name = part.slice(0, equals).trim();
-    const [url] = equals < 0 ? [] : parseUrls('peer-dial', part.slice(equals + 1));
+    const [url] = equals < 0 ? [] : parseUrls(flagName, part.slice(equals + 1));
     if (name === '' || url === undefined) {
-      throw new ConfigError('peer-dial', `${JSON.stringify(part)} is not name=http://host:port`);
+      throw new ConfigError(flagName, `${JSON.stringify(part)} is not name=http://host:port`);
     }
     const reason = unreachableReason(url);
-    if (reason !== undefined) throw new ConfigError('peer-dial', reason);
+    if (reason !== undefined) throw new ConfigError(flagName, reason);
     dial.set(name, url.text);
   }
   return dial;

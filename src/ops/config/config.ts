@@ -44,10 +44,13 @@ export interface MemberConfig extends Addresses, BootstrapConfig {
   /** Makes this member a new one-member cluster, unless the previous start had the flag too. */
   readonly forceNewCluster: boolean;
   readonly bumpRevisionOnStart: boolean;
+  readonly bumpRevisionIfNew: boolean;
   /** Replaces `initialCluster` at bootstrap. */
   readonly discovery: Discovery | undefined;
   /** By member name: the address to dial instead of its peer URL. */
   readonly peerDial: ReadonlyMap<string, string>;
+  /** By member name: an address to try before its peer URLs. */
+  readonly peerHints: ReadonlyMap<string, string>;
   readonly heartbeatMs: number;
   readonly electionMs: number;
   readonly quotaBytes: number;
@@ -77,6 +80,9 @@ export interface MemberConfig extends Addresses, BootstrapConfig {
   readonly hostsAllowed: ReadonlySet<string> | undefined;
   /** Allowed CORS origins. Undefined allows all. */
   readonly originsAllowed: ReadonlySet<string> | undefined;
+  /** The two checks of --same-origin-only. */
+  readonly refusesForeignHosts: boolean;
+  readonly refusesForeignOrigins: boolean;
   /** Undefined with --auth-token=simple. */
   readonly jwt: JwtSettings | undefined;
   readonly tokenTtlMs: number;
@@ -176,6 +182,8 @@ function buildConfig(values: FlagValues): MemberConfig {
   const { heartbeatMs, electionMs } = readRaftTimings(values, warnings);
   const peerDial = parsePeerDial(values.text('peer-dial'));
   const discovery = readDiscovery(values);
+  const isSameOriginOnly = values.boolean('same-origin-only');
+  const originsAllowed = readAllowList(values, 'cors');
   return {
     name,
     dataDir,
@@ -189,10 +197,12 @@ function buildConfig(values: FlagValues): MemberConfig {
     ),
     discovery,
     peerDial,
+    peerHints: parsePeerDial(values.text('peer-hints'), 'peer-hints'),
     initialClusterState: values.choice('initial-cluster-state', ['new', 'existing']),
     initialClusterToken: values.text('initial-cluster-token'),
     forceNewCluster: values.boolean('force-new-cluster'),
     bumpRevisionOnStart: values.boolean('bump-revision-on-start'),
+    bumpRevisionIfNew: values.boolean('bump-revision-if-new'),
     heartbeatMs,
     electionMs,
     quotaBytes: readQuota(values),
@@ -214,7 +224,9 @@ function buildConfig(values: FlagValues): MemberConfig {
     jsonGateway: values.boolean('enable-grpc-gateway'),
     console: values.boolean('enable-console'),
     hostsAllowed: readAllowList(values, 'host-whitelist'),
-    originsAllowed: readAllowList(values, 'cors'),
+    originsAllowed,
+    refusesForeignHosts: isSameOriginOnly && values.explicit('host-whitelist') === undefined,
+    refusesForeignOrigins: isSameOriginOnly && (originsAllowed !== undefined || values.explicit('cors') === undefined),
     jwt: parseAuthToken(values.text('auth-token'), warnings),
     tokenTtlMs: 1_000 * values.integer('auth-token-ttl', 1, 2 ** 32 - 1),
     bcryptCost: values.integer('bcrypt-cost', 4, 31),

@@ -38,8 +38,10 @@ export function tlsWarnings(tls: TlsSettings | undefined, listenUrls: readonly L
   if (tls === undefined) return [];
   const { prefix, requiresClientCert, caFile } = tls;
   const warnings: string[] = [];
-  const plain = listenUrls.filter(({ secure }) => !secure).map(({ text }) => text);
-  if (plain.length === listenUrls.length || (requiresClientCert && plain.length > 0)) {
+  const hasTls = listenUrls.some(({ secure }) => secure);
+  // Only the member's own user may connect to its Unix socket.
+  const plain = listenUrls.filter(({ secure, path }) => !secure && !(hasTls && path)).map(({ text }) => text);
+  if (plain.length > 0 && (!hasTls || requiresClientCert)) {
     warnings.push(
       `--${prefix}cert-file does not apply to ${plain.join(', ')}: connections there need neither TLS nor a certificate; use https://`,
     );

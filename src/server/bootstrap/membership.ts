@@ -108,7 +108,7 @@ export function deriveCluster(token: string, list: readonly InitialMember[]): In
 
 /**
  * Returns the addresses at which to dial the other members. An address from --peer-dial is `fixed`: it overrides the
- * peer URLs.
+ * peer URLs. One from --peer-hints only precedes them, because the member list may be the newer of the two.
  */
 export function peerAddresses(
   config: MemberConfig,
@@ -117,9 +117,14 @@ export function peerAddresses(
   names: MemberNames = new Map(),
 ): readonly PeerAddress[] {
   const others = members.filter(({ id }) => id !== self);
-  return others.map(({ id, name, peerUrls: [url = '', ...more] }) => {
-    const dial = config.peerDial.get(names.get(id) ?? name) ?? config.peerDial.get(name);
-    return dial === undefined ? { member: id, url, otherUrls: more } : { member: id, url: dial, fixed: true };
+  return others.map(({ id, name, peerUrls }) => {
+    const find = (urls: ReadonlyMap<string, string>): string | undefined =>
+      urls.get(names.get(id) ?? name) ?? urls.get(name);
+    const [dial, hint] = [find(config.peerDial), find(config.peerHints)];
+    if (dial !== undefined) return { member: id, url: dial, fixed: true };
+    const isListed = hint === undefined || peerUrls.some((url) => sameUrl(url, hint));
+    const [url = '', ...otherUrls] = isListed ? peerUrls : [hint, ...peerUrls];
+    return { member: id, url, otherUrls };
   });
 }
 

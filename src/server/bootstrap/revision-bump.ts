@@ -1,9 +1,9 @@
 /**
  * Moves the revision to one derived from the clock before a member opens its client ports: at the first start of a
- * restored cluster, and with --bump-revision-on-start. A backup lacks the old cluster's last revisions, which clients
- * may hold as fencing tokens. The clock advances faster than a cluster writes, so the new revision exceeds all of those
- * tokens. All restored members propose the bump, and only the first proposal takes effect. Invariants: S8 (restores get
- * new IDs and revisions).
+ * restored cluster, with --bump-revision-on-start, and with --bump-revision-if-new if no key was ever written. A backup
+ * or a new cluster lacks the old cluster's last revisions, which clients may hold as fencing tokens. The clock advances
+ * faster than a cluster writes, so the new revision exceeds all of those tokens. All restored members propose the bump,
+ * and only the first proposal takes effect. Invariants: S8 (restores get new IDs and revisions).
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { MemberConfig } from '../../ops/config/config.ts';
@@ -24,23 +24,25 @@ export const shortScale = { epochMs: Date.UTC(2020, 0), revisionsPerMs: 50, revi
 /** The Unix time in microseconds, as in release 0.3.0. It applies to a revision that has more digits already. */
 const longScale = { epochMs: 0, revisionsPerMs: 1_000, revisionMax: bumpedRevisionMax / 2 };
 
+/** The revision of a cluster in which no key has been written. */
+const firstRevision = 1;
+
+type BumpConfig = Pick<MemberConfig, 'bumpRevisionOnStart' | 'bumpRevisionIfNew'>;
 type Proposer = Pick<LocalMember, 'state' | 'barrier' | 'propose'>;
 
 /** Resolves when the member may serve clients, or when `isStopping` returns true. */
 export async function bumpRevision(
-  { bumpRevisionOnStart }: Pick<MemberConfig, 'bumpRevisionOnStart'>,
+  config: BumpConfig,
   member: Proposer,
   log: Logger,
   isStopping: () => boolean,
 ): Promise<void> {
-  const onlyIfPending = !bumpRevisionOnStart;
-  const isNeeded = (): boolean => bumpRevisionOnStart || member.state.scalars.get('bumpPending') > 0;
-  if (bumpRevisionOnStart) {
+  if (config.bumpRevisionOnStart) {
     log.warn('--bump-revision-on-start: remove this flag after the recovery; every start with it compacts all history');
   }
-  for (let lastLogged = ''; isNeeded() && !isStopping(); await sleep(retryMs)) {
+  for (let lastLogged = ''; findReason(config, member) !== undefined && !isStopping(); await sleep(retryMs)) {
     try {
-      if (await tryBump(member, onlyIfPending, log)) return;
+      if (await tryBump(config, member, log)) return;
     } catch (error) {
       if (String(error) === lastLogged) continue;
       lastLogged = String(error);
@@ -50,15 +52,21 @@ export async function bumpRevision(
   }
 }
 
-/**
- * Returns whether this member's proposal took effect. A restore sets the stored flag `bumpPending`, and the first bump
- * clears it. The result of a skipped bump has `touched` 0.
- */
-async function tryBump(member: Proposer, onlyIfPending: boolean, log: Logger): Promise<boolean> {
+/** A restore sets the stored flag `bumpPending`, and the first bump clears it. */
+function findReason(config: BumpConfig, { state }: Proposer): 'requested' | 'restored' | 'new' | undefined {
+  if (config.bumpRevisionOnStart) return 'requested';
+  if (state.scalars.get('bumpPending') > 0) return 'restored';
+  return config.bumpRevisionIfNew && state.revision === firstRevision ? 'new' : undefined;
+}
+
+/** Returns whether this member's proposal took effect. The result of a skipped bump has `touched` 0. */
+async function tryBump(config: BumpConfig, member: Proposer, log: Logger): Promise<boolean> {
   const { signal } = new AbortController();
   await member.barrier({ timeoutMs: attemptTimeoutMs, signal });
-  const { revision: previous, scalars } = member.state;
-  if (onlyIfPending && scalars.get('bumpPending') === 0) return false;
+  const reason = findReason(config, member);
+  if (reason === undefined) return false;
+  const onlyIfPending = reason === 'restored';
+  const previous = member.state.revision;
   const { epochMs, revisionsPerMs, revisionMax } = previous < shortScale.revisionMax ? shortScale : longScale;
   const clockRevision = (Date.now() - epochMs) * revisionsPerMs;
   const isClockUsable = clockRevision > previous - clockSkewMsMax * revisionsPerMs && clockRevision < revisionMax;
@@ -68,6 +76,9 @@ async function tryBump(member: Proposer, onlyIfPending: boolean, log: Logger): P
   if (!outcome.ok) throw new Error(`the bump was rejected: ${outcome.reason}`);
   if (outcome.result.type !== 'done' || outcome.result.touched === 0) return false;
   log.info('bumped the revision', { previous, revision });
+  if (reason === 'new') {
+    log.warn('this cluster is new; if it has run before, its data is lost, but fencing tokens continue to rise');
+  }
   if (!isClockUsable) {
     const cause = `the system clock is behind the revision or far in the future, so the revision was bumped by ${fixedBump}`;
     log.warn(`${cause}; fencing tokens of an earlier restore may repeat. Check the clock, and see docs/BACKUPS.md`);

@@ -23,11 +23,14 @@ export function createListeners(
   options: ClientPortOptions,
   acceptor: TlsAcceptor | undefined,
 ): readonly ConfiguredListener[] {
-  const { hostsAllowed: hosts, originsAllowed: origins } = config;
-  const guard = hosts === undefined && origins === undefined ? {} : { guard: { hosts, origins } };
+  const { hostsAllowed: hosts, originsAllowed: origins, refusesForeignHosts, refusesForeignOrigins } = config;
+  const clusterUrls = (): readonly string[] => [
+    ...config.advertiseClientUrls,
+    ...options.member.members().flatMap(({ clientUrls }) => clientUrls),
+  ];
   const portOptions = {
     ...options,
-    ...guard,
+    guard: { hosts, origins, refusesForeignHosts, refusesForeignOrigins, clusterUrls },
     admission: new Admission(options.member, options.metrics.clients),
     gateway: config.jsonGateway,
     console: config.console,

@@ -24,7 +24,7 @@ export interface Resolver {
 
 export class PeerEndpoints {
   readonly member: MemberId;
-  /** From the member list, or from `--peer-dial`. */
+  /** From the member list, `--peer-hints` or `--peer-dial`. */
   #address: PeerAddress;
   readonly #resolver: Resolver;
   /** The URL that a confirmed boot of the member sent in its last handshake. */

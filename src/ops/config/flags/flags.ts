@@ -22,6 +22,12 @@ const usedFlags: readonly MemberFlag[] = [
     'Addresses to dial instead of the peer URLs, for tunnels and proxies: n2=http://host:port,n3=…',
     { isExtension: true },
   ),
+  used(
+    'peer-hints',
+    '',
+    'Addresses to try before the peer URLs, for members that may have moved: n2=http://host:port,n3=…',
+    { isExtension: true },
+  ),
   used('initial-cluster-state', 'new', 'With an empty data directory: new creates a cluster, existing joins one'),
   used(
     'initial-cluster-token',
@@ -37,6 +43,12 @@ const usedFlags: readonly MemberFlag[] = [
     'bump-revision-on-start',
     false,
     'For recovery: move the revision ahead, according to the clock, and compact all history',
+    { isExtension: true },
+  ),
+  usedSwitch(
+    'bump-revision-if-new',
+    false,
+    'Take the first revision of a new cluster from the clock, so that its fencing tokens exceed those of a lost one',
     { isExtension: true },
   ),
   used('discovery-endpoints', '', 'First start only. Endpoints of the etcd or leasehold cluster used for discovery'),
@@ -117,6 +129,12 @@ const usedFlags: readonly MemberFlag[] = [
   }),
   used('host-whitelist', '*', 'Comma-separated host names accepted in HTTP requests without TLS'),
   used('cors', '*', 'Comma-separated origins allowed by CORS'),
+  usedSwitch(
+    'same-origin-only',
+    false,
+    'Refuse HTTP requests from web pages of other origins and for unknown host names, unless --cors or --host-whitelist allows them',
+    { isExtension: true },
+  ),
   used('feature-gates', '', "etcd's feature gates, such as InitialCorruptCheck=true; accepted, but without effect"),
   usedSwitch('insecure-peer-transport', false, 'Suppress the warning about unencrypted peer connections', {
     isExtension: true,

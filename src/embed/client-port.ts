@@ -1,0 +1,53 @@
+/** Chooses how an embedded member serves clients, in agreement with the flags and variables that the caller gave. */
+import { randomBytes } from 'node:crypto';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { hasUnixSockets } from '../platform/files.ts';
+import { freePorts } from '../platform/free-ports.ts';
+import { formatHost, hostOf, isLoopback, toListenUrls } from './listen-addresses.ts';
+import { givenFlag, type MemberOptions } from './options.ts';
+
+export interface ClientPort {
+  readonly flags: readonly string[];
+  /** A Unix socket, in a private directory that is yet to be created, on which the application needs no certificate. */
+  readonly socketPath: string | undefined;
+}
+
+/** It leaves room for the socket's directory and name within the 104 bytes that macOS allows. */
+const tempPathBytesMax = 64;
+
+/** `peerUrls` are those of the other members. */
+export async function planClientPort(options: MemberOptions, peerUrls: readonly string[]): Promise<ClientPort> {
+  const host = formatHost(options.host ?? '127.0.0.1');
+  const givenUrls = givenFlag(options, 'listen-client-urls', false)?.split(/\s*,\s*/);
+  if (givenUrls !== undefined) {
+    const reachable = givenUrls.map((url) => url.trim().replace(/\/\/(0\.0\.0\.0|\[::0?\]):/, `//${host}:`));
+    // With `port`, the caller has named the address at which clients reach these.
+    const scheme = reachable.some((url) => /^http:/i.test(url)) ? 'http' : 'https';
+    const advertised = options.port ? [`${scheme}://${host}:${options.port}`] : reachable;
+    return {
+      flags: [`--advertise-client-urls=${advertised.join()}`, ...originFlags(givenUrls)],
+      socketPath: undefined,
+    };
+  }
+  const usesTls = Boolean(givenFlag(options, 'cert-file')) || /^[1t]/i.test(givenFlag(options, 'auto-tls') ?? '');
+  const url = `${usesTls ? 'https' : 'http'}://${host}:${options.port || (await freePorts(1))[0]}`;
+  const listenUrls = await toListenUrls(url, peerUrls);
+  const socketPath = usesTls && hasUnixSockets ? chooseSocketPath() : undefined;
+  const flags = [
+    `--listen-client-urls=${[...listenUrls, ...(socketPath === undefined ? [] : [`unix://${socketPath}`])].join()}`,
+    `--advertise-client-urls=${url}`,
+    ...originFlags(listenUrls),
+  ];
+  return { flags, socketPath };
+}
+
+/** A port on loopback counts as private, but any web page in a browser on this machine can reach it. */
+function originFlags(listenUrls: readonly string[]): readonly string[] {
+  return listenUrls.every((url) => url.startsWith('unix:') || isLoopback(hostOf(url))) ? ['--same-origin-only'] : [];
+}
+
+function chooseSocketPath(): string {
+  const isUsable = Buffer.byteLength(tmpdir()) <= tempPathBytesMax && !tmpdir().includes(',');
+  return join(isUsable ? tmpdir() : '/tmp', `leasehold-${randomBytes(6).toString('hex')}`, 'client.sock');
+}
