@@ -6,7 +6,8 @@ import { AlarmAction, AlarmType, DowngradeAction } from '../../schema/generated/
 import { type Command, type Context, localRead, requireNoArguments, requireOneArgument } from '../context.ts';
 import { badArgs, formatError, generalError } from '../exit.ts';
 import { valueFlag } from '../flags.ts';
-import { formatDuration, parseInt64 } from '../output/go-format.ts';
+import { resolveMemberId } from '../member-argument.ts';
+import { formatDuration } from '../output/go-format.ts';
 import { clusterFlag } from './endpoint.ts';
 
 /** Names of etcd's alarm types, by number. */
@@ -87,19 +88,19 @@ const defrag: Command = {
 
 const moveLeader: Command = {
   name: 'move-leader',
-  usage: '<memberID>',
-  summary: 'Transfer leadership to the member with this hexadecimal ID',
+  usage: '<member>',
+  summary: 'Transfer leadership to the member with this name or hexadecimal ID',
   about: '--endpoints must include the current leader.',
   async run(context) {
-    const target = parseInt64(requireOneArgument(context, 'move-leader command needs 1 argument'), 16, 'Uint');
-    if (!target.ok) throw badArgs(target.error);
+    const text = requireOneArgument(context, 'move-leader command needs 1 argument');
+    const target = await resolveMemberId(context, text, (reason) => reason);
     const endpoints = await context.endpoints();
     for (const endpoint of endpoints) {
       const { calls } = (await context.clientFor([endpoint])).core;
       const status = await calls.call('status', {}, localRead);
       if (getHeader(status).memberId !== status.leader) continue;
-      const message = await calls.call('moveLeader', { targetID: target.value }, { kind: 'once' });
-      const [from, to] = [status.leader.toString(16), target.value.toString(16)];
+      const message = await calls.call('moveLeader', { targetID: target }, { kind: 'once' });
+      const [from, to] = [status.leader.toString(16), target.toString(16)];
       context.output.confirm(message, `Leadership transferred from ${from} to ${to}`);
       return;
     }

@@ -3,10 +3,10 @@ import { LeaseError } from '../../client/errors.ts';
 import { getHeader } from '../../client/wire/codec.ts';
 import type { Member, MemberListResponse } from '../../schema/generated/messages.ts';
 import { type Command, type Context, localRead, requireOneArgument } from '../context.ts';
-import { badArgs, formatError } from '../exit.ts';
+import { badArgs, formatError, generalError } from '../exit.ts';
 import { switchFlag, valueFlag } from '../flags.ts';
 import { consistencyFlag, isSerializable } from '../kv-requests.ts';
-import { parseInt64 } from '../output/go-format.ts';
+import { findMember, resolveMemberId } from '../member-argument.ts';
 import { messageJson } from '../output/message.ts';
 import { tableView } from '../output/output.ts';
 
@@ -74,23 +74,59 @@ const add: Command = {
     if (name === undefined) throw badArgs('member name not provided');
     const urls = extraArgs.filter((word) => /^http/i.test(word)).map((url) => `, did you mean --peer-urls=${url}`);
     if (extraArgs.length > 0) throw badArgs(`too many arguments${urls.join('')}`);
-    const peerURLs = parsePeerUrls(context);
-    const isLearner = context.values.isOn('learner');
-    const message = await context.call('memberAdd', { peerURLs, isLearner }, 'once');
-    const added = message.member;
-    const initialCluster = message.members.flatMap((member) =>
-      member.peerURLs.map((url) => `${member.ID === added?.ID ? name : member.name}=${url}`),
-    );
-    const learnerText = added?.isLearner === true ? ' as learner ' : ' ';
-    context.output.show({
-      type: 'MemberAddResponse',
-      message,
-      json: (hex) => messageJson('MemberAddResponse', message, hex),
-      simple: () => [
-        `Member ${padId(added?.ID ?? 0n)} added${learnerText}to cluster ${padId(getHeader(message).clusterId)}\n\n`,
-        `ETCD_NAME=${JSON.stringify(name)}\nETCD_INITIAL_CLUSTER=${JSON.stringify(initialCluster.join(','))}\n`,
-        `ETCD_INITIAL_ADVERTISE_PEER_URLS=${JSON.stringify(peerURLs.join(','))}\nETCD_INITIAL_CLUSTER_STATE="existing"\n`,
-      ],
+    await addMember(context, name, parsePeerUrls(context), context.values.isOn('learner'));
+  },
+};
+
+async function addMember(
+  context: Context,
+  name: string,
+  peerURLs: readonly string[],
+  isLearner: boolean,
+): Promise<void> {
+  const message = await context.call('memberAdd', { peerURLs, isLearner }, 'once');
+  const added = message.member;
+  const initialCluster = message.members.flatMap((member) =>
+    member.peerURLs.map((url) => `${member.ID === added?.ID ? name : member.name}=${url}`),
+  );
+  const learnerText = added?.isLearner === true ? ' as learner ' : ' ';
+  context.output.show({
+    type: 'MemberAddResponse',
+    message,
+    json: (hex) => messageJson('MemberAddResponse', message, hex),
+    simple: () => [
+      `Member ${padId(added?.ID ?? 0n)} added${learnerText}to cluster ${padId(getHeader(message).clusterId)}\n\n`,
+      `ETCD_NAME=${JSON.stringify(name)}\nETCD_INITIAL_CLUSTER=${JSON.stringify(initialCluster.join(','))}\n`,
+      `ETCD_INITIAL_ADVERTISE_PEER_URLS=${JSON.stringify(peerURLs.join(','))}\nETCD_INITIAL_CLUSTER_STATE="existing"\n`,
+    ],
+  });
+}
+
+const replace: Command = {
+  name: 'member replace',
+  usage: '<member>',
+  summary: 'Replace a member that has lost its data by a new one with the same name',
+  about:
+    'Removes the member, adds a new one, and prints the environment variables for starting it with an empty data ' +
+    'directory. A member that responds is not replaced.',
+  examples: ['member replace n3', 'member replace n3 --peer-urls=http://10.0.0.4:2380'],
+  flags: [valueFlag('peer-urls', '', "Comma-separated peer URLs of the new member (default: the old member's)")],
+  async run(context) {
+    const text = requireOneArgument(context, 'member name or ID is not provided');
+    const { members } = await context.call('memberList', { linearizable: true }, 'read');
+    const old = findMember(members, text);
+    if (old === undefined) throw badArgs(`no member has the name or ID ${JSON.stringify(text)}; see member list`);
+    if (old.name === '') throw badArgs('this member has never started; start it, or use member remove and member add');
+    const peerURLs = context.values.text('peer-urls') === '' ? old.peerURLs : parsePeerUrls(context);
+    const { members: looks } = await context.call('look', {}, 'read');
+    if (looks.some(({ id, report }) => id === old.ID && report)) {
+      throw generalError(`the member ${old.name} is running; stop it first, or use member remove`);
+    }
+    await context.call('memberRemove', { ID: old.ID }, 'once');
+    await addMember(context, old.name, peerURLs, old.isLearner).catch((error: unknown) => {
+      if (!(error instanceof LeaseError)) throw error;
+      const remedy = `unless member list shows a new member, run member add ${old.name} --peer-urls=${peerURLs.join()}`;
+      throw generalError(`the old member is removed, but adding the new one failed (${formatError(error)}); ${remedy}`);
     });
   },
 };
@@ -106,10 +142,9 @@ function padId(id: bigint): string {
   return id.toString(16).padStart(16);
 }
 
-function parseMemberId(context: Context): bigint {
-  const id = parseInt64(requireOneArgument(context, 'member ID is not provided'), 16, 'Uint');
-  if (!id.ok) throw badArgs(`bad member ID arg (${id.error}), expecting ID in Hex`);
-  return id.value;
+function parseMemberId(context: Context): Promise<bigint> {
+  const text = requireOneArgument(context, 'member ID is not provided');
+  return resolveMemberId(context, text, (reason) => `bad member ID arg (${reason}), expecting ID in Hex`);
 }
 
 /** The responses to a removal, an update and a promotion have the same fields as a member list. */
@@ -124,33 +159,33 @@ function printChange({ output }: Context, message: MemberListResponse, id: bigin
 
 const remove: Command = {
   name: 'member remove',
-  usage: '<memberID>',
-  summary: 'Remove a member',
+  usage: '<member>',
+  summary: 'Remove a member, given by name or ID',
   async run(context) {
-    const ID = parseMemberId(context);
+    const ID = await parseMemberId(context);
     printChange(context, await context.call('memberRemove', { ID }, 'once'), ID, 'removed from');
   },
 };
 
 const update: Command = {
   name: 'member update',
-  usage: '<memberID> --peer-urls=<urls>',
-  summary: 'Change the peer URLs of a member',
+  usage: '<member> --peer-urls=<urls>',
+  summary: 'Change the peer URLs of a member, given by name or ID',
   flags: [valueFlag('peer-urls', '', 'Comma-separated peer URLs of the member')],
   async run(context) {
-    const request = { ID: parseMemberId(context), peerURLs: parsePeerUrls(context) };
+    const request = { ID: await parseMemberId(context), peerURLs: parsePeerUrls(context) };
     printChange(context, await context.call('memberUpdate', request, 'once'), request.ID, 'updated in');
   },
 };
 
 const promote: Command = {
   name: 'member promote',
-  usage: '<memberID>',
-  summary: 'Promote a learner to a voting member',
+  usage: '<member>',
+  summary: 'Promote a learner, given by name or ID, to a voting member',
   async run(context) {
-    const ID = parseMemberId(context);
+    const ID = await parseMemberId(context);
     printChange(context, await context.call('memberPromote', { ID }, 'once'), ID, 'promoted in');
   },
 };
 
-export const memberCommands: readonly Command[] = [list, add, remove, update, promote];
+export const memberCommands: readonly Command[] = [list, add, replace, remove, update, promote];

@@ -2,11 +2,13 @@
  * Tests that alarm, defrag, move-leader and snapshot match etcdctl's output, and tests the handling of snapshot files.
  * @module-tag slow
  */
+
 import { createHash } from 'node:crypto';
 import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { formatSnapshotHeader, snapshotBodyBytes } from '../../../src/base/snapshot-header.ts';
+import { findMember } from '../../../src/cli/member-argument.ts';
 import { collectGarbage } from '../../support/collect-garbage.ts';
 import { tempDir } from '../../support/temp.ts';
 import { runLeasectl } from '../run-leasectl.ts';
@@ -249,4 +251,16 @@ describe('snapshot', () => {
       expect((await runLeasectl(['snapshot', verb, '--help'])).out).toContain('<file>');
     }
   });
+});
+
+it('a name that is also a number stands for the member with that ID, or else with that name', () => {
+  const members = [
+    { ID: 0xan, name: 'b' },
+    { ID: 0x100n, name: 'a' },
+    { ID: 0x200n, name: 'twin' },
+    { ID: 0x300n, name: 'twin' },
+    { ID: 0x400n, name: '' },
+  ];
+  expect(['a', 'b', 'c', ''].map((text) => findMember(members, text)?.ID)).toEqual([0xan, 0xan, undefined, undefined]);
+  expect(() => findMember(members, 'twin')).toThrow('give one of their IDs: 200, 300');
 });

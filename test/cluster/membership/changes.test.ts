@@ -18,6 +18,7 @@ import { createMemberSpec, peerUrl } from '../../../cluster/launcher/layout.ts';
 import { fetchPage, isReady, MemberProcess } from '../../../cluster/launcher/member-process.ts';
 import { retry, until } from '../../../cluster/launcher/poll.ts';
 import { freePorts } from '../../../src/platform/free-ports.ts';
+import { runLeasectl } from '../../cli/run-leasectl.ts';
 import { type GrpcConnection, openConnection, TestClient } from '../support/helpers.ts';
 
 const open: DynamicCluster[] = [];
@@ -93,6 +94,41 @@ test('a replaced member that restarts at another address exits and keeps its dat
   await two.stop('SIGKILL');
   await retryChange(() => connectTo(fresh).put('with two of three'));
   expect(await retryChange(() => connectTo(fresh).count('a', 'z'))).toBe(2);
+});
+
+test('leasectl replaces a member by its name, but not while it runs', { timeout: 120_000 }, async () => {
+  const cluster = await startCluster();
+  const [one, two, lost] = cluster.members as [MemberProcess, MemberProcess, MemberProcess];
+  const leasectl = (...argv: string[]) => runLeasectl([`--endpoints=${one.endpoint},${two.endpoint}`, ...argv]);
+  await retryChange(() => connectTo(one).put('before'));
+  const idOf = async ({ name }: MemberProcess) => (await listMembers(one)).find((each) => each.name === name)?.id;
+  const oldId = await idOf(lost);
+  expect(await leasectl('member', 'replace', lost.name)).toMatchObject({
+    code: 1,
+    err: expect.stringContaining('is running; stop it'),
+  });
+  expect(await leasectl('member', 'replace', 'other')).toMatchObject({
+    code: 128,
+    err: expect.stringContaining('no member has the name'),
+  });
+  await lost.stop('SIGKILL');
+  rmSync(lost.dataDir, { recursive: true });
+  // A change needs the other members to have been connected for 5 s.
+  await vi.waitFor(async () => expect(await leasectl('member', 'replace', lost.name)).toMatchObject({ code: 0 }), {
+    timeout: 30_000,
+    interval: 1_000,
+  });
+  lost.start({ LEASEHOLD_INITIAL_CLUSTER_STATE: 'existing' });
+  await until(() => isReady(lost));
+  expect(await retryChange(() => connectTo(lost).count('a', 'z'))).toBe(1);
+  expect([undefined, oldId]).not.toContain(await idOf(lost));
+
+  const follower = (await cluster.leader()) === one ? two : one;
+  const all = `--endpoints=${cluster.members.map(({ endpoint }) => endpoint).join()}`;
+  expect(await runLeasectl([all, 'move-leader', follower.name])).toMatchObject({ code: 0 });
+  expect(await cluster.leader()).toBe(follower);
+  await vi.waitFor(async () => expect((await leasectl('member', 'remove', lost.name)).code).toBe(0), 30_000);
+  expect(await listNames(follower)).toEqual([one.name, two.name]);
 });
 
 test('a cluster grown from one member to two recovers after both are killed', {
