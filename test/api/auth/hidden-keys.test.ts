@@ -2,10 +2,12 @@
  * What an ordinary user receives does not depend on the keys that it may not read (A1). Members that differ only in
  * such keys get the same requests, on every route, and must give the same responses.
  */
+
 import { expect, onTestFinished, test } from 'vitest';
 import { Logins } from '../../../src/api/auth/logins.ts';
 import { Tokens } from '../../../src/api/auth/tokens.ts';
 import { declaredMethods, httpPaths } from '../../../src/api/wire/codec.ts';
+import { wire } from '../../../src/api/wire/messages.ts';
 import { authChange } from '../../../src/store/commands/auth-change.ts';
 import { internalCaller } from '../../../src/store/commands/caller.ts';
 import { put } from '../../state/support/commands.ts';
@@ -72,6 +74,12 @@ function requestsFor(method) {
   if (method.endsWith('/Txn')) {
     const txns = keys.flatMap((range) => [{ compare: [range] }, { failure: [{ request_range: range }] }]);
     return txns.map((txn) => ({ ...txn, txn }));
+  }
+  if (method.includes('.Batch/')) {
+    return keys.map(({ key, range_end = '' }) => {
+      const request = wire.RangeRequest.encode({ key: bytes(atob(key)), rangeEnd: bytes(atob(range_end)) });
+      return { calls: [{ method: '/etcdserverpb.KV/Range', request: Buffer.from(request).toString('base64') }] };
+    });
   }
   if (method.includes('.KV/')) return keys.map((range) => ({ ...range, count_only: true, prev_kv: true }));
   if (!method.startsWith('/v3')) return [{}];

@@ -12,8 +12,12 @@ test('transactions nest as deep as the documented limit, and deeper ones are ref
   onTestFinished(() => cluster.stop());
   await cluster.ready();
   await using client = new Client({ endpoints: cluster.endpoints });
-  Object.assign(protobuf.util, { recursionLimit: 100 });
-  Object.assign(protobuf.Reader, { recursionLimit: 100 });
+  // Other test files share these with this one.
+  for (const holder of [protobuf.util, protobuf.Reader]) {
+    const { recursionLimit } = holder;
+    onTestFinished(() => void Object.assign(holder, { recursionLimit }));
+    Object.assign(holder, { recursionLimit: 100 });
+  }
   for (const depth of [50, 128]) expect((await nest(client.txn(), depth).commit()).succeeded).toBe(true);
   const deepest = (txn, depth) => txn.then((t) => (depth === 1 ? [] : t.txn((inner) => deepest(inner, depth - 1))));
   expect((await deepest(client.txn(), 129).commit()).succeeded).toBe(true);

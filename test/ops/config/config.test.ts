@@ -73,6 +73,10 @@ describe('valid configurations', () => {
       logFormat: 'json',
       logOutputs: ['default'],
       peerDial: new Map(),
+      peerHints: new Map(),
+      bumpRevisionIfNew: false,
+      refusesForeignHosts: false,
+      refusesForeignOrigins: false,
       warnings: [],
     });
   });
