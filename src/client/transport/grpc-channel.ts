@@ -361,6 +361,10 @@ export function toCallFailure(error: unknown, maybeSent: boolean): CallFailure {
   const { code, details, message } = error as Partial<grpc.ServiceError>;
   const text = details ?? message ?? String(error);
   if (typeof code !== 'number') return new CallFailure(grpcCodes.unknown, text, maybeSent);
+  // The rest of grpc-js's own message lists its internal timings.
+  if (code === grpcCodes.deadlineExceeded && text.startsWith('Deadline exceeded after')) {
+    return new CallFailure(code, 'no response in time', maybeSent);
+  }
   const isBroken = code === grpcCodes.internal && brokenConnectionPattern.test(text);
   const hint = text === 'Stream refused by server' ? ': the member is catching up, cut off or overloaded' : '';
   return new CallFailure(

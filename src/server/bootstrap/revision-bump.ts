@@ -77,7 +77,8 @@ async function tryBump(config: BumpConfig, member: Proposer, log: Logger): Promi
   if (outcome.result.type !== 'done' || outcome.result.touched === 0) return false;
   log.info('bumped the revision', { previous, revision });
   if (reason === 'new') {
-    log.warn('this cluster is new; if it has run before, its data is lost, but fencing tokens continue to rise');
+    const remedy = 'if you return to its old data, start once with --bump-revision-on-start';
+    log.warn(`this cluster is new and empty. If it has run before, fencing tokens continue to rise; ${remedy}`);
   }
   if (!isClockUsable) {
     const cause = `the system clock is behind the revision or far in the future, so the revision was bumped by ${fixedBump}`;

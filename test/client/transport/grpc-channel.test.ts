@@ -384,3 +384,8 @@ test('a call started on a closing connection counts as not sent', () => {
   const failure = toCallFailure({ code: grpcCodes.internal, details }, true);
   expect(failure).toMatchObject({ grpcCode: grpcCodes.unavailable, sent: false });
 });
+
+test("a timeout has the library's message, not that of grpc-js", () => {
+  const details = 'Deadline exceeded after 4.999s,LB pick: 0.001s,remote_addr=127.0.0.1:2379';
+  expect(toCallFailure({ code: grpcCodes.deadlineExceeded, details }, true).message).toBe('no response in time');
+});
