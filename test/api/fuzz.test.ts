@@ -96,7 +96,9 @@ test(`${count} requests to all methods, in process`, { timeout: 300_000 }, async
       };
       if (method.kind === 'serverStream') method.call(request, outgoing, call);
       else {
-        const more = Array.from({ length: random.below(4) }, () => randomRequest(types.request, random));
+        // A batch must wait for the results of the last one.
+        const moreCount = name.includes('.Batch/') ? 0 : random.below(4);
+        const more = Array.from({ length: moreCount }, () => randomRequest(types.request, random));
         const incoming = {
           listen: (sink: { message(raw: Uint8Array): void; end(): void }) => {
             for (const raw of [request, ...more]) if (ended === undefined) sink.message(raw);

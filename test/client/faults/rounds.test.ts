@@ -35,7 +35,7 @@ test.each(['semaphore', 'read-write'] as const)(
 test('calls and locks keep their results if batches are lost, late or answered in part', {
   tags: ['slow'],
 }, async () => {
-  const totals = { batches: 0, lost: 0, late: 0, partial: 0, acquisitions: 0, puts: 0 };
+  const totals = { batches: 0, reused: 0, lost: 0, late: 0, partial: 0, acquisitions: 0, puts: 0 };
   for (let seed = 1n; seed <= 12n; seed++) {
     for (const [name, count] of Object.entries(await runBusyRound(seed))) totals[name] += count;
   }
