@@ -37,7 +37,7 @@ export class ClientCall implements StreamCall, Caller {
     this.#sink = sink;
     this.#onFinish = onFinish;
     const { timeoutMs } = header;
-    if (timeoutMs !== undefined) this.#deadline = host.after(timeoutMs, () => this.#onDeadline(timeoutMs));
+    if (timeoutMs !== undefined) this.#deadline = host.after(timeoutMs, () => this.#onDeadline());
   }
 
   onConnected(end: ConnectionEnd, member: TestMember): void {
@@ -110,11 +110,9 @@ export class ClientCall implements StreamCall, Caller {
     queueMicrotask(() => this.#read());
   }
 
-  #onDeadline(timeoutMs: number): void {
+  #onDeadline(): void {
     this.#send((server) => server.onCancel());
-    this.finish(
-      this.#failure(grpcCodes.deadlineExceeded, `Deadline exceeded after ${(timeoutMs / 1_000).toFixed(3)}s`),
-    );
+    this.finish(this.#failure(grpcCodes.deadlineExceeded, 'no response in time'));
   }
 
   #failure(grpcCode: number, details: string): CallFailure {

@@ -58,7 +58,7 @@ function describeStatus(failure: unknown): unknown {
   if (failure === undefined) return 'OK';
   if (!(failure instanceof CallFailure)) throw failure;
   const { grpcCode, message } = failure;
-  return { grpcCode, text: message.replace(/ after .*$/, '') };
+  return { grpcCode, text: message };
 }
 
 async function callUnary(channel: Channel, path: string, request: Uint8Array, timeoutMs = 5_000): Promise<unknown> {
