@@ -38,7 +38,10 @@ test('pnpm installs the package without running scripts', { timeout }, async () 
 });
 
 test("Yarn installs the package in its default mode, Plug'n'Play", { timeout }, async () => {
-  const output = await sh(`(cd clone; npm pack) >&2; mkdir yarn-app; cd yarn-app; echo {} >package.json; touch yarn.lock
+  // Yarn looks up the optional native packages of every platform, which a registry mirror may lack.
+  const resolutions = Object.fromEntries(['node-unix-socket', 'msgpackr-extract'].map((name) => [name, 'link:./none']));
+  const output = await sh(`(cd clone; npm pack) >&2; mkdir -p yarn-app/none; cd yarn-app; touch yarn.lock
+    echo '${JSON.stringify({ resolutions })}' >package.json; echo {} >none/package.json
     export YARN_NPM_REGISTRY_SERVER=$(npm config get registry) YARN_UNSAFE_HTTP_WHITELIST='*' YARN_GLOBAL_FOLDER=$PWD/cache
     export YARN_ENABLE_TELEMETRY=0 YARN_ENABLE_SCRIPTS=0 YARN_ENABLE_IMMUTABLE_INSTALLS=0
     yarn='npx --yes --package=@yarnpkg/cli-dist@4 yarn'

@@ -29,10 +29,14 @@ async function checkTryLock(endpoints: readonly string[]): Promise<void> {
   const held = await one.tryLock('lock', { ttl: '9500ms' });
   expect(held?.held()).toBe(true);
   expect(await two.tryLock('lock')).toBeUndefined();
-  const leases = await Promise.all((await two.leases()).map((id) => two.timeToLive(id)));
+  // Without leasehold's Txn, a client uses its implicit session, and keeps that lease until it is closed.
+  await two.close();
+  const leases = await Promise.all((await one.leases()).map((id) => one.timeToLive(id)));
   expect(leases).toMatchObject([{ grantedTtl: 10n }]);
   await held?.release();
-  expect(await two.leases()).toEqual([]);
+  await one.close();
+  await using observer = new Client({ endpoints });
+  expect(await observer.leases()).toEqual([]);
 }
 
 const servers = [
