@@ -347,7 +347,7 @@ export class RunningMember {
     await deadline.waitFor('the leadership transfer', transferLeadership(this.#node, this.#member, log));
     const drained = Promise.all(this.#listeners.map(({ listener }) => listener.close(drainMsMax)));
     await sleep(nodeStopDelayMs);
-    // Clients do not know that they should stop using a stream that is open.
+    // GOAWAY stops only new RPCs. A client keeps sending batches on an open stream until its time for reuse ends.
     await Promise.race([drained, sleep(batchStreamMs, undefined, { ref: false })]);
     this.#node.enqueue({ type: 'stop' });
     await deadline.waitFor('client requests', drained);

@@ -4,7 +4,7 @@
  * @module-tag posix
  */
 import { spawnSync } from 'node:child_process';
-import { existsSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { existsSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { request } from 'node:http';
 import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -107,11 +107,11 @@ describe('three instances', { timeout }, () => {
     const home = tempDir('leasehold-embed-');
     const ports = await freePorts(6);
     const lines: string[] = [];
-    const start = async (names: string, places: number[]) => {
+    const start = async (names: string, places: number[], flags: string[] = []) => {
       const peers = Object.fromEntries([...'abc'].map((name, i) => [name, `127.0.0.1:${ports[places[i]]}`]));
       const log = (line: string) => lines.push(line);
       const members = await Promise.all(
-        [...names].map((name) => startMember({ name, peers, dataDir: join(home, name), log })),
+        [...names].map((name) => startMember({ name, peers, dataDir: join(home, name), flags, log })),
       );
       onTestFinished(() => closeAll(members));
       return members;
@@ -136,6 +136,21 @@ describe('three instances', { timeout }, () => {
     const [a] = await start('ab', [0, 1, 2]);
     expect(await takeToken(a)).toBeGreaterThan(before);
     expect(announcements()).toBeGreaterThan(0);
+  });
+
+  test('return to their old data with --bump-revision-on-start, above the tokens of a new cluster', async () => {
+    const { home, start } = await deployment();
+    await closeAll(await start('abc', [0, 1, 2]));
+    for (const name of 'ab') renameSync(join(home, name), join(home, `${name}.old`));
+    const interim = await start('ab', [0, 1, 2]);
+    const interimToken = await takeToken(interim[0]);
+    await closeAll(interim);
+    for (const name of 'ab') {
+      rmSync(join(home, name), { recursive: true });
+      renameSync(join(home, `${name}.old`), join(home, name));
+    }
+    const [a] = await start('abc', [0, 1, 2], ['--bump-revision-on-start']);
+    expect(await takeToken(a)).toBeGreaterThan(interimToken);
   });
 
   test.each([
@@ -192,9 +207,10 @@ test.skipIf(missing !== undefined)(
       const options = { name, peers, host: name, port: 2379, dataDir: process.env.DATA + name, timeout: '40s', log() {} };
       require('leasehold/server').startMember(options).then(async (member) => {
         await member.client({ endpoints: [other + ':2379'], timeout: '20s' }).put(name, '');
-        while ((await member.client().get(other)) === undefined);
         console.log('served');
-        setTimeout(process.exit, 3000);
+        // The other machine needs this member until it is done too.
+        fs.writeFileSync(process.env.DATA + name + '.done', '');
+        setInterval(() => fs.existsSync(process.env.DATA + other + '.done') && process.exit(), 50);
       });`;
     const script = `
       run() { ip netns exec $1 sh -c 'mount --bind "$DATA$0" /etc/hosts && exec "$NODE" -e "$APP" $1 $2' "$@"; }

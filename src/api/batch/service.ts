@@ -41,7 +41,7 @@ const batchableMethods: ReadonlySet<string> = new Set([
 /** `served` returns the methods with their interceptors. */
 export function batchService(api: Api, served: () => ServiceTable): ServiceMethods {
   const shared = { api, served, slots: new CallSlots() };
-  const call: BidiStream = (incoming, outgoing, ctx) => incoming.listen(new BatchStream(shared, outgoing, ctx));
+  const call: BidiStream = (incoming, outgoing, ctx) => incoming.listen(new BatchRunner(shared, outgoing, ctx));
   return { [batchMethod]: { kind: 'bidi', call } };
 }
 
@@ -52,7 +52,7 @@ interface Shared {
 }
 
 /** Runs the batches of one RPC, of which at most one is in progress. */
-class BatchStream implements Sink {
+class BatchRunner implements Sink {
   readonly #shared: Shared;
   readonly #outgoing: Outgoing;
   readonly #ctx: CallContext;
