@@ -51,6 +51,8 @@ export class CatchUp {
   readonly #listeners = new Set<() => void>();
   #phase: CatchUpPhase = 'current';
   #phaseSinceMs = 0;
+  /** When the phase was last `current`, not counting the time before the first `begin`. */
+  #lastCurrentMs: number | undefined;
   /** Whether a barrier has completed in time since `begin`. Only a leader can be `current` without that. */
   #hasCaughtUp = true;
   /** The first contact with another member as the leader since `begin`, and the latest contact with any leader. */
@@ -68,6 +70,11 @@ export class CatchUp {
 
   get isInProgress(): boolean {
     return this.#phase === 'checking' || this.refusal !== undefined;
+  }
+
+  /** For a member that is not `current`. Infinity if it has not been since its start. */
+  get msSinceCurrent(): number {
+    return this.#member.clock.nowMs() - (this.#lastCurrentMs ?? Number.NEGATIVE_INFINITY);
   }
 
   /** The error with which requests are refused, if they are. */
@@ -186,8 +193,10 @@ export class CatchUp {
 
   #enter(phase: CatchUpPhase): void {
     if (phase === this.#phase) return;
-    this.#phase = phase;
     this.#phaseSinceMs = this.#member.clock.nowMs();
+    const wasCurrent = this.#phase === 'current' && this.#lastCurrentMs !== undefined;
+    if (wasCurrent || phase === 'current') this.#lastCurrentMs = this.#phaseSinceMs;
+    this.#phase = phase;
     for (const listener of [...this.#listeners]) listener();
   }
 }

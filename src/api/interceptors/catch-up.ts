@@ -7,6 +7,7 @@
  * granted).
  */
 import { waitingBytesMax } from '../../base/limits.ts';
+import { attemptMs } from '../../transport/grpc/reconnects.ts';
 import { hasCallEnded, type Incoming, type Method, onCallEnd, type Sink } from '../../transport/rpc/service.ts';
 import { RpcError, TryAnotherMember } from '../../transport/rpc/status.ts';
 import { requestWeight } from '../admission/costs.ts';
@@ -18,12 +19,10 @@ import { rpcError, toRpcError } from '../wire/errors.ts';
 import { wire } from '../wire/messages.ts';
 import { clientVersionKey, forwardsRenewals } from './guards.ts';
 
-/** Long enough for a client to connect to another member, and half of the dial timeout of `etcdctl` and `leasectl`. */
-const prefaceDelayMs = 1_000;
-
 /**
  * Returns undefined if a new HTTP/2 connection may be accepted at once. Otherwise the promise resolves when the member
- * serves again, or after `prefaceDelayMs`, so that operators can still query it.
+ * serves again, or after a delay, so that operators can still query it. The delay is short at first, because the
+ * member's own holders may reach it again through one address, and their leases are about to expire.
  */
 export function delayPreface({ catchUp, clock }: Member): Promise<void> | undefined {
   if (!catchUp.isInProgress) return undefined;
@@ -33,7 +32,7 @@ export function delayPreface({ catchUp, clock }: Member): Promise<void> | undefi
       unsubscribe();
       resolve();
     };
-    const timer = clock.after(prefaceDelayMs, finish);
+    const timer = clock.after(attemptMs(catchUp.msSinceCurrent), finish);
     const unsubscribe = catchUp.onChange(() => catchUp.isInProgress || finish());
   });
 }

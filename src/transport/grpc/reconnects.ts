@@ -15,10 +15,15 @@ interface OpenConnection {
 }
 
 const checkMs = 50;
-/** A connection stays for this fraction of the time for which the member has been unavailable, within these bounds. */
-const lifetimeFraction = 1 / 4;
-const lifetimeMsMin = 50;
-const lifetimeMsMax = 1_000;
+const attemptFraction = 1 / 4;
+const attemptMsMin = 50;
+/** Half of the dial timeout of `etcdctl` and `leasectl`. */
+const attemptMsMax = 1_000;
+
+/** How long a member that has not served for `unavailableMs` may detain a new connection. */
+export function attemptMs(unavailableMs: number): number {
+  return Math.max(attemptMsMin, Math.min(attemptMsMax, attemptFraction * unavailableMs));
+}
 
 export class Reconnects {
   readonly #connections: Iterable<OpenConnection>;
@@ -40,11 +45,10 @@ export class Reconnects {
   #check(nowMs: number): void {
     this.#unavailableSinceMs = this.#isUnavailable() ? (this.#unavailableSinceMs ?? nowMs) : undefined;
     if (this.#unavailableSinceMs === undefined) return;
-    const grownMs = lifetimeFraction * (nowMs - this.#unavailableSinceMs);
-    const lifetimeMs = Math.max(lifetimeMsMin, Math.min(lifetimeMsMax, grownMs));
+    const lifetimeMs = attemptMs(nowMs - this.#unavailableSinceMs);
     for (const connection of this.#connections) {
       // Go's client keeps a connection to each of its endpoints, and would replace an unused one forever.
-      if (lifetimeMs === lifetimeMsMax && !connection.isUsed) continue;
+      if (lifetimeMs === attemptMsMax && !connection.isUsed) continue;
       // The library reconnects by itself, and grpc-js would drop its open calls at the first ping after a GOAWAY.
       if (connection.hasOpenLibraryCalls) continue;
       if (nowMs - connection.readySinceMs >= lifetimeMs) connection.goAway();

@@ -276,3 +276,35 @@ test('A1: a member without a state cannot authenticate, so it serves only its st
   );
   expect(health.status).toBe(2);
 });
+
+describe('the preface of a member that catches up', () => {
+  async function expectDelay(ms: number): Promise<void> {
+    const raw = await RawSocket.connected(fixture.port);
+    raw.send(http2Preface);
+    await until(() => timers.size > 0, 'the connection is accepted');
+    expect(vi.mocked(fixture.member.clock.after).mock.lastCall?.[0]).toBe(ms);
+    raw.destroy();
+  }
+
+  test('is 1 s late after a start', async () => {
+    beginCatchUp();
+    await expectDelay(1_000);
+  });
+
+  test.each([
+    [0, 50],
+    [1_200, 300],
+    [60_000, 1_000],
+  ])(
+    'V13: %i ms after it last served is %i ms late, so that its holders can try other members',
+    async (ms, delayMs) => {
+      beginCatchUp();
+      reachBarrier();
+      await fixture.member.catchUp.whenCurrent();
+      nowMs += 100_000;
+      beginCatchUp();
+      pass(ms);
+      await expectDelay(delayMs);
+    },
+  );
+});
