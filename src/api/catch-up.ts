@@ -51,8 +51,9 @@ export class CatchUp {
   readonly #listeners = new Set<() => void>();
   #phase: CatchUpPhase = 'current';
   #phaseSinceMs = 0;
-  /** When the phase was last `current`, not counting the time before the first `begin`. */
-  #lastCurrentMs: number | undefined;
+  /** See `msSinceServing`. Undefined until the phase has become `current`. */
+  #lastServingMs: number | undefined;
+  #wasCutOff = false;
   /** Whether a barrier has completed in time since `begin`. Only a leader can be `current` without that. */
   #hasCaughtUp = true;
   /** The first contact with another member as the leader since `begin`, and the latest contact with any leader. */
@@ -72,9 +73,12 @@ export class CatchUp {
     return this.#phase === 'checking' || this.refusal !== undefined;
   }
 
-  /** For a member that is not `current`. Infinity if it has not been since its start. */
-  get msSinceCurrent(): number {
-    return this.#member.clock.nowMs() - (this.#lastCurrentMs ?? Number.NEGATIVE_INFINITY);
+  /**
+   * For a member that is not `current`: the time since it was, or since it was then cut off, which ends the keep-alive
+   * streams that have stayed. Infinity if it has not served since its start.
+   */
+  get msSinceServing(): number {
+    return this.#member.clock.nowMs() - (this.#lastServingMs ?? Number.NEGATIVE_INFINITY);
   }
 
   /** The error with which requests are refused, if they are. */
@@ -120,6 +124,9 @@ export class CatchUp {
   /** Call several times per election timeout. */
   update(): void {
     const { isCutOff, lacksSpace, suspendReason } = this.#member;
+    if (isCutOff && !this.#wasCutOff && this.#lastServingMs !== undefined)
+      this.#lastServingMs = this.#member.clock.nowMs();
+    this.#wasCutOff = isCutOff;
     // The clients of a corrupt member must see that error.
     if (suspendReason === 'corrupt') this.#enter('isolated');
     else if (lacksSpace) this.#enter('outOfSpace');
@@ -194,8 +201,8 @@ export class CatchUp {
   #enter(phase: CatchUpPhase): void {
     if (phase === this.#phase) return;
     this.#phaseSinceMs = this.#member.clock.nowMs();
-    const wasCurrent = this.#phase === 'current' && this.#lastCurrentMs !== undefined;
-    if (wasCurrent || phase === 'current') this.#lastCurrentMs = this.#phaseSinceMs;
+    const wasCurrent = this.#phase === 'current' && this.#lastServingMs !== undefined;
+    if (wasCurrent || phase === 'current') this.#lastServingMs = this.#phaseSinceMs;
     this.#phase = phase;
     for (const listener of [...this.#listeners]) listener();
   }

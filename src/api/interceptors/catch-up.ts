@@ -32,7 +32,7 @@ export function delayPreface({ catchUp, clock }: Member): Promise<void> | undefi
       unsubscribe();
       resolve();
     };
-    const timer = clock.after(attemptMs(catchUp.msSinceCurrent), finish);
+    const timer = clock.after(attemptMs(catchUp.msSinceServing), finish);
     const unsubscribe = catchUp.onChange(() => catchUp.isInProgress || finish());
   });
 }

@@ -307,4 +307,15 @@ describe('the preface of a member that catches up', () => {
       await expectDelay(delayMs);
     },
   );
+
+  test('V13: is 50 ms late once the member is cut off, however long it has been behind', async () => {
+    beginCatchUp();
+    reachBarrier();
+    await fixture.member.catchUp.whenCurrent();
+    beginCatchUp();
+    pass(60_000);
+    fixture.member.isCutOff = true;
+    pass(100);
+    await expectDelay(50);
+  });
 });
