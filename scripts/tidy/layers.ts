@@ -32,7 +32,8 @@ const layers: ReadonlyMap<string, Layer> = new Map([
   ['storage', impure('base', 'raft', 'store', 'state', 'format', 'platform')],
   // It reads PEM files as the client does.
   ['transport', impure('base', 'raft', 'store', 'node', 'http2', 'platform', 'client')],
-  ['ops', impure('base', 'store', 'platform', 'listing', 'transport')],
+  // It reads cluster files as the client does.
+  ['ops', impure('base', 'store', 'platform', 'listing', 'client', 'transport')],
   ['api', impure(...core, 'http2', 'schema', 'platform', 'listing', 'transport', 'ops')],
   // A new member uses the client to query a discovery service.
   ['server', impure(...core, 'format', 'schema', 'platform', 'client', 'storage', 'transport', 'ops', 'api')],

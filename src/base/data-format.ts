@@ -25,6 +25,7 @@ export const dataFormats: readonly DataFormat[] = [
   { number: 4, release: '0.2.0', allows: 'causes of deletions, txns that make leases, freeze' },
   { number: 5, release: '0.2.0', allows: 'version files beside LevelDB' },
   { number: 6, release: '0.3.0', allows: 'revision bumps in the log' },
+  { number: 7, release: '0.5.0', allows: 'removed names in the member list' },
 ];
 
 /** Required once the backend is migrated from an older backend format. Releases before 0.1.0 would delete it. */
@@ -51,6 +52,9 @@ export const versionFilesDataFormat = 5;
  */
 export const bumpDataFormat = 6;
 
+/** Required once an operator has removed a member of a cluster that runs from a cluster file (docs/decisions/0073). */
+export const removedNamesDataFormat = 7;
+
 /**
  * Whether version files may be written. Writing them raises the directory to format 5. Formats 4 and 5 came in the same
  * release, so from format 4 on, every release that can open the directory also reads version files.
@@ -75,7 +79,7 @@ export function dataFormatOfEntry(entryFormat: number | undefined): number {
 }
 
 export const oldestDataFormat = 1;
-export const newestDataFormat = 6;
+export const newestDataFormat = 7;
 
 /** Returns the first release that supports `format`, or undefined if it is newer than this release. */
 export function releaseOfDataFormat(format: number): string | undefined {

@@ -8,7 +8,7 @@ import type { Credentials } from '../client/transport/tokens.ts';
 import { badArgs, Exit, exitCodes, generalError } from './exit.ts';
 import type { FlagValues } from './global-flags.ts';
 import type { Sink } from './output/output.ts';
-import { printReason } from './tls.ts';
+import { loadClusterFile, printReason } from './tls.ts';
 
 /** etcd closes connections that ping more often than every 5 s. Go clients enforce a minimum interval too. */
 const pingMsMin = 6_000;
@@ -20,10 +20,14 @@ export interface SecurityOptions {
   readonly auth: Credentials | undefined;
   /** If undefined, only `https://` endpoints use TLS. */
   readonly tls: TlsOptions | undefined;
+  /** See `GrpcChannelOptions`. */
+  readonly currentTls?: (() => TlsOptions) | undefined;
 }
 
-/** Parses `--endpoints`. Throws an `Exit` if an endpoint is invalid. */
+/** Parses `--endpoints`, whose default is the list in `--cluster-file`. Throws an `Exit` if an endpoint is invalid. */
 export function parseEndpoints(values: FlagValues): readonly string[] {
+  const file = values.isGiven('endpoints') ? undefined : loadClusterFile(values);
+  if (file !== undefined) return file.members.map(({ clientUrl }) => clientUrl);
   const list = values
     .text('endpoints')
     .split(',')
@@ -66,7 +70,7 @@ export async function discoverEndpoints(values: FlagValues, resolve: ResolveServ
 export function clientOptions(
   values: FlagValues,
   endpoints: readonly string[],
-  { auth, tls }: SecurityOptions,
+  { auth, tls, currentTls }: SecurityOptions,
   sink: Sink,
 ): ClientOptions {
   const pingMs = Math.max(pingMsMin, values.ms('keepalive-time'));
@@ -79,7 +83,13 @@ export function clientOptions(
     pingTimeout: pingTimeoutMs,
     // Print certificate errors as they occur: some commands retry forever, and others report only etcdctl's text for a
     // timeout.
-    connect: grpcConnect({ tls, pingMs, pingTimeoutMs, onCertificateError: (message) => printReason(sink, message) }),
+    connect: grpcConnect({
+      tls,
+      currentTls,
+      pingMs,
+      pingTimeoutMs,
+      onCertificateError: (message) => printReason(sink, message),
+    }),
     ...(auth === undefined ? {} : { auth }),
     ...(tls === undefined ? {} : { tls }),
   };

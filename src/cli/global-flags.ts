@@ -1,5 +1,6 @@
 /** Defines the global flags. A value comes from the command line, else from `LEASECTL_*`, else from `ETCDCTL_*`. */
 import { parseBool, parseDurationMs } from '../base/argv.ts';
+import { clusterFileVariable } from '../client/cluster-file.ts';
 import { checkFlag, type Flag, switchFlag, valueFlag } from './flags.ts';
 import { formats } from './output/output.ts';
 
@@ -12,6 +13,11 @@ export const globalFlags: readonly Flag[] = [
     '127.0.0.1:2379',
     'Comma-separated member addresses: host:port, http://…, https://… or unix:///path',
     'list',
+  ),
+  valueFlag(
+    'cluster-file',
+    '',
+    'client.json from `leasehold init`, with endpoints and certificates; also LEASEHOLD_CLUSTER_FILE',
   ),
   { ...valueFlag('write-out', 'simple', `Output format: ${formats.join(', ')}`), short: 'w', choices: formats },
   switchFlag('hex', 'Print byte strings and IDs in hexadecimal'),
@@ -85,6 +91,7 @@ export class FlagValues {
   #userValue(name: string): string | undefined {
     if (this.#given.has(name) || this.#commandFlags.some((flag) => flag.name === name)) return this.#given.get(name);
     const variable = name.toUpperCase().replaceAll('-', '_');
-    return this.#env[`LEASECTL_${variable}`] || this.#env[`ETCDCTL_${variable}`] || undefined;
+    const fallback = name === 'cluster-file' ? clusterFileVariable : `ETCDCTL_${variable}`;
+    return this.#env[`LEASECTL_${variable}`] || this.#env[fallback] || undefined;
   }
 }

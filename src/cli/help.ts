@@ -5,7 +5,7 @@ import { globalFlags } from './global-flags.ts';
 import type { Style } from './output/style.ts';
 
 /** The global flags that the overview lists. */
-const overviewFlags = ['endpoints', 'write-out', 'command-timeout', 'user'];
+const overviewFlags = ['endpoints', 'cluster-file', 'write-out', 'command-timeout', 'user'];
 
 const firstColumnWidthMax = 30;
 const wrapWidthMin = 20;

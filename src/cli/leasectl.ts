@@ -25,7 +25,7 @@ import { allGlobalFlags, FlagValues } from './global-flags.ts';
 import { commandHelp, familyHelp, overviewHelp } from './help.ts';
 import { Output } from './output/output.ts';
 import { createStyle, type Style } from './output/style.ts';
-import { loadTlsOptions, printReason } from './tls.ts';
+import { loadSecurity, printReason } from './tls.ts';
 
 /** The part of a command's context that comes from the process. programs/leasectl.ts supplies it, except in tests. */
 export interface Host
@@ -122,7 +122,7 @@ function createContext({ command, flags, args, argsAfterDashes }: Invocation, ho
     if (security === undefined) {
       const [user, password, token] = [values.text('user'), values.text('password'), values.text('auth-jwt-token')];
       auth ??= resolveCredentials({ user, password, token }, promptSecret);
-      security = { auth: await auth, tls: loadTlsOptions(values) };
+      security = { auth: await auth, ...loadSecurity(values, sink) };
     }
     const client = new Client(clientOptions(values, endpoints, security, sink));
     clients.push(client);

@@ -1,9 +1,26 @@
 /** Loads the TLS files that the flags name, and prints why connections failed. */
 import { readFileSync } from 'node:fs';
+import {
+  type ClusterFile,
+  ClusterFileError,
+  clusterTls,
+  describeExposure,
+  readClusterFile,
+} from '../client/cluster-file.ts';
 import type { NamedTlsOptions } from '../client/transport/tls.ts';
 import { badArgs } from './exit.ts';
 import type { FlagValues } from './global-flags.ts';
 import type { Sink } from './output/output.ts';
+
+/** Reads --cluster-file, if it is given. Throws an `Exit` if it cannot be used. */
+export function loadClusterFile(values: FlagValues): ClusterFile | undefined {
+  const source = values.text('cluster-file');
+  try {
+    return source === '' ? undefined : readClusterFile(source);
+  } catch (error) {
+    throw error instanceof ClusterFileError ? badArgs(`--cluster-file: ${error.message}`) : error;
+  }
+}
 
 /**
  * Returns undefined if no flag enables TLS, in which case only `https://` endpoints use it. `prefix` selects a set of
@@ -26,6 +43,10 @@ export function loadTlsOptions(values: FlagValues, prefix = ''): NamedTlsOptions
   if ((cert === undefined) !== (key === undefined)) {
     throw badArgs(`--${prefix}cert and --${prefix}key must be given together`);
   }
+  const file = prefix === '' && ca === undefined ? loadClusterFile(values) : undefined;
+  if (file !== undefined) {
+    return { ...clusterTls(file), ...(cert === undefined || key === undefined ? {} : { cert, key }) };
+  }
   const skipVerify = prefix === '' && values.isOn('insecure-skip-tls-verify');
   const isEnabled = ca !== undefined || cert !== undefined || skipVerify || !values.isOn(`${prefix}insecure-transport`);
   // SRV records can be forged, so the certificate must name the domain that the user gave.
@@ -38,6 +59,29 @@ export function loadTlsOptions(values: FlagValues, prefix = ''): NamedTlsOptions
     ...(cert === undefined || key === undefined ? {} : { cert, key }),
     ...(skipVerify ? { verify: false } : {}),
   };
+}
+
+/** Like `loadTlsOptions`, but a command that runs for long follows a rotation of the cluster file. */
+export function loadSecurity(
+  values: FlagValues,
+  sink: Sink,
+): { readonly tls: NamedTlsOptions | undefined; readonly currentTls?: () => NamedTlsOptions } {
+  const tls = loadTlsOptions(values);
+  if (tls === undefined || values.text('cluster-file') === '' || values.text('cacert') + values.text('cert') !== '') {
+    return { tls };
+  }
+  const exposure = describeExposure(values.text('cluster-file'));
+  if (exposure !== undefined) printReason(sink, `Warning: ${exposure}`);
+  let latest = tls;
+  const currentTls = (): NamedTlsOptions => {
+    try {
+      latest = loadTlsOptions(values) ?? latest;
+    } catch {
+      // The file may be in the middle of a copy.
+    }
+    return latest;
+  };
+  return { tls, currentTls };
 }
 
 const printedReasons = new WeakMap<Sink, string>();

@@ -26,7 +26,7 @@ import type { QueueContext } from './lock/queue.ts';
 import { QueueMonitors } from './lock/queue-monitor.ts';
 import { type ScanLocksOptions, scanLocks } from './lock/scan.ts';
 import { openSession, type Session, type SessionOptions } from './lock/session.ts';
-import { type ClientOptions, resolveOptions } from './options.ts';
+import { type ClientOptions, type ClusterFileOptions, resolveOptions } from './options.ts';
 import type { RegistrationContext } from './registry/registrar.ts';
 import { type RegisterSettings, Registration } from './registry/registration.ts';
 import { Registry, type RegistryOptions } from './registry/registry.ts';
@@ -77,7 +77,7 @@ export type { Leader } from './lock/observe.ts';
 export type { ScanLocksOptions } from './lock/scan.ts';
 export type { Session, SessionOptions } from './lock/session.ts';
 export type { Term } from './lock/term.ts';
-export type { ClientOptions } from './options.ts';
+export type { ClientOptions, ClusterFileOptions } from './options.ts';
 export type { RegisteredEvent, RegistrationLostEvent, RegistrationLostReason } from './registry/events.ts';
 export { type GrpcResolverOptions, type HasRegistry, registerGrpcResolver } from './registry/grpc-resolver.ts';
 export type { Instance, InstanceInput, Layout, LayoutName, Read } from './registry/layout.ts';
@@ -121,11 +121,14 @@ export class Client extends LeaseClient implements AsyncDisposable {
   readonly #closingCalls: Calls;
   #closing: Promise<void> | undefined;
 
+  /** Creates a client from a cluster file, by default the one in `LEASEHOLD_CLUSTER_FILE`. */
+  constructor(options?: ClusterFileOptions);
   /**
    * Creates a client, which connects on its first call. Throws a `LeaseError` (`invalid_argument`) that names any
    * invalid option.
    */
-  constructor(options: ClientOptions) {
+  constructor(options: ClientOptions);
+  constructor(options?: ClusterFileOptions) {
     const { endpoints, connect, clock, auth, timeoutMs, connectMs, namespace, ...routing } = resolveOptions(options);
     const balancer = new Balancer(endpoints, connect, clock, connectMs);
     const tokens = auth === undefined ? undefined : new Tokens(balancer, auth, clock);
@@ -133,6 +136,7 @@ export class Client extends LeaseClient implements AsyncDisposable {
     const calls = new Calls(balancer, clock, tokens, timeoutMs, closed.signal);
     const streams = new Streams(balancer, calls);
     if (routing.prefer === 'leader') preferLeader(clock, balancer, calls);
+    routing.endpointsFile?.addEndpointsTo(balancer, clock);
     if (routing.discover) discover(clock, balancer, calls, endpoints, routing.secure);
     super({
       calls,
@@ -164,7 +168,7 @@ export class Client extends LeaseClient implements AsyncDisposable {
       this.#queueContext,
       this.#sessions,
       new TryLockFastPath(this.leaseParts, cleanup),
-      options.label,
+      options?.label,
     );
   }
 

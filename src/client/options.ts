@@ -1,8 +1,10 @@
 /** Client options, with their defaults and validation. */
 import { checkCall } from './arguments/check.ts';
 import { type Clock, systemClock } from './clock.ts';
+import { clusterFileVariable } from './cluster-file.ts';
 import { invalidArgument } from './errors.ts';
 import type { Connect } from './transport/channel.ts';
+import { ClusterFileSource } from './transport/cluster-file-source.ts';
 import { parseEndpoint } from './transport/endpoint.ts';
 import { grpcConnect, type TlsOptions } from './transport/grpc-channel.ts';
 import type { Credentials } from './transport/tokens.ts';
@@ -46,19 +48,36 @@ export interface ClientOptions {
   readonly connect?: Connect;
 }
 
+/** Options of a client that gets its endpoints and certificates from a cluster file. */
+export interface ClusterFileOptions extends Omit<ClientOptions, 'endpoints'> {
+  /**
+   * The path or the contents of `client.json` from `leasehold init`. A file is read again when it changes. Without
+   * `endpoints`, the default is the variable `LEASEHOLD_CLUSTER_FILE`.
+   */
+  readonly clusterFile?: string | undefined;
+  /** Replaces the addresses in the file, for example by that of a load balancer. */
+  readonly endpoints?: readonly string[] | undefined;
+}
+
 /** The default of `ClientOptions.ping`. */
 export const pingMsDefault = 6_000;
 
 /** Checks the options and adds the defaults. Throws `invalid_argument`. */
-export function resolveOptions(options: ClientOptions) {
-  checkCall('new Client({ endpoints, tls, auth })', [options]);
-  const { tls, prefer = 'any' } = options;
+export function resolveOptions(given: ClusterFileOptions | undefined) {
+  const variable = process.env[clusterFileVariable];
+  const options = variable ? (given ?? {}) : (given as ClusterFileOptions);
+  checkCall('new Client({ endpoints, clusterFile, tls, auth })', [options]);
+  const { prefer = 'any' } = options;
   const auth = options.auth || undefined;
-  const endpoints = Array.from(options.endpoints ?? [], String);
+  const source = options.clusterFile || (options.endpoints ? undefined : variable);
+  const file = source ? new ClusterFileSource(source) : undefined;
+  const currentTls = file && ((): TlsOptions => ({ ...file.tls, ...options.tls }));
+  const tls = currentTls?.() ?? options.tls;
+  const endpoints = Array.from(options.endpoints ?? file?.endpoints ?? [], String);
   const pingMs = durationMs(options.ping ?? pingMsDefault, 'ping');
   const pingTimeoutMs = options.pingTimeout === undefined ? undefined : durationMs(options.pingTimeout, 'pingTimeout');
   if (endpoints.length === 0) {
-    throw invalidArgument("endpoints is empty; specify at least one, such as ['127.0.0.1:2379']");
+    throw invalidArgument("endpoints is empty; specify at least one, such as ['127.0.0.1:2379'], or clusterFile");
   }
   for (const endpoint of endpoints) parseEndpoint(endpoint, tls !== undefined);
   if (auth !== undefined) checkCredentials(auth);
@@ -76,7 +95,9 @@ export function resolveOptions(options: ClientOptions) {
     /** Whether endpoints without a scheme use TLS. */
     secure: tls !== undefined,
     clock: options.clock ?? systemClock,
-    connect: options.connect ?? grpcConnect({ tls, pingMs, pingTimeoutMs }),
+    connect: options.connect ?? grpcConnect({ tls, currentTls, pingMs, pingTimeoutMs }),
+    /** The file from which the endpoints come, if they do. */
+    endpointsFile: options.endpoints ? undefined : file,
   };
 }
 

@@ -62,7 +62,8 @@ async function waitUntilReady(
   const cleanups: (() => void)[] = [];
   const waitFor = (process: MemberProcess): Promise<Member> =>
     new Promise((resolve, reject) => {
-      const remedy = `start a majority of its peers, check that they reach it at ${process.plan.listenPeerUrls.join(' or ')}`;
+      const peers = process.plan.clusterFile === undefined ? 'a majority of its peers' : 'the other members';
+      const remedy = `start ${peers}, check that they reach it at ${process.plan.listenPeerUrls.join(' or ')}`;
       const problem = `was not ready within ${timeoutMs} ms; ${remedy}, or raise the timeout`;
       cleanups.push(
         systemClock.after(timeoutMs, () => reject(new LeaseError('timeout', process.describe(problem)))).cancel,

@@ -24,24 +24,27 @@ export abstract class Server extends EventTarget implements AsyncDisposable {
   readonly endpoints: readonly string[];
   /** @internal The default of `client`. If `endpoints` need TLS, these are private Unix sockets. */
   readonly ownEndpoints: readonly string[];
+  readonly #clusterFile: string | undefined;
   readonly #clients = new Set<Client>();
   #closing: Promise<void> | undefined;
 
   /** @internal */
-  constructor(endpoints: readonly string[], ownEndpoints: readonly string[]) {
+  constructor(endpoints: readonly string[], ownEndpoints: readonly string[], clusterFile?: string) {
     super();
+    this.#clusterFile = clusterFile;
     this.endpoints = endpoints;
     this.ownEndpoints = ownEndpoints;
   }
 
   /**
    * Creates a client, by default for `endpoints`. If those need TLS and `options` has no `tls`, it uses a Unix socket
-   * that only this user can open. `close` closes it too.
+   * that only this user can open. With a cluster file, it uses all members. `close` closes it too.
    */
   client(options: Partial<ClientOptions> = {}): Client {
     if (this.#closing !== undefined) throw closedError('the server');
+    const clusterFile = this.#clusterFile;
     const endpoints = options.endpoints ?? (options.tls ? this.endpoints : this.ownEndpoints);
-    const client = new Client({ ...options, endpoints });
+    const client = new Client(clusterFile === undefined ? { ...options, endpoints } : { clusterFile, ...options });
     this.#clients.add(client);
     client.core.closed.addEventListener('abort', () => this.#clients.delete(client));
     return client;
@@ -88,8 +91,8 @@ export class Member extends Server {
 
   /** @internal */
   constructor(process: MemberProcess, endpoints: readonly string[]) {
-    const { socketPath } = process.plan;
-    super(endpoints, socketPath === undefined ? endpoints : [`unix://${socketPath}`]);
+    const { socketPath, clusterFile } = process.plan;
+    super(endpoints, socketPath === undefined ? endpoints : [`unix://${socketPath}`], clusterFile);
     this.name = process.name;
     this.dataDir = process.dataDir;
     this.pid = process.pid;

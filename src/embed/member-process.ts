@@ -10,6 +10,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
+import { clusterFileVariable } from '../client/cluster-file.ts';
 import { LeaseError } from '../client/errors.ts';
 import { embeddedVariable, type ReadyMessage } from '../platform/embedding.ts';
 import { packageUrl } from '../platform/package-files.ts';
@@ -38,7 +39,7 @@ export class MemberProcess {
   #isStopping = false;
 
   constructor(plan: MemberPlan, options: ServerOptions) {
-    const { name, dataDir, flags, socketPath } = plan;
+    const { name, dataDir, flags, socketPath, clusterFile } = plan;
     const program = findProgram();
     this.name = name;
     this.plan = plan;
@@ -62,7 +63,12 @@ export class MemberProcess {
     ];
     const inherited = Object.entries(process.env).filter(([variable]) => !applicationVariables.test(variable));
     this.#child = spawn(process.execPath, args, {
-      env: { ...Object.fromEntries(inherited), ...options.env, [embeddedVariable]: JSON.stringify(tempDirs) },
+      env: {
+        ...Object.fromEntries(inherited),
+        ...options.env,
+        ...(clusterFile === undefined ? {} : { [clusterFileVariable]: clusterFile }),
+        [embeddedVariable]: JSON.stringify(tempDirs),
+      },
       stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
       // Ctrl-C must reach only the application, which still needs the member to release its locks.
       detached: true,

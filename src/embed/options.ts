@@ -23,6 +23,11 @@ export interface ServerOptions {
 export interface MemberOptions extends ServerOptions {
   /** The member's name; `default` if it has no peers. */
   readonly name?: string | undefined;
+  /**
+   * The path or the contents of `member.json` from `leasehold init`, which replaces `peers`, `host` and `port`. Needs
+   * `name` and `dataDir`. With those two alone, the default is the variable `LEASEHOLD_CLUSTER_FILE`.
+   */
+  readonly clusterFile?: string | undefined;
   /** All members by name, including this one, with the `host:port` at which they reach each other. Needs `dataDir`. */
   readonly peers?: Readonly<Record<string, string>> | undefined;
   /** The host name or IP address at which it serves clients; 127.0.0.1 by default. */
@@ -63,7 +68,7 @@ const peers: Kind = {
   accepts: (value, args) => objectKind.accepts(value, args) && Object.values(value as object).every(isPeerAddress),
 };
 const kindsByFunction = {
-  startMember: { name: text, peers, host: text, port: integer(0, 65_535), ...serverKinds },
+  startMember: { name: text, clusterFile: text, peers, host: text, port: integer(0, 65_535), ...serverKinds },
   startCluster: { members: integer(1, 7), ...serverKinds },
 };
 

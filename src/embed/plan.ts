@@ -1,5 +1,6 @@
 /** Chooses the names, directories and addresses of embedded members, and expresses them as flags. */
 import { join, resolve } from 'node:path';
+import { type ClusterFile, clusterFileVariable, isFileContents, readClusterFile } from '../client/cluster-file.ts';
 import { invalidArgument } from '../client/errors.ts';
 import { freePorts, listenError } from '../platform/free-ports.ts';
 import { inspectDataDir } from '../storage/datadir/inspect.ts';
@@ -13,6 +14,8 @@ export interface MemberPlan {
   /** Undefined for a temporary directory. */
   readonly dataDir: string | undefined;
   readonly flags: readonly string[];
+  /** The path or the contents. It is passed as a variable, which other users cannot see. */
+  readonly clusterFile?: string;
   /** See `ClientPort`. */
   readonly socketPath: string | undefined;
   /** Where it waits for its peers, for error messages. */
@@ -30,7 +33,10 @@ interface Peer {
 const loopback = '127.0.0.1';
 
 export async function planMember(options: MemberOptions): Promise<MemberPlan> {
-  const { name = 'default', peers, dataDir } = options;
+  const { name = 'default', peers, dataDir, host, port } = options;
+  const usesVariable = options.name !== undefined && dataDir !== undefined && (peers ?? host ?? port) === undefined;
+  const clusterFile = options.clusterFile ?? (usesVariable ? process.env[clusterFileVariable] : undefined);
+  if (clusterFile) return planFromFile(options, clusterFile);
   // Data in a temporary directory is meant to be lost, and tests may expect small revisions.
   const flags = dataDir === undefined ? [] : ['--bump-revision-if-new'];
   const stored = await readPeerUrls(dataDir);
@@ -72,6 +78,32 @@ export async function planMember(options: MemberOptions): Promise<MemberPlan> {
     `--initial-advertise-peer-urls=${self.url}`,
     ...(stored.size === 0 ? [] : [`--peer-hints=${hints.join()}`]),
   ]);
+}
+
+function planFromFile({ name, dataDir, peers, host, port }: MemberOptions, source: string): MemberPlan {
+  if ((peers ?? host ?? port) !== undefined) {
+    throw invalidArgument('clusterFile has the addresses of all members; omit peers, host and port');
+  }
+  let file: ClusterFile;
+  try {
+    file = readClusterFile(source);
+  } catch (error) {
+    throw invalidArgument(`clusterFile: ${(error as Error).message}`);
+  }
+  const self = file.members.find((member) => member.name === name);
+  if (self === undefined) {
+    const names = file.members.map((member) => member.name).join(', ');
+    throw invalidArgument(`name must be one of the members in clusterFile (${names}), but is ${name ?? 'missing'}`);
+  }
+  if (dataDir === undefined) throw invalidArgument('a member with clusterFile needs a dataDir that outlasts restarts');
+  return {
+    name: self.name,
+    dataDir: resolve(dataDir),
+    flags: [],
+    clusterFile: isFileContents(source) ? source : resolve(source),
+    socketPath: undefined,
+    listenPeerUrls: [self.peerUrl],
+  };
 }
 
 /** The names and directories are those of `leasehold-cluster`. */

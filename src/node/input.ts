@@ -1,5 +1,6 @@
 /** The events that drive a node. They are queued, and a turn handles them in order. */
 
+import type { Claim, ClaimRefusal } from '../raft/confchange/claim.ts';
 import type { Index, MemberId } from '../raft/entry.ts';
 import type { SnapshotHeader } from '../raft/message.ts';
 import type { RecordStream } from '../store/backend.ts';
@@ -69,6 +70,8 @@ export type Input =
   | SpaceReport
   /** Transfers leadership to `target`, or to the best follower for `NO_MEMBER`. */
   | { readonly type: 'transfer'; readonly target: MemberId; readonly reply: (ok: boolean) => void }
+  /** A newcomer asks for its place in the member list. `reply` gets undefined if that was proposed. */
+  | { readonly type: 'claim'; readonly claim: Claim; readonly reply: (refusal: ClaimRefusal | undefined) => void }
   /** The process is shutting down. Pending requests fail, and new ones are rejected. */
   | { readonly type: 'stop' };
 

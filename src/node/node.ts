@@ -393,6 +393,9 @@ export class Node {
       case 'transfer':
         input.reply(this.raft.transferLeader(input.target));
         break;
+      case 'claim':
+        input.reply(this.#proposer.membershipChanges.claim(input.claim, this.#machine));
+        break;
       case 'stop':
         this.#clients.rejectAll('stopped');
         break;

@@ -30,6 +30,8 @@ export interface NodeOptions extends Pick<PrimaryOptions, 'observeLag' | 'observ
   readonly limitsHistory?: boolean | undefined;
   /** The maximum number of learners (etcd's --max-learners). Defaults to 1. */
   readonly learnersMax?: number;
+  /** Whether the member runs from a cluster file (docs/decisions/0073). */
+  readonly hasClusterFile?: boolean | undefined;
   /** The number of entries retained below the backend's index. With few, every slow member needs a snapshot. */
   readonly logTrailingEntriesMax?: number;
   /** An append's payload limit; see `base/limits.ts`. A low limit makes a log conflict span several appends. */

@@ -68,7 +68,7 @@ export class Proposer {
     this.#proposals = proposals;
     this.#leaseQueries = leaseQueries;
     this.#groupCommit = new GroupCommit(ports);
-    this.membershipChanges = new MembershipChanges(raft, ports.peers, proposals, options.learnersMax);
+    this.membershipChanges = new MembershipChanges(raft, ports.peers, proposals, options);
   }
 
   /** The number of client commands that have yet to be proposed or forwarded. */

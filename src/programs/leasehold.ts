@@ -1,6 +1,6 @@
 /**
  * The `leasehold` program. Reads the configuration and runs a member until a signal or a fatal error stops it.
- * `leasehold restore` creates a data directory from a backup instead.
+ * `leasehold init` creates cluster files instead, and `leasehold restore` a data directory from a backup.
  */
 import { type MemberConfig, readConfig } from '../ops/config/config.ts';
 import { ConfigError } from '../ops/config/error.ts';
@@ -12,6 +12,7 @@ import { createNotifier } from '../ops/systemd.ts';
 import { setMemoryFlags } from '../ops/v8-flags.ts';
 import { applicationSignals, attachToApplication } from '../platform/embedding.ts';
 import { onShutdownRequest } from '../platform/shutdown.ts';
+import { runInit } from '../server/init.ts';
 import { runRestore } from '../server/restore/restore.ts';
 import { runMember } from '../server/run-member.ts';
 import { openFilesWarning } from '../transport/socket/open-files.ts';
@@ -20,6 +21,10 @@ import { openFilesWarning } from '../transport/socket/open-files.ts';
 process.umask(0o077);
 
 async function main(): Promise<void> {
+  if (process.argv[2] === 'init') {
+    process.exitCode = runInit(process.argv.slice(3));
+    return;
+  }
   if (process.argv[2] === 'restore') {
     setMemoryFlags();
     process.exitCode = await runRestore(process.argv.slice(3), process.env);

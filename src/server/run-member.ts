@@ -5,6 +5,7 @@
 
 import { setImmediate as nextIteration } from 'node:timers/promises';
 import { loadTypes } from '../api/wire/codec.ts';
+import type { ClusterFileConfig } from '../ops/config/cluster-file.ts';
 import type { MemberConfig } from '../ops/config/config.ts';
 import { exitImmediately } from '../ops/exit.ts';
 import type { Logger } from '../ops/log/logger.ts';
@@ -36,6 +37,7 @@ import {
   restartingMember,
 } from './bootstrap/membership.ts';
 import { checkFitsInMemory, loaderThreadCount } from './bootstrap/memory-estimate.ts';
+import { isUnusableData, prepareDataDir } from './enrollment/data-dir.ts';
 import { loadCredentials } from './network/credentials.ts';
 import { checkAllPorts, checkClientPorts } from './network/listen.ts';
 import { openPeerPort } from './network/peer-port.ts';
@@ -61,7 +63,10 @@ export async function runMember(
     const scheduler = new Scheduler();
     const credentials = await loadCredentials(config, log.child('tls'), scheduler);
     const options = { config, log, recentLines, ready, credentials, scheduler };
-    return await startAndServe(options, stop).finally(() => credentials.close());
+    const { clusterFile } = config;
+    const serving =
+      clusterFile === undefined ? startAndServe(options, stop) : enrollAndServe(options, clusterFile, stop);
+    return await serving.finally(() => credentials.close());
   } catch (error) {
     if (stop.aborted && error === stop.reason) {
       log.info('stopped before startup completed');
@@ -77,10 +82,40 @@ export async function runMember(
 
 type StartOptions = Omit<RunningMemberDeps, 'booted' | 'peerPort' | 'lock'>;
 
-async function startAndServe(options: StartOptions, stop: AbortSignal): Promise<number> {
+/** With a cluster file, a member whose data turns out to be unusable enrolls again, under a new ID. */
+async function enrollAndServe(options: StartOptions, file: ClusterFileConfig, stop: AbortSignal): Promise<number> {
   const { config, log, credentials } = options;
+  let damage: DataDirError | undefined;
+  let hasRun = false;
+  for (;;) {
+    const result = await prepareDataDir({ config, file, acceptor: credentials.peerAcceptor, log }, damage, stop);
+    if (result === 'removed') {
+      if (hasRun) return 0;
+      const remedy = `to let it rejoin, run \`leasectl member add ${file.name} --peer-urls=${file.url}\`, and start it again`;
+      throw new StartupError(`--name: an operator has removed ${file.name} from the cluster; ${remedy}`);
+    }
+    damage = undefined;
+    try {
+      const code = await startAndServe(options, stop);
+      if (code !== 0 || stop.aborted) return code;
+      hasRun = true;
+    } catch (error) {
+      // A disk that damages new files at once would only fill up with them.
+      if (result === 'created' || !isUnusableData(error, dataPaths(config.dataDir))) throw error;
+      damage = error;
+    }
+  }
+}
+
+async function startAndServe(options: StartOptions, stop: AbortSignal): Promise<number> {
   const started = new AbortController();
-  stop.addEventListener('abort', () => exitAfterGracePeriod(log, started.signal));
+  stop.addEventListener('abort', () => exitAfterGracePeriod(options.log, started.signal), { signal: started.signal });
+  return await openAndServe(options, stop, started).finally(() => started.abort());
+}
+
+/** Aborts `started` once the member is loaded. */
+async function openAndServe(options: StartOptions, stop: AbortSignal, started: AbortController): Promise<number> {
+  const { config, log, credentials } = options;
   const paths = dataPaths(config.dataDir);
   // 1. Determine the identity. With an empty directory, invalid flags fail here, before anything is opened or created.
   const stored = await handleForceNewCluster(config, await inspectDataDir(paths), log);
@@ -153,7 +188,10 @@ async function loadMember(
   }
   setMemoryFlags();
   checkCanParticipate(paths.root, booted);
-  if (!self.fresh || self.joins !== true) for (const line of flagConflictWarnings(config, booted)) log.warn(line);
+  const hasJoined = self.fresh && self.joins === true;
+  if (!hasJoined && config.clusterFile === undefined) {
+    for (const line of flagConflictWarnings(config, booted)) log.warn(line);
+  }
   const { machine, entries, ...rest } = booted;
   member = new RunningMember({ ...options, booted: rest }, { machine, entries });
   return member;
@@ -163,6 +201,9 @@ async function loadMember(
  * Determines a new member's identity. A discovery service registers the member for good, so ports are checked first.
  */
 async function bootstrap({ config, credentials, log }: StartOptions, stop: AbortSignal): Promise<NewMember> {
+  if (config.clusterFile !== undefined) {
+    throw new StartupError('--data-dir: it was emptied during the start; start again');
+  }
   checkBootstrapFlags(config);
   if (config.discovery !== undefined) await checkAllPorts(config);
   if (config.initialClusterState === 'existing') return joinCluster(config, credentials.peerAcceptor, log, stop);

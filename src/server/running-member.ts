@@ -36,6 +36,7 @@ import { waitUntilAdded } from './bootstrap/join.ts';
 import { publishedNames } from './bootstrap/membership.ts';
 import { publish } from './bootstrap/publish.ts';
 import { bumpRevision } from './bootstrap/revision-bump.ts';
+import { announcePeerUrls, answerInquiry } from './enrollment/enrolled-member.ts';
 import { createHostPorts } from './host-ports.ts';
 import { LocalMember } from './local-member.ts';
 import { createAutoCompactor } from './maintenance/auto-compaction.ts';
@@ -194,7 +195,14 @@ export class RunningMember {
   }
 
   #peerPortHost(metrics: Metrics): PeerPortHost {
-    const { config, booted, log } = this.#deps;
+    const { config, booted, log, peerPort } = this.#deps;
+    const { peers } = peerPort;
+    const enrolled = {
+      node: this.#node,
+      member: this.#member,
+      isConnected: peers.isConnected.bind(peers),
+      ask: peers.inquire.bind(peers),
+    };
     return {
       fresh: () => this.#node.options.isNew === true && this.#node.raft.commit <= 1,
       membersForJoiner: () => new Promise((resolve) => readMembership(this.#node, config.electionMs, resolve)),
@@ -205,6 +213,7 @@ export class RunningMember {
         ),
       report: () =>
         encodeLocalReport(this.#member, metrics, this.#logins.tokenActivity(), this.#integrity.statusErrors),
+      answerInquiry: (inquiry) => answerInquiry(enrolled, inquiry),
       hasDiverged: () => this.#node.raft.isHalted,
       onSnapshotData: () => this.#member.catchUp.onSnapshotData(),
       onRemoved: () => {
@@ -212,7 +221,12 @@ export class RunningMember {
           log.warn(`this member was removed from its cluster; its data remains in ${config.dataDir}`);
         }
         this.#member.isRemoved = true;
-        this.#beginStop();
+        this.#beginStop({ enrollsAgain: config.clusterFile !== undefined });
+      },
+      onOutdated: () => {
+        // A peer that has not seen the later start might still count this member's votes (R13).
+        void peers.close();
+        this.#beginStop({ enrollsAgain: true });
       },
       enqueue: (input) => this.#node.enqueue(input),
       fatal: this.#fatal,
@@ -305,6 +319,8 @@ export class RunningMember {
     this.#member.isPublished = true;
     if (this.#deps.booted.foundDamage) void this.#deps.peerPort.peers.reportDiskDamage();
     void this.#logins.syncTokenActivity();
+    const { clusterFile } = this.#deps.config;
+    if (clusterFile !== undefined) void announcePeerUrls(this.#member, [clusterFile.url], () => this.#isStopping);
     // The same message as in etcd, because scripts wait for it.
     this.#deps.log.info('ready to serve client requests');
     this.#reportStarted();
@@ -326,11 +342,11 @@ export class RunningMember {
     this.#timers.push(setInterval(task, periodMs));
   }
 
-  /** Starts a graceful shutdown. Idempotent. */
-  #beginStop(): void {
+  /** Starts a graceful shutdown. Idempotent. With `enrollsAgain`, the process does not exit after it. */
+  #beginStop({ enrollsAgain } = { enrollsAgain: false }): void {
     if (this.#isStopping) return;
     this.#isStopping = true;
-    this.#stop().then(
+    this.#stop(enrollsAgain).then(
       () => this.#resolveExitCode(0),
       (error: unknown) => {
         this.#deps.log.error('stopping failed', { error });
@@ -339,7 +355,7 @@ export class RunningMember {
     );
   }
 
-  async #stop(): Promise<void> {
+  async #stop(enrollsAgain: boolean): Promise<void> {
     const { log, booted, peerPort } = this.#deps;
     log.info('stopping');
     await this.#integrity.waitUntilSafeToStop(this.#member);
@@ -361,6 +377,7 @@ export class RunningMember {
     await deadline.waitFor('peer connections to close', peerPort.peers.close());
     const storageClosed = integrityStopped.then(() => booted.storage.close());
     await deadline.waitFor('the disk of --data-dir', storageClosed);
+    if (enrollsAgain) deadline.cancel();
     log.info('stopped');
   }
 
@@ -391,6 +408,7 @@ function buildNodeOptions(
     ...tickOptions(config.heartbeatMs),
     electionTicks: Math.round(config.electionMs / config.heartbeatMs),
     learnersMax: config.learnersMax,
+    hasClusterFile: config.clusterFile !== undefined,
     seed: randomBytes(8).readBigUInt64LE(),
     quotaBytes: effectiveQuota(config.quotaBytes),
     limitsHistory: config.limitsHistory,

@@ -22,6 +22,11 @@ export class ShutdownDeadline {
     this.#timer = setTimeout(onTimeout, stopMsMax).unref();
   }
 
+  /** For a process that continues after the shutdown of its member. */
+  cancel(): void {
+    clearTimeout(this.#timer);
+  }
+
   /** Waits for a step that must not be cut short. The deadline starts again after it. */
   async withoutDeadline(step: Promise<void>): Promise<void> {
     this.#isSuspended = true;

@@ -238,14 +238,18 @@ async function listSmallFiles(
   files: MemberPaths,
   { storage, knownBoots, secrets }: Pick<BootResult, 'storage' | 'knownBoots' | 'secrets'>,
 ): Promise<SmallFile[]> {
-  const forced = (await readIfExists(files.forced))?.toString();
+  const unchanging: SmallFile[] = [];
+  for (const path of [files.forced, files.cluster]) {
+    const text = (await readIfExists(path))?.toString();
+    if (text !== undefined) unchanging.push({ path, rewrite: () => replaceFile(path, text) });
+  }
   return [
     { path: files.identity, title: 'identity', rewrite: () => storage.rewriteIdentity() },
     { path: files.peers, title: 'peers', rewrite: () => knownBoots.rewrite() },
     // `marks` is the stored name of the secrets with which peers authenticate.
     { path: files.secrets, title: 'marks', rewrite: () => secrets.rewrite() },
     { path: files.members, title: 'members', rewrite: () => storage.rewriteMembers() },
-    ...(forced === undefined ? [] : [{ path: files.forced, rewrite: () => replaceFile(files.forced, forced) }]),
+    ...unchanging,
   ];
 }
 

@@ -127,7 +127,8 @@ function soleMembership(latest: Membership, knownVersion: number, self: MemberId
   const number = Math.max(membershipVersion(latest), knownVersion) + 1;
   // No client request caused this change.
   const origin = { member: NO_MEMBER, boot: 0, seq: 0 };
-  return { configuration: { voters: [self], learners: [] }, members, change: { number, autoPromote: [], origin } };
+  const change = { ...latest.change, number, autoPromote: [], origin };
+  return { configuration: { voters: [self], learners: [] }, members, change };
 }
 
 /** Applies all entries that are known to be committed, and writes them to the backend. */

@@ -1,6 +1,7 @@
 /** `leasectl cert`: creates and renews certificates for members and clients. It does not contact the cluster. */
 import { isIP } from 'node:net';
 import { join } from 'node:path';
+import { ClusterFileError } from '../../client/cluster-file.ts';
 import { PemError } from '../../client/transport/pem.ts';
 import {
   browserFile,
@@ -9,20 +10,24 @@ import {
   renewBelowDays,
 } from '../../transport/tls/certificate-folder.ts';
 import { TlsConfigError } from '../../transport/tls/settings.ts';
+import { exportClients } from '../client-export.ts';
 import type { Command, Context } from '../context.ts';
 import { badArgs, generalError } from '../exit.ts';
 import { switchFlag, valueFlag } from '../flags.ts';
+import { loadClusterFile } from '../tls.ts';
 
 export const cert: Command = {
   name: 'cert',
   usage: '[name=host,…]…',
   summary: 'Create TLS certificates for members and clients',
   about: `Creates a folder for each member and client. Two CAs in the folder authority sign the certificates; keep their keys secret.
-Run it again to add members and clients. Certificates are valid for a year, and members reload changed files without a restart.`,
+Run it again to add members and clients. Certificates are valid for a year, and members reload changed files without a restart.
+With --cluster-file, it exports that file's certificate for etcd's clients and browsers instead. member.json can also issue one per user.`,
   examples: [
     'cert n1=10.0.0.1 n2=10.0.0.2,db2.example n3=10.0.0.3',
     'cert --client=backup  # one more client',
     'cert --renew          # all that expire within 60 days',
+    'cert --cluster-file=keys/member.json --client=alice  # files for the user alice',
   ],
   flags: [
     valueFlag('out', 'certs', 'Output folder'),
@@ -34,13 +39,19 @@ Run it again to add members and clients. Certificates are valid for a year, and 
   async run(context) {
     const folder = new CertificateFolder(context.values.text('out'));
     try {
+      // Members that are named here get certificates of their own, whatever the environment says.
+      const file =
+        context.args.length === 0 && !context.values.isOn('renew') ? loadClusterFile(context.values) : undefined;
+      if (file !== undefined) return exportClients(context, file);
       const report = issueCertificates(context, folder);
       await folder.verify();
       folder.write();
       for (const warning of folder.warnings) context.sink.err(`Warning: ${warning}\n`);
       context.sink.out(report);
     } catch (error) {
-      throw error instanceof TlsConfigError || error instanceof PemError ? generalError(error.message) : error;
+      throw error instanceof TlsConfigError || error instanceof PemError || error instanceof ClusterFileError
+        ? generalError(error.message)
+        : error;
     }
   },
 };

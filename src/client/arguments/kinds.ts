@@ -38,7 +38,15 @@ const ofType = (expected: string, ...types: readonly string[]): Kind => ({
 });
 
 /** These options may be written as `condition && value`, so any falsy value counts as omitted. */
-export const conditionalOptions: readonly string[] = ['auth', 'codec', 'gone', 'onError', 'only', 'troubled'];
+export const conditionalOptions: readonly string[] = [
+  'auth',
+  'clusterFile',
+  'codec',
+  'gone',
+  'onError',
+  'only',
+  'troubled',
+];
 
 export const objectKind: Kind = { expected: 'an object', accepts: isObject };
 const text: Kind = { expected: 'a string or bytes', accepts: isText };
@@ -96,6 +104,7 @@ export const kinds: Readonly<Record<string, Kind>> = {
     expected: "an array of strings, such as ['127.0.0.1:2379']",
     accepts: (value) => Array.isArray(value) && value.every((each) => typeof each === 'string' || each instanceof URL),
   },
+  clusterFile: ofType('the path of client.json', 'string'),
   auth: { expected: '{ user, password } or { token }', accepts: isObject },
   client: { expected: 'a Client', accepts: (value) => hasMethod(value, 'registry') },
 };

@@ -29,6 +29,8 @@ export type { TlsOptions };
 export interface GrpcChannelOptions {
   /** TLS settings for `https://` endpoints; if given, endpoints without a scheme use TLS too. */
   readonly tls?: TlsOptions | undefined;
+  /** Replaces `tls` for each new connection, because the credentials of a cluster file can change. */
+  readonly currentTls?: (() => TlsOptions) | undefined;
   /** Overrides the callback in `tls`, and also applies to `https://` endpoints without `tls`. */
   readonly onCertificateError?: TlsOptions['onCertificateError'];
   /** Pings a connection with pending calls after this much idle time. */
@@ -49,11 +51,17 @@ const notServing = Buffer.of(8, 2);
 
 /** The library's default transport. Throws `invalid_argument` for invalid TLS material. */
 export function grpcConnect(options: GrpcChannelOptions): Connect {
-  let tls: ClientTls | undefined;
+  let loaded: { readonly options: TlsOptions | undefined; readonly tls: ClientTls } | undefined;
+  const loadTls = (): ClientTls => {
+    const current = options.currentTls?.() ?? options.tls;
+    if (loaded === undefined || loaded.options?.cert !== current?.cert) {
+      loaded = { options: current, tls: loadClientTls(current) };
+    }
+    return loaded.tls;
+  };
   return (text) => {
     const endpoint = parseEndpoint(text, options.tls !== undefined);
-    if (endpoint.secure) tls ??= loadClientTls(options.tls);
-    const dialer = new GrpcDialer(endpoint, endpoint.secure ? tls : undefined, options);
+    const dialer = new GrpcDialer(endpoint, endpoint.secure ? loadTls : undefined, options);
     return new BatchingChannel(new ReconnectingChannel(text, dialer), systemClock);
   };
 }
@@ -65,17 +73,20 @@ class GrpcDialer implements Dialer {
   readonly #endpoint: string;
   readonly #createClient: () => grpc.Client;
 
-  constructor({ endpoint, target }: Endpoint, tls: ClientTls | undefined, options: GrpcChannelOptions) {
+  constructor({ endpoint, target }: Endpoint, loadTls: (() => ClientTls) | undefined, options: GrpcChannelOptions) {
+    const tls = loadTls?.();
     const { pingMs, pingTimeoutMs, onCertificateError = options.tls?.onCertificateError } = options;
     this.#endpoint = endpoint;
     this.#diagnosis =
-      tls && new TlsDiagnosis(target, tls, (reason) => onCertificateError?.(`no connection to ${endpoint}: ${reason}`));
+      loadTls &&
+      new TlsDiagnosis(target, loadTls, (reason) => onCertificateError?.(`no connection to ${endpoint}: ${reason}`));
     const host = parseHost(target);
     // An IP address is not a valid TLS server name, so a placeholder is sent and the certificate is verified against
     // the address.
     const [ipAddress, serverName] =
       tls?.serverName === undefined && isIP(host) !== 0 ? [host, 'localhost'] : [undefined, tls?.serverName];
-    const credentials = tls === undefined ? grpc.credentials.createInsecure() : secureCredentials(tls, ipAddress);
+    const credentials = (): grpc.ChannelCredentials =>
+      loadTls === undefined ? grpc.credentials.createInsecure() : secureCredentials(loadTls(), ipAddress);
     const channelOptions: grpc.ChannelOptions = {
       [addressesOption]: this.#addresses,
       'grpc.primary_user_agent': libraryUserAgent,
@@ -93,7 +104,7 @@ class GrpcDialer implements Dialer {
       'grpc.default_authority': socketPath(target) === undefined ? target : 'localhost',
       ...(serverName === undefined ? {} : { 'grpc.ssl_target_name_override': serverName }),
     };
-    this.#createClient = () => new grpc.Client(channelTarget(target), credentials, channelOptions);
+    this.#createClient = () => new grpc.Client(channelTarget(target), credentials(), channelOptions);
   }
 
   dial(): MemberConnection {

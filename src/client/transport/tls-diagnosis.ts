@@ -34,17 +34,17 @@ export function isUntrusted(code: string): boolean {
 
 export class TlsDiagnosis {
   readonly #target: string;
-  readonly #tls: ClientTls;
+  readonly #loadTls: () => ClientTls;
   readonly #closed = new AbortController();
   readonly #report: (reason: string) => void;
   #lastReportedCause: string | undefined;
   #lastProbe: { readonly atMs: number; readonly result: Promise<string | undefined> } | undefined;
 
   /** `report` is called when a certificate is the cause, unless the cause is the same as the last time. */
-  constructor(target: string, tls: ClientTls, report: (reason: string) => void) {
+  constructor(target: string, loadTls: () => ClientTls, report: (reason: string) => void) {
     this.#report = report;
     this.#target = target;
-    this.#tls = tls;
+    this.#loadTls = loadTls;
   }
 
   /** Replaces the connection error of grpc-js if a certificate is the cause. Never rejects. */
@@ -67,7 +67,7 @@ export class TlsDiagnosis {
   }
 
   #probe(): Promise<string | undefined> {
-    const { secureContext, rejectUnauthorized, serverName } = this.#tls;
+    const { secureContext, rejectUnauthorized, serverName } = this.#loadTls();
     const path = socketPath(this.#target);
     const host = path === undefined ? parseHost(this.#target) : 'localhost';
     const address = path === undefined ? { port: Number(this.#target.split(':').at(-1)) } : { path };
@@ -100,7 +100,7 @@ export class TlsDiagnosis {
   }
 
   #describeError({ code = '', message }: NodeJS.ErrnoException, serverVerificationFailed: boolean): string | undefined {
-    const { optionNames } = this.#tls;
+    const { optionNames } = this.#loadTls();
     const alert = certificateAlertPattern.exec(message)?.[1];
     if (alert !== undefined) return this.#describeClientCertRejection(`TLS alert "${alert}"`);
     if (!serverVerificationFailed) return undefined;
@@ -117,7 +117,7 @@ export class TlsDiagnosis {
   }
 
   #describeClientCertRejection(reason: string): string {
-    const { identity, optionNames } = this.#tls;
+    const { identity, optionNames } = this.#loadTls();
     return identity === undefined
       ? `the server requires a client certificate; set ${optionNames.cert} and ${optionNames.key}`
       : `the server rejected the client certificate (${optionNames.cert}): ${reason}`;
@@ -125,13 +125,13 @@ export class TlsDiagnosis {
 
   /** Members of release 0.2.0 give no reason, and neither does etcd for a revoked certificate. */
   #describeCloseAfterHandshake(): string {
-    const { identity, optionNames } = this.#tls;
+    const { identity, optionNames } = this.#loadTls();
     const guess = identity === undefined ? 'require a' : 'have rejected the';
     return `the server closed the connection after the TLS handshake; it may ${guess} client certificate (${optionNames.cert})`;
   }
 
   #validityNote(): string {
-    const certificate = this.#tls.identity?.chain[0];
+    const certificate = this.#loadTls().identity?.chain[0];
     if (certificate === undefined) return '';
     const { validFrom, validTo } = certificate;
     if (Date.parse(validTo) < Date.now()) return ` (the client certificate expired on ${validTo})`;

@@ -11,12 +11,15 @@
  */
 import { membershipDataFormat, oldestDataFormat } from '../../base/data-format.ts';
 import { applyConfChange, type ChangeContext, nextAutoPromotion } from '../../raft/confchange/changer.ts';
+import { applyClaim, type Claim, type ClaimRefusal } from '../../raft/confchange/claim.ts';
 import type { ChangeRejection, MemberChange } from '../../raft/confchange/member-change.ts';
 import {
   type ChangeOrigin,
   type Configuration,
+  dataFormatOfMembership,
   decodeMembership,
   encodeMembership,
+  type MemberDescriptor,
   type Membership,
   membershipVersion,
 } from '../../raft/confchange/membership.ts';
@@ -28,11 +31,14 @@ import type { Caller } from '../../store/commands/caller.ts';
 import { decodeCommand, peekOrigin } from '../../store/commands/codec.ts';
 import type { Command } from '../../store/commands/command.ts';
 import { dataFormatOfCommand } from '../../store/commands/kinds.ts';
+import type { NodeOptions } from '../options.ts';
 import type { PeersPort } from '../ports.ts';
 import type { Proposal, Proposals } from '../requests/proposals.ts';
 
 /** Requests beyond this number are rejected. */
 const queuedMax = 64;
+/** A newcomer replaces a member only after this many election timeouts without a response. */
+const silentTimeoutsMin = 3;
 
 interface ChangeRequest {
   readonly change: MemberChange;
@@ -44,8 +50,13 @@ interface ChangeRequest {
   transferAttempted: boolean;
 }
 
+/** A member's published name, or else the one in the member list. It is '' for an added member that has not started. */
+export function memberName({ memberAttributes }: StateMachine, { id, name }: MemberDescriptor): string {
+  return memberAttributes.list().find((published) => published.id === id)?.name ?? name;
+}
+
 export class MembershipChanges {
-  readonly #learnersMax: number;
+  readonly #options: NodeOptions;
   readonly #raft: Raft;
   readonly #peers: PeersPort;
   readonly #proposals: Proposals;
@@ -59,9 +70,9 @@ export class MembershipChanges {
   #appliedBytes: Uint8Array | undefined;
   #applied: Membership | undefined;
 
-  constructor(raft: Raft, peers: PeersPort, proposals: Proposals, learnersMax = 1) {
+  constructor(raft: Raft, peers: PeersPort, proposals: Proposals, options: NodeOptions) {
     this.#proposals = proposals;
-    this.#learnersMax = learnersMax;
+    this.#options = options;
     this.#raft = raft;
     this.#peers = peers;
   }
@@ -72,6 +83,22 @@ export class MembershipChanges {
     if (command instanceof Error) return;
     const { origin, caller } = command;
     this.#queue.push({ change, origin, caller, term: this.#raft.term, transferAttempted: false });
+  }
+
+  /** Proposes a newcomer's claim, or returns why not. It is not queued, because its evidence would become outdated. */
+  claim(claim: Claim, machine: StateMachine): ClaimRefusal | undefined {
+    const status = this.#raft.status();
+    const latest = status.membership ?? this.#applied;
+    if (!status.canChangeConfiguration || status.leadTransferee !== NO_MEMBER || latest === undefined) return 'busy';
+    const silentTicksMin = silentTimeoutsMin * this.#options.electionTicks;
+    const next = applyClaim(latest, claim, {
+      ...this.#changeContext(status, machine),
+      nameOf: (member) => memberName(machine, member),
+      isSilent: (id) =>
+        status.followers.some(({ member, silentTicks }) => member === id && silentTicks >= silentTicksMin),
+    });
+    if (typeof next === 'string') return next;
+    return this.#propose(next) ? undefined : 'busy';
   }
 
   /** Fails the first command of a forwarded batch if `leader` is too old to decode it, and would drop it silently. */
@@ -120,7 +147,8 @@ export class MembershipChanges {
     }
   }
 
-  #processQueue({ authorizer }: StateMachine): void {
+  #processQueue(machine: StateMachine): void {
+    const { authorizer } = machine;
     if (this.#queue.length === 0 && !this.#applied?.change?.autoPromote.length) return;
     const { term } = this.#raft;
     if (this.#queue.some((request) => request.term !== term)) this.#queue = [];
@@ -132,7 +160,7 @@ export class MembershipChanges {
     const status = this.#raft.status();
     const latest = status.membership ?? this.#applied;
     if (!status.canChangeConfiguration || status.leadTransferee !== NO_MEMBER || latest === undefined) return;
-    const context = this.#changeContext(status);
+    const context = this.#changeContext(status, machine);
     const promotion = nextAutoPromotion(latest, context);
     if (promotion !== undefined) {
       this.#propose(applyConfChange(latest, promotion, context, { member: this.#raft.id, boot: 0, seq: 0 }));
@@ -145,9 +173,9 @@ export class MembershipChanges {
   #proposeNext(latest: Membership, context: ChangeContext): void {
     for (let request = this.#queue[0]; request !== undefined; request = this.#queue[0]) {
       const { change, origin } = request;
-      const next = latest.members.some(({ id }) => this.#lacksFormat(id, membershipDataFormat))
-        ? 'oldMember'
-        : applyConfChange(latest, change, context, origin);
+      const changed = applyConfChange(latest, change, context, origin);
+      const format = typeof changed === 'string' ? membershipDataFormat : dataFormatOfMembership(changed);
+      const next = latest.members.some(({ id }) => this.#lacksFormat(id, format)) ? 'oldMember' : changed;
       // A new leader does not yet know which followers are healthy.
       if (next === 'unhealthy' && this.#raft.status().followers.some(({ isHealthUnknown }) => isHealthUnknown)) return;
       if (typeof next === 'string') this.#reject(request, next);
@@ -177,7 +205,7 @@ export class MembershipChanges {
     else this.#peers.send(to, { type: 'forwardRejection', from, to, term, boot, reason, seqs: [seq] });
   }
 
-  #changeContext({ followers }: RaftStatus): ChangeContext {
+  #changeContext({ followers }: RaftStatus, machine: StateMachine): ChangeContext {
     const byId = new Map(followers.map((follower) => [follower.member, follower]));
     const isHealthy = (id: MemberId): boolean => byId.get(id)?.isHealthy === true;
     return {
@@ -185,7 +213,8 @@ export class MembershipChanges {
       isHealthy,
       isStable: (id) => isHealthy(id) && this.#peers.isSteady?.(id) !== false,
       isInSync: (id) => byId.get(id)?.isInSync === true,
-      learnersMax: this.#learnersMax,
+      learnersMax: this.#options.learnersMax ?? 1,
+      nameOf: this.#options.hasClusterFile === true ? (member) => memberName(machine, member) : undefined,
     };
   }
 

@@ -11,6 +11,7 @@ import { etcdVersion, leaseholdVersion } from '../version.ts';
 import { type Addresses, readAddresses } from './addresses.ts';
 import { type JwtSettings, parseAuthToken } from './auth-token.ts';
 import { type BootstrapConfig, parsePeerDial, readBootstrapConfig } from './cluster.ts';
+import { applyClusterFile, type ClusterFileConfig } from './cluster-file.ts';
 import { type Discovery, readDiscovery } from './discovery.ts';
 import { ConfigError } from './error.ts';
 import { readConfigFile } from './file.ts';
@@ -37,6 +38,7 @@ export interface MemberConfig extends Addresses, BootstrapConfig {
   readonly dataDir: string;
   /** `dataDir` before quotes or whitespace were stripped, if it had any. Earlier releases created such directories. */
   readonly rawDataDir: string | undefined;
+  readonly clusterFile: ClusterFileConfig | undefined;
   /** Which of --initial-cluster and --initial-cluster-token were set, with the source of each. */
   readonly initialFlagSources: ReadonlyMap<string, string>;
   readonly initialClusterState: 'new' | 'existing';
@@ -164,13 +166,14 @@ function describeStrayArgument(word: string, argv: readonly string[]): string {
   if (word === 'gateway' || word === 'grpc-proxy') {
     return `${word} is not supported; connect clients directly to the members`;
   }
-  if (word === 'restore') return 'restore must be the first argument';
+  if (word === 'restore' || word === 'init') return `${word} must be the first argument`;
   return `${JSON.stringify(word)} is not a flag; leasehold takes flags only, see --help`;
 }
 
 function buildConfig(values: FlagValues): MemberConfig {
   const warnings = [...values.ignoredInputWarnings(), ...memberFlags.flatMap((flag) => checkUnusedFlag(values, flag))];
   warnings.push(...gateWarnings(values.sourceOf('feature-gates'), splitList(values.text('feature-gates'))));
+  const clusterFile = applyClusterFile(values);
   const name = readName(values);
   const dataDir = values.text('data-dir') || `${name}.leasehold`;
   if (/^~(\/|$)/.test(dataDir)) {
@@ -188,6 +191,7 @@ function buildConfig(values: FlagValues): MemberConfig {
     name,
     dataDir,
     rawDataDir: values.rawValue('data-dir'),
+    clusterFile,
     ...addresses,
     ...readBootstrapConfig(values, name, addresses.listenPeerUrls, peerDial, discovery !== undefined),
     initialFlagSources: new Map(

@@ -14,6 +14,7 @@ export class FlagValues {
   readonly #flags: ReadonlyMap<string, string>;
   readonly #env: Environment;
   readonly #file: ConfigFile | undefined;
+  #defaults: Readonly<Record<string, string>> = {};
 
   /** `flags` is keyed by the names used on the command line, which may be aliases. */
   constructor(flags: ReadonlyMap<string, string>, env: Environment, file?: ConfigFile) {
@@ -22,13 +23,18 @@ export class FlagValues {
     this.#file = file;
   }
 
+  /** Overrides the defaults of these flags. */
+  setDefaults(defaults: Readonly<Record<string, string>>): void {
+    this.#defaults = defaults;
+  }
+
   /** Returns the value if it was set explicitly. An empty variable counts as unset, as in etcd. */
   explicit(name: string): string | undefined {
     return this.#find(name)?.text;
   }
 
   text(name: string): string {
-    return this.explicit(name) ?? findFlag(name)?.defaultValue ?? '';
+    return this.explicit(name) ?? this.#defaults[name] ?? findFlag(name)?.defaultValue ?? '';
   }
 
   /** The items of a comma-separated value, or of a list in a configuration file, whose items may contain commas. */

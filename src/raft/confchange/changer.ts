@@ -10,6 +10,7 @@ import { hasQuorum, isMember, isVoter } from '../quorum.ts';
 import type { ChangeRejection, MemberChange } from './member-change.ts';
 import {
   type ChangeOrigin,
+  listedMembersMax,
   type MemberDescriptor,
   type Membership,
   membershipVersion,
@@ -27,6 +28,8 @@ export interface ChangeContext {
   isInSync(member: MemberId): boolean;
   /** The maximum number of learners, not counting those that are promoted automatically. */
   readonly learnersMax: number;
+  /** Only if the leader has a cluster file, where names identify members. Returns '' if there is none yet. */
+  readonly nameOf?: ((member: MemberDescriptor) => string) | undefined;
 }
 
 /** Returns the membership after `change`, or why it is rejected. `origin` identifies the request for its response. */
@@ -45,6 +48,7 @@ export function applyConfChange(
   let { members } = membership;
   let { voters, learners } = membership.configuration;
   let autoPromote = membership.change?.autoPromote ?? [];
+  let removedNames = membership.change?.removedNames ?? [];
   const others = members.filter((member) => member.id !== id);
   switch (action) {
     case 'add':
@@ -60,6 +64,10 @@ export function applyConfChange(
       break;
     }
     case 'remove':
+      for (const member of members) {
+        const name = member.id === id ? context.nameOf?.(member) : undefined;
+        if (name) removedNames = [...removedNames.filter((each) => each !== name), name].slice(-listedMembersMax);
+      }
       members = others;
       voters = withoutId(voters);
       learners = withoutId(learners);
@@ -74,7 +82,8 @@ export function applyConfChange(
       unreachable(action);
   }
   const number = membershipVersion(membership) + 1;
-  return { configuration: { voters, learners }, members, change: { number, autoPromote, origin } };
+  const latest = { number, autoPromote, origin, ...(removedNames.length > 0 ? { removedNames } : {}) };
+  return { configuration: { voters, learners }, members, change: latest };
 }
 
 /** Returns the promotion of the first learner that was added as a voter and is ready to become one. */
@@ -98,9 +107,9 @@ function validateChange(
     const { peerUrls } = change;
     if (peerUrls.length === 0 || peerUrls.length > memberUrlsMax || !peerUrls.every(isPeerUrl)) return 'badMemberUrls';
     if (new Set(peerUrls).size < peerUrls.length) return 'badMemberUrls';
-    if (members.some((member) => member.id !== id && member.peerUrls.some((url) => peerUrls.includes(url)))) {
-      return 'peerUrlExists';
-    }
+    const isTaken = members.some((member) => member.id !== id && member.peerUrls.some((url) => peerUrls.includes(url)));
+    // Members with a cluster file announce their own moves, and two may have swapped their addresses.
+    if (isTaken && (isAdd || context.nameOf === undefined)) return 'peerUrlExists';
   }
   const exists = isMember(configuration, id);
   if (isAdd && exists) return 'memberExists';

@@ -4,16 +4,23 @@
  *
  * Fields are little-endian, in the order of `encodeMembership`. Lists are sorted by ID, so the encoding is canonical.
  * Format 1 is used for a cluster's initial membership. Format 2 is used after a change, and appends `LatestChange`.
+ * Format 3 is used only if there are removed names, and appends those.
  */
 import { assert } from '../../base/assert.ts';
 import { asBuffer } from '../../base/bytes.ts';
-import { dataFormatOfEntry, membershipDataFormat, oldestDataFormat } from '../../base/data-format.ts';
+import {
+  dataFormatOfEntry,
+  membershipDataFormat,
+  oldestDataFormat,
+  removedNamesDataFormat,
+} from '../../base/data-format.ts';
 import { type Entry, type MemberId, NO_MEMBER } from '../entry.ts';
 
 /** The width of each kind of field. A list starts with its count, and a UTF-8 text with its length. */
 const width = { format: 1, memberCount: 2, id: 8, textLength: 2, urlCount: 1, counter: 6 } as const;
 const initialFormat = 1;
 const changedFormat = 2;
+const removedNamesFormat = 3;
 /** Limits on the number of members, the length of a name or URL, and the number of URLs per member. */
 export const listedMembersMax = 1_000;
 export const memberTextBytesMax = 4_096;
@@ -48,6 +55,8 @@ export interface LatestChange {
   /** Learners that the leader promotes once they are in sync, ascending. */
   readonly autoPromote: readonly MemberId[];
   readonly origin: ChangeOrigin;
+  /** With a cluster file: the names that operators have removed, oldest first. No newcomer may claim them. */
+  readonly removedNames?: readonly string[];
 }
 
 /** The contents of a configuration entry. `members` describes every voter and learner, ascending by id. */
@@ -61,7 +70,8 @@ export interface Membership {
 /** Encodes a membership. Equal memberships have equal encodings. */
 export function encodeMembership(membership: Membership): Uint8Array {
   const { configuration, members, change } = membership;
-  const parts: Buffer[] = [uint(change === undefined ? initialFormat : changedFormat, width.format)];
+  const format = formatOf(membership);
+  const parts: Buffer[] = [uint(format, width.format)];
   parts.push(
     encodeIds(configuration.voters),
     encodeIds(configuration.learners),
@@ -76,7 +86,7 @@ export function encodeMembership(membership: Membership): Uint8Array {
     );
   }
   if (change !== undefined) {
-    const { number, autoPromote, origin } = change;
+    const { number, autoPromote, origin, removedNames = [] } = change;
     parts.push(
       uint(number, width.counter),
       encodeIds(autoPromote),
@@ -84,6 +94,9 @@ export function encodeMembership(membership: Membership): Uint8Array {
       uint(origin.boot, width.counter),
       uint(origin.seq, width.counter),
     );
+    if (format === removedNamesFormat) {
+      parts.push(uint(removedNames.length, width.memberCount), ...removedNames.map(encodeMemberText));
+    }
   }
   const bytes = Buffer.concat(parts);
   assert(decodeMembership(bytes) !== undefined, 'R10: an encoded membership must be decodable');
@@ -94,7 +107,7 @@ export function encodeMembership(membership: Membership): Uint8Array {
 export function decodeMembership(payload: Uint8Array): Membership | undefined {
   const reader = new Reader(payload);
   const format = reader.uint(width.format);
-  if (format !== initialFormat && format !== changedFormat) return undefined;
+  if (format < initialFormat || format > removedNamesFormat) return undefined;
   const voters = reader.list(width.memberCount, () => reader.id());
   const learners = reader.list(width.memberCount, () => reader.id());
   const members = reader.list(width.memberCount, () => ({
@@ -102,7 +115,7 @@ export function decodeMembership(payload: Uint8Array): Membership | undefined {
     name: reader.text(),
     peerUrls: reader.list(width.urlCount, () => reader.text()),
   }));
-  const change = format === initialFormat ? undefined : readChange(reader);
+  const change = format === initialFormat ? undefined : readChange(reader, format);
   if (!reader.isComplete) return undefined;
   const configuration = { voters, learners };
   if (!isValidConfiguration(configuration) || !isAscending(members.map(({ id }) => id))) return undefined;
@@ -112,7 +125,13 @@ export function decodeMembership(payload: Uint8Array): Membership | undefined {
   if (change === undefined) return { configuration, members };
   const { number, autoPromote } = change;
   if (number < 2 || !isAscending(autoPromote) || !autoPromote.every((id) => learners.includes(id))) return undefined;
-  return { configuration, members, change };
+  const membership = { configuration, members, change };
+  return formatOf(membership) === format ? membership : undefined;
+}
+
+function formatOf({ change }: Membership): number {
+  if (change === undefined) return initialFormat;
+  return change.removedNames?.length ? removedNamesFormat : changedFormat;
 }
 
 /** Returns the version of the member list, which starts at 1 and increases with each change. */
@@ -121,8 +140,13 @@ export function membershipVersion(membership: Membership | undefined): number {
 }
 
 /** The data format that a directory needs before it holds this membership (D5). */
-export function dataFormatOfMembership({ change }: Membership): number {
-  return change === undefined ? oldestDataFormat : membershipDataFormat;
+export function dataFormatOfMembership(membership: Membership): number {
+  return requiredDataFormat(formatOf(membership));
+}
+
+function requiredDataFormat(format: number | undefined): number {
+  if (format === initialFormat) return oldestDataFormat;
+  return format === removedNamesFormat ? removedNamesDataFormat : membershipDataFormat;
 }
 
 /** The data format that a log needs before it holds `entries` (D5). */
@@ -131,21 +155,19 @@ export function dataFormatOfEntries(entries: readonly Entry[]): number {
   for (const { kind, payload } of entries) {
     if (kind === 'commands') {
       dataFormat = Math.max(dataFormat, dataFormatOfEntry(payload[0]));
-    } else if (kind === 'configuration' && payload[0] !== initialFormat) {
-      dataFormat = Math.max(dataFormat, membershipDataFormat);
+    } else if (kind === 'configuration') {
+      dataFormat = Math.max(dataFormat, requiredDataFormat(payload[0]));
     }
   }
   return dataFormat;
 }
 
-function readChange(reader: Reader): LatestChange {
+function readChange(reader: Reader, format: number): LatestChange {
   const number = reader.uint(width.counter);
   const autoPromote = reader.list(width.memberCount, () => reader.id());
-  return {
-    number,
-    autoPromote,
-    origin: { member: reader.id(), boot: reader.uint(width.counter), seq: reader.uint(width.counter) },
-  };
+  const origin = { member: reader.id(), boot: reader.uint(width.counter), seq: reader.uint(width.counter) };
+  if (format === changedFormat) return { number, autoPromote, origin };
+  return { number, autoPromote, origin, removedNames: reader.list(width.memberCount, () => reader.text()) };
 }
 
 /** Whether the configuration is valid: it has voters, ids ascend, and no member is both voter and learner. */

@@ -27,7 +27,7 @@ const longScale = { epochMs: 0, revisionsPerMs: 1_000, revisionMax: bumpedRevisi
 /** The revision of a cluster in which no key has been written. */
 const firstRevision = 1;
 
-type BumpConfig = Pick<MemberConfig, 'bumpRevisionOnStart' | 'bumpRevisionIfNew'>;
+type BumpConfig = Pick<MemberConfig, 'bumpRevisionOnStart' | 'bumpRevisionIfNew' | 'clusterFile' | 'forceNewCluster'>;
 type Proposer = Pick<LocalMember, 'state' | 'barrier' | 'propose'>;
 
 /** Resolves when the member may serve clients, or when `isStopping` returns true. */
@@ -38,7 +38,8 @@ export async function bumpRevision(
   isStopping: () => boolean,
 ): Promise<void> {
   if (config.bumpRevisionOnStart) {
-    log.warn('--bump-revision-on-start: remove this flag after the recovery; every start with it compacts all history');
+    const flag = config.forceNewCluster && config.clusterFile ? 'force-new-cluster' : 'bump-revision-on-start';
+    log.warn(`--${flag}: remove this flag after the recovery; every start with it compacts all history`);
   }
   for (let lastLogged = ''; findReason(config, member) !== undefined && !isStopping(); await sleep(retryMs)) {
     try {
@@ -76,7 +77,8 @@ async function tryBump(config: BumpConfig, member: Proposer, log: Logger): Promi
   if (!outcome.ok) throw new Error(`the bump was rejected: ${outcome.reason}`);
   if (outcome.result.type !== 'done' || outcome.result.touched === 0) return false;
   log.info('bumped the revision', { previous, revision });
-  if (reason === 'new') {
+  // A cluster file keeps old data from returning.
+  if (reason === 'new' && config.clusterFile === undefined) {
     const remedy = 'if you return to its old data, start once with --bump-revision-on-start';
     log.warn(`this cluster is new and empty. If it has run before, fencing tokens continue to rise; ${remedy}`);
   }

@@ -6,6 +6,7 @@ import type { Logger } from '../../ops/log/logger.ts';
 import type { Scheduler } from '../../platform/scheduler.ts';
 import { TlsAcceptor } from '../../transport/tls/acceptor.ts';
 import type { TlsSettings } from '../../transport/tls/settings.ts';
+import { IssuedCertificates } from './issued-certificates.ts';
 import { loadTokenKeys } from './token-keys.ts';
 
 /** An acceptor holds a certificate and performs TLS handshakes. It is undefined if no certificate is configured. */
@@ -31,10 +32,11 @@ export async function loadCredentials(
   log: Logger,
   scheduler: Scheduler,
 ): Promise<ServerCredentials> {
-  const { clientTls, peerTls, jwt } = config;
+  const { clientTls, peerTls, jwt, clusterFile } = config;
+  const issued = clusterFile && new IssuedCertificates(clusterFile, log);
   const tokenKeys = jwt === undefined ? undefined : await loadTokenKeys(jwt);
   const open = async (settings: TlsSettings | undefined): Promise<TlsAcceptor | undefined> =>
-    settings === undefined ? undefined : await TlsAcceptor.open(settings, log, scheduler, needsPeerTls(config));
+    settings && (await TlsAcceptor.open(settings, log, scheduler, needsPeerTls(config), issued?.loader(settings)));
   const clientAcceptor = await open(clientTls);
   const peerAcceptor = await open(peerTls).catch((error: unknown) => {
     clientAcceptor?.close();

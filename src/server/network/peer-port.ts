@@ -3,11 +3,13 @@
  * traffic starts only once this boot is recorded on disk, so that peers can detect a restart from an old copy of the
  * data (see `KnownBoots`).
  */
-import { sharedDataFormat } from '../../base/data-format.ts';
+import { oldestDataFormat, sharedDataFormat } from '../../base/data-format.ts';
+import type { Inquiry, Report } from '../../node/enrollment/inquiry.ts';
 import type { Input } from '../../node/input.ts';
 import type { MemberConfig } from '../../ops/config/config.ts';
 import type { Logger } from '../../ops/log/logger.ts';
 import { type Membership, membershipVersion } from '../../raft/confchange/membership.ts';
+import { NO_MEMBER } from '../../raft/entry.ts';
 import type { BootResources } from '../../storage/boot.ts';
 import { supersededRemedy, withoutAdvice } from '../../storage/datadir/error.ts';
 import { disownMember } from '../../storage/datadir/member.ts';
@@ -30,6 +32,7 @@ export interface PeerPortHost {
   readonly membershipVersion: () => number;
   /** This member's encoded status, for a peer that requests it. */
   readonly report: () => Promise<Uint8Array>;
+  answerInquiry(inquiry: Inquiry): Promise<Report>;
   /** Whether this member's history has diverged, so that it accepts no snapshot. */
   hasDiverged(): boolean;
   enqueue(input: Input): void;
@@ -37,7 +40,9 @@ export interface PeerPortHost {
   onSnapshotData(): void;
   /** Called when this member was removed from its cluster. */
   onRemoved(): void;
-  /** Called when a peer rejects this member's data. */
+  /** Called when a peer rejects the data of a member with a cluster file, which can enroll again. */
+  onOutdated(): void;
+  /** Called when a peer rejects the data of any other member. */
   fatal(error: Error): void;
 }
 
@@ -52,11 +57,34 @@ export interface PeerPort {
   start(booted: BootResources, names: MemberNames, host: PeerPortHost): void;
 }
 
+/** Opens the peer port of a newcomer, which serves only inquiries. */
+export async function openNewcomerPort(
+  config: MemberConfig,
+  acceptor: TlsAcceptor | undefined,
+  log: Logger,
+  answerInquiry: (inquiry: Inquiry) => Promise<Report | undefined>,
+): Promise<Pick<Peers, 'inquire' | 'close'>> {
+  const self = {
+    fresh: false,
+    clusterId: 0n,
+    memberId: NO_MEMBER,
+    dataFormat: oldestDataFormat,
+    membership: undefined,
+  } as const;
+  return (await openPeerPort(config, self, acceptor, log, answerInquiry)).peers;
+}
+
+/** `answerEarlyInquiry` responds until `start`. */
 export async function openPeerPort(
   config: MemberConfig,
   self: NewMember | RestartingMember,
   acceptor: TlsAcceptor | undefined,
   log: Logger,
+  answerEarlyInquiry = async (_: Inquiry): Promise<Report | undefined> => ({
+    state: 'starting',
+    name: config.name,
+    id: self.memberId,
+  }),
 ): Promise<PeerPort> {
   // `start` sets these three.
   let booted: BootResources | undefined;
@@ -80,6 +108,7 @@ export async function openPeerPort(
     ...(config.advertisePeerUrls[0] === undefined ? {} : { url: config.advertisePeerUrls[0] }),
     dataFormat: () => sharedDataFormat(booted?.storage.identity.dataFormat ?? self.dataFormat),
     membersForJoiner: () => host?.membersForJoiner() ?? Promise.resolve(undefined),
+    answerInquiry: config.clusterFile && ((inquiry) => host?.answerInquiry(inquiry) ?? answerEarlyInquiry(inquiry)),
     report: () => host?.report() ?? Promise.resolve(new Uint8Array()),
     membershipVersion: () => host?.membershipVersion() ?? self.membership?.change?.number ?? 1,
     // Before `start`, no boots are known and only the queries of members with empty data directories are served.
@@ -105,8 +134,9 @@ export async function openPeerPort(
       onRejected: (rejection) => {
         const { who, member, address, reason, text, fatal } = rejection;
         const fields = { address, reason, ...(member === undefined ? {} : { member }) };
-        if (fatal) onDataRejected(config.dataDir, rejection, booted, host);
-        else if (reason === 'notReady') log.debug(text, fields);
+        if (fatal) onDataRejected(config, rejection, booted, host);
+        // With a cluster file, addresses change owners whenever a member moves or is replaced.
+        else if (reason === 'notReady' || (reason === 'wrongTarget' && config.clusterFile)) log.debug(text, fields);
         else log.warn(who === 'us' ? `rejected by a peer: ${text}` : `rejected a peer: ${text}`, fields);
       },
     },
@@ -146,16 +176,23 @@ export async function openPeerPort(
  * Stops this member, and marks its data as unusable. The mark is skipped if file locks failed and another process owns
  * the directory.
  */
-function onDataRejected(dataDir: string, rejection: RejectionEvent, booted?: BootResources, host?: PeerPortHost): void {
+function onDataRejected(
+  { dataDir, clusterFile }: MemberConfig,
+  rejection: RejectionEvent,
+  booted?: BootResources,
+  host?: PeerPortHost,
+): void {
   const isRemoved = rejection.reason === 'removed';
   const text = withoutAdvice(rejection.text);
-  let isTakenOver = false;
+  let isTakenOver: boolean | undefined;
   try {
     isTakenOver = !disownMember(dataPaths(dataDir), text, booted?.storage.identity, isRemoved ? 'removed' : 'stale');
   } finally {
     const takeoverMessage = `--data-dir: another process has taken ${dataDir} over, and the peers have accepted it; exiting`;
     if (isTakenOver) host?.fatal(new StartupError(takeoverMessage));
     else if (isRemoved) host?.onRemoved();
+    // Without the mark, the member would only start again from the same data.
+    else if (clusterFile !== undefined && isTakenOver === false) host?.onOutdated();
     else host?.fatal(new StartupError(`a peer rejected this member: ${text}; ${supersededRemedy}`));
   }
 }

@@ -3,11 +3,14 @@
  *
  *     <root>/LOCK/               one process at a time (lock.ts)
  *     <root>/MIGRATING           only until `restore --migrate` succeeds; prevents a start without a member
+ *     <root>/FOUNDING            only while members with a cluster file found their cluster (enrollment-files.ts)
+ *     <root>/member.old-<time>/  a member that was replaced; never read
  *     <root>/member.new/         a member being created; temporary
  *     <root>/member/IDENTITY     cluster and member ID, current generation, boot counter
  *     <root>/member/MEMBERS      member addresses, in case the backend and the WAL have none
  *     <root>/member/PEERS        the latest known boot of each peer
  *     <root>/member/MARKS        the secrets with which peers authenticate
+ *     <root>/member/CLUSTER      only with a cluster file: its ID and epoch, and the member's name
  *     <root>/member/DISOWNED     only if the member was removed, is stale or has diverged; it never rejoins
  *     <root>/member/FORCED       only if the last start had --force-new-cluster
  *     <root>/member/gen-<g>/log/, image/     WAL and backend of generation g; other generations are leftovers
@@ -24,6 +27,7 @@ export interface DataPaths {
   readonly root: string;
   readonly lock: string;
   readonly migrating: string;
+  readonly founding: string;
   /** A member's directory while it is being created. */
   readonly memberNew: string;
   readonly member: string;
@@ -34,6 +38,7 @@ export interface MemberPaths {
   readonly members: string;
   readonly peers: string;
   readonly secrets: string;
+  readonly cluster: string;
   readonly disowned: string;
   readonly forced: string;
 }
@@ -43,6 +48,7 @@ export function dataPaths(root: string): DataPaths {
     root,
     lock: join(root, 'LOCK'),
     migrating: join(root, 'MIGRATING'),
+    founding: join(root, 'FOUNDING'),
     memberNew: join(root, 'member.new'),
     member: join(root, 'member'),
   };
@@ -55,6 +61,7 @@ export function memberPaths(directory: string): MemberPaths {
     members: join(directory, 'MEMBERS'),
     peers: join(directory, 'PEERS'),
     secrets: join(directory, 'MARKS'),
+    cluster: join(directory, 'CLUSTER'),
     disowned: join(directory, 'DISOWNED'),
     forced: join(directory, 'FORCED'),
   };

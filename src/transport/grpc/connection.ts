@@ -21,6 +21,7 @@ import type { RequestHeaders } from '../../http2/request-headers.ts';
 import type { Stream } from '../../http2/stream.ts';
 import type { ConnectionHost } from '../../http2/streams.ts';
 import { remoteHost } from '../socket/remote-host.ts';
+import { distrustEvent } from '../tls/certificate-policy.ts';
 import type { Call, CallConnection, CallOptions } from './call.ts';
 import type { Deadlines } from './deadlines.ts';
 import { encodeStatusMessage } from './framing.ts';
@@ -104,6 +105,7 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
       if (isComplete && chunk.length >= largeChunkBytesMin && this.options.scheduler.isSpent()) this.#deferReading();
     });
     this.#socket.on('drain', () => this.scheduleSend());
+    this.#socket.once(distrustEvent, () => this.goAway());
     this.#socket.resume();
   }
 

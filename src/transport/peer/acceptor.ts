@@ -15,6 +15,7 @@ import { once } from 'node:events';
 import { createServer, type ListenOptions, type Server, type Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import { peerConnectionsMax, unauthenticatedPeersPerAddressMax } from '../../base/limits.ts';
+import type { Inquiry, Report } from '../../node/enrollment/inquiry.ts';
 import type { PeerMessage } from '../../node/peer-message.ts';
 import type { MemberId } from '../../raft/entry.ts';
 import { isPeerUrl, peerUrlHost } from './address.ts';
@@ -33,6 +34,7 @@ import {
 import { checkSecrets, computeProof, readSecrets, type SecretMap, selectNewSecrets } from './handshake/secrets.ts';
 import { type Schemes, TlsNegotiator } from './handshake/tls-negotiator.ts';
 import { type ConnectedBoot, checkDialer, checkFormat, hex, isSameBoot } from './handshake/validate.ts';
+import { readInquiry, writeReport } from './inquiry.ts';
 import { SnapshotAcceptor, type SnapshotReceiver } from './snapshot-stream.ts';
 import { steadyClockMs } from './steady-clock.ts';
 import { ByteReader } from './wire/byte-reader.ts';
@@ -50,6 +52,8 @@ export interface MessageEvents {
 export interface AcceptorOptions {
   /** The encoded member list for a joining member, once a quorum has confirmed it as current; undefined on failure. */
   readonly membersForJoiner?: () => Promise<Uint8Array | undefined>;
+  /** Only with a cluster file. Resolves with undefined on failure. */
+  readonly answerInquiry?: ((inquiry: Inquiry) => Promise<Report | undefined>) | undefined;
   /** Encodes this member's status for another member that requests it; at most a few KiB. */
   readonly report?: () => Promise<Uint8Array>;
   /**
@@ -214,6 +218,7 @@ export class Acceptor {
     const hello = frame.type === 'hello' ? readHello(frame.body) : newRejection('notAPeer', 'no hello came first');
     if ('reason' in hello) return this.#reject(channel, undefined, hello);
     if (hello.purpose === 'join') return this.#serveJoin(channel);
+    if (hello.purpose === 'inquiry') return this.#serveInquiry(channel, socket);
     const rejection =
       checkDialer(hello, this.#context.local) ?? this.#checkCertificate(socket, hello) ?? this.#checkProbe(hello);
     if (rejection?.reason === 'busy') return this.#reject(channel, hello, this.#checkCopy(hello) ?? rejection);
@@ -375,6 +380,20 @@ export class Acceptor {
       writer.u64(this.#context.local.clusterId);
       writer.bytes(members);
     });
+  }
+
+  /** The port may also accept plain connections, which prove nothing, while a cluster is being converted. */
+  async #serveInquiry(channel: Channel, socket: Socket): Promise<void> {
+    const { answerInquiry } = this.#options;
+    if (answerInquiry === undefined || !(socket instanceof TLSSocket)) {
+      return this.#sendRejection(channel, newRejection('notReady', 'it runs without --cluster-file, or without TLS'));
+    }
+    const frame = await channel.read();
+    const inquiry = frame?.type === 'inquiry' ? readInquiry(frame.body) : undefined;
+    if (inquiry === undefined) return this.#sendRejection(channel, newRejection('malformed', 'malformed inquiry'));
+    const report = await answerInquiry(inquiry);
+    if (report === undefined) channel.destroy('no report');
+    else this.#respond(channel, 'inquiryReport', (writer) => writeReport(writer, report));
   }
 
   #receiveMessages(channel: Channel, hello: Hello): void {

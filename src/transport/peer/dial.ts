@@ -186,7 +186,8 @@ async function completeHandshake(
 ): Promise<DialResult> {
   const secrets = context.secrets();
   const rejected = (by: DialRejection['by'], rejection: Rejection): DialResult => {
-    const isAuthenticated = by === 'peer' && isAuthenticRejection(localHello, rejection, secrets);
+    const hasCertificate = context.local.hasClusterFile === true && url.startsWith('https:');
+    const isAuthenticated = by === 'peer' && (hasCertificate || isAuthenticRejection(localHello, rejection, secrets));
     return { type: 'rejected', by, isAuthenticated, url, rejection };
   };
   const frame = await channel.read();

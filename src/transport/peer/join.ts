@@ -7,7 +7,7 @@
 import { onAbort } from './abort.ts';
 import { Channel } from './channel.ts';
 import { connectTo, type DialOptions } from './connect.ts';
-import { localPeerInfo, newestPeerProtocol, writeHello } from './handshake/hello.ts';
+import { anonymousHello, writeHello } from './handshake/hello.ts';
 import { readRejection } from './handshake/rejection.ts';
 import { ByteReader } from './wire/byte-reader.ts';
 
@@ -16,9 +16,6 @@ export interface JoinResponse {
   readonly clusterId: bigint;
   readonly members: Uint8Array;
 }
-
-/** A placeholder for the joining member's id. */
-const unknownId = 1n;
 
 /** Sends the request to one peer URL. Returns an error text on failure; network errors are never thrown. */
 export async function requestJoin(
@@ -32,9 +29,7 @@ export async function requestJoin(
   const timer = setTimeout(() => channel.destroy('request timed out'), timings.handshakeMs);
   const removeListener = onAbort(signal, () => channel.destroy('stopped'));
   try {
-    const ids = { clusterId: 0n, member: unknownId, target: 0n, boot: 0, token: 0n };
-    const hello = { protocol: newestPeerProtocol, purpose: 'join', ...ids, ...localPeerInfo(1, '') } as const;
-    channel.write('hello', (writer) => writeHello(writer, hello));
+    channel.write('hello', (writer) => writeHello(writer, anonymousHello('join')));
     // A long member list can exceed the size limit of handshake frames.
     channel.establish(timings);
     const frame = await channel.read();

@@ -7,7 +7,9 @@
  * Members remember each other's boots to detect a stale or emptied data directory.
  */
 
+import { setMaxListeners } from 'node:events';
 import { assert } from '../../base/assert.ts';
+import type { Answer, Inquiry } from '../../node/enrollment/inquiry.ts';
 import type { PeerMessage } from '../../node/peer-message.ts';
 import type { PeersPort } from '../../node/ports.ts';
 import type { MemberDescriptor } from '../../raft/confchange/membership.ts';
@@ -25,6 +27,7 @@ import type { RejectionEvent } from './handshake/rejection.ts';
 import type { PeerSecrets } from './handshake/secrets.ts';
 import type { Schemes } from './handshake/tls-negotiator.ts';
 import { type HandshakeContext, hex, isFatal } from './handshake/validate.ts';
+import { inquire } from './inquiry.ts';
 import { Link, type LinkCounters } from './link.ts';
 import { LogThrottle } from './log-throttle.ts';
 import { type SnapshotSendResult, sendSnapshot } from './snapshot-stream.ts';
@@ -112,6 +115,7 @@ export class Peers implements PeersPort {
     };
     const local: HandshakeContext = {
       clusterId,
+      hasClusterFile: options.answerInquiry !== undefined,
       self: member,
       // Set by `start`.
       boot: 0,
@@ -177,6 +181,17 @@ export class Peers implements PeersPort {
   probe(onWaiting: (text: string, misconfigured: boolean) => void): Promise<StartDecision | undefined> {
     assert(this.#context.local.boot === 0, 'S6: a member must probe before its first start');
     return probeUntilDecided(this.#context, [...this.#endpoints.values()], this.#stop.signal, onWaiting);
+  }
+
+  /** Sends an inquiry to the process at `url`. `signal` aborts it, and so does `close` by default. Never rejects. */
+  inquire(url: string, inquiry: Inquiry, signal: AbortSignal = this.#stop.signal): Promise<Answer> {
+    setMaxListeners(0, signal);
+    return inquire(url, inquiry, this.#context, signal);
+  }
+
+  /** Whether the member responds on the outgoing connection. */
+  isConnected(member: MemberId): boolean {
+    return this.#links.get(member)?.remoteHello !== undefined;
   }
 
   /** Starts sending and receiving messages. `boot` and `token` must already be on disk. */

@@ -52,9 +52,18 @@ export class TlsAcceptor {
   readonly #timer: NodeJS.Timeout;
   #reloading: Promise<void> = Promise.resolve();
 
-  /** Rejects with a `TlsConfigError`; if `strict`, also for a peer certificate that no member accepts. */
-  static async open(settings: TlsSettings, log: TlsLog, scheduler: Scheduler, strict = false): Promise<TlsAcceptor> {
-    const material = await loadFirst(materialLoader(settings, strict));
+  /**
+   * Rejects with a `TlsConfigError`; if `strict`, also for a peer certificate that no member accepts. `load` replaces
+   * the certificate files.
+   */
+  static async open(
+    settings: TlsSettings,
+    log: TlsLog,
+    scheduler: Scheduler,
+    strict = false,
+    load = materialLoader(settings, strict),
+  ): Promise<TlsAcceptor> {
+    const material = await loadFirst(load);
     return new TlsAcceptor(settings, log, scheduler, material, await loadFirst(revocationLoader(settings)));
   }
 
@@ -80,9 +89,12 @@ export class TlsAcceptor {
       ALPNProtocols: [diagnosisProtocol, 'h2', 'http/1.1', 'http/1.0'],
     });
     this.#server.on('secureConnection', (secure: TLSSocket) => this.#afterHandshake(secure));
-    this.#server.on('tlsClientError', (error: Error, secure: TLSSocket) =>
-      this.#reject(secure, `the handshake failed: ${error.message}`),
-    );
+    this.#server.on('tlsClientError', (error: NodeJS.ErrnoException, secure: TLSSocket) => {
+      // A newcomer closes its port in the middle of handshakes once it is admitted.
+      const isRoutine = error.code === 'ECONNRESET' && this.#material.value.issued !== undefined;
+      if (isRoutine) secure.destroy();
+      else this.#reject(secure, `the handshake failed: ${error.message}`);
+    });
     this.#useMaterial();
     this.#warnOfExpiry();
     this.#timer = setTimeout(() => void this.reload().then(() => this.#timer.refresh()), reloadMs).unref();
@@ -111,7 +123,8 @@ export class TlsAcceptor {
    * later error. After an error the caller destroys `socket`.
    */
   dial(socket: Socket, host: string, callback: (secure: TLSSocket | string) => void): void {
-    const name = isIP(host) === 0 && host !== '' ? { servername: host } : {};
+    const servername = this.#material.value.issued?.serverName ?? host;
+    const name = isIP(servername) === 0 && servername !== '' ? { servername } : {};
     const rejectUnauthorized = this.#settings.selfSigned === undefined;
     const secure = connect({ secureContext: this.#material.value.outgoing, rejectUnauthorized, ...name, socket, host });
     // This listener is never removed: an unhandled error would end the process, and one may come after the caller has
@@ -156,12 +169,16 @@ export class TlsAcceptor {
       loaded.error = error.message;
     }
     if (loaded.value === previous) return false;
-    this.#log.info('reloaded TLS files', { flags: `--${this.#settings.prefix}cert-file …` });
+    const { prefix } = this.#settings;
+    const isIssued = loaded === this.#material && this.#material.value.issued !== undefined;
+    if (isIssued) this.#log.info(`renewed the ${prefix === '' ? 'client' : 'peer'} port's certificate`);
+    else this.#log.info('reloaded TLS files', { flags: `--${prefix}cert-file …` });
     return true;
   }
 
   #useMaterial(): void {
-    const { incoming, warnings } = this.#material.value;
+    const { incoming, warnings, issued } = this.#material.value;
+    if (issued !== undefined) this.#policy.setIssuers(issued.issuers);
     setServerContext(this.#server, incoming);
     this.#warnedDays.clear();
     for (const warning of warnings) this.#log.warn(warning);
@@ -200,6 +217,7 @@ export class TlsAcceptor {
   }
 
   #warnOfExpiry(): void {
+    if (this.#material.value.issued !== undefined) return;
     for (const [flag, expiryMs] of this.expiryTimesMs) {
       const days = Math.floor((expiryMs - Date.now()) / dayMs);
       const threshold = expiryWarningDays.find((each) => days < each);

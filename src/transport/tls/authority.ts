@@ -2,6 +2,7 @@
 import {
   createHash,
   createPrivateKey,
+  createPublicKey,
   generateKeyPairSync,
   type KeyObject,
   randomBytes,
@@ -53,8 +54,13 @@ const algorithms: ReadonlyMap<string, { readonly oid: string; readonly hash: str
 
 /** A new root CA. */
 export function newAuthority(name: string, days: number, nowMs: number): KeyPair {
+  return authorityForKey(name, newKey(), days, nowMs);
+}
+
+/** The certificate of a CA that has the given key. It is a root unless `ca` signs it. */
+export function authorityForKey(name: string, key: KeyObject, days: number, nowMs: number, ca?: KeyPair): KeyPair {
   const { keyCertSign, cRLSign } = asn1Packages.x509.KeyUsageFlags;
-  return issue(name, constraints({ cA: true }, keyCertSign | cRLSign), days, nowMs);
+  return issue(name, constraints({ cA: true }, keyCertSign | cRLSign), days, nowMs, ca && parseIssuer(ca), key);
 }
 
 /** A certificate signed by the first certificate of `ca`. Throws if the type of the CA's key is not supported. */
@@ -83,11 +89,21 @@ export function newSelfSigned(name: string, hosts: readonly string[], days: numb
   return issue(name, extensions, days, nowMs);
 }
 
+function newKey(): KeyObject {
+  return generateKeyPairSync('ec', { namedCurve: 'P-256' }).privateKey;
+}
+
 /** Without `ca`, the certificate is self-signed. */
-function issue(name: string, extensions: readonly Extension[], days: number, nowMs: number, ca?: Issuer): KeyPair {
+function issue(
+  name: string,
+  extensions: readonly Extension[],
+  days: number,
+  nowMs: number,
+  ca?: Issuer,
+  privateKey = newKey(),
+): KeyPair {
   const { schema, x509 } = asn1Packages;
-  const { publicKey, privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
-  const publicKeyInfo = publicKey.export({ type: 'spki', format: 'der' });
+  const publicKeyInfo = createPublicKey(privateKey).export({ type: 'spki', format: 'der' });
   const keyId = new x509.SubjectKeyIdentifier(createHash('sha1').update(publicKeyInfo).digest());
   const subject = buildSubject(name);
   const issuer = ca ?? { name: subject, key: privateKey, extensions: [] };

@@ -1,4 +1,4 @@
-/** Decides whether the other end's TLS certificate is admitted, and closes connections when it is revoked. */
+/** Decides whether the other end's TLS certificate is admitted, and closes connections when that changes. */
 import type { X509Certificate } from 'node:crypto';
 import { isIP } from 'node:net';
 import type { DetailedPeerCertificate, TLSSocket } from 'node:tls';
@@ -7,12 +7,19 @@ import { certificateHosts, isAllowed, matchesHost } from './names.ts';
 import type { TlsSettings } from './settings.ts';
 import { explainRejection, type Role } from './verify.ts';
 
+/** A socket emits this some seconds before it is closed because its CA is no longer trusted. */
+export const distrustEvent = 'distrust';
+/** The time for its open requests. Up to as much is added at random, so that a leader keeps some links. */
+const distrustMs = 3_000;
+
 export class CertificatePolicy {
   readonly #settings: TlsSettings;
   readonly #hasAllowList: boolean;
   /** The serial numbers in the chain of each open connection, if a CRL is configured. */
   readonly #connections = new Map<TLSSocket, readonly bigint[]>();
   #revoked: ReadonlySet<bigint> = new Set();
+  /** The issuer of each open connection's certificate, once `setIssuers` was called. */
+  #connectionIssuers: Map<TLSSocket, string> | undefined;
 
   constructor(settings: TlsSettings) {
     this.#settings = settings;
@@ -26,13 +33,18 @@ export class CertificatePolicy {
     // Node reports a resumed session as authorized even without a certificate.
     if (socket.isSessionReused()) return 'TLS sessions cannot be resumed';
     // Reading the certificate costs as much as verifying it, so it is skipped if no rule needs it.
-    if (socket.authorized && crlFile === undefined && !this.#hasAllowList) return undefined;
+    const issuers = this.#connectionIssuers;
+    if (socket.authorized && crlFile === undefined && !this.#hasAllowList && issuers === undefined) return undefined;
     // Read first, because `getPeerX509Certificate` removes the chain from the socket.
     const chain = crlFile === undefined ? [] : getChain(socket);
     const certificate = socket.getPeerX509Certificate();
     if (certificate === undefined) return 'no certificate was presented';
     if (!socket.authorized) {
-      return explainRejection({ code: String(socket.authorizationError) }, certificate, role).reason;
+      const { kind, reason } = explainRejection({ code: String(socket.authorizationError) }, certificate, role);
+      const isOtherFile = issuers !== undefined && kind === 'untrusted';
+      return isOtherFile
+        ? 'it is not from the current cluster file; use that, or certificates exported from it'
+        : reason;
     }
     if (!isAllowed(certificate, this.#settings)) {
       return `it has no allowed ${namesAllowed.length > 0 ? 'common name' : 'host name'}; use a certificate that has one`;
@@ -44,6 +56,10 @@ export class CertificatePolicy {
     if (crlFile !== undefined) {
       this.#connections.set(socket, serials);
       socket.once('close', () => this.#connections.delete(socket));
+    }
+    if (issuers !== undefined) {
+      issuers.set(socket, certificate.issuer);
+      socket.once('close', () => issuers.delete(socket));
     }
     return undefined;
   }
@@ -67,6 +83,16 @@ export class CertificatePolicy {
   setRevoked(revoked: ReadonlySet<bigint>): void {
     this.#revoked = revoked;
     for (const [socket, serials] of this.#connections) if (this.#isRevoked(serials)) socket.destroy();
+  }
+
+  /** Sets the subjects of the CAs that issue certificates directly, and ends the connections that rely on another. */
+  setIssuers(issuers: ReadonlySet<string>): void {
+    this.#connectionIssuers ??= new Map();
+    for (const [socket, issuer] of this.#connectionIssuers) {
+      if (issuers.has(issuer)) continue;
+      socket.emit(distrustEvent);
+      setTimeout(() => socket.destroy(), distrustMs * (1 + Math.random())).unref();
+    }
   }
 
   #isRevoked(serials: readonly bigint[]): boolean {

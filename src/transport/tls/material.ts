@@ -23,6 +23,8 @@ export interface TlsMaterial {
   readonly expiryTimesMs: ReadonlyMap<string, number>;
   /** Why others may reject these certificates. */
   readonly warnings: readonly string[];
+  /** Set if the member issues its own certificates: the name that all members have, and the subjects of the CAs. */
+  readonly issued?: { readonly serverName: string; readonly issuers: ReadonlySet<string> };
 }
 
 /** A certificate that this member presents. */
@@ -63,14 +65,20 @@ export function revocationLoader({ prefix, crlFile }: TlsSettings): () => Promis
   });
 }
 
-async function parseMaterial(sources: Sources, settings: TlsSettings, strict: boolean): Promise<TlsMaterial> {
-  const { prefix, minVersion, maxVersion, ciphers = defaultCipherList() } = settings;
-  const caSource = sources.get(`${prefix}trusted-ca-file`);
-  const cas = caSource && readCertificates(caSource);
+/** The options of every connection, apart from the certificate. `ca` has the trusted CAs. */
+export function sharedOptions(settings: TlsSettings, ca: string | undefined): SecureContextOptions {
+  const { minVersion, maxVersion, ciphers = defaultCipherList() } = settings;
   // Session tickets cost a fifth of a handshake, and gRPC clients do not use them.
   // Renegotiation could replace a certificate after it has been verified.
   const secureOptions = constants.SSL_OP_NO_TICKET | constants.SSL_OP_NO_RENEGOTIATION;
-  const shared = { ...trustOptions(cas?.pem), minVersion, maxVersion, ciphers, secureOptions };
+  return { ...trustOptions(ca), minVersion, maxVersion, ciphers, secureOptions };
+}
+
+async function parseMaterial(sources: Sources, settings: TlsSettings, strict: boolean): Promise<TlsMaterial> {
+  const { prefix } = settings;
+  const caSource = sources.get(`${prefix}trusted-ca-file`);
+  const cas = caSource && readCertificates(caSource);
+  const shared = sharedOptions(settings, cas?.pem);
   const server = loadOwnCertificate(sources, prefix, shared);
   assert(server !== undefined, 'TLS settings must name a certificate and a key');
   const client = loadOwnCertificate(sources, `${prefix}client-`, shared);

@@ -46,7 +46,7 @@ export class StagedFiles {
         const directory = mkdirSync(dirname(path), { recursive: true, mode: 0o755 });
         const target = existsSync(path) ? realpathSync(path) : path;
         created.push(directory ?? tempPath(target));
-        const mode = /\.(key|p12)$/.test(path) ? 0o600 : 0o644;
+        const mode = /\.(key|p12|json)$/.test(path) ? 0o600 : 0o644;
         writeFileSync(tempPath(target), data, { flag: 'wx', flush: true, mode });
         copyPermissions(target, tempPath(target));
         targets.push(target);

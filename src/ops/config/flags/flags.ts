@@ -8,6 +8,13 @@ import { unsupportedFlags } from './unsupported.ts';
 const usedFlags: readonly MemberFlag[] = [
   used('name', 'default', 'Name of this member'),
   used('data-dir', '', 'Data directory (default: <name>.leasehold)'),
+  used('cluster-file', '', 'member.json from `leasehold init`; it provides the members, addresses and certificates', {
+    isExtension: true,
+  }),
+  used('cluster-cert-lifetime', '2160h', 'Lifetime of the certificates that a member issues from --cluster-file', {
+    kind: 'duration',
+    isExtension: true,
+  }),
   used('config-file', '', "Configuration file in etcd's YAML format; etcd's flags and ETCD_* are then ignored"),
   used('listen-peer-urls', 'http://127.0.0.1:2380', 'URLs to listen on for other members'),
   used('listen-client-urls', 'http://127.0.0.1:2379', 'URLs to listen on for clients'),
@@ -175,6 +182,8 @@ export function memberHelp(): string {
 
 Usage:
   leasehold [flags]        Run a member; by default, a one-member cluster on http://127.0.0.1:2379
+  leasehold init --peers=a=HOST1,b=HOST2,c=HOST3
+                           Create the files of a secure cluster, for --cluster-file; see init --help
   leasehold restore SOURCE [flags]
                            Create a data directory from a leasehold or etcd backup; see restore --help
   leasehold --version

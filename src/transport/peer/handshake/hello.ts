@@ -34,9 +34,9 @@ const proofBytesMax = 64;
 /**
  * What a connection is for. Messages and snapshots flow only from dialer to acceptor. `ask` is a bootstrap probe,
  * `join` a new member's request for the member list, `look` a status request, and `damage` a report of corrupt files.
- * The names are input to `computeProof`, so they must not change.
+ * `inquiry` comes from a newcomer with a cluster file. The names are input to `computeProof`, so they must not change.
  */
-const purposes = ['messages', 'snapshot', 'ask', 'join', 'look', 'damage'] as const;
+const purposes = ['messages', 'snapshot', 'ask', 'join', 'look', 'damage', 'inquiry'] as const;
 export type Purpose = (typeof purposes)[number];
 
 /** A member's version, capabilities and address. */
@@ -114,6 +114,12 @@ export function localPeerInfo(dataFormat: number, url: string, membershipVersion
     reassembledBytesMax: peerReassembledBytesMax,
     membershipVersion,
   };
+}
+
+/** The hello of a process that knows neither its cluster's ID nor its own. A member ID of 0 would be malformed. */
+export function anonymousHello(purpose: Purpose): Hello {
+  const ids = { clusterId: 0n, member: 1n, target: 0n, boot: 0, token: 0n };
+  return { protocol: newestPeerProtocol, purpose, ...ids, ...localPeerInfo(1, '') };
 }
 
 export function writeHello(writer: ByteWriter, hello: Hello): void {

@@ -20,7 +20,10 @@ export interface ConnectedBoot {
 
 /** The local state against which a hello is validated. */
 export interface HandshakeContext {
+  /** 0 for a newcomer, which only responds to inquiries. */
   readonly clusterId: bigint;
+  /** With a cluster file, every process that completes the TLS handshake belongs to this cluster. */
+  readonly hasClusterFile?: boolean;
   readonly self: MemberId;
   /** How often this member has started. It is 0 while it has no data and only exchanges bootstrap probes (`ask`). */
   readonly boot: number;
@@ -60,6 +63,7 @@ export function isFatal(reason: RejectionReason, boot: number): boolean {
 
 /** Validates a dialer's hello. If it returns undefined, the dialer is accepted once its boot is recorded. */
 export function checkDialer(hello: Hello, local: HandshakeContext): Rejection | undefined {
+  if (local.clusterId === 0n) return newRejection('wrongTarget', 'the process at this address has no data yet');
   const mismatch = checkIdentity(hello, local);
   if (mismatch !== undefined) return mismatch;
   if (hello.purpose === 'ask') return undefined;
@@ -88,6 +92,9 @@ function checkIdentity(hello: Hello, local: HandshakeContext): Rejection | undef
   }
   if (hello.member === local.self) return newRejection('selfDial', `member ${hex(local.self)} talks to itself`);
   if (hello.target !== local.self) {
+    // Every member that a removed one knew may have been replaced since.
+    const unlisted = local.hasClusterFile === true ? checkMember(hello, local) : undefined;
+    if (unlisted?.reason === 'removed') return unlisted;
     const cause = 'a peer URL is wrong, or the two directories come from different restores or conversions';
     return newRejection('wrongTarget', `looking for member ${hex(hello.target)}, this is ${hex(local.self)}: ${cause}`);
   }

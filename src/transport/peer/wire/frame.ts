@@ -43,6 +43,9 @@ const typeNumbers = {
   report: 14,
   /** Like `snapshotChunk`, but with packs instead of separate records. */
   snapshotPack: 15,
+  /** A newcomer's question, and the response (`../inquiry.ts`). */
+  inquiry: 16,
+  inquiryReport: 17,
 } as const;
 export type FrameType = keyof typeof typeNumbers;
 

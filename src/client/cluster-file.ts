@@ -1,0 +1,182 @@
+/**
+ * Reads what every cluster file has: the members' addresses and a client's credentials. A member's file has its secrets
+ * too (`transport/tls/member-file.ts`). No message quotes a credential.
+ */
+import { createHash } from 'node:crypto';
+import { readFileSync, statSync } from 'node:fs';
+import { isIP } from 'node:net';
+import type { NamedTlsOptions } from './transport/tls.ts';
+
+export const clusterFileVariable = 'LEASEHOLD_CLUSTER_FILE';
+/** Every member's certificates have this name, wherever it runs. */
+export const memberServerName = 'member.leasehold.internal';
+export const clusterFileFormat = 1;
+
+/** The message names the cause and the remedy. */
+export class ClusterFileError extends Error {}
+
+export interface ListedMember {
+  readonly name: string;
+  /** As in the file: a host, with or without the client port. */
+  readonly address: string;
+  /** Without brackets. */
+  readonly host: string;
+  readonly clientUrl: string;
+  /** Its port follows the client port. */
+  readonly peerUrl: string;
+}
+
+export interface ClientCredentials {
+  readonly ca: string;
+  readonly cert: string;
+  readonly key: string;
+}
+
+export interface ClusterFile {
+  /** Its path, or a description. */
+  readonly label: string;
+  /** Sorted by name. */
+  readonly members: readonly ListedMember[];
+  readonly client: ClientCredentials;
+  /** The whole file. */
+  readonly json: Readonly<Record<string, unknown>>;
+}
+
+const defaultPort = 2379;
+const bytesMax = 1024 * 1024;
+export const copyAgainRemedy = 'copy the file from `leasehold init` again';
+const readErrors: Readonly<Record<string, string>> = {
+  ENOENT: 'there is no such file; check the path, or create the file with `leasehold init`',
+  EACCES: 'permission denied; make this user its owner',
+};
+
+/** Whether a value is the contents of a file instead of its path, for platforms that provide only variables. */
+export function isFileContents(source: string): boolean {
+  return /^\s*["']?\s*\{|[\n"]/.test(source) || source.length > 1_000;
+}
+
+/** `source` is a path, or the contents. Throws a `ClusterFileError`. */
+export function readClusterFile(source: string): ClusterFile {
+  if (isFileContents(source)) return parseClusterFile(source, 'the given text');
+  try {
+    const stats = statSync(source);
+    if (stats.isDirectory() || stats.size > bytesMax) {
+      throw new ClusterFileError(`${source} is not a cluster file; name member.json or client.json`);
+    }
+    return parseClusterFile(readFileSync(source, 'utf8'), source);
+  } catch (error) {
+    if (error instanceof ClusterFileError) throw error;
+    const { code = '', message } = error as NodeJS.ErrnoException;
+    throw new ClusterFileError(`${source}: ${readErrors[code] ?? message}`);
+  }
+}
+
+/** Returns a message if every user of this machine can read the file. Windows has no such mode. */
+export function describeExposure(source: string): string | undefined {
+  if (isFileContents(source) || process.platform === 'win32') return undefined;
+  const mode = statSync(source, { throwIfNoEntry: false })?.mode ?? 0;
+  return (mode & 0o006) === 0 ? undefined : `${source} is secret, but open to all users; run chmod 600 on it`;
+}
+
+/** Throws a `ClusterFileError`. */
+export function parseClusterFile(text: string, label: string): ClusterFile {
+  const json = parseObject(text.replace(/^\uFEFF/, ''), label);
+  const { format, members, client } = json;
+  if (typeof format !== 'number' || client === undefined) {
+    throw new ClusterFileError(`${label} is not a cluster file; create one with \`leasehold init\``);
+  }
+  if (format !== clusterFileFormat) throw new ClusterFileError(`${label} has the format ${format}; upgrade leasehold`);
+  const { ca, cert, key } = readSection(json, 'client', label) as unknown as ClientCredentials;
+  try {
+    const list = parseMembers(isObject(members) ? Object.entries(members) : []);
+    return { label, members: list, client: { ca, cert, key }, json };
+  } catch (error) {
+    throw new ClusterFileError(`${label}: "members": ${(error as Error).message}`);
+  }
+}
+
+function parseObject(text: string, label: string): Readonly<Record<string, unknown>> {
+  try {
+    const json: unknown = JSON.parse(text);
+    return isObject(json) ? json : {};
+  } catch (error) {
+    // The parser's message can quote the text.
+    const position = /at position (\d+)/.exec((error as Error).message)?.[1];
+    const where = position === undefined ? '' : ` in line ${text.slice(0, Number(position)).split('\n').length}`;
+    const cause = text.trim() === '' ? 'is empty' : `is truncated, or has invalid JSON${where}`;
+    throw new ClusterFileError(`${label} ${cause}; correct it, or ${copyAgainRemedy}`);
+  }
+}
+
+function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
+  return typeof value === 'object' && value !== null && !Array.isArray(value);
+}
+
+/** Adds a checksum to a part of the file that must not be edited. */
+export function sealSection(section: object): object {
+  const fields = Object.entries(section).sort(([a], [b]) => (a < b ? -1 : 1));
+  return { ...section, checksum: createHash('sha256').update(JSON.stringify(fields)).digest('hex').slice(0, 16) };
+}
+
+/** Returns a sealed part of the file. Throws a `ClusterFileError` unless it is intact. */
+export function readSection(json: ClusterFile['json'], name: string, label: string): Readonly<Record<string, unknown>> {
+  const section = json[name];
+  const { checksum, ...fields } = isObject(section) ? section : {};
+  if (checksum === (sealSection(fields) as { readonly checksum: string }).checksum) return fields;
+  throw new ClusterFileError(`${label}: "${name}" is damaged or was edited; ${copyAgainRemedy}`);
+}
+
+/** Parses pairs of a name and `host` or `host:port`. Throws a `ClusterFileError`. */
+export function parseMembers(entries: readonly (readonly [string, unknown])[]): readonly ListedMember[] {
+  if (entries.length === 0) throw new ClusterFileError('no member is listed; give each a name and a host');
+  const members = entries.map(([name, address]) => parseMember(name, address));
+  const owners = new Map<string, string>();
+  for (const [index, { name, clientUrl, peerUrl }] of members.entries()) {
+    if (members.findIndex((other) => other.name === name) < index) {
+      throw new ClusterFileError(`${name} is listed twice; give each member its own name`);
+    }
+    for (const url of [clientUrl, peerUrl].map((each) => each.replace('//localhost:', '//127.0.0.1:'))) {
+      const owner = owners.get(url);
+      if (owner !== undefined) {
+        const remedy =
+          'a member uses its port and the next one, so give them other hosts, or ports such as 2379 and 2381';
+        throw new ClusterFileError(
+          `${owner} and ${name} would both listen at ${url.slice('https://'.length)}; ${remedy}`,
+        );
+      }
+      owners.set(url, name);
+    }
+  }
+  return members.sort((a, b) => (a.name < b.name ? -1 : 1));
+}
+
+function parseMember(name: string, address: unknown): ListedMember {
+  if (!/^\w[\w.-]{0,62}$/.test(name)) {
+    throw new ClusterFileError(`${JSON.stringify(name)} is not a member name; use up to 63 letters, digits, - and _`);
+  }
+  const text = typeof address === 'string' ? address.trim() : '';
+  const [, bracketed = text, portText = `${defaultPort}`] = /^(\[.*\]|[^:]*)(?::(\d+))?$/.exec(text) ?? [];
+  const [host, port] = [parseHostName(bracketed), Number(portText)];
+  if (host === undefined || port < 1 || port > 65_534) {
+    const remedy =
+      'write a host that the others can reach, with an optional port, such as db1.example or 10.0.0.1:2379';
+    throw new ClusterFileError(`the address of ${name}, ${JSON.stringify(address)}, is not valid; ${remedy}`);
+  }
+  const origin = `https://${isIP(host) === 6 ? `[${host}]` : host}`;
+  return { name, address: text, host, clientUrl: `${origin}:${port}`, peerUrl: `${origin}:${port + 1}` };
+}
+
+/** Returns a host name or IP address in its usual form, or undefined if it is neither or is a wildcard address. */
+export function parseHostName(text: string): string | undefined {
+  const host = text.replace(/^\[(.*)\]$/, '$1').toLowerCase();
+  if (isIP(host) !== 0) return /^[0.:]*$|%/.test(host) ? undefined : host;
+  return /^([\w-]{1,63}\.)*[\w-]{1,63}\.?$/.test(host) && host.length < 255 && !/(^|\.)\d+\.?$/.test(host)
+    ? host
+    : undefined;
+}
+
+/** The TLS options with which a client reaches the members of the file. */
+export function clusterTls({ label, client }: ClusterFile): NamedTlsOptions {
+  const name = `the cluster file (${label})`;
+  return { ...client, serverName: memberServerName, names: { ca: name, cert: name, key: name } };
+}

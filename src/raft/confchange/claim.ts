@@ -1,0 +1,78 @@
+/**
+ * Decides on a newcomer's claim to a name in a cluster that runs from a cluster file (docs/decisions/0073). One
+ * membership change removes the name's occupant, if it has one, and adds the newcomer as a learner.
+ * Invariants: R15 (one voter change at a time), S14 (only arrivals replace members).
+ */
+import { type MemberId, NO_MEMBER } from '../entry.ts';
+import { applyConfChange, type ChangeContext, sortById } from './changer.ts';
+import { type MemberDescriptor, type Membership, membershipVersion } from './membership.ts';
+
+export interface Claim {
+  readonly name: string;
+  /** Random, and never used before. */
+  readonly id: MemberId;
+  readonly url: string;
+  /** The occupant of which the newcomer has found no sign, or `NO_MEMBER`. */
+  readonly replaces: MemberId;
+}
+
+export type ClaimRefusal = (typeof claimRefusals)[number];
+/** Peers exchange indexes into this list, so only append to it. */
+export const claimRefusals = [
+  /** An operator has removed the name. */
+  'removed',
+  /** The occupant has responded recently. */
+  'alive',
+  /** Another change or learner comes first, or the leader or the occupant has changed. */
+  'busy',
+  /** The other voters have no quorum. */
+  'unhealthy',
+  /** The leader does not reach the newcomer at its URL. */
+  'unreachable',
+] as const;
+
+export interface ClaimContext extends ChangeContext {
+  nameOf(member: MemberDescriptor): string;
+  /** Whether a follower has not responded for several election timeouts. */
+  isSilent(member: MemberId): boolean;
+}
+
+/** The member with the name, or else the one that `member add` has listed for the URL, which has no name yet. */
+export function findOccupant(
+  { members }: Membership,
+  { name, url }: Pick<Claim, 'name' | 'url'>,
+  nameOf: ClaimContext['nameOf'],
+): MemberDescriptor | undefined {
+  const named = members.find((member) => nameOf(member) === name);
+  return named ?? members.find((member) => nameOf(member) === '' && member.peerUrls.includes(url));
+}
+
+/** Returns the membership that includes the newcomer, or why there is none yet. */
+export function applyClaim(membership: Membership, claim: Claim, context: ClaimContext): Membership | ClaimRefusal {
+  const { name, id, url, replaces } = claim;
+  const { autoPromote: promoted = [], removedNames = [] } = membership.change ?? {};
+  const occupant = findOccupant(membership, claim, context.nameOf)?.id ?? NO_MEMBER;
+  if (occupant === NO_MEMBER && removedNames.includes(name)) return 'removed';
+  if (occupant !== replaces || membership.members.some((member) => member.id === id)) return 'busy';
+  if (occupant !== NO_MEMBER && !context.isSilent(occupant)) return 'alive';
+  if (!promoted.every(context.isSilent)) return 'busy';
+
+  const origin = { member: context.leader, boot: 0, seq: 0 };
+  const removal = { action: 'remove', member: occupant, peerUrls: [] } as const;
+  const rest = occupant === NO_MEMBER ? membership : applyConfChange(membership, removal, context, origin);
+  if (typeof rest === 'string') return 'unhealthy';
+  // A learner that was added with --learner stays one.
+  const staysLearner = membership.configuration.learners.includes(occupant) && !promoted.includes(occupant);
+  const withId = (ids: readonly MemberId[]): MemberId[] => [...ids, id].sort((a, b) => (a < b ? -1 : 1));
+  const othersPromoted = promoted.filter((each) => each !== occupant);
+  return {
+    configuration: { voters: rest.configuration.voters, learners: withId(rest.configuration.learners) },
+    members: sortById([...rest.members, { id, name, peerUrls: [url] }]),
+    change: {
+      number: membershipVersion(membership) + 1,
+      autoPromote: staysLearner ? othersPromoted : withId(othersPromoted),
+      origin,
+      removedNames: removedNames.filter((each) => each !== name),
+    },
+  };
+}

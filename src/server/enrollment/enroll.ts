@@ -1,0 +1,97 @@
+/** Runs a newcomer's rounds until it is admitted, and reports what it waits for. The simulator runs it too. */
+import { type Answer, type Inquiry, isReport } from '../../node/enrollment/inquiry.ts';
+import type { Admission, Answers, Newcomer, NewcomerOptions, Wait } from '../../node/enrollment/newcomer.ts';
+import type { ClaimRefusal } from '../../raft/confchange/claim.ts';
+
+export interface EnrollmentHost {
+  /** Never rejects. */
+  ask(url: string, inquiry: Inquiry): Promise<Answer>;
+  /** Rejects to end the enrollment. */
+  sleep(ms: number): Promise<void>;
+  wallMs(): number;
+  /** Called for each new reason to wait, and again with `isLasting` if it persists. */
+  onWaiting(text: string, isLasting: boolean): void;
+}
+
+const retryMs = 300;
+/** The wait before the next round if the last one has made progress. */
+const progressMs = 20;
+/** Most waits end by themselves within this time. */
+const lastingMs = 10_000;
+const lastingRetryMs = 1_000;
+const recoveryGuide = 'docs/operate/deployment.md#recover-from-a-lost-majority';
+
+/** Resolves with `removed` if an operator has removed this name from the cluster. */
+export async function enroll(newcomer: Newcomer, host: EnrollmentHost): Promise<Admission | 'removed'> {
+  let waiting = { text: '', sinceMs: 0, isLasting: false };
+  for (;;) {
+    const { inquiry, urls, options } = newcomer;
+    const answers = new Map(await Promise.all(urls.map(async (url) => [url, await host.ask(url, inquiry)] as const)));
+    const decision = newcomer.decide(answers, host.wallMs());
+    if (decision.type === 'admitted') return decision;
+    let text = decision.type === 'wait' ? describeWait(decision, options, answers) : undefined;
+    if (decision.type === 'claim') {
+      const answer = await host.ask(decision.leaderUrl, decision.inquiry);
+      const refusal = isReport(answer) ? answer.cluster?.refusal : 'busy';
+      if (refusal === 'removed') return refusal;
+      text = refusal && describeRefusal(refusal, options);
+    }
+    if (text !== undefined && text !== waiting.text) {
+      waiting = { text, sinceMs: host.wallMs(), isLasting: false };
+      host.onWaiting(text, false);
+    } else if (text !== undefined && !waiting.isLasting && host.wallMs() - waiting.sinceMs >= lastingMs) {
+      waiting.isLasting = true;
+      host.onWaiting(text, true);
+    }
+    if (text === undefined) await host.sleep(progressMs);
+    else await host.sleep(waiting.isLasting ? lastingRetryMs : retryMs);
+  }
+}
+
+function describeWait(wait: Wait, options: NewcomerOptions, answers: Answers): string {
+  const { name, listed } = options;
+  const others = [...listed].filter(([each]) => each !== name);
+  const states = others.map(([each, url]) => `${each} ${describeAnswer(each, answers.get(url))}`);
+  const seen = states.length === 0 ? '' : ` (${states.join('; ')})`;
+  switch (wait.cause) {
+    case 'nameInUse':
+      return `member ${name} is still running at ${wait.url}; stop that process if this one is to replace it, or correct --name`;
+    case 'addressInUse':
+      return `another process responds at ${wait.url}, the address of ${name}; correct --name or the cluster file`;
+    case 'twoClusters':
+      return `the listed members belong to two clusters${seen}; stop the members of the outdated one`;
+    case 'founding':
+      return `waiting for all members to found the cluster${seen}`;
+    case 'noMajority': {
+      const remedy = `start the members that have their data; if it is lost, see ${recoveryGuide}`;
+      return `waiting for a majority of members that have their data${seen}; ${remedy}`;
+    }
+    case 'mayNotFound': {
+      const cause = `no member with data responds${seen}, and the right of the cluster file to found a cluster has ended`;
+      const remedy =
+        'for a new, empty cluster run `leasehold init --start-over`, and restart all members with that file';
+      return `${cause}; start the members that have their data, or see ${recoveryGuide}; ${remedy}`;
+    }
+  }
+}
+
+function describeAnswer(name: string, answer: Answer | undefined): string {
+  if (!isReport(answer)) return `does not respond: ${answer?.reason}`;
+  if (answer.name !== name) return `has the address at which ${answer.name} responds`;
+  if (answer.cluster?.isLeader === true) return `leads cluster ${answer.cluster.id.toString(16)}`;
+  if (answer.state === 'empty') return 'is empty';
+  return answer.state === 'unusable' ? 'has unusable data' : 'has data';
+}
+
+function describeRefusal(refusal: Exclude<ClaimRefusal, 'removed'>, { name, url }: NewcomerOptions): string {
+  switch (refusal) {
+    case 'alive':
+      return `waiting until the leader is sure that the previous member ${name} has stopped`;
+    case 'busy':
+      return 'waiting for another membership change, or for another new member to catch up';
+    case 'unhealthy':
+      return 'waiting until the other voters have a healthy majority';
+    case 'unreachable':
+      return `the leader does not reach this member at ${url}; check its address in the cluster file, DNS and firewalls`;
+  }
+}

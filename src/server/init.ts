@@ -1,0 +1,207 @@
+/** `leasehold init` creates the two cluster files, and changes them later (docs/decisions/0073). */
+import { randomBytes } from 'node:crypto';
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { type FlagSpec, type ParsedArgv, parseArgv, parseDurationMs } from '../base/argv.ts';
+import { ClusterFileError, type ListedMember, parseMembers, readClusterFile } from '../client/cluster-file.ts';
+import { describeArgvError, isOn } from '../ops/config/config.ts';
+import { splitList } from '../ops/config/values.ts';
+import { ClusterAuthority } from '../transport/tls/cluster-authority.ts';
+import {
+  describeFounders,
+  formatClientFile,
+  formatMemberFile,
+  foundUntilMs,
+  type MemberFile,
+  type MemberSection,
+  parseAliases,
+  toMemberFile,
+} from '../transport/tls/member-file.ts';
+import { TlsConfigError } from '../transport/tls/settings.ts';
+import { StagedFiles } from '../transport/tls/staged-files.ts';
+
+const help = `leasehold init: creates the files from which a secure cluster runs
+
+Usage:
+  leasehold init --peers=a=HOST1,b=HOST2,c=HOST3 [--out=keys]
+
+It writes member.json for the members, and client.json for applications and leasectl. Both are secret.
+
+Flags and their defaults:
+  --peers                  The members, as name=host or name=host:port. Clients use that port (2379), and members the next one.
+  --out 'keys'             The folder of the files
+  --aliases                Further host names for the certificates, such as that of a load balancer
+  --found-within '1h'      How long members that are all empty may found the cluster; 0 if it will come from existing data
+
+To change the files in --out:
+  --update                 Replace --peers or --aliases, and keep the secret
+  --rotate                 Add a new secret. The old files keep working.
+  --finish-rotation        Remove the old secret, once all members and clients have the files from --rotate
+  --start-over             Give up the cluster's data: members that restart with this file found a new, empty cluster
+
+See docs/operate/deployment.md.
+`;
+
+const changes = ['update', 'rotate', 'finish-rotation', 'start-over'] as const;
+type Action = (typeof changes)[number] | 'create';
+
+const specs: readonly FlagSpec[] = [
+  ...['peers', 'out', 'aliases', 'found-within'].map((name) => ({ name, kind: 'value' as const })),
+  ...changes.map((name) => ({ name, kind: 'switch' as const })),
+  { name: 'help', short: 'h', kind: 'switch' },
+];
+
+class UsageError extends Error {}
+
+/** Runs the command with the arguments that follow `init`, and returns the exit code. */
+export function runInit(argv: readonly string[]): number {
+  try {
+    const parsed = parseArgv(argv, specs);
+    if (parsed.type !== 'parsed') throw new UsageError(describeArgvError(parsed, 'leasehold init'));
+    process.stdout.write(isOn(parsed, 'help') ? help : writeFiles(parsed));
+    return 0;
+  } catch (error) {
+    if (!(error instanceof UsageError || error instanceof ClusterFileError || error instanceof TlsConfigError)) {
+      throw error;
+    }
+    process.stderr.write(`leasehold init: ${error.message}\n`);
+    return error instanceof UsageError ? 2 : 1;
+  }
+}
+
+/** Returns the text to print. */
+function writeFiles(parsed: ParsedArgv): string {
+  const { flags } = parsed;
+  const action = readAction(parsed);
+  const folder = flags.get('out') || 'keys';
+  const [memberPath, clientPath] = [join(folder, 'member.json'), join(folder, 'client.json')];
+  const existing = [memberPath, clientPath].find(existsSync);
+  if (action === 'create' && existing !== undefined) {
+    throw new ClusterFileError(`${existing} already exists; use another --out, or --update to change its members`);
+  }
+  const old = action === 'create' ? undefined : toMemberFile(readClusterFile(memberPath));
+  const members = parseFlag(parsed, 'peers', parsePeers) ?? old?.members;
+  if (members === undefined) throw new UsageError('name the members, as in --peers=a=HOST1,b=HOST2,c=HOST3');
+  const aliases = parseFlag(parsed, 'aliases', parseAliases) ?? old?.aliases ?? [];
+  const founding = { foundUntil: readDeadline(flags.get('found-within') ?? '1h'), founders: describeFounders(members) };
+  const member = nextSection(action, old?.member, founding);
+  const keepsClient = old !== undefined && old.member.secrets === member.secrets;
+  const client = keepsClient ? old.client : ClusterAuthority.forClients(member.secrets).issueClient('client');
+  const file = { label: memberPath, members, aliases, member, client };
+  const files = new StagedFiles();
+  files.stage(memberPath, formatMemberFile(file));
+  files.stage(clientPath, formatClientFile(members, client));
+  files.write();
+  return [`Wrote ${memberPath} and ${clientPath}. Keep both secret.`, ...nextSteps(action, file, clientPath), ''].join(
+    '\n',
+  );
+}
+
+function readAction(parsed: ParsedArgv): Action {
+  const [extra] = parsed.args;
+  if (extra !== undefined) {
+    throw new UsageError(`${JSON.stringify(extra)} is not a flag; separate members with commas only`);
+  }
+  const [action = 'create', second] = changes.filter((each) => isOn(parsed, each));
+  if (second !== undefined) throw new UsageError(`--${action} and --${second} are separate steps; give only one`);
+  if (parsed.flags.has('found-within') && action !== 'create' && action !== 'start-over') {
+    throw new UsageError('--found-within applies only to new files and to --start-over');
+  }
+  return action;
+}
+
+function parseFlag<T>({ flags }: ParsedArgv, name: string, parse: (items: readonly string[]) => T): T | undefined {
+  const text = flags.get(name);
+  try {
+    return text === undefined ? undefined : parse(splitList(text));
+  } catch (error) {
+    throw new UsageError(`--${name}: ${(error as Error).message}`);
+  }
+}
+
+function parsePeers(items: readonly string[]): readonly ListedMember[] {
+  return parseMembers(
+    items.map((item) => {
+      const equals = item.indexOf('=');
+      if (equals < 0) throw new Error(`${JSON.stringify(item)} has no name; write a=${item}`);
+      return [item.slice(0, equals).trim(), item.slice(equals + 1)];
+    }),
+  );
+}
+
+function readDeadline(text: string): string {
+  const ms = text === '0' ? 0 : parseDurationMs(text);
+  // With 0, no clock that is behind may reopen the right.
+  const deadline = new Date(ms === 0 ? 0 : Date.now() + (ms ?? Number.NaN));
+  if (ms !== undefined && ms >= 0 && !Number.isNaN(deadline.getTime())) return deadline.toISOString();
+  throw new UsageError(`--found-within: ${JSON.stringify(text)} is not a duration, such as 30m or 24h`);
+}
+
+function nextSection(
+  action: Action,
+  old: MemberSection | undefined,
+  founding: Pick<MemberSection, 'foundUntil' | 'founders'>,
+): MemberSection {
+  const secret = randomBytes(32).toString('base64url');
+  if (old === undefined) return { id: randomBytes(8).toString('hex'), epoch: 0, secrets: [secret], ...founding };
+  const isRotating = old.secrets.length > 1;
+  if (action === 'rotate' && isRotating) {
+    throw new ClusterFileError('a rotation is in progress; distribute its files, and then use --finish-rotation');
+  }
+  if (action === 'finish-rotation' && !isRotating) {
+    throw new ClusterFileError('no rotation is in progress; use --rotate');
+  }
+  if (action === 'rotate') return { ...old, secrets: [secret, ...old.secrets] };
+  if (action === 'finish-rotation') return { ...old, secrets: old.secrets.slice(0, 1) };
+  return action === 'start-over' ? { ...old, epoch: old.epoch + 1, ...founding } : old;
+}
+
+function nextSteps(action: Action, file: MemberFile, clientPath: string): readonly string[] {
+  const { label, members } = file;
+  const untilMs = foundUntilMs(file);
+  const deadline =
+    untilMs > Date.now()
+      ? `All members must be running by ${new Date(untilMs).toISOString().replace(/\.\d+/, '')} to found the cluster.`
+      : 'These files cannot found a cluster. Members need existing or restored data, or join those that have it.';
+  const isEven = members.length % 2 === 0;
+  const sizeNote = isEven
+    ? [`${members.length} members tolerate no more failures than one fewer; use an odd number.`]
+    : [];
+  switch (action) {
+    case 'create':
+      return [
+        'Copy member.json to each machine, and start its member:',
+        ...members.map(
+          ({ name }) => `  leasehold --cluster-file=${label} --name=${name} --data-dir=${dataDirOf(name, members)}`,
+        ),
+        deadline,
+        'To connect:',
+        `  leasectl --cluster-file=${clientPath} member list`,
+        ...sizeNote,
+      ];
+    case 'update':
+      return [
+        'Copy the files to all members and clients. Start new members, and restart those that have moved.',
+        'A member that is no longer listed stays in the cluster until `leasectl member remove NAME`.',
+        ...(untilMs > Date.now()
+          ? []
+          : ['If the cluster has not been founded yet, run `leasehold init --start-over`.']),
+        ...sizeNote,
+      ];
+    case 'rotate':
+      return [
+        'Copy the files to all members and clients, and export any certificates again. Nothing needs a restart.',
+        'Then run `leasehold init --finish-rotation`. Until that, the old files still work.',
+      ];
+    case 'finish-rotation':
+      return ['Copy the files to all members and clients. Members then refuse the files from before the rotation.'];
+    case 'start-over':
+      return ['Copy member.json to each machine, and restart all members. They set their old data aside.', deadline];
+  }
+}
+
+/** Members on one host need different directories. */
+function dataDirOf(name: string, members: readonly ListedMember[]): string {
+  const hosts = members.map(({ host }) => host.replace(/^(127\..*|::1)$/, 'localhost'));
+  return new Set(hosts).size < hosts.length ? `data-${name}` : 'data';
+}

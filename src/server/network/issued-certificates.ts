@@ -1,0 +1,88 @@
+/** Issues and renews the certificates of a member with a cluster file, and follows a rotation of its secrets. */
+import { readFile } from 'node:fs/promises';
+import { createSecureContext } from 'node:tls';
+import { memberServerName, parseClusterFile } from '../../client/cluster-file.ts';
+import type { ClusterFileConfig } from '../../ops/config/cluster-file.ts';
+import type { Logger } from '../../ops/log/logger.ts';
+import { ClusterAuthority } from '../../transport/tls/cluster-authority.ts';
+import { sharedOptions, type TlsMaterial } from '../../transport/tls/material.ts';
+import { type MemberFile, toMemberFile } from '../../transport/tls/member-file.ts';
+import type { TlsSettings } from '../../transport/tls/settings.ts';
+
+const dayMs = 86_400_000;
+/** A certificate is renewed after this part of its lifetime. */
+const renewalFraction = 1 / 3;
+const loopbackHosts = ['localhost', '127.0.0.1', '::1'];
+
+export class IssuedCertificates {
+  readonly #config: ClusterFileConfig;
+  readonly #log: Logger;
+  /** The last contents that could be used. */
+  #file: MemberFile;
+  /** Why the current contents cannot. It is logged once. */
+  #problem: string | undefined;
+
+  constructor(config: ClusterFileConfig, log: Logger) {
+    this.#config = config;
+    this.#log = log;
+    this.#file = config.contents;
+  }
+
+  /** Returns the loader of a `TlsAcceptor`. It yields the same material until that must be replaced. */
+  loader(settings: TlsSettings): () => Promise<TlsMaterial> {
+    let last: { readonly inputs: string; readonly issuedMs: number; readonly material: TlsMaterial } | undefined;
+    return async () => {
+      await this.#reload();
+      const nowMs = Date.now();
+      const inputs = JSON.stringify([this.#file.member.secrets, this.#hosts()]);
+      // The clock may also have been set back.
+      const ageMs = nowMs - (last?.issuedMs ?? 0);
+      if (last?.inputs !== inputs || ageMs < 0 || ageMs >= this.#config.certificateMs * renewalFraction) {
+        last = { inputs, issuedMs: nowMs, material: this.#issue(settings, nowMs) };
+      }
+      return last.material;
+    };
+  }
+
+  #hosts(): readonly string[] {
+    const { members, aliases } = this.#file;
+    const hosts = [...members.map(({ host }) => host), ...aliases, ...this.#config.advertisedHosts];
+    return [...new Set([memberServerName, ...hosts.map((host) => host.replace(/\.$/, '')), ...loopbackHosts])];
+  }
+
+  #issue(settings: TlsSettings, nowMs: number): TlsMaterial {
+    const { name, certificateMs } = this.#config;
+    const { secrets, epoch } = this.#file.member;
+    const isPeer = settings.prefix === 'peer-';
+    const authority = isPeer ? ClusterAuthority.forMembers(secrets, epoch) : ClusterAuthority.forClients(secrets);
+    const request = { purpose: 'host', name, hosts: this.#hosts(), days: certificateMs / dayMs } as const;
+    const options = { ...sharedOptions(settings, authority.ca), ...authority.issue(request, nowMs) };
+    return {
+      incoming: options,
+      outgoing: createSecureContext(options),
+      expiryTimesMs: new Map([['cluster-file', nowMs + certificateMs]]),
+      warnings: [],
+      issued: { serverName: memberServerName, issuers: authority.issuers },
+    };
+  }
+
+  async #reload(): Promise<void> {
+    const { path, id, epoch } = this.#config;
+    if (path === undefined) return;
+    try {
+      const file = toMemberFile(parseClusterFile(await readFile(path, 'utf8'), path));
+      if (file.member.id !== id) throw new Error(`${path} now belongs to another cluster; put the previous file back`);
+      if (file.member.epoch !== epoch) throw new Error(`${path} has changed by --start-over; restart all members`);
+      if (file.member.secrets.join() !== this.#file.member.secrets.join()) {
+        const step =
+          file.member.secrets.length > 1 ? 'accepts the old and the new secret' : 'accepts only the new secret';
+        this.#log.info(`the cluster file was rotated: this member ${step}`);
+      }
+      [this.#file, this.#problem] = [file, undefined];
+    } catch (error) {
+      const { message } = error as Error;
+      if (message !== this.#problem) this.#log.warn(`--cluster-file: ${message} (the previous contents stay in use)`);
+      this.#problem = message;
+    }
+  }
+}

@@ -1,0 +1,67 @@
+/** Derives the CAs of a cluster file from its secrets, and issues their certificates (docs/decisions/0073). */
+import { createECDH, createHash, createPrivateKey, hkdfSync, type KeyObject, X509Certificate } from 'node:crypto';
+import type { ClientCredentials } from '../../client/cluster-file.ts';
+import { authorityForKey, type CertificateRequest, type KeyPair, newCertificate } from './authority.ts';
+
+/** CAs and client certificates do not expire, and do not depend on the clock of the machine that issues them. */
+const validFromMs = Date.UTC(2025, 0);
+const validDays = 36_500;
+
+export class ClusterAuthority {
+  /** The certificates of all CAs, in PEM. */
+  readonly ca: string;
+  /** Their subjects. */
+  readonly issuers: ReadonlySet<string>;
+  readonly #signer: KeyPair;
+  /** During a rotation: the new CA's certificate from the old CA, for those who trust only that. */
+  readonly #crossCertificate: string;
+
+  /** The CA of the client ports. `secrets` has the newest first. */
+  static forClients(secrets: readonly string[]): ClusterAuthority {
+    return new ClusterAuthority(secrets, 'clients');
+  }
+
+  /** The CA of the peer ports. Members of different epochs do not trust each other. */
+  static forMembers(secrets: readonly string[], epoch: number): ClusterAuthority {
+    return new ClusterAuthority(secrets, `members ${epoch}`);
+  }
+
+  private constructor(secrets: readonly string[], scope: string) {
+    const certify = (secret: string, issuer?: KeyPair): KeyPair => {
+      const { key, fingerprint } = deriveKey(secret, scope);
+      return authorityForKey(`leasehold ${scope} ${fingerprint}`, key, validDays, validFromMs, issuer);
+    };
+    const roots = secrets.map((secret) => certify(secret));
+    const [newest, previous] = roots as [KeyPair, KeyPair?];
+    this.ca = roots.map(({ cert }) => cert).join('');
+    this.issuers = new Set(roots.map(({ cert }) => new X509Certificate(cert).subject));
+    this.#signer = newest;
+    this.#crossCertificate = previous === undefined ? '' : certify(secrets[0] as string, previous).cert;
+  }
+
+  issue(request: CertificateRequest, nowMs: number): KeyPair {
+    const { cert, key } = newCertificate(this.#signer, request, nowMs);
+    return { cert: cert + this.#crossCertificate, key };
+  }
+
+  /** With authentication enabled, `name` is the client's user. */
+  issueClient(name: string): ClientCredentials {
+    return { ca: this.ca, ...this.issue({ purpose: 'client', name, hosts: [], days: validDays }, validFromMs) };
+  }
+}
+
+/** The output of HKDF is the private scalar of a P-256 key. */
+function deriveKey(secret: string, scope: string): { readonly key: KeyObject; readonly fingerprint: string } {
+  const scalar = Buffer.from(hkdfSync('sha256', Buffer.from(secret, 'base64url'), '', `leasehold CA ${scope}`, 32));
+  // This keeps the scalar below the order of the curve.
+  scalar.writeUInt8(scalar.readUInt8(0) & 0x7f);
+  const curve = createECDH('prime256v1');
+  curve.setPrivateKey(scalar);
+  // The point is uncompressed: a tag, and then both coordinates.
+  const point = curve.getPublicKey();
+  const [x, y, d] = [point.subarray(1, 33), point.subarray(33), scalar].map((bytes) => bytes.toString('base64url'));
+  return {
+    key: createPrivateKey({ format: 'jwk', key: { kty: 'EC', crv: 'P-256', x, y, d } as Record<string, string> }),
+    fingerprint: createHash('sha256').update(point).digest('hex').slice(0, 16),
+  };
+}
