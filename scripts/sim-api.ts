@@ -12,6 +12,7 @@ calls, and retry with the same lease on any member, under faults that include li
 saw is checked for mutual exclusion, rising tokens and the lease guarantees. Every fourth seed instead gives one member a long
 fault, and checks that the clients of that member leave no lock unused. See docs/internals/testing.md.
 
+  --enrollment  instead, simulate members with a cluster file, under wiped disks, moves, clones, partitions and crashes
   --seeds=N     number of seeds (default 50)
   --seed=0x…    run this seed and print its faults; with --seeds, the first seed (default: random)
   --jobs=N      parallel processes (default 1; this machine has ${availableParallelism()} cores)
@@ -24,8 +25,10 @@ const commandLine: CommandLine = new CommandLine({
   name: 'sim:api',
   help,
   values: ['seeds', 'seed', 'jobs'],
+  switches: ['enrollment'],
 });
 const { flags } = commandLine;
+const isEnrollment = flags.has('enrollment');
 process.exitCode = await main();
 
 async function main(): Promise<number> {
@@ -44,16 +47,20 @@ async function main(): Promise<number> {
   printLine(`${count} ${count === 1 ? 'seed' : 'seeds'} from 0x${first.toString(16)}`);
   const failed =
     count === 1
-      ? await runApiSeed(first, printLine).then((result) => (result.type === 'failed' ? result : onPassed(result)))
+      ? await runApiSeed(first, isEnrollment, printLine).then((result) =>
+          result.type === 'failed' ? result : onPassed(result),
+        )
       : await runWorkers<ApiSeedPassed, ApiSeedFailed>(
           'test/sim/api/seeds-process.ts',
           { first, count, jobs },
-          [],
+          isEnrollment ? ['enrollment'] : [],
           onPassed,
         );
   if (failed !== undefined) {
     printLine(`FAILED in seed ${failed.seed}, after ${passed} that passed: ${failed.message}`);
-    printLine(`commit ${commit}; replay: npm run sim:api -- --seed=${failed.seed}`);
+    printLine(
+      `commit ${commit}; replay: npm run sim:api -- ${isEnrollment ? '--enrollment ' : ''}--seed=${failed.seed}`,
+    );
     return 1;
   }
   printLine(

@@ -10,17 +10,23 @@ const allocatedPorts = new Set<number>();
 const reservations: Socket[] = [];
 const reservationsMax = 64;
 
-/** Free ports, outside the range that the system uses for outgoing connections. */
-export async function freePorts(count: number): Promise<number[]> {
+/** Free ports, outside the range that the system uses for outgoing connections. Each begins a run of `length`. */
+export async function freePorts(count: number, length = 1): Promise<number[]> {
   const ports: number[] = [];
   for (let attempts = 0; ports.length < count; attempts++) {
     if (attempts === portRangeSize) throw new Error(`found no port on which to listen at ${host}`);
-    const port = portRangeStart + Math.floor(Math.random() * portRangeSize);
-    if (allocatedPorts.has(port) || !(await reservePort(port)) || (await listenError(port)) !== undefined) continue;
-    allocatedPorts.add(port);
-    ports.push(port);
+    const first = portRangeStart + Math.floor(Math.random() * (portRangeSize - length + 1));
+    let taken = 0;
+    while (taken < length && (await allocatePort(first + taken))) taken++;
+    if (taken === length) ports.push(first);
   }
   return ports;
+}
+
+async function allocatePort(port: number): Promise<boolean> {
+  if (allocatedPorts.has(port) || !(await reservePort(port)) || (await listenError(port)) !== undefined) return false;
+  allocatedPorts.add(port);
+  return true;
 }
 
 /**

@@ -8,7 +8,7 @@ import { MemoryBackend } from '../format/memory-backend.ts';
 import { MemoryFiles } from '../format/memory-files.ts';
 import { MemoryWal } from '../format/memory-wal.ts';
 import type { NodeInitialState } from '../node/options.ts';
-import { initialLog } from '../raft/confchange/bootstrap.ts';
+import { emptyLog, initialLog } from '../raft/confchange/bootstrap.ts';
 import { decodeMembership } from '../raft/confchange/membership.ts';
 import type { Index, LogBase, MemberId, WriteGroup } from '../raft/entry.ts';
 import type { SnapshotHeader } from '../raft/message.ts';
@@ -23,7 +23,7 @@ import { BackendCorruption } from '../store/schema/verifier.ts';
 export interface DirectoryOwner {
   readonly clusterId: bigint;
   readonly memberId: MemberId;
-  /** The encoded initial member list, which is the payload of the first log entry. */
+  /** The encoded member list. If it is the initial one, it is the payload of the first log entry. */
   readonly membership: Uint8Array;
 }
 
@@ -51,7 +51,8 @@ export class Disks {
     this.#owner = owner;
     this.#walOptions = segmentBytes === undefined ? {} : { segmentBytes };
     this.#prng = new Prng(seed, `disk ${name}`);
-    this.wal = this.#createWal({ index: 0, term: 0 }, initialLog(owner.membership));
+    const joins = decodeMembership(owner.membership)?.change !== undefined;
+    this.wal = this.#createWal({ index: 0, term: 0 }, joins ? emptyLog : initialLog(owner.membership));
   }
 
   /** Loads the persisted state at startup. */

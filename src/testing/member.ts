@@ -54,6 +54,7 @@ export function planMembers(count: number): readonly MemberPlan[] {
 
 export interface MemberEnvironment {
   readonly seed: bigint;
+  readonly hasClusterFile?: boolean;
   /** The tasks and virtual time of a scheduler iteration, to make requests wait even under a light load. */
   readonly iteration?: { readonly tasks: number; readonly ms: number };
   readonly peers: {
@@ -83,6 +84,8 @@ export class TestMember implements Acceptor {
   node: Node | undefined;
   /** No WAL write completes before this virtual time. */
   diskHangsUntilMs = 0;
+  /** @internal Undefined while it is down. */
+  local: LocalMember | undefined;
   #server: ServerContext | undefined;
   /**
    * True if the current turn applied an entry or sent a response. Either may settle promises, which `Driver` must then
@@ -128,7 +131,8 @@ export class TestMember implements Acceptor {
       tickMs,
       ticksPerRaftTick,
       electionTicks: electionMs / heartbeatMs,
-      isNew: boot === 1,
+      isNew: boot === 1 && restored.raft.hardState.term > 0,
+      hasClusterFile: this.#environment.hasClusterFile,
       seed: nodePrng.uint64(),
       quotaBytes,
       logTrailingEntriesMax,
@@ -159,6 +163,7 @@ export class TestMember implements Acceptor {
       firstLeaseNumber: nodePrng.uint64() & 0xffff_ffff_ffffn,
       onUnavailable: () => {},
     });
+    this.local = member;
     this.#server = { member, table: createServices(member, { metrics: new Metrics(), onBug }), onBug };
     host.every(tickMs, () => {
       node.enqueue({ type: 'tick' });
@@ -175,6 +180,7 @@ export class TestMember implements Acceptor {
   kill(): void {
     if (!this.up) return;
     this.node = undefined;
+    this.local = undefined;
     this.#server = undefined;
     for (const [end, calls] of this.#connections) {
       end.close();

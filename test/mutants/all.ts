@@ -5,6 +5,7 @@ import { backlogMutants } from './catalog/backlog.ts';
 import { clientMutants } from './catalog/client.ts';
 import { compactionMutants } from './catalog/compaction.ts';
 import { corruptionMutants } from './catalog/corruption.ts';
+import { enrollmentMutants } from './catalog/enrollment.ts';
 import { etcdMutants } from './catalog/etcd.ts';
 import { expiryMutants } from './catalog/expiry.ts';
 import { followerCommitMutants } from './catalog/follower-commit.ts';
@@ -29,6 +30,7 @@ export const mutants: readonly Mutant[] = [
   ...raftMutants,
   ...followerCommitMutants,
   ...membershipMutants,
+  ...enrollmentMutants,
   ...storageMutants,
   ...walMutants,
   ...renewalMutants,

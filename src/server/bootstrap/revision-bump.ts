@@ -30,20 +30,27 @@ const firstRevision = 1;
 type BumpConfig = Pick<MemberConfig, 'bumpRevisionOnStart' | 'bumpRevisionIfNew' | 'clusterFile' | 'forceNewCluster'>;
 type Proposer = Pick<LocalMember, 'state' | 'barrier' | 'propose'>;
 
+/** The simulator has its own. */
+interface Time {
+  wallMs(): number;
+  sleep(ms: number): Promise<void>;
+}
+
 /** Resolves when the member may serve clients, or when `isStopping` returns true. */
 export async function bumpRevision(
   config: BumpConfig,
   member: Proposer,
   log: Logger,
   isStopping: () => boolean,
+  time: Time = { wallMs: () => Date.now(), sleep },
 ): Promise<void> {
   if (config.bumpRevisionOnStart) {
     const flag = config.forceNewCluster && config.clusterFile ? 'force-new-cluster' : 'bump-revision-on-start';
     log.warn(`--${flag}: remove this flag after the recovery; every start with it compacts all history`);
   }
-  for (let lastLogged = ''; findReason(config, member) !== undefined && !isStopping(); await sleep(retryMs)) {
+  for (let lastLogged = ''; findReason(config, member) !== undefined && !isStopping(); await time.sleep(retryMs)) {
     try {
-      if (await tryBump(config, member, log)) return;
+      if (await tryBump(config, member, log, time)) return;
     } catch (error) {
       if (String(error) === lastLogged) continue;
       lastLogged = String(error);
@@ -61,7 +68,7 @@ function findReason(config: BumpConfig, { state }: Proposer): 'requested' | 'res
 }
 
 /** Returns whether this member's proposal took effect. The result of a skipped bump has `touched` 0. */
-async function tryBump(config: BumpConfig, member: Proposer, log: Logger): Promise<boolean> {
+async function tryBump(config: BumpConfig, member: Proposer, log: Logger, time: Time): Promise<boolean> {
   const { signal } = new AbortController();
   await member.barrier({ timeoutMs: attemptTimeoutMs, signal });
   const reason = findReason(config, member);
@@ -69,7 +76,7 @@ async function tryBump(config: BumpConfig, member: Proposer, log: Logger): Promi
   const onlyIfPending = reason === 'restored';
   const previous = member.state.revision;
   const { epochMs, revisionsPerMs, revisionMax } = previous < shortScale.revisionMax ? shortScale : longScale;
-  const clockRevision = (Date.now() - epochMs) * revisionsPerMs;
+  const clockRevision = (time.wallMs() - epochMs) * revisionsPerMs;
   const isClockUsable = clockRevision > previous - clockSkewMsMax * revisionsPerMs && clockRevision < revisionMax;
   const revision = isClockUsable ? clockRevision : previous + fixedBump;
   if (revision > bumpedRevisionMax) throw new Error(`revision ${previous} is too high to bump; remove the flag`);

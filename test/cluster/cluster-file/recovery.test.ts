@@ -1,0 +1,94 @@
+/**
+ * What members with a cluster file do without a majority, and the steps that an operator can take.
+ * @module-tag slow
+ */
+import { cpSync, existsSync, readdirSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { expect, test, vi } from 'vitest';
+import { runProgram } from '../support/helpers.ts';
+import type { FileCluster } from './file-cluster.ts';
+import { createCluster, startCluster } from './fixture.ts';
+
+vi.setConfig({ testTimeout: 180_000 });
+
+async function nextToken(cluster: FileCluster): Promise<bigint> {
+  return await cluster.client({ timeout: '20s' }).lock('job', (held) => held.token);
+}
+
+async function expectNoService(cluster: FileCluster): Promise<void> {
+  await expect(cluster.client({ timeout: '4s' }).put('key', 'lost')).rejects.toThrow();
+}
+
+test('S13: founding needs every member, and ends at the deadline', async () => {
+  const cluster = await createCluster(undefined, '--found-within=10s');
+  const deadlineMs = Date.now() + 10_000;
+  for (const name of ['a', 'b']) cluster.start(name);
+  await cluster.logs('a', 'waiting for all members to found the cluster (b is empty; c does not respond');
+  await sleep(Math.max(0, deadlineMs - Date.now()));
+  cluster.start('c');
+  await cluster.logs('c', 'the right of the cluster file to found a cluster has ended');
+  await expectNoService(cluster);
+  expect(['a', 'b', 'c'].filter((name) => existsSync(join(cluster.dataDir(name), 'member')))).toEqual([]);
+});
+
+test('S13, S15: two empty members wait, until the survivor is forced and they join it', async () => {
+  const cluster = await startCluster();
+  await cluster.client().put('key', 'kept');
+  const token = await nextToken(cluster);
+  await cluster.kill('c');
+  await cluster.wipe('a', 'b');
+  for (const name of ['a', 'b']) cluster.start(name);
+  await expectNoService(cluster);
+  cluster.start('c');
+  await cluster.logs('a', 'waiting for a majority of members that have their data (b is empty; c has data)');
+  await expectNoService(cluster);
+
+  await cluster.kill('c');
+  cluster.start('c', ['--force-new-cluster']);
+  await cluster.complete();
+  expect((await cluster.client().get('key')).text).toBe('kept');
+  expect(await nextToken(cluster)).toBeGreaterThan(token + 1_000n);
+});
+
+test('S13, S15: after --start-over, tokens rise, and the old directories cannot revive their cluster', async () => {
+  const cluster = await startCluster();
+  await cluster.client().put('key', 'old');
+  let token = await nextToken(cluster);
+  await cluster.kill('a', 'b', 'c');
+  for (const name of ['a', 'b']) cpSync(cluster.dataDir(name), cluster.dataDir(`${name}-old`), { recursive: true });
+  await cluster.wipe('a');
+  cluster.init('--start-over');
+  await cluster.startAll();
+  expect(await cluster.client().get('key')).toBeUndefined();
+  expect(readdirSync(cluster.dataDir('c')).filter((name) => name.startsWith('member.old-'))).toHaveLength(1);
+  expect(await nextToken(cluster)).toBeGreaterThan(token);
+  token = await nextToken(cluster);
+
+  await cluster.kill('a', 'b');
+  for (const name of ['a', 'b']) cluster.start(name, [], `${name}-old`);
+  await cluster.logs('a-old', 'waiting for a majority');
+  await expectNoService(cluster);
+  await cluster.kill('a-old', 'b-old');
+  for (const name of ['a', 'b']) cluster.start(name);
+  await cluster.complete();
+  expect(await nextToken(cluster)).toBeGreaterThan(token);
+});
+
+test('S15: a backup is restored on a majority, which the third member joins in place of its old data', async () => {
+  const cluster = await startCluster();
+  await cluster.client().put('key', 'saved');
+  const backup = join(cluster.folder, 'backup.db');
+  expect(cluster.leasectl('snapshot', 'save', backup).stderr).not.toContain('Error');
+  const token = await nextToken(cluster);
+  await cluster.kill('a', 'b', 'c');
+  cluster.init('--start-over', '--found-within=0');
+  for (const name of ['a', 'b']) {
+    rmSync(cluster.dataDir(name), { recursive: true });
+    const flags = [`--cluster-file=${cluster.memberFile}`, `--name=${name}`, `--data-dir=${cluster.dataDir(name)}`];
+    expect(await runProgram(['restore', backup, ...flags])).toMatchObject({ code: 0 });
+  }
+  await cluster.startAll();
+  expect((await cluster.client().get('key')).text).toBe('saved');
+  expect(await nextToken(cluster)).toBeGreaterThan(token);
+});

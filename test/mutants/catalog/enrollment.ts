@@ -1,0 +1,139 @@
+/** Planted bugs in the rules by which members with a cluster file found their cluster and replace themselves. */
+import { type Edit, edit, type Mutant } from '../mutant.ts';
+
+const newcomer = 'src/node/enrollment/newcomer.ts';
+const claim = 'src/raft/confchange/claim.ts';
+const member = 'src/server/enrollment/enrolled-member.ts';
+
+function mutant(id: string, what: string, caughtBy: readonly string[], ...edits: readonly Edit[]): Mutant {
+  return { id, what, edits, caughtBy, searches: ['enrollment'] };
+}
+
+export const enrollmentMutants: readonly Mutant[] = [
+  mutant(
+    'CF1',
+    'a cluster is founded without a member that is unreachable',
+    ['S13'],
+    edit(
+      newcomer,
+      '      const isFounder = name < otherName;\n',
+      '      const isFounder = name < otherName;\n      if (isFounder && !isReport(answer) && members.length > 1) continue;\n',
+    ),
+  ),
+  mutant(
+    'CF2',
+    'a member with unusable data counts as empty',
+    ['S13'],
+    edit(newcomer, "    if (hasData) return { state: 'unusable', name, id: this.#id };\n", ''),
+  ),
+  mutant(
+    'CF3',
+    'the right to found never ends',
+    ['S13'],
+    edit(newcomer, ' && wallMs < foundUntilMs;', ';'),
+    edit(newcomer, "    if (wallMs >= foundUntilMs) return { type: 'wait', cause: 'mayNotFound' };\n", ''),
+  ),
+  mutant('CF4', "only the founder's clock is checked", ['S13'], edit(newcomer, ' && wallMs < foundUntilMs;', ';')),
+  mutant(
+    'CF5',
+    'a member reports the same founding ID to two founders',
+    ['S13'],
+    edit(
+      newcomer,
+      '      this.#foundingId = this.options.newId();',
+      '      this.#foundingId ??= this.options.newId();',
+    ),
+  ),
+  mutant(
+    'CF6',
+    'one round of founding IDs is enough',
+    ['S13'],
+    edit(newcomer, 'if (this.#collectedIds !== collectedIds) return', 'if (collectedIds === undefined) return'),
+  ),
+  mutant(
+    'CF7',
+    'a founding ID is not saved',
+    ['V15'],
+    edit(newcomer, '      this.options.saveFoundingId(this.#foundingId);\n', ''),
+  ),
+  mutant(
+    'CF8',
+    'an empty member takes the ID of the member with its name',
+    ['S1', 'S15', 'R13', 'R16', 'R17'],
+    edit(
+      newcomer,
+      '      const memberId = membership.change === undefined ? this.#foundingId : this.#id;',
+      '      const memberId = cluster.occupant || this.#id;',
+    ),
+  ),
+  mutant(
+    'CF9',
+    'a member that has just responded is replaced',
+    ['S14'],
+    edit(claim, "  if (occupant !== NO_MEMBER && !context.isSilent(occupant)) return 'alive';\n", ''),
+  ),
+  mutant(
+    'CF10',
+    'a member that is connected to a follower is replaced',
+    ['S14'],
+    edit(newcomer, 'if (isConnected || isSuspended)', 'if (isSuspended)'),
+  ),
+  mutant(
+    'CF11',
+    'a suspended member is replaced',
+    ['S14'],
+    edit(newcomer, 'if (isConnected || isSuspended)', 'if (isConnected)'),
+  ),
+  mutant(
+    'CF12',
+    'a member that responds to the newcomer is replaced',
+    ['S14'],
+    edit(newcomer, 'if (answer.name === this.options.name && hasUsableData)', 'if (false)'),
+  ),
+  mutant(
+    'CF13',
+    'the leader admits a newcomer that it cannot reach',
+    ['S14'],
+    edit(member, "  if (!isReport(answer) || answer.id !== claim.id) return 'unreachable';\n", ''),
+  ),
+  mutant(
+    'CF14',
+    'several newcomers are admitted at once',
+    ['S14'],
+    edit(claim, "  if (!promoted.every(context.isSilent)) return 'busy';\n", ''),
+  ),
+  mutant(
+    'CF15',
+    "an operator's removal is undone",
+    ['S14'],
+    edit(claim, "  if (occupant === NO_MEMBER && removedNames.includes(name)) return 'removed';\n", ''),
+  ),
+  mutant(
+    'CF16',
+    'a replacement forgets the removed names',
+    ['S14'],
+    edit(claim, 'removedNames.filter((each) => each !== name)', '[]'),
+  ),
+  mutant(
+    'CF17',
+    'a learner that has crashed blocks its own replacement',
+    ['V15'],
+    edit(claim, 'if (!promoted.every(context.isSilent))', 'if (promoted.length > 0)'),
+  ),
+  mutant(
+    'CF18',
+    'two members cannot swap their addresses',
+    ['V15'],
+    edit('src/raft/confchange/changer.ts', 'if (isTaken && (isAdd || context.nameOf === undefined))', 'if (isTaken)'),
+  ),
+  mutant(
+    'CF19',
+    'a new cluster starts at revision 1',
+    ['S15'],
+    edit(
+      'src/server/bootstrap/revision-bump.ts',
+      'config.bumpRevisionIfNew && state.revision === firstRevision',
+      'false',
+    ),
+  ),
+];

@@ -1,0 +1,22 @@
+/** Runs a few seeds of `npm run sim:api -- --enrollment`. */
+import { expect, test } from 'vitest';
+import { foundingFaults, runningFaults } from './faults.ts';
+import { runEnrollment } from './run.ts';
+
+test('a seed passes, and gives the same run again', async () => {
+  const first = await runEnrollment(1n);
+  expect(first.counts['writes']).toBeGreaterThan(0);
+  expect(await runEnrollment(1n)).toEqual(first);
+});
+
+test('S13, S14, S15, V15: the guarantees hold under every fault', { tags: ['slow'], timeout: 300_000 }, async () => {
+  const seen = new Set<string>();
+  for (let seed = 1n; seed <= 40n; seed++) {
+    for (const name of Object.keys((await runEnrollment(seed)).counts)) seen.add(name);
+  }
+  const outcomes = ['foundings', 'replacements', 'additions', 'refused names', 'lost majorities'];
+  expect([...seen]).toEqual(
+    expect.arrayContaining([...Object.keys({ ...foundingFaults, ...runningFaults }), ...outcomes]),
+  );
+  expect([...seen].filter((name) => name.startsWith('crashes '))).toHaveLength(5);
+});

@@ -1,0 +1,154 @@
+/**
+ * Simulates a cluster that runs from a cluster file: its founding, and then wiped disks, moves, clones, partitions and
+ * crashes, while a client writes. Once the faults end, it must recover by itself if a majority has kept its data.
+ * Otherwise the operator starts over.
+ */
+import { Violation } from '../violation.ts';
+import { foundingFaults, Operator, runningFaults } from './faults.ts';
+import { World } from './world.ts';
+
+const foundWithinMs = 12_000;
+const faultsMs = 25_000;
+const recoveryMs = 40_000;
+const writeIntervalMs = 150;
+
+export interface EnrollmentReport {
+  readonly simulatedMs: number;
+  readonly counts: Readonly<Record<string, number>>;
+}
+
+/** Rejects with a `Violation`. */
+export async function runEnrollment(seed: bigint, print?: (line: string) => void): Promise<EnrollmentReport> {
+  const world: World = new World(
+    seed,
+    print && ((line) => print(`${(world.timeline.nowMs / 1_000).toFixed(3)} ${line}`)),
+  );
+  const { prng, driver, timeline } = world;
+  const operator = new Operator(world, prng.chance(0.8) ? ['a', 'b', 'c'] : ['a', 'b', 'c', 'd', 'e']);
+  keepWriting(world);
+  try {
+    world.crashChance = prng.pick([0, 0.05, 0.2]);
+    operator.isReckless = prng.chance(0.3);
+    startOver(operator);
+    if (prng.chance(0.2)) foundingFaults.twin(operator, world);
+    await injectFaults(operator, foundingFaults, prng.pick([0, 2_000, 6_000]), 800);
+    await driver.advance(Math.max(0, world.checks.deadlineMs + 100 - timeline.nowMs));
+    await recover(operator);
+
+    world.crashChance = prng.pick([0, 0.05, 0.2]);
+    operator.isReckless = prng.chance(0.25);
+    await driver.advance(Math.max(0, world.checks.deadlineMs + 100 - timeline.nowMs));
+    await injectFaults(operator, runningFaults, faultsMs, prng.pick([1_500, 4_000, 9_000]));
+    await recover(operator);
+    return { simulatedMs: timeline.nowMs, counts: world.counts };
+  } finally {
+    for (const machine of world.machines) machine.crash();
+    timeline.clear();
+    driver.stop();
+  }
+}
+
+/** Gives all machines empty disks and a file with the right to found. */
+function startOver(operator: Operator): void {
+  const { world } = operator;
+  world.trace?.('the operator creates a cluster');
+  world.checks.deadlineMs = world.timeline.nowMs + foundWithinMs;
+  world.checks.removedNames.clear();
+  operator.undecidedNames.clear();
+  operator.file = { ...operator.file, foundUntilMs: operator.pick().host.wallMs() + foundWithinMs };
+  for (const machine of operator.machines.values()) {
+    machine.restart(world.prng.below(1_000));
+    machine.wipe();
+    machine.file = operator.file;
+  }
+}
+
+async function injectFaults(operator: Operator, faults, forMs: number, gapMsMax: number): Promise<void> {
+  const { world } = operator;
+  for (const endMs = world.timeline.nowMs + forMs; world.timeline.nowMs < endMs; ) {
+    const name = world.prng.pick(Object.keys(faults));
+    if (faults[name](operator, world) === false) continue;
+    world.count(name);
+    world.trace?.(`fault: ${name}; ${describe(operator)}`);
+    await world.driver.advance(world.prng.below(gapMsMax));
+  }
+}
+
+async function recover(operator: Operator): Promise<void> {
+  const { world } = operator;
+  await world.driver.advance(world.prng.below(3_000));
+  operator.repairAll();
+  world.crashChance = 0;
+  for (const machine of operator.machines.values()) {
+    // A newcomer needs the address of a member, whereas the members find each other.
+    machine.file = { ...operator.file, foundUntilMs: machine.file.foundUntilMs };
+    if (machine.phase === 'enrolling') machine.crash();
+    machine.start();
+  }
+  world.trace?.(`faults end; ${describe(operator)}`);
+  if (!(await becomesComplete(operator))) {
+    world.count('lost majorities');
+    startOver(operator);
+    if (!(await becomesComplete(operator))) throw new Violation('V15', `no cluster was founded: ${describe(operator)}`);
+  }
+  const { revision } = world.checks;
+  for (let waitedMs = 0; world.checks.revision === revision; waitedMs += 100) {
+    if (waitedMs > 10_000) throw new Violation('V15', `no write succeeds: ${describe(operator)}`);
+    await world.driver.advance(100);
+  }
+  world.checks.checkWrites(world.leader);
+}
+
+/** Returns false if no majority has its data, which is judged only after some time, in which a bug may found a cluster. */
+async function becomesComplete(operator: Operator): Promise<boolean> {
+  const { world } = operator;
+  for (let waitedMs = 0; !isComplete(operator); waitedMs += 100) {
+    if (waitedMs >= 6_000 && !world.checks.hasMajority()) return false;
+    if (waitedMs >= recoveryMs) throw new Violation('V15', `the cluster does not recover: ${describe(operator)}`);
+    await world.driver.advance(100);
+  }
+  return true;
+}
+
+function isComplete({ world, machines, undecidedNames }: Operator): boolean {
+  const { leader } = world;
+  if (leader === undefined || !leader.node.raft.status().canChangeConfiguration) return false;
+  const { members, configuration } = leader.membership;
+  return [...machines.values()].every(({ name, data, url, serves }) => {
+    const listed = members.find((member) => member.name === name);
+    if (listed === undefined) return undecidedNames.has(name) || world.checks.removedNames.has(name);
+    return serves && listed.id === data.id && configuration.voters.includes(data.id) && listed.peerUrls.join() === url;
+  });
+}
+
+function keepWriting(world: World): void {
+  const { timeline, prng, checks } = world;
+  let count = 0;
+  const write = (): void => {
+    timeline.after(writeIntervalMs, write);
+    const serving = world.machines.filter(({ serves, host }) => serves && !host.paused);
+    if (serving.length === 0) return;
+    const { node, data } = prng.pick(serving);
+    const key = Buffer.from(`key${++count}`);
+    const before = checks.revision;
+    node.enqueue({
+      type: 'propose',
+      command: { type: 'put', key, value: key, lease: 0n, prevKv: false, ignoreValue: false, ignoreLease: false },
+      timeoutMs: 2_000,
+      reply: (response) => {
+        if (response.type !== 'outcome' || !response.outcome.ok) return;
+        world.count('writes');
+        checks.onWritten(data.plan.clusterId, key, response.outcome.revision, before);
+      },
+    });
+  };
+  write();
+}
+
+function describe({ world }: Operator): string {
+  const states = world.machines.map(({ label, phase, data, isUnusable, node }) => {
+    const disk = data === undefined ? 'empty' : isUnusable ? 'unusable' : data.id?.toString(16).slice(0, 4);
+    return `${label} ${node?.raft.role ?? phase} ${disk}`;
+  });
+  return states.join(', ');
+}
