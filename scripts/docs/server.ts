@@ -10,6 +10,7 @@ export function serverSections(): Sections {
     flags: table(['Flag and variable', 'Default', 'Description'], flagsWith('used').map(flagRow)),
     'ignored flags': tableByReason(flagsWith('ignored')),
     'rejected flags': tableByReason(flagsWith('rejected')),
+    init: help('dist/bin/leasehold.js', 'init'),
     restore: help('dist/bin/leasehold.js', 'restore'),
     launcher: help('dist/bin/cluster.js'),
   };

@@ -90,14 +90,20 @@ async function addMember(
     member.peerURLs.map((url) => `${member.ID === added?.ID ? name : member.name}=${url}`),
   );
   const learnerText = added?.isLearner === true ? ' as learner ' : ' ';
+  const instructions =
+    context.values.text('cluster-file') === ''
+      ? [
+          `ETCD_NAME=${JSON.stringify(name)}\nETCD_INITIAL_CLUSTER=${JSON.stringify(initialCluster.join(','))}\n`,
+          `ETCD_INITIAL_ADVERTISE_PEER_URLS=${JSON.stringify(peerURLs.join(','))}\nETCD_INITIAL_CLUSTER_STATE="existing"\n`,
+        ]
+      : [`Start it with --name=${name} and a cluster file that gives it the peer URL ${peerURLs.join(',')}.\n`];
   context.output.show({
     type: 'MemberAddResponse',
     message,
     json: (hex) => messageJson('MemberAddResponse', message, hex),
     simple: () => [
       `Member ${padId(added?.ID ?? 0n)} added${learnerText}to cluster ${padId(getHeader(message).clusterId)}\n\n`,
-      `ETCD_NAME=${JSON.stringify(name)}\nETCD_INITIAL_CLUSTER=${JSON.stringify(initialCluster.join(','))}\n`,
-      `ETCD_INITIAL_ADVERTISE_PEER_URLS=${JSON.stringify(peerURLs.join(','))}\nETCD_INITIAL_CLUSTER_STATE="existing"\n`,
+      ...instructions,
     ],
   });
 }

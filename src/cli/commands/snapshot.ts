@@ -58,7 +58,10 @@ async function saveTo(context: Context, file: string): Promise<void> {
   // This getter throws for an unsupported output format.
   void context.output;
   const endpoints = await context.endpoints();
-  if (endpoints.length !== 1) {
+  const isFromFile = context.values.text('cluster-file') !== '' && !context.values.isGiven('endpoints');
+  // The client stays with the member that passes this check.
+  if (isFromFile) await requireCurrentState(context);
+  else if (endpoints.length !== 1) {
     throw snapshotError(`snapshot must be requested to one selected node, not multiple [${endpoints.join(' ')}]`);
   }
   const partialPath = `${file}.part`;

@@ -24,7 +24,7 @@ import {
 import { DataDirError, fileSystemError, isSyscallError, withoutAdvice } from '../../storage/datadir/error.ts';
 import { inspectDataDir } from '../../storage/datadir/inspect.ts';
 import { lockDataDir } from '../../storage/datadir/lock.ts';
-import { createMember } from '../../storage/datadir/member.ts';
+import { createMember, memberExists } from '../../storage/datadir/member.ts';
 import { type DataPaths, dataPaths, memberPaths } from '../../storage/datadir/paths.ts';
 import type { TlsAcceptor } from '../../transport/tls/acceptor.ts';
 import { checkClientPorts } from '../network/listen.ts';
@@ -61,7 +61,7 @@ export async function prepareDataDir(
 ): Promise<'existing' | 'created' | 'removed'> {
   const { config, file } = options;
   const paths = dataPaths(config.dataDir);
-  const misnamed = checkMisnamedDataDir(config.dataDir);
+  const misnamed = (await memberExists(paths)) ? undefined : checkMisnamedDataDir(config.dataDir);
   if (misnamed !== undefined) throw new StartupError(misnamed);
   await checkClientPorts(config);
   const lock = await lockDataDir(paths);

@@ -12,7 +12,10 @@ import { createCluster } from './fixture.ts';
 function init(folder: string, ...flags: string[]) {
   let text = '';
   const spies = [process.stdout, process.stderr].map((stream) =>
-    vi.spyOn(stream, 'write').mockImplementation((chunk) => Boolean((text += chunk))),
+    vi.spyOn(stream, 'write').mockImplementation((chunk) => {
+      text += chunk;
+      return true;
+    }),
   );
   const code = runInit([`--out=${folder}`, ...flags]);
   for (const spy of spies) spy.mockRestore();
