@@ -124,8 +124,9 @@ export class CatchUp {
   /** Call several times per election timeout. */
   update(): void {
     const { isCutOff, lacksSpace, suspendReason } = this.#member;
-    if (isCutOff && !this.#wasCutOff && this.#lastServingMs !== undefined)
+    if (isCutOff && !this.#wasCutOff && this.#lastServingMs !== undefined) {
       this.#lastServingMs = this.#member.clock.nowMs();
+    }
     this.#wasCutOff = isCutOff;
     // The clients of a corrupt member must see that error.
     if (suspendReason === 'corrupt') this.#enter('isolated');

@@ -3,7 +3,8 @@
  * restored cluster, with --bump-revision-on-start, and with --bump-revision-if-new if no key was ever written. A backup
  * or a new cluster lacks the old cluster's last revisions, which clients may hold as fencing tokens. The clock advances
  * faster than a cluster writes, so the new revision exceeds all of those tokens. All restored members propose the bump,
- * and only the first proposal takes effect. Invariants: S8 (restores get new IDs and revisions).
+ * and only the first proposal takes effect. Invariants: S8 (restores get new IDs and revisions), S15 (revisions
+ * rise with a cluster file).
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { MemberConfig } from '../../ops/config/config.ts';

@@ -1,6 +1,7 @@
 /**
  * What a running member with a cluster file does besides serving: it responds to newcomers, and keeps its own address
- * in the member list current. The simulator runs it too. Invariants: S14 (only arrivals replace members).
+ * in the member list current. The simulator runs it too. Invariants: S14 (only arrivals replace members), V15 (listed
+ * members become voters).
  */
 import { type Answer, type Inquiry, isReport, type Report } from '../../node/enrollment/inquiry.ts';
 import { memberName } from '../../node/leader/membership-changes.ts';

@@ -146,7 +146,7 @@ async function freeAddresses(names: readonly string[]): Promise<Record<string, s
   return Object.fromEntries(names.map((name, index) => [name, `127.0.0.1:${ports[index]}`]));
 }
 
-/** Holds a lock and writes until `finish`, which throws if the lock or a write was lost, and returns the failed calls. */
+/** Holds a lock and writes until `finish`, which throws if the lock or a write was lost. */
 export async function startLoad(client: Client) {
   const held = await client.lock('held', { ttl: '10s' });
   const written: string[] = [];

@@ -1,6 +1,6 @@
 /**
- * A machine that runs one member from a cluster file. The newcomer, the node and the responses to inquiries are the real
- * ones. The data directory is a model of `server/enrollment/data-dir.ts`, with a possible crash after each step.
+ * A machine that runs one member from a cluster file. The newcomer, the node and the responses to inquiries are
+ * real. The data directory is a model of `server/enrollment/data-dir.ts`, with a possible crash after each step.
  */
 import { Prng } from '../../../src/base/prng.ts';
 import type { Inquiry, Report } from '../../../src/node/enrollment/inquiry.ts';

@@ -99,7 +99,7 @@ async function recover(operator: Operator): Promise<void> {
   world.checks.checkWrites(world.leader);
 }
 
-/** Returns false if no majority has its data, which is judged only after some time, in which a bug may found a cluster. */
+/** Returns false if no majority has its data. It waits before that, so that a bug has time to found a cluster. */
 async function becomesComplete(operator: Operator): Promise<boolean> {
   const { world } = operator;
   for (let waitedMs = 0; !isComplete(operator); waitedMs += 100) {
