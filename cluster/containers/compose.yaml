@@ -1,4 +1,4 @@
-# Three members with TLS on one machine. README.md has the commands.
+# Three members with etcd's flags and TLS on one machine. README.md has the commands.
 x-member: &member
   image: leasehold:0.4.0
   pull_policy: never

@@ -3,12 +3,15 @@ image: leasehold:0.4.0
 # For example, [{name: registry}].
 imagePullSecrets: []
 
-# 1, 3 or 5 at installation. A later change also needs `leasectl member add` or `remove`.
+# 1, 3 or 5 at installation. To change it later, see cluster/kubernetes/README.md.
 members: 3
 
+# The Secret with member.json and client.json from `leasehold init`. A member that has lost its volume then replaces itself.
+clusterFile: ""
+
+# The next four values are for members without a cluster file.
 # Set this once the cluster is running. A member that has lost its volume then refuses to create a new cluster.
 existing: false
-
 # The Secret with the members' certificates, as `leasectl cert` writes them.
 certificates: leasehold-members
 # Instead, two Secrets with tls.crt, tls.key and ca.crt, as cert-manager writes them: one for the client port, and one for the peer port.
@@ -61,7 +64,7 @@ backupSchedule: ""
 # The number of backups to keep (0 keeps all), and the size of their volume, which must hold one more than that.
 backupKeep: 24
 backupDisk: 32Gi
-# The Secret with the backup job's client certificate.
+# The Secret with the backup job's `user`, if it needs one, and without a cluster file its client certificate.
 backupCertificate: leasehold-backup
 # Takes the certificate from this Secret instead, with tls.crt, tls.key and ca.crt. A `user` still comes from backupCertificate.
 backupTlsSecret: ""

@@ -85,6 +85,28 @@ test('each value reaches the resources that it is for', () => {
   }
 });
 
+test('with a cluster file, each pod gets only its own file, and scaling restarts no member', () => {
+  const values = { clusterFile: '123', extraArgs: ['--log-level=warn'], backupSchedule: '0 * * * *' };
+  const { all, member, backup } = render(values);
+  const secrets = [member, backup].flatMap(({ spec }) => spec.volumes.flatMap(({ secret }) => secret ?? []));
+  expect(secrets).toEqual(
+    ['member.json', 'client.json'].map((key) => ({
+      secretName: '123',
+      items: [{ key, path: key }],
+      defaultMode: 0o440,
+    })),
+  );
+  expect(member.spec.containers[0].args).toEqual([
+    '--cluster-file=/etc/leasehold/keys/member.json',
+    '--log-level=warn',
+  ]);
+  expect(render({ ...values, members: 5 }).member).toEqual(member);
+  // A converted release still has these.
+  const unused = { existing: true, serverTlsSecret: 'a', peerTlsSecret: 'b', backupTlsSecret: 'c' };
+  expect(render({ ...values, ...unused }).all).toEqual(all);
+  expect(helm('install leasehold --dry-run=client', values)).not.toMatch(/existing=true|WARNING/);
+});
+
 test('the defaults do not require a node for each member', () => {
   expect(Object.keys(render({}).member.spec.affinity.podAntiAffinity)).toEqual([
     'preferredDuringSchedulingIgnoredDuringExecution',
@@ -144,6 +166,7 @@ test('the label that holds back drains changes with the pods, and only with them
 test.each([
   { members: 'three' },
   { members: null },
+  { clusterFile: true },
   { quotaBytes: '1Gi' },
   { memory: '2GB' },
   { historyRetention: '1d' },

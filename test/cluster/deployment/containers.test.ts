@@ -19,57 +19,84 @@ interface Container {
   readonly variables: Readonly<Record<string, string>>;
 }
 
-/**
- * Runs `certificates`, mounts the folder `from` at `to` in three containers, and starts their members. Returns what
- * `after` prints.
- */
-function start(
-  containers: readonly Container[],
-  certificates: string,
-  from: string,
-  to: string,
-  after: string,
-): string {
-  const hosts = containers.map(({ host }, i) => `10.0.0.${i + 1} ${host}`).join('\n');
+/** Returns a script that mounts the folder `from` at `to` in three containers, and starts their members. */
+function launch(containers: readonly Container[], from: string, to: string): string {
   const starts = containers.map(({ variables }, i) => {
     const lines = Object.entries(variables).map(([name, value]) => `${name}=${value}`);
     return `
 echo '${lines.join('\n')}' >variables
-scp -r $PACKAGE cluster/three-nodes ${from} variables root@10.0.0.${i + 1}:
+scp -r ${from} variables root@10.0.0.${i + 1}:
 ssh root@10.0.0.${i + 1} "
-  sh three-nodes/install-package.sh $PACKAGE
-  echo '${hosts}' >>/etc/hosts
-  install -d -o 1000 -g 1000 /var/lib/leasehold
   mkdir -p ${to} && cp -r $(basename ${from})/* ${to} && chgrp -R 1000 ${to} && chmod -R g+rX ${to}
   container variables leasehold >journal 2>&1 </dev/null & echo \\$! >pid"`;
   });
-  const script = ['PACKAGE=$(npm pack --silent)', certificates, ...starts, 'echo ---', after].join('\n');
+  return starts.join('\n');
+}
+
+/** Runs `setup`, and launches the members on empty hosts. Returns what `after` prints. */
+function start(containers: readonly Container[], setup: string, from: string, to: string, after: string): string {
+  const hosts = containers.map(({ host }, i) => `10.0.0.${i + 1} ${host}`).join('\n');
+  const install = `
+PACKAGE=$(npm pack --silent)
+for n in 1 2 3; do
+  scp -r $PACKAGE cluster/three-nodes root@10.0.0.$n:
+  ssh root@10.0.0.$n "
+    sh three-nodes/install-package.sh $PACKAGE
+    echo '${hosts}' >>/etc/hosts
+    install -d -o 1000 -g 1000 /var/lib/leasehold"
+done`;
+  const script = [install, setup, launch(containers, from, to), 'echo ---', after].join('\n');
   return runOnEmptyHosts(script).stdout.split('---\n')[1] ?? '';
 }
 
-test('compose.yaml starts three members', { timeout }, ({ skip }) => {
+/** Returns the members of a Compose file, and the command of its `setup` service, which writes to a folder `setup`. */
+function readCompose(file: string, setup: string): { readonly containers: Container[]; readonly command: string } {
+  const { services } = parse(readFileSync(join(root, 'cluster/containers', file), 'utf8'), { merge: true });
+  expect(Object.values<object>(services).filter((service) => 'build' in service)).toHaveLength(1);
+  const containers = ['n1', 'n2', 'n3'].map((host) => {
+    const volumes = [`${setup}:/etc/leasehold:ro`, `${host}:/var/lib/leasehold`];
+    expect(services[host]).toMatchObject({ init: true, volumes });
+    return { host, variables: services[host].environment };
+  });
+  const [program, ...args] = services[setup].entrypoint;
+  return { containers, command: `node dist/bin/${program}.js ${args.join(' ').replace('/etc/leasehold', setup)}` };
+}
+
+const composeCommands = readCodeBlocks('cluster/containers/README.md').join('');
+const inContainer = (n: number, command: string): string => `ssh root@10.0.0.${n} 'container variables ${command}'`;
+/** As `up --wait` does: two members are healthy without the third, which is not listed before it has published its URL. */
+const waitUntilHealthy = [1, 2, 3]
+  .map((n) => `${inContainer(n, 'leasectl endpoint health --command-timeout=60s')} >&2`)
+  .join('\n');
+const checkHealth = `${waitUntilHealthy}
+  ${inContainer(1, /n1 (leasectl endpoint health.*)/.exec(composeCommands)[1])} | grep -o '.* is healthy' | sort`;
+const allHealthy = ['n1', 'n2', 'n3'].map((host) => `https://${host}:2379 is healthy\n`).join('');
+
+test('compose.cluster-file.yaml starts three members, which a program on the host reaches', { timeout }, ({ skip }) => {
   const missing = hostsMissing();
   if (missing !== undefined) return skip(missing);
-  const { services } = parse(readFileSync(join(root, 'cluster/containers/compose.yaml'), 'utf8'), { merge: true }) as {
-    readonly services: Record<string, { readonly environment: Record<string, string>; readonly entrypoint: string[] }>;
-  };
-  const containers = ['n1', 'n2', 'n3'].map((host) => ({ host, variables: services[host]?.environment ?? {} }));
-  expect(Object.values(services).filter((service) => 'build' in service)).toHaveLength(1);
-  expect(services).toMatchObject({ n1: { init: true }, n2: { init: true }, n3: { init: true } });
-  const [, ...certArgs] = services['certificates']?.entrypoint ?? [];
-  const certificates = `node dist/bin/leasectl.js ${certArgs.join(' ').replace('/etc/leasehold', 'certs')}`;
-  const health = /n1 (leasectl endpoint health.*)/.exec(readCodeBlocks('cluster/containers/README.md').join(''))?.[1];
-  // As `up --wait` does: two members are healthy without the third, which is not listed before it has published its
-  // URL.
-  const waits = [1, 2, 3].map(
-    (n) => `ssh root@10.0.0.${n} 'container variables leasectl endpoint health --command-timeout=60s'`,
-  );
-  const after = [...waits, `ssh root@10.0.0.1 'container variables ${health}'`].join('\n');
-  const output = start(containers, certificates, 'certs', '/etc/leasehold', after);
-  const healthy = output.match(/\S+(?= is healthy)/g);
-  expect(healthy?.sort()).toEqual(
-    [...waits.map(() => '127.0.0.1'), 'n1', 'n2', 'n3'].map((host) => `https://${host}:2379`),
-  );
+  const { containers, command } = readCompose('compose.cluster-file.yaml', 'keys');
+  const after = `${checkHealth}
+    node dist/bin/leasectl.js --cluster-file=keys/client.json --endpoints=https://10.0.0.2:2379 put a b`;
+  expect(start(containers, command, 'keys', '/etc/leasehold', after)).toBe(`${allHealthy}OK\n`);
+});
+
+test('compose.yaml starts three members, and their conversion keeps the data', { timeout }, ({ skip }) => {
+  const missing = hostsMissing();
+  if (missing !== undefined) return skip(missing);
+  const old = readCompose('compose.yaml', 'certificates');
+  const { containers, command } = readCompose('compose.cluster-file.yaml', 'keys');
+  const after = `${checkHealth}
+    ${inContainer(1, 'leasectl put kept yes')}
+    for n in 1 2 3; do
+      ssh root@10.0.0.$n 'kill $(cat pid); timeout 30 tail --pid=$(cat pid) -f /dev/null; rm -r /etc/leasehold'
+    done
+    ${command} ${/keys (--found-within.*)/.exec(composeCommands)[1]} >&2
+    ${launch(containers, 'keys', '/etc/leasehold')}
+    ${checkHealth}
+    ${inContainer(3, 'leasectl get kept')}`;
+  const output = start(old.containers, old.command, 'certificates', '/etc/leasehold', after);
+  expect(output).toBe(`${allHealthy}OK\n${allHealthy}kept\nyes\n`);
 });
 
 interface Variable {
@@ -92,7 +119,7 @@ function expandVariables(env: readonly Variable[], host: string): Record<string,
 /** The CronJob's command, with the default values. It is read from the template, so that this needs no Helm. */
 function backupCommand() {
   const template = readFileSync(join(root, 'cluster/helm/leasehold/templates/backup.yaml'), 'utf8');
-  const [list] = /(?<=command:\n)( +- .*\n)+/.exec(template);
+  const [list] = /(?<=command:\n)( +- .*\n)+/.exec(template.replace(/^ +{{- if .Values.clusterFile.*?else }}\n/ms, ''));
   return parse(list.replace('{{ .Release.Name }}', 'leasehold').replace('{{ $keep }}', '24')).join(' ');
 }
 
@@ -122,7 +149,9 @@ test('the pods of leasehold.yaml stay ready during an alarm, and can be backed u
     host: `leasehold-${i}.leasehold-members.default.svc`,
     variables: expandVariables(env, `leasehold-${i}`),
   }));
-  const [certificates = ''] = readCodeBlocks('cluster/kubernetes/README.md')[0]?.split('\nkubectl') ?? [];
+  const [certificates] = readCodeBlocks('cluster/kubernetes/README.md')
+    .find((block) => block.includes('certs/members'))
+    .split('\nkubectl');
   const curl = 'curl --silent --retry 60 --retry-delay 1 --retry-all-errors --fail';
   const probes = `for n in 1 2 3; do ${curl} "http://10.0.0.$n:2381${readinessProbe.httpGet.path}"; done`;
   const script = `

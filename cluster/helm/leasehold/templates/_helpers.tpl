@@ -90,16 +90,22 @@ An upgrade decides by where the members run. Members that have shared a node may
   valueFrom:
     fieldRef:
       fieldPath: metadata.name
+{{- if not .Values.clusterFile }}
 - name: POD_NAMESPACE
   valueFrom:
     fieldRef:
       fieldPath: metadata.namespace
 - name: DOMAIN
   value: {{ .Release.Name }}-members.$(POD_NAMESPACE).svc
+{{- end }}
 - name: LEASEHOLD_NAME
   value: $(POD_NAME)
 - name: LEASEHOLD_DATA_DIR
   value: /var/lib/leasehold/data
+{{- if .Values.clusterFile }}
+- name: LEASEHOLD_CLUSTER_FILE
+  value: /etc/leasehold/keys/member.json
+{{- else }}
 - name: LEASEHOLD_INITIAL_ADVERTISE_PEER_URLS
   value: https://$(POD_NAME).$(DOMAIN):2380
 - name: LEASEHOLD_INITIAL_CLUSTER
@@ -108,8 +114,24 @@ An upgrade decides by where the members run. Members that have shared a node may
     {{- end }}
 - name: LEASEHOLD_INITIAL_CLUSTER_TOKEN
   value: {{ quote .Release.Name }}
+{{- end }}
 - name: LEASEHOLD_QUOTA_BACKEND_BYTES
   value: {{ .Values.quotaBytes | int64 | quote }}
+{{- end }}
+
+{{- define "leasehold.clusterFileMount" -}}
+- name: cluster-file
+  mountPath: /etc/leasehold/keys
+  readOnly: true
+{{- end }}
+
+{{/* Takes a list of the root context and the one file of the Secret that the pod may read. */}}
+{{- define "leasehold.clusterFileVolume" -}}
+- name: cluster-file
+  secret:
+    secretName: {{ quote (first .).Values.clusterFile }}
+    items: [{key: {{ last . }}, path: {{ last . }}}]
+    defaultMode: 0440
 {{- end }}
 
 {{- define "leasehold.memberResources" -}}

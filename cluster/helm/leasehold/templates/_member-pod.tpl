@@ -35,14 +35,19 @@ initContainers:
     volumeMounts:
       - name: data
         mountPath: /var/lib/leasehold
+      {{- if .Values.clusterFile }}{{ include "leasehold.clusterFileMount" . | nindent 6 }}{{ end }}
 containers:
   - name: leasehold
     image: {{ quote .Values.image }}
-    {{- with .Values.extraArgs }}
+    {{- /* An image that predates cluster files refuses the flag. It would ignore the variable, and start without TLS. */}}
+    {{- $args := .Values.extraArgs | default list }}
+    {{- if .Values.clusterFile }}{{ $args = prepend $args "--cluster-file=/etc/leasehold/keys/member.json" }}{{ end }}
+    {{- with $args }}
     args: {{ toJson . }}
     {{- end }}
     env:
       {{- include "leasehold.memberEnv" . | nindent 6 }}
+      {{- if not .Values.clusterFile }}
       - name: LEASEHOLD_LISTEN_CLIENT_URLS
         value: https://0.0.0.0:2379
       - name: LEASEHOLD_ADVERTISE_CLIENT_URLS
@@ -53,9 +58,11 @@ containers:
       - name: LEASEHOLD_INITIAL_CLUSTER_STATE
         value: existing
       {{- end }}
+      {{- end }}
       # For probes and Prometheus, without TLS.
       - name: LEASEHOLD_LISTEN_METRICS_URLS
         value: http://0.0.0.0:2381
+      {{- if not .Values.clusterFile }}
       - name: LEASEHOLD_CERT_FILE
         value: /etc/leasehold/tls/server.crt
       - name: LEASEHOLD_KEY_FILE
@@ -68,6 +75,7 @@ containers:
         value: /etc/leasehold/tls/peer.key
       - name: LEASEHOLD_PEER_TRUSTED_CA_FILE
         value: /etc/leasehold/tls/members-ca.crt
+      {{- end }}
       {{- if not (has (toJson .Values.historyRetention) (list "null" `""`)) }}
       - name: LEASEHOLD_AUTO_COMPACTION_RETENTION
         value: {{ .Values.historyRetention | toJson | trimAll `"` | quote }}
@@ -114,10 +122,17 @@ containers:
     volumeMounts:
       - name: data
         mountPath: /var/lib/leasehold
+      {{- if .Values.clusterFile }}
+      {{- include "leasehold.clusterFileMount" . | nindent 6 }}
+      {{- else }}
       - name: certificates
         mountPath: /etc/leasehold/tls
         readOnly: true
+      {{- end }}
 volumes:
+  {{- if .Values.clusterFile }}
+  {{- include "leasehold.clusterFileVolume" (list . "member.json") | nindent 2 }}
+  {{- else }}
   - name: certificates
     {{- if or .Values.serverTlsSecret .Values.peerTlsSecret }}
     projected:
@@ -134,4 +149,5 @@ volumes:
       secretName: {{ quote .Values.certificates }}
       defaultMode: 0440
     {{- end }}
+  {{- end }}
 {{- end }}

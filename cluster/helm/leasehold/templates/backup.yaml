@@ -51,9 +51,13 @@ spec:
                 - /var/lib/leasehold-backups
                 - --keep={{ $keep }}
                 - --endpoints=https://{{ .Release.Name }}:2379
+                {{- if .Values.clusterFile }}
+                - --cluster-file=/etc/leasehold/keys/client.json
+                {{- else }}
                 - --cacert=/etc/leasehold/backup/ca.crt
                 - --cert=/etc/leasehold/backup/client.crt
                 - --key=/etc/leasehold/backup/client.key
+                {{- end }}
               env:
                 - name: ETCDCTL_USER
                   valueFrom:
@@ -69,13 +73,20 @@ spec:
               volumeMounts:
                 - name: backups
                   mountPath: /var/lib/leasehold-backups
+                {{- if .Values.clusterFile }}
+                {{- include "leasehold.clusterFileMount" . | nindent 16 }}
+                {{- else }}
                 - name: certificate
                   mountPath: /etc/leasehold/backup
                   readOnly: true
+                {{- end }}
           volumes:
             - name: backups
               persistentVolumeClaim:
                 claimName: {{ .Release.Name }}-backups
+            {{- if .Values.clusterFile }}
+            {{- include "leasehold.clusterFileVolume" (list . "client.json") | nindent 12 }}
+            {{- else }}
             - name: certificate
               secret:
                 secretName: {{ .Values.backupTlsSecret | default .Values.backupCertificate | default "leasehold-backup" | quote }}
@@ -83,6 +94,7 @@ spec:
                 items: [{key: tls.crt, path: client.crt}, {key: tls.key, path: client.key}, {key: ca.crt, path: ca.crt}]
                 {{- end }}
                 defaultMode: 0440
+            {{- end }}
 {{- if ne (lookup "v1" "PersistentVolumeClaim" .Release.Namespace (printf "%s-backups" .Release.Name) | dig "status" "phase" "") "Bound" }}
 {{- $spec := include "leasehold.volumePod" . }}
 ---

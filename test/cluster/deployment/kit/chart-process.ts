@@ -1,49 +1,35 @@
-/** `npm run kit -- chart`: the procedures of cluster/kubernetes/README.md, with a short DNS cache and delay. */
+/** `npm run kit -- chart`: the README's procedures with a cluster file, and with a short DNS cache and delay. */
 import assert from 'node:assert/strict';
-import { documented, holdLock, startKubernetes } from './kubernetes.ts';
+import { definitions, documented, exportCertificate, holdLock, startKubernetes } from './kubernetes.ts';
 import { eventually, log } from './steps.ts';
 
-const { sh, leasectl, upgrade, rollout, nodeOf, addNode } = await startKubernetes({ cacheSeconds: 3 });
+const kubernetes = await startKubernetes({ cacheSeconds: 3 });
+const { sh, leasectl, upgrade, rollout, nodeOf, addNode, waitForPod, countVoters } = kubernetes;
 const nodes = async () => (await Promise.all([0, 1, 2].map(nodeOf))).sort();
-const waitForPod = (n, isReady = true) =>
-  eventually(() => sh(`kubectl wait --for=condition=Ready=${isReady} pod/leasehold-${n}`));
-const addMember = (n) =>
-  eventually(() =>
-    leasectl(`member add leasehold-${n} --peer-urls=https://leasehold-${n}.leasehold-members.default.svc:2380`),
-  );
-const countVoters = async () => (await leasectl('member list')).match(/started.*false$/gm).length;
+const changeFile = (flags) =>
+  sh(`${definitions} node dist/bin/leasehold.js init ${flags}; ${documented('kubectl replace')}`);
+const podIds = () => sh("kubectl get pod leasehold-0 leasehold-1 leasehold-2 -o jsonpath='{.items[*].metadata.uid}'");
 
 async function drainAndReturn(n) {
   const node = await nodeOf(n);
   await sh(`kubectl drain ${node}; kubectl uncordon ${node}`);
 }
 
-async function removeMember(n) {
-  const [id] = new RegExp(`^\\w+(?=.*leasehold-${n})`, 'm').exec(await leasectl('member list'));
-  await eventually(() => leasectl(`member remove ${id}`));
-}
-
 log('install, with two nodes in each of three zones');
 for (const name of ['a1', 'a2', 'b1', 'b2', 'c1', 'c2']) await addNode(name, name[0]);
-await sh(documented('certs/members'));
-await sh(documented('helm install').replace('--set ', '--set dnsDelaySeconds=6,'));
+await sh(documented('helm install').replace('--set ', '--set dnsDelaySeconds=6,separateNodes=required,'));
+await sh(exportCertificate);
 const installedNodes = await nodes();
 assert.deepEqual(
   installedNodes.map(([zone]) => zone),
   ['a', 'b', 'c'],
 );
-for (const host of [
-  '',
-  '.default',
-  '.default.svc',
-  '.default.svc.cluster.local',
-  '-0.leasehold-members.default.svc.cluster.local',
-]) {
+for (const host of ['', '.default', '.default.svc', '.default.svc.cluster.local', '-0.leasehold-members.default.svc']) {
   await sh(
     `cd certs/client; curl -fsS --connect-to ::127.0.0.1: --cacert ca.crt --cert client.crt --key client.key https://leasehold${host}:2379/health`,
   );
 }
-await leasectl('put kept yes');
+await sh('kubectl exec leasehold-0 -- leasectl put kept yes');
 const release = await holdLock(leasectl);
 
 log('a drain without a spare node holds back an upgrade and a second drain');
@@ -59,77 +45,65 @@ await sh(`kubectl uncordon ${installedNodes.join(' ')}`);
 await waitForPod(0);
 assert.deepEqual(await nodes(), installedNodes);
 
-log('an upgrade, to the Secrets of cert-manager, holds back a drain and a second upgrade');
-const applySecret = (name, files, ca) =>
-  sh(`kubectl create secret generic ${name} --type=kubernetes.io/tls --dry-run=client -o yaml --from-file=ca.crt=certs/${ca}.crt \\
-    --from-file=tls.crt=certs/${files}.crt --from-file=tls.key=certs/${files}.key | kubectl apply -f -`);
-const applySecrets = () =>
-  Promise.all([
-    applySecret('server', 'members/server', 'members/clients-ca'),
-    applySecret('peer', 'members/peer', 'members/members-ca'),
-  ]);
-await applySecrets();
-await upgrade('serverTlsSecret=server,peerTlsSecret=peer');
+log('an upgrade holds back a drain and a second upgrade');
+await assert.rejects(upgrade('clusterFile='), /with and without a cluster file/);
+await upgrade('podAnnotations.restarted=once');
 const lateDrain = sh(`kubectl drain ${drained}`);
 await assert.rejects(upgrade('podAnnotations.restarted=never'), /could lose the quorum/);
 await lateDrain;
 // The evicted member now has no node, so the rollout must have finished with the others.
 for (const n of [1, 2]) {
-  assert.match(await sh(`kubectl get pod leasehold-${n} -o yaml`), /projected:/, 'the drain did not wait');
+  assert.match(await sh(`kubectl get pod leasehold-${n} -o yaml`), /restarted: once/, 'the drain did not wait');
 }
 await sh('kubectl uncordon -l kubernetes.io/hostname');
 await rollout();
 
-log('rotate the certificates');
-await sh(`rm -r certs/members; ${documented('certs/members').split('kubectl')[0]}`);
-await applySecrets();
-const serial = await sh('openssl x509 -noout -serial -in certs/members/server.crt');
 for (const n of [0, 1, 2]) {
-  const script = `tls.connect({ port: 2379, host: '127.0.0.1', rejectUnauthorized: false }, function () {
-    console.log('serial=' + this.getPeerCertificate().serialNumber); process.exit(); })`;
-  await eventually(async () => assert.equal(await sh(`kubectl exec leasehold-${n} -- node -e "${script}"`), serial));
+  log(`leasehold-${n} loses its volume, and replaces itself`);
+  await kubernetes.loseVolume(n);
 }
 
-log('replace a member whose volume is lost');
-await sh('kubectl delete pvc/data-leasehold-1 pod/leasehold-1');
-await eventually(() => sh('grep -q "remove the member and add it again" ../leasehold-1.log'));
-await removeMember(1);
-await sh('kubectl delete pvc/data-leasehold-1 pod/leasehold-1');
-await addMember(1);
-await waitForPod(1);
+log('grow to five members, and drain a node');
+const podsOfThree = await podIds();
+await assert.rejects(upgrade('members=5'), /does not list leasehold-3/);
+await changeFile('--update --peers=$(peers 0 1 2 3 4)');
+await upgrade('members=5');
+await rollout();
+assert.equal(await podIds(), podsOfThree);
+assert.equal(await countVoters(), 5);
+await drainAndReturn(0);
+await rollout();
 
-for (const n of [3, 4]) {
-  log(`scale up to ${n + 1} members, with a drain after each step`);
-  await addMember(n);
-  await drainAndReturn(0);
-  await waitForPod(0);
-  await upgrade(`members=${n + 1}`);
-  await drainAndReturn(0);
-  await rollout();
-  assert.equal(await countVoters(), n + 1);
-}
 await assert.rejects(upgrade('members=3'), /leasehold-3 may still be a member/);
 for (const n of [4, 3]) {
-  log(`scale down to ${n} members`);
-  await removeMember(n);
+  log(`shrink to ${n} members`);
+  await kubernetes.removeMember(n);
   await waitForPod(n, false);
   await upgrade(`members=${n}`);
   await sh(`kubectl delete pvc data-leasehold-${n}`);
+  await changeFile(`--update --peers=$(peers $(seq 0 ${n - 1}))`);
   await rollout();
   assert.equal(await countVoters(), n);
 }
 
-log('back up, with both kinds of Secret');
-await sh(documented('backupSchedule'));
-await sh('kubectl wait --for=condition=Complete job/first-backup --timeout=2m; kubectl delete secret leasehold-backup');
-await applySecret('backup', 'backup/client', 'backup/ca');
-await upgrade('backupTlsSecret=backup');
-await sh(
-  'kubectl create job second --from=cronjob/leasehold-backup; kubectl wait --for=condition=Complete job/second --timeout=2m',
-);
+log('begin a rotation');
+const waitForRotation = (step) =>
+  eventually(() => sh(`for n in 0 1 2; do grep -q "accepts ${step}" ../leasehold-$n.log || exit 1; done`));
+await changeFile('--rotate');
+await waitForRotation('the old and the new secret');
+
+log('back up');
+await sh(`${documented('backupSchedule')} kubectl wait --for=condition=Complete job/first-backup --timeout=2m`);
 await sh(`${documented('backup-reader.yaml')} mv $(ls leasehold-*.db | tail -1) backup.db`);
 await leasectl('put kept no');
 await release();
+
+log('finish the rotation');
+await changeFile('--finish-rotation');
+await waitForRotation('only the new secret');
+await assert.rejects(leasectl('get kept'), /certificate/);
+await sh(exportCertificate);
+assert.equal(await leasectl('get kept'), 'kept\nno\n');
 
 log('restore');
 await sh(documented('create configmap'));

@@ -30,14 +30,13 @@ function writeImages() {
 
 /** A static pod cannot refer to a claim, Secret or ConfigMap. The kubelet appends its own name, 0, to the pod's. */
 function writePod() {
-  const resources = parseAllDocuments(renderChart('helm', 'members=1', 'extraArgs={--election-timeout=5000}')).map(
-    (each) => each.toJS(),
-  );
+  const values = ['members=1', 'clusterFile=keys', 'extraArgs={--election-timeout=5000}'];
+  const resources = parseAllDocuments(renderChart('helm', ...values)).map((each) => each.toJS());
   const { spec } = resources.find(({ kind }) => kind === 'StatefulSet').spec.template;
   spec.initContainers[0].env = spec.initContainers[0].env.filter(({ valueFrom }) => !valueFrom?.configMapKeyRef);
   const volumes = [
     { name: 'data', emptyDir: {} },
-    { name: 'certificates', hostPath: { path: '/root/certs/members' } },
+    { name: 'cluster-file', hostPath: { path: '/root/keys' } },
   ];
   write('guest/root/pods/member.json', {
     apiVersion: 'v1',
@@ -48,7 +47,8 @@ function writePod() {
 }
 
 run(`cd guest/root; mkdir pods; cp -L "$(command -v kubelet)" ../usr/local/bin
-  node ${kit}/clone/dist/bin/leasectl.js cert 'members=*.leasehold-members.default.svc'; chgrp -R 1000 certs; chmod -R g+rX certs
+  node ${kit}/clone/dist/bin/leasehold.js init --peers=leasehold-0=10.0.0.1; chgrp -R 1000 keys; chmod -R g+rX keys
+  node ${kit}/clone/dist/bin/leasectl.js cert --cluster-file=keys/client.json
   printf 'version = 2\\n[plugins."io.containerd.grpc.v1.cri"]\\nsandbox_image = "docker.io/library/pause:local"\\n' >../etc/containerd/config.toml`);
 write('guest/root/kubelet.json', {
   apiVersion: 'kubelet.config.k8s.io/v1beta1',

@@ -11,7 +11,7 @@ import { startControlPlane } from '../control-plane.ts';
 import { readCodeBlocks } from '../empty-hosts.ts';
 import { startNetwork } from './network.ts';
 import { Pod } from './pod.ts';
-import { kit, log } from './steps.ts';
+import { eventually, kit, log } from './steps.ts';
 
 const clone = `${kit}/clone`;
 /** Longer than an election, and shorter than the replacement of a pod. */
@@ -24,6 +24,12 @@ export function documented(text) {
   return readCodeBlocks('cluster/kubernetes/README.md').find((block) => block.includes(text));
 }
 
+/** The README's shell definitions, on which later commands rely. */
+export const definitions = documented('peers()').split('node dist')[0];
+
+/** Writes the certificate of the cluster file to `certs/client`, where this module's clients read it. */
+export const exportCertificate = 'node dist/bin/leasectl.js cert --cluster-file=keys/client.json';
+
 export async function startKubernetes(dns) {
   process.env.TMPDIR = kit;
   const pods = new Map();
@@ -35,16 +41,48 @@ export async function startKubernetes(dns) {
     sh(`echo '${JSON.stringify({ apiVersion: 'v1', kind: 'List', items })}' | kubectl create -f -`);
   const volume = { capacity: { storage: '32Gi' }, accessModes: ['ReadWriteOnce'], hostPath: { path: '/unused' } };
   await create(
-    Array.from({ length: 15 }, (_, n) => ({
+    Array.from({ length: 30 }, (_, n) => ({
       apiVersion: 'v1',
       kind: 'PersistentVolume',
       metadata: { name: `v${n}` },
       spec: volume,
     })),
   );
+  const leasectl = (line) => sh(`node dist/bin/leasectl.js ${clientFlags} ${line}`);
+  const waitForPod = (n, isReady = true) =>
+    eventually(() => sh(`kubectl wait --for=condition=Ready=${isReady} pod/leasehold-${n}`));
+  /** The IDs of the voters, by name. */
+  const voters = async () => {
+    const lines = (await eventually(() => leasectl('member list'))).matchAll(/^(\w+), started, ([\w-]+),.*false$/gm);
+    return Object.fromEntries(Array.from(lines, ([, id, name]) => [name, id]));
+  };
   return {
     sh,
-    leasectl: (line) => sh(`node dist/bin/leasectl.js ${clientFlags} ${line}`),
+    leasectl,
+    waitForPod,
+    voters,
+    countVoters: async () => Object.keys(await voters()).length,
+    addMember: (n) =>
+      eventually(() =>
+        leasectl(`member add leasehold-${n} --peer-urls=https://leasehold-${n}.leasehold-members.default.svc:2380`),
+      ),
+    async removeMember(n) {
+      const id = (await voters())[`leasehold-${n}`];
+      await eventually(() => leasectl(`member remove ${id}`));
+    },
+    /** Deletes a member's volume, and waits until a new voter has taken its place. */
+    async loseVolume(n) {
+      const name = `leasehold-${n}`;
+      const before = await voters();
+      await sh(`kubectl delete pvc/data-${name} pod/${name}`);
+      await waitForPod(n);
+      const after = await voters();
+      assert.notEqual(after[name], before[name]);
+      assert.deepEqual(after, { ...before, [name]: after[name] });
+    },
+    backUp: (job) =>
+      sh(`kubectl create job ${job} --from=cronjob/leasehold-backup
+        kubectl wait --for=condition=Complete job/${job} --timeout=2m`),
     upgrade: (values) => sh(`helm upgrade leasehold cluster/helm/leasehold --reuse-values --set ${values}`),
     rollout: () => sh('kubectl rollout status statefulset/leasehold --timeout=10m'),
     nodeOf: (ordinal) => sh(`kubectl get pod leasehold-${ordinal} -o jsonpath='{.spec.nodeName}'`),
