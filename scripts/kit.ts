@@ -9,9 +9,9 @@ import { root } from './steps.ts';
 
 const help = `Usage: npm run kit -- TEST
 
-  chart          the Helm chart's procedures under a real control plane, while etcdctl holds a lock
-  chart-upgrade  upgrades from the chart and image of release 0.3.0
-  systemd        install.sh and the units in an emulated machine, with ten power cuts
+  chart          the Helm chart's procedures with a cluster file under a real control plane, while etcdctl holds a lock
+  chart-upgrade  the procedures without a cluster file, the conversion to one, and upgrades from release 0.3.0
+  systemd        install.sh and the units in an emulated machine, with a conversion and ten power cuts
   kubelet        the image under a real kubelet in an emulated machine
 
 Needs Linux on x86-64, root, and the tools that \`.ci/install --verify\` installs. Debian roots are built once, in .cache/kit.

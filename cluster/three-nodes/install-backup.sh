@@ -1,9 +1,12 @@
 #!/bin/sh
-# Schedules backups of this machine's member. Run it as root in the directory that has this directory and the client certificate `backup`.
+# Schedules backups of this machine's member. Run it as root in the directory that has this directory.
+# A member without a cluster file also needs the client certificate `backup` there.
 set -eu
-install -d -m 750 -g leasehold /etc/leasehold/backup
-if [ -e backup/client.key ] || [ ! -e /etc/leasehold/backup/client.key ]; then
-  install -m 640 -g leasehold backup/ca.crt backup/client.crt backup/client.key /etc/leasehold/backup
+if [ ! -e /etc/leasehold/member.json ]; then
+  install -d -m 750 -g leasehold /etc/leasehold/backup
+  if [ -e backup/client.key ] || [ ! -e /etc/leasehold/backup/client.key ]; then
+    install -m 640 -g leasehold backup/ca.crt backup/client.crt backup/client.key /etc/leasehold/backup
+  fi
 fi
 # An edited schedule or retention is kept.
 for unit in leasehold-backup.service leasehold-backup.timer; do

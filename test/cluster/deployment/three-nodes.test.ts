@@ -41,25 +41,15 @@ test('the environment files define one three-member cluster without warnings', (
   }
 });
 
-test('the documented commands create a cluster and restore a backup, and a lease survives the loss of the leader', {
-  timeout: 300_000,
-}, ({ skip }) => {
-  const missing = hostsMissing();
-  if (missing !== undefined) return skip(missing);
-  const after = `
-    ssh root@10.0.0.1 'sed -i /^systemctl/d three-nodes/install.sh; umask 077; sh three-nodes/install.sh n1; sh three-nodes/install-backup.sh'
-    echo ---
-    curl --silent --cacert certs/client/ca.crt https://10.0.0.1:2379/health || echo refused without a certificate
-    ssh root@10.0.0.1 'stat -c "%U %a" /var/lib/leasehold/data /etc/leasehold/tls/peer.key; tail -n 1 /etc/leasehold.env
-      systemd-analyze --version >/dev/null || exit 0
-      systemd-analyze verify leasehold.service leasehold-backup.service leasehold-backup.timer
-      systemd-analyze security --offline=true --threshold=20 --no-pager leasehold.service >/dev/null && echo well confined'`;
-  const [first, ...then] = (readCodeBlocks('docs/BACKUPS.md').find((block) => block.startsWith('systemctl')) ?? '')
-    .replaceAll('/tmp/', '/opt/')
-    .trimEnd()
-    .split('\n');
-  const onAll = (lines: string): string => `for n in 1 2 3; do ssh root@10.0.0.$n '${lines}'; done`;
-  const restored = `
+const blocks = readCodeBlocks('cluster/three-nodes/README.md');
+const withoutFile = blocks.findIndex((block) => block.includes('leasectl.js cert'));
+const onAll = (lines: string): string => `for n in 1 2 3; do ssh root@10.0.0.$n '${lines}'; done`;
+
+const [first, ...then] = (readCodeBlocks('docs/BACKUPS.md').find((block) => block.startsWith('systemctl')) ?? '')
+  .replaceAll('/tmp/', '/opt/')
+  .trimEnd()
+  .split('\n');
+const restored = `
     echo ---
     node dist/bin/leasectl.js put kept yes
     ssh root@10.0.0.2 'systemctl start leasehold-backup && cat $(ls /var/lib/leasehold-backups/* | tail -n 1)' >backup.db
@@ -71,6 +61,34 @@ test('the documented commands create a cluster and restore a backup, and a lease
     ${onAll(then.at(-1) ?? '')}
     node dist/bin/leasectl.js endpoint health --command-timeout=60s >/dev/null
     node dist/bin/leasectl.js get '' --prefix`;
+
+/** Empties the disk of n2, starts it, and prints the number of voters with a new ID. */
+const diskLost = `
+  echo ---
+  node dist/bin/leasectl.js member list >before
+  ssh root@10.0.0.2 'systemctl stop leasehold && rm -r /var/lib/leasehold && systemctl start leasehold'
+  countNew() { node dist/bin/leasectl.js member list | grep -vxFf before | grep -c 'started, n2, .*false$'; }
+  for attempt in $(seq 60); do countNew >/dev/null && break; sleep 1; done
+  countNew`;
+
+test('the documented commands create a cluster, replace a disk and restore a backup, and a lease survives the loss of the leader', {
+  timeout: 300_000,
+}, ({ skip }) => {
+  const missing = hostsMissing();
+  if (missing !== undefined) return skip(missing);
+  const after = `
+    ssh root@10.0.0.1 'umask 077; sh three-nodes/install.sh n1; sh three-nodes/install-backup.sh'
+    scp keys/client.json root@10.0.0.1:/root/member.json
+    ssh root@10.0.0.1 '! sh three-nodes/install.sh n1'
+    scp keys/member.json root@10.0.0.1:
+    ssh root@10.0.0.1 '! sh three-nodes/install.sh n4 && umask 077 && sh three-nodes/install.sh n1 && test ! -e member.json'
+    node dist/bin/leasectl.js cert
+    echo ---
+    curl --silent --cacert certs/client/ca.crt https://10.0.0.1:2379/health || echo refused without a certificate
+    ssh root@10.0.0.1 'stat -c "%U %a" /var/lib/leasehold/data /etc/leasehold/member.json
+      systemd-analyze --version >/dev/null || exit 0
+      systemd-analyze verify leasehold.service leasehold-backup.service leasehold-backup.timer
+      systemd-analyze security --offline=true --threshold=20 --no-pager leasehold.service >/dev/null && echo well confined'`;
   // The second renewal was certainly sent after the leader died.
   const leaderLost = String.raw`
     echo ---
@@ -90,16 +108,53 @@ test('the documented commands create a cluster and restore a backup, and a lease
       echo "echo /root/.nvm/bin/node" >/usr/local/sbin/node && chmod +x /usr/local/sbin/node
       ! sh three-nodes/install.sh n1'`;
   const { stdout, stderr } = runOnEmptyHosts(
-    [nodeInHome, ...readCodeBlocks('cluster/three-nodes/README.md'), after, restored, leaderLost].join('\n'),
+    [nodeInHome, ...blocks.slice(0, withoutFile), after, diskLost, restored, leaderLost].join('\n'),
   );
-  const [readmeOutput = '', checksOutput, restoreOutput, failoverOutput] = stdout.split('---\n');
+  const [readmeOutput = '', checksOutput, diskOutput, restoreOutput, failoverOutput] = stdout.split('---\n');
   expect(readmeOutput.match(/10\.0\.0\.[123]:2379 is healthy/g)).toHaveLength(3);
   expect(stderr).toContain('the service cannot read /root/.nvm/bin/node');
+  expect(stderr).toContain("./member.json is damaged, or is a client's file");
+  expect(stderr).toContain('./member.json does not list n4; use one of n1 n2 n3');
   const confined = stderr.includes('systemd-analyze') ? '' : 'well confined\n';
-  expect(checksOutput).toBe(
-    `refused without a certificate\nleasehold 700\nroot 640\nLEASEHOLD_INITIAL_CLUSTER_STATE=existing\n${confined}`,
-  );
+  expect(checksOutput).toBe(`refused without a certificate\nleasehold 700\nroot 640\n${confined}`);
   expect(stderr).not.toMatch(/leasehold(-backup)?\.(service|timer)/);
+  expect(diskOutput).toBe('1\n');
   expect(restoreOutput).toMatch(/\nOK\nkept\nyes\n$/);
   expect(failoverOutput).toBe('OK\nkeepalived with TTL(9)\nworker/7\nalive\n');
+});
+
+test('a cluster with certificates is installed, restored and converted, and then replaces a disk', {
+  timeout: 300_000,
+}, ({ skip }) => {
+  const missing = hostsMissing();
+  if (missing !== undefined) return skip(missing);
+  const rerun = `
+    ssh root@10.0.0.1 'umask 077; sh three-nodes/install.sh n1; sh three-nodes/install-backup.sh'
+    node dist/bin/leasehold.js init --peers=n1=10.0.0.1 --out=early
+    scp early/member.json root@10.0.0.1:
+    ssh root@10.0.0.1 '! sh three-nodes/install.sh n1'
+    echo ---
+    ssh root@10.0.0.1 'stat -c "%U %a" /etc/leasehold/tls/peer.key; tail -n 1 /etc/leasehold.env'`;
+  const converted = `
+    echo ---
+    node dist/bin/leasectl.js member list >unconverted
+    ${blocks.at(-1)}
+    node dist/bin/leasectl.js member list | cmp - unconverted
+    ssh root@10.0.0.1 'systemctl start leasehold-backup'
+    echo ---
+    ssh root@10.0.0.1 'grep -o "^[A-Z_]*" /etc/leasehold.env'
+    node dist/bin/leasectl.js get kept`;
+  const { stdout, stderr } = runOnEmptyHosts(
+    [...blocks.slice(withoutFile, -1), rerun, restored, converted, diskLost].join('\n'),
+  );
+  const [installOutput, rerunOutput, restoreOutput, conversionOutput, keptOutput, diskOutput] = stdout.split('---\n');
+  for (const output of [installOutput, conversionOutput]) {
+    expect(output?.match(/10\.0\.0\.[123]:2379 is healthy/g)).toHaveLength(3);
+  }
+  expect(stderr).toContain('to convert it, first stop all members');
+  expect(rerunOutput).toBe('root 640\nLEASEHOLD_INITIAL_CLUSTER_STATE=existing\n');
+  expect(restoreOutput).toMatch(/\nOK\nkept\nyes\n$/);
+  const settings = ['NAME', 'LISTEN_CLIENT_URLS', 'LISTEN_PEER_URLS', 'DATA_DIR', 'AUTO_COMPACTION_RETENTION'];
+  expect(keptOutput).toBe(`${settings.map((name) => `LEASEHOLD_${name}\n`).join('')}kept\nyes\n`);
+  expect(diskOutput).toBe('1\n');
 });

@@ -12,7 +12,10 @@ const tls = '--cacert client/ca.crt --cert client/client.crt --key client/client
 const url = 'https://127.0.0.1:2379/v3/kv';
 
 run(`cd clone; node dist/bin/leasectl.js cert n1=10.0.0.1 --client=client,backup
-  cp -r leasehold-*.tgz cluster/three-nodes certs/n1 certs/client certs/backup ../guest/root`);
+  cp -r leasehold-*.tgz cluster/three-nodes certs/n1 certs/client certs/backup ../guest/root
+  node dist/bin/leasehold.js init --peers=n1=10.0.0.1 --found-within=0 --out=../guest/root/keys
+  node dist/bin/leasectl.js cert --cluster-file=../guest/root/keys/client.json --out=../guest/root/keys
+  cp -r ../guest/root/keys ../guest/root/next; node dist/bin/leasehold.js init --start-over --out=../guest/root/next`);
 const guest = new Guest();
 const show = (unit, property) => guest.run(`systemctl show --value --property=${property} ${unit}`);
 const waitUntilActive = (unit) => eventually(() => guest.run(`sleep 2; systemctl is-active ${unit}`), 600);
@@ -51,6 +54,13 @@ await guest.run(`sed -i /^RandomizedDelaySec=/d /etc/systemd/system/leasehold-ba
 await eventually(() => guest.run('sleep 2; ls /var/lib/leasehold-backups/*.db'), 600);
 assert.notEqual(await show('leasehold-backup.timer', 'LastTriggerUSec'), '');
 
+log('convert it to a cluster file, and back up');
+const convert = 'umask 077; cp keys/member.json .; sh three-nodes/install.sh n1';
+await assert.rejects(guest.run(convert), /first stop all members/);
+await guest.run(`systemctl stop leasehold; ${convert}; rm -r client /etc/leasehold/backup; mv keys/client .`);
+await waitUntilActive('leasehold');
+await guest.run('systemctl start leasehold-backup');
+
 log('restart after a crash, and stop');
 await guest.run('systemctl kill --signal=KILL leasehold');
 await waitUntilActive('leasehold');
@@ -80,4 +90,9 @@ for (let cut = 1; cut <= powerCuts; cut++) {
   assert.equal(await show('leasehold', 'NRestarts'), '0');
 }
 log(`all ${total} acknowledged writes were kept`);
+
+log('found a new cluster');
+await guest.run(`cp next/member.json /etc/leasehold; systemctl restart leasehold
+  curl -fsS ${tls} ${url}/put -d '{"key":"aw=="}'`);
+assert.equal((await readKey()).version, '1');
 process.exit();
