@@ -64,7 +64,7 @@ function readCompose(file: string, setup: string): { readonly containers: Contai
 
 const composeCommands = readCodeBlocks('cluster/containers/README.md').join('');
 const inContainer = (n: number, command: string): string => `ssh root@10.0.0.${n} 'container variables ${command}'`;
-/** As `up --wait` does: two members are healthy without the third, which is not listed before it has published its URL. */
+/** As `up --wait` does. Two members are healthy without the third, which is listed once it has published its URL. */
 const waitUntilHealthy = [1, 2, 3]
   .map((n) => `${inContainer(n, 'leasectl endpoint health --command-timeout=60s')} >&2`)
   .join('\n');
