@@ -89,7 +89,8 @@ export class MemberProcess {
       stdio: ['ignore', log, log, ...shutdownStdio],
       windowsHide: true,
       detached: ownGroup,
-      env: { ...process.env, ...env, ...faultEnv },
+      // A cluster file in the environment is that of another cluster.
+      env: { ...process.env, LEASEHOLD_CLUSTER_FILE: undefined, ...env, ...faultEnv },
     });
     closeSync(log);
     this.#child = child;

@@ -92,9 +92,12 @@ function writeFiles(parsed: ParsedArgv): string {
   files.stage(memberPath, formatMemberFile(file));
   files.stage(clientPath, formatClientFile(members, client));
   files.write();
-  return [`Wrote ${memberPath} and ${clientPath}. Keep both secret.`, ...nextSteps(action, file, clientPath), ''].join(
-    '\n',
-  );
+  return [
+    `Wrote ${memberPath} and ${clientPath}. Keep both secret.`,
+    ...nextSteps(action, file, clientPath),
+    ...warnOfOldCopies(action, old),
+    '',
+  ].join('\n');
 }
 
 function readAction(parsed: ParsedArgv): Action {
@@ -198,6 +201,13 @@ function nextSteps(action: Action, file: MemberFile, clientPath: string): readon
     case 'start-over':
       return ['Copy member.json to each machine, and restart all members. They set their old data aside.', deadline];
   }
+}
+
+/** Machines that the cluster has left cannot know that it exists. */
+function warnOfOldCopies(action: Action, old: MemberFile | undefined): readonly string[] {
+  if (action !== 'update' || old === undefined || Date.parse(old.member.foundUntil) <= Date.now()) return [];
+  const risk = `Until ${old.member.foundUntil.replace(/\.\d+/, '')}, the first member.json can found a second cluster on machines that this one has left`;
+  return [`${risk}. Replace or delete every copy of it.`];
 }
 
 /** Members on one host need different directories. */

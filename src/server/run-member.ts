@@ -15,6 +15,7 @@ import { Scheduler } from '../platform/scheduler.ts';
 import { emptyLog, initialLog } from '../raft/confchange/bootstrap.ts';
 import { encodeMembership } from '../raft/confchange/membership.ts';
 import { bootMember } from '../storage/boot.ts';
+import { deleteBumpRequest, isBumpRequested } from '../storage/datadir/enrollment-files.ts';
 import { DataDirError } from '../storage/datadir/error.ts';
 import { inspectDataDir } from '../storage/datadir/inspect.ts';
 import { lockDataDir } from '../storage/datadir/lock.ts';
@@ -85,10 +86,14 @@ type StartOptions = Omit<RunningMemberDeps, 'booted' | 'peerPort' | 'lock'>;
 /** With a cluster file, a member whose data turns out to be unusable enrolls again, under a new ID. */
 async function enrollAndServe(options: StartOptions, file: ClusterFileConfig, stop: AbortSignal): Promise<number> {
   const { config, log, credentials } = options;
+  const paths = dataPaths(config.dataDir);
+  const dataDirOptions = { config, file, acceptor: credentials.peerAcceptor, log };
+  const ready = (clientUrls: readonly string[]): void =>
+    void deleteBumpRequest(paths).then(() => options.ready(clientUrls));
   let damage: DataDirError | undefined;
   let hasRun = false;
   for (;;) {
-    const result = await prepareDataDir({ config, file, acceptor: credentials.peerAcceptor, log }, damage, stop);
+    const result = await limitAfterStop(log, stop, () => prepareDataDir(dataDirOptions, damage, stop));
     if (result === 'removed') {
       if (hasRun) return 0;
       const remedy = `to let it rejoin, run \`leasectl member add ${file.name} --peer-urls=${file.url}\`, and start it again`;
@@ -96,21 +101,30 @@ async function enrollAndServe(options: StartOptions, file: ClusterFileConfig, st
     }
     damage = undefined;
     try {
-      const code = await startAndServe(options, stop);
+      const code = await startAndServe({ ...options, ready, isBumpRequested: await isBumpRequested(paths) }, stop);
       if (code !== 0 || stop.aborted) return code;
       hasRun = true;
     } catch (error) {
       // A disk that damages new files at once would only fill up with them.
-      if (result === 'created' || !isUnusableData(error, dataPaths(config.dataDir))) throw error;
+      if (result === 'created' || !isUnusableData(error, paths)) throw error;
       damage = error;
     }
   }
 }
 
-async function startAndServe(options: StartOptions, stop: AbortSignal): Promise<number> {
+function startAndServe(options: StartOptions, stop: AbortSignal): Promise<number> {
+  return limitAfterStop(options.log, stop, (started) => openAndServe(options, stop, started));
+}
+
+/** Gives `step` only the grace period after `stop`, until it ends or aborts `started`. */
+async function limitAfterStop<T>(
+  log: Logger,
+  stop: AbortSignal,
+  step: (started: AbortController) => Promise<T>,
+): Promise<T> {
   const started = new AbortController();
-  stop.addEventListener('abort', () => exitAfterGracePeriod(options.log, started.signal), { signal: started.signal });
-  return await openAndServe(options, stop, started).finally(() => started.abort());
+  stop.addEventListener('abort', () => exitAfterGracePeriod(log, started.signal), { signal: started.signal });
+  return await step(started).finally(() => started.abort());
 }
 
 /** Aborts `started` once the member is loaded. */

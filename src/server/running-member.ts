@@ -80,6 +80,7 @@ export interface RunningMemberDeps {
   readonly log: Logger;
   readonly scheduler: Scheduler;
   readonly recentLines: RecentLines;
+  readonly isBumpRequested?: boolean;
   /** Called once, when the member has published its name and client URLs, and serves clients. */
   readonly ready: (clientUrls: readonly string[]) => void;
 }
@@ -272,7 +273,7 @@ export class RunningMember {
       });
       const isStopping = (): boolean => signal.aborted || this.#isStopping;
       await waitUntilAdded(booted, this.#node, isStopping);
-      await bumpRevision(config, this.#member, log, isStopping);
+      await bumpRevision({ ...config, isBumpRequested: this.#deps.isBumpRequested }, this.#member, log, isStopping);
       if (signal.aborted) stop();
       if (this.#isStopping) return await this.#exitCode;
       catchUp.begin();

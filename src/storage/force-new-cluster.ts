@@ -23,7 +23,7 @@ import {
 import { type Entry, type MemberId, NO_MEMBER } from '../raft/entry.ts';
 import { type BootOptions, type BootResult, bootMember } from './boot.ts';
 import { DataDirError, type DataDirErrorKind } from './datadir/error.ts';
-import { type DataPaths, memberPaths } from './datadir/paths.ts';
+import { type DataPaths, type MemberPaths, memberPaths } from './datadir/paths.ts';
 import { pathExists } from './fs/durable.ts';
 import { replaceFile } from './fs/replace-file.ts';
 import { openSnapshot } from './snapshot/source.ts';
@@ -43,11 +43,15 @@ export function wasForced(paths: DataPaths): Promise<boolean> {
   return pathExists(memberPaths(paths.member).forced);
 }
 
+export function markForced({ forced }: MemberPaths): Promise<void> {
+  return replaceFile(forced, 'the last start had --force-new-cluster\n');
+}
+
 /** Durably records whether this start has the flag. */
 export async function recordForced(paths: DataPaths, isForced: boolean): Promise<void> {
   const { forced } = memberPaths(paths.member);
   if (isForced === (await pathExists(forced))) return;
-  if (isForced) return replaceFile(forced, 'the last start had --force-new-cluster\n');
+  if (isForced) return markForced(memberPaths(paths.member));
   await rm(forced);
   await syncDirectory(paths.member);
 }

@@ -9,6 +9,12 @@ import { shorterAppend } from '../raft/support/shorter-append.ts';
 import { checkLaggingLeader } from '../sim/api/lagging-leader.ts';
 import { checkReturningMember } from '../sim/api/returning-member.ts';
 import { runUnusedLocks } from '../sim/api/unused-locks/run.ts';
+import {
+  growthBeforeDeadline,
+  onlyUnusableData,
+  powerLossAfterFounding,
+  twoFounders,
+} from '../sim/enrollment/scenarios.ts';
 import { modelCases, runModelCase } from '../sim/lease-model/cases.ts';
 import { leaderDies, linkFlaps } from '../sim/scenarios/failover.ts';
 import {
@@ -124,6 +130,10 @@ export const scenarios: Readonly<Record<string, Scenario>> = {
   'empty-voter': emptyVoter,
   'join-through-stale-member': joinThroughStaleMember,
   'removal-after-election': removalRightAfterElection,
+  'only-unusable-data': onlyUnusableData,
+  'growth-before-deadline': growthBeforeDeadline,
+  'two-founders': twoFounders,
+  'power-loss-after-founding': powerLossAfterFounding,
   'shorter-append': shorterAppend,
   'conflicting-appends': checkConflictingAppends,
   'corrupt-group-before-others': corruptGroupBeforeOthers,

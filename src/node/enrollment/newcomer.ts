@@ -17,6 +17,8 @@ export interface NewcomerOptions {
   readonly listed: ReadonlyMap<string, string>;
   /** The wall-clock time at which the file's right to found ends. */
   readonly foundUntilMs: number;
+  /** The wall-clock time at which it began to listen. */
+  readonly startMs: number;
   /** Whether its directory has data of this cluster, which it cannot use. */
   readonly hasData: boolean;
   /** As last saved. */
@@ -38,7 +40,7 @@ export interface Admission {
 export type Wait =
   /** `url` is where the member with this name was found or is still connected from. */
   | { readonly type: 'wait'; readonly cause: 'nameInUse' | 'addressInUse'; readonly url: string }
-  | { readonly type: 'wait'; readonly cause: 'twoClusters' | 'noMajority' | 'mayNotFound' | 'founding' };
+  | { readonly type: 'wait'; readonly cause: 'twoClusters' | 'noMajority' | 'mayNotFound' | 'founding' | 'agreement' };
 
 export type Decision =
   | Admission
@@ -57,6 +59,9 @@ interface RunningMember {
   readonly membership: Membership;
 }
 
+/** Members dial each of their peers at least twice in this time. */
+const dialPeriodMs = 2_000;
+
 export class Newcomer {
   readonly options: NewcomerOptions;
   readonly #id: MemberId;
@@ -67,6 +72,8 @@ export class Newcomer {
   #collectedIds: string | undefined;
   /** The URLs in the member lists of the last round, which may be newer than the file. */
   #learnedUrls: readonly string[] = [];
+  /** When members last dialed it, by their URLs. */
+  readonly #dialedMs = new Map<string, number>();
   #isAdmitted = false;
 
   constructor(options: NewcomerOptions) {
@@ -77,7 +84,7 @@ export class Newcomer {
 
   /** They include its own, where another process may be running. */
   get urls(): readonly string[] {
-    return [...new Set([...this.options.listed.values(), ...this.#learnedUrls])];
+    return [...new Set([...this.options.listed.values(), ...this.#learnedUrls, ...this.#dialedMs.keys()])];
   }
 
   get inquiry(): Inquiry {
@@ -91,12 +98,23 @@ export class Newcomer {
     };
   }
 
+  /** A member has dialed this address in search of a peer. If the cluster has grown, the file may lack it. */
+  onDialed(url: string, wallMs: number): void {
+    this.#dialedMs.set(url, wallMs);
+  }
+
+  /** Whether the file has the right to found, and no existing cluster has this address in its member list. */
+  #mayFound(wallMs: number): boolean {
+    const { foundUntilMs, startMs } = this.options;
+    return wallMs < foundUntilMs && wallMs - Math.max(startMs, ...this.#dialedMs.values()) >= dialPeriodMs;
+  }
+
   /** Responds to an inquiry at the given wall-clock time. */
   report(inquiry: Inquiry, wallMs: number): Report {
-    const { name, hasData, foundUntilMs } = this.options;
+    const { name, hasData } = this.options;
     if (this.#isAdmitted) return { state: 'starting', name, id: this.#id };
     if (hasData) return { state: 'unusable', name, id: this.#id };
-    const agrees = inquiry.type === 'founding' && inquiry.name !== name && wallMs < foundUntilMs;
+    const agrees = inquiry.type === 'founding' && inquiry.name !== name && this.#mayFound(wallMs);
     return { state: 'empty', name, id: this.#id, foundingId: agrees ? this.#foundingIdFor(inquiry.id) : undefined };
   }
 
@@ -113,6 +131,7 @@ export class Newcomer {
   decide(answers: Answers, wallMs: number): Decision {
     const running = runningMembers(answers);
     this.#learnedUrls = running.flatMap(({ membership }) => membership.members.flatMap(({ peerUrls }) => peerUrls));
+    for (const [url, ms] of this.#dialedMs) if (wallMs - ms >= dialPeriodMs) this.#dialedMs.delete(url);
     const collectedIds = this.#collectedIds;
     this.#collectedIds = undefined;
     const decision =
@@ -172,10 +191,10 @@ export class Newcomer {
       if (!isFounder || !isReport(answer) || answer.name !== otherName) return { type: 'wait', cause: 'founding' };
       members.push({ id: answer.foundingId ?? NO_MEMBER, name: otherName, peerUrls: [otherUrl] });
     }
+    if (!this.#mayFound(wallMs)) return { type: 'wait', cause: 'agreement' };
     this.#collectedIds = members.map(({ id }) => id).join();
     if (this.#collectedIds !== collectedIds) return { type: 'repeat' };
-    // The file or the clock of another member gives it no right to found.
-    if (members.some(({ id }) => id === NO_MEMBER)) return { type: 'wait', cause: 'mayNotFound' };
+    if (members.some(({ id }) => id === NO_MEMBER)) return { type: 'wait', cause: 'agreement' };
     const { clusterId, membership } = initialMembership('cluster file', members);
     return { type: 'admitted', clusterId, memberId: this.#id, membership };
   }

@@ -18,8 +18,6 @@ export interface ClusterFileConfig {
   readonly path: string | undefined;
   /** As they were at the start. */
   readonly contents: MemberFile;
-  readonly id: string;
-  readonly epoch: number;
   readonly foundUntilMs: number;
   /** This member's name, and the peer URL that it advertises. */
   readonly name: string;
@@ -52,7 +50,7 @@ export function applyClusterFile(values: FlagValues): ClusterFileConfig | undefi
   if (replaced !== undefined) throw new ConfigError(replaced, `cannot be combined with --${flag}; remove it`);
   const contents = readMemberFile(values, source);
   const self = findSelf(values, contents);
-  values.setDefaults(flagDefaults(values, contents, self));
+  values.setDefaults(flagDefaults(contents, self));
   const [peerUrls, clientUrls] = ['initial-advertise-peer-urls', 'advertise-client-urls'].map((each) =>
     parseUrls(each, values.text(each)),
   ) as [ReturnType<typeof parseUrls>, ReturnType<typeof parseUrls>];
@@ -63,8 +61,6 @@ export function applyClusterFile(values: FlagValues): ClusterFileConfig | undefi
   return {
     path: isFileContents(source) ? undefined : source,
     contents,
-    id: contents.member.id,
-    epoch: contents.member.epoch,
     foundUntilMs: foundUntilMs(contents),
     name: self.name,
     url: peerUrls[0]?.text ?? self.peerUrl,
@@ -101,7 +97,7 @@ function findSelf(values: FlagValues, { members, label }: MemberFile): ListedMem
   throw values.invalid('name', `is not listed in ${label}; use one of ${names}, or add it to "members"`);
 }
 
-function flagDefaults(values: FlagValues, file: MemberFile, self: ListedMember): Readonly<Record<string, string>> {
+function flagDefaults(file: MemberFile, self: ListedMember): Readonly<Record<string, string>> {
   // The listed host may be a name, or the address of a NAT or a container's host. Certificates protect every interface.
   const isLoopback = isLocal(self) && (isIP(self.host) !== 0 || self.host === 'localhost');
   const toListenUrl = (url: string): string => (isLoopback ? url : url.replace(/\/\/.*:/, '//0.0.0.0:'));
@@ -115,10 +111,10 @@ function flagDefaults(values: FlagValues, file: MemberFile, self: ListedMember):
     // Only `leasehold restore` uses these two.
     'initial-cluster': list,
     'initial-cluster-token': `${file.member.id} ${file.member.epoch}`,
+    // These only turn mutual TLS on. `IssuedCertificates` takes the place of the files.
     ...Object.fromEntries(certificateFlags.map((each) => [each, file.label])),
     'client-cert-auth': 'true',
     'peer-skip-client-san-verification': 'true',
     'bump-revision-if-new': 'true',
-    'bump-revision-on-start': String(values.boolean('force-new-cluster')),
   };
 }

@@ -68,7 +68,7 @@ export class Metrics {
     [0.05, 0.1, 0.2, 0.3, 0.4, 0.5, 0.6, 0.7, 0.8, 0.9],
   );
 
-  /** `processMetrics` adds memory, CPU and event loop lag. Enable it for only one instance per process. */
+  /** `processMetrics` adds memory, CPU and event loop lag. */
   constructor(options: { readonly processMetrics?: boolean; readonly slowRequestLog?: SlowRequestLog } = {}) {
     this.#rpc = new RpcMetrics(this.registry, this.etcd, options.slowRequestLog);
     this.registry.info('etcd_server_version', 'The etcd version that this member reports.', {

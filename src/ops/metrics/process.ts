@@ -8,9 +8,14 @@ import type { MetricRegistry } from './collectors.ts';
 const lagIntervalMs = 50;
 const sampledLag = /^nodejs_eventloop_lag_(min|max|mean|p\d+)_seconds$/;
 
+/** prom-client's observers cannot be stopped, so a process that starts its member again reuses them. */
+let defaults: Registry | undefined;
+
 export function observeProcess(registry: MetricRegistry): void {
-  const defaults = new Registry();
-  collectDefaultMetrics({ register: defaults, eventLoopMonitoringPrecision: lagIntervalMs });
+  if (defaults === undefined) {
+    defaults = new Registry();
+    collectDefaultMetrics({ register: defaults, eventLoopMonitoringPrecision: lagIntervalMs });
+  }
   for (const { name, help } of defaults.getMetricsAsArray()) {
     const metric = defaults.getSingleMetric(name) as Gauge;
     // prom-client would list all descriptors to count them.

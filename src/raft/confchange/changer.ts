@@ -43,7 +43,6 @@ export function applyConfChange(
   if (rejection !== undefined) return rejection;
   const { action, member: id } = change;
   const peerUrls = change.peerUrls.toSorted();
-  const withId = (ids: readonly MemberId[]): MemberId[] => [...ids, id].sort((a, b) => (a < b ? -1 : 1));
   const withoutId = (ids: readonly MemberId[]): MemberId[] => ids.filter((each) => each !== id);
   let { members } = membership;
   let { voters, learners } = membership.configuration;
@@ -54,8 +53,8 @@ export function applyConfChange(
     case 'add':
     case 'addLearner':
       members = sortById([...members, { id, name: '', peerUrls }]);
-      learners = withId(learners);
-      if (action === 'add') autoPromote = withId(autoPromote);
+      learners = withId(learners, id);
+      if (action === 'add') autoPromote = withId(autoPromote, id);
       break;
     case 'update': {
       const member = members.find((each) => each.id === id);
@@ -74,7 +73,7 @@ export function applyConfChange(
       autoPromote = withoutId(autoPromote);
       break;
     case 'promote':
-      voters = withId(voters);
+      voters = withId(voters, id);
       learners = withoutId(learners);
       autoPromote = withoutId(autoPromote);
       break;
@@ -157,4 +156,9 @@ function isPeerUrl(url: string): boolean {
 
 export function sortById(members: readonly MemberDescriptor[]): readonly MemberDescriptor[] {
   return members.toSorted((a, b) => (a.id < b.id ? -1 : 1));
+}
+
+/** Inserts an ID into an ascending list. */
+export function withId(ids: readonly MemberId[], id: MemberId): readonly MemberId[] {
+  return [...ids, id].sort((a, b) => (a < b ? -1 : 1));
 }

@@ -4,7 +4,7 @@
  * Invariants: R15 (one voter change at a time), S14 (only arrivals replace members).
  */
 import { type MemberId, NO_MEMBER } from '../entry.ts';
-import { applyConfChange, type ChangeContext, sortById } from './changer.ts';
+import { applyConfChange, type ChangeContext, sortById, withId } from './changer.ts';
 import { type MemberDescriptor, type Membership, membershipVersion } from './membership.ts';
 
 export interface Claim {
@@ -59,18 +59,18 @@ export function applyClaim(membership: Membership, claim: Claim, context: ClaimC
 
   const origin = { member: context.leader, boot: 0, seq: 0 };
   const removal = { action: 'remove', member: occupant, peerUrls: [] } as const;
+  // Only its members and configuration are used, because this removal does not keep the name out.
   const rest = occupant === NO_MEMBER ? membership : applyConfChange(membership, removal, context, origin);
   if (typeof rest === 'string') return 'unhealthy';
   // A learner that was added with --learner stays one.
   const staysLearner = membership.configuration.learners.includes(occupant) && !promoted.includes(occupant);
-  const withId = (ids: readonly MemberId[]): MemberId[] => [...ids, id].sort((a, b) => (a < b ? -1 : 1));
   const othersPromoted = promoted.filter((each) => each !== occupant);
   return {
-    configuration: { voters: rest.configuration.voters, learners: withId(rest.configuration.learners) },
+    configuration: { voters: rest.configuration.voters, learners: withId(rest.configuration.learners, id) },
     members: sortById([...rest.members, { id, name, peerUrls: [url] }]),
     change: {
       number: membershipVersion(membership) + 1,
-      autoPromote: staysLearner ? othersPromoted : withId(othersPromoted),
+      autoPromote: staysLearner ? othersPromoted : withId(othersPromoted, id),
       origin,
       removedNames: removedNames.filter((each) => each !== name),
     },

@@ -47,7 +47,7 @@ export async function handleForceNewCluster(
       index,
       term,
     });
-    if (!config.bumpRevisionOnStart) {
+    if (!config.bumpRevisionOnStart && config.clusterFile === undefined) {
       const risk = 'if this member lagged behind, fencing tokens repeat and watchers miss events';
       log.warn(`--force-new-cluster: ${risk}; keep clients away, and restart it with --bump-revision-on-start too`);
     }

@@ -28,7 +28,10 @@ const longScale = { epochMs: 0, revisionsPerMs: 1_000, revisionMax: bumpedRevisi
 /** The revision of a cluster in which no key has been written. */
 const firstRevision = 1;
 
-type BumpConfig = Pick<MemberConfig, 'bumpRevisionOnStart' | 'bumpRevisionIfNew' | 'clusterFile' | 'forceNewCluster'>;
+type BumpConfig = Pick<MemberConfig, 'bumpRevisionOnStart' | 'bumpRevisionIfNew' | 'clusterFile'> & {
+  /** A forced member with a cluster file bumps once, without a flag. */
+  readonly isBumpRequested?: boolean | undefined;
+};
 type Proposer = Pick<LocalMember, 'state' | 'barrier' | 'propose'>;
 
 /** The simulator has its own. */
@@ -46,8 +49,7 @@ export async function bumpRevision(
   time: Time = { wallMs: () => Date.now(), sleep },
 ): Promise<void> {
   if (config.bumpRevisionOnStart) {
-    const flag = config.forceNewCluster && config.clusterFile ? 'force-new-cluster' : 'bump-revision-on-start';
-    log.warn(`--${flag}: remove this flag after the recovery; every start with it compacts all history`);
+    log.warn('--bump-revision-on-start: remove this flag after the recovery; every start with it compacts all history');
   }
   for (let lastLogged = ''; findReason(config, member) !== undefined && !isStopping(); await time.sleep(retryMs)) {
     try {
@@ -63,7 +65,7 @@ export async function bumpRevision(
 
 /** A restore sets the stored flag `bumpPending`, and the first bump clears it. */
 function findReason(config: BumpConfig, { state }: Proposer): 'requested' | 'restored' | 'new' | undefined {
-  if (config.bumpRevisionOnStart) return 'requested';
+  if (config.bumpRevisionOnStart || config.isBumpRequested === true) return 'requested';
   if (state.scalars.get('bumpPending') > 0) return 'restored';
   return config.bumpRevisionIfNew && state.revision === firstRevision ? 'new' : undefined;
 }

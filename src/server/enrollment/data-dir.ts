@@ -17,6 +17,7 @@ import {
   deleteFoundingId,
   readBinding,
   readFoundingId,
+  requestBump,
   saveFoundingId,
   setMemberAside,
   writeBinding,
@@ -25,7 +26,8 @@ import { DataDirError, fileSystemError, isSyscallError, withoutAdvice } from '..
 import { inspectDataDir } from '../../storage/datadir/inspect.ts';
 import { lockDataDir } from '../../storage/datadir/lock.ts';
 import { createMember, memberExists } from '../../storage/datadir/member.ts';
-import { type DataPaths, dataPaths, memberPaths } from '../../storage/datadir/paths.ts';
+import { type DataPaths, dataPaths, type MemberPaths, memberPaths } from '../../storage/datadir/paths.ts';
+import { markForced, wasForced } from '../../storage/force-new-cluster.ts';
 import type { TlsAcceptor } from '../../transport/tls/acceptor.ts';
 import { checkClientPorts } from '../network/listen.ts';
 import { openNewcomerPort } from '../network/peer-port.ts';
@@ -66,15 +68,17 @@ export async function prepareDataDir(
   await checkClientPorts(config);
   const lock = await lockDataDir(paths);
   try {
-    const binding = { fileId: file.id, epoch: file.epoch, name: config.name };
+    const binding = { fileId: file.contents.member.id, epoch: file.contents.member.epoch, name: config.name };
     const contents = await inspectContents(paths, binding, damage);
     if (contents.type !== 'usable') {
       const admission = await enrollNewcomer(options, paths, contents, stop);
       if (admission === 'removed') return admission;
-      await replaceMember(paths, admission, options.log);
+      await replaceMember(options, paths, admission, binding);
     }
     await deleteFoundingId(paths);
-    if ((await readBinding(paths)) === undefined) await writeBinding(paths, binding);
+    if ((await readBinding(paths)) === undefined) await writeBinding(memberPaths(paths.member), binding);
+    // The survivor may have lagged behind, and its next start may lack the flag (S15).
+    if (config.forceNewCluster && !(await wasForced(paths))) await requestBump(paths);
     return contents.type === 'usable' ? 'existing' : 'created';
   } catch (error) {
     throw isSyscallError(error) ? fileSystemError(paths.root, 'use the data directory', error) : error;
@@ -118,6 +122,11 @@ async function enrollNewcomer(
   contents: Contents,
   stop: AbortSignal,
 ): Promise<Admission | 'removed'> {
+  if (!file.url.startsWith('https:')) {
+    throw new StartupError(
+      '--initial-advertise-peer-urls: a member without data joins only over https://; remove the flag',
+    );
+  }
   if (contents.type === 'unusable') log.warn(`${contents.cause}; asking the cluster to replace this member`);
   else if (contents.type === 'obsolete') log.warn(`the data in ${paths.root} predates --start-over, and is not used`);
   else log.info('empty data directory: looking for the other members', { name: config.name });
@@ -126,6 +135,7 @@ async function enrollNewcomer(
     url: file.url,
     listed: file.peerUrls,
     foundUntilMs: file.foundUntilMs,
+    startMs: Date.now(),
     hasData: contents.type === 'unusable',
     foundingId: await readFoundingId(paths),
     newId: () => randomBytes(8).readBigUInt64LE() || 1n,
@@ -133,13 +143,16 @@ async function enrollNewcomer(
   });
   // A failed write must end the wait, because the founder would only see a closed connection.
   let failure: unknown;
-  const peers = await openNewcomerPort(config, acceptor, log.child('peer'), async (inquiry) => {
-    try {
-      return newcomer.report(inquiry, Date.now());
-    } catch (error) {
-      failure = error;
-      return undefined;
-    }
+  const peers = await openNewcomerPort(config, acceptor, log.child('peer'), {
+    answerInquiry: async (inquiry) => {
+      try {
+        return newcomer.report(inquiry, Date.now());
+      } catch (error) {
+        failure = error;
+        return undefined;
+      }
+    },
+    onDialed: (url) => newcomer.onDialed(url, Date.now()),
   });
   try {
     return await enroll(newcomer, {
@@ -157,12 +170,22 @@ async function enrollNewcomer(
   }
 }
 
-async function replaceMember(paths: DataPaths, admission: Admission, log: Logger): Promise<void> {
+async function replaceMember(
+  { config, log }: DataDirOptions,
+  paths: DataPaths,
+  admission: Admission,
+  binding: Binding,
+): Promise<void> {
   const { clusterId, memberId, membership } = admission;
   const isFounding = membership.change === undefined;
   const oldPath = await setMemberAside(paths, new Date());
   if (oldPath !== undefined) log.warn(`the previous data is now in ${oldPath}; delete it when you no longer need it`);
   const initial = isFounding ? initialLog(encodeMembership(membership)) : emptyLog;
-  await createMember(paths, { identity: { clusterId, memberId }, membership, initial });
+  const addFiles = async (files: MemberPaths): Promise<void> => {
+    await writeBinding(files, binding);
+    // A forgotten flag would make the new member leave its cluster at once.
+    if (config.forceNewCluster) await markForced(files);
+  };
+  await createMember(paths, { identity: { clusterId, memberId }, membership, initial, addFiles });
   log.info(isFounding ? 'founding the cluster' : 'joining the cluster', { member: memberId, cluster: clusterId });
 }

@@ -62,6 +62,8 @@ function describeWait(wait: Wait, options: NewcomerOptions, answers: Answers): s
       return `the listed members belong to two clusters${seen}; stop the members of the outdated one`;
     case 'founding':
       return `waiting for all members to found the cluster${seen}`;
+    case 'agreement':
+      return 'all members are empty; waiting until each has the right to found, and is not dialed by an existing cluster';
     case 'noMajority': {
       const remedy = `start the members that have their data; if it is lost, see ${recoveryGuide}`;
       return `waiting for a majority of members that have their data${seen}; ${remedy}`;

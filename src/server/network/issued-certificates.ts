@@ -67,7 +67,8 @@ export class IssuedCertificates {
   }
 
   async #reload(): Promise<void> {
-    const { path, id, epoch } = this.#config;
+    const { path, contents } = this.#config;
+    const { id, epoch } = contents.member;
     if (path === undefined) return;
     try {
       const file = toMemberFile(parseClusterFile(await readFile(path, 'utf8'), path));

@@ -57,12 +57,18 @@ export interface PeerPort {
   start(booted: BootResources, names: MemberNames, host: PeerPortHost): void;
 }
 
+/** How the port responds before its member runs. */
+interface EarlyHandlers {
+  answerInquiry(inquiry: Inquiry): Promise<Report | undefined>;
+  readonly onDialed?: (url: string) => void;
+}
+
 /** Opens the peer port of a newcomer, which serves only inquiries. */
 export async function openNewcomerPort(
   config: MemberConfig,
   acceptor: TlsAcceptor | undefined,
   log: Logger,
-  answerInquiry: (inquiry: Inquiry) => Promise<Report | undefined>,
+  handlers: EarlyHandlers,
 ): Promise<Pick<Peers, 'inquire' | 'close'>> {
   const self = {
     fresh: false,
@@ -71,20 +77,15 @@ export async function openNewcomerPort(
     dataFormat: oldestDataFormat,
     membership: undefined,
   } as const;
-  return (await openPeerPort(config, self, acceptor, log, answerInquiry)).peers;
+  return (await openPeerPort(config, self, acceptor, log, handlers)).peers;
 }
 
-/** `answerEarlyInquiry` responds until `start`. */
 export async function openPeerPort(
   config: MemberConfig,
   self: NewMember | RestartingMember,
   acceptor: TlsAcceptor | undefined,
   log: Logger,
-  answerEarlyInquiry = async (_: Inquiry): Promise<Report | undefined> => ({
-    state: 'starting',
-    name: config.name,
-    id: self.memberId,
-  }),
+  early: EarlyHandlers = { answerInquiry: async () => ({ state: 'starting', name: config.name, id: self.memberId }) },
 ): Promise<PeerPort> {
   // `start` sets these three.
   let booted: BootResources | undefined;
@@ -108,7 +109,8 @@ export async function openPeerPort(
     ...(config.advertisePeerUrls[0] === undefined ? {} : { url: config.advertisePeerUrls[0] }),
     dataFormat: () => sharedDataFormat(booted?.storage.identity.dataFormat ?? self.dataFormat),
     membersForJoiner: () => host?.membersForJoiner() ?? Promise.resolve(undefined),
-    answerInquiry: config.clusterFile && ((inquiry) => host?.answerInquiry(inquiry) ?? answerEarlyInquiry(inquiry)),
+    answerInquiry: config.clusterFile && ((inquiry) => (host ?? early).answerInquiry(inquiry)),
+    onDialed: early.onDialed,
     report: () => host?.report() ?? Promise.resolve(new Uint8Array()),
     membershipVersion: () => host?.membershipVersion() ?? self.membership?.change?.number ?? 1,
     // Before `start`, no boots are known and only the queries of members with empty data directories are served.

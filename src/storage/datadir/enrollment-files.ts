@@ -10,7 +10,7 @@ import type { MemberId } from '../../raft/entry.ts';
 import { pathExists, readIfExists } from '../fs/durable.ts';
 import { replaceFile } from '../fs/replace-file.ts';
 import { formatChecksummed, formatId, parseChecksummed, parseCount, parseId } from './checksummed-text.ts';
-import { type DataPaths, memberPaths } from './paths.ts';
+import { type DataPaths, type MemberPaths, memberPaths } from './paths.ts';
 
 /** The cluster file and the name with which a member has started. */
 export interface Binding {
@@ -27,9 +27,9 @@ export async function readBinding(paths: DataPaths): Promise<Binding | undefined
   return fileId === undefined || epoch === undefined || name === undefined ? undefined : { fileId, epoch, name };
 }
 
-export function writeBinding(paths: DataPaths, { fileId, epoch, name }: Binding): Promise<void> {
+export function writeBinding(files: MemberPaths, { fileId, epoch, name }: Binding): Promise<void> {
   const lines = Object.entries({ file: fileId, epoch: String(epoch), name });
-  return replaceFile(memberPaths(paths.member).cluster, formatChecksummed('cluster', format, lines));
+  return replaceFile(files.cluster, formatChecksummed('cluster', format, lines));
 }
 
 export async function readFoundingId(paths: DataPaths): Promise<MemberId | undefined> {
@@ -48,6 +48,20 @@ export async function deleteFoundingId(paths: DataPaths): Promise<void> {
   if (!(await pathExists(paths.founding))) return;
   await rm(paths.founding);
   await syncDirectory(paths.root);
+}
+
+/** Whether a bump of the revision was requested, and may not have happened yet. */
+export function isBumpRequested(paths: DataPaths): Promise<boolean> {
+  return pathExists(memberPaths(paths.member).bump);
+}
+
+export function requestBump(paths: DataPaths): Promise<void> {
+  return replaceFile(memberPaths(paths.member).bump, 'the revision must be bumped before clients are served\n');
+}
+
+/** Never rejects: a request that stays only causes another bump. */
+export function deleteBumpRequest(paths: DataPaths): Promise<void> {
+  return rm(memberPaths(paths.member).bump, { force: true }).catch(() => undefined);
 }
 
 /** Renames the member's directory, if there is one, and returns its new path. */

@@ -19,7 +19,7 @@ import { type BootId, type MemberKey, parseIdentity, writeIdentity } from './ide
 import type { DisownCause } from './inspect.ts';
 import { KnownBoots } from './known-boots.ts';
 import { writeMembers } from './members-file.ts';
-import { type DataPaths, generationPaths, memberPaths, parseGenerationName } from './paths.ts';
+import { type DataPaths, generationPaths, type MemberPaths, memberPaths, parseGenerationName } from './paths.ts';
 
 const firstGeneration = 1;
 const emptyBase: LogBase = { index: 0, term: 0 };
@@ -35,6 +35,8 @@ export interface CreateMemberOptions {
   readonly fill?: (backend: DiskBackend) => Promise<void>;
   /** The data format that the records from `fill` need. */
   readonly dataFormat?: number;
+  /** Writes further files of the member. */
+  readonly addFiles?: (files: MemberPaths) => Promise<void>;
   readonly walProvider?: WalProvider;
   readonly hook?: StepHook;
 }
@@ -77,6 +79,7 @@ export async function createMember(paths: DataPaths, options: CreateMemberOption
     await KnownBoots.create(files.peers);
     hook('make MEMBERS');
     await writeMembers(files.members, options.membership);
+    await options.addFiles?.(files);
     hook('make IDENTITY');
     await writeIdentity(files.identity, { ...owner, dataFormat, boot: 0, bootToken: 0n });
     hook('name the member');

@@ -13,6 +13,7 @@
  *     <root>/member/CLUSTER      only with a cluster file: its ID and epoch, and the member's name
  *     <root>/member/DISOWNED     only if the member was removed, is stale or has diverged; it never rejoins
  *     <root>/member/FORCED       only if the last start had --force-new-cluster
+ *     <root>/member/BUMP         with a cluster file: only from --force-new-cluster until the revision is bumped
  *     <root>/member/gen-<g>/log/, image/     WAL and backend of generation g; other generations are leftovers
  */
 import { join } from 'node:path';
@@ -41,6 +42,7 @@ export interface MemberPaths {
   readonly cluster: string;
   readonly disowned: string;
   readonly forced: string;
+  readonly bump: string;
 }
 
 export function dataPaths(root: string): DataPaths {
@@ -64,6 +66,7 @@ export function memberPaths(directory: string): MemberPaths {
     cluster: join(directory, 'CLUSTER'),
     disowned: join(directory, 'DISOWNED'),
     forced: join(directory, 'FORCED'),
+    bump: join(directory, 'BUMP'),
   };
 }
 

@@ -54,6 +54,8 @@ export interface AcceptorOptions {
   readonly membersForJoiner?: () => Promise<Uint8Array | undefined>;
   /** Only with a cluster file. Resolves with undefined on failure. */
   readonly answerInquiry?: ((inquiry: Inquiry) => Promise<Report | undefined>) | undefined;
+  /** Called on a newcomer when a member dials it over TLS, with the URL that the member advertises. */
+  readonly onDialed?: ((url: string) => void) | undefined;
   /** Encodes this member's status for another member that requests it; at most a few KiB. */
   readonly report?: () => Promise<Uint8Array>;
   /**
@@ -219,6 +221,7 @@ export class Acceptor {
     if ('reason' in hello) return this.#reject(channel, undefined, hello);
     if (hello.purpose === 'join') return this.#serveJoin(channel);
     if (hello.purpose === 'inquiry') return this.#serveInquiry(channel, socket);
+    if (socket instanceof TLSSocket && isPeerUrl(hello.url)) this.#options.onDialed?.(hello.url);
     const rejection =
       checkDialer(hello, this.#context.local) ?? this.#checkCertificate(socket, hello) ?? this.#checkProbe(hello);
     if (rejection?.reason === 'busy') return this.#reject(channel, hello, this.#checkCopy(hello) ?? rejection);

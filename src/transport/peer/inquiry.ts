@@ -28,6 +28,7 @@ export async function inquire(
   { timings, tls }: DialOptions,
   signal: AbortSignal,
 ): Promise<Answer> {
+  if (!url.startsWith('https:')) return toNoReport('its URL has no TLS');
   const socket = await connectTo({ url, tls, timeoutMs }, signal);
   if (typeof socket === 'string') return toNoReport(socket);
   const channel = new Channel(socket);

@@ -1,5 +1,5 @@
 /** Decides whether the other end's TLS certificate is admitted, and closes connections when that changes. */
-import type { X509Certificate } from 'node:crypto';
+import type { KeyObject, X509Certificate } from 'node:crypto';
 import { isIP } from 'node:net';
 import type { DetailedPeerCertificate, TLSSocket } from 'node:tls';
 import { parseSerial } from './crl.ts';
@@ -18,8 +18,10 @@ export class CertificatePolicy {
   /** The serial numbers in the chain of each open connection, if a CRL is configured. */
   readonly #connections = new Map<TLSSocket, readonly bigint[]>();
   #revoked: ReadonlySet<bigint> = new Set();
-  /** The issuer of each open connection's certificate, once `setIssuers` was called. */
-  #connectionIssuers: Map<TLSSocket, string> | undefined;
+  /** Set by `setIssuers`. */
+  #issuers: ReadonlyMap<string, KeyObject> | undefined;
+  /** The CA that signed each open connection's certificate, or '' if it is not among `#issuers`. */
+  readonly #connectionIssuers = new Map<TLSSocket, string>();
 
   constructor(settings: TlsSettings) {
     this.#settings = settings;
@@ -33,7 +35,7 @@ export class CertificatePolicy {
     // Node reports a resumed session as authorized even without a certificate.
     if (socket.isSessionReused()) return 'TLS sessions cannot be resumed';
     // Reading the certificate costs as much as verifying it, so it is skipped if no rule needs it.
-    const issuers = this.#connectionIssuers;
+    const issuers = this.#issuers;
     if (socket.authorized && crlFile === undefined && !this.#hasAllowList && issuers === undefined) return undefined;
     // Read first, because `getPeerX509Certificate` removes the chain from the socket.
     const chain = crlFile === undefined ? [] : getChain(socket);
@@ -58,8 +60,10 @@ export class CertificatePolicy {
       socket.once('close', () => this.#connections.delete(socket));
     }
     if (issuers !== undefined) {
-      issuers.set(socket, certificate.issuer);
-      socket.once('close', () => issuers.delete(socket));
+      // The old CA can give any intermediate CA the name of the new one.
+      const key = issuers.get(certificate.issuer);
+      this.#connectionIssuers.set(socket, key !== undefined && certificate.verify(key) ? certificate.issuer : '');
+      socket.once('close', () => this.#connectionIssuers.delete(socket));
     }
     return undefined;
   }
@@ -85,9 +89,10 @@ export class CertificatePolicy {
     for (const [socket, serials] of this.#connections) if (this.#isRevoked(serials)) socket.destroy();
   }
 
-  /** Sets the subjects of the CAs that issue certificates directly, and ends the connections that rely on another. */
-  setIssuers(issuers: ReadonlySet<string>): void {
-    this.#connectionIssuers ??= new Map();
+  /** Sets the CAs that sign certificates directly. A change ends the connections that rely on another. */
+  setIssuers(issuers: ReadonlyMap<string, KeyObject>): void {
+    if ([...issuers.keys()].join() === [...(this.#issuers?.keys() ?? [])].join()) return;
+    this.#issuers = issuers;
     for (const [socket, issuer] of this.#connectionIssuers) {
       if (issuers.has(issuer)) continue;
       socket.emit(distrustEvent);

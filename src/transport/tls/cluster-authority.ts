@@ -10,8 +10,8 @@ const validDays = 36_500;
 export class ClusterAuthority {
   /** The certificates of all CAs, in PEM. */
   readonly ca: string;
-  /** Their subjects. */
-  readonly issuers: ReadonlySet<string>;
+  /** Their public keys, by subject. */
+  readonly issuers: ReadonlyMap<string, KeyObject>;
   readonly #signer: KeyPair;
   /** During a rotation: the new CA's certificate from the old CA, for those who trust only that. */
   readonly #crossCertificate: string;
@@ -34,7 +34,9 @@ export class ClusterAuthority {
     const roots = secrets.map((secret) => certify(secret));
     const [newest, previous] = roots as [KeyPair, KeyPair?];
     this.ca = roots.map(({ cert }) => cert).join('');
-    this.issuers = new Set(roots.map(({ cert }) => new X509Certificate(cert).subject));
+    this.issuers = new Map(
+      roots.map(({ cert }) => new X509Certificate(cert)).map(({ subject, publicKey }) => [subject, publicKey]),
+    );
     this.#signer = newest;
     this.#crossCertificate = previous === undefined ? '' : certify(secrets[0] as string, previous).cert;
   }

@@ -1,5 +1,5 @@
 /** Loads the certificates, keys, CAs and CRLs of the client or peer ports, and verifies them before they are used. */
-import { constants, type X509Certificate } from 'node:crypto';
+import { constants, type KeyObject, type X509Certificate } from 'node:crypto';
 import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { createSecureContext, type SecureContext, type SecureContextOptions } from 'node:tls';
@@ -23,8 +23,8 @@ export interface TlsMaterial {
   readonly expiryTimesMs: ReadonlyMap<string, number>;
   /** Why others may reject these certificates. */
   readonly warnings: readonly string[];
-  /** Set if the member issues its own certificates: the name that all members have, and the subjects of the CAs. */
-  readonly issued?: { readonly serverName: string; readonly issuers: ReadonlySet<string> };
+  /** Set if the member issues its own certificates: the name that all members have, and the CAs' keys by subject. */
+  readonly issued?: { readonly serverName: string; readonly issuers: ReadonlyMap<string, KeyObject> };
 }
 
 /** A certificate that this member presents. */

@@ -2,7 +2,7 @@
  * What members with a cluster file do without a majority, and the steps that an operator can take.
  * @module-tag slow
  */
-import { cpSync, existsSync, readdirSync, rmSync } from 'node:fs';
+import { copyFileSync, cpSync, existsSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, test, vi } from 'vitest';
@@ -45,7 +45,11 @@ test('S13, S15: two empty members wait, until the survivor is forced and they jo
   await expectNoService(cluster);
 
   await cluster.kill('c');
-  cluster.start('c', ['--force-new-cluster']);
+  // The bump must not depend on the start that has the flag.
+  const forced = cluster.start('c', ['--force-new-cluster']);
+  await forced.until(() => cluster.log('c').includes('created a new one-member cluster'), 'the conversion', 30_000, 1);
+  await cluster.kill('c');
+  cluster.start('c');
   await cluster.complete();
   expect((await cluster.client().get('key')).text).toBe('kept');
   expect(await nextToken(cluster)).toBeGreaterThan(token + 1_000n);
@@ -91,4 +95,28 @@ test('S15: a backup is restored on a majority, which the third member joins in p
   await cluster.startAll();
   expect((await cluster.client().get('key')).text).toBe('saved');
   expect(await nextToken(cluster)).toBeGreaterThan(token);
+});
+
+test('S13: a forgotten --force-new-cluster neither splits a new cluster nor blocks a replacement', async () => {
+  const cluster = await createCluster();
+  for (const name of ['a', 'b', 'c']) cluster.start(name, name === 'b' ? ['--force-new-cluster'] : []);
+  await cluster.complete();
+  const { revision } = await cluster.client().put('key', 'value');
+  await cluster.wipe('b');
+  cluster.start('b', ['--force-new-cluster']);
+  await cluster.complete();
+  expect((await cluster.client().put('key', 'value')).revision).toBe(revision + 1n);
+});
+
+test('S13: before the deadline, an empty founder with its first file joins the members that were added since', async () => {
+  const cluster = await createCluster(['a']);
+  await cluster.startAll();
+  const firstFile = join(cluster.folder, 'first.json');
+  copyFileSync(cluster.memberFile, firstFile);
+  await cluster.assign('b', 'c');
+  for (const name of ['b', 'c']) cluster.start(name);
+  const ids = await cluster.complete();
+  await cluster.wipe('a');
+  cluster.start('a', [`--cluster-file=${firstFile}`]);
+  expect(await cluster.complete()).toMatchObject({ b: ids.b, c: ids.c });
 });

@@ -5,8 +5,17 @@ const newcomer = 'src/node/enrollment/newcomer.ts';
 const claim = 'src/raft/confchange/claim.ts';
 const member = 'src/server/enrollment/enrolled-member.ts';
 
+/** The mutants that random faults would take minutes to find. */
+const scenarios = {
+  CF2: 'only-unusable-data',
+  CF6: 'two-founders',
+  CF7: 'power-loss-after-founding',
+  CF20: 'growth-before-deadline',
+  CF21: 'growth-before-deadline',
+};
+
 function mutant(id: string, what: string, caughtBy: readonly string[], ...edits: readonly Edit[]): Mutant {
-  return { id, what, edits, caughtBy, searches: ['enrollment'] };
+  return { id, what, edits, caughtBy, searches: [id in scenarios ? `scenario:${scenarios[id]}` : 'enrollment'] };
 }
 
 export const enrollmentMutants: readonly Mutant[] = [
@@ -30,10 +39,15 @@ export const enrollmentMutants: readonly Mutant[] = [
     'CF3',
     'the right to found never ends',
     ['S13'],
-    edit(newcomer, ' && wallMs < foundUntilMs;', ';'),
+    edit(newcomer, 'return wallMs < foundUntilMs && ', 'return '),
     edit(newcomer, "    if (wallMs >= foundUntilMs) return { type: 'wait', cause: 'mayNotFound' };\n", ''),
   ),
-  mutant('CF4', "only the founder's clock is checked", ['S13'], edit(newcomer, ' && wallMs < foundUntilMs;', ';')),
+  mutant(
+    'CF4',
+    "only the founder's clock is checked",
+    ['S13'],
+    edit(newcomer, 'return wallMs < foundUntilMs && ', 'return '),
+  ),
   mutant(
     'CF5',
     'a member reports the same founding ID to two founders',
@@ -59,7 +73,7 @@ export const enrollmentMutants: readonly Mutant[] = [
   mutant(
     'CF8',
     'an empty member takes the ID of the member with its name',
-    ['S1', 'S15', 'R13', 'R16', 'R17'],
+    ['K3', 'S1', 'S15', 'R13', 'R17'],
     edit(
       newcomer,
       '      const memberId = membership.change === undefined ? this.#foundingId : this.#id;',
@@ -135,5 +149,17 @@ export const enrollmentMutants: readonly Mutant[] = [
       'config.bumpRevisionIfNew && state.revision === firstRevision',
       'false',
     ),
+  ),
+  mutant(
+    'CF20',
+    'a newcomer ignores the members that dial it',
+    ['S13'],
+    edit(newcomer, '    this.#dialedMs.set(url, wallMs);\n', ''),
+  ),
+  mutant(
+    'CF21',
+    'a founder does not wait for members to dial it',
+    ['S13'],
+    edit(newcomer, 'Math.max(startMs, ...', 'Math.max(0, ...'),
   ),
 ];

@@ -48,8 +48,7 @@ export class Checks {
       this.#world.count('foundings');
       this.#lists.set(clusterId, { all: [membership], applied: 1 });
       this.#lastFounded = clusterId;
-      const isSettled = timeline.nowMs - this.#world.changedMs >= evidenceMs;
-      if (timeline.nowMs > this.deadlineMs + evidenceMs && isSettled) {
+      if (timeline.nowMs > this.deadlineMs) {
         throw new Violation('S13', `${machine.label} founded a cluster after the deadline`);
       }
     }

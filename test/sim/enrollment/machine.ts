@@ -102,6 +102,10 @@ export class Machine {
     [this.data, this.foundingId, this.isUnusable] = [undefined, undefined, false];
   }
 
+  onDialed(url: string): void {
+    if (this.phase === 'enrolling') this.#newcomer.onDialed(url, this.host.wallMs());
+  }
+
   /** Resolves with undefined if the process ends first. */
   async answer(inquiry: Inquiry): Promise<Report | undefined> {
     const { world, process, node } = this;
@@ -122,6 +126,7 @@ export class Machine {
       name,
       url,
       ...file,
+      startMs: host.wallMs(),
       hasData: this.data !== undefined,
       foundingId: this.foundingId,
       newId: () => this.prng.uint64() | 1n,

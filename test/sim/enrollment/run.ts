@@ -3,11 +3,12 @@
  * crashes, while a client writes. Once the faults end, it must recover by itself if a majority has kept its data.
  * Otherwise the operator starts over.
  */
+import { Prng } from '../../../src/base/prng.ts';
 import { Violation } from '../violation.ts';
 import { foundingFaults, Operator, runningFaults } from './faults.ts';
 import { World } from './world.ts';
 
-const foundWithinMs = 12_000;
+const foundWithinMs = 15_000;
 const faultsMs = 25_000;
 const recoveryMs = 40_000;
 const writeIntervalMs = 150;
@@ -18,19 +19,15 @@ export interface EnrollmentReport {
 }
 
 /** Rejects with a `Violation`. */
-export async function runEnrollment(seed: bigint, print?: (line: string) => void): Promise<EnrollmentReport> {
-  const world: World = new World(
-    seed,
-    print && ((line) => print(`${(world.timeline.nowMs / 1_000).toFixed(3)} ${line}`)),
-  );
-  const { prng, driver, timeline } = world;
-  const operator = new Operator(world, prng.chance(0.8) ? ['a', 'b', 'c'] : ['a', 'b', 'c', 'd', 'e']);
-  keepWriting(world);
-  try {
+export function runEnrollment(seed: bigint, print?: (line: string) => void): Promise<EnrollmentReport> {
+  const names = new Prng(seed, 'size').chance(0.8) ? ['a', 'b', 'c'] : ['a', 'b', 'c', 'd', 'e'];
+  return runScript(seed, names, print, async (operator, world) => {
+    const { prng, driver, timeline } = world;
     world.crashChance = prng.pick([0, 0.05, 0.2]);
     operator.isReckless = prng.chance(0.3);
     startOver(operator);
     if (prng.chance(0.2)) foundingFaults.twin(operator, world);
+    await driver.advance(prng.below(3_000));
     await injectFaults(operator, foundingFaults, prng.pick([0, 2_000, 6_000]), 800);
     await driver.advance(Math.max(0, world.checks.deadlineMs + 100 - timeline.nowMs));
     await recover(operator);
@@ -40,16 +37,33 @@ export async function runEnrollment(seed: bigint, print?: (line: string) => void
     await driver.advance(Math.max(0, world.checks.deadlineMs + 100 - timeline.nowMs));
     await injectFaults(operator, runningFaults, faultsMs, prng.pick([1_500, 4_000, 9_000]));
     await recover(operator);
-    return { simulatedMs: timeline.nowMs, counts: world.counts };
+  });
+}
+
+/** Runs `script` on machines with these names, which are down at first, while a client writes. */
+export async function runScript(
+  seed: bigint,
+  names: readonly string[],
+  print: ((line: string) => void) | undefined,
+  script: (operator: Operator, world: World) => Promise<void>,
+): Promise<EnrollmentReport> {
+  const world: World = new World(
+    seed,
+    print && ((line) => print(`${(world.timeline.nowMs / 1_000).toFixed(3)} ${line}`)),
+  );
+  keepWriting(world);
+  try {
+    await script(new Operator(world, names), world);
+    return { simulatedMs: world.timeline.nowMs, counts: world.counts };
   } finally {
     for (const machine of world.machines) machine.crash();
-    timeline.clear();
-    driver.stop();
+    world.timeline.clear();
+    world.driver.stop();
   }
 }
 
 /** Gives all machines empty disks and a file with the right to found. */
-function startOver(operator: Operator): void {
+export function startOver(operator: Operator): void {
   const { world } = operator;
   world.trace?.('the operator creates a cluster');
   world.checks.deadlineMs = world.timeline.nowMs + foundWithinMs;
@@ -100,7 +114,7 @@ async function recover(operator: Operator): Promise<void> {
 }
 
 /** Returns false if no majority has its data. It waits before that, so that a bug has time to found a cluster. */
-async function becomesComplete(operator: Operator): Promise<boolean> {
+export async function becomesComplete(operator: Operator): Promise<boolean> {
   const { world } = operator;
   for (let waitedMs = 0; !isComplete(operator); waitedMs += 100) {
     if (waitedMs >= 6_000 && !world.checks.hasMajority()) return false;

@@ -166,10 +166,15 @@ export class World {
     }
   }
 
-  /** A member that dials one that knows of its removal becomes a newcomer. */
+  /** Newcomers notice who dials them. A member that dials one that knows of its removal becomes a newcomer. */
   #redial(): void {
     this.timeline.after(redialMs, () => {
       for (const from of this.machines) {
+        for (const to of from.node === undefined || from.host.paused ? [] : this.machines) {
+          if (to !== from && to.hasAddress && !to.host.paused && !this.isCut(from, to) && knowsAddress(from, to)) {
+            to.onDialed(from.url);
+          }
+        }
         const isRejected = (to: Machine) =>
           this.#canMeet(from, to) && !to.host.paused && knowsAddress(from, to) && hasRemoved(to, from);
         if (from.host.paused || !this.machines.some(isRejected)) continue;

@@ -1,0 +1,66 @@
+/** Foundings that random faults reach too rarely. Each rejects with a `Violation`. */
+import { Violation } from '../violation.ts';
+import { foundingFaults, type Operator, runningFaults } from './faults.ts';
+import { becomesComplete, runScript, startOver } from './run.ts';
+
+const three = ['a', 'b', 'c'];
+
+async function expectComplete(operator: Operator): Promise<void> {
+  if (!(await becomesComplete(operator))) {
+    throw new Violation('V15', 'a majority has lost its place, although no disk was lost');
+  }
+}
+
+/** Before the deadline, two members lose their disks, and the data of the third is damaged. */
+export function onlyUnusableData(seed: number) {
+  return runScript(BigInt(seed), three, undefined, async (operator, { driver }) => {
+    startOver(operator);
+    await expectComplete(operator);
+    for (const machine of operator.machines.values()) {
+      machine.restart(100);
+      if (machine.name === 'c') machine.isUnusable = true;
+      else machine.wipe();
+    }
+    await driver.advance(8_000);
+  });
+}
+
+/** Before the deadline, a single member grows to three, and returns empty with its first file. */
+export function growthBeforeDeadline(seed: number) {
+  return runScript(BigInt(seed), ['a'], undefined, async (operator, world) => {
+    startOver(operator);
+    await expectComplete(operator);
+    runningFaults.grow(operator, world);
+    await expectComplete(operator);
+    const first = operator.machines.get('a');
+    first.restart(100);
+    first.wipe();
+    await world.driver.advance(3_000);
+    await expectComplete(operator);
+  });
+}
+
+/** Two processes compete as the founder. */
+export function twoFounders(seed: number) {
+  return runScript(BigInt(seed), three, undefined, async (operator, world) => {
+    for (let round = 0; round < 20; round++) {
+      startOver(operator);
+      for (const machine of operator.machines.values()) machine.start();
+      foundingFaults.twin(operator, world);
+      await world.driver.advance(4_500);
+      operator.repairAll();
+    }
+  });
+}
+
+/** The power fails as soon as the founder has its directory. */
+export function powerLossAfterFounding(seed: number) {
+  return runScript(BigInt(seed), three, undefined, async (operator, world) => {
+    startOver(operator);
+    for (let ms = 0; ms < 10_000 && operator.machines.get('a').data === undefined; ms += 10) {
+      await world.driver.advance(10);
+    }
+    foundingFaults['power loss'](operator, world);
+    await expectComplete(operator);
+  });
+}
