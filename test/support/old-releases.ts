@@ -75,4 +75,11 @@ export const formatCommits: readonly OldRelease[] = [
     data: 6,
     supportsRollingUpgrade: true,
   },
+  {
+    release: 'before 0.5.0',
+    commit: 'b9d4a7b3b8e3578d7ffb0fc8f0da7d3609151aff',
+    backend: 3,
+    data: 7,
+    supportsRollingUpgrade: true,
+  },
 ];

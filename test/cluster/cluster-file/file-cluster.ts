@@ -10,6 +10,8 @@ import { freePorts } from '../../../src/platform/free-ports.ts';
 
 export class FileCluster {
   readonly members = new Map<string, MemberProcess>();
+  /** The `leasehold.js` of members that start from now on. */
+  program = defaultProgram;
   readonly #processes: MemberProcess[] = [];
   readonly #clients: Client[] = [];
 
@@ -71,7 +73,7 @@ export class FileCluster {
     const port = Number(this.addresses[name].split(':')[1] ?? 2379);
     const spec = createMemberSpec(name, port, port + 1, this.dataDir(machine));
     const own = [`--cluster-file=${this.copyFileTo(machine)}`, `--name=${name}`, `--data-dir=${spec.dataDir}`];
-    const member = new MemberProcess(spec, [...own, ...flags]);
+    const member = new MemberProcess(spec, [...own, ...flags], { program: this.program });
     member.start();
     this.members.set(machine, member);
     this.#processes.push(member);

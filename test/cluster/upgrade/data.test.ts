@@ -3,6 +3,7 @@
  * it. `npm run upgrades` adds the format commits of `test/support/old-releases.ts`, and uses three members.
  * @module-tag slow
  */
+import { spawnSync } from 'node:child_process';
 import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -12,6 +13,7 @@ import { defaultProgram } from '../../../cluster/launcher/member-process.ts';
 import { runLeasectl } from '../../cli/run-leasectl.ts';
 import { buildBeforeAll, historyMissing, releaseProgram, thorough } from '../../support/build-release.ts';
 import { formatCommits, oldReleases } from '../../support/old-releases.ts';
+import { createCluster } from '../cluster-file/fixture.ts';
 import { storagePaths } from '../support/helpers.ts';
 import { newerFormat, newerFormats, raiseMembers, writeNewerSnapshot } from './newer-formats.ts';
 import { fill, hashFiles, readContents, startExpectingFailure } from './stored-data.ts';
@@ -103,6 +105,37 @@ describe.skipIf(historyMissing !== undefined)('old releases', () => {
       }
       await restart(cluster, defaultProgram);
       expect(await readContents(cluster.endpoints), 'after the failed starts').toEqual(before);
+    },
+  );
+
+  const withRemovedNames = known.filter(({ data }) => data >= 7);
+  test.each(['this release', ...withRemovedNames])(
+    'removed names in format 7 are kept, and 0.4.0 leaves them unchanged (%#)',
+    { timeout },
+    async (writer) => {
+      const cluster = await createCluster();
+      if (typeof writer !== 'string') cluster.program = releaseProgram(writer);
+      await cluster.startAll();
+      await cluster.client().put('key', 'kept');
+      await cluster.wipe('c');
+      await expect.poll(() => cluster.leasectl('member', 'remove', 'c').status).toBe(0);
+      await cluster.complete(['a', 'b']);
+      await cluster.kill('a', 'b');
+
+      const home = join(cluster.dataDir('a'), 'member');
+      const stored = hashFiles(home);
+      const old = releaseProgram(oldReleases.find(({ release }) => release === '0.4.0'));
+      const { stderr } = spawnSync(process.execPath, [old, `--data-dir=${cluster.dataDir('a')}`], {
+        encoding: 'utf8',
+        timeout: 20_000,
+      });
+      expect(stderr).toContain('written in data format 7');
+      expect(hashFiles(home)).toEqual(stored);
+
+      cluster.program = defaultProgram;
+      for (const name of ['a', 'b']) cluster.start(name);
+      expect(await cluster.start('c').exited).toBe('exit code 1');
+      expect((await cluster.client({ timeout: '20s' }).get('key')).text).toBe('kept');
     },
   );
 
