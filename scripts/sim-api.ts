@@ -45,15 +45,14 @@ async function main(): Promise<number> {
     if (++passed % 25 === 0) printLine(`${passed}/${count} seeds`);
   };
   printLine(`${count} ${count === 1 ? 'seed' : 'seeds'} from 0x${first.toString(16)}`);
+  const worker = `test/sim/${isEnrollment ? 'enrollment' : 'api'}/seeds-process.ts`;
   const failed =
-    count === 1
-      ? await runApiSeed(first, isEnrollment, printLine).then((result) =>
-          result.type === 'failed' ? result : onPassed(result),
-        )
+    count === 1 && !isEnrollment
+      ? await runApiSeed(first, printLine).then((result) => (result.type === 'failed' ? result : onPassed(result)))
       : await runWorkers<ApiSeedPassed, ApiSeedFailed>(
-          'test/sim/api/seeds-process.ts',
+          worker,
           { first, count, jobs },
-          isEnrollment ? ['enrollment'] : [],
+          count === 1 ? ['trace'] : [],
           onPassed,
         );
   if (failed !== undefined) {

@@ -9,7 +9,7 @@ import { StagedFiles } from '../transport/tls/staged-files.ts';
 import type { Context } from './context.ts';
 import { badArgs } from './exit.ts';
 
-/** Without --client, it exports the file's own certificate. Existing files are replaced, as a rotation requires. */
+/** Without --client, it exports the file's own certificate. An earlier export is replaced. */
 export function exportClients({ values, sink }: Context, file: ClusterFile): void {
   const names = values
     .text('client')
@@ -23,6 +23,9 @@ export function exportClients({ values, sink }: Context, file: ClusterFile): voi
   const folders = (names.length === 0 ? ['client'] : [...new Set(names)]).map((name) => {
     const client = authority?.issueClient(name) ?? file.client;
     const folder = join(values.text('out'), name);
+    if (files.has(join(folder, 'client.key')) && !files.has(join(folder, 'client.json'))) {
+      throw badArgs(`${folder} has a certificate that is not from a cluster file; use another --out`);
+    }
     files.stage(join(folder, 'ca.crt'), client.ca);
     files.stage(join(folder, 'client.crt'), client.cert);
     files.stage(join(folder, 'client.key'), client.key);

@@ -90,6 +90,8 @@ export class FlagValues {
 
   #userValue(name: string): string | undefined {
     if (this.#given.has(name) || this.#commandFlags.some((flag) => flag.name === name)) return this.#given.get(name);
+    // The variables may be left from another cluster.
+    if (this.#given.has('cluster-file') && ['endpoints', 'cacert', 'cert', 'key'].includes(name)) return undefined;
     const variable = name.toUpperCase().replaceAll('-', '_');
     const fallback = name === 'cluster-file' ? clusterFileVariable : `ETCDCTL_${variable}`;
     return this.#env[`LEASECTL_${variable}`] || this.#env[fallback] || undefined;

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { type FlagSpec, type ParsedArgv, parseArgv, parseDurationMs } from '../base/argv.ts';
 import { ClusterFileError, type ListedMember, parseMembers, readClusterFile } from '../client/cluster-file.ts';
 import { describeArgvError, isOn } from '../ops/config/config.ts';
+import { isLocal } from '../ops/config/urls.ts';
 import { splitList } from '../ops/config/values.ts';
 import { ClusterAuthority } from '../transport/tls/cluster-authority.ts';
 import {
@@ -34,7 +35,7 @@ Flags and their defaults:
   --found-within '1h'      How long members that are all empty may found the cluster; 0 if it will come from existing data
 
 To change the files in --out:
-  --update                 Replace --peers or --aliases, and keep the secret
+  --update                 Replace --peers or --aliases, and keep the secret. With --found-within=0, it ends the right to found.
   --rotate                 Add a new secret. The old files keep working.
   --finish-rotation        Remove the old secret, once all members and clients have the files from --rotate
   --start-over             Give up the cluster's data: members that restart with this file found a new, empty cluster
@@ -107,8 +108,14 @@ function readAction(parsed: ParsedArgv): Action {
   }
   const [action = 'create', second] = changes.filter((each) => isOn(parsed, each));
   if (second !== undefined) throw new UsageError(`--${action} and --${second} are separate steps; give only one`);
-  if (parsed.flags.has('found-within') && action !== 'create' && action !== 'start-over') {
-    throw new UsageError('--found-within applies only to new files and to --start-over');
+  const within = parsed.flags.get('found-within');
+  if (
+    within !== undefined &&
+    action !== 'create' &&
+    action !== 'start-over' &&
+    !(action === 'update' && within === '0')
+  ) {
+    throw new UsageError('--found-within needs --start-over; only --update --found-within=0 ends the right to found');
   }
   return action;
 }
@@ -154,9 +161,11 @@ function nextSection(
   if (action === 'finish-rotation' && !isRotating) {
     throw new ClusterFileError('no rotation is in progress; use --rotate');
   }
-  if (action === 'rotate') return { ...old, secrets: [secret, ...old.secrets] };
-  if (action === 'finish-rotation') return { ...old, secrets: old.secrets.slice(0, 1) };
-  return action === 'start-over' ? { ...old, epoch: old.epoch + 1, ...founding } : old;
+  const rotationSteps = (old.rotationSteps ?? 0) + 1;
+  if (action === 'rotate') return { ...old, secrets: [secret, ...old.secrets], rotationSteps };
+  if (action === 'finish-rotation') return { ...old, secrets: old.secrets.slice(0, 1), rotationSteps };
+  if (action === 'start-over') return { ...old, epoch: old.epoch + 1, ...founding };
+  return Date.parse(founding.foundUntil) === 0 ? { ...old, foundUntil: founding.foundUntil } : old;
 }
 
 function nextSteps(action: Action, file: MemberFile, clientPath: string): readonly string[] {
@@ -166,10 +175,7 @@ function nextSteps(action: Action, file: MemberFile, clientPath: string): readon
     untilMs > Date.now()
       ? `All members must be running by ${new Date(untilMs).toISOString().replace(/\.\d+/, '')} to found the cluster.`
       : 'These files cannot found a cluster. Members need existing or restored data, or join those that have it.';
-  const isEven = members.length % 2 === 0;
-  const sizeNote = isEven
-    ? [`${members.length} members tolerate no more failures than one fewer; use an odd number.`]
-    : [];
+  const risks = describeRisks(members);
   switch (action) {
     case 'create':
       return [
@@ -180,7 +186,7 @@ function nextSteps(action: Action, file: MemberFile, clientPath: string): readon
         deadline,
         'To connect:',
         `  leasectl --cluster-file=${clientPath} member list`,
-        ...sizeNote,
+        ...risks,
       ];
     case 'update':
       return [
@@ -188,8 +194,10 @@ function nextSteps(action: Action, file: MemberFile, clientPath: string): readon
         'A member that is no longer listed stays in the cluster until `leasectl member remove NAME`.',
         ...(untilMs > Date.now()
           ? []
-          : ['If the cluster has not been founded yet, run `leasehold init --start-over`.']),
-        ...sizeNote,
+          : [
+              'These files cannot found a cluster. Only if none has ever run, use --start-over, which gives up all data.',
+            ]),
+        ...risks,
       ];
     case 'rotate':
       return [
@@ -203,6 +211,18 @@ function nextSteps(action: Action, file: MemberFile, clientPath: string): readon
   }
 }
 
+function describeRisks(members: readonly ListedMember[]): readonly string[] {
+  const local = members.filter(isLocal).map(({ name }) => name);
+  const risks: string[] = [];
+  if (members.length % 2 === 0) {
+    risks.push(`${members.length} members tolerate no more failures than one fewer; use an odd number.`);
+  }
+  if (local.length > 0 && local.length < members.length) {
+    risks.push(`Other machines cannot reach ${local.join(' and ')} at a loopback address.`);
+  }
+  return risks;
+}
+
 /** Machines that the cluster has left cannot know that it exists. */
 function warnOfOldCopies(action: Action, old: MemberFile | undefined): readonly string[] {
   if (action !== 'update' || old === undefined || Date.parse(old.member.foundUntil) <= Date.now()) return [];
@@ -212,6 +232,6 @@ function warnOfOldCopies(action: Action, old: MemberFile | undefined): readonly 
 
 /** Members on one host need different directories. */
 function dataDirOf(name: string, members: readonly ListedMember[]): string {
-  const hosts = members.map(({ host }) => host.replace(/^(127\..*|::1)$/, 'localhost'));
+  const hosts = members.map((member) => (isLocal(member) ? 'localhost' : member.host));
   return new Set(hosts).size < hosts.length ? `data-${name}` : 'data';
 }

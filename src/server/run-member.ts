@@ -15,7 +15,7 @@ import { Scheduler } from '../platform/scheduler.ts';
 import { emptyLog, initialLog } from '../raft/confchange/bootstrap.ts';
 import { encodeMembership } from '../raft/confchange/membership.ts';
 import { bootMember } from '../storage/boot.ts';
-import { deleteBumpRequest, isBumpRequested } from '../storage/datadir/enrollment-files.ts';
+import { isBumpRequested } from '../storage/datadir/enrollment-files.ts';
 import { DataDirError } from '../storage/datadir/error.ts';
 import { inspectDataDir } from '../storage/datadir/inspect.ts';
 import { lockDataDir } from '../storage/datadir/lock.ts';
@@ -38,7 +38,7 @@ import {
   restartingMember,
 } from './bootstrap/membership.ts';
 import { checkFitsInMemory, loaderThreadCount } from './bootstrap/memory-estimate.ts';
-import { isUnusableData, prepareDataDir } from './enrollment/data-dir.ts';
+import { isUnusableData, prepareDataDir, recordServing } from './enrollment/data-dir.ts';
 import { loadCredentials } from './network/credentials.ts';
 import { checkAllPorts, checkClientPorts } from './network/listen.ts';
 import { openPeerPort } from './network/peer-port.ts';
@@ -89,7 +89,7 @@ async function enrollAndServe(options: StartOptions, file: ClusterFileConfig, st
   const paths = dataPaths(config.dataDir);
   const dataDirOptions = { config, file, acceptor: credentials.peerAcceptor, log };
   const ready = (clientUrls: readonly string[]): void =>
-    void deleteBumpRequest(paths).then(() => options.ready(clientUrls));
+    void recordServing(dataDirOptions).then(() => options.ready(clientUrls));
   let damage: DataDirError | undefined;
   let hasRun = false;
   for (;;) {

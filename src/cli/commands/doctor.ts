@@ -4,6 +4,7 @@ import { getHeader, type Messages } from '../../client/wire/codec.ts';
 import { escapeControls } from '../../listing/escape.ts';
 import type { Command, Context } from '../context.ts';
 import {
+  clusterFindings,
   diagnose,
   type Finding,
   healthFindings,
@@ -29,14 +30,19 @@ clients (with authentication, only to root). Exits with 1 if it finds a problem.
   noAbbreviation: true,
   async run(context) {
     const endpoints = await listMemberEndpoints(context);
-    const [results, reports] = await Promise.all([
+    const [results, reports, clusterIds] = await Promise.all([
       Promise.all(endpoints.map((member) => examineMember(context, member, endpoints))),
       Promise.all(endpoints.map(({ endpoint }) => fetchReport(context, endpoint))),
+      fetchClusterIds(context, [...(await context.endpoints()), ...endpoints.map(({ endpoint }) => endpoint)]),
     ]);
     const unreachable = results.filter((each) => 'error' in each);
     const members = results.flatMap((each, i) => ('error' in each ? [] : [{ ...each, release: reports[i]?.release }]));
     const health = endpoints.map(({ id = 0n, name }, i) => ({ id, name, report: reports[i] ?? null }));
-    const findings = [...diagnose(members, unreachable, Date.now() / 1_000), ...healthFindings(health)];
+    const findings = [
+      ...clusterFindings(clusterIds),
+      ...diagnose(members, unreachable, Date.now() / 1_000),
+      ...healthFindings(health),
+    ];
     context.output.rows({
       simple: () => findings.map((each) => formatFinding(context, each)),
       table: () =>
@@ -95,6 +101,20 @@ async function fetchReport(context: Context, endpoint: string): Promise<Messages
     // etcd lacks this RPC, and `examineMember` already reports an unreachable member.
     return null;
   }
+}
+
+/** Returns the endpoints that respond, by their cluster's ID. */
+async function fetchClusterIds(context: Context, endpoints: readonly string[]): Promise<ReadonlyMap<bigint, string[]>> {
+  const byId = new Map<bigint, string[]>();
+  await Promise.allSettled(
+    [...new Set(endpoints)]
+      .filter((endpoint) => endpoint !== '')
+      .map(async (endpoint) => {
+        const { clusterId } = getHeader(await context.readFrom(endpoint, 'status', {}));
+        byId.set(clusterId, [...(byId.get(clusterId) ?? []), endpoint].sort());
+      }),
+  );
+  return byId;
 }
 
 /** Parses etcd's status error for an alarm. Returns undefined for other errors, such as "no leader". */

@@ -1,6 +1,7 @@
 /** `leasectl member …`: lists and changes the members of the cluster. */
 import { LeaseError } from '../../client/errors.ts';
 import { getHeader } from '../../client/wire/codec.ts';
+import { isPeerUrl } from '../../raft/confchange/changer.ts';
 import type { Member, MemberListResponse } from '../../schema/generated/messages.ts';
 import { type Command, type Context, localRead, requireOneArgument } from '../context.ts';
 import { badArgs, formatError, generalError } from '../exit.ts';
@@ -121,12 +122,20 @@ const replace: Command = {
     const text = requireOneArgument(context, 'member name or ID is not provided');
     const { members } = await context.call('memberList', { linearizable: true }, 'read');
     const old = findMember(members, text);
-    if (old === undefined) throw badArgs(`no member has the name or ID ${JSON.stringify(text)}; see member list`);
+    if (old === undefined) {
+      throw badArgs(
+        `no member has the name or ID ${JSON.stringify(text)}; see member list, where an added member has no name until it starts`,
+      );
+    }
     if (old.name === '') throw badArgs('this member has never started; start it, or use member remove and member add');
     const peerURLs = context.values.text('peer-urls') === '' ? old.peerURLs : parsePeerUrls(context);
+    checkNewUrls(
+      peerURLs,
+      members.filter((member) => member !== old),
+    );
     const { members: looks } = await context.call('look', {}, 'read');
     if (looks.some(({ id, report }) => id === old.ID && report)) {
-      throw generalError(`the member ${old.name} is running; stop it first, or use member remove`);
+      throw generalError(`the member ${old.name} is running; stop it and wait a few seconds, or use member remove`);
     }
     await context.call('memberRemove', { ID: old.ID }, 'once');
     await addMember(context, old.name, peerURLs, old.isLearner).catch((error: unknown) => {
@@ -136,6 +145,20 @@ const replace: Command = {
     });
   },
 };
+
+/** The leader would reject these URLs only after the old member is gone. */
+function checkNewUrls(urls: readonly string[], others: readonly Member[]): void {
+  for (const [index, url] of urls.entries()) {
+    if (!isPeerUrl(url)) {
+      throw badArgs(`--peer-urls: ${JSON.stringify(url)} is not a URL such as https://10.0.0.4:2380`);
+    }
+    if (urls.indexOf(url) < index) throw badArgs(`--peer-urls: ${url} is given twice`);
+    const owner = others.find(({ peerURLs }) => peerURLs.includes(url));
+    if (owner !== undefined) {
+      throw badArgs(`--peer-urls: ${url} belongs to the member ${owner.name || owner.ID.toString(16)}`);
+    }
+  }
+}
 
 function parsePeerUrls({ values }: Context): readonly string[] {
   const text = values.text('peer-urls');

@@ -68,6 +68,14 @@ export function diagnose(
   return findings.filter((found) => found !== undefined);
 }
 
+/** Fails if the endpoints belong to several clusters. Otherwise there is no finding. */
+export function clusterFindings(endpointsById: ReadonlyMap<bigint, readonly string[]>): readonly Finding[] {
+  if (endpointsById.size < 2) return [];
+  const clusters = [...endpointsById].map(([id, endpoints]) => `${id.toString(16)} at ${endpoints.join(', ')}`);
+  const fix = 'each grants its own locks: stop the members of all but one, or correct the endpoints';
+  return [finding('clusters', false, `the endpoints belong to different clusters: ${clusters.sort().join('; ')}`, fix)];
+}
+
 function finding(check: string, ok: boolean, says: string, fix: string): Finding {
   return { check, ok, says, fix: ok ? '' : fix };
 }
@@ -168,6 +176,9 @@ function checkMembers(members: readonly MemberStatus[], unreachable: readonly Un
 function suggestRemedy(unreachable: readonly UnreachableMember[], isLeaderless: boolean): string {
   const hasError = (text: string): boolean => unreachable.some(({ error }) => error.includes(text));
   if (hasError('user name is empty')) return 'authenticate with --user=NAME';
+  if (hasError('permission denied')) {
+    return 'authenticate with --user=NAME, or with the certificate of an existing user';
+  }
   if (hasError('authentication failed')) {
     return 'root can reset the password; for a lost root password, see docs/operate/authentication.md#recovering-a-lost-password';
   }

@@ -7,6 +7,7 @@
 import { isIP } from 'node:net';
 import { connect } from 'node:tls';
 import { onAbort } from '../abort.ts';
+import { memberServerName } from '../cluster-file.ts';
 import { parseHost, socketPath } from './endpoint.ts';
 import type { ClientTls } from './tls.ts';
 
@@ -100,10 +101,13 @@ export class TlsDiagnosis {
   }
 
   #describeError({ code = '', message }: NodeJS.ErrnoException, serverVerificationFailed: boolean): string | undefined {
-    const { optionNames } = this.#loadTls();
+    const { optionNames, serverName } = this.#loadTls();
     const alert = certificateAlertPattern.exec(message)?.[1];
     if (alert !== undefined) return this.#describeClientCertRejection(`TLS alert "${alert}"`);
     if (!serverVerificationFailed) return undefined;
+    if (isUntrusted(code) && serverName === memberServerName) {
+      return `${optionNames.ca} is from another cluster, or from before a rotation; use the current file`;
+    }
     if (isUntrusted(code)) {
       // Removes Node's advice to run with `--use-system-ca`.
       const cause = message.replace(/; if the root CA.*/s, '');

@@ -9,6 +9,7 @@ import {
 } from '../../client/cluster-file.ts';
 import { foundUntilMs, type MemberFile, toMemberFile } from '../../transport/tls/member-file.ts';
 import { ConfigError } from './error.ts';
+import { isMarkedFounded } from './founded-marker.ts';
 import { readDuration } from './numbers.ts';
 import { isLocal, parseUrls, unreachableReason } from './urls.ts';
 import type { FlagValues } from './values.ts';
@@ -58,10 +59,11 @@ export function applyClusterFile(values: FlagValues): ClusterFileConfig | undefi
   if (unreachable !== undefined) throw new ConfigError('initial-advertise-peer-urls', unreachable);
   const certificateMs = readDuration(values, 'cluster-cert-lifetime', certificateMsMax) ?? 0;
   if (certificateMs < certificateMsMin) throw values.invalid('cluster-cert-lifetime', 'is too short; use at least 30s');
+  const path = isFileContents(source) ? undefined : source;
   return {
-    path: isFileContents(source) ? undefined : source,
+    path,
     contents,
-    foundUntilMs: foundUntilMs(contents),
+    foundUntilMs: path !== undefined && isMarkedFounded(path, contents.member) ? 0 : foundUntilMs(contents),
     name: self.name,
     url: peerUrls[0]?.text ?? self.peerUrl,
     advertisedHosts: [...peerUrls, ...clientUrls].flatMap(({ host }) => (host === '' ? [] : [host])),

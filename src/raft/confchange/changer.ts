@@ -149,7 +149,7 @@ function hasAvailableQuorum(
  * Accepts `http://host:port`, `https://host:port` and `unix://path` of bounded length. Members dial every accepted URL,
  * so `parsePeerUrl` must accept it too.
  */
-function isPeerUrl(url: string): boolean {
+export function isPeerUrl(url: string): boolean {
   if (url.length > 1_000) return false;
   return /^unix:\/\/\S+$/.test(url) || (/^https?:\/\/[^\s/?#@]+:\d{1,5}$/.test(url) && URL.canParse(url));
 }

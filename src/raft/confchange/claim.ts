@@ -29,6 +29,8 @@ export const claimRefusals = [
   'unhealthy',
   /** The leader does not reach the newcomer at its URL. */
   'unreachable',
+  /** A new name has the URL of another member, which would then be a voter without a machine. */
+  'addressTaken',
 ] as const;
 
 export interface ClaimContext extends ChangeContext {
@@ -53,6 +55,8 @@ export function applyClaim(membership: Membership, claim: Claim, context: ClaimC
   const { autoPromote: promoted = [], removedNames = [] } = membership.change ?? {};
   const occupant = findOccupant(membership, claim, context.nameOf)?.id ?? NO_MEMBER;
   if (occupant === NO_MEMBER && removedNames.includes(name)) return 'removed';
+  const isListedUrl = membership.members.some(({ peerUrls }) => peerUrls.includes(url));
+  if (occupant === NO_MEMBER && isListedUrl) return 'addressTaken';
   if (occupant !== replaces || membership.members.some((member) => member.id === id)) return 'busy';
   if (occupant !== NO_MEMBER && !context.isSilent(occupant)) return 'alive';
   if (!promoted.every(context.isSilent)) return 'busy';

@@ -5,15 +5,19 @@
  */
 import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { isReport } from '../../node/enrollment/inquiry.ts';
 import { type Admission, Newcomer } from '../../node/enrollment/newcomer.ts';
 import type { ClusterFileConfig } from '../../ops/config/cluster-file.ts';
 import type { MemberConfig } from '../../ops/config/config.ts';
+import { markFounded } from '../../ops/config/founded-marker.ts';
 import { checkMisnamedDataDir } from '../../ops/config/preflight.ts';
 import type { Logger } from '../../ops/log/logger.ts';
 import { emptyLog, initialLog } from '../../raft/confchange/bootstrap.ts';
 import { encodeMembership } from '../../raft/confchange/membership.ts';
+import { NO_MEMBER } from '../../raft/entry.ts';
 import {
   type Binding,
+  deleteBumpRequest,
   deleteFoundingId,
   readBinding,
   readFoundingId,
@@ -28,6 +32,8 @@ import { lockDataDir } from '../../storage/datadir/lock.ts';
 import { createMember, memberExists } from '../../storage/datadir/member.ts';
 import { type DataPaths, dataPaths, type MemberPaths, memberPaths } from '../../storage/datadir/paths.ts';
 import { markForced, wasForced } from '../../storage/force-new-cluster.ts';
+import { inquire } from '../../transport/peer/inquiry.ts';
+import { defaultTimings } from '../../transport/peer/timings.ts';
 import type { TlsAcceptor } from '../../transport/tls/acceptor.ts';
 import { checkClientPorts } from '../network/listen.ts';
 import { openNewcomerPort } from '../network/peer-port.ts';
@@ -77,14 +83,27 @@ export async function prepareDataDir(
     }
     await deleteFoundingId(paths);
     if ((await readBinding(paths)) === undefined) await writeBinding(memberPaths(paths.member), binding);
-    // The survivor may have lagged behind, and its next start may lack the flag (S15).
-    if (config.forceNewCluster && !(await wasForced(paths))) await requestBump(paths);
+    if (config.forceNewCluster && !(await wasForced(paths))) {
+      await checkNoMajority(options, stop);
+      // The survivor may have lagged behind, and its next start may lack the flag (S15).
+      await requestBump(paths);
+    }
     return contents.type === 'usable' ? 'existing' : 'created';
   } catch (error) {
     throw isSyscallError(error) ? fileSystemError(paths.root, 'use the data directory', error) : error;
   } finally {
     await lock.release();
   }
+}
+
+/** Call it once the member serves. Never rejects. */
+export async function recordServing({ config, file, log }: DataDirOptions): Promise<void> {
+  await deleteBumpRequest(dataPaths(config.dataDir));
+  if (Date.now() >= file.foundUntilMs) return;
+  if (file.path !== undefined && (await markFounded(file.path, file.contents.member))) return;
+  log.info('the cluster file cannot be marked as used, and may found a cluster until its deadline', {
+    deadline: file.contents.member.foundUntil,
+  });
 }
 
 /** A member without a binding was restored, or started with etcd's flags. It is bound to this file. */
@@ -116,6 +135,20 @@ async function inspectContents(
   }
 }
 
+/** Throws if the others can serve, because a forced member would be a second cluster beside them. */
+async function checkNoMajority({ file, acceptor }: DataDirOptions, stop: AbortSignal): Promise<void> {
+  const inquiry = { type: 'status', name: file.name, id: 1n, url: file.url, replaces: NO_MEMBER } as const;
+  const urls = [...file.peerUrls].flatMap(([name, url]) => (name === file.name ? [] : [url]));
+  const answers = await Promise.all(
+    urls.map((url) => inquire(url, inquiry, { timings: defaultTimings, tls: acceptor }, stop)),
+  );
+  stop.throwIfAborted();
+  const running = answers.filter(isReport).filter(({ state }) => state === 'running' || state === 'starting');
+  if (2 * running.length <= file.peerUrls.size && !running.some(({ cluster }) => cluster?.isLeader)) return;
+  const cause = `the cluster can serve without this member, with ${running.map(({ name }) => name).join(' and ')}`;
+  throw new StartupError(`--force-new-cluster: ${cause}; remove the flag, or stop those members for good`);
+}
+
 async function enrollNewcomer(
   { config, file, acceptor, log }: DataDirOptions,
   paths: DataPaths,
@@ -127,8 +160,9 @@ async function enrollNewcomer(
       '--initial-advertise-peer-urls: a member without data joins only over https://; remove the flag',
     );
   }
-  if (contents.type === 'unusable') log.warn(`${contents.cause}; asking the cluster to replace this member`);
-  else if (contents.type === 'obsolete') log.warn(`the data in ${paths.root} predates --start-over, and is not used`);
+  if (contents.type === 'unusable') {
+    log.warn(`${contents.cause}; asking the cluster whether a new member may take this one's place`);
+  } else if (contents.type === 'obsolete') log.warn(`the data in ${paths.root} predates --start-over, and is not used`);
   else log.info('empty data directory: looking for the other members', { name: config.name });
   const newcomer = new Newcomer({
     name: config.name,

@@ -91,6 +91,8 @@ function describeRefusal(refusal: Exclude<ClaimRefusal, 'removed'>, { name, url 
       return `waiting until the leader is sure that the previous member ${name} has stopped`;
     case 'busy':
       return 'waiting for another membership change, or for another new member to catch up';
+    case 'addressTaken':
+      return `another member is listed at ${url}; use its name, or first remove it with \`leasectl member remove\``;
     case 'unhealthy':
       return 'waiting until the other voters have a healthy majority';
     case 'unreachable':

@@ -74,6 +74,9 @@ export class IssuedCertificates {
       const file = toMemberFile(parseClusterFile(await readFile(path, 'utf8'), path));
       if (file.member.id !== id) throw new Error(`${path} now belongs to another cluster; put the previous file back`);
       if (file.member.epoch !== epoch) throw new Error(`${path} has changed by --start-over; restart all members`);
+      if ((file.member.rotationSteps ?? 0) < (this.#file.member.rotationSteps ?? 0)) {
+        throw new Error(`${path} predates a rotation; put the current file back before this member restarts`);
+      }
       if (file.member.secrets.join() !== this.#file.member.secrets.join()) {
         const step =
           file.member.secrets.length > 1 ? 'accepts the old and the new secret' : 'accepts only the new secret';

@@ -18,8 +18,6 @@ import type { ByteWriter } from './wire/byte-writer.ts';
 /** For the connection, and again for the report. A round lasts as long as its slowest address. */
 const timeoutMs = 3_000;
 const refusals = [undefined, ...claimRefusals];
-/** OpenSSL's words for a certificate of an unknown CA. */
-const untrustedPattern = /^TLS: .*(unable to (verify|get)|self.signed|signature failure)/;
 
 /** Never rejects. */
 export async function inquire(
@@ -51,12 +49,6 @@ export async function inquire(
 }
 
 function toNoReport(reason: string): Answer {
-  if (untrustedPattern.test(reason)) {
-    return {
-      state: 'unreachable',
-      reason: 'it has another cluster file, or one from before --start-over or a rotation',
-    };
-  }
   return { state: reason.endsWith(handshakeTimedOut) ? 'silent' : 'unreachable', reason };
 }
 

@@ -5,7 +5,7 @@
 
 import { isIP, type Socket } from 'node:net';
 import { connect, createServer, type Server, type TLSSocket } from 'node:tls';
-import { diagnosisProtocol, rejectionPrefix } from '../../client/transport/tls-diagnosis.ts';
+import { diagnosisProtocol, isUntrusted, rejectionPrefix } from '../../client/transport/tls-diagnosis.ts';
 import type { Scheduler } from '../../platform/scheduler.ts';
 import { CertificatePolicy } from './certificate-policy.ts';
 import { setServerContext } from './context.ts';
@@ -129,7 +129,13 @@ export class TlsAcceptor {
     const secure = connect({ secureContext: this.#material.value.outgoing, rejectUnauthorized, ...name, socket, host });
     // This listener is never removed: an unhandled error would end the process, and one may come after the caller has
     // given up.
-    secure.on('error', (error) => callback(`TLS: ${error.message}`));
+    secure.on('error', ({ code = '', message }: NodeJS.ErrnoException) => {
+      if (this.#material.value.issued === undefined || !isUntrusted(code)) return callback(`TLS: ${message}`);
+      const why =
+        'it has another cluster file, or only one of the two has the file from --start-over or a finished rotation';
+      this.#logRejection(why, host);
+      callback(why);
+    });
     secure.once('secureConnect', () => {
       const reason = this.#policy.admit(secure, 'server');
       callback(reason === undefined ? secure : `TLS: certificate of ${host} rejected: ${reason}`);
@@ -209,6 +215,10 @@ export class TlsAcceptor {
     secure.on('error', () => secure.destroy());
     if (response === undefined) secure.destroy();
     else secure.end(response, () => secure.destroy());
+    this.#logRejection(why, address);
+  }
+
+  #logRejection(why: string, address: string | undefined): void {
     this.#rejectedCount++;
     if (performance.now() - this.#lastRejectionLogMs < rejectionLogIntervalMs) return;
     this.#lastRejectionLogMs = performance.now();

@@ -18,6 +18,8 @@ export interface MemberSection {
   readonly epoch: number;
   /** 32 random bytes each, the newest first. There are two during a rotation. */
   readonly secrets: readonly string[];
+  /** The number of steps of rotations so far. Absent before the first. */
+  readonly rotationSteps?: number;
   /** The right to found ends at this time, and applies only to these members (`describeFounders`). */
   readonly foundUntil: string;
   readonly founders: string;

@@ -72,6 +72,20 @@ describe('leasehold init', () => {
     });
   });
 
+  test('can end the right to found, but renews it only by starting over', () => {
+    const out = tempDir();
+    const untilMs = () =>
+      readConfig([`--cluster-file=${out}/member.json`, '--name=a'], {}).config.clusterFile.foundUntilMs;
+    init(out, '--peers=a=h');
+    expect([
+      init(out, '--update', '--found-within=0').code,
+      init(out, '--update', '--found-within=1h').code,
+      untilMs(),
+    ]).toEqual([0, 2, 0]);
+    init(out, '--start-over');
+    expect(untilMs()).toBeGreaterThan(Date.now());
+  });
+
   test('overwrites no file, and keeps the steps of a rotation in order', () => {
     const out = tempDir();
     const steps = ['--peers=a=h', '--peers=a=h', '--finish-rotation', '--rotate', '--rotate', '--finish-rotation'];
@@ -165,4 +179,9 @@ test('one variable serves an embedded member, the library and leasectl', async (
   await using client = new Client();
   expect((await client.get('key')).text).toBe('value');
   expect(cluster.leasectl('get', 'key').stdout).toBe('key\nvalue\n');
+
+  vi.stubEnv('LEASECTL_CACERT', 'left-from-another-cluster.crt');
+  expect(cluster.leasectl('get', 'key', `--cluster-file=${cluster.clientFile}`).stdout).toBe('key\nvalue\n');
+  expect(cluster.leasectl('cert', 'n1=h1').status).toBe(0);
+  expect(cluster.leasectl('cert').stderr).toContain('not from a cluster file; use another --out');
 });

@@ -6,6 +6,7 @@ import { copyFileSync, cpSync, existsSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, test, vi } from 'vitest';
+import { until } from '../../../cluster/launcher/poll.ts';
 import { runProgram } from '../support/helpers.ts';
 import type { FileCluster } from './file-cluster.ts';
 import { createCluster, startCluster } from './fixture.ts';
@@ -119,4 +120,34 @@ test('S13: before the deadline, an empty founder with its first file joins the m
   await cluster.wipe('a');
   cluster.start('a', [`--cluster-file=${firstFile}`]);
   expect(await cluster.complete()).toMatchObject({ b: ids.b, c: ids.c });
+});
+
+test('S13: before the deadline, machines whose disks are not mounted found no second cluster', async () => {
+  const cluster = await startCluster();
+  await until(() => existsSync(`${cluster.dataDir('b')}.json.founded`));
+  await cluster.wipe('a', 'b', 'c');
+  // One marker is enough.
+  for (const name of ['a', 'c']) rmSync(`${cluster.dataDir(name)}.json.founded`, { force: true });
+  for (const name of ['a', 'b', 'c']) cluster.start(name);
+  await cluster.logs('b', 'the right of the cluster file to found a cluster has ended');
+  await expectNoService(cluster);
+});
+
+test('S13: --force-new-cluster is refused beside a majority, and doctor finds two clusters', async () => {
+  const cluster = await startCluster();
+  const ids = await cluster.complete();
+  await cluster.kill('c');
+  expect(await cluster.start('c', ['--force-new-cluster']).exited).toBe('exit code 1');
+  expect(cluster.log('c')).toContain('the cluster can serve without this member, with a and b');
+  cluster.start('c');
+  expect(await cluster.complete()).toEqual(ids);
+
+  await cluster.kill('a', 'b', 'c');
+  cluster.start('c', ['--force-new-cluster']);
+  await cluster.complete(['c']);
+  for (const name of ['a', 'b']) cluster.start(name);
+  await cluster.logs('a', 'start it with an empty directory');
+  await until(() =>
+    /FAIL +clusters +the endpoints belong to different clusters/.test(cluster.leasectl('doctor').stdout),
+  );
 });

@@ -4,7 +4,7 @@
  */
 import { spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { copyFileSync, readFileSync } from 'node:fs';
+import { copyFileSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from 'node:tls';
@@ -89,6 +89,7 @@ test('both files are rotated under load, one member at a time, and the old ones 
   const ids = await cluster.complete();
   const oldFile = join(cluster.folder, 'old.json');
   copyFileSync(cluster.clientFile, oldFile);
+  const oldMemberFile = readFileSync(cluster.memberFile);
   const oldClient = cluster.client({ clusterFile: oldFile, timeout: '2s' });
   const load = await startLoad(cluster.client());
 
@@ -114,8 +115,10 @@ test('both files are rotated under load, one member at a time, and the old ones 
       ),
     'the old connection is closed',
   );
+  writeFileSync(`${cluster.dataDir('c')}.json`, oldMemberFile);
+  await cluster.logs('c', 'predates a rotation');
   await sleep(7_000);
-  await expect(oldClient.get('key')).rejects.toThrow();
+  await expect(oldClient.get('key', { serializable: true })).rejects.toThrow('from before a rotation');
   expect((await load.finish()).failures).toEqual([]);
   expect(await cluster.complete()).toEqual(ids);
   const { member, client } = readJson(cluster.memberFile);
@@ -157,6 +160,7 @@ test('users are named by a password or by their own file, and etcdctl uses the e
   ];
   expect(setUp.map(run)).toEqual(setUp.map(() => 'ok'));
   expect(run('put app/a 1')).not.toBe('ok');
+  expect(cluster.leasectl('doctor').stdout).toContain('fix: authenticate with --user');
   expect(run('put other 1 --user=root:secret')).toBe('ok');
   const alice = cluster.client({ clusterFile: join(cluster.folder, 'certs/alice/client.json') });
   await alice.put('app/a', 'hers');

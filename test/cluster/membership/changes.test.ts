@@ -112,6 +112,10 @@ test('leasectl replaces a member by its name, but not while it runs', { timeout:
     err: expect.stringContaining('no member has the name'),
   });
   await lost.stop('SIGKILL');
+  for (const url of ['10.0.0.2:2380', `http://127.0.0.1:${one.peerPort}`]) {
+    expect(await leasectl('member', 'replace', lost.name, `--peer-urls=${url}`)).toMatchObject({ code: 128 });
+  }
+  expect(await idOf(lost)).toBe(oldId);
   rmSync(lost.dataDir, { recursive: true });
   // A change needs the other members to have been connected for 5 s.
   await vi.waitFor(async () => expect(await leasectl('member', 'replace', lost.name)).toMatchObject({ code: 0 }), {

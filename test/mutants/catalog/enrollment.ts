@@ -6,7 +6,7 @@ const claim = 'src/raft/confchange/claim.ts';
 const member = 'src/server/enrollment/enrolled-member.ts';
 
 /** The mutants that random faults would take minutes to find. */
-const scenarios = {
+const scenarios: Readonly<Record<string, string>> = {
   CF2: 'only-unusable-data',
   CF6: 'two-founders',
   CF7: 'power-loss-after-founding',
@@ -161,5 +161,11 @@ export const enrollmentMutants: readonly Mutant[] = [
     'a founder does not wait for members to dial it',
     ['S13'],
     edit(newcomer, 'Math.max(startMs, ...', 'Math.max(0, ...'),
+  ),
+  mutant(
+    'CF22',
+    "a new name is added at a member's address",
+    ['S14'],
+    edit(claim, "  if (occupant === NO_MEMBER && isListedUrl) return 'addressTaken';\n", ''),
   ),
 ];

@@ -1,5 +1,4 @@
 /** The result of one seed, as `npm run sim:api` receives it from its workers. */
-import { runEnrollment } from '../enrollment/run.ts';
 import { Violation } from '../violation.ts';
 import { type RunReport, runApiSimulation, type Trace } from './run.ts';
 import { runUnusedLocks } from './unused-locks/run.ts';
@@ -15,13 +14,8 @@ export interface ApiSeedFailed {
 }
 
 /** Every fourth seed has one long fault instead of many short ones. */
-export async function runApiSeed(
-  seed: bigint,
-  isEnrollment: boolean,
-  trace?: Trace,
-): Promise<ApiSeedPassed | ApiSeedFailed> {
-  const runClients = seed % 4n === 3n ? runUnusedLocks : runApiSimulation;
-  const run = isEnrollment ? runEnrollment : runClients;
+export async function runApiSeed(seed: bigint, trace?: Trace): Promise<ApiSeedPassed | ApiSeedFailed> {
+  const run = seed % 4n === 3n ? runUnusedLocks : runApiSimulation;
   try {
     return { type: 'passed', ...(await run(seed, trace)) };
   } catch (error) {

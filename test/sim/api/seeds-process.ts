@@ -1,13 +1,13 @@
 /**
  * A worker process that prints one JSON line for each seed, and stops at the first failure. Arguments: first seed,
- * number of seeds, stride, and optionally `enrollment`.
+ * number of seeds, stride.
  */
 import { runApiSeed } from './seed-result.ts';
 
-const [first = '1', count, stride = '1', mode] = process.argv.slice(2);
+const [first = '1', count, stride = '1'] = process.argv.slice(2);
 
 for (let i = 0n; i < Number(count); i++) {
-  const result = await runApiSeed(BigInt(first) + i * BigInt(stride), mode === 'enrollment');
+  const result = await runApiSeed(BigInt(first) + i * BigInt(stride));
   process.stdout.write(`${JSON.stringify(result)}\n`);
   if (result.type === 'failed') break;
 }

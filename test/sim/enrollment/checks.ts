@@ -1,11 +1,13 @@
 /** Checks S13 to S15 and durability from what the simulation knows about all machines. */
+
 import type { Admission } from '../../../src/node/enrollment/newcomer.ts';
 import type { Node } from '../../../src/node/node.ts';
 import type { PeerMessage } from '../../../src/node/peer-message.ts';
-import { type Membership, membershipVersion } from '../../../src/raft/confchange/membership.ts';
+import { type MemberDescriptor, type Membership, membershipVersion } from '../../../src/raft/confchange/membership.ts';
 import type { MemberId } from '../../../src/raft/entry.ts';
 import { Violation } from '../violation.ts';
 import type { Machine } from './machine.ts';
+import { must } from './must.ts';
 import type { World } from './world.ts';
 
 /** A claim rests on evidence that is younger than this. */
@@ -78,10 +80,14 @@ export class Checks {
     this.#writes.push({ clusterId, key });
   }
 
-  /** The member must have applied everything that was acknowledged. */
-  checkWrites({ label, node, data }: Machine): void {
-    for (const { clusterId, key } of this.#writes) {
-      if (clusterId === data.plan.clusterId && node.machine.valueBytes(key) === 0) {
+  get writeCount(): number {
+    return this.#writes.length;
+  }
+
+  /** The member must have applied the first `count` acknowledged writes. */
+  checkWrites({ label, node, data }: Machine, count: number): void {
+    for (const { clusterId, key } of this.#writes.slice(0, count)) {
+      if (clusterId === must(data).plan.clusterId && must(node).machine.valueBytes(key) === 0) {
         throw new Violation('S1', `${label} lacks the acknowledged write ${Buffer.from(key)}`);
       }
     }
@@ -93,7 +99,7 @@ export class Checks {
       if (!machine.hasAddress && machine.claimedId !== undefined) this.#strayIds.add(machine.claimedId);
       if (node?.raft.role !== 'leader') continue;
       const { term, configuration } = node.raft;
-      const lists = this.#lists.get(machine.data.plan.clusterId);
+      const lists = must(this.#lists.get(must(machine.data).plan.clusterId));
       lists.applied = Math.max(lists.applied, membershipVersion(machine.membership));
       const last = this.#leaders.get(node);
       if (last?.term === term && last.configuration === configuration) continue;
@@ -106,14 +112,15 @@ export class Checks {
 
   #checkChange(leader: Machine, before: Membership, after: Membership): void {
     const { nowMs } = this.#world.timeline;
-    const missingFrom = (list: Membership) => (member) => list.members.every(({ id }) => id !== member.id);
+    const missingFrom = (list: Membership) => (member: MemberDescriptor) =>
+      list.members.every(({ id }) => id !== member.id);
     const [added, removed] = [after.members.find(missingFrom(before)), before.members.find(missingFrom(after))];
     // The operator's changes have the sequence number of a request.
-    if (after.change.origin.seq !== 0 || (added ?? removed) === undefined) return;
+    if (after.change?.origin.seq !== 0 || (added ?? removed) === undefined) return;
     const fail = (text: string): never => {
       throw new Violation('S14', `the leader ${leader.label} ${text}`);
     };
-    if (added === undefined) fail(`removed ${removed.name} without a successor`);
+    if (added === undefined) throw new Violation('S14', `the leader removed ${removed?.name} without a successor`);
     this.#world.count(removed === undefined ? 'additions' : 'replacements');
     this.#world.trace?.(`${leader.label} admits ${added.name} as ${added.id.toString(16)}`);
     if (after.configuration.voters.includes(added.id)) throw new Violation('R16', `${added.name} was added as a voter`);
@@ -122,9 +129,12 @@ export class Checks {
     const pending = before.change?.autoPromote.filter((id) => id !== removed?.id) ?? [];
     if (pending.some((id) => nowMs - (this.#addedMs.get(id) ?? 0) < silenceMs)) fail('admitted two newcomers at once');
     this.#addedMs.set(added.id, nowMs);
+    if (removed === undefined && before.members.some(({ peerUrls }) => peerUrls.join() === added.peerUrls.join())) {
+      fail(`added ${added.name} at the address of another member`);
+    }
     if (removed === undefined) return;
     if (removed.name !== '' && removed.name !== added.name) fail(`gave the place of ${removed.name} to ${added.name}`);
-    const heardMs = this.#heardMs.get(`${removed.id} ${leader.data.id}`) ?? Number.NEGATIVE_INFINITY;
+    const heardMs = this.#heardMs.get(`${removed.id} ${must(leader.data).id}`) ?? Number.NEGATIVE_INFINITY;
     if (nowMs - heardMs < silenceMs) fail(`replaced ${removed.name}, which had just responded`);
     const occupant = this.#world.machines.find(({ data, phase }) => data?.id === removed.id && phase === 'running');
     const newcomer = this.#world.machines.find(({ claimedId }) => claimedId === added.id);
@@ -139,7 +149,7 @@ export class Checks {
     }
     const isAsked = (other: Machine) =>
       [...newcomer.hints.values()].includes(other.url) && !world.isCut(newcomer, other);
-    const lists = (other: Machine) => other.membership.members.some(({ id }) => id === occupant.data.id);
+    const lists = (other: Machine) => other.membership.members.some(({ id }) => id === must(occupant.data).id);
     return world.machines.some((other) => isAsked(other) && world.isLinked(other, occupant) && lists(other));
   }
 
@@ -150,7 +160,7 @@ export class Checks {
   hasMajority(lost?: Machine): boolean {
     const kept = this.#world.machines.filter((each) => each !== lost && each.hasAddress && !each.isUnusable);
     const clusterIds = new Set(kept.flatMap(({ data }) => (data === undefined ? [] : [data.plan.clusterId])));
-    const lists = this.#lists.get([...clusterIds][0] ?? this.#lastFounded);
+    const lists = this.#lists.get([...clusterIds][0] ?? this.#lastFounded ?? 0n);
     if (clusterIds.size !== 1 || lists === undefined) return false;
     const isFirst = lists.all.every(({ change }) => change === undefined);
     const hasData = (id: MemberId) =>

@@ -1,11 +1,15 @@
 /** The faults and the operator's actions in an enrollment simulation. Each returns false if it does not apply now. */
+
 import type { MemberChange } from '../../../src/raft/confchange/member-change.ts';
 import { internalCaller } from '../../../src/store/commands/caller.ts';
+import type { TestMember } from '../../../src/testing/member.ts';
 import { founderName } from './checks.ts';
 import type { Machine, SimFile } from './machine.ts';
+import { must } from './must.ts';
 import type { World } from './world.ts';
 
 export class Operator {
+  readonly world: World;
   /** The machine that is meant to run each member. */
   readonly machines = new Map<string, Machine>();
   file: SimFile;
@@ -17,10 +21,8 @@ export class Operator {
   readonly #repairs = new Set<() => void>();
   #addresses = 0;
 
-  constructor(
-    readonly world: World,
-    names: readonly string[],
-  ) {
+  constructor(world: World, names: readonly string[]) {
+    this.world = world;
     this.file = { listed: new Map(names.map((name) => [name, this.newUrl()])), foundUntilMs: 0 };
     for (const name of names) this.machines.set(name, world.add(name, this.file));
   }
@@ -71,7 +73,7 @@ export class Operator {
 
   /** `onDone` is called only if the change is acknowledged. */
   request(change: MemberChange, onDone: () => void): void {
-    this.world.leader.node.enqueue({
+    must(must(this.world.leader).node).enqueue({
       type: 'propose',
       command: { type: 'changeMember', ...change },
       caller: internalCaller,
@@ -81,23 +83,32 @@ export class Operator {
   }
 }
 
-type Fault = (operator: Operator, world: World) => boolean | undefined;
+export type Fault = (operator: Operator, world: World) => boolean;
 
-const commonFaults: Readonly<Record<string, Fault>> = {
-  crash: (operator, { prng }) => void operator.pick().restart(prng.below(4_000)),
+const commonFaults = {
+  crash: (operator, { prng }) => {
+    operator.pick().restart(prng.below(4_000));
+    return true;
+  },
   'power loss': (operator, { prng }) => {
     for (const machine of operator.machines.values()) machine.restart(prng.below(2_000));
+    return true;
   },
-  pause: (operator, { prng }) => void operator.pause(operator.pick(), prng.below(5_000)),
+  pause: (operator, { prng }) => {
+    operator.pause(operator.pick(), prng.below(5_000));
+    return true;
+  },
   partition: (operator, world) => {
     const others = world.machines.filter(() => world.prng.chance(0.7));
     operator.repairAfter(world.prng.below(6_000), world.cut(operator.pick(), others));
+    return true;
   },
   wipe: (operator, { prng }) => {
     const machine = operator.pick();
     if (machine.data !== undefined && !operator.mayLose(machine)) return false;
     machine.restart(prng.below(2_000));
     machine.wipe();
+    return true;
   },
   /** The same command on the wrong machine, which is empty or has a copy of the data that peers have rejected. */
   clone: (operator, world) => {
@@ -105,33 +116,36 @@ const commonFaults: Readonly<Record<string, Fault>> = {
     const clone = operator.duplicate(original, original.file, world.prng.between(2_000, 8_000));
     clone.hasAddress = false;
     if (original.data !== undefined && world.prng.chance(0.5)) {
-      [clone.data, clone.isUnusable] = [{ plan: original.data.plan, kill: () => {} }, true];
+      [clone.data, clone.isUnusable] = [{ plan: original.data.plan, kill: () => {} } as TestMember, true];
     }
     world.checks.hadTwin ||= original.name === founderName;
     clone.start();
     if (world.prng.chance(0.5)) original.restart(world.prng.between(3_000, 5_000));
+    return true;
   },
-};
+} satisfies Record<string, Fault>;
 
-export const foundingFaults: Readonly<Record<string, Fault>> = {
+export const foundingFaults = {
   ...commonFaults,
   /** Two machines have the founder's name and address, as behind a DNS record that is being changed. */
   twin: (operator, world) => {
     if (world.twin !== undefined) return false;
-    const founder = operator.machines.get(founderName);
+    const founder = must(operator.machines.get(founderName));
     world.twin = operator.duplicate(founder, founder.file, world.prng.between(2_000, 6_000));
     world.checks.hadTwin = true;
     world.twin.start();
+    return true;
   },
-};
+} satisfies Record<string, Fault>;
 
-export const runningFaults: Readonly<Record<string, Fault>> = {
+export const runningFaults = {
   ...commonFaults,
   damage: (operator, { prng }) => {
     const machine = operator.pick();
     if (machine.data === undefined || !operator.mayLose(machine)) return false;
     machine.restart(prng.below(2_000));
     machine.isUnusable = true;
+    return true;
   },
   /** All disks but one that is down, or all. The founder's clock may be far behind. */
   disaster: (operator, { prng }) => {
@@ -142,10 +156,11 @@ export const runningFaults: Readonly<Record<string, Fault>> = {
       if (machine !== survivor) machine.wipe();
     }
     if (prng.chance(0.5)) {
-      const { host } = operator.machines.get(founderName);
+      const { host } = must(operator.machines.get(founderName));
       host.jumpWall(-3_600_000);
       operator.repairAfter(8_000, () => host.jumpWall(3_600_000));
     }
+    return true;
   },
   /** Only the members that move get the edited file. Two of them may swap their addresses. */
   move: (operator, { prng }) => {
@@ -153,11 +168,12 @@ export const runningFaults: Readonly<Record<string, Fault>> = {
     const moved = prng.chance(0.3) ? all : [...new Set([operator.pick(), operator.pick()])];
     const urls = moved.map(({ name }) => operator.file.listed.get(name)).reverse();
     const swaps = moved.length === 2 && prng.chance(0.5);
-    operator.edit(moved.map(({ name }, index) => [name, swaps ? urls[index] : operator.newUrl()]));
+    operator.edit(moved.map(({ name }, index) => [name, swaps ? must(urls[index]) : operator.newUrl()]));
     for (const machine of moved) {
       machine.file = operator.file;
       machine.restart(prng.below(2_000));
     }
+    return true;
   },
   /** A second machine claims the name of a member, at an address of its own, while that member is hard to find. */
   rival: (operator, world) => {
@@ -176,6 +192,23 @@ export const runningFaults: Readonly<Record<string, Fault>> = {
       () => operator.pause(member, 5_000),
       () => member.restart(1_500),
     ])();
+    return true;
+  },
+  /** A machine is emptied, and started under a new name for a while. */
+  rename: (operator, world) => {
+    const machine = operator.pick();
+    if (
+      !operator.mayLose(machine) ||
+      !world.leader?.membership.members.some(({ peerUrls }) => peerUrls.includes(machine.url))
+    ) {
+      return false;
+    }
+    machine.restart(1_500);
+    machine.wipe();
+    const renamed = world.add('z', { listed: new Map([...operator.file.listed, ['z', machine.url]]), foundUntilMs: 0 });
+    operator.repairAfter(1_400, () => world.remove(renamed));
+    renamed.start();
+    return true;
   },
   grow: (operator, world) => {
     const names = ['d', 'e'].filter((name) => !operator.machines.has(name));
@@ -183,17 +216,20 @@ export const runningFaults: Readonly<Record<string, Fault>> = {
     operator.edit(names.map((name) => [name, operator.newUrl()]));
     for (const name of names) {
       operator.machines.set(name, world.add(name, operator.file));
-      operator.machines.get(name).start();
+      must(operator.machines.get(name)).start();
     }
+    return true;
   },
   /** The removed machine keeps restarting, with or without its data. */
   remove: (operator, world) => {
     const machine = operator.pick();
     const { name, data } = machine;
     const isListed = world.leader?.membership.members.some(({ id }) => id === data?.id);
-    if (!isListed || world.leader.membership.members.length < 3 || operator.undecidedNames.has(name)) return false;
+    if (!isListed || must(world.leader).membership.members.length < 3 || operator.undecidedNames.has(name)) {
+      return false;
+    }
     operator.undecidedNames.add(name);
-    operator.request({ action: 'remove', member: data.id, peerUrls: [] }, () => {
+    operator.request({ action: 'remove', member: must(data).id, peerUrls: [] }, () => {
       operator.undecidedNames.delete(name);
       world.checks.removedNames.add(name);
       operator.repairAfter(1_000, () => {
@@ -201,16 +237,18 @@ export const runningFaults: Readonly<Record<string, Fault>> = {
         if (world.prng.chance(0.5)) machine.wipe();
       });
     });
+    return true;
   },
   'add again': (operator, world) => {
     const [name] = world.checks.removedNames;
     if (name === undefined || world.leader === undefined) return false;
     world.checks.removedNames.delete(name);
     operator.undecidedNames.add(name);
-    const machine = operator.machines.get(name);
+    const machine = must(operator.machines.get(name));
     operator.request(
-      { action: 'add', member: world.prng.uint64() | 1n, peerUrls: [machine.file.listed.get(name)] },
+      { action: 'add', member: world.prng.uint64() | 1n, peerUrls: [must(machine.file.listed.get(name))] },
       () => machine.start(),
     );
+    return true;
   },
-};
+} satisfies Record<string, Fault>;

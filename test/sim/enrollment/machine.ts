@@ -2,9 +2,11 @@
  * A machine that runs one member from a cluster file. The newcomer, the node and the responses to inquiries are
  * real. The data directory is a model of `server/enrollment/data-dir.ts`, with a possible crash after each step.
  */
+
 import { Prng } from '../../../src/base/prng.ts';
 import type { Inquiry, Report } from '../../../src/node/enrollment/inquiry.ts';
 import { type Admission, Newcomer } from '../../../src/node/enrollment/newcomer.ts';
+import type { Logger } from '../../../src/ops/log/logger.ts';
 import { decodeMembership, encodeMembership, type Membership } from '../../../src/raft/confchange/membership.ts';
 import type { MemberId } from '../../../src/raft/entry.ts';
 import { bumpRevision } from '../../../src/server/bootstrap/revision-bump.ts';
@@ -12,6 +14,7 @@ import { enroll } from '../../../src/server/enrollment/enroll.ts';
 import { announcePeerUrls, answerInquiry } from '../../../src/server/enrollment/enrolled-member.ts';
 import { Host } from '../../../src/testing/host.ts';
 import { TestMember } from '../../../src/testing/member.ts';
+import { must } from './must.ts';
 import type { World } from './world.ts';
 
 export interface SimFile {
@@ -19,9 +22,13 @@ export interface SimFile {
   readonly foundUntilMs: number;
 }
 
-const silentLog = { info: () => {}, warn: () => {} };
+const silentLog = { info: () => {}, warn: () => {} } as unknown as Logger;
 
 export class Machine {
+  readonly world: World;
+  readonly name: string;
+  /** Distinguishes machines that have the same name. */
+  readonly label: string;
   readonly host: Host;
   readonly prng: Prng;
   /** It is read at each start. */
@@ -45,12 +52,8 @@ export class Machine {
   #newcomer: Newcomer | undefined;
   #decoded: { readonly bytes: Uint8Array; readonly membership: Membership } | undefined;
 
-  constructor(
-    readonly world: World,
-    readonly name: string,
-    readonly label: string,
-    file: SimFile,
-  ) {
+  constructor(world: World, name: string, label: string, file: SimFile) {
+    [this.world, this.name, this.label] = [world, name, label];
     this.file = file;
     this.prng = new Prng(world.seed, `machine ${label}`);
     this.host = new Host(label, world.timeline, this.prng, 1, 0);
@@ -64,9 +67,9 @@ export class Machine {
   /** The newest member list that it has applied, or that it joined with. */
   get membership(): Membership {
     const applied = this.node?.machine.configuration;
-    const bytes = applied?.length ? applied : (this.data as TestMember).plan.membership;
+    const bytes = applied?.length ? applied : must(this.data).plan.membership;
     if (this.#decoded?.bytes !== bytes) {
-      const [own, first] = [decodeMembership(bytes), decodeMembership((this.data as TestMember).plan.membership)];
+      const [own, first] = [must(decodeMembership(bytes)), must(decodeMembership(must(this.data).plan.membership))];
       this.#decoded = { bytes, membership: (own.change?.number ?? 1) >= (first.change?.number ?? 1) ? own : first };
     }
     return this.#decoded.membership;
@@ -103,7 +106,7 @@ export class Machine {
   }
 
   onDialed(url: string): void {
-    if (this.phase === 'enrolling') this.#newcomer.onDialed(url, this.host.wallMs());
+    if (this.phase === 'enrolling') must(this.#newcomer).onDialed(url, this.host.wallMs());
   }
 
   /** Resolves with undefined if the process ends first. */
@@ -116,7 +119,7 @@ export class Machine {
     }
     const isConnected = (id: MemberId) => world.isLinked(this, world.findRunning(id));
     const ask = (url: string, question: Inquiry) => world.ask(this, url, question);
-    return await answerInquiry({ node, member: this.data.local, isConnected, ask }, inquiry);
+    return await answerInquiry({ node, member: must(this.data?.local), isConnected, ask }, inquiry);
   }
 
   async #enroll(): Promise<void> {
@@ -170,7 +173,7 @@ export class Machine {
     this.foundingId = undefined;
     this.#enter('starting');
     this.host.after(this.prng.below(400), () => {
-      (this.data as TestMember).start();
+      must(this.data).start();
       this.#enter('running');
       this.host.after(this.prng.below(600), () => this.#mayCrash('soon after its start'));
       this.#serve().catch((error) => this.world.driver.fail(error));
@@ -179,10 +182,16 @@ export class Machine {
 
   async #serve(): Promise<void> {
     const { process, host } = this;
-    const { local } = this.data as TestMember;
+    const local = must(this.data?.local);
     const isStopping = () => this.process !== process;
     const time = { wallMs: () => host.wallMs(), sleep: (ms: number) => this.#sleep(ms) };
-    await bumpRevision({ bumpRevisionIfNew: true, clusterFile: {} }, local, silentLog, isStopping, time);
+    await bumpRevision(
+      { bumpRevisionIfNew: true, bumpRevisionOnStart: false, clusterFile: undefined },
+      local,
+      silentLog,
+      isStopping,
+      time,
+    );
     if (isStopping()) return;
     this.serves = true;
     await announcePeerUrls(local, [this.url], isStopping);

@@ -3,9 +3,11 @@
  * crashes, while a client writes. Once the faults end, it must recover by itself if a majority has kept its data.
  * Otherwise the operator starts over.
  */
+
 import { Prng } from '../../../src/base/prng.ts';
 import { Violation } from '../violation.ts';
-import { foundingFaults, Operator, runningFaults } from './faults.ts';
+import { type Fault, foundingFaults, Operator, runningFaults } from './faults.ts';
+import { must } from './must.ts';
 import { World } from './world.ts';
 
 const foundWithinMs = 15_000;
@@ -77,11 +79,16 @@ export function startOver(operator: Operator): void {
   }
 }
 
-async function injectFaults(operator: Operator, faults, forMs: number, gapMsMax: number): Promise<void> {
+async function injectFaults(
+  operator: Operator,
+  faults: Record<string, Fault>,
+  forMs: number,
+  gapMsMax: number,
+): Promise<void> {
   const { world } = operator;
   for (const endMs = world.timeline.nowMs + forMs; world.timeline.nowMs < endMs; ) {
     const name = world.prng.pick(Object.keys(faults));
-    if (faults[name](operator, world) === false) continue;
+    if (!must(faults[name])(operator, world)) continue;
     world.count(name);
     world.trace?.(`fault: ${name}; ${describe(operator)}`);
     await world.driver.advance(world.prng.below(gapMsMax));
@@ -110,7 +117,12 @@ async function recover(operator: Operator): Promise<void> {
     if (waitedMs > 10_000) throw new Violation('V15', `no write succeeds: ${describe(operator)}`);
     await world.driver.advance(100);
   }
-  world.checks.checkWrites(world.leader);
+  // A follower can acknowledge a write before the leader has applied it.
+  const { writeCount } = world.checks;
+  const leader = must(world.leader);
+  const context = { timeoutMs: undefined, signal: new AbortController().signal };
+  await world.driver.until(must(leader.data?.local).barrier(context), recoveryMs);
+  world.checks.checkWrites(leader, writeCount);
 }
 
 /** Returns false if no majority has its data. It waits before that, so that a bug has time to found a cluster. */
@@ -126,12 +138,17 @@ export async function becomesComplete(operator: Operator): Promise<boolean> {
 
 function isComplete({ world, machines, undecidedNames }: Operator): boolean {
   const { leader } = world;
-  if (leader === undefined || !leader.node.raft.status().canChangeConfiguration) return false;
+  if (leader === undefined || !must(leader.node).raft.status().canChangeConfiguration) return false;
   const { members, configuration } = leader.membership;
   return [...machines.values()].every(({ name, data, url, serves }) => {
     const listed = members.find((member) => member.name === name);
     if (listed === undefined) return undecidedNames.has(name) || world.checks.removedNames.has(name);
-    return serves && listed.id === data.id && configuration.voters.includes(data.id) && listed.peerUrls.join() === url;
+    return (
+      serves &&
+      listed.id === must(data).id &&
+      configuration.voters.includes(must(data).id) &&
+      listed.peerUrls.join() === url
+    );
   });
 }
 
@@ -145,14 +162,14 @@ function keepWriting(world: World): void {
     const { node, data } = prng.pick(serving);
     const key = Buffer.from(`key${++count}`);
     const before = checks.revision;
-    node.enqueue({
+    must(node).enqueue({
       type: 'propose',
       command: { type: 'put', key, value: key, lease: 0n, prevKv: false, ignoreValue: false, ignoreLease: false },
       timeoutMs: 2_000,
       reply: (response) => {
         if (response.type !== 'outcome' || !response.outcome.ok) return;
         world.count('writes');
-        checks.onWritten(data.plan.clusterId, key, response.outcome.revision, before);
+        checks.onWritten(must(data).plan.clusterId, key, response.outcome.revision, before);
       },
     });
   };

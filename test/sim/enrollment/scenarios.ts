@@ -1,6 +1,8 @@
 /** Foundings that random faults reach too rarely. Each rejects with a `Violation`. */
+
 import { Violation } from '../violation.ts';
 import { foundingFaults, type Operator, runningFaults } from './faults.ts';
+import { must } from './must.ts';
 import { becomesComplete, runScript, startOver } from './run.ts';
 
 const three = ['a', 'b', 'c'];
@@ -32,7 +34,7 @@ export function growthBeforeDeadline(seed: number) {
     await expectComplete(operator);
     runningFaults.grow(operator, world);
     await expectComplete(operator);
-    const first = operator.machines.get('a');
+    const first = must(operator.machines.get('a'));
     first.restart(100);
     first.wipe();
     await world.driver.advance(3_000);
@@ -57,7 +59,7 @@ export function twoFounders(seed: number) {
 export function powerLossAfterFounding(seed: number) {
   return runScript(BigInt(seed), three, undefined, async (operator, world) => {
     startOver(operator);
-    for (let ms = 0; ms < 10_000 && operator.machines.get('a').data === undefined; ms += 10) {
+    for (let ms = 0; ms < 10_000 && must(operator.machines.get('a')).data === undefined; ms += 10) {
       await world.driver.advance(10);
     }
     foundingFaults['power loss'](operator, world);

@@ -1,8 +1,9 @@
 /** The machines of an enrollment simulation, and the network that carries their inquiries and Raft messages. */
+
 import { Prng } from '../../../src/base/prng.ts';
 import type { Answer, Inquiry } from '../../../src/node/enrollment/inquiry.ts';
 import type { PeerMessage } from '../../../src/node/peer-message.ts';
-import { membershipVersion } from '../../../src/raft/confchange/membership.ts';
+import { type MemberDescriptor, membershipVersion } from '../../../src/raft/confchange/membership.ts';
 import type { MemberId } from '../../../src/raft/entry.ts';
 import { Driver } from '../../../src/testing/driver.ts';
 import type { TestMember } from '../../../src/testing/member.ts';
@@ -10,11 +11,14 @@ import { Network } from '../../../src/testing/network.ts';
 import { Timeline } from '../../../src/testing/timeline.ts';
 import { Checks } from './checks.ts';
 import { Machine, type SimFile } from './machine.ts';
+import { must } from './must.ts';
 
 const inquiryTimeoutMs = 500;
 const redialMs = 500;
 
 export class World {
+  readonly seed: bigint;
+  readonly trace: ((line: string) => void) | undefined;
   readonly timeline = new Timeline();
   readonly checks = new Checks(this);
   readonly driver = new Driver(this.timeline, () => this.checks.afterStep());
@@ -31,10 +35,9 @@ export class World {
   readonly #cuts = new Set<readonly [Machine, Machine]>();
   #labels = 0;
 
-  constructor(
-    readonly seed: bigint,
-    readonly trace?: (line: string) => void,
-  ) {
+  constructor(seed: bigint, trace?: (line: string) => void) {
+    this.seed = seed;
+    this.trace = trace;
     this.prng = new Prng(seed, 'world');
     this.#network = new Network(this.timeline, seed);
     this.#redial();
@@ -63,7 +66,7 @@ export class World {
 
   get leader(): Machine | undefined {
     const leaders = this.machines.filter(({ node }) => node?.raft.role === 'leader');
-    return leaders.sort((a, b) => b.node.raft.term - a.node.raft.term)[0];
+    return leaders.sort((a, b) => must(b.node).raft.term - must(a.node).raft.term)[0];
   }
 
   findRunning(id: MemberId): Machine | undefined {
@@ -97,7 +100,10 @@ export class World {
         later(() => from.host.receive(() => from.process === process && resolve(answer)));
       later(() => {
         const to = this.#listenerAt(url, from);
-        if (to === undefined) return reply({ state: 'unreachable', reason: 'refused' });
+        if (to === undefined) {
+          reply({ state: 'unreachable', reason: 'refused' });
+          return;
+        }
         const isCut = this.isCut(from, to);
         const timeout = { state: isCut ? 'unreachable' : 'silent', reason: 'timed out' } as const;
         this.timeline.after(inquiryTimeoutMs, () => reply(timeout));
@@ -128,17 +134,17 @@ export class World {
 
   #canMeet(a: Machine, b: Machine): boolean {
     const areRunning = a.node !== undefined && b.node !== undefined && a.hasAddress && b.hasAddress;
-    return areRunning && a.data.plan.clusterId === b.data.plan.clusterId && !this.isCut(a, b);
+    return areRunning && must(a.data).plan.clusterId === must(b.data).plan.clusterId && !this.isCut(a, b);
   }
 
   send(member: TestMember, id: MemberId, message: PeerMessage): void {
     const [from, to] = [this.findRunning(member.id), this.findRunning(id)];
-    if (from === undefined || !this.isLinked(from, to)) return;
+    if (from === undefined || to === undefined || !this.isLinked(from, to)) return;
     const { data, process } = to;
     this.#network.link(from.host, to.host).transmit(() => {
       if (to.process !== process) return;
       this.checks.onMessage(member.id, id, message);
-      data.enqueue(data.boot, { type: 'message', message });
+      must(data).enqueue(must(data).boot, { type: 'message', message });
     });
   }
 
@@ -147,12 +153,17 @@ export class World {
     const snapshot = member.disks.snapshot();
     this.timeline.after(this.prng.between(5, 2_000), () => {
       const [from, to] = [this.findRunning(member.id), this.findRunning(id)];
-      const ok = snapshot !== undefined && from !== undefined && this.isLinked(from, to) && to.data.disks.canStage;
+      const ok =
+        snapshot !== undefined &&
+        from !== undefined &&
+        to !== undefined &&
+        this.isLinked(from, to) &&
+        must(to.data).disks.canStage;
       if (ok) {
         this.count('snapshots');
-        to.data.disks.stage(snapshot);
+        must(to.data).disks.stage(snapshot);
         const header = { from: member.id, to: id, term, meta: snapshot.meta };
-        to.data.enqueue(to.data.boot, { type: 'snapshotStaged', header, records: snapshot.records });
+        must(to.data).enqueue(must(to.data).boot, { type: 'snapshotStaged', header, records: snapshot.records });
       }
       if (member.up) member.enqueue(boot, { type: 'snapshotSent', to: id, index: snapshot?.meta.index ?? 0, ok });
     });
@@ -161,7 +172,7 @@ export class World {
   onStopped(machine: Machine): void {
     for (const other of this.machines) {
       if (this.isLinked(machine, other)) {
-        other.data.enqueue(other.data.boot, { type: 'linkLost', member: machine.data.id });
+        must(other.data).enqueue(must(other.data).boot, { type: 'linkLost', member: must(machine.data).id });
       }
     }
   }
@@ -188,13 +199,13 @@ export class World {
 }
 
 function knowsAddress(from: Machine, to: Machine): boolean {
-  const isAt = ({ name, peerUrls }) => from.hints.get(name) === to.url || peerUrls.includes(to.url);
+  const isAt = ({ name, peerUrls }: MemberDescriptor) => from.hints.get(name) === to.url || peerUrls.includes(to.url);
   if (from.membership.members.some(isAt)) return true;
-  return from.node.raft.status().membership?.members.some(isAt) === true;
+  return must(from.node).raft.status().membership?.members.some(isAt) === true;
 }
 
 function hasRemoved(knower: Machine, other: Machine): boolean {
   const { membership } = knower;
   const isNewer = membershipVersion(membership) > membershipVersion(other.membership);
-  return isNewer && membership.members.every(({ id }) => id !== other.data.id);
+  return isNewer && membership.members.every(({ id }) => id !== must(other.data).id);
 }

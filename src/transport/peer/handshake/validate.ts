@@ -86,7 +86,10 @@ function checkIdentity(hello: Hello, local: HandshakeContext): Rejection | undef
   if (hello.clusterId !== local.clusterId) {
     const theirs = `member ${hex(hello.member)} is of cluster ${hex(hello.clusterId)}`;
     const ours = `member ${hex(local.self)} of cluster ${hex(local.clusterId)}`;
-    const remedy = 'stop the one that does not belong there, or correct its peer URL or --initial-cluster-token';
+    const remedy =
+      local.hasClusterFile === true
+        ? 'stop the one with the outdated data, and start it with an empty directory'
+        : 'stop the one that does not belong there, or correct its peer URL or --initial-cluster-token';
     const rejection = newRejection('clusterMismatch', `cluster id mismatch: ${theirs}, ${ours}; ${remedy}`);
     return local.awaitsFounders?.() === true ? { ...rejection, awaitsFounders: true } : rejection;
   }
