@@ -5,7 +5,7 @@ import { rpcError } from '../api/wire/errors.ts';
 import { Prng } from '../base/prng.ts';
 import type { Input } from '../node/input.ts';
 import type { Node } from '../node/node.ts';
-import { tickOptions } from '../node/options.ts';
+import { type NodeOptions, tickOptions } from '../node/options.ts';
 import type { PeerMessage } from '../node/peer-message.ts';
 import type { Ports } from '../node/ports.ts';
 import { Metrics } from '../ops/metrics/metrics.ts';
@@ -54,7 +54,7 @@ export function planMembers(count: number): readonly MemberPlan[] {
 
 export interface MemberEnvironment {
   readonly seed: bigint;
-  readonly hasClusterFile?: boolean;
+  readonly nodeOptions?: Pick<NodeOptions, 'hasClusterFile' | 'logTrailingEntriesMax'>;
   /** The tasks and virtual time of a scheduler iteration, to make requests wait even under a light load. */
   readonly iteration?: { readonly tasks: number; readonly ms: number };
   readonly peers: {
@@ -132,11 +132,11 @@ export class TestMember implements Acceptor {
       ticksPerRaftTick,
       electionTicks: electionMs / heartbeatMs,
       isNew: boot === 1 && restored.raft.hardState.term > 0,
-      hasClusterFile: this.#environment.hasClusterFile,
       seed: nodePrng.uint64(),
       quotaBytes,
       logTrailingEntriesMax,
       observe: onEffect,
+      ...this.#environment.nodeOptions,
     };
     const node = new ObservedNode(onEffect, options, restored, createMemberPorts(this, this.#environment));
     this.node = node;

@@ -162,7 +162,8 @@ export class Machine {
     if (this.#mayCrash('after setting its data aside')) return;
     const plan = { clusterId, memberId, membership: encodeMembership(membership), name, endpoint: `${name}:2379` };
     const onBug = (error: unknown) => world.driver.fail(error);
-    const environment = { seed: world.seed ^ memberId, hasClusterFile: true, peers: world, onBug };
+    const nodeOptions = { hasClusterFile: true, logTrailingEntriesMax: world.seed % 2n === 0n ? 5 : 500 };
+    const environment = { seed: world.seed ^ memberId, nodeOptions, peers: world, onBug };
     this.data = new TestMember(plan, this.host, environment);
     world.trace?.(`${label} is member ${memberId.toString(16)} of cluster ${clusterId.toString(16)}`);
     this.host.start();

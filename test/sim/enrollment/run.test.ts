@@ -15,7 +15,7 @@ test('S13, S14, S15, V15: the guarantees hold under every fault', { tags: ['slow
   for (let seed = 1n; seed <= 40n; seed++) {
     for (const name of Object.keys((await runEnrollment(seed)).counts)) seen.add(name);
   }
-  const outcomes = ['foundings', 'replacements', 'additions', 'refused names', 'lost majorities'];
+  const outcomes = ['foundings', 'replacements', 'additions', 'refused names', 'lost majorities', 'snapshots'];
   expect([...seen]).toEqual(
     expect.arrayContaining([...Object.keys({ ...foundingFaults, ...runningFaults }), ...outcomes]),
   );
