@@ -53,6 +53,8 @@ await guest.run(`sed -i /^RandomizedDelaySec=/d /etc/systemd/system/leasehold-ba
   systemctl daemon-reload; date -s '+90 minutes'`);
 await eventually(() => guest.run('sleep 2; ls /var/lib/leasehold-backups/*.db'), 600);
 assert.notEqual(await show('leasehold-backup.timer', 'LastTriggerUSec'), '');
+// A scheduled backup that began before the conversion would fail, and so would a start that joins it.
+await guest.run('systemctl disable --now leasehold-backup.timer; systemctl stop leasehold-backup');
 
 log('convert it to a cluster file, and back up');
 const convert = 'umask 077; cp keys/member.json .; sh three-nodes/install.sh n1';
@@ -67,7 +69,7 @@ await waitUntilActive('leasehold');
 assert.equal(await show('leasehold', 'NRestarts'), '1');
 await guest.run('systemctl stop leasehold');
 assert.deepEqual([await show('leasehold', 'Result'), await show('leasehold', 'ExecMainStatus')], ['success', '0']);
-await guest.run('systemctl disable --now leasehold-backup.timer; systemctl start leasehold; sync');
+await guest.run('systemctl start leasehold; sync');
 
 // Each put raises the key's version and the revision by one, so a lost put shows in both.
 let total = 0;
