@@ -106,6 +106,7 @@ await sh(exportCertificate);
 assert.equal(await leasectl('get kept'), 'kept\nno\n');
 
 log('restore');
+await changeFile('--start-over --found-within=0');
 await sh(documented('create configmap'));
 await eventually(() => sh('for n in 0 1 2; do kubectl exec leasehold-$n -c maintenance -- true; done'));
 await sh(documented('leasehold restore'));
