@@ -133,7 +133,7 @@ spec:
       initContainers:
         # Exits at once, unless the ConfigMap below exists. Then it keeps the member from starting, so that a backup can be restored.
         - name: maintenance
-          image: "leasehold:0.4.0"
+          image: "leasehold:0.5.0"
           command: [sh, -c, 'test -z "$HOLD" || exec sleep infinity']
           env:
             - name: HOLD
@@ -180,7 +180,7 @@ spec:
               mountPath: /var/lib/leasehold
       containers:
         - name: leasehold
-          image: "leasehold:0.4.0"
+          image: "leasehold:0.5.0"
           env:
             - name: POD_NAME
               valueFrom:

@@ -4,7 +4,7 @@
  * is written. A release that does not support the format rejects the directory without modifying it.
  */
 
-export const release = '0.4.0';
+export const release = '0.5.0';
 
 /** A data format: what it adds, and the first release that reads and writes it. */
 export interface DataFormat {

@@ -93,7 +93,7 @@ test('Look omits the report of a member that does not respond or sends a malform
   const byId = new Map(members.map((each) => [toBigInt(each.id), each]));
   expect(byId.get(78n)).toMatchObject({ name: 'n3', isLearner: true, report: null });
   expect(byId.get(BigInt.asIntN(64, memberId)) ?? byId.get(memberId)).toMatchObject({
-    report: { release: '0.4.0', errors: [] },
+    report: { release: '0.5.0', errors: [] },
   });
   const [line] = byId.get(otherMember)?.report?.lines ?? [];
   expect([line?.text.length, line?.level, line?.fields]).toEqual([500, 'warn', '{"leader":"7","error":"full"}']);
