@@ -14,7 +14,7 @@ spec:
     matchLabels:
       app.kubernetes.io/name: leasehold
       app.kubernetes.io/instance: "leasehold"
-      leasehold/template: "bc52b3277c3a"
+      leasehold/template: "287611cb5ec3"
 ---
 # A rollout stops the next member even if a drain has just evicted another, so drains wait until it has finished.
 apiVersion: policy/v1
@@ -31,7 +31,7 @@ spec:
       app.kubernetes.io/name: leasehold
       app.kubernetes.io/instance: "leasehold"
     matchExpressions:
-      - {key: leasehold/template, operator: NotIn, values: ["bc52b3277c3a"]}
+      - {key: leasehold/template, operator: NotIn, values: ["287611cb5ec3"]}
 ---
 # Routes clients to the members that are ready.
 apiVersion: v1
@@ -97,7 +97,7 @@ spec:
         app.kubernetes.io/instance: leasehold
         app.kubernetes.io/name: leasehold
         leasehold/separate-nodes: undecided
-        leasehold/template: "bc52b3277c3a"
+        leasehold/template: "287611cb5ec3"
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
