@@ -13,6 +13,7 @@ import {
   growthBeforeDeadline,
   onlyUnusableData,
   powerLossAfterFounding,
+  survivorIsDown,
   twoFounders,
 } from '../sim/enrollment/scenarios.ts';
 import { modelCases, runModelCase } from '../sim/lease-model/cases.ts';
@@ -132,6 +133,7 @@ export const scenarios: Readonly<Record<string, Scenario>> = {
   'removal-after-election': removalRightAfterElection,
   'only-unusable-data': onlyUnusableData,
   'growth-before-deadline': growthBeforeDeadline,
+  'survivor-is-down': survivorIsDown,
   'two-founders': twoFounders,
   'power-loss-after-founding': powerLossAfterFounding,
   'shorter-append': shorterAppend,

@@ -7,6 +7,7 @@ const member = 'src/server/enrollment/enrolled-member.ts';
 
 /** The mutants that random faults would take minutes to find. */
 const scenarios: Readonly<Record<string, string>> = {
+  CF1: 'survivor-is-down',
   CF2: 'only-unusable-data',
   CF6: 'two-founders',
   CF7: 'power-loss-after-founding',

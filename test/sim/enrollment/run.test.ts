@@ -2,7 +2,13 @@
 import { expect, test } from 'vitest';
 import { foundingFaults, runningFaults } from './faults.ts';
 import { runEnrollment } from './run.ts';
-import { growthBeforeDeadline, onlyUnusableData, powerLossAfterFounding, twoFounders } from './scenarios.ts';
+import {
+  growthBeforeDeadline,
+  onlyUnusableData,
+  powerLossAfterFounding,
+  survivorIsDown,
+  twoFounders,
+} from './scenarios.ts';
 
 test('a seed passes, and gives the same run again', async () => {
   const first = await runEnrollment(1n);
@@ -22,12 +28,11 @@ test('S13, S14, S15, V15: the guarantees hold under every fault', { tags: ['slow
   expect([...seen].filter((name) => name.startsWith('crashes '))).toHaveLength(5);
 });
 
-test.each([onlyUnusableData, growthBeforeDeadline, powerLossAfterFounding].map((run) => [run.name, run]))(
-  'S13: %s founds one cluster',
-  async (_, run) => {
-    expect((await run(1)).counts['foundings']).toBe(1);
-  },
-);
+test.each(
+  [survivorIsDown, onlyUnusableData, growthBeforeDeadline, powerLossAfterFounding].map((run) => [run.name, run]),
+)('S13: %s founds one cluster', async (_, run) => {
+  expect((await run(1)).counts['foundings']).toBe(1);
+});
 
 test('S13: of two founders, at most one gets a majority', async () => {
   expect((await twoFounders(1)).counts['foundings']).toBeGreaterThan(0);

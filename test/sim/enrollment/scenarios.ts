@@ -27,6 +27,19 @@ export function onlyUnusableData(seed: number) {
   });
 }
 
+/** Before the deadline, two members lose their disks while the third is down. */
+export function survivorIsDown(seed: number) {
+  return runScript(BigInt(seed), three, undefined, async (operator, { driver }) => {
+    startOver(operator);
+    await expectComplete(operator);
+    for (const machine of operator.machines.values()) {
+      machine.restart(machine.name === 'c' ? 60_000 : 100);
+      if (machine.name !== 'c') machine.wipe();
+    }
+    await driver.advance(8_000);
+  });
+}
+
 /** Before the deadline, a single member grows to three, and returns empty with its first file. */
 export function growthBeforeDeadline(seed: number) {
   return runScript(BigInt(seed), ['a'], undefined, async (operator, world) => {
