@@ -1,7 +1,7 @@
 /**
- * What a data directory stores about its cluster file (docs/decisions/0073): CLUSTER binds a member to the file, and
- * FOUNDING holds a newcomer's founding ID. Both count as absent if they are damaged. Invariants: S13 (one cluster per
- * cluster file).
+ * What a data directory stores for a member with a cluster file (docs/decisions/0073). CLUSTER binds the member to the
+ * file, and FOUNDING holds a newcomer's founding ID; both count as absent if they are damaged. BUMP requests a bump of
+ * the revision. Invariants: S13 (one cluster per cluster file), S15 (revisions rise with a cluster file).
  */
 import { writeFileSync } from 'node:fs';
 import { rm } from 'node:fs/promises';

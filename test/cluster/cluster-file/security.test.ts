@@ -129,7 +129,7 @@ test('both files are rotated under load, one member at a time, and the old ones 
   }
 });
 
-test('a member that missed the first step of a rotation joins the others, in both directions', async () => {
+test('members with the files from before and after the first step of a rotation found one cluster', async () => {
   const cluster = await createCluster();
   for (const name of ['a', 'b']) cluster.start(name);
   await cluster.logs('a', 'waiting for all members');

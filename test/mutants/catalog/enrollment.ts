@@ -169,4 +169,33 @@ export const enrollmentMutants: readonly Mutant[] = [
     ['S14'],
     edit(claim, "  if (occupant === NO_MEMBER && isListedUrl) return 'addressTaken';\n", ''),
   ),
+  mutant(
+    'CF23',
+    'a newcomer votes at once',
+    ['R16', 'R15', 'S14'],
+    edit(
+      claim,
+      'voters: rest.configuration.voters, learners: withId(rest.configuration.learners, id)',
+      'voters: withId(rest.configuration.voters, id), learners: rest.configuration.learners',
+    ),
+    edit(claim, 'staysLearner ? othersPromoted : withId(othersPromoted, id)', 'othersPromoted'),
+  ),
+  mutant(
+    'CF24',
+    'a silent member is removed although no newcomer has arrived',
+    ['S14'],
+    edit(
+      'src/node/leader/membership-changes.ts',
+      '    const { authorizer } = machine;\n',
+      `    const { authorizer } = machine;
+    const now = this.#raft.status();
+    const silent = now.followers.find(({ silentTicks }) => silentTicks >= 30);
+    const list = now.membership ?? this.#applied;
+    if (silent !== undefined && list !== undefined && now.canChangeConfiguration) {
+      const removal = { action: 'remove', member: silent.member, peerUrls: [] } as const;
+      this.#propose(applyConfChange(list, removal, this.#changeContext(now, machine), { member: now.id, boot: 0, seq: 0 }));
+    }
+`,
+    ),
+  ),
 ];
