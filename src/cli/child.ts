@@ -1,5 +1,6 @@
 /** Runs a user's program with leasectl's standard streams, for `lock` and `watch`. */
 import { spawn } from 'node:child_process';
+import { constants } from 'node:os';
 import { basename } from 'node:path';
 import { onAbort } from '../client/abort.ts';
 
@@ -10,6 +11,9 @@ import { onAbort } from '../client/abort.ts';
 export interface ChildFailure {
   readonly text: string;
   readonly code: number;
+  /** The exit status as a shell reports it: 128 plus the number of a signal. */
+  readonly shellCode: number;
+  readonly hasStarted: boolean;
 }
 
 /** Go reports exit code -1 for a program ended by a signal. etcdctl exits with it, which the shell sees as 255. */
@@ -67,10 +71,20 @@ function startFailure(executable: string, { code = '', message }: NodeJS.ErrnoEx
   // unreadable.
   const isNotInPath = ['ENOENT', 'EACCES'].includes(code) && basename(executable) === executable;
   const reason = isNotInPath ? 'executable file not found in $PATH' : (startErrors[code] ?? message);
-  return { text: `exec: ${JSON.stringify(executable)}: ${reason}`, code: 1 };
+  return {
+    text: `exec: ${JSON.stringify(executable)}: ${reason}`,
+    code: 1,
+    shellCode: code === 'ENOENT' ? 127 : 126,
+    hasStarted: false,
+  };
 }
 
 export function exitFailure(code: number | null, signal: NodeJS.Signals | null): ChildFailure | undefined {
-  if (signal !== null) return { text: `signal: ${signalNames[signal] ?? signal}`, code: signalExitCode };
-  return code === 0 || code === null ? undefined : { text: `exit status ${code}`, code };
+  if (signal !== null) {
+    const text = `signal: ${signalNames[signal] ?? signal}`;
+    return { text, code: signalExitCode, shellCode: 128 + constants.signals[signal], hasStarted: true };
+  }
+  return code === 0 || code === null
+    ? undefined
+    : { text: `exit status ${code}`, code, shellCode: code, hasStarted: true };
 }

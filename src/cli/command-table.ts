@@ -14,11 +14,13 @@ import { log } from './commands/log.ts';
 import { maintenanceCommands } from './commands/maintenance.ts';
 import { memberCommands } from './commands/member.ts';
 import { makeMirror } from './commands/mirror.ts';
+import { jobs, once } from './commands/once.ts';
 import { roleCommands } from './commands/role.ts';
 import { snapshotCommands } from './commands/snapshot.ts';
 import { toolCommands } from './commands/tool.ts';
 import { top } from './commands/top.ts';
 import { txn } from './commands/txn.ts';
+import { unlock } from './commands/unlock.ts';
 import { watch } from './commands/watch.ts';
 import { why } from './commands/why.ts';
 import type { Command, CommandGroup } from './context.ts';
@@ -27,7 +29,7 @@ import { type Exit, generalError } from './exit.ts';
 export const groups: readonly CommandGroup[] = [
   { title: 'Keys', commands: [...keyCommands, txn, watch] },
   { title: 'Leases', commands: [...leaseCommands, why] },
-  { title: 'Locks and elections', commands: [...lockCommands, locks] },
+  { title: 'Locks, elections and jobs', commands: [...lockCommands, locks, unlock, once, jobs] },
   {
     title: 'The cluster',
     commands: [

@@ -11,8 +11,8 @@ import {
 import { generalError } from './exit.ts';
 import { parseInt64, quoteGo } from './output/go-format.ts';
 
-/** `seconds` accepts a whole number, as in etcdctl, or a duration. */
-type FlagKind = 'text' | 'switch' | 'number' | 'duration' | 'seconds' | 'list';
+/** `seconds` accepts a whole number, as in etcdctl, or a duration. `period` also accepts days, as in `1d`. */
+type FlagKind = 'text' | 'switch' | 'number' | 'duration' | 'seconds' | 'period' | 'list';
 
 export interface Flag {
   readonly name: string;
@@ -49,9 +49,9 @@ export function parseCommandLine(argv: readonly string[], known: readonly Flag[]
 function rejectFlag({ flag: name, dashes, argsBefore }: UnknownFlag, known: readonly Flag[]): never {
   const flag = dashes + name;
   const [command, lockName, ...childArgv] = argsBefore;
-  if (command === 'lock' && childArgv.length > 0) {
+  if ((command === 'lock' || command === 'once') && childArgv.length > 0) {
     throw generalError(
-      `unknown flag: ${flag} (put -- before the command: lock ${lockName} -- ${childArgv.join(' ')} ${flag} ...)`,
+      `unknown flag: ${flag} (put -- before the command: ${command} ${lockName} -- ${childArgv.join(' ')} ${flag} ...)`,
     );
   }
   const visibleNames = known.filter(({ summary }) => summary !== '').map((each) => each.name);
@@ -72,9 +72,15 @@ export function parseSeconds(text: string): bigint {
   return BigInt(ms === undefined ? text : Math.ceil(ms / 1_000));
 }
 
+/** Parses a duration, or a whole number of days. */
+export function parsePeriodMs(text: string): number | undefined {
+  return parseDurationMs(text.replace(/^(\d{1,5})d$/, (_, days) => `${days * 24}h`));
+}
+
 function describeInvalidValue(kind: FlagKind, text: string): string | undefined {
   if (kind === 'switch' && parseBool(text) === undefined) return 'use true or false';
   if (kind === 'duration' && parseDurationMs(text) === undefined) return 'use a duration such as 5s or 300ms';
+  if (kind === 'period' && parsePeriodMs(text) === undefined) return 'use a duration such as 15m, 1h or 1d';
   const needsNumber = kind === 'number' || (kind === 'seconds' && parseDurationMs(text) === undefined);
   if (!needsNumber) return undefined;
   const parsed = parseInt64(text, 10);

@@ -104,6 +104,7 @@ const placeholders: Readonly<Record<Flag['kind'], string>> = {
   text: ' TEXT',
   number: ' N',
   duration: ' TIME',
+  period: ' TIME',
   seconds: ' TIME',
   list: ' LIST',
 };

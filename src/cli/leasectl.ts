@@ -124,7 +124,8 @@ function createContext({ command, flags, args, argsAfterDashes }: Invocation, ho
       auth ??= resolveCredentials({ user, password, token }, promptSecret);
       security = { auth: await auth, ...loadSecurity(values, sink) };
     }
-    const client = new Client(clientOptions(values, endpoints, security, sink));
+    const namespace = command.flags?.some(({ name }) => name === 'namespace') ? values.text('namespace') : '';
+    const client = new Client({ ...clientOptions(values, endpoints, security, sink), namespace });
     clients.push(client);
     return client;
   };

@@ -5,7 +5,8 @@
  * @module leasehold/client
  */
 
-import type { LockInfo } from '../listing/read.ts';
+import { formatIdentity } from '../listing/identity.ts';
+import type { LockHolder, LockInfo } from '../listing/read.ts';
 import { checkMethods } from './arguments/check.ts';
 import { type CompactOptions, Kv, type PutSettings } from './kv/kv.ts';
 import type { DeleteOptions, ListOptions, PutOptions, ReadOptions } from './kv/operations.ts';
@@ -20,12 +21,17 @@ import { WaitDiagnoses } from './lock/diagnosis.ts';
 import { Election, type ElectionOptions } from './lock/election.ts';
 import { TryLockFastPath } from './lock/fast-path.ts';
 import type { Held } from './lock/held.ts';
+import type { HeldLocks } from './lock/held-locks.ts';
 import { ImplicitSessions } from './lock/implicit-sessions.ts';
-import { type LockCallback, type LockOptions, Locks, type SemaphoreOptions } from './lock/locks.ts';
+import { type LockCallback, type LockOptions, Locks, type LocksCallback, type SemaphoreOptions } from './lock/locks.ts';
 import type { QueueContext } from './lock/queue.ts';
 import { QueueMonitors } from './lock/queue-monitor.ts';
 import { type ScanLocksOptions, scanLocks } from './lock/scan.ts';
 import { openSession, type Session, type SessionOptions } from './lock/session.ts';
+import { type UnlockOptions, unlock, unlockUsage } from './lock/unlock.ts';
+import { OnceCall, type OnceContext } from './once/once.ts';
+import { type Job, type OnceOptions, onceUsage, parseOnceRequest } from './once/options.ts';
+import type { OnceResult } from './once/result.ts';
 import { type ClientOptions, type ClusterFileOptions, resolveOptions } from './options.ts';
 import type { RegistrationContext } from './registry/registrar.ts';
 import { type RegisterSettings, Registration } from './registry/registration.ts';
@@ -42,9 +48,18 @@ import { WatchStreamPool } from './watch/stream-pool.ts';
 import { View } from './watch/view.ts';
 import { Watch, type WatchOptions } from './watch/watch.ts';
 
+export type { JobRun } from '../listing/jobs.ts';
 export type { LockParticipant, LockQueue } from '../listing/queues.ts';
 export type { LockHolder, LockInfo } from '../listing/read.ts';
 export type { Instant } from './clock.ts';
+export type {
+  JobRunMessage,
+  JobSkipMessage,
+  LockHoldMessage,
+  LockLossMessage,
+  LockMessage,
+  LockWaitMessage,
+} from './diagnostics.ts';
 export { type ErrorCode, LeaseError, type LeaseErrorOptions } from './errors.ts';
 export type { Comparable, Comparables, Compares } from './kv/compare.ts';
 export type { Guard } from './kv/guard.ts';
@@ -72,11 +87,15 @@ export type { LeaseInfo, ScanLeasesOptions } from './lease/scan.ts';
 export type { LostReason, Renewed } from './lease/tracked-lease.ts';
 export type { CampaignOptions, Election, ElectionOptions } from './lock/election.ts';
 export type { Held } from './lock/held.ts';
-export type { LockCallback, LockOptions, SemaphoreOptions } from './lock/locks.ts';
+export type { HeldLocks } from './lock/held-locks.ts';
+export type { LockCallback, LockOptions, LocksCallback, SemaphoreOptions } from './lock/locks.ts';
 export type { Leader } from './lock/observe.ts';
 export type { ScanLocksOptions } from './lock/scan.ts';
 export type { Session, SessionOptions } from './lock/session.ts';
 export type { Term } from './lock/term.ts';
+export type { UnlockOptions } from './lock/unlock.ts';
+export type { Job, JobContext, OnceOptions, OnceSettings } from './once/options.ts';
+export type { OnceResult, Skipped } from './once/result.ts';
 export type { ClientOptions, ClusterFileOptions } from './options.ts';
 export type { RegisteredEvent, RegistrationLostEvent, RegistrationLostReason } from './registry/events.ts';
 export { type GrpcResolverOptions, type HasRegistry, registerGrpcResolver } from './registry/grpc-resolver.ts';
@@ -114,6 +133,7 @@ export class Client extends LeaseClient implements AsyncDisposable {
   readonly #queueContext: QueueContext;
   readonly #sessions: ImplicitSessions;
   readonly #locks: Locks;
+  readonly #onceContext: OnceContext;
   readonly #startingRegistrations: Limiter;
   readonly #balancer: Balancer;
   readonly #closed: AbortController;
@@ -170,6 +190,7 @@ export class Client extends LeaseClient implements AsyncDisposable {
       new TryLockFastPath(this.leaseParts, cleanup),
       options?.label,
     );
+    this.#onceContext = { ...this.leaseParts, locks: this.#locks, warnedJobs: new Set() };
   }
 
   /** Reads one key. Returns undefined if it does not exist. */
@@ -246,6 +267,19 @@ export class Client extends LeaseClient implements AsyncDisposable {
   }
 
   /**
+   * Waits for the exclusive locks of several names. Calls cannot deadlock, in whatever order they list the names. A
+   * call that fails releases what it has acquired.
+   * @example
+   * await client.lock(['account/1', 'account/2'], ({ tokens }) => transfer(tokens['account/1'], tokens['account/2']));
+   */
+  lock<T, Name extends string>(names: readonly Name[], callback: LocksCallback<T, Name>): Promise<T>;
+  lock<T, Name extends string>(
+    names: readonly Name[],
+    options: LockOptions,
+    callback: LocksCallback<T, Name>,
+  ): Promise<T>;
+  lock<Name extends string>(names: readonly Name[], options?: LockOptions): Promise<HeldLocks<Name>>;
+  /**
    * Waits for an exclusive lock, first come, first served, even across outages. Locks are not reentrant. Rejects with
    * `cancelled`, `timeout` or `lease_lost` if the wait ends early, which leaves no key behind. Without a timeout or
    * signal, it also rejects if the client has never reached the cluster.
@@ -262,15 +296,23 @@ export class Client extends LeaseClient implements AsyncDisposable {
   lock<T>(name: KeyLike, callback: LockCallback<T>): Promise<T>;
   lock<T>(name: KeyLike, options: LockOptions, callback: LockCallback<T>): Promise<T>;
   lock(name: KeyLike, options?: LockOptions): Promise<Held>;
-  lock(name: KeyLike, ...args: readonly unknown[]): Promise<unknown> {
+  lock(name: KeyLike | readonly string[], ...args: readonly unknown[]): Promise<unknown> {
     return this.#locks.acquire('lock', name, args);
   }
 
+  /** Like `lock` with several names, but returns undefined, and holds none, if any of them is not free. */
+  tryLock<T, Name extends string>(names: readonly Name[], callback: LocksCallback<T, Name>): Promise<T | undefined>;
+  tryLock<T, Name extends string>(
+    names: readonly Name[],
+    options: LockOptions,
+    callback: LocksCallback<T, Name>,
+  ): Promise<T | undefined>;
+  tryLock<Name extends string>(names: readonly Name[], options?: LockOptions): Promise<HeldLocks<Name> | undefined>;
   /** Like `lock`, but if the lock is not free, returns undefined without waiting or running the callback. */
   tryLock<T>(name: KeyLike, callback: LockCallback<T>): Promise<T | undefined>;
   tryLock<T>(name: KeyLike, options: LockOptions, callback: LockCallback<T>): Promise<T | undefined>;
   tryLock(name: KeyLike, options?: LockOptions): Promise<Held | undefined>;
-  tryLock(name: KeyLike, ...args: readonly unknown[]): Promise<unknown> {
+  tryLock(name: KeyLike | readonly string[], ...args: readonly unknown[]): Promise<unknown> {
     return this.#locks.tryAcquire('lock', name, args);
   }
 
@@ -310,6 +352,28 @@ export class Client extends LeaseClient implements AsyncDisposable {
   trySemaphore(name: KeyLike, options: SemaphoreOptions): Promise<Held | undefined>;
   trySemaphore(name: KeyLike, ...args: readonly unknown[]): Promise<unknown> {
     return this.#locks.tryAcquire('semaphore', name, args);
+  }
+
+  /**
+   * Releases a lock that another process holds, and returns the holders that it released: all, or the one with `token`.
+   * Their signals abort, but the next holder does not wait for them to stop.
+   */
+  unlock(name: KeyLike, options: UnlockOptions = {}): Promise<readonly LockHolder[]> {
+    const caller = formatIdentity(this.#locks.identify({}));
+    return unlock({ ...this.leaseParts, cleanup: this.#queueContext.cleanup, caller }, name, options);
+  }
+
+  /**
+   * Runs `job` once per period or named occurrence, however many processes call this. Call it from your scheduler. Runs
+   * of one job do not overlap. By default an occurrence starts at most once, even if its run fails; see `retry`.
+   *
+   * Resolves to the job's result, or to the reason why it did not run here. Rejects as `lock` with a callback does.
+   * @example
+   * const result = await client.once('report', { every: '1h' }, ({ signal }) => sendReport({ signal }));
+   * if (!result.ran) log.info(result.message);
+   */
+  async once<T>(name: string, options: OnceOptions, job: Job<T>): Promise<OnceResult<T>> {
+    return await new OnceCall(this.#onceContext, parseOnceRequest(name, options)).run(job);
   }
 
   /**
@@ -400,11 +464,13 @@ checkMethods(Client.prototype, [
   'client.election(name, { session, ttl }?)',
   'await client.register(key, value, { codec, session, ttl, timeout, signal }?)',
   'client.registry({ format, prefix, ttl }?)',
-  ...['lock', 'tryLock', 'readLock', 'tryReadLock'].flatMap((method) => [
-    `await client.${method}(name, { ttl, timeout, signal, session, label }?, callback?)`,
-    `await client.${method}(name, callback)`,
+  unlockUsage,
+  onceUsage,
+  ...['lock(names', 'tryLock(names', 'readLock(name', 'tryReadLock(name'].flatMap((start) => [
+    `await client.${start}, { ttl, timeout, signal, session, label, maxHold }?, callback?)`,
+    `await client.${start}, callback)`,
   ]),
   ...['semaphore', 'trySemaphore'].map(
-    (method) => `await client.${method}(name, { limit, ttl, timeout, signal, session, label }, callback?)`,
+    (method) => `await client.${method}(name, { limit, ttl, timeout, signal, session, label, maxHold }, callback?)`,
   ),
 ]);

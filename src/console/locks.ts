@@ -2,19 +2,13 @@
 import type { LockQueue } from '../listing/queues.ts';
 import { addRemaining, type LockInfo, type LockSource, readQueues } from '../listing/read.ts';
 import { ApiError, callUnary } from './api.ts';
-import { encodeBase64, type JsonKey, parseKeyValue } from './keys.ts';
+import { parseKeyValue, prefixEnd, readRange } from './keys.ts';
 
 const locksPerScreen = 25;
 const keysPerPage = 250;
 /** Bounds the work for one screen if few keys are locks. Pages with locks do not count: one lock may fill many. */
 const pagesPerScreenMax = 8;
 export const holdersShownMax = 10;
-
-interface JsonRange {
-  readonly header: { readonly revision: string };
-  readonly kvs?: readonly JsonKey[];
-  readonly more?: boolean;
-}
 
 export class LockList {
   readonly #pages: AsyncGenerator<readonly LockQueue[], void, undefined>;
@@ -55,8 +49,7 @@ export class LockList {
 
 async function* readPages(prefix: Uint8Array): LockSource['pages'] {
   const all = Uint8Array.of(0);
-  // UTF-8 has no byte 0xff, so the last byte can always be incremented.
-  const end = prefix.length === 0 ? all : prefix.with(-1, (prefix.at(-1) as number) + 1);
+  const end = prefix.length === 0 ? all : prefixEnd(prefix);
   for (let [from, revision] = [prefix.length === 0 ? all : prefix, 0n]; ; ) {
     const { header, kvs = [], more } = await readRange(from, end, revision, { keys_only: true, limit: keysPerPage });
     revision ||= BigInt(header.revision);
@@ -66,15 +59,6 @@ async function* readPages(prefix: Uint8Array): LockSource['pages'] {
     if (more !== true || last === undefined) return;
     from = Uint8Array.from([...last.key, 0]);
   }
-}
-
-function readRange(from: Uint8Array, to: Uint8Array, revision: bigint, options: object = {}): Promise<JsonRange> {
-  return callUnary('/v3/kv/range', {
-    key: encodeBase64(from),
-    range_end: encodeBase64(to),
-    revision: String(revision),
-    ...options,
-  });
 }
 
 async function readRemainingMs(lease: bigint): Promise<number | undefined> {

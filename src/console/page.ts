@@ -19,6 +19,7 @@ import { RateHistory } from './rates.ts';
 import { showCharts } from './views/charts.ts';
 import { showClients } from './views/clients.ts';
 import { clearEvents, recordExpiries, recordReleases, showEvents } from './views/events.ts';
+import { clearJobs, refreshJobs } from './views/jobs.ts';
 import { countDown, type RemovedLease, showLeases } from './views/leases.ts';
 import { clearLocks, refreshLocks } from './views/locks.ts';
 import { findLeader, showMembers } from './views/members.ts';
@@ -73,7 +74,10 @@ async function poll(): Promise<void> {
     showClients(lastStatus);
     const leader = findLeader(lastStatus);
     const responding = lastStatus.members.filter(({ report }) => report !== undefined).length;
-    if (leader !== undefined) refreshLocks();
+    if (leader !== undefined) {
+      refreshLocks();
+      refreshJobs();
+    }
     const leaderText = leader === undefined ? 'no leader' : `${memberName(leader)} is the leader`;
     setText(summary, `${responding} of ${lastStatus.members.length} members responding, ${leaderText}`);
     const rates = history.add(lastStatus, performance.now());
@@ -144,6 +148,7 @@ function clearUserData(): void {
   for (const field of view.querySelectorAll('input')) field.value = '';
   clearWhy();
   clearLocks();
+  clearJobs();
   clearEvents();
   showLeases({});
   if (lastStatus !== undefined) showClients({ ...lastStatus, members: [] });

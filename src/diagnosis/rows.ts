@@ -77,6 +77,10 @@ function holdPeriodRows(
     return [[key, `holds it since ${formatRevision(from)}${noLeaseNote}`], ...indented];
   }
   const held = `held it from ${formatRevision(from)} to revision ${to}`;
+  if (identity?.unlockedBy !== undefined) return [[key, `${held}, when ${identity.unlockedBy} unlocked it`]];
+  if (identity?.maxHoldMs !== undefined) {
+    return [[key, `${held}, when it exceeded its maximum hold time of ${formatDuration(identity.maxHoldMs)}`]];
+  }
   if (identity?.lost === true) {
     return [
       [key, `${held}, but had lost it before: an outage, a partition or a pause kept it from renewing its lease`],

@@ -22,6 +22,6 @@ export function lockRows(lock: LockInfo, formatDuration: (ms: number) => string)
   });
 }
 
-function formatParticipant(participant: LockParticipant): string {
+export function formatParticipant(participant: LockParticipant): string {
   return formatIdentity(participant) || `lease ${BigInt.asUintN(64, participant.lease).toString(16)}`;
 }

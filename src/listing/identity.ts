@@ -7,11 +7,15 @@ export interface Identity {
   readonly label?: string | undefined;
   /** The holder could not renew its lease in time, and is about to delete the key. */
   readonly lost?: boolean;
+  /** The holder has exceeded this maximum hold time, and is about to delete the key. */
+  readonly maxHoldMs?: number | undefined;
+  /** This process is about to delete the key with `unlock`. */
+  readonly unlockedBy?: string | undefined;
 }
 
 /** Distinguishes an identity from an election's value with similar fields. */
 const client = 'leasehold';
-const labelLengthMax = 200;
+export const labelLengthMax = 200;
 const utf8Encoder = new TextEncoder();
 const utf8Decoder = new TextDecoder();
 
@@ -24,7 +28,7 @@ export function encodeIdentity({ label, ...rest }: Identity): Uint8Array {
 export function decodeIdentity(value: Uint8Array): Identity {
   if (value.length === 0) return {};
   const text = utf8Decoder.decode(value);
-  const { client: writer, host, pid, label, lost } = parseObject(text);
+  const { client: writer, host, pid, label, lost, maxHoldMs, unlockedBy } = parseObject(text);
   if (writer !== client || typeof host !== 'string' || typeof pid !== 'number') {
     return { label: text.slice(0, labelLengthMax) };
   }
@@ -33,6 +37,8 @@ export function decodeIdentity(value: Uint8Array): Identity {
     pid,
     label: typeof label === 'string' ? label.slice(0, labelLengthMax) : undefined,
     lost: lost === true,
+    ...(typeof maxHoldMs === 'number' && { maxHoldMs }),
+    ...(typeof unlockedBy === 'string' && { unlockedBy: unlockedBy.slice(0, labelLengthMax) }),
   };
 }
 

@@ -9,11 +9,11 @@ import { isRefusal } from '../../client/refusals.ts';
 import { retry } from '../../client/retry.ts';
 import type { RangeResponse } from '../../schema/generated/messages.ts';
 import type { Command, Context } from '../context.ts';
-import { badArgs, exitCodes, generalError } from '../exit.ts';
+import { badArgs, Exit, exitCodes, generalError } from '../exit.ts';
 import { parseSeconds, switchFlag, valueFlag } from '../flags.ts';
 import { acquire, type LockRequest, parseLockRequest } from '../lock/acquire.ts';
-import { runJob } from '../lock/job.ts';
-import { type Holder, lossReason } from '../lock/loss.ts';
+import { commandFlags, parseMaxHoldMs, runJob } from '../lock/job.ts';
+import { type Holder, lossReason, maxHoldReason } from '../lock/loss.ts';
 import { rangeView } from '../output/kv.ts';
 
 /** Time allowed for connecting, however short `--wait` is. */
@@ -43,14 +43,11 @@ lost, and ${exitCodes.lockBusy} if --no-wait or --wait gave up. See docs/develop
     'lock deploy  # until Ctrl-C',
   ],
   flags: [
-    valueFlag('ttl', '10', 'How long the lock outlives a failed holder: seconds, or a duration', 'seconds'),
     switchFlag('no-wait', `Exit with ${exitCodes.lockBusy} if the lock is busy`),
     valueFlag('wait', '0', `Exit with ${exitCodes.lockBusy} if the lock is not acquired within this time`, 'duration'),
     switchFlag('shared', 'Take a read lock, which other readers can hold at the same time'),
     valueFlag('limit', '0', 'Take a semaphore with at most N holders', 'number'),
-    valueFlag('label', '', 'Text that `leasectl locks` shows beside the host and process ID'),
-    valueFlag('grace', '5s', 'Time between SIGTERM and SIGKILL', 'duration'),
-    switchFlag('leave-background', 'Release when the command exits, even if its background processes still run'),
+    ...commandFlags,
   ],
   handlesInterrupt: true,
   async run(context) {
@@ -64,10 +61,19 @@ lost, and ${exitCodes.lockBusy} if --no-wait or --wait gave up. See docs/develop
       const ownKey = await readKey(context, held.key);
       // The fencing token is the revision that created the lock's key.
       if (ownKey.kvs[0]?.createRevision !== held.token) throw generalError('lock lost on init');
-      if (argv.length > 0) return await runJob(context, holder, argv);
+      const maxHoldMs = parseMaxHoldMs(context.values);
+      if (argv.length > 0) {
+        const failure = await runJob(context, holder, { argv, env: context.env, maxHoldMs });
+        if (failure === undefined) return;
+        throw new Exit(failure.code, failure.text);
+      }
       // As with etcdctl, scripts expect an empty value instead of the holder's identity.
       context.output.show(rangeView({ ...ownKey, kvs: ownKey.kvs.map((kv) => ({ ...kv, value: new Uint8Array() })) }));
+      if (maxHoldMs !== undefined) held.startMaxHold(maxHoldMs);
       if ((await waitUntilInterruptedOrLost(context, held)) === 'interrupted') return;
+      if (maxHoldMs !== undefined && held.hasExceededMaxHold) {
+        throw generalError(`lock lost: ${maxHoldReason(maxHoldMs)}`);
+      }
       context.sink.err(`lock lost: ${await lossReason(holder)}\n`);
       throw generalError('session expired');
     });

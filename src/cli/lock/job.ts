@@ -4,13 +4,16 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { onAbort } from '../../client/abort.ts';
+import { systemClock } from '../../client/clock.ts';
 import { hasControllingTerminal, needsSession, treeEnvironment } from '../../platform/process-tree.ts';
 import type { ChildFailure } from '../child.ts';
 import type { Context } from '../context.ts';
 import { Exit, exitCodes, generalError } from '../exit.ts';
+import { type Flag, switchFlag, valueFlag } from '../flags.ts';
+import type { FlagValues } from '../global-flags.ts';
 import { type Deadline, deadlineIn, expiryGraceMs, killMarginMs, msUntil } from './deadline.ts';
 import { directLauncher, type Launcher, startSessionLauncher } from './launcher.ts';
-import { type Holder, lossReason, notRenewedReason } from './loss.ts';
+import { type Holder, lossReason, maxHoldReason, notRenewedReason } from './loss.ts';
 import { startProcess } from './subprocess.ts';
 import type { JobEvent, JobState } from './supervision.ts';
 import { SupervisorHandle } from './supervisor.ts';
@@ -18,15 +21,38 @@ import { SupervisorHandle } from './supervisor.ts';
 /** How often the supervisor receives the current deadline. */
 const updateIntervalMs = 100;
 const shownPidsMax = 10;
+/** Processes that outlast SIGKILL by this much no longer delay the release after `--max-hold`. */
+const unkillableMs = 2_000;
 
-/** Settles when the command's process tree has exited. Throws an `Exit` if the command failed or the lock was lost. */
-export async function runJob(context: Context, holder: Holder, argv: readonly string[]): Promise<void> {
+/** The flags that `lock` and `once` share. */
+export const commandFlags: readonly Flag[] = [
+  valueFlag('ttl', '10', 'How long the lock outlives a failed holder: seconds, or a duration', 'seconds'),
+  valueFlag('max-hold', '0', 'Stop the command and release the lock after this time; 0 is unlimited', 'duration'),
+  valueFlag('label', '', 'Text that lists show beside the host and process ID'),
+  valueFlag('grace', '5s', 'Time between SIGTERM and SIGKILL', 'duration'),
+  switchFlag('leave-background', 'Release when the command exits, even if its background processes still run'),
+];
+
+/** Undefined if it is unlimited. */
+export function parseMaxHoldMs(values: FlagValues): number | undefined {
+  return values.ms('max-hold') || undefined;
+}
+
+export interface JobSpec {
+  readonly argv: readonly string[];
+  /** The lock's variables are added. */
+  readonly env: NodeJS.ProcessEnv;
+  readonly maxHoldMs: number | undefined;
+}
+
+/** Resolves to the command's failure, if any, when its processes have exited. Throws an `Exit` if the lock was lost. */
+export async function runJob(context: Context, holder: Holder, spec: JobSpec): Promise<ChildFailure | undefined> {
   const supervisor = new SupervisorHandle(await startProcess('supervisor'));
   let launcher = directLauncher;
   try {
     // This is a POSIX session, not the lease session of the lock.
     if (needsSession()) launcher = await startSessionLauncher();
-    await new Job(context, holder, supervisor).run(argv, launcher);
+    return await new Job(context, holder, supervisor).run(spec, launcher);
   } finally {
     launcher.close();
     supervisor.close();
@@ -55,9 +81,9 @@ class Job {
     };
   }
 
-  async run(argv: readonly string[], launcher: Launcher): Promise<void> {
+  async run({ argv, env: ownEnv, maxHoldMs }: JobSpec, launcher: Launcher): Promise<ChildFailure | undefined> {
     const tree = { ...this.#state.tree, leader: launcher.leader };
-    const env = treeEnvironment(tree.name, this.#environment());
+    const env = treeEnvironment(tree.name, { ...ownEnv, ...this.#environment() });
     await this.#waitUntilSafeToStart();
     // The command inherits the tree's random name in its environment. The supervisor finds it by that name if leasectl
     // is killed before it can send the PID. Windows has no such lookup.
@@ -65,18 +91,38 @@ class Job {
     const startedMs = Date.now();
     const { pid, ended } = await launcher.start({ argv, env });
     this.#update({ tree: { ...tree, root: pid, startedMs } });
+    const finishMaxHold = maxHoldMs === undefined ? undefined : this.#startMaxHold(maxHoldMs);
     const failure = await this.#supervise(ended);
+    finishMaxHold?.();
     if (this.#loss !== undefined) {
       await this.#loss;
       throw new Exit(failure?.code ?? exitCodes.error, `lock lost (${failure?.text ?? 'exit status 0'})`);
     }
-    if (failure !== undefined) throw new Exit(failure.code, failure.text);
+    return failure;
+  }
+
+  /**
+   * Stops the command after `ms`. Returns a function to call when its processes have exited: the lock passes on only
+   * then, unless they cannot be killed.
+   */
+  #startMaxHold(ms: number): () => void {
+    const exceed = (): void => this.#holder.held.exceedMaxHold(ms);
+    let isExceeded = false;
+    let timer = systemClock.after(ms, () => {
+      isExceeded = true;
+      this.#update({ stop: 'lost' });
+      this.#reportLoss(async () => maxHoldReason(ms));
+      timer = systemClock.after(this.#state.graceMs + unkillableMs, exceed);
+    });
+    return () => {
+      timer.cancel();
+      if (isExceeded) exceed();
+    };
   }
 
   #environment(): NodeJS.ProcessEnv {
     const { key, revision, token } = this.#holder.held;
     return {
-      ...this.#context.env,
       ETCD_LOCK_KEY: Buffer.from(key).toString(),
       ETCD_LOCK_REV: String(revision),
       LEASEHOLD_LOCK_TOKEN: String(token),

@@ -11,6 +11,10 @@ export interface Holder {
 export const notRenewedReason =
   'its lease was not renewed in time (the cluster is unreachable, leasectl was suspended, or the clock was set forward)';
 
+export function maxHoldReason(ms: number): string {
+  return `it was held for longer than --max-hold=${ms / 1_000}s`;
+}
+
 const reasons: Readonly<Record<LostReason | DeletionCause, string>> = {
   deleted: 'its key was deleted',
   expired: 'its lease expired',

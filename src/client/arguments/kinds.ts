@@ -56,6 +56,11 @@ const duration = ofType("milliseconds, or a string such as '10s'", 'number', 'st
 export const kinds: Readonly<Record<string, Kind>> = {
   key: text,
   name: text,
+  names: {
+    expected: 'a string or bytes, or an array of strings',
+    accepts: (value) => isText(value) || Array.isArray(value),
+  },
+  job: ofType("a string, such as 'report'", 'string'),
   prefix: text,
   value: {
     expected: 'a string or bytes, unless there is a codec',
@@ -88,6 +93,10 @@ export const kinds: Readonly<Record<string, Kind>> = {
   duration,
   ttl: duration,
   timeout: duration,
+  maxHold: duration,
+  every: duration,
+  occurrence: ofType("a string, such as '2027-01-04'", 'string'),
+  retry: ofType('true or false', 'boolean'),
   signal: { expected: 'an AbortSignal, such as controller.signal', accepts: isSignal },
   codec: { expected: 'a codec, such as json()', accepts: isCodec },
   session: { expected: 'the result of await client.session()', accepts: (value) => hasMethod(value, 'nextSerial') },

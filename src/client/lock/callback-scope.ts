@@ -24,11 +24,11 @@ export function enclosingScopes(): readonly CallbackScope[] {
   return storage.getStore()?.filter((scope) => scope.isHolding()) ?? [];
 }
 
-/** Runs `action`, which calls the callback and settles after its lock is released. */
-export async function runInScope<T>(scope: CallbackScope, action: () => Promise<T>): Promise<T> {
+/** Runs `action`, which calls the callback and settles after its locks are released. */
+export async function runInScopes<T>(scopes: readonly CallbackScope[], action: () => Promise<T>): Promise<T> {
   runningCallbacks++;
   try {
-    return await storage.run([...enclosingScopes(), scope], action);
+    return await storage.run([...enclosingScopes(), ...scopes], action);
   } finally {
     if (--runningCallbacks === 0) storage.disable();
   }

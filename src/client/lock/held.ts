@@ -5,9 +5,10 @@
  */
 
 import { encodeIdentity, type Identity } from '../../listing/identity.ts';
-import { onAbort } from '../abort.ts';
+import { onAbort, unlessAborted } from '../abort.ts';
 import { checkMethods } from '../arguments/check.ts';
-import { elapsedMs, readClocks, type Timer } from '../clock.ts';
+import { elapsedMs, type Instant, readClocks, type Timer } from '../clock.ts';
+import { channels, type LockLossMessage, type LockMessage } from '../diagnostics.ts';
 import { LeaseError } from '../errors.ts';
 import type { Guard } from '../kv/guard.ts';
 import type { CallSettings } from '../transport/calls.ts';
@@ -23,6 +24,14 @@ interface HoldOptions {
   readonly watchDelayMs?: number;
   /** The value of the key. Undefined in an election, where the value is the application's. */
   readonly identity?: Identity;
+  /** Identifies the lock on the diagnostics channels. Undefined in an election. */
+  readonly lock?: LockMessage;
+}
+
+interface MaxHold {
+  readonly ms: number;
+  readonly start: Instant;
+  readonly timer: Timer;
 }
 
 /** An acquired lock. An election's `Term` extends it. */
@@ -44,28 +53,38 @@ export class Held implements AsyncDisposable {
   readonly #unsubscribe: () => void = () => {};
   readonly #watchTimer: Timer | undefined;
   readonly #identity: Identity | undefined;
+  readonly #lock: LockMessage | undefined;
+  /** Undefined if the channel for holds had no subscriber. */
+  readonly #acquiredAt: Instant | undefined;
+  #maxHold: MaxHold | undefined;
+  /** Aborts when the maximum hold time is exceeded. */
+  #exceeded: AbortController | undefined;
+  /** The value with which the key is deleted after its maximum hold time. */
+  #exceededValue: Uint8Array | undefined;
   #released: Promise<void> | undefined;
   /** The last request to delete the key failed. */
   #releaseFailed = false;
   #deletionCause: DeletionCause | undefined;
 
   /** Use `client.lock`. */
-  constructor(parts: QueueContext, place: AcquiredKey, { watchDelayMs, identity }: HoldOptions = {}) {
+  constructor(parts: QueueContext, place: AcquiredKey, { watchDelayMs, identity, lock }: HoldOptions = {}) {
     this.parts = parts;
     this.place = place;
     this.key = withoutNamespace(place.key, parts.core.namespace);
     this.token = place.token;
     this.#identity = identity;
+    this.#lock = lock;
+    if (channels.hold.hasSubscribers) this.#acquiredAt = readClocks(parts.core.clock);
     if (watchDelayMs === undefined) void this.#watchKey();
     else this.#watchTimer = parts.core.clock.after(watchDelayMs, () => void this.#watchKey());
     const { session } = place.handle;
-    this.#unsubscribe = onAbort(session.signal, () => this.end(lostError(session.signal)));
+    this.#unsubscribe = onAbort(session.signal, () => this.#lose('lease', lostError(session.signal)));
   }
 
   /**
    * Aborts before the lease can expire, when the lock is released, and shortly after someone else deletes its key or
-   * revokes its lease. Its reason is a `LeaseError`: `lease_lost`, or `not_held` if the key was deleted or the lock
-   * released. Reading it checks whether the lease has timed out.
+   * revokes its lease. Its reason is a `LeaseError`: `lease_lost`, or `not_held` if the key was deleted, the lock
+   * released or `maxHold` exceeded. Reading it checks whether the lease has timed out.
    */
   get signal(): AbortSignal {
     return this.lost();
@@ -74,6 +93,16 @@ export class Held implements AsyncDisposable {
   /** @internal The revision at which it was acquired. */
   get revision(): bigint {
     return this.place.revision;
+  }
+
+  /** @internal */
+  get acquired(): AcquiredKey {
+    return this.place;
+  }
+
+  /** @internal */
+  get hasExceededMaxHold(): boolean {
+    return this.#exceededValue !== undefined;
   }
 
   /** @internal Why the lock's key was deleted, if a delete event reported that. */
@@ -110,6 +139,9 @@ export class Held implements AsyncDisposable {
    */
   release(settings: CallSettings = {}): Promise<void> {
     if (this.#releaseFailed) this.#released = this.#retryRelease(settings);
+    // The check may find that the maximum hold time has passed, and release the lock.
+    this.lost();
+    this.#stopMaxHold();
     this.#released ??= this.#release(settings);
     return this.#released;
   }
@@ -126,17 +158,41 @@ export class Held implements AsyncDisposable {
   async run<T>(callback: (held: Held) => T | Promise<T>): Promise<T> {
     let result: T;
     try {
-      result = await callback(this);
+      result = await this.withinMaxHold(() => callback(this));
     } catch (error) {
       await this[Symbol.asyncDispose]();
       throw error;
     }
     await (this.#released ?? this.release()).catch((cause: LeaseError) => {
-      if (this.#releaseFailed) return;
-      const message = `the callback ran, but the lock was lost: ${cause.message}`;
-      throw new LeaseError(cause.code, message, { mayHaveApplied: true, cause });
+      if (!this.#releaseFailed) throw lostDuringCallbackError(cause);
     });
     return result;
+  }
+
+  /** @internal Makes the lock pass on after `ms` from now. */
+  startMaxHold(ms: number): void {
+    const { clock } = this.parts.core;
+    const timer = clock.after(ms, () => this.exceedMaxHold(ms), 'background');
+    this.#maxHold = { ms, start: readClocks(clock), timer };
+    this.#exceeded = new AbortController();
+  }
+
+  /** @internal Aborts the signal and deletes the key, because the lock was held for longer than `ms`. */
+  exceedMaxHold(ms: number): void {
+    this.#stopMaxHold();
+    if (!this.#lost.signal.aborted) {
+      this.#exceededValue = encodeIdentity({ ...this.#identity, maxHoldMs: ms });
+      this.#lose('maxHold', new LeaseError('not_held', `the lock was held for longer than its maxHold of ${ms} ms`));
+    }
+    // A lock that was lost earlier is released too, because a callback that hangs would keep its lease in use.
+    void this[Symbol.asyncDispose]();
+    this.#exceeded?.abort(lostDuringCallbackError(lostError(this.#lost.signal)));
+  }
+
+  /** @internal Runs `work`, but rejects without waiting for it once the maximum hold time is exceeded. */
+  withinMaxHold<T>(work: () => T | Promise<T>): T | Promise<T> {
+    const signal = this.#exceeded?.signal;
+    return signal === undefined ? work() : unlessAborted(Promise.resolve(work()), signal);
   }
 
   /**
@@ -144,6 +200,8 @@ export class Held implements AsyncDisposable {
    * Never rejects.
    */
   async recordLoss(settings: CallSettings): Promise<void> {
+    // The release has begun, and marks the key itself.
+    if (this.hasExceededMaxHold) return await this[Symbol.asyncDispose]();
     const lastValue = this.#lostValue();
     if (lastValue !== undefined) {
       await this.parts.cleanup.delete({ ...this.place, lastValue }, settings).catch(() => {});
@@ -160,7 +218,11 @@ export class Held implements AsyncDisposable {
     // Reading the session's signal checks the lease's deadline, and may abort that signal. A listener then aborts
     // `#lost`, but may not have run yet, so the signal is also checked here.
     const { signal } = this.place.handle.session;
-    if (signal.aborted && !this.#lost.signal.aborted) this.end(lostError(signal));
+    if (signal.aborted && !this.#lost.signal.aborted) this.#lose('lease', lostError(signal));
+    const maxHold = this.#maxHold;
+    if (maxHold !== undefined && elapsedMs(this.parts.core.clock, maxHold.start) >= maxHold.ms) {
+      this.exceedMaxHold(maxHold.ms);
+    }
     return this.#lost.signal;
   }
 
@@ -168,11 +230,32 @@ export class Held implements AsyncDisposable {
   protected end(reason: LeaseError): void {
     this.#unsubscribe();
     this.#watchTimer?.cancel();
+    if (this.#lost.signal.aborted) return;
     this.#lost.abort(reason);
+    if (this.#lock === undefined || this.#acquiredAt === undefined) return;
+    const duration = elapsedMs(this.parts.core.clock, this.#acquiredAt);
+    channels.hold.publish({ ...this.#lock, token: this.token, duration });
+  }
+
+  #stopMaxHold(): void {
+    this.#maxHold?.timer.cancel();
+    this.#maxHold = undefined;
+  }
+
+  #lose(cause: LockLossMessage['cause'], error: LeaseError): void {
+    if (this.#lost.signal.aborted) return;
+    this.end(error);
+    this.#publishLoss(cause, error);
+  }
+
+  #publishLoss(cause: LockLossMessage['cause'], error: LeaseError): void {
+    if (this.#lock === undefined || !channels.loss.hasSubscribers) return;
+    channels.loss.publish({ ...this.#lock, token: this.token, cause, error });
   }
 
   /** The key can outlast an abandoned lease. This value tells `leasectl why` that its deletion was not a release. */
   #lostValue(): Uint8Array | undefined {
+    if (this.#exceededValue !== undefined) return this.#exceededValue;
     const isGivenUp = this.place.handle.session.lease.lost === 'unreachable';
     return isGivenUp && this.#identity !== undefined ? encodeIdentity({ ...this.#identity, lost: true }) : undefined;
   }
@@ -184,13 +267,18 @@ export class Held implements AsyncDisposable {
     const { remaining } = this.place.handle.session.lease;
     this.end(new LeaseError('not_held', 'the lock was released'));
     if (lost !== undefined) {
-      cleanup.remove({ ...this.place, lastValue: this.#lostValue() }).catch(() => {});
+      const removal = cleanup.remove({ ...this.place, lastValue: this.#lostValue() }).catch(() => {});
+      // After any other loss, the key is gone or the cluster is out of reach.
+      if (this.hasExceededMaxHold) await removal;
       throw lost;
     }
     const found = await cleanup.remove(this.place, settings).catch((error) => this.#failRelease(error));
     // The key was already gone. If the lease cannot have expired yet, another client deleted it. Otherwise it may have
     // expired during a slow release, after the work had finished, which is not an error.
-    if (!found && elapsedMs(core.clock, start) < remaining) throw keyDeletedError();
+    if (found || elapsedMs(core.clock, start) >= remaining) return;
+    const error = keyDeletedError();
+    this.#publishLoss('deleted', error);
+    throw error;
   }
 
   async #retryRelease(settings: CallSettings): Promise<void> {
@@ -211,7 +299,10 @@ export class Held implements AsyncDisposable {
         if (event.type === 'delete') this.#deletionCause = event.cause;
         const stillExists =
           event.type === 'resync' && event.items.some(({ createRevision }) => createRevision === this.token);
-        if (!stillExists && event.type !== 'progress') this.end(keyDeletedError());
+        if (!stillExists && event.type !== 'progress') {
+          const isLeaseEnd = this.#deletionCause === 'expired' || this.#deletionCause === 'revoked';
+          this.#lose(isLeaseEnd ? 'lease' : 'deleted', keyDeletedError());
+        }
       }
     } catch {
       // The watch is not permitted, or the client is closed. The lease still protects the holder.
@@ -223,4 +314,10 @@ checkMethods(Held.prototype, ['await held.release(settings?)']);
 
 function keyDeletedError(): LeaseError {
   return new LeaseError('not_held', 'the lock key was deleted by another client');
+}
+
+/** The error of a call whose callback has run, given the reason why its lock was lost. */
+export function lostDuringCallbackError(cause: LeaseError): LeaseError {
+  const message = `the callback ran, but the lock was lost: ${cause.message}`;
+  return new LeaseError(cause.code, message, { mayHaveApplied: true, cause });
 }

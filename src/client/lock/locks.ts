@@ -1,18 +1,21 @@
 /** Acquires locks of every mode, with or without waiting, and runs callbacks under them. */
 import { hostname } from 'node:os';
-import { encodeIdentity, type Identity } from '../../listing/identity.ts';
-import { cancelledError, closedError, hasCode, LeaseError, withFlags } from '../errors.ts';
+import { encodeIdentity, type Identity, labelLengthMax } from '../../listing/identity.ts';
+import { channels, type LockMessage } from '../diagnostics.ts';
+import { cancelledError, closedError, hasCode, invalidArgument, LeaseError, withFlags, wrapError } from '../errors.ts';
 import { isResponse, Limiter } from '../limiter.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import { type Duration, decodeUtf8, durationMs, type KeyLike, toBytes, type WireRange } from '../values.ts';
-import { runInScope } from './callback-scope.ts';
+import { type CallbackScope, runInScopes } from './callback-scope.ts';
 import type { TryLockFastPath } from './fast-path.ts';
 import { Held } from './held.ts';
+import { HeldLocks } from './held-locks.ts';
 import type { ImplicitSessions } from './implicit-sessions.ts';
 import { exclusive, type Mode, semaphoreMode, shared } from './mode.ts';
 import { type AcquiredKey, Candidate, type QueueContext } from './queue.ts';
 import { queueRange } from './queue-txns.ts';
 import { defaultSessionTtl, type Session } from './session.ts';
+import { acquireInOrder, sortNames } from './several-names.ts';
 import { endsAtFailure, Wait, type WaitOptions, waitTimedOutError } from './wait.ts';
 
 export interface LockOptions extends CallSettings {
@@ -33,6 +36,11 @@ export interface LockOptions extends CallSettings {
    * characters.
    */
   readonly label?: string | undefined;
+  /**
+   * The longest time for which the lock is held. After it, the signal aborts, the lock passes on, and a call with a
+   * callback rejects with `not_held`, even if the callback is still running. Unlimited by default.
+   */
+  readonly maxHold?: Duration | undefined;
 }
 
 /** Options of `client.semaphore`. */
@@ -44,15 +52,29 @@ export interface SemaphoreOptions extends LockOptions {
 /** A callback that runs while a lock is held. */
 export type LockCallback<T> = (held: Held) => T | Promise<T>;
 
-type LockKind = 'lock' | 'read lock' | 'semaphore';
+/** A callback that runs while the locks of several names are held. */
+export type LocksCallback<T, Name extends string = string> = (held: HeldLocks<Name>) => T | Promise<T>;
 
+type LockKind = LockMessage['kind'];
+
+/** The arguments of a lock method that follow the name. */
+interface LockArguments {
+  readonly options: LockOptions;
+  readonly timeoutMs: number | undefined;
+  readonly maxHoldMs: number | undefined;
+  readonly callback: ((held: Held | HeldLocks) => unknown) | undefined;
+}
+
+/** A request for one name. */
 interface LockRequest {
+  readonly lock: LockMessage;
   readonly queue: WireRange;
   readonly mode: Mode;
   readonly subject: string;
   readonly options: LockOptions;
   readonly timeoutMs: number | undefined;
-  readonly callback: LockCallback<unknown> | undefined;
+  /** The part of `timeoutMs` that the call has spent on other names. */
+  readonly waitedMs: number;
 }
 
 /** A lock that is released sooner opens no watch on its key. The release shows whether the key was deleted. */
@@ -83,31 +105,71 @@ export class Locks {
 
   /**
    * `args` are the caller's options and callback, both optional. Resolves to the callback's result, or else to the
-   * `Held`.
+   * `Held` or `HeldLocks`.
    */
-  async acquire(kind: LockKind, name: KeyLike, args: readonly unknown[]): Promise<unknown> {
-    const request = parseLockRequest(kind, name, args, this.#context.core.namespace);
-    const acquired = await (request.timeoutMs === 0 ? this.#try(request) : this.#waitFor(request));
-    if (acquired !== undefined) return await this.#hold(acquired, request);
-    throw new LeaseError('timeout', `${request.subject} is not free, and the timeout is 0`, { retryable: true });
+  acquire(kind: LockKind, name: KeyLike | readonly string[], args: readonly unknown[]): Promise<unknown> {
+    return this.#acquireAndHold(kind, name, args, 'wait');
   }
 
   /** Like `acquire`, but resolves to undefined if the lock is not free. */
-  async tryAcquire(kind: LockKind, name: KeyLike, args: readonly unknown[]): Promise<unknown> {
-    const request = parseLockRequest(kind, name, args, this.#context.core.namespace);
-    const acquired = await this.#try(request);
-    return acquired === undefined ? undefined : await this.#hold(acquired, request);
+  tryAcquire(kind: LockKind, name: KeyLike | readonly string[], args: readonly unknown[]): Promise<unknown> {
+    return this.#acquireAndHold(kind, name, args, 'try');
   }
 
-  #identify({ label = this.#identity.label }: LockOptions): Identity {
-    return { ...this.#identity, label };
+  /** Describes this process as the holder of a lock with these options. */
+  identify({ label = this.#identity.label }: LockOptions): Identity {
+    return { ...this.#identity, label: typeof label === 'string' ? label.slice(0, labelLengthMax) : undefined };
   }
 
-  #hold(acquired: AcquiredKey, { callback, options }: LockRequest): Held | Promise<unknown> {
-    const held = new Held(this.#context, acquired, { watchDelayMs, identity: this.#identify(options) });
+  async #acquireAndHold(
+    kind: LockKind,
+    names: KeyLike | readonly string[],
+    args: readonly unknown[],
+    method: 'wait' | 'try',
+  ): Promise<unknown> {
+    const { clock, namespace } = this.#context.core;
+    const parsed = parseLockArguments(args);
+    if (typeof names === 'string' || names instanceof Uint8Array) {
+      const held = await this.#acquireOne(createRequest(kind, names, parsed, namespace), method);
+      return held && (await this.#hold(held, [held], parsed));
+    }
+    const startMs = clock.monotonicMs();
+    const locks = await acquireInOrder(this.#context, sortNames(names), parsed.options.signal, (name, signal) => {
+      const request = createRequest(kind, name, parsed, namespace);
+      const waitedMs = clock.monotonicMs() - startMs;
+      return this.#acquireOne({ ...request, options: { ...parsed.options, signal }, waitedMs }, method);
+    });
+    return locks && (await this.#hold(new HeldLocks(locks), [...locks.values()], parsed));
+  }
+
+  async #acquireOne(request: LockRequest, method: 'wait' | 'try'): Promise<Held | undefined> {
+    const { lock, options, subject, timeoutMs } = request;
+    const pending = method === 'try' || timeoutMs === 0 ? this.#try(request) : this.#waitFor(request);
+    const acquired = await (channels.wait.hasSubscribers ? this.#observeWait(lock, pending) : pending);
+    if (acquired !== undefined) {
+      return new Held(this.#context, acquired, { watchDelayMs, identity: this.identify(options), lock });
+    }
+    if (method === 'try') return undefined;
+    throw new LeaseError('timeout', `${subject} is not free, and the timeout is 0`, { retryable: true });
+  }
+
+  async #observeWait(lock: LockMessage, pending: Promise<AcquiredKey | undefined>): Promise<AcquiredKey | undefined> {
+    const { clock } = this.#context.core;
+    const startMs = clock.monotonicMs();
+    const [result] = await Promise.allSettled([pending]);
+    const error = result.status === 'rejected' ? wrapError(result.reason) : undefined;
+    const outcome = result.status === 'rejected' ? 'failed' : result.value === undefined ? 'busy' : 'acquired';
+    channels.wait.publish({ ...lock, outcome, duration: clock.monotonicMs() - startMs, error });
+    return await pending;
+  }
+
+  /** `held` consists of `locks`. */
+  #hold(held: Held | HeldLocks, locks: readonly Held[], { callback, maxHoldMs }: LockArguments): unknown {
+    if (maxHoldMs !== undefined) for (const lock of locks) lock.startMaxHold(maxHoldMs);
     if (callback === undefined) return held;
-    const scope = { core: this.#context.core, key: acquired.key, isHolding: () => held.held() };
-    return runInScope(scope, () => held.run(callback));
+    const { core } = this.#context;
+    const scopes = locks.map((lock): CallbackScope => ({ core, key: lock.acquired.key, isHolding: () => lock.held() }));
+    return runInScopes(scopes, () => held.run(callback));
   }
 
   #waitFor(request: LockRequest): Promise<AcquiredKey> {
@@ -124,7 +186,7 @@ export class Locks {
     return this.#runWithinWait(timeoutMs === 0 ? undefined : timeoutMs, request, async (wait, onEntered) => {
       // Without a session to reuse, one request can create both the lease and the key.
       if (mode === exclusive && session === undefined && !this.#sessions.isActive(ttl)) {
-        const result = await this.#fastPath.try(queue, encodeIdentity(this.#identify(request.options)), ttl, wait);
+        const result = await this.#fastPath.try(queue, encodeIdentity(this.identify(request.options)), ttl, wait);
         if (result !== 'undecided') return result === 'taken' ? undefined : result;
       }
       return await this.#withCandidate(request, wait, onEntered, (candidate) => candidate.tryAcquire());
@@ -137,7 +199,7 @@ export class Locks {
     onEntered: () => void,
     action: (candidate: Candidate) => Promise<T>,
   ): Promise<T> {
-    const value = encodeIdentity(this.#identify(options));
+    const value = encodeIdentity(this.identify(options));
     for (;;) {
       const handle = await this.#sessions.acquire(options.session, options.ttl, wait.signal);
       const candidate = new Candidate(this.#context, { queue, mode, handle, value, onEntered }, wait);
@@ -154,9 +216,9 @@ export class Locks {
   async #runWithinWait<T>(timeoutMs: number | undefined, request: LockRequest, attempt: Attempt<T>): Promise<T> {
     const { signal, session } = request.options;
     const failsIfUnreached = signal === undefined && request.timeoutMs === undefined;
-    const options = { signal, timeoutMs, failsIfUnreached, subject: request.subject };
+    const options = { signal, timeoutMs, failsIfUnreached, subject: request.subject, waitedMs: request.waitedMs };
     const entering = this.#entering;
-    const waitedMs = entering.tryAcquire(1) ? 0 : await this.#waitForTurn(options);
+    const waitedMs = request.waitedMs + (entering.tryAcquire(1) ? 0 : await this.#waitForTurn(options));
     let isEntering = true;
     const finishEntering = (hasResponse = true): void => {
       if (isEntering) entering.release(1, hasResponse);
@@ -181,12 +243,12 @@ export class Locks {
   /** Resolves with the time that it took. */
   async #waitForTurn(options: WaitOptions): Promise<number> {
     const { core } = this.#context;
-    const { signal, timeoutMs = Number.POSITIVE_INFINITY } = options;
+    const { signal, timeoutMs = Number.POSITIVE_INFINITY, waitedMs = 0 } = options;
     const queuedMs = core.clock.monotonicMs();
     const deadlineMs = (): number =>
       endsAtFailure(core, options)
         ? Math.max(queuedMs, this.#entering.progressMs) + core.timeoutMs
-        : queuedMs + timeoutMs;
+        : queuedMs + timeoutMs - waitedMs;
     if (await this.#entering.wait(1, { signal, deadlineMs })) {
       const nowMs = core.clock.monotonicMs();
       // The requests ahead fail shortly before their timeout, and this one must not then wait for another.
@@ -200,17 +262,47 @@ export class Locks {
   }
 }
 
-/** Validates the arguments of a lock method. Throws `invalid_argument`. */
-function parseLockRequest(kind: LockKind, name: KeyLike, args: readonly unknown[], namespace: Uint8Array): LockRequest {
+/** Validates the arguments of a lock method that follow the name. Throws `invalid_argument`. */
+function parseLockArguments(args: readonly unknown[]): LockArguments {
   const [argument, callback] = typeof args[0] === 'function' ? [undefined, args[0]] : args;
-  const options: Partial<SemaphoreOptions> = argument ?? {};
-  const { limit, timeout } = options;
+  const options: LockOptions = argument ?? {};
   return {
-    queue: queueRange(name, namespace),
-    mode: kind === 'semaphore' ? semaphoreMode(limit) : kind === 'lock' ? exclusive : shared,
-    subject: `${kind} ${JSON.stringify(decodeUtf8(toBytes(name)))}`,
     options,
-    timeoutMs: timeout === undefined || timeout === Number.POSITIVE_INFINITY ? timeout : durationMs(timeout, 'timeout'),
-    callback: (callback ?? undefined) as LockCallback<unknown> | undefined,
+    timeoutMs: parseTimeoutMs(options.timeout),
+    maxHoldMs: parseMaxHoldMs(options.maxHold),
+    callback: (callback ?? undefined) as LockArguments['callback'],
+  };
+}
+
+/** The result may be infinite. */
+export function parseTimeoutMs(timeout: Duration | undefined): number | undefined {
+  return timeout === undefined || timeout === Number.POSITIVE_INFINITY ? timeout : durationMs(timeout, 'timeout');
+}
+
+/** Undefined if it is unlimited. */
+export function parseMaxHoldMs(maxHold: Duration | undefined): number | undefined {
+  if (maxHold === undefined || maxHold === Number.POSITIVE_INFINITY) return undefined;
+  const ms = durationMs(maxHold, 'maxHold');
+  if (ms === 0) throw invalidArgument("maxHold is 0; omit it for no limit, or give a time, as in { maxHold: '5m' }");
+  return ms;
+}
+
+/** Throws `invalid_argument`. */
+function createRequest(
+  kind: LockKind,
+  key: KeyLike,
+  { options, timeoutMs }: LockArguments,
+  namespace: Uint8Array,
+): LockRequest {
+  const { limit }: Partial<SemaphoreOptions> = options;
+  const name = decodeUtf8(toBytes(key));
+  return {
+    lock: { name, kind },
+    queue: queueRange(key, namespace),
+    mode: kind === 'semaphore' ? semaphoreMode(limit) : kind === 'lock' ? exclusive : shared,
+    subject: `${kind} ${JSON.stringify(name)}`,
+    options,
+    timeoutMs,
+    waitedMs: 0,
   };
 }

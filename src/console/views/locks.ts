@@ -5,15 +5,13 @@
 import { lockRows } from '../../listing/format.ts';
 import type { LockInfo } from '../../listing/read.ts';
 import { ApiError } from '../api.ts';
-import { byId, element, setText } from '../dom.ts';
+import { byId, setText } from '../dom.ts';
 import { formatCount, formatDuration, formatError } from '../format.ts';
 import { holdersShownMax, LockList } from '../locks.ts';
+import { showRows } from './table.ts';
 
 const refreshIntervalMs = 3_000;
-const cellLengthMax = 120;
-const table = byId('locks');
-const body = table.querySelector('tbody') as HTMLElement;
-const titles = Array.from(table.querySelectorAll('th'), ({ textContent }) => textContent ?? '');
+const table = byId<HTMLTableElement>('locks');
 const note = byId('locks-note');
 const nextButton = byId('locks-next');
 let prefix = '';
@@ -63,14 +61,7 @@ function describeScreen(count: number, hasMore: boolean): string {
 }
 
 function render(locks: readonly LockInfo[], text: string, hasMore: boolean): void {
-  const rows = locks.flatMap(shownRows);
-  // Rows are reused, so that a refresh keeps the user's selection.
-  while (body.children.length > rows.length) body.lastElementChild?.remove();
-  for (const [index, cells] of rows.entries()) {
-    const row = body.children[index] ?? body.appendChild(newRow());
-    for (const [column, cell] of cells.entries()) setText(row.children[column] as Element, shorten(cell));
-  }
-  table.hidden = rows.length === 0;
+  showRows(table, locks.flatMap(shownRows));
   nextButton.hidden = !hasMore;
   setText(note, text);
 }
@@ -81,18 +72,6 @@ function shownRows(lock: LockInfo): readonly (readonly string[])[] {
   const more = rows.length - holdersShownMax;
   if (more <= 0) return rows;
   return [...rows.slice(0, holdersShownMax), [name, kind, '-', '-', waiters, `and ${formatCount(more)} more holders`]];
-}
-
-function shorten(text: string): string {
-  const characters = [...text];
-  return characters.length > cellLengthMax ? `${characters.slice(0, cellLengthMax).join('')}…` : text;
-}
-
-/** A narrow screen shows each cell's title beside it. */
-function newRow(): HTMLElement {
-  const row = element('tr');
-  for (const title of titles) row.insertCell().setAttribute('data-title', title);
-  return row;
 }
 
 byId('locks-form').addEventListener('submit', (event) => {

@@ -1,0 +1,47 @@
+/** Implements `client.unlock`, which deletes the keys of a lock's holders. */
+import { encodeIdentity } from '../../listing/identity.ts';
+import type { LockHolder } from '../../listing/read.ts';
+import { usageError } from '../arguments/check.ts';
+import { createBudget } from '../budget.ts';
+import type { LeaseContext } from '../lease/lease.ts';
+import type { CallSettings } from '../transport/calls.ts';
+import { concatBytes, type KeyLike, toBytes } from '../values.ts';
+import type { Cleanup } from './cleanup.ts';
+import { isNested, queueRange } from './queue-txns.ts';
+import { scanLocks } from './scan.ts';
+
+/** Options of `client.unlock`. */
+export interface UnlockOptions extends CallSettings {
+  /** Releases only the acquisition with this fencing token, given as a bigint or in decimal digits. */
+  readonly token?: bigint | string;
+}
+
+export const unlockUsage = 'await client.unlock(name, { token, timeout, signal }?)';
+
+/** `caller` identifies this process for `leasectl why`. */
+export async function unlock(
+  context: LeaseContext & { readonly cleanup: Cleanup; readonly caller: string },
+  name: KeyLike,
+  options: UnlockOptions,
+): Promise<readonly LockHolder[]> {
+  const { core, cleanup, caller } = context;
+  // A token that is undefined by mistake must not release whoever holds the lock.
+  if ('token' in options && !/^[1-9]\d*$/.test(String(options.token))) {
+    throw usageError("token must be a holder's fencing token; omit it to release every holder", unlockUsage);
+  }
+  const token = options.token === undefined ? undefined : BigInt(options.token);
+  const prefix = queueRange(name, toBytes('')).key;
+  const budget = createBudget(core, options);
+  const released: LockHolder[] = [];
+  for await (const { holders } of scanLocks(context, { ...budget(), prefix })) {
+    for (const holder of holders) {
+      if (isNested(holder.key, prefix) || (token !== undefined && holder.token !== token)) continue;
+      // The value of an election's key or of another client's lock is not ours to change.
+      const { host, pid, label } = holder;
+      const lastValue = host === undefined ? undefined : encodeIdentity({ host, pid, label, unlockedBy: caller });
+      const key = concatBytes(core.namespace, holder.key);
+      if (await cleanup.delete({ key, token: holder.token, lastValue }, budget())) released.push(holder);
+    }
+  }
+  return released;
+}
