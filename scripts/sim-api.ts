@@ -13,7 +13,8 @@ saw is checked for mutual exclusion, rising tokens and the lease guarantees. Eve
 fault, and checks that the clients of that member leave no lock unused. See docs/internals/testing.md.
 
   --enrollment  instead, simulate members with a cluster file, under wiped disks, moves, clones, partitions and crashes
-  --seeds=N     number of seeds (default 50)
+  --once        instead, simulate five instances that call client.once for 1,000 periods, with skewed clocks and faults
+  --seeds=N     number of seeds (default 50; 8 with --once)
   --seed=0x…    run this seed and print its faults; with --seeds, the first seed (default: random)
   --jobs=N      parallel processes (default 1; this machine has ${availableParallelism()} cores)
   --help
@@ -25,15 +26,15 @@ const commandLine: CommandLine = new CommandLine({
   name: 'sim:api',
   help,
   values: ['seeds', 'seed', 'jobs'],
-  switches: ['enrollment'],
+  switches: ['enrollment', 'once'],
 });
 const { flags } = commandLine;
-const isEnrollment = flags.has('enrollment');
+const variant = ['enrollment', 'once'].find((name) => flags.has(name));
 process.exitCode = await main();
 
 async function main(): Promise<number> {
   const first = commandLine.seed();
-  const count = commandLine.count('seeds', flags.has('seed') ? 1 : 50);
+  const count = commandLine.count('seeds', flags.has('seed') ? 1 : variant === 'once' ? 8 : 50);
   const jobs = commandLine.count('jobs', 1);
   const commit = currentCommit();
   const startMs = performance.now();
@@ -42,12 +43,12 @@ async function main(): Promise<number> {
   const onPassed = (result: ApiSeedPassed): undefined => {
     simulatedMs += result.simulatedMs;
     for (const [name, number] of Object.entries(result.counts)) totals.set(name, (totals.get(name) ?? 0) + number);
-    if (++passed % 25 === 0) printLine(`${passed}/${count} seeds`);
+    if (++passed % 25 === 0 || variant === 'once') printLine(`${passed}/${count} seeds`);
   };
   printLine(`${count} ${count === 1 ? 'seed' : 'seeds'} from 0x${first.toString(16)}`);
-  const worker = `test/sim/${isEnrollment ? 'enrollment' : 'api'}/seeds-process.ts`;
+  const worker = `test/sim/${variant ?? 'api'}/seeds-process.ts`;
   const failed =
-    count === 1 && !isEnrollment
+    count === 1 && variant === undefined
       ? await runApiSeed(first, printLine).then((result) => (result.type === 'failed' ? result : onPassed(result)))
       : await runWorkers<ApiSeedPassed, ApiSeedFailed>(
           worker,
@@ -58,7 +59,7 @@ async function main(): Promise<number> {
   if (failed !== undefined) {
     printLine(`FAILED in seed ${failed.seed}, after ${passed} that passed: ${failed.message}`);
     printLine(
-      `commit ${commit}; replay: npm run sim:api -- ${isEnrollment ? '--enrollment ' : ''}--seed=${failed.seed}`,
+      `commit ${commit}; replay: npm run sim:api -- ${variant === undefined ? '' : `--${variant} `}--seed=${failed.seed}`,
     );
     return 1;
   }

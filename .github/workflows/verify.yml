@@ -12,7 +12,7 @@ jobs:
       fail-fast: false
       matrix:
         parts:
-          - model sim api-sim enrollment-sim holders
+          - model sim api-sim enrollment-sim once-sim holders
           - mutants fuzz
           - matrix chaos soak members damage
           - tests upgrades released-tests anywhere

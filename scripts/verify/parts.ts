@@ -30,6 +30,7 @@ export function allParts(seed: number, jobs: number): readonly Part[] {
     npmPart('model', 'model'),
     ...simParts(Object.keys(profiles), 20, seed, jobs),
     npmPart('api-sim', 'sim:api', `--seeds=1000 ${seedFlags}`),
+    npmPart('once-sim', 'sim:api', `--once --seeds=8 ${seedFlags}`),
     npmPart('enrollment-sim', 'sim:api', `--enrollment --seeds=2000 ${seedFlags}`),
     npmPart('holders:simulated', 'holders', `--rounds=2000 ${seedFlags}`),
     npmPart('holders:real', 'holders', `--real --rounds=20 --seed=${seed}`),

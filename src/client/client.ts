@@ -29,6 +29,7 @@ import { QueueMonitors } from './lock/queue-monitor.ts';
 import { type ScanLocksOptions, scanLocks } from './lock/scan.ts';
 import { openSession, type Session, type SessionOptions } from './lock/session.ts';
 import { type UnlockOptions, unlock, unlockUsage } from './lock/unlock.ts';
+import { Corrections } from './once/corrections.ts';
 import { OnceCall, type OnceContext } from './once/once.ts';
 import { type Job, type OnceOptions, onceUsage, parseOnceRequest } from './once/options.ts';
 import type { OnceResult } from './once/result.ts';
@@ -190,7 +191,7 @@ export class Client extends LeaseClient implements AsyncDisposable {
       new TryLockFastPath(this.leaseParts, cleanup),
       options?.label,
     );
-    this.#onceContext = { ...this.leaseParts, locks: this.#locks, warnedJobs: new Set() };
+    this.#onceContext = { ...this.leaseParts, locks: this.#locks, corrections: new Corrections() };
   }
 
   /** Reads one key. Returns undefined if it does not exist. */

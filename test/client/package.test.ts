@@ -147,6 +147,28 @@ test('TypeScript compiles it to CommonJS with moduleResolution node', { timeout:
   expect(node('classic.js')).toBe(`${expected}\n`);
 });
 
+test('strict TypeScript knows the results of once, unlock and several names', { timeout: 180_000 }, () => {
+  write(
+    'calls.mts',
+    `import { Client, type OnceResult } from 'leasehold/client';
+    const client = new Client({ endpoints: [String(process.env.ENDPOINT)] });
+    const call = (): Promise<OnceResult<number>> => client.once('typed', { occurrence: 'a' }, (job) => job.attempt);
+    const results = [await call(), await call()].map((result) => (result.ran ? result.value.toFixed() : result.reason));
+    const held = await client.lock(['x', 'y'], { maxHold: '1m' });
+    const released = await client.unlock('y', { token: held.tokens.y });
+    console.log(String([...results, released.length]));
+    await client.close();
+    // @ts-expect-error
+    held.tokens.z;
+    // @ts-expect-error
+    const both = () => client.once('a', { every: '1h', occurrence: 'a' }, () => {});
+    // @ts-expect-error
+    const neither = () => client.once('a', { retry: true }, () => {});`,
+  );
+  tsc('--module', 'node16', 'calls.mts');
+  expect(node('calls.mjs')).toBe('1,succeeded,1\n');
+});
+
 test('CommonJS and ES modules share its types under module node16', { timeout: 180_000 }, () => {
   write('make.cts', `${imports}\nexport const required = Client;`);
   write(

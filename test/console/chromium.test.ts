@@ -144,6 +144,24 @@ describe('the console', () => {
     await listLocks('');
   });
 
+  test("shows each job's last run as text, also in a namespace", async () => {
+    await using client = new Client({ endpoints: cluster.endpoints, label: 'worker' });
+    await using shop = new Client({ endpoints: cluster.endpoints, namespace: 'shop/' });
+    await client.once('backup/db', { occurrence: 'monday' }, () => Promise.reject(new Error(key))).catch(() => {});
+    await client.once('report', { every: '1h' }, () => {});
+    await shop.once('invoices', { every: '1d' }, () => {});
+    await expectText('#jobs', 'succeeded');
+    const [name, occurrence, started, took, where, result] = await page.locator('#jobs td').allTextContents();
+    expect([name, occurrence, result]).toEqual(['backup/db', 'monday', `failed: ${key}`]);
+    expect(where).toBe(`${hostname()} pid ${process.pid} (worker)`);
+    expect(Math.abs(Date.parse(started) - Date.now())).toBeLessThan(60_000);
+    expect(took).toMatch(/^\d+ ms$/);
+    await checkLayout('jobs');
+    await page.locator('#jobs-namespace').fill('shop/');
+    await page.locator('#jobs-namespace').press('Enter');
+    await expect.poll(() => page.locator('#jobs td:first-child').allTextContents()).toEqual(['invoices']);
+  });
+
   test('lists a lock with thousands of readers', async () => {
     await using client = new Client({ endpoints: cluster.endpoints });
     await using session = await client.session({ ttl: '60s' });

@@ -14,6 +14,7 @@ import { leaseStateMutants } from './catalog/lease-state.ts';
 import { lockMutants } from './catalog/lock.ts';
 import { membershipMutants } from './catalog/membership.ts';
 import { modelMutants } from './catalog/model.ts';
+import { onceMutants } from './catalog/once.ts';
 import { raftMutants } from './catalog/raft.ts';
 import { rareMutants } from './catalog/rare.ts';
 import { recoveryMutants } from './catalog/recovery.ts';
@@ -46,6 +47,7 @@ export const mutants: readonly Mutant[] = [
   ...modelMutants,
   ...rareMutants,
   ...clientMutants,
+  ...onceMutants,
   ...corruptionMutants,
   ...authMutants,
   ...healthMutants,

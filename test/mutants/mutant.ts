@@ -13,7 +13,7 @@ export interface Edit {
 /**
  * The simulation to run: a simulator profile (`sim:usual`), Raft alone (`raft`, or `changes` with membership changes),
  * three primaries over one log (`primary`), the client library (`holders`, or `busy-holders` with concurrent calls),
- * clients of the API layer (`api`), members with a cluster file (`enrollment`), a
+ * clients of the API layer (`api`), members with a cluster file (`enrollment`), instances that call `once` (`once`), a
  * scripted scenario (`scenario:cut-at-every-stage`), or a stored input that once failed (`regression:V2-60`).
  */
 export type SearchName =
@@ -24,6 +24,7 @@ export type SearchName =
   | 'busy-holders'
   | 'api'
   | 'enrollment'
+  | 'once'
   | `${'sim' | 'scenario' | 'regression'}:${string}`;
 
 export interface Mutant {
@@ -31,7 +32,7 @@ export interface Mutant {
    * For example `M22`. A variant adds a letter. Prefixes: O etcd's bugs, C model checker cases, T remaining TTLs, Y
    * locks, Z compaction and nested transactions, Q corruption detection, H client library, U authentication, X rare
    * cases, P partial failures, BL apply backlog, E expiry under load, N recovery, FC follower commit, CF cluster
-   * files, G bugs that a regression input found, M all others.
+   * files, J jobs, G bugs that a regression input found, M all others.
    */
   readonly id: string;
   /** What the change does, in one line. */

@@ -8,6 +8,7 @@ import { runRound } from '../client/faults/round.ts';
 import { PrimarySimulation } from '../lessor/primary/simulation.ts';
 import { runApiSimulation } from '../sim/api/run.ts';
 import { runEnrollment } from '../sim/enrollment/run.ts';
+import { runJobs } from '../sim/once/run.ts';
 import { runRaftSimulation } from '../sim/raft/simulation.ts';
 import { runSchedule } from '../sim/run.ts';
 import { generateSchedule } from '../sim/schedule/generate.ts';
@@ -30,6 +31,8 @@ export async function runSearch(name: SearchName, seed: number): Promise<void> {
     await runApiSimulation(BigInt(seed));
   } else if (name === 'enrollment') {
     await runEnrollment(BigInt(seed));
+  } else if (name === 'once') {
+    await runJobs(BigInt(seed), 100);
   } else if (name.startsWith('scenario:')) {
     const scenario = scenarios[name.slice('scenario:'.length)];
     if (scenario === undefined) throw new Error(`no scenario is called ${name}`);

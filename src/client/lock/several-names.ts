@@ -6,7 +6,7 @@
  */
 import { onAbort } from '../abort.ts';
 import { usageError } from '../arguments/check.ts';
-import { LeaseError } from '../errors.ts';
+import { closedError, LeaseError } from '../errors.ts';
 import { keyId, toBytes } from '../values.ts';
 import type { Held } from './held.ts';
 import type { QueueContext } from './queue.ts';
@@ -32,7 +32,7 @@ export function sortNames(names: readonly unknown[]): readonly string[] {
 
 /** Resolves to all locks, or to undefined if one is not free. Unless it has all, it releases those that it has. */
 export async function acquireInOrder(
-  { cleanup }: QueueContext,
+  { core, cleanup }: QueueContext,
   names: readonly string[],
   callerSignal: AbortSignal | undefined,
   acquireOne: AcquireOne,
@@ -59,6 +59,7 @@ export async function acquireInOrder(
       isComplete = true;
       return locks;
     } catch (error) {
+      if (core.closed.aborted) throw closedError('the client');
       const lost = findLost();
       const isCausedByLoss =
         error instanceof LeaseError && ['cancelled', 'lease_lost', 'not_held'].includes(error.code);

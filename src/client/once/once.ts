@@ -17,6 +17,7 @@ import type { Locks } from '../lock/locks.ts';
 import { lostError } from '../lock/wait.ts';
 import { recordRetry } from '../refusals.ts';
 import { retry } from '../retry.ts';
+import type { Corrections } from './corrections.ts';
 import type { Job, JobContext, OnceRequest } from './options.ts';
 import { type JobState, RecordStore } from './record.ts';
 import type { OnceResult, Skipped } from './result.ts';
@@ -24,8 +25,7 @@ import { type Occurrence, periodAt, periodsBehind, stateOf, withNamed } from './
 
 export interface OnceContext extends LeaseContext {
   readonly locks: Locks;
-  /** The jobs for which the client has warned of its clock. */
-  readonly warnedJobs: Set<string>;
+  readonly corrections: Corrections;
 }
 
 /** What one read has shown. */
@@ -130,16 +130,21 @@ export class OnceCall {
     const state = await this.#store.read(settings);
     if (typeof schedule === 'string') return { ...state, occurrence: { name: schedule }, correctionMs: 0 };
     if (this.#observation?.modRevision === state.modRevision) return { ...this.#observation, ...state };
-    const period = state.record?.period;
-    let behind = 0;
-    if (period !== undefined) {
-      const sinceRecordMs = await this.#store.readElapsedMs(period, state.modRevision, settings);
-      behind = periodsBehind(period, sinceRecordMs, this.#clockMs(), schedule);
-      if (behind > 0) this.#warnOfClock(behind, period);
-    }
-    const correctionMs = behind * schedule;
+    const correctionMs = (await this.#measurePeriodsBehind(state, schedule)) * schedule;
     this.#observation = { ...state, occurrence: periodAt(this.#called.wallMs + correctionMs, schedule), correctionMs };
     return this.#observation;
+  }
+
+  async #measurePeriodsBehind({ record, createRevision, modRevision }: JobState, everyMs: number): Promise<number> {
+    if (record?.period === undefined) return 0;
+    const { corrections } = this.#context;
+    const { name, options } = this.#request;
+    const sinceRecordMs = await this.#store.readElapsedMs(record.period, modRevision, { signal: options.signal });
+    const periods = periodsBehind(record.period, sinceRecordMs, this.#clockMs(), everyMs);
+    if (periods > 0 && !corrections.has(name)) this.#warnOfClock(periods, record.period);
+    // Without its lease, the result is an assumption.
+    if (sinceRecordMs === undefined) return periods;
+    return corrections.update(name, { periods, everyMs, createRevision, measured: this.#called });
   }
 
   /** This host's wall clock. A step back during the call is ignored, because it would count as being behind. */
@@ -168,7 +173,9 @@ export class OnceCall {
     let { period, named = [] } = previous ?? {};
     const [oldLease, isPeriod] = [period?.lease, typeof schedule === 'number'];
     if (typeof schedule === 'number') {
-      const timeMs = this.#clockMs() + correctionMs;
+      // A step forward during the call must not be added to a correction that was measured before it.
+      const waitedMs = Math.floor(this.#context.core.clock.monotonicMs() - this.#called.monotonicMs);
+      const timeMs = this.#called.wallMs + waitedMs + correctionMs;
       const clockHost = correctionMs > 0 && period !== undefined ? period.clockHost : host;
       const lease = await this.#store.grantLease(schedule);
       period = { startMs: occurrence.startMs ?? 0, succeeded: false, timeMs, lease, clockHost };
@@ -237,9 +244,6 @@ export class OnceCall {
   }
 
   #warnOfClock(periods: number, { clockHost }: PeriodRecord): void {
-    const { warnedJobs } = this.#context;
-    if (warnedJobs.has(this.#request.name)) return;
-    warnedJobs.add(this.#request.name);
     warn(
       `${this.#subject}: this host's clock is ${periods} ${periods === 1 ? 'period' : 'periods'} behind the clock that ` +
         `${clockHost} had when it ran the job. The job still runs once per period, and its occurrences follow the ` +

@@ -18,7 +18,8 @@ import { getHeader } from '../wire/codec.ts';
 /** A job's keys at one revision. */
 export interface JobState {
   readonly record: JobRecord | undefined;
-  /** Of the record; 0 if there is none. */
+  /** Both of the record; 0 if there is none. */
+  readonly createRevision: bigint;
   readonly modRevision: bigint;
   readonly isLocked: boolean;
 }
@@ -55,7 +56,8 @@ export class RecordStore {
       const key = JSON.stringify(this.keyText);
       throw invalidArgument(`the key ${key} is not the record of a job; delete it, or give the job another name`);
     }
-    return { record, modRevision: kv?.modRevision ?? 0n, isLocked: lockTokens.length > 0 };
+    const { createRevision = 0n, modRevision = 0n } = kv ?? {};
+    return { record, createRevision, modRevision, isLocked: lockTokens.length > 0 };
   }
 
   /**

@@ -20,8 +20,9 @@ export function useCluster(members = 1) {
     client: undefined,
     path: (name) => join(host.cluster.directory, name),
     read: (name) => (existsSync(host.path(name)) ? readFileSync(host.path(name), 'utf8') : ''),
-    lock(args, endpoints = host.cluster.endpoints) {
-      const argv = [leasectlPath, `--endpoints=${endpoints}`, 'lock', ...args];
+    lock: (args, endpoints) => host.leasectl(['lock', ...args], endpoints),
+    leasectl(args, endpoints = host.cluster.endpoints) {
+      const argv = [leasectlPath, `--endpoints=${endpoints}`, ...args];
       // Detached, so that it has no controlling terminal, wherever the tests run.
       const child = spawn(process.execPath, argv, {
         cwd: host.cluster.directory,

@@ -1,10 +1,11 @@
 /**
- * Semaphores and read-write locks on a real etcd, whose Lock service is the mutex of its Go client.
+ * Lock modes, jobs and the other lock calls on a real etcd, whose Lock service is the mutex of its Go client.
  * @module-tag etcd
  */
 import { afterAll, afterEach, beforeAll } from 'vitest';
 import { startEtcd } from '../../support/etcd-cluster.ts';
 import { referenceEtcd } from '../../support/etcd-programs.ts';
+import { testLockCalls } from './calls.ts';
 import { LockFixture } from './fixture.ts';
 import { testLockModes } from './modes.ts';
 
@@ -18,3 +19,4 @@ afterEach(() => fixture?.closeClients());
 afterAll(() => fixture?.stop());
 
 testLockModes(() => fixture);
+testLockCalls(() => fixture);

@@ -1,5 +1,6 @@
-/** Tests semaphores and read-write locks against a real member. */
+/** Tests lock modes, jobs and the other lock calls against a real member. */
 import { afterAll, afterEach, beforeAll } from 'vitest';
+import { testLockCalls } from './calls.ts';
 import { LockFixture } from './fixture.ts';
 import { testLockModes } from './modes.ts';
 
@@ -11,3 +12,4 @@ afterEach(() => fixture.closeClients());
 afterAll(() => fixture.stop());
 
 testLockModes(() => fixture);
+testLockCalls(() => fixture);

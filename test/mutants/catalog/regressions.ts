@@ -111,4 +111,13 @@ export const regressionMutants: readonly Mutant[] = [
       edit('test/sim/faults/corruption.ts', '.filter((name) => name !== repairJournalName)', ''),
     ),
   ),
+  pair(
+    'G11',
+    'L3-1',
+    bug(
+      "the model of a member's clock counts a pause between its boot and its first turn as a stall",
+      'L3',
+      edit('test/sim/checks/checks.ts', 'if (this.#times.hasStarted(id)) this', 'this'),
+    ),
+  ),
 ];

@@ -14,10 +14,14 @@ export interface ApiSeedFailed {
 }
 
 /** Every fourth seed has one long fault instead of many short ones. */
-export async function runApiSeed(seed: bigint, trace?: Trace): Promise<ApiSeedPassed | ApiSeedFailed> {
+export function runApiSeed(seed: bigint, trace?: Trace): Promise<ApiSeedPassed | ApiSeedFailed> {
   const run = seed % 4n === 3n ? runUnusedLocks : runApiSimulation;
+  return toSeedResult(seed, run(seed, trace));
+}
+
+export async function toSeedResult(seed: bigint, report: Promise<RunReport>): Promise<ApiSeedPassed | ApiSeedFailed> {
   try {
-    return { type: 'passed', ...(await run(seed, trace)) };
+    return { type: 'passed', ...(await report) };
   } catch (error) {
     const message = error instanceof Violation ? error.message : `${error instanceof Error ? error.stack : error}`;
     return { type: 'failed', seed: `0x${seed.toString(16)}`, message };

@@ -92,7 +92,8 @@ export class Checks implements Observer {
   }
 
   restored({ id, node }: ObservedMember): void {
-    this.#times.turn(id);
+    // At boot, this precedes the first turn, with which a member's clock starts.
+    if (this.#times.hasStarted(id)) this.#times.turn(id);
     this.#promotionDeadlines.restored(id);
     if (node !== undefined) this.state.restored({ id, machine: node.machine });
   }

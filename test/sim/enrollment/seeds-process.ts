@@ -2,7 +2,7 @@
  * A worker process that prints one JSON line for each seed, and stops at the first failure. Arguments: first seed,
  * number of seeds, stride, and optionally `trace`, which prints the events to stderr.
  */
-import { Violation } from '../violation.ts';
+import { toSeedResult } from '../api/seed-result.ts';
 import { runEnrollment } from './run.ts';
 
 const [first, count, stride, mode] = process.argv.slice(2);
@@ -10,14 +10,7 @@ const trace = mode === 'trace' ? (line: string) => void process.stderr.write(`${
 
 for (let i = 0n; i < Number(count); i++) {
   const seed = BigInt(first) + i * BigInt(stride);
-  const result = await runEnrollment(seed, trace).then(
-    (report) => ({ type: 'passed', ...report }),
-    (error) => ({
-      type: 'failed',
-      seed: `0x${seed.toString(16)}`,
-      message: error instanceof Violation ? error.message : error.stack,
-    }),
-  );
+  const result = await toSeedResult(seed, runEnrollment(seed, trace));
   process.stdout.write(`${JSON.stringify(result)}\n`);
   if (result.type === 'failed') break;
 }

@@ -36,6 +36,11 @@ export class LessorTimes {
     this.#clocks.set(id, { read, monoMs: undefined, nowMs, dueMs: nowMs, withheld: [], isFrozen: false });
   }
 
+  /** Whether the member has had a turn since it booted. */
+  hasStarted(id: MemberId): boolean {
+    return this.#clocks.get(id)?.monoMs !== undefined;
+  }
+
   /** Advances the clock for the current turn. */
   turn(id: MemberId): void {
     const clock = this.#clocks.get(id);

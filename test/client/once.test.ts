@@ -1,0 +1,187 @@
+/** `client.once` in scripted cases. Random faults are in test/sim/once. */
+import { afterEach, beforeEach, expect, test, vi } from 'vitest';
+import { Client } from '../../src/client/client.ts';
+import { sleep } from '../../src/client/clock.ts';
+import { simulated } from './simulated.ts';
+
+const every = 20_000;
+const hang = () => new Promise(() => {});
+const fail = () => Promise.reject(new Error('disk full'));
+const outcome = (result) => (result.ran ? 'ran' : result.reason);
+const untilNextPeriod = ({ clock }, earlyMs = 0) =>
+  sleep(clock, every - ((clock.wallMs() + 3_000) % every) + 3_000 - earlyMs);
+
+let warn: ReturnType<typeof vi.spyOn>;
+beforeEach(() => {
+  warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
+});
+afterEach(() => warn.mockRestore());
+
+test('a timer that is early or late by turns runs each period once', () =>
+  simulated(async ({ cluster, client, other }) => {
+    const occurrences = [];
+    for (const earlyMs of [0, 2_000, -2_000, 1, 0]) {
+      await untilNextPeriod(cluster, earlyMs);
+      for (const each of [client, other]) await each.once('a', { every }, (job) => occurrences.push(job.occurrence));
+    }
+    const minutes = ['00:20', '00:40', '01:00', '01:20', '01:40'];
+    expect(occurrences).toEqual(minutes.map((time) => `2026-01-01T00:${time}.000Z`));
+    expect(warn).not.toHaveBeenCalled();
+  }));
+
+test('a clock that was a year ahead suppresses no run and is reported, until the record is deleted', () =>
+  simulated(async ({ cluster, host, client, other }) => {
+    host.jumpWall(365 * 86_400_000);
+    await untilNextPeriod(cluster);
+    await client.once('a', { every }, () => {});
+    const call = async () => {
+      await untilNextPeriod(cluster);
+      return [await other.once('a', { every }, () => {}), await other.once('a', { every }, () => {})];
+    };
+    expect([...(await call()), ...(await call())].map(outcome)).toEqual(['ran', 'succeeded', 'ran', 'succeeded']);
+    expect(warn.mock.calls).toEqual([
+      [expect.stringMatching(/1576800 periods behind.*once:a:last/), 'LeaseholdWarning'],
+    ]);
+    await other.delete('once:a:last');
+    await call();
+    expect((await call())[0]).toMatchObject({ ran: true, occurrence: '2026-01-01T00:01:40.000Z' });
+  }));
+
+test('without its lease, a job repeats nothing, and a clock that is behind still runs it', () =>
+  simulated(async ({ cluster, host, client, other }) => {
+    await other.once('a', { every }, () => {});
+    await sleep(cluster.clock, 100);
+    for (const id of await other.leases()) await other.revoke(id);
+    expect(outcome(await other.once('a', { every }, () => {}))).toBe('succeeded');
+    host.jumpWall(-1_000 * every);
+    await untilNextPeriod(cluster);
+    expect(await client.once('a', { every }, () => {})).toMatchObject({
+      ran: true,
+      occurrence: '2026-01-01T00:00:20.000Z',
+    });
+  }));
+
+test('a failure is repeated only by a call with retry, and a success by none', () =>
+  simulated(async ({ client, other }) => {
+    await expect(client.once('a', { occurrence: 'x' }, fail)).rejects.toThrow('disk full');
+    expect(await other.once('a', { occurrence: 'x' }, hang)).toMatchObject({
+      reason: 'failed',
+      lastRun: { result: 'failed', error: 'disk full', attempt: 1 },
+    });
+    expect((await other.once('a', { occurrence: 'x', retry: true }, (job) => job.attempt)).value).toBe(2);
+    expect(outcome(await other.once('a', { occurrence: 'x', retry: true }, hang))).toBe('succeeded');
+  }));
+
+test('a call with retry waits for a run, and repeats it after its process has crashed', () =>
+  simulated(async ({ cluster, host, client, other, timed }) => {
+    void client.once('a', { occurrence: 'x', ttl: '5s' }, hang);
+    await sleep(cluster.clock, 100);
+    expect(await timed(other.once('a', { occurrence: 'x' }, hang).then(outcome))).toMatchObject({ value: 'running' });
+    cluster.clock.after(30_000, () => host.kill());
+    const { value, ms } = await timed(other.once('a', { occurrence: 'x', retry: true }, (job) => job.attempt));
+    expect(value.value).toBe(2);
+    expect(ms).toBeGreaterThan(30_000);
+    expect(ms).toBeLessThan(37_500);
+  }));
+
+test('a run that hangs makes later calls wait for their period, until maxHold ends it', () =>
+  simulated(async ({ cluster, client, other, timed }) => {
+    await untilNextPeriod(cluster);
+    const hanging = client.once('a', { every, maxHold: 2.5 * every }, hang).catch((error) => error.code);
+    await sleep(cluster.clock, every);
+    expect(await timed(other.once('a', { every, timeout: 0 }, hang).then(outcome))).toMatchObject({ value: 'busy' });
+    const { value, ms } = await timed(other.once('a', { every }, hang));
+    expect(value.message).toMatch(/^job "a" did not run for .*00:40.000Z: .*00:20.000Z is still running on/);
+    expect(Math.round(ms / 500)).toBe(35);
+    await untilNextPeriod(cluster, every);
+    expect(outcome(await other.once('a', { every }, () => {}))).toBe('ran');
+    expect(await hanging).toBe('not_held');
+  }));
+
+test('a job whose lock is lost is recorded as lost, even if it returns', () =>
+  simulated(async ({ cluster, client, other }) => {
+    const job = async ({ signal }) => {
+      await other.unlock('once:a');
+      await sleep(cluster.clock, 5_000, signal);
+    };
+    await expect(client.once('a', { occurrence: 'x' }, job)).rejects.toMatchObject({
+      code: 'not_held',
+      mayHaveApplied: true,
+    });
+    expect((await other.once('a', { occurrence: 'x' }, hang)).lastRun.result).toBe('lost');
+  }));
+
+test('a start whose response was lost does not cost the occurrence its run', () =>
+  simulated(async ({ cluster, host, client, other }) => {
+    const watch = other.watch({ prefix: 'once:a/' });
+    await sleep(cluster.clock, 100);
+    // Responses are slow, so that the start is sent well after the lock was acquired, and answered well after that.
+    host.slow(0, 200);
+    const call = client.once('a', { occurrence: 'x', ttl: '3s' }, (job) => job.attempt);
+    await watch[Symbol.asyncIterator]().next();
+    await sleep(cluster.clock, 300);
+    host.isolate('answers');
+    await sleep(cluster.clock, 8_000);
+    expect((await other.once('a', { occurrence: 'x' }, hang)).lastRun.result).toBe('lost');
+    host.heal();
+    expect(await call).toMatchObject({ ran: true, value: 1 });
+  }));
+
+test('named occurrences are remembered in any order, and neither the record nor the leases grow', () =>
+  simulated(async ({ cluster, host, client }) => {
+    const run = async (occurrence) => outcome(await client.once('a', { occurrence }, () => {}));
+    expect([await run('tue'), await run('mon'), await run('tue')]).toEqual(['ran', 'ran', 'succeeded']);
+    const sizes = [];
+    for (let day = 100; day < 250; day++) {
+      await run(`day ${day}`);
+      host.jumpWall(every);
+      await client.once('b', { every }, () => {});
+      if (day === 200 || day === 249) {
+        sizes.push((await client.list({ all: true })).items.map(({ value }) => value.length));
+      }
+    }
+    // The tokens gain a digit.
+    expect(sizes[1].map((size, index) => size - sizes[0][index] <= 1)).toEqual([true, true]);
+    expect([await run('day 150'), await run('day 149')]).toEqual(['succeeded', 'ran']);
+    await sleep(cluster.clock, 20_000);
+    expect(await client.leases()).toHaveLength(1);
+  }));
+
+test('jobs with nested names are independent of each other and of locks', () =>
+  simulated(async ({ client }) => {
+    const inner = () => client.once('backup', { every, timeout: 0 }, () => client.tryLock('backup', () => 'free'));
+    expect(await client.once('backup/db', { every }, inner)).toMatchObject({ value: { value: 'free' } });
+  }));
+
+test('a key that is no record is reported and kept', () =>
+  simulated(async ({ client }) => {
+    await client.put('once:a:last', '{"client":"leasehold"}');
+    await expect(client.once('a', { every }, hang)).rejects.toThrow('"once:a:last" is not the record of a job');
+    expect((await client.get('once:a:last')).text).toBe('{"client":"leasehold"}');
+  }));
+
+test('a wait outlasts an outage, and ends with its signal or its client', () =>
+  simulated(async ({ cluster, host, client, other }) => {
+    await client.count('a');
+    host.isolate();
+    cluster.clock.after(30_000, () => host.heal());
+    expect(outcome(await client.once('a', { occurrence: 'x' }, () => {}))).toBe('ran');
+    await other.lock('once:a');
+    const stop = new AbortController();
+    const calls = [stop.signal, undefined].map((signal) =>
+      client.once('a', { occurrence: 'y', signal }, hang).catch((error) => error.code),
+    );
+    await sleep(cluster.clock, 10_000);
+    stop.abort();
+    expect(await calls[0]).toBe('cancelled');
+    await client.close();
+    expect(await calls[1]).toBe('closed');
+  }));
+
+test('a client that has never reached the cluster fails after its timeout', async () => {
+  await using client = new Client({ endpoints: ['127.0.0.1:1'], timeout: 200 });
+  await expect(client.once('a', { every: '1d' }, hang)).rejects.toMatchObject({
+    code: 'unavailable',
+    mayHaveApplied: false,
+  });
+});

@@ -1,0 +1,75 @@
+/** Planted bugs in `client.once`, which the simulation in `test/sim/once` finds. */
+import { edit, type Mutant } from '../mutant.ts';
+
+const once = 'src/client/once/once.ts';
+const record = 'src/client/once/record.ts';
+const schedule = 'src/client/once/schedule.ts';
+
+function mutant(id: string, what: string, caughtBy: readonly string[], ...edits: Mutant['edits']): Mutant {
+  return { id, what, edits, caughtBy, searches: ['once'] };
+}
+
+export const onceMutants: readonly Mutant[] = [
+  mutant(
+    'J1',
+    'only the last period is remembered, so a call for an earlier one runs it again',
+    ['F11'],
+    edit(schedule, "startMs < period.startMs) return 'superseded';", "startMs < period.startMs) return 'new';"),
+  ),
+  mutant(
+    'J2',
+    'a timer that fires early belongs to the period before',
+    ['V16'],
+    edit(schedule, 'timeMs + Math.min(earlyMsMax, everyMs * tolerance)', 'timeMs + 0 * earlyMsMax'),
+  ),
+  mutant(
+    'J3',
+    'a clock that is behind is not corrected',
+    ['V16'],
+    edit(schedule, 'return Math.max(0, Math.floor(', 'return 0 * Math.max(0, Math.floor('),
+  ),
+  mutant(
+    'J4',
+    'the correction of a clock is rounded up',
+    ['F11'],
+    edit(schedule, 'return Math.max(0, Math.floor(', 'return Math.max(0, Math.ceil('),
+  ),
+  mutant(
+    'J5',
+    'a client forgets how far it is behind',
+    ['V16'],
+    edit('src/client/once/corrections.ts', 'applies ? last.periods : 0', '0'),
+  ),
+  mutant(
+    'J6',
+    'a start is recorded although the record has changed since it was read',
+    ['F11'],
+    edit(record, "[keyHas(key, 'modRevision', modRevision), ...", '[...'),
+  ),
+  mutant(
+    'J7',
+    'a failed run is repeated without retry',
+    ['F11'],
+    edit(once, "state === 'failed' && options.retry === true", "state === 'failed'"),
+  ),
+  mutant(
+    'J8',
+    'a call with retry does not wait for the result of a run',
+    ['V16'],
+    edit(once, "outcome.reason === 'running' && options.retry === true", 'false'),
+  ),
+  mutant('J9', 'a call skips its period if the lock is held', ['V16'], edit(once, "outcome.reason === 'busy' || ", '')),
+  mutant(
+    'J10',
+    'a crashed run counts as running',
+    ['V16'],
+    edit('src/listing/jobs.ts', "result === 'running' && !lockTokens.includes(token)", 'false'),
+  ),
+  mutant(
+    'J11',
+    'each period has a lock of its own',
+    ['F12'],
+    edit(once, "'lock', jobLockName(name),", "'lock', jobLockName(name) + occurrence.name,"),
+  ),
+  mutant('J12', 'a success is not remembered', ['F11'], edit(once, 'period && { ...period, succeeded }', 'period')),
+];
