@@ -42,6 +42,8 @@ export interface LockLossMessage extends LockMessage {
 /** A run of a job in this process has ended. */
 export interface JobRunMessage extends JobRun {
   readonly name: string;
+  readonly result: Exclude<JobRun['result'], 'running'>;
+  readonly duration: number;
 }
 
 /** A call of `once` did not run its job. */

@@ -99,7 +99,11 @@ export function decodeJobRecord(value: Uint8Array, lockTokens: readonly bigint[]
 
 /** Finds the jobs among the keys that begin with `namespace` and `jobKeyPrefix`, read at one revision. */
 export function listJobs(keys: readonly StoredKey[], namespace: string): readonly JobInfo[] {
-  const texts = keys.map((stored) => ({ ...stored, text: utf8.decode(stored.key).slice(namespace.length) }));
+  const texts = keys.map(({ key, value, createRevision }) => ({
+    value,
+    createRevision,
+    text: utf8.decode(key).slice(namespace.length),
+  }));
   const lockTokens = new Map<string, bigint[]>();
   for (const { text, createRevision } of texts) {
     const [lock = '', suffix] = text.split('/');

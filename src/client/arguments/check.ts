@@ -116,6 +116,8 @@ function warnIfMisread(options: unknown, usage: string): void {
     mistake = "there is no option prefix; a range is written { prefix: 'a/' }";
   } else if ('revoke' in options && /\{.*\b(lease|session)\b/.test(usage)) {
     mistake = 'a lease or session was passed as the options, and is not used';
+  } else if (('retryCount' in options || 'retryDelay' in options) && usage.includes('maxHold')) {
+    mistake = 'there is no option retryCount or retryDelay; a lock waits until its timeout, and tryLock does not wait';
   } else if ('codec' in options && usage.includes('codec?')) {
     mistake = 'the codec is not an option here';
   } else {

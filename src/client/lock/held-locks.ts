@@ -1,6 +1,7 @@
 /** The locks of several names that one call has acquired. */
 import { onAbort } from '../abort.ts';
 import { checkMethods } from '../arguments/check.ts';
+import { invalidArgument } from '../errors.ts';
 import type { Guard } from '../kv/guard.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import type { Held } from './held.ts';
@@ -17,6 +18,11 @@ export class HeldLocks<Name extends string = string> implements AsyncDisposable 
     this.#locks = [...locks.values()];
     this.tokens = Object.fromEntries([...locks].map(([name, { token }]) => [name, token])) as Record<Name, bigint>;
     for (const { signal } of this.#locks) onAbort(signal, () => this.#lost.abort(signal.reason));
+  }
+
+  /** @internal JavaScript would otherwise fence with undefined. */
+  get token(): never {
+    throw invalidArgument('a lock on an array of names has a token for each; use held.tokens[name]');
   }
 
   /** Aborts when the signal of any of the locks does. The others are then still held, until they are released. */

@@ -9,7 +9,7 @@ import { formatIdentity } from '../../listing/identity.ts';
 import { type JobRecord, type JobRun, jobLockName, type PeriodRecord } from '../../listing/jobs.ts';
 import { withAnySignal } from '../abort.ts';
 import { elapsedMs, type Instant, readClocks, sleep } from '../clock.ts';
-import { channels } from '../diagnostics.ts';
+import { channels, type JobRunMessage } from '../diagnostics.ts';
 import { LeaseError, withFlags } from '../errors.ts';
 import type { LeaseContext } from '../lease/lease.ts';
 import { type Held, lostDuringCallbackError } from '../lock/held.ts';
@@ -199,7 +199,7 @@ export class OnceCall {
     const loss = held.held() ? undefined : lostError(held.signal);
     const failure = outcome.status === 'rejected' ? outcome.reason : undefined;
     const result = loss !== undefined ? 'lost' : outcome.status === 'rejected' ? 'failed' : 'succeeded';
-    const lastRun: JobRun = {
+    const lastRun: Omit<JobRunMessage, 'name'> = {
       ...started.record.lastRun,
       result,
       error: result === 'succeeded' ? undefined : describeError(loss ?? failure),

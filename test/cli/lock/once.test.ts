@@ -3,6 +3,7 @@
  * @module-tag slow
  * @module-tag posix
  */
+import { spawnSync } from 'node:child_process';
 import { hostname } from 'node:os';
 import { expect, test, vi } from 'vitest';
 import { Client } from '../../../src/client/client.ts';
@@ -75,7 +76,9 @@ test.each([
   const script = 'trap "" TERM; echo $$; while :; do sleep 0.1; done';
   const command = host.leasectl([verb, 'hung', ...flags, '--max-hold=500ms', '--grace=1s', '--', 'sh', '-c', script]);
   const pid = Number(await until(() => command.out));
-  await host.client.lock(lock, () => expect(() => process.kill(pid, 0)).toThrow('ESRCH'));
+  const state = () => spawnSync('ps', ['-o', 'stat=', '-p', String(pid)], { encoding: 'utf8' }).stdout.trim();
+  expect(state()).toMatch(/^[^Z]/);
+  expect(await host.client.lock(lock, state)).toMatch(/^(Z|$)/);
   expect(await command.closed).not.toBe(0);
   expect(command.err).toContain('lock lost: it was held for longer than --max-hold=0.5s');
   expect((await run('why', lock)).out).toContain('when it exceeded its maximum hold time of 500 ms');

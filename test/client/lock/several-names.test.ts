@@ -85,6 +85,7 @@ test('the loss of one name aborts the signal, fails the guard and rejects the ca
   simulated(async ({ cluster, client, other }) => {
     const call = client.lock(['a', 'b', 'a'], async (held) => {
       expect(Object.keys(held.tokens)).toEqual(['a', 'b']);
+      expect(() => held.token).toThrow('held.tokens[name]');
       const txn = other.txn().if(held.guard);
       await other.unlock('b', { token: held.tokens.b });
       expect((await txn.commit()).succeeded).toBe(false);
