@@ -7,7 +7,7 @@ import { execFile, execFileSync, spawnSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
-import { beforeEach, expect, test } from 'vitest';
+import { beforeEach, describe, expect, onTestFinished, test } from 'vitest';
 import { leasectlPath, until, useCluster } from './harness.ts';
 
 const host = useCluster();
@@ -183,13 +183,85 @@ test('closing the terminal stops the tree and releases the lock', async (ctx) =>
   await expectNoOverlap('hangup', pause);
 });
 
-test('examples/cron-once.sh runs a job once per period, and again after a failure', async () => {
+describe('examples/cron-once.sh', () => {
   const script = fileURLToPath(new URL('../../../examples/cron-once.sh', import.meta.url));
-  const cron = (PERIOD, job = 'echo $PERIOD >> runs') =>
-    promisify(execFile)(script, ['report', 'sh', '-c', job], { env: { ...env, PERIOD }, cwd: host.path('') });
-  await Promise.all([cron('monday'), cron('monday'), cron('monday')]);
-  await cron('monday');
-  await expect(cron('tuesday', 'exit 3')).rejects.toMatchObject({ code: 3 });
-  await cron('tuesday');
-  expect(host.read('runs')).toBe('monday\ntuesday\n');
+  const run = (PERIOD, ...args) => promisify(execFile)(script, args, { env: { ...env, PERIOD }, cwd: host.path('') });
+  const fileOf = (name) => `${name.replace('/', '-')}.runs`;
+  /** The job appends its period to the file `$0`, and then runs `more`. */
+  const cron = (name, period, more = '') => run(period, name, 'sh', '-c', `echo $PERIOD >> $0; ${more}`, fileOf(name));
+  const runsOf = (name) => host.read(fileOf(name));
+  const silence = { stdout: '', stderr: '' };
+
+  /** Starts a job, and returns a function that lets it finish. */
+  async function start(name, period) {
+    const running = cron(name, period, 'until [ -e $0.end ]; do sleep 0.05; done');
+    const finish = () => {
+      writeFileSync(host.path(`${fileOf(name)}.end`), '');
+      return running;
+    };
+    onTestFinished(finish);
+    await until(() => runsOf(name));
+    return finish;
+  }
+
+  const hasWaiter = async (name) => (await host.client.list({ prefix: `cron/${name}/` })).items.length > 1;
+
+  test('runs a job once per period, and again after a failure', async () => {
+    await Promise.all([cron('report', 'monday'), cron('report', 'monday'), cron('report', 'monday')]);
+    await cron('report', 'monday');
+    await expect(run('tuesday', 'report', 'sh', '-c', 'exit 3')).rejects.toMatchObject({ code: 3 });
+    await cron('report', 'tuesday');
+    expect(runsOf('report')).toBe('monday\ntuesday\n');
+  });
+
+  test('needs a name and a command, and exports the UTC date as the default period', async () => {
+    await expect(run('', 'dated')).rejects.toMatchObject({ code: 2, stderr: expect.stringMatching(/^usage: /) });
+    const today = () => `${new Date().toISOString().slice(0, 10)}\n`;
+    const before = today();
+    await cron('dated', undefined);
+    expect([before, today()]).toContain(runsOf('dated'));
+  });
+
+  test('a host that is one period behind repeats nothing', async () => {
+    for (const period of ['monday', 'tuesday', 'monday', 'tuesday']) await cron('behind', period);
+    expect(runsOf('behind')).toBe('monday\ntuesday\n');
+  });
+
+  test('a job that exits with 75 fails with 75', async () => {
+    await expect(cron('tempfail', 'monday', 'exit 75')).rejects.toMatchObject({ code: 75 });
+  });
+
+  test('a job is not skipped while one with a nested name runs', async () => {
+    const finish = await start('backup/db', 'monday');
+    let hasExited = false;
+    const outer = cron('backup', 'monday').finally(() => (hasExited = true));
+    await until(async () => hasExited || (await hasWaiter('backup')));
+    await Promise.all([finish(), outer]);
+    expect(runsOf('backup')).toBe('monday\n');
+  });
+
+  test('a host prints nothing and exits with 0 while another runs the job, and afterwards', async () => {
+    const finish = await start('quiet', 'monday');
+    expect(await cron('quiet', 'monday')).toEqual(silence);
+    await finish();
+    expect(await cron('quiet', 'monday')).toEqual(silence);
+    expect(runsOf('quiet')).toBe('monday\n');
+  });
+
+  test('does not repeat the run of a host that uses only cron/NAME and cron-done/NAME', async () => {
+    const held = await host.client.lock('cron/mixed/a');
+    const waiting = cron('mixed/a', 'monday');
+    await until(() => hasWaiter('mixed/a'));
+    await host.client.put('cron-done/mixed/a', 'monday');
+    await held.release();
+    expect(await waiting).toEqual(silence);
+    expect(runsOf('mixed/a')).toBe('');
+  });
+
+  test('holds cron/NAME and sets cron-done/NAME for such a host', async () => {
+    const finish = await start('mixed/b', 'monday');
+    expect(await host.client.tryLock('cron/mixed/b', () => 'free')).toBeUndefined();
+    await finish();
+    expect((await host.client.get('cron-done/mixed/b')).text).toBe('monday');
+  });
 });
