@@ -159,9 +159,11 @@ test('a likely mistake that the types allow causes one warning', () =>
     for (const key of ['a', 'b']) await client.put(key, 'v', session.lease);
     await client.lock('job', session, work);
     await client.delete('a/', { prefix: true });
+    await client.readLock('job', { retryCount: 0 }, work);
     expect(warn.mock.calls.map(([text]) => /client\.\w+/.exec(text)[0])).toEqual([
       'client.put',
       'client.lock',
       'client.delete',
+      'client.readLock',
     ]);
   }));
