@@ -1,7 +1,8 @@
 /** The links between the members of one cluster, which can be cut or made slow. */
+
+import { TcpProxy } from '../../src/platform/tcp-proxy.ts';
 import type { MemberSpec } from './layout.ts';
 import { memberAddress, ownAddress } from './namespaces.ts';
-import { TcpProxy } from './tcp-proxy.ts';
 
 /** One proxy per direction between two members, so that a cut affects exactly the named links. */
 export class PeerLinks {

@@ -10,7 +10,7 @@ import {
 import { ProcessCluster } from '../../cluster/launcher/cluster.ts';
 import { buildMemberFlags, freeLayout, type MemberSpec } from '../../cluster/launcher/layout.ts';
 import { MemberProcess } from '../../cluster/launcher/member-process.ts';
-import { TcpProxy } from '../../cluster/launcher/tcp-proxy.ts';
+import { TcpProxy } from '../../src/platform/tcp-proxy.ts';
 import type { Target } from './options.ts';
 import { withClusters } from './with-clusters.ts';
 

@@ -7,7 +7,6 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { ProcessCluster } from '../../cluster/launcher/cluster.ts';
 import type { MemberProcess } from '../../cluster/launcher/member-process.ts';
 import { retry } from '../../cluster/launcher/poll.ts';
-import { TcpProxy } from '../../cluster/launcher/tcp-proxy.ts';
 import type { Sparse } from '../../src/api/wire/codec.ts';
 import { toBigInt, toInt64, toNumber } from '../../src/api/wire/int64.ts';
 import {
@@ -17,6 +16,7 @@ import {
   type WatchResponse,
   wire,
 } from '../../src/api/wire/messages.ts';
+import { TcpProxy } from '../../src/platform/tcp-proxy.ts';
 import { type Fields, observe, plainCall } from '../api/plain-call.ts';
 import { bytes, text, type WireClient } from '../api/wire-client.ts';
 import {

@@ -2,8 +2,8 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { TcpProxy } from '../../../cluster/launcher/tcp-proxy.ts';
 import { median } from '../../../src/base/quantile.ts';
+import { TcpProxy } from '../../../src/platform/tcp-proxy.ts';
 import { cachedBuild, runCommand } from '../../compat/build-cache.ts';
 import { withFreshClusters } from '../clusters.ts';
 import { prepareTargets } from '../etcd-program.ts';

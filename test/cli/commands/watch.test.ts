@@ -2,9 +2,9 @@
  * Tests failover and termination of `leasectl watch`. `test/cli/etcdctl.test.ts` compares its output with etcdctl's.
  */
 import { afterEach, expect, it } from 'vitest';
-import { TcpProxy } from '../../../cluster/launcher/tcp-proxy.ts';
 import { leasectl } from '../../../src/cli/leasectl.ts';
 import { Client } from '../../../src/client/client.ts';
+import { TcpProxy } from '../../../src/platform/tcp-proxy.ts';
 import { until } from '../../api/wire-client.ts';
 import { RealEtcd } from '../../support/real-etcd.ts';
 import { runLeasectl } from '../run-leasectl.ts';

@@ -6,8 +6,8 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, onTestFinished, vi } from 'vitest';
 import { ProcessCluster } from '../../../cluster/launcher/cluster.ts';
-import { TcpProxy } from '../../../cluster/launcher/tcp-proxy.ts';
 import { Client } from '../../../src/client/client.ts';
+import { TcpProxy } from '../../../src/platform/tcp-proxy.ts';
 
 export const leasectlPath = fileURLToPath(new URL('../../../dist/bin/leasectl.js', import.meta.url));
 

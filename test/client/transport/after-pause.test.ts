@@ -1,7 +1,7 @@
 /** The first write after a pause finds that its connection is gone, and is sent over a new one, once. */
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { TcpProxy } from '../../../cluster/launcher/tcp-proxy.ts';
 import { Client } from '../../../src/client/client.ts';
+import { TcpProxy } from '../../../src/platform/tcp-proxy.ts';
 import { Fixture } from '../../api/wire-client.ts';
 
 async function connect() {

@@ -1,10 +1,10 @@
 /** Tests member selection when one member keeps its connection open but no longer responds. */
 import { expect, onTestFinished, test } from 'vitest';
-import { TcpProxy } from '../../../cluster/launcher/tcp-proxy.ts';
 import { systemClock } from '../../../src/client/clock.ts';
 import { grpcCodes } from '../../../src/client/errors.ts';
 import { Balancer } from '../../../src/client/transport/balancer.ts';
 import { grpcConnect } from '../../../src/client/transport/grpc-channel.ts';
+import { TcpProxy } from '../../../src/platform/tcp-proxy.ts';
 import { StubMember } from './stub-member.ts';
 
 /** Opens two connections to a server, then stalls the first. */

@@ -4,10 +4,10 @@
  */
 import { constants } from 'node:http2';
 import { afterEach, describe, expect, test } from 'vitest';
-import { TcpProxy } from '../../../cluster/launcher/tcp-proxy.ts';
 import { CallFailure, grpcCodes } from '../../../src/client/errors.ts';
 import type { Channel } from '../../../src/client/transport/channel.ts';
 import { grpcConnect, toCallFailure } from '../../../src/client/transport/grpc-channel.ts';
+import { TcpProxy } from '../../../src/platform/tcp-proxy.ts';
 import { until } from '../../api/wire-client.ts';
 import { afterRequest, frameMessage, type OnCall, respond, StubMember } from './stub-member.ts';
 

@@ -5,8 +5,8 @@
 import { lookup } from 'node:dns/promises';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { until } from '../../../cluster/launcher/poll.ts';
-import { TcpProxy } from '../../../cluster/launcher/tcp-proxy.ts';
 import { Client } from '../../../src/client/client.ts';
+import { TcpProxy } from '../../../src/platform/tcp-proxy.ts';
 import { NO_MEMBER } from '../../../src/raft/entry.ts';
 import { Fixture } from '../../api/wire-client.ts';
 

@@ -10,7 +10,6 @@ import { Duplex } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
-import { TcpProxy } from '../../../cluster/launcher/tcp-proxy.ts';
 import { transportErrors } from '../../../src/api/wire/errors.ts';
 import {
   clientSocketBytesMax,
@@ -21,6 +20,7 @@ import {
 } from '../../../src/base/limits.ts';
 import { Prng } from '../../../src/base/prng.ts';
 import { Scheduler } from '../../../src/platform/scheduler.ts';
+import { TcpProxy } from '../../../src/platform/tcp-proxy.ts';
 import { ClientListener, type ListenerOptions } from '../../../src/transport/grpc/listener/client-listener.ts';
 import { GrpcServer, type GrpcServerOptions } from '../../../src/transport/grpc/server.ts';
 import type { ConnectionLiveness, ServiceTable } from '../../../src/transport/rpc/service.ts';

@@ -5,8 +5,8 @@
 
 import { onTestFinished } from 'vitest';
 import { until as poll } from '../../../cluster/launcher/poll.ts';
-import { TcpProxy } from '../../../cluster/launcher/tcp-proxy.ts';
 import type { PeerMessage } from '../../../src/node/peer-message.ts';
+import { TcpProxy } from '../../../src/platform/tcp-proxy.ts';
 import type { MemberId } from '../../../src/raft/entry.ts';
 import type { SnapshotHeader } from '../../../src/raft/message.ts';
 import type { BackendRecord, RecordOrPack } from '../../../src/store/backend.ts';

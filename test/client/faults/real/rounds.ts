@@ -4,9 +4,9 @@
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { until } from '../../../../cluster/launcher/poll.ts';
-import { TcpProxy } from '../../../../cluster/launcher/tcp-proxy.ts';
 import { Prng } from '../../../../src/base/prng.ts';
 import { Client } from '../../../../src/client/client.ts';
+import { TcpProxy } from '../../../../src/platform/tcp-proxy.ts';
 import { startLeasehold } from '../../../real-clients/targets.ts';
 import { checkHistory, type Verdict } from './checker.ts';
 import { Child } from './child.ts';
