@@ -1,9 +1,8 @@
 /** Renders the timeline of a chaos run as an SVG. Its colours come from the report's style sheet. */
 
 import { median } from '../../src/base/quantile.ts';
-import { formatClock, type Role, type Sample, type Span, type Timeline } from './timeline.ts';
+import { formatClock, type Role, type Sample, type Span, type Timeline, type Violation } from './timeline.ts';
 
-const gutter = 76;
 const rowHeight = 20;
 const barHeight = 12;
 const plotHeight = 110;
@@ -25,88 +24,119 @@ const roleTexts: Readonly<Record<Role, string>> = {
   silent: 'does not respond',
 };
 
-/** `width` is in pixels. A narrow page needs its own chart, so that the text keeps its size. */
-export function renderChart(timeline: Timeline, width: number): string {
-  const endMs = Math.max(1_000, ...timeline.members.map(({ spans }) => spans.at(-1)?.toMs ?? 0));
-  const x = (ms: number): number => round(gutter + (Math.min(endMs, Math.max(0, ms)) / endMs) * (width - gutter - 8));
-  const parts: string[] = [];
-  let y = 0;
-  const heading = (content: string): void => {
-    parts.push(text(0, y + 22, content, 'heading'));
-    y += headingHeight;
-  };
-  const bar = (row: number, kind: string, fromMs: number, toMs: number, label: string): void => {
-    const size = `width="${round(Math.max(3, x(toMs) - x(fromMs)))}" height="${barHeight}"`;
-    parts.push(
-      `<rect class="${kind}" x="${x(fromMs)}" y="${row + 4}" ${size}><title>${escapeHtml(label)}</title></rect>`,
-    );
-  };
+/** `text` is shown when the pointer is over it. */
+export interface Bar {
+  readonly fromMs: number;
+  readonly toMs: number;
+  readonly text: string;
+}
 
-  heading('Faults');
-  const faults = [...new Set(timeline.strikes.map(({ fault }) => fault))].sort();
-  for (const fault of faults) {
-    parts.push(text(0, y + 14, fault));
-    for (const { fromMs, toMs, hurt, awayMs } of timeline.strikes.filter((event) => event.fault === fault)) {
-      bar(
-        y,
-        'fault',
-        fromMs,
-        toMs,
-        `${formatClock(fromMs)} ${fault} of ${hurt}; writes again after ${formatDuration(awayMs)}`,
+/** Each `add` method draws below the last. */
+export class Chart {
+  readonly #members: Timeline['members'];
+  readonly #width: number;
+  readonly #gutter: number;
+  readonly #endMs: number;
+  readonly #parts: string[] = [];
+  #faults: readonly Bar[] = [];
+  #y = 0;
+
+  /**
+   * `width` and `gutter`, the space for labels, are in pixels. A narrow page needs its own chart, so that the text
+   * keeps its size.
+   */
+  constructor(members: Timeline['members'], width: number, gutter: number) {
+    this.#members = members;
+    this.#width = width;
+    this.#gutter = gutter;
+    this.#endMs = Math.max(1_000, ...members.map(({ spans }) => spans.at(-1)?.toMs ?? 0));
+  }
+
+  addHeading(content: string): void {
+    this.#parts.push(text(0, this.#y + 22, content, 'heading'));
+    this.#y += headingHeight;
+  }
+
+  /** A bar's `kind` is a class of the style sheet. */
+  addRow(label: string, bars: readonly (Bar & { readonly kind: string })[]): void {
+    if (label !== '') this.#parts.push(text(0, this.#y + 14, label));
+    for (const { kind, fromMs, toMs, text: title } of bars) {
+      const size = `width="${round(Math.max(3, this.#x(toMs) - this.#x(fromMs)))}" height="${barHeight}"`;
+      const tooltip = `<title>${escapeHtml(`${formatClock(fromMs)} ${title}`)}</title>`;
+      this.#parts.push(`<rect class="${kind}" x="${this.#x(fromMs)}" y="${this.#y + 4}" ${size}>${tooltip}</rect>`);
+    }
+    this.#y += rowHeight;
+  }
+
+  /** Draws a row for each kind of fault, and shades the whole chart during each. */
+  addFaults(faults: readonly (Bar & { readonly fault: string })[]): void {
+    this.#faults = faults;
+    this.addHeading('Faults');
+    for (const name of [...new Set(faults.map(({ fault }) => fault))].sort()) {
+      this.addRow(
+        name,
+        faults.filter(({ fault }) => fault === name).map((bar) => ({ ...bar, kind: 'fault' })),
       );
     }
-    y += rowHeight;
   }
 
-  heading('Members');
-  for (const { name, spans } of timeline.members) {
-    parts.push(text(0, y + 14, name));
-    for (const { role, fromMs, toMs } of mergeSpans(spans, endMs / width)) {
-      bar(y, role, fromMs, toMs, `${formatClock(fromMs)}–${formatClock(toMs)} ${name} ${roleTexts[role]}`);
+  addMembers(): void {
+    this.addHeading('Members');
+    for (const { name, spans } of this.#members) {
+      const bars = mergeSpans(spans, this.#endMs / this.#width).map((span) => ({
+        ...span,
+        kind: span.role,
+        text: `to ${formatClock(span.toMs)}: ${name} ${roleTexts[span.role]}`,
+      }));
+      this.addRow(name, bars);
     }
-    y += rowHeight;
   }
 
-  const plot = (content: string, samples: readonly Sample[], axis: Axis): void => {
-    heading(content);
-    const bottom = y + plotHeight;
+  addPlot(content: string, samples: readonly Sample[], axis: Axis): void {
+    this.addHeading(content);
+    const bottom = this.#y + plotHeight;
     const toY = (value: number): number => round(bottom - Math.min(1, Math.max(0, axis.scale(value))) * plotHeight);
     for (const { value, text: label } of axis.ticks) {
-      parts.push(`<path class="rule" d="M${gutter} ${toY(value)}H${width - 8}"/>`);
-      parts.push(text(gutter - 8, toY(value) + 4, label, 'end'));
+      this.#parts.push(`<path class="rule" d="M${this.#gutter} ${toY(value)}H${this.#width - 8}"/>`);
+      this.#parts.push(text(this.#gutter - 8, toY(value) + 4, label, 'end'));
     }
     const points = downsample(samples);
     for (const kind of ['most', 'median'] as const) {
-      parts.push(
-        `<path class="${kind}" d="${linePath(
-          points,
-          (sample) => x(sample.atMs + 500),
-          (sample) => toY(sample[kind]),
-        )}"/>`,
+      const path = linePath(
+        points,
+        (sample) => this.#x(sample.atMs + 500),
+        (sample) => toY(sample[kind]),
       );
+      this.#parts.push(`<path class="${kind}" d="${path}"/>`);
     }
-    y = bottom + 8;
-  };
-  plot('Puts: latency', timeline.puts, logarithmicAxis(timeline.puts));
-  plot('Unrenewed leases: expiry lag', timeline.lags, linearAxis(timeline.lags));
+    this.#y = bottom + 8;
+  }
 
-  const seconds = endMs / 1_000;
-  const backdrop = timeline.strikes.map(({ fromMs, toMs }) => {
-    const size = `width="${round(Math.max(1, x(toMs) - x(fromMs)))}" height="${y - headingHeight}"`;
-    return `<rect class="shade" x="${x(fromMs)}" y="${headingHeight}" ${size}/>`;
-  });
-  const step = tickSeconds.find((each) => (seconds / each) * 60 <= width - gutter) ?? 86_400;
-  for (let second = 0; second <= seconds; second += step) {
-    backdrop.push(`<path class="rule" d="M${x(1_000 * second)} ${headingHeight}V${y}"/>`);
-    parts.push(text(x(1_000 * second), y + 14, formatClock(1_000 * second), 'middle'));
+  /** Adds the time axis and a line for each violation, and returns the SVG. */
+  render(violations: readonly Violation[]): string {
+    const [y, width, parts] = [this.#y, this.#width, [...this.#parts]];
+    const seconds = this.#endMs / 1_000;
+    const backdrop = this.#faults.map(({ fromMs, toMs }) => {
+      const size = `width="${round(Math.max(1, this.#x(toMs) - this.#x(fromMs)))}" height="${y - headingHeight}"`;
+      return `<rect class="shade" x="${this.#x(fromMs)}" y="${headingHeight}" ${size}/>`;
+    });
+    const step = tickSeconds.find((each) => (seconds / each) * 60 <= width - this.#gutter) ?? 86_400;
+    for (let second = 0; second <= seconds; second += step) {
+      backdrop.push(`<path class="rule" d="M${this.#x(1_000 * second)} ${headingHeight}V${y}"/>`);
+      parts.push(text(this.#x(1_000 * second), y + 14, formatClock(1_000 * second), 'middle'));
+    }
+    for (const { atMs, text: label } of violations.slice(0, 100)) {
+      const tooltip = `<title>${escapeHtml(`${formatClock(atMs)} ${label}`)}</title>`;
+      parts.push(`<path class="violation" d="M${this.#x(atMs)} ${headingHeight}V${y}">${tooltip}</path>`);
+    }
+    const box = `viewBox="0 0 ${width} ${y + 24}" width="${width}" height="${y + 24}"`;
+    return `<svg xmlns="http://www.w3.org/2000/svg" ${box} role="img" aria-label="Timeline">\n${[...backdrop, ...parts].join('\n')}\n</svg>`;
   }
-  for (const { atMs, text: label } of timeline.violations.slice(0, 100)) {
-    parts.push(
-      `<path class="violation" d="M${x(atMs)} ${headingHeight}V${y}"><title>${escapeHtml(`${formatClock(atMs)} ${label}`)}</title></path>`,
-    );
+
+  #x(ms: number): number {
+    const fraction = Math.min(1, Math.max(0, ms / this.#endMs));
+    return round(this.#gutter + fraction * (this.#width - this.#gutter - 8));
   }
-  const box = `viewBox="0 0 ${width} ${y + 24}" width="${width}" height="${y + 24}"`;
-  return `<svg xmlns="http://www.w3.org/2000/svg" ${box} role="img" aria-label="Timeline">\n${[...backdrop, ...parts].join('\n')}\n</svg>`;
 }
 
 export function escapeHtml(content: string): string {
@@ -164,7 +194,7 @@ function mergeSpans(spans: readonly Span[], lengthMsMin: number): readonly Span[
   return visible;
 }
 
-function logarithmicAxis(samples: readonly Sample[]): Axis {
+export function logarithmicAxis(samples: readonly Sample[]): Axis {
   const powers = Math.max(2, Math.ceil(Math.log10(Math.max(1, ...samples.map(({ most }) => most)))));
   const ticks = Array.from({ length: powers + 1 }, (_, power) => ({
     value: 10 ** power,
@@ -173,7 +203,7 @@ function logarithmicAxis(samples: readonly Sample[]): Axis {
   return { ticks, scale: (value) => Math.log10(Math.max(1, value)) / powers };
 }
 
-function linearAxis(samples: readonly Sample[]): Axis {
+export function linearAxis(samples: readonly Sample[]): Axis {
   const max = Math.max(500, ...samples.map((sample) => sample.most));
   const tick = [250, 500, 1_000, 2_000, 5_000, 10_000, 20_000].find((each) => max / each <= 4) ?? 60_000;
   const count = Math.ceil(max / tick);

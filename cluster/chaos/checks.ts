@@ -3,7 +3,8 @@ import { setTimeout as pause } from 'node:timers/promises';
 import type { Etcd3 } from 'etcd3';
 import { fetchState, type MemberProcess } from '../launcher/member-process.ts';
 import type { LeaderChange, LeaderChanges } from './leader-changes.ts';
-import { type ExpiringLease, type ExpiringLeases, nowMs, type PutBatch, type RenewedLeases } from './workload.ts';
+import { nowMs } from './now.ts';
+import type { ExpiringLease, ExpiringLeases, PutBatch, RenewedLeases } from './workload.ts';
 
 export interface ViolationSink {
   push(text: string): unknown;

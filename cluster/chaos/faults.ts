@@ -8,9 +8,11 @@ import type { DynamicCluster } from '../launcher/dynamic-cluster.ts';
 import type { MemberProcess } from '../launcher/member-process.ts';
 import { type BlockedDirection, cutOff } from '../launcher/namespaces.ts';
 import { renewDirectly } from './direct-renewals.ts';
+import { whileIsolated, whileKilled, whilePaused, whileSlow } from './member-faults.ts';
+import { nowMs } from './now.ts';
 import { waitForLeader } from './roles.ts';
 import { fillDisk } from './small-disk.ts';
-import { type ExpiringLeases, nowMs, type PutStream } from './workload.ts';
+import type { ExpiringLeases, PutStream } from './workload.ts';
 
 /** `npm run chaos -- --help` explains each. */
 export const chaosFaults = [
@@ -61,25 +63,16 @@ export async function injectFault(fault: ChaosFault, context: FaultContext): Pro
       await context.disrupt(() => killAndRestart(leader, puts));
       return leader.name;
     case 'power':
-      await context.disrupt(async () => {
-        await Promise.all(members.map((member) => member.stop('SIGKILL')));
-        for (const member of members) member.start(slowDiskEnv);
-      });
+      await context.disrupt(() => whileKilled(members, async () => {}, slowDiskEnv));
       return 'all';
     case 'stop':
-      await context.disrupt(async () => {
-        leader.signal('SIGSTOP');
-        await pause(stoppedMs);
-        leader.signal('SIGCONT');
-      });
+      await context.disrupt(() => whilePaused(leader, () => pause(stoppedMs)));
       return leader.name;
     case 'cut':
     case 'drop':
-      await context.disrupt(async () => {
-        cluster.initial.cutPeers(leader.name, fault === 'drop');
-        await renewThrough(leader, context, 6 * electionMs);
-        cluster.initial.heal();
-      });
+      await context.disrupt(() =>
+        whileIsolated(cluster.initial, leader, fault === 'drop', () => renewThrough(leader, context, 6 * electionMs)),
+      );
       return leader.name;
     case 'machine': {
       const member = prng.pick(members);
@@ -111,12 +104,16 @@ export async function injectFault(fault: ChaosFault, context: FaultContext): Pro
       return dead.name;
     }
     case 'far':
-      cluster.initial.addPeerLatency(() => prng.between(20, 100));
-      await pause(2_000);
-      await context.disrupt(async () => killAndRestart(await waitForLeader(members), puts));
-      await waitUntilAllReady(members, readyTimeoutMs);
-      await pause(2_000);
-      cluster.initial.heal();
+      await whileSlow(
+        cluster.initial,
+        () => prng.between(20, 100),
+        async () => {
+          await pause(2_000);
+          await context.disrupt(async () => killAndRestart(await waitForLeader(members), puts));
+          await waitUntilAllReady(members, readyTimeoutMs);
+          await pause(2_000);
+        },
+      );
       return 'all';
     case 'slow-disk': {
       const member = prng.pick(members);
@@ -133,10 +130,8 @@ export async function injectFault(fault: ChaosFault, context: FaultContext): Pro
   }
 }
 
-async function killAndRestart(member: MemberProcess, puts: PutStream): Promise<void> {
-  await member.stop('SIGKILL');
-  await puts.afterMark();
-  member.start(slowDiskEnv);
+function killAndRestart(member: MemberProcess, puts: PutStream): Promise<void> {
+  return whileKilled([member], () => puts.afterMark(), slowDiskEnv);
 }
 
 /** Delays the member's WAL writes, or fails them, which makes it exit. */

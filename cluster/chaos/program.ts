@@ -8,6 +8,7 @@ import { fileURLToPath } from 'node:url';
 import { CommandLine } from '../command-line.ts';
 import { checkNamespaceSupport, runWithNamespaces, usesNamespaces } from '../launcher/namespaces.ts';
 import { type ChaosFault, chaosFaults } from './faults.ts';
+import { describeNotRun } from './page.ts';
 import { renderReport } from './report.ts';
 import { type ChaosOptions, type ChaosReport, runChaos } from './run.ts';
 import { describeTrend } from './soak/growth.ts';
@@ -152,6 +153,7 @@ async function runSoakScenario(): Promise<number> {
 
 function print(report: ChaosReport): void {
   log(`  ${report.rounds} rounds in ${report.seconds.toFixed(0)} s; ${report.renewals} renewals by etcd3`);
+  if (report.faultsNotRun.length > 0) log(`  ${describeNotRun(report.faultsNotRun)}`);
   const lagSeconds = (report.worstLagMs / 1_000).toFixed(2);
   log(`  ${report.silentEnded} leases expired, worst lag ${lagSeconds} s excluding leader changes`);
   log(`  ${report.unplannedElections} elections besides one for each fault`);

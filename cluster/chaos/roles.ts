@@ -2,8 +2,8 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import type { MemberProcess } from '../launcher/member-process.ts';
 import { until } from '../launcher/poll.ts';
+import { nowMs } from './now.ts';
 import type { Role, Span, Timeline } from './timeline.ts';
-import { nowMs } from './workload.ts';
 
 const pollMs = 200;
 

@@ -13,18 +13,11 @@ import type { MemberProcess } from '../launcher/member-process.ts';
 import { checkElections, checkExpiries, checkLeasedKeys, checkPuts, checkStates, deadlineMs } from './checks.ts';
 import { type ChaosFault, injectFault, slowDiskEnv } from './faults.ts';
 import { LeaderChanges } from './leader-changes.ts';
+import { nowMs } from './now.ts';
 import { RoleTracker } from './roles.ts';
 import { mountSmallDisk, unmount } from './small-disk.ts';
 import { expiryLags, type FaultEvent, formatClock, type Timeline, TimeSeries, Violations } from './timeline.ts';
-import {
-  createEtcd3Client,
-  ExpiringLeases,
-  KeyPoller,
-  nowMs,
-  PutStream,
-  RenewedLeases,
-  withRetries,
-} from './workload.ts';
+import { createEtcd3Client, ExpiringLeases, KeyPoller, PutStream, RenewedLeases, withRetries } from './workload.ts';
 
 export interface ChaosOptions {
   readonly faults: readonly ChaosFault[];
@@ -49,6 +42,8 @@ export interface ChaosReport {
   readonly fault: string;
   readonly seed: string;
   readonly rounds: number;
+  /** The faults for which there was no time. */
+  readonly faultsNotRun: readonly ChaosFault[];
   readonly seconds: number;
   readonly renewals: number;
   /** The number of unrenewed leases that expired. */
@@ -190,6 +185,7 @@ async function runInDirectory(options: ChaosOptions, dataDirs: string): Promise<
       fault: options.faults.join(','),
       seed: `0x${seed.toString(16)}`,
       rounds: strikes.length,
+      faultsNotRun: options.faults.filter((fault) => !strikes.some((strike) => strike.fault === fault)),
       seconds: (nowMs() - startedMs) / 1_000,
       renewals: renewed.renewals,
       silentEnded: expiring.leases.length - expiring.live.length,

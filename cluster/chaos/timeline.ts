@@ -4,7 +4,8 @@
  */
 
 import { median, quantile } from '../../src/base/quantile.ts';
-import { type ExpiringLease, nowMs } from './workload.ts';
+import { nowMs } from './now.ts';
+import type { ExpiringLease } from './workload.ts';
 
 /** One fault, from its injection until it is undone. */
 export interface FaultEvent {

@@ -4,8 +4,7 @@
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { Etcd3, type IOptions, type Lease } from 'etcd3';
-
-export const nowMs = (): number => performance.now();
+import { nowMs } from './now.ts';
 
 /** Leases with one key each, renewed by etcd3's own timers. None may ever expire. */
 export class RenewedLeases {

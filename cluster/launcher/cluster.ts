@@ -89,7 +89,7 @@ export class Cluster {
   }
 }
 
-export interface ClusterSettings extends Pick<ProcessSettings, 'program' | 'command' | 'env'> {
+export interface ClusterSettings extends Pick<ProcessSettings, 'program' | 'command' | 'env' | 'ownGroup'> {
   readonly members?: number;
   readonly flags?: readonly string[];
   /** Whether links run through proxies, which can cut them but cost time. */

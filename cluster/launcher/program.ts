@@ -28,7 +28,12 @@ if (process.env['npm_lifecycle_event'] !== undefined) {
 // If the output pipe closes, the members must still be stopped gracefully.
 process.stdout.on('error', () => stop.abort());
 
-void start(process.argv.slice(2), {
+const argv = process.argv.slice(2);
+// The chaos test embeds the client library, which the other mode need not load.
+const testApplication: typeof start = async (...args) =>
+  (await import('../chaos/application/program.ts')).testApplication(...args);
+
+void (argv.includes('--chaos') ? testApplication : start)(argv, {
   memberProgram: binPath('leasehold.js'),
   command: process.env['npm_lifecycle_event'] === 'start' ? 'npm start --' : 'leasehold-cluster',
   toolCommand: `node ${relative('.', binPath('leasectl.js'))}`,

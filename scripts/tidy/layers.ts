@@ -97,7 +97,17 @@ export function checkLayers(sources: readonly Source[]): readonly Problem[] {
 }
 
 /** Folders of `src/` that `cluster/` may import from. It runs members as processes, and never imports the server. */
-const clusterUses: readonly string[] = ['base', 'storage', 'ops', 'platform', 'transport/tls', 'api/wire'];
+const clusterUses: readonly string[] = [
+  'base',
+  'storage',
+  'ops',
+  'platform',
+  'transport/tls',
+  'api/wire',
+  'listing',
+  'client',
+  'cli/lock',
+];
 
 /** `cluster/` may import `src/`, and tests and scripts may import `cluster/`. */
 export function checkCluster(sources: readonly Source[]): readonly Problem[] {

@@ -40,6 +40,8 @@ export interface ProxyTarget {
 export class TcpProxy {
   readonly #server: Server;
   readonly #pairs = new Set<Pair>();
+  /** The ports from which it has connected to its target. */
+  readonly #localPorts = new Set<number | undefined>();
   readonly #timers = new Set<NodeJS.Timeout>();
   readonly #flows: Readonly<Record<Direction, Flow>> = {
     up: { ...noFaults, freeAtMs: 0, bytes: 0, reads: 0, waiting: [] },
@@ -77,6 +79,11 @@ export class TcpProxy {
   }
   get accepted(): number {
     return this.#accepted;
+  }
+
+  /** Whether the target has seen a connection of this proxy come from that port. */
+  hasConnectedFrom(port: number): boolean {
+    return this.#localPorts.has(port);
   }
 
   /** Number of forwarded bytes. */
@@ -168,6 +175,7 @@ export class TcpProxy {
     }
     this.#accepted++;
     const target = connect({ ...this.#target, allowHalfOpen: true });
+    target.once('connect', () => this.#localPorts.add(target.localPort));
     const pair: Pair = { client, target };
     this.#pairs.add(pair);
     for (const socket of [client, target]) {

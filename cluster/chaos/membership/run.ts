@@ -8,7 +8,8 @@ import { Prng } from '../../../src/base/prng.ts';
 import { DynamicCluster } from '../../launcher/dynamic-cluster.ts';
 import { clientTarget } from '../../launcher/layout.ts';
 import { checkStates } from '../checks.ts';
-import { createEtcd3Client, nowMs } from '../workload.ts';
+import { nowMs } from '../now.ts';
+import { createEtcd3Client } from '../workload.ts';
 import { actions, allocatePorts, type Step, steps } from './actions.ts';
 import { Traffic } from './traffic.ts';
 

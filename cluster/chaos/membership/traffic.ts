@@ -3,7 +3,8 @@ import { setTimeout as pause } from 'node:timers/promises';
 import type { Etcd3 } from 'etcd3';
 import type { Prng } from '../../../src/base/prng.ts';
 import { checkLeasedKeys, checkPuts, type ViolationSink } from '../checks.ts';
-import { ExpiringLeases, KeyPoller, nowMs, type PutBatch, PutStream, RenewedLeases, withRetries } from '../workload.ts';
+import { nowMs } from '../now.ts';
+import { ExpiringLeases, KeyPoller, type PutBatch, PutStream, RenewedLeases, withRetries } from '../workload.ts';
 
 interface TrafficOptions {
   /** The number of leases that are kept alive. The same number is left to expire. */

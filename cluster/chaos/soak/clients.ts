@@ -2,7 +2,8 @@
 import type { Etcd3, IOptions } from 'etcd3';
 import { callApi } from '../../launcher/http.ts';
 import type { MemberProcess } from '../../launcher/member-process.ts';
-import { createEtcd3Client, nowMs } from '../workload.ts';
+import { nowMs } from '../now.ts';
+import { createEtcd3Client } from '../workload.ts';
 
 export type ErrorListener = (endpoint: string, durationMs: number, error: unknown) => void;
 

@@ -1,0 +1,78 @@
+/** One copy of the application. It reaches each member through a proxy of its own, so that it can be cut off alone. */
+import { TcpProxy } from '../../../src/platform/tcp-proxy.ts';
+import type { MemberProcess } from '../../launcher/member-process.ts';
+import { type Exit, RunningCommand } from './command.ts';
+import type { Journal } from './journal.ts';
+
+export interface CopySettings {
+  readonly argv: readonly string[];
+  readonly env: NodeJS.ProcessEnv;
+  readonly members: readonly MemberProcess[];
+  readonly journal: Journal;
+  /** Called if the copy exits without a call of `stop`. */
+  readonly onExit: (copy: Copy, exit: Exit) => void;
+}
+
+const loopback = '127.0.0.1';
+
+export class Copy {
+  readonly number: number;
+  readonly name: string;
+  readonly proxies: readonly TcpProxy[];
+  /** When its latest process started, in the journal's time. */
+  startedMs = 0;
+  readonly #settings: CopySettings;
+  #command: RunningCommand | undefined;
+  #isStopping = false;
+
+  constructor(number: number, settings: CopySettings) {
+    this.number = number;
+    this.name = `copy ${number}`;
+    this.#settings = settings;
+    this.proxies = settings.members.map(({ clientPort }) => new TcpProxy({ host: loopback, port: clientPort }));
+  }
+
+  async listen(): Promise<void> {
+    await Promise.all(this.proxies.map((proxy) => proxy.listen()));
+  }
+
+  get hasConnected(): boolean {
+    return this.proxies.some(({ accepted }) => accepted > 0);
+  }
+
+  get pids(): readonly number[] {
+    return this.#command?.pids ?? [];
+  }
+
+  start(): void {
+    const { argv, env, journal, onExit } = this.#settings;
+    const endpoints = this.proxies.map(({ port }) => `${loopback}:${port}`);
+    const variables = { ...env, ...endpointVariables(endpoints), LEASEHOLD_INSTANCE: String(this.number) };
+    const command = new RunningCommand({ argv, env: variables, source: this.name }, journal);
+    [this.#command, this.#isStopping, this.startedMs] = [command, false, journal.elapsedMs];
+    void command.exited.then((exit) => this.#command === command && !this.#isStopping && onExit(this, exit));
+  }
+
+  signal(signal: 'SIGSTOP' | 'SIGCONT'): void {
+    this.#command?.signal(signal);
+  }
+
+  /** See `RunningCommand.stop`. */
+  async stop(graceMs: number): Promise<boolean> {
+    this.#isStopping = true;
+    return (await this.#command?.stop(graceMs)) ?? true;
+  }
+
+  heal(): void {
+    for (const proxy of this.proxies) proxy.heal();
+  }
+
+  async close(): Promise<void> {
+    await this.stop(0);
+    await Promise.all(this.proxies.map((proxy) => proxy.close()));
+  }
+}
+
+export function endpointVariables(endpoints: readonly string[]): NodeJS.ProcessEnv {
+  return { LEASEHOLD_ENDPOINTS: endpoints.join(), ETCDCTL_ENDPOINTS: endpoints.join() };
+}

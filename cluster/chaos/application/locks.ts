@@ -1,0 +1,176 @@
+/** Follows the locks and elections of the application from the events of their keys. Times are the journal's. */
+import type { DeleteEvent, KeyValue } from '../../../src/client/client.ts';
+import { decodeIdentity, type Identity } from '../../../src/listing/identity.ts';
+import { isAdmitted, type LockMode, parseLockKey } from '../../../src/listing/lock-key.ts';
+
+/** A holder or a waiter. */
+export interface Request {
+  readonly key: string;
+  readonly lock: Lock;
+  readonly mode: LockMode;
+  readonly lease: bigint;
+  readonly token: bigint;
+  identity: Identity;
+  /** Undefined while it waits. */
+  heldSinceMs: number | undefined;
+  isEnded: boolean;
+}
+
+export interface Lock {
+  readonly name: string;
+  readonly isElection: boolean;
+  /** In queue order. */
+  readonly requests: Set<Request>;
+  readonly firstSeenMs: number;
+  holderCount: number;
+  /** When `holderCount` last changed from or to 0. */
+  changedMs: number;
+  /** For how long it had a holder until `changedMs`. */
+  heldMs: number;
+  /** It had a waiter, or was held under different leases. */
+  hadContenders: boolean;
+  lastLease: bigint | undefined;
+  /** How its last holder ended. */
+  lastEnd: 'released' | 'lost' | 'lostWithWaiters' | undefined;
+}
+
+export interface LockListener {
+  onAcquired(request: Request): void;
+  /** `cause` is set if the holder lost the lock. */
+  onEnded(request: Request, cause: string | undefined): void;
+}
+
+const exclusive: LockMode = { kind: 'exclusive', capacity: 1 };
+/** Beyond this many names, those without requests are forgotten, oldest first. */
+const namesMax = 10_000;
+/** A lock is in constant use if it has had a holder for this part of a time of at least `constantMsMin`. */
+const constantFraction = 0.5;
+const constantMsMin = 3_000;
+
+export class LockTracker {
+  /** The number of acquisitions so far. */
+  acquisitions = 0;
+  readonly #listener: LockListener;
+  readonly #locks = new Map<string, Lock>();
+  readonly #requests = new Map<string, Request>();
+
+  constructor(listener: LockListener) {
+    this.#listener = listener;
+  }
+
+  get holders(): readonly Request[] {
+    return [...this.#requests.values()].filter(({ heldSinceMs }) => heldSinceMs !== undefined);
+  }
+
+  /**
+   * The names of the locks and elections that had contenders, have had no holder since `sinceMs`, and should have one.
+   * A lock whose last holder released it may simply be no longer needed.
+   */
+  vacantSince(sinceMs: number): readonly string[] {
+    const isExpected = ({ isElection, lastEnd, heldMs, changedMs, firstSeenMs }: Lock): boolean =>
+      isElection ||
+      lastEnd === 'lostWithWaiters' ||
+      (lastEnd === 'lost' && heldMs >= Math.max(constantMsMin, constantFraction * (changedMs - firstSeenMs)));
+    return [...this.#locks.values()]
+      .filter((lock) => lock.hadContenders && lock.holderCount === 0 && isExpected(lock))
+      .filter(({ changedMs, lastEnd }) => changedMs < sinceMs || lastEnd !== 'released')
+      .map(({ name }) => name);
+  }
+
+  put({ keyText: key, value, lease, createRevision: token }: KeyValue, atMs: number): void {
+    const identity = decodeIdentity(value);
+    const known = this.#requests.get(key);
+    if (known !== undefined) {
+      known.identity = identity;
+      return;
+    }
+    const mode = parseLockKey(key, lease);
+    // Some libraries, such as Python's etcd3, hold a lock by creating a single key.
+    if (mode === undefined && (lease === 0n || !/(^|[^a-z])(locks?|leader)([^a-z]|$)/i.test(key))) return;
+    const name = mode === undefined ? key : key.slice(0, key.lastIndexOf('/'));
+    const isElection = mode !== undefined && identity.host === undefined && identity.label !== undefined;
+    const lock = this.#locks.get(name) ?? this.#addLock(name, isElection, atMs);
+    const request = {
+      key,
+      lock,
+      mode: mode ?? exclusive,
+      lease,
+      token,
+      identity,
+      heldSinceMs: undefined,
+      isEnded: false,
+    };
+    this.#requests.set(key, request);
+    lock.requests.add(request);
+    this.#admit(lock, atMs);
+  }
+
+  /** `cause` is that of the delete event. A revocation is how some clients release their lock. */
+  delete(key: string, cause: DeleteEvent['cause'], atMs: number): void {
+    const request = this.#requests.get(key);
+    if (request === undefined) return;
+    const { lock, identity } = request;
+    request.isEnded = true;
+    this.#requests.delete(key);
+    lock.requests.delete(request);
+    if (request.heldSinceMs !== undefined) {
+      const loss = describeLoss(identity, cause);
+      if (--lock.holderCount === 0) [lock.heldMs, lock.changedMs] = [lock.heldMs + atMs - lock.changedMs, atMs];
+      lock.lastEnd = loss === undefined ? 'released' : lock.requests.size > 0 ? 'lostWithWaiters' : 'lost';
+      this.#listener.onEnded(request, loss);
+    }
+    this.#admit(lock, atMs);
+  }
+
+  /** Takes all keys, after events were compacted. */
+  replace(items: readonly KeyValue[], atMs: number): void {
+    const tokens = new Map(items.map(({ keyText, createRevision }) => [keyText, createRevision]));
+    for (const { key, token } of this.#requests.values()) {
+      if (tokens.get(key) !== token) this.delete(key, undefined, atMs);
+    }
+    for (const kv of items.toSorted((a, b) => Number(a.createRevision - b.createRevision))) this.put(kv, atMs);
+  }
+
+  #addLock(name: string, isElection: boolean, atMs: number): Lock {
+    for (const old of this.#locks.values()) {
+      if (this.#locks.size < namesMax) break;
+      if (old.requests.size === 0) this.#locks.delete(old.name);
+    }
+    const counts = { holderCount: 0, changedMs: atMs, heldMs: 0, hadContenders: false };
+    const lock: Lock = {
+      name,
+      isElection,
+      requests: new Set(),
+      firstSeenMs: atMs,
+      ...counts,
+      lastLease: undefined,
+      lastEnd: undefined,
+    };
+    this.#locks.set(name, lock);
+    return lock;
+  }
+
+  #admit(lock: Lock, atMs: number): void {
+    const [first] = lock.requests;
+    for (const request of lock.requests) {
+      if (request.heldSinceMs !== undefined) continue;
+      if (!isAdmitted(request.mode, first?.mode ?? request.mode, lock.holderCount)) {
+        lock.hadContenders = true;
+        return;
+      }
+      if (lock.holderCount++ === 0) lock.changedMs = atMs;
+      lock.hadContenders ||= (lock.lastLease ?? request.lease) !== request.lease;
+      lock.lastLease = request.lease;
+      request.heldSinceMs = atMs;
+      this.acquisitions++;
+      this.#listener.onAcquired(request);
+    }
+  }
+}
+
+function describeLoss({ lost, maxHoldMs, unlockedBy }: Identity, cause: DeleteEvent['cause']): string | undefined {
+  if (cause === 'expired') return 'its lease expired';
+  if (lost === true) return 'it could not renew its lease in time';
+  if (maxHoldMs !== undefined) return `it exceeded its maxHold of ${maxHoldMs} ms`;
+  return unlockedBy === undefined ? undefined : `${unlockedBy} unlocked it`;
+}

@@ -1,0 +1,108 @@
+/** `leasehold-cluster --chaos`: starts a temporary cluster, tests an application on it, and writes the report. */
+import { accessSync, constants, mkdirSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { startProcess } from '../../../src/cli/lock/subprocess.ts';
+import type { JobState } from '../../../src/cli/lock/supervision.ts';
+import { treeEnvironment } from '../../../src/platform/process-tree.ts';
+import { ProcessCluster } from '../../launcher/cluster.ts';
+import type { StartContext } from '../../launcher/start.ts';
+import { type Options, parseOptions } from './options.ts';
+import { renderHtml, renderText } from './report.ts';
+import type { Result } from './result.ts';
+import { ApplicationRun } from './run.ts';
+
+const readyMsMax = 60_000;
+/** These would connect the application to another cluster. */
+const clientVariables = /^(LEASEHOLD_CLUSTER_FILE|LEASECTL_.*|ETCDCTL_(?!API$).*)$/;
+/** These would configure the members. */
+const memberVariables = /^(LEASEHOLD_(?!PROCESS_TREE$).*|ETCD_.*|NODE_OPTIONS)$/;
+
+/** Returns the exit code. */
+export async function testApplication(argv: readonly string[], context: StartContext): Promise<number> {
+  const options = parseOptions(argv);
+  const log = options.isJson ? context.logError : context.log;
+  const [pagePath, jsonPath] = ['html', 'json'].map((type) => join(options.reportDirectory, `report.${type}`)) as [
+    string,
+    string,
+  ];
+  try {
+    mkdirSync(options.reportDirectory, { recursive: true });
+    accessSync(options.reportDirectory, constants.W_OK);
+    // An earlier report must not pass for this run's.
+    for (const path of [pagePath, jsonPath]) rmSync(path, { force: true });
+  } catch (error) {
+    context.logError(
+      `leasehold-cluster --chaos: cannot write the report: ${(error as Error).message}; choose a folder with --report`,
+    );
+    return 2;
+  }
+  context.stopNow.addEventListener('abort', () => process.exit(130));
+  const result = await runOnNewCluster(options, context, log);
+  if (result === undefined) return 2;
+  const json = JSON.stringify(result, (_, value) => value ?? null);
+  writeFileSync(pagePath, renderHtml(result));
+  writeFileSync(jsonPath, `${json}\n`);
+  for (const line of [...renderText(result), `  report: ${pagePath}`]) log(line);
+  if (options.isJson) context.log(json);
+  if (result.failure !== undefined) return result.failure.type === 'notStarted' ? 2 : 1;
+  return result.interrupted ? 130 : 0;
+}
+
+/** Resolves to undefined if the cluster does not start. */
+async function runOnNewCluster(
+  options: Options,
+  context: StartContext,
+  log: (line: string) => void,
+): Promise<Result | undefined> {
+  const { instances, seed, durationMs } = options;
+  const duration = Number.isFinite(durationMs) ? `for ${durationMs / 60_000} min` : 'until Ctrl-C';
+  log(
+    `starting three members and ${instances} ${instances === 1 ? 'copy' : 'copies'}; faults ${duration}, seed 0x${seed.toString(16)}`,
+  );
+  const env = await superviseDescendants();
+  const cluster = await ProcessCluster.start({
+    program: context.memberProgram,
+    flags: ['--same-origin-only'],
+    env: without(env, memberVariables),
+    ownGroup: true,
+  });
+  context.onStarted(cluster);
+  process.on('exit', () => rmSync(cluster.directory, { recursive: true, force: true, maxRetries: 3 }));
+  const shared = join(cluster.directory, 'shared');
+  mkdirSync(shared);
+  try {
+    await cluster.ready(readyMsMax);
+  } catch (error) {
+    context.logError(`leasehold-cluster --chaos: the cluster did not start: ${(error as Error).message}`);
+    await cluster.stop();
+    return undefined;
+  }
+  log(`the console is at http://${cluster.endpoints[0]}/console`);
+  const applicationEnv = { ...without(env, clientVariables), LEASEHOLD_CHAOS_DIR: shared };
+  const run = new ApplicationRun(options, { cluster, env: applicationEnv, interrupted: context.stop, log });
+  return await run.run().finally(() => cluster.stop());
+}
+
+/**
+ * Starts the supervisor of `leasectl lock`. When this process ends, even by SIGKILL, it kills whatever still runs with
+ * the returned environment.
+ */
+async function superviseDescendants(): Promise<NodeJS.ProcessEnv> {
+  const supervisor = await startProcess('supervisor');
+  const never = Number.MAX_SAFE_INTEGER;
+  const state: JobState = {
+    tree: { name: crypto.randomUUID(), owner: process.pid },
+    deadline: { monotonicMs: never, wallMs: never },
+    graceMs: 0,
+    expiryGraceMs: 0,
+    leaveBackground: false,
+  };
+  supervisor.send(state);
+  supervisor.unref();
+  supervisor.channel?.unref();
+  return treeEnvironment(state.tree.name, process.env);
+}
+
+function without(env: NodeJS.ProcessEnv, names: RegExp): NodeJS.ProcessEnv {
+  return Object.fromEntries(Object.entries(env).map(([name, value]) => [name, names.test(name) ? undefined : value]));
+}

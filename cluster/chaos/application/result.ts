@@ -1,0 +1,47 @@
+/** The result of a run, which is also its JSON. Times are in ms since the copies started. */
+import type { Timeline } from '../timeline.ts';
+import type { JournalEvent } from './journal.ts';
+import type { Hold, LostLock } from './observer.ts';
+import type { Fault } from './options.ts';
+
+export interface InjectedFault {
+  readonly fault: Fault;
+  readonly text: string;
+  /** The copy that it affected, if any. */
+  readonly copy: number | undefined;
+  readonly fromMs: number;
+  toMs: number;
+}
+
+export interface Failure {
+  readonly type: 'check' | 'exit' | 'vacant' | 'notConnected' | 'notStarted' | 'cluster';
+  readonly atMs: number;
+  readonly text: string;
+  /** The last lines of the command that failed. */
+  readonly output: readonly string[];
+  /** The `text` of the last fault before it, if there was one. */
+  readonly afterFault: string | undefined;
+}
+
+export interface Result {
+  readonly passed: boolean;
+  readonly failure: Failure | undefined;
+  /** What limits the value of a pass. */
+  readonly warnings: readonly string[];
+  /** Whether it was stopped before `--minutes` had passed. */
+  readonly interrupted: boolean;
+  readonly seed: string;
+  readonly repeat: string;
+  readonly instances: number;
+  readonly durationMs: number;
+  readonly checksPassed: number;
+  readonly acquisitions: number;
+  readonly lostLockCount: number;
+  readonly faults: readonly InjectedFault[];
+  readonly faultsNotRun: readonly Fault[];
+  /** The last 1,000. */
+  readonly lostLocks: readonly LostLock[];
+  readonly holds: readonly Hold[];
+  readonly members: Timeline['members'];
+  readonly events: readonly JournalEvent[];
+}

@@ -1,0 +1,246 @@
+/**
+ * Runs copies of an application on a cluster, and injects one fault after another. After each, it waits for the
+ * cluster to recover, and checks the application. The first failure ends the run.
+ */
+
+import { Prng } from '../../../src/base/prng.ts';
+import { withAnySignal } from '../../../src/client/abort.ts';
+import type { ProcessCluster } from '../../launcher/cluster.ts';
+import { formatDuration } from '../chart.ts';
+import { describeNotRun } from '../page.ts';
+import { RoleTracker } from '../roles.ts';
+import { type Exit, RunningCommand } from './command.ts';
+import { Copy, endpointVariables } from './copy.ts';
+import { injectFault, wait, waitUntil } from './faults.ts';
+import { Journal } from './journal.ts';
+import { Observer } from './observer.ts';
+import type { Fault, Options } from './options.ts';
+import type { Failure, InjectedFault, Result } from './result.ts';
+
+export interface RunContext {
+  /** It serves already. */
+  readonly cluster: ProcessCluster;
+  /** For the copies and the check. */
+  readonly env: NodeJS.ProcessEnv;
+  /** Ends the faults. The final check still runs. */
+  readonly interrupted: AbortSignal;
+  log(line: string): void;
+}
+
+/** How long the first fault waits for the application to take a lock. */
+const firstLockMsMax = 15_000;
+const readyMsMax = 60_000;
+/** How long a lock may stay vacant after the cluster has recovered. */
+const vacantMsMax = 15_000;
+const checkMsMax = 60_000;
+const stopGraceMs = 5_000;
+const restartDelayMs = 1_000;
+
+export class ApplicationRun {
+  readonly #options: Options;
+  readonly #context: RunContext;
+  readonly #journal: Journal;
+  readonly #copies: readonly Copy[];
+  readonly #observer: Observer;
+  readonly #faults: InjectedFault[] = [];
+  readonly #warnings = new Set<string>();
+  /** Aborts at the first failure, and when the copies are stopped. */
+  readonly #ended = new AbortController();
+  #failure: Failure | undefined;
+  #checksPassed = 0;
+
+  constructor(options: Options, context: RunContext) {
+    const { env, cluster } = context;
+    this.#options = options;
+    this.#context = context;
+    this.#journal = new Journal(context.log);
+    const onExit = (copy: Copy, exit: Exit): void => void this.#onExit(copy, exit);
+    const settings = { argv: options.command, env, members: cluster.members, journal: this.#journal, onExit };
+    this.#copies = Array.from({ length: options.instances }, (_, index) => new Copy(index + 1, settings));
+    this.#observer = new Observer(cluster.members, this.#copies, this.#journal);
+    this.#observer.watching.catch((error) => this.#fail('cluster', `the locks could not be watched: ${error.message}`));
+  }
+
+  async run(): Promise<Result> {
+    const { cluster, interrupted } = this.#context;
+    const roles = new RoleTracker(this.#journal.startedMs, cluster.members);
+    await Promise.all(this.#copies.map((copy) => copy.listen()));
+    for (const copy of this.#copies) copy.start();
+    await withAnySignal([interrupted, this.#ended.signal], (stop) => this.#injectFaults(stop)).catch((error) =>
+      this.#fail('cluster', `the cluster did not recover: ${error.message}`),
+    );
+    const wasInterrupted = interrupted.aborted && Number.isFinite(this.#options.durationMs);
+    await this.#stopCopies();
+    if (!this.#copies.some(({ hasConnected }) => hasConnected)) {
+      this.#fail(
+        'notConnected',
+        'no copy connected to the cluster; it must use LEASEHOLD_ENDPOINTS or ETCDCTL_ENDPOINTS',
+      );
+    }
+    if (this.#failure === undefined) await this.#check('at the end');
+    const [holds, members] = await Promise.all([this.#observer.stop(), roles.stop()]);
+    await Promise.all(this.#copies.map((copy) => copy.close()));
+    return { ...this.#summarize(), interrupted: wasInterrupted, holds, members };
+  }
+
+  async #injectFaults(stop: AbortSignal): Promise<void> {
+    const { faults, seed, durationMs } = this.#options;
+    const prng = new Prng(seed, 'faults');
+    if (!(await waitUntil(() => this.#observer.locks.acquisitions > 0, firstLockMsMax, stop)) && !stop.aborted) {
+      this.#journal.add('note', 'no copy has taken a lock yet, so the faults of holders affect any copy');
+    }
+    await wait(2_000, stop);
+    if (!stop.aborted) await this.#check('before any fault');
+    const endMs = this.#journal.elapsedMs + durationMs;
+    // Each fault has its turn before any is repeated. The first is the one that finds the most bugs.
+    let remaining: Fault[] = [];
+    for (let round = 0; this.#journal.elapsedMs < endMs && !stop.aborted; round++) {
+      if (remaining.length === 0) remaining = [...faults];
+      const [fault] = remaining.splice(round === 0 ? 0 : prng.below(remaining.length), 1) as [Fault];
+      const expiryMs = await this.#inject(fault, new Prng(seed, `round ${round}`), stop);
+      await this.#recover(expiryMs, stop);
+      if (!stop.aborted) await this.#check(`after ${fault}`);
+    }
+  }
+
+  async #inject(fault: Fault, prng: Prng, stop: AbortSignal): Promise<number> {
+    const journal = this.#journal;
+    const begin = (text: string, copy?: Copy): void => {
+      this.#faults.push({ fault, text, copy: copy?.number, fromMs: journal.elapsedMs, toMs: journal.elapsedMs });
+      this.#observer.beginFault(text);
+      journal.add('fault', `${fault}: ${text}`);
+    };
+    const warn = (text: string): void => void this.#warnings.add(text);
+    const { cluster } = this.#context;
+    const expiryMs = await injectFault(fault, {
+      cluster,
+      copies: this.#copies,
+      observer: this.#observer,
+      prng,
+      stop,
+      begin,
+      warn,
+    });
+    (this.#faults.at(-1) as InjectedFault).toMs = journal.elapsedMs;
+    journal.add('note', `${fault} has ended`);
+    return expiryMs;
+  }
+
+  /** Waits until the members serve, and each lock that should have a holder has had one. */
+  async #recover(expiryMs: number, stop: AbortSignal): Promise<void> {
+    const observer = this.#observer;
+    await this.#context.cluster.ready(readyMsMax);
+    // A copy that was paused or cut off makes its late writes meanwhile.
+    await wait(expiryMs + 1_500, stop);
+    await waitUntil(() => observer.isCurrent(), 3_000, stop);
+    const sinceMs = this.#journal.elapsedMs;
+    const isAllowed = (name: string): boolean => this.#options.mayStayVacant.some((prefix) => name.startsWith(prefix));
+    let vacant = observer.locks.vacantSince(sinceMs).filter((name) => !isAllowed(name));
+    const areAllTaken = (): boolean => {
+      const still = new Set(observer.locks.vacantSince(sinceMs));
+      vacant = vacant.filter((name) => still.has(name));
+      return vacant.length === 0;
+    };
+    if ((await waitUntil(areAllTaken, vacantMsMax, stop)) || stop.aborted) return;
+    const names = JSON.stringify(vacant[0]) + (vacant.length > 1 ? ` and ${vacant.length - 1} more` : '');
+    const problem = `${names} had contenders, but stayed vacant for ${formatDuration(vacantMsMax)} after the recovery`;
+    this.#fail('vacant', `${problem}; make the copies try again after a loss or an error, or use --allow-vacant`);
+  }
+
+  async #check(when: string): Promise<void> {
+    const { check } = this.#options;
+    if (check === undefined) return;
+    const { env, cluster } = this.#context;
+    const sinceMs = this.#journal.elapsedMs;
+    const spec = {
+      argv: [check],
+      shell: true,
+      env: { ...env, ...endpointVariables(cluster.endpoints) },
+      source: 'check',
+    };
+    const command = new RunningCommand(spec, this.#journal);
+    const done = new AbortController();
+    const timedOut = wait(checkMsMax, done.signal).then(() => ({
+      type: 'failed',
+      text: `did not finish within ${formatDuration(checkMsMax)}`,
+    }));
+    const { type, text } = await Promise.race([command.exited, timedOut]);
+    done.abort();
+    await command.stop(0);
+    if (type !== 'succeeded') {
+      return this.#fail('check', `the check ${text} ${when}`, this.#journal.lastLines('check', sinceMs));
+    }
+    this.#checksPassed++;
+    this.#journal.add('note', `the check passed ${when}`);
+  }
+
+  async #onExit(copy: Copy, { type, text }: Exit): Promise<void> {
+    const { startedMs } = copy;
+    const output = this.#journal.lastLines(copy.name, startedMs);
+    if (type === 'notStarted') return this.#fail('notStarted', `${copy.name} ${text}`);
+    if (this.#faults.length === 0) {
+      return this.#fail(
+        'exit',
+        `${copy.name} ${text} before any fault; the command must run until it is stopped`,
+        output,
+      );
+    }
+    if (!this.#options.restarts) {
+      return this.#fail('exit', `${copy.name} ${text}; if its supervisor would start it again, use --restart`, output);
+    }
+    this.#journal.add('note', `${copy.name} ${text}, and is started again`);
+    await Promise.all([copy.stop(0), wait(restartDelayMs, this.#ended.signal)]);
+    // A fault may have started it meanwhile.
+    if (!this.#ended.signal.aborted && copy.startedMs === startedMs) copy.start();
+  }
+
+  async #stopCopies(): Promise<void> {
+    this.#ended.abort();
+    const haveExited = await Promise.all(this.#copies.map((copy) => copy.stop(stopGraceMs)));
+    const killed = this.#copies.filter((_, index) => !haveExited[index]).map(({ name }) => name);
+    if (killed.length === 0) return;
+    this.#warnings.add(
+      `${killed.join(', ')} did not exit within ${formatDuration(stopGraceMs)} of SIGTERM, and had to be killed`,
+    );
+  }
+
+  #fail(type: Failure['type'], text: string, output: readonly string[] = []): void {
+    if (this.#failure !== undefined) return;
+    this.#failure = { type, atMs: this.#journal.elapsedMs, text, output, afterFault: this.#faults.at(-1)?.text };
+    this.#journal.add('failure', text);
+    this.#ended.abort();
+  }
+
+  #summarize(): Omit<Result, 'interrupted' | 'holds' | 'members'> {
+    const { faults, check, seed, repeat, instances } = this.#options;
+    const { locks, lostLocks, lostLockCount } = this.#observer;
+    const [failure, warnings] = [this.#failure, this.#warnings];
+    const faultsNotRun = faults.filter((name) => !this.#faults.some(({ fault }) => fault === name));
+    if (failure === undefined) {
+      if (locks.acquisitions === 0) {
+        warnings.add('the application never took a lock or led an election, so no holder was tested');
+      } else if (this.#faults.some(({ text }) => text.includes('no known lock'))) {
+        warnings.add('some faults found no holder, and affected a random copy; make the copies take locks more often');
+      }
+      if (check === undefined) warnings.add("there was no --check, so the application's data was not tested");
+      if (faultsNotRun.length > 0) warnings.add(describeNotRun(faultsNotRun));
+    }
+    if (this.#journal.isOutputCut) warnings.add("the report has only the last lines of the application's output");
+    return {
+      passed: failure === undefined,
+      failure,
+      warnings: [...warnings],
+      seed: `0x${seed.toString(16)}`,
+      repeat,
+      instances,
+      durationMs: this.#journal.elapsedMs,
+      checksPassed: this.#checksPassed,
+      acquisitions: locks.acquisitions,
+      lostLockCount,
+      faults: this.#faults,
+      faultsNotRun,
+      lostLocks,
+      events: this.#journal.events,
+    };
+  }
+}

@@ -1,0 +1,2 @@
+/** The clock of all chaos runs. */
+export const nowMs = (): number => performance.now();
