@@ -14,7 +14,8 @@ cron.schedule('0 * * * *', async () => {
   if (!result.ran) console.log(result.message);
 });
 
-process.once('SIGTERM', async () => {
+async function stop(): Promise<void> {
   await cron.shutdown(30_000); // Lets a run finish, because closing the client would abort it.
   await client.close();
-});
+}
+process.once('SIGTERM', stop).once('SIGINT', stop);

@@ -21,7 +21,7 @@ import { WaitDiagnoses } from './lock/diagnosis.ts';
 import { Election, type ElectionOptions } from './lock/election.ts';
 import { TryLockFastPath } from './lock/fast-path.ts';
 import type { Held } from './lock/held.ts';
-import type { HeldLocks } from './lock/held-locks.ts';
+import type { HeldFor } from './lock/held-locks.ts';
 import { ImplicitSessions } from './lock/implicit-sessions.ts';
 import { type LockCallback, type LockOptions, Locks, type LocksCallback, type SemaphoreOptions } from './lock/locks.ts';
 import type { QueueContext } from './lock/queue.ts';
@@ -88,7 +88,7 @@ export type { LeaseInfo, ScanLeasesOptions } from './lease/scan.ts';
 export type { LostReason, Renewed } from './lease/tracked-lease.ts';
 export type { CampaignOptions, Election, ElectionOptions } from './lock/election.ts';
 export type { Held } from './lock/held.ts';
-export type { HeldLocks } from './lock/held-locks.ts';
+export type { HeldFor, HeldLocks } from './lock/held-locks.ts';
 export type { LockCallback, LockOptions, LocksCallback, SemaphoreOptions } from './lock/locks.ts';
 export type { Leader } from './lock/observe.ts';
 export type { ScanLocksOptions } from './lock/scan.ts';
@@ -268,19 +268,6 @@ export class Client extends LeaseClient implements AsyncDisposable {
   }
 
   /**
-   * Waits for the exclusive locks of several names. Calls cannot deadlock, in whatever order they list the names. A
-   * call that fails releases what it has acquired.
-   * @example
-   * await client.lock(['account/1', 'account/2'], ({ tokens }) => transfer(tokens['account/1'], tokens['account/2']));
-   */
-  lock<T, Name extends string>(names: readonly Name[], callback: LocksCallback<T, Name>): Promise<T>;
-  lock<T, Name extends string>(
-    names: readonly Name[],
-    options: LockOptions,
-    callback: LocksCallback<T, Name>,
-  ): Promise<T>;
-  lock<Name extends string>(names: readonly Name[], options?: LockOptions): Promise<HeldLocks<Name>>;
-  /**
    * Waits for an exclusive lock, first come, first served, even across outages. Locks are not reentrant. Rejects with
    * `cancelled`, `timeout` or `lease_lost` if the wait ends early, which leaves no key behind. Without a timeout or
    * signal, it also rejects if the client has never reached the cluster.
@@ -297,21 +284,50 @@ export class Client extends LeaseClient implements AsyncDisposable {
   lock<T>(name: KeyLike, callback: LockCallback<T>): Promise<T>;
   lock<T>(name: KeyLike, options: LockOptions, callback: LockCallback<T>): Promise<T>;
   lock(name: KeyLike, options?: LockOptions): Promise<Held>;
+  /**
+   * Waits for the exclusive locks of several names. Calls cannot deadlock, in whatever order they list the names. A
+   * call that fails releases what it has acquired.
+   * @example
+   * await client.lock(['account/1', 'account/2'], ({ tokens }) => transfer(tokens['account/1'], tokens['account/2']));
+   */
+  lock<T, Names extends readonly Name[], Name extends string>(
+    names: Names,
+    callback: LocksCallback<T, Names>,
+  ): Promise<T>;
+  lock<T, Names extends readonly Name[], Name extends string>(
+    names: Names,
+    options: LockOptions,
+    callback: LocksCallback<T, Names>,
+  ): Promise<T>;
+  lock<Names extends readonly Name[], Name extends string>(
+    names: Names,
+    options?: LockOptions,
+  ): Promise<HeldFor<Names>>;
+  /** @hidden Repeated, because `Parameters` and `ReturnType` use the last overload. */
+  lock(name: KeyLike, options?: LockOptions): Promise<Held>;
   lock(name: KeyLike | readonly string[], ...args: readonly unknown[]): Promise<unknown> {
     return this.#locks.acquire('lock', name, args);
   }
 
-  /** Like `lock` with several names, but returns undefined, and holds none, if any of them is not free. */
-  tryLock<T, Name extends string>(names: readonly Name[], callback: LocksCallback<T, Name>): Promise<T | undefined>;
-  tryLock<T, Name extends string>(
-    names: readonly Name[],
-    options: LockOptions,
-    callback: LocksCallback<T, Name>,
-  ): Promise<T | undefined>;
-  tryLock<Name extends string>(names: readonly Name[], options?: LockOptions): Promise<HeldLocks<Name> | undefined>;
   /** Like `lock`, but if the lock is not free, returns undefined without waiting or running the callback. */
   tryLock<T>(name: KeyLike, callback: LockCallback<T>): Promise<T | undefined>;
   tryLock<T>(name: KeyLike, options: LockOptions, callback: LockCallback<T>): Promise<T | undefined>;
+  tryLock(name: KeyLike, options?: LockOptions): Promise<Held | undefined>;
+  /** Like `lock` with several names, but returns undefined, and holds none, if any of them is not free. */
+  tryLock<T, Names extends readonly Name[], Name extends string>(
+    names: Names,
+    callback: LocksCallback<T, Names>,
+  ): Promise<T | undefined>;
+  tryLock<T, Names extends readonly Name[], Name extends string>(
+    names: Names,
+    options: LockOptions,
+    callback: LocksCallback<T, Names>,
+  ): Promise<T | undefined>;
+  tryLock<Names extends readonly Name[], Name extends string>(
+    names: Names,
+    options?: LockOptions,
+  ): Promise<HeldFor<Names> | undefined>;
+  /** @hidden Repeated, because `Parameters` and `ReturnType` use the last overload. */
   tryLock(name: KeyLike, options?: LockOptions): Promise<Held | undefined>;
   tryLock(name: KeyLike | readonly string[], ...args: readonly unknown[]): Promise<unknown> {
     return this.#locks.tryAcquire('lock', name, args);

@@ -27,11 +27,16 @@ export interface JobRun {
   readonly duration: number | undefined;
 }
 
+export interface StartedOccurrence {
+  /** That of its latest run. */
+  readonly attempt: number;
+  readonly succeeded: boolean;
+}
+
 /** The latest period that was started. */
-export interface PeriodRecord {
+export interface PeriodRecord extends StartedOccurrence {
   /** Milliseconds since 1970, like `timeMs`. */
   readonly startMs: number;
-  readonly succeeded: boolean;
   /** The job's time (see client/once/schedule.ts) just before `lease` was granted. */
   readonly timeMs: number;
   /** In decimal. It is never renewed, so its remaining TTL shows how much time has passed since `timeMs`. */
@@ -44,7 +49,7 @@ export interface JobRecord {
   readonly lastRun: JobRun;
   readonly period?: PeriodRecord | undefined;
   /** The latest named occurrences that were started, oldest first. */
-  readonly named: readonly { readonly occurrence: string; readonly succeeded: boolean }[];
+  readonly named: readonly (StartedOccurrence & { readonly occurrence: string })[];
 }
 
 export interface JobInfo {

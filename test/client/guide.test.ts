@@ -46,8 +46,9 @@ declare global {
 }
 `;
 
-/** Uses of `Credentials` that compiled with a release. */
+/** Programs that compiled with a release. */
 const releasedPrograms = `import { Client, type ClientOptions, type Credentials } from 'leasehold/client';
+import type { Held, KeyLike, LockCallback, LockOptions } from 'leasehold/client';
 // 0.1.0
 const userOf = (c: Credentials): string => c.user.trim();
 const userIn = (options: ClientOptions): string | undefined => options.auth?.user;
@@ -60,6 +61,20 @@ const secretOf = (c: Credentials): string => ('token' in c ? c.token : c.passwor
 new Client({ endpoints: [], auth });
 // @ts-expect-error
 const misspelled: Credentials = { username: 'u', password: 'p' };
+// 0.4.0
+declare const body: any;
+const held: Held | undefined = (await client.tryLock(body.id)) ?? (await client.lock(body.id));
+await client.lock(body.id, ({ token }) => token.toString());
+const lockAny = <K extends KeyLike>(name: K) => client.lock(name, ({ token }) => token);
+const last = async (...args: Parameters<Client['lock']>): Promise<KeyLike> => (await client.lock(...args)).key;
+class Traced extends Client {
+  override lock<T>(name: KeyLike, callback: LockCallback<T>): Promise<T>;
+  override lock<T>(name: KeyLike, options: LockOptions, callback: LockCallback<T>): Promise<T>;
+  override lock(name: KeyLike, options?: LockOptions): Promise<Held>;
+  override lock(name: KeyLike, ...args: any[]): Promise<unknown> { return super.lock(name, ...(args as [])); }
+}
+// 0.5.0
+const lockAll = <K extends string>(names: K[], name: K) => client.lock(names, ({ tokens }): bigint => tokens[name]);
 `;
 
 test('every example compiles, and so do programs for earlier releases', () => {

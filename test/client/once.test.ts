@@ -1,6 +1,5 @@
 /** `client.once` in scripted cases. Random faults are in test/sim/once. */
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import { Client } from '../../src/client/client.ts';
 import { sleep } from '../../src/client/clock.ts';
 import { simulated } from './simulated.ts';
 
@@ -178,10 +177,85 @@ test('a wait outlasts an outage, and ends with its signal or its client', () =>
     expect(await calls[1]).toBe('closed');
   }));
 
-test('a client that has never reached the cluster fails after its timeout', async () => {
-  await using client = new Client({ endpoints: ['127.0.0.1:1'], timeout: 200 });
-  await expect(client.once('a', { every: '1d' }, hang)).rejects.toMatchObject({
-    code: 'unavailable',
-    mayHaveApplied: false,
-  });
-});
+test('a client that has never reached the cluster warns, and waits for up to a minute', () =>
+  simulated(async ({ cluster, host, client, timed }) => {
+    host.isolate();
+    const { error, ms } = await timed(client.once('a', { occurrence: 'x' }, hang));
+    expect([error.code, error.mayHaveApplied, Math.floor(ms / 10_000)]).toEqual(['unavailable', false, 6]);
+    expect(warn.mock.calls).toEqual([[expect.stringContaining('has not reached the cluster'), 'LeaseholdWarning']]);
+    cluster.clock.after(20_000, () => host.heal());
+    expect(outcome(await client.once('a', { occurrence: 'x' }, () => {}))).toBe('ran');
+  }));
+
+test('the timeout bounds an outage, and a wait for another run', () =>
+  simulated(async ({ host, client, other, timed }) => {
+    await other.lock('once:a');
+    const call = () => timed(client.once('a', { every, timeout: 500 }, hang));
+    expect(await call()).toMatchObject({
+      value: { reason: 'busy' },
+      ms: expect.toSatisfy((ms) => ms >= 500 && ms < 600),
+    });
+    host.isolate();
+    expect(await call()).toMatchObject({ error: { retryable: true }, ms: expect.toSatisfy((ms) => ms < 600) });
+  }));
+
+test('a call that takes up its own start keeps its period, and leaves one lease', () =>
+  simulated(async ({ cluster, host, client, other }) => {
+    const [{ clock }, runs] = [cluster, []];
+    const options = { every: 2_000, ttl: '3s', timeout: '1m' };
+    const job = ({ occurrence }) => runs.push(occurrence);
+    await sleep(clock, 2_000 - (clock.wallMs() % 2_000));
+    await other.once('a', options, job);
+    await sleep(clock, 100);
+    for (const id of await other.leases()) await other.revoke(id);
+    host.jumpWall(-2_000_000);
+    await client.count('a');
+    await sleep(clock, 2_000 - (clock.wallMs() % 2_000));
+    host.slow(0, 20);
+    const call = client.once('a', options, job);
+    while (!(await other.get('once:a:last')).text.includes('running')) await sleep(clock, 1);
+    host.isolate('answers');
+    await sleep(clock, 8_500);
+    host.heal();
+    await call;
+    expect(Date.parse(runs[1]) - Date.parse(runs[0])).toBe(2_000);
+    await sleep(clock, 10_000);
+    expect(await other.leases()).toHaveLength(1);
+  }));
+
+test('attempts are counted for each occurrence', () =>
+  simulated(async ({ client }) => {
+    const attempts = [];
+    const job = ({ attempt }) => Promise.reject(attempts.push(attempt));
+    for (const occurrence of ['x', 'x', 'y', 'x']) {
+      await client.once('a', { occurrence, retry: true }, job).catch(() => {});
+    }
+    expect(attempts).toEqual([1, 2, 1, 3]);
+  }));
+
+test('a job that was unlocked before it could notice is lost too', () =>
+  simulated(async ({ client, other }) => {
+    await expect(client.once('a', { every }, () => other.unlock('once:a'))).rejects.toMatchObject({ code: 'not_held' });
+    expect((await other.once('a', { every }, hang)).lastRun.result).toBe('lost');
+  }));
+
+test('maxHold counts only the job', () =>
+  simulated(async ({ host, client }) => {
+    host.slow(0, 200);
+    expect(outcome(await client.once('a', { every, maxHold: 100 }, () => {}))).toBe('ran');
+  }));
+
+test('a thrown value that has no text leaves no lock', () =>
+  simulated(async ({ client }) => {
+    const thrown = Object.defineProperty({}, 'message', { get: () => undefined.text });
+    expect((await client.once('a', { every }, () => Promise.reject(thrown)).catch((error) => error)) === thrown).toBe(
+      true,
+    );
+    expect(await client.count({ prefix: 'once:a/' })).toBe(0);
+  }));
+
+test('a period that looks like seconds causes a warning', () =>
+  simulated(async ({ client }) => {
+    await client.once('a', { every: 3_600 }, () => {});
+    expect(warn.mock.calls).toEqual([[expect.stringContaining("write '3600s'"), 'LeaseholdWarning']]);
+  }));

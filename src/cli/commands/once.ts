@@ -1,5 +1,5 @@
 /** `leasectl once` runs a command once per period across hosts, and `leasectl jobs` shows the last run of each job. */
-import type { JobContext, OnceOptions } from '../../client/client.ts';
+import type { Held, JobContext, OnceOptions } from '../../client/client.ts';
 import { hasCode } from '../../client/errors.ts';
 import { formatDuration } from '../../diagnosis/rows.ts';
 import { jobLockName, jobRow, listJobs } from '../../listing/jobs.ts';
@@ -41,12 +41,13 @@ as with "leasectl lock", and also gets LEASEHOLD_OCCURRENCE and LEASEHOLD_ATTEMP
     if (name === '' || argv.length === 0 || context.childArgv.length > argv.length) {
       throw usageError('a name and a command');
     }
-    const options = { ...parseOnceOptions(context.values), signal: context.interrupted, failsIfUnreached: true };
+    const options = { ...parseOnceOptions(context.values), signal: context.interrupted };
     const maxHoldMs = parseMaxHoldMs(context.values);
     const client = await context.client();
     context.trapStopSignals();
     let exit: Exit | undefined;
-    const job = async ({ lock: held, occurrence, attempt }: JobContext): Promise<void> => {
+    const job = async ({ lock, occurrence, attempt }: JobContext): Promise<void> => {
+      const held = lock as Held;
       const env = { ...context.env, LEASEHOLD_OCCURRENCE: occurrence, LEASEHOLD_ATTEMPT: String(attempt) };
       const holder = { client, session: held.acquired.handle.session, held };
       const failure = await runJob(context, holder, { argv, env, maxHoldMs });

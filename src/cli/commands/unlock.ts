@@ -28,7 +28,8 @@ once, possibly before the old holder has stopped. Exits with 1 if it released no
     const quoted = escapeControls(JSON.stringify(name));
     if (released.length === 0) {
       const problem = token === undefined ? 'has no holder' : `is not held with the token ${token}`;
-      throw generalError(`lock ${quoted} ${problem}; "leasectl locks" lists the holders`);
+      const hint = /once:.*\//.test(name) ? "; in a job's lock, a slash is written %2F" : '';
+      throw generalError(`lock ${quoted} ${problem}; "leasectl locks" lists the holders${hint}`);
     }
     const rows = released.map((holder) => [name, String(holder.token), formatParticipant(holder)] as const);
     output.rows({

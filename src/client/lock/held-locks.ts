@@ -6,6 +6,12 @@ import type { Guard } from '../kv/guard.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import type { Held } from './held.ts';
 
+/**
+ * What `client.lock` holds for these names: `HeldLocks`. It is `Held` for `any`, with which TypeScript compares
+ * overloads, so that a class that overrides only the overloads for one name still compiles.
+ */
+export type HeldFor<Names extends readonly string[]> = 0 extends 1 & Names ? Held : HeldLocks<Names[number]>;
+
 /** Exclusive locks on several names, acquired with `client.lock(['a', 'b'])`. */
 export class HeldLocks<Name extends string = string> implements AsyncDisposable {
   /** The fencing token of each name. */
@@ -21,7 +27,7 @@ export class HeldLocks<Name extends string = string> implements AsyncDisposable 
   }
 
   /** @internal JavaScript would otherwise fence with undefined. */
-  get token(): never {
+  get token(): undefined {
     throw invalidArgument('a lock on an array of names has a token for each; use held.tokens[name]');
   }
 

@@ -7,7 +7,7 @@
 import { encodeIdentity, type Identity } from '../../listing/identity.ts';
 import { onAbort, unlessAborted } from '../abort.ts';
 import { checkMethods } from '../arguments/check.ts';
-import { elapsedMs, type Instant, readClocks, type Timer } from '../clock.ts';
+import { type Clock, elapsedMs, type Instant, readClocks, type Timer } from '../clock.ts';
 import { channels, type LockLossMessage, type LockMessage } from '../diagnostics.ts';
 import { LeaseError } from '../errors.ts';
 import type { Guard } from '../kv/guard.ts';
@@ -33,6 +33,9 @@ interface MaxHold {
   readonly start: Instant;
   readonly timer: Timer;
 }
+
+/** How long the release after `maxHold` waits for the deletion, which then continues in the background. */
+const exceededRemovalMsMax = 1_000;
 
 /** An acquired lock. An election's `Term` extends it. */
 export class Held implements AsyncDisposable {
@@ -141,8 +144,14 @@ export class Held implements AsyncDisposable {
     if (this.#releaseFailed) this.#released = this.#retryRelease(settings);
     // The check may find that the maximum hold time has passed, and release the lock.
     this.lost();
-    this.#stopMaxHold();
-    this.#released ??= this.#release(settings);
+    this.stopMaxHold();
+    if (this.#released !== undefined) return this.#released;
+    // The release aborts the signal at once, and a listener may call this method again.
+    let settle = (_: Promise<void>): void => {};
+    this.#released = new Promise((resolve) => {
+      settle = resolve;
+    });
+    settle(this.#release(settings));
     return this.#released;
   }
 
@@ -177,9 +186,15 @@ export class Held implements AsyncDisposable {
     this.#exceeded = new AbortController();
   }
 
+  /** @internal */
+  stopMaxHold(): void {
+    this.#maxHold?.timer.cancel();
+    this.#maxHold = undefined;
+  }
+
   /** @internal Aborts the signal and deletes the key, because the lock was held for longer than `ms`. */
   exceedMaxHold(ms: number): void {
-    this.#stopMaxHold();
+    this.stopMaxHold();
     if (!this.#lost.signal.aborted) {
       this.#exceededValue = encodeIdentity({ ...this.#identity, maxHoldMs: ms });
       this.#lose('maxHold', new LeaseError('not_held', `the lock was held for longer than its maxHold of ${ms} ms`));
@@ -237,11 +252,6 @@ export class Held implements AsyncDisposable {
     channels.hold.publish({ ...this.#lock, token: this.token, duration });
   }
 
-  #stopMaxHold(): void {
-    this.#maxHold?.timer.cancel();
-    this.#maxHold = undefined;
-  }
-
   #lose(cause: LockLossMessage['cause'], error: LeaseError): void {
     if (this.#lost.signal.aborted) return;
     this.end(error);
@@ -269,7 +279,7 @@ export class Held implements AsyncDisposable {
     if (lost !== undefined) {
       const removal = cleanup.remove({ ...this.place, lastValue: this.#lostValue() }).catch(() => {});
       // After any other loss, the key is gone or the cluster is out of reach.
-      if (this.hasExceededMaxHold) await removal;
+      if (this.hasExceededMaxHold) await withinMs(core.clock, exceededRemovalMsMax, removal);
       throw lost;
     }
     const found = await cleanup.remove(this.place, settings).catch((error) => this.#failRelease(error));
@@ -320,4 +330,15 @@ function keyDeletedError(): LeaseError {
 export function lostDuringCallbackError(cause: LeaseError): LeaseError {
   const message = `the callback ran, but the lock was lost: ${cause.message}`;
   return new LeaseError(cause.code, message, { mayHaveApplied: true, cause });
+}
+
+/** Resolves when `work` does, or after `ms`. */
+function withinMs(clock: Clock, ms: number, work: Promise<unknown>): Promise<void> {
+  return new Promise((resolve) => {
+    const timer = clock.after(ms, resolve);
+    void work.then(() => {
+      timer.cancel();
+      resolve();
+    });
+  });
 }

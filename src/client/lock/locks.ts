@@ -9,7 +9,7 @@ import { type Duration, decodeUtf8, durationMs, type KeyLike, toBytes, type Wire
 import { type CallbackScope, runInScopes } from './callback-scope.ts';
 import type { TryLockFastPath } from './fast-path.ts';
 import { Held } from './held.ts';
-import { HeldLocks } from './held-locks.ts';
+import { type HeldFor, HeldLocks } from './held-locks.ts';
 import type { ImplicitSessions } from './implicit-sessions.ts';
 import { exclusive, type Mode, semaphoreMode, shared } from './mode.ts';
 import { type AcquiredKey, Candidate, type QueueContext } from './queue.ts';
@@ -53,7 +53,7 @@ export interface SemaphoreOptions extends LockOptions {
 export type LockCallback<T> = (held: Held) => T | Promise<T>;
 
 /** A callback that runs while the locks of several names are held. */
-export type LocksCallback<T, Name extends string = string> = (held: HeldLocks<Name>) => T | Promise<T>;
+export type LocksCallback<T, Names extends readonly string[] = string[]> = (held: HeldFor<Names>) => T | Promise<T>;
 
 type LockKind = LockMessage['kind'];
 

@@ -17,11 +17,13 @@ export interface Correction {
 const stepMsMin = 100;
 
 export class Corrections {
-  readonly #byJob = new Map<string, Correction>();
+  readonly #byJob = new Map<string, Correction | undefined>();
 
-  /** Whether the clock has ever been behind for this job. */
-  has(job: string): boolean {
-    return this.#byJob.has(job);
+  /** Notes that the clock is behind for this job. Returns whether that is new. */
+  markBehind(job: string): boolean {
+    const isNew = !this.#byJob.has(job);
+    if (isNew) this.#byJob.set(job, undefined);
+    return isNew;
   }
 
   /** Takes a new measurement, and returns its periods or those of the last, if that still applies and is greater. */

@@ -1,27 +1,28 @@
 /**
  * Implements `client.once`. A call reads the job's record, and skips if its occurrence has been started. Otherwise it
- * takes the job's lock, records the start on condition that the record is unchanged, runs the job, and records the
- * result. While the lock is held by another run, it reads again at intervals.
+ * takes the job's lock, records the start on condition that the record is unchanged, and runs the job. While the lock
+ * is held by another run, it reads again at intervals.
  * Invariants: F11 (an occurrence runs once), V16 (no period is skipped), F12 (runs do not overlap).
  */
 import { escapeControls } from '../../listing/escape.ts';
 import { formatIdentity } from '../../listing/identity.ts';
-import { type JobRecord, type JobRun, jobLockName, type PeriodRecord } from '../../listing/jobs.ts';
+import { type JobRun, jobLockName, type PeriodRecord } from '../../listing/jobs.ts';
 import { withAnySignal } from '../abort.ts';
 import { elapsedMs, type Instant, readClocks, sleep } from '../clock.ts';
-import { channels, type JobRunMessage } from '../diagnostics.ts';
+import { channels } from '../diagnostics.ts';
 import { LeaseError, withFlags } from '../errors.ts';
 import type { LeaseContext } from '../lease/lease.ts';
-import { type Held, lostDuringCallbackError } from '../lock/held.ts';
+import type { Held } from '../lock/held.ts';
 import type { Locks } from '../lock/locks.ts';
-import { lostError } from '../lock/wait.ts';
 import { recordRetry } from '../refusals.ts';
-import { retry } from '../retry.ts';
+import type { CallSettings } from '../transport/calls.ts';
 import type { Corrections } from './corrections.ts';
-import type { Job, JobContext, OnceRequest } from './options.ts';
+import type { Job, OnceRequest } from './options.ts';
 import { type JobState, RecordStore } from './record.ts';
 import type { OnceResult, Skipped } from './result.ts';
-import { type Occurrence, periodAt, periodsBehind, stateOf, withNamed } from './schedule.ts';
+import { type Started, StartedRun } from './run.ts';
+import { lastAttempt, type Occurrence, periodAt, periodsBehind, stateOf, withNamed } from './schedule.ts';
+import { warn } from './warnings.ts';
 
 export interface OnceContext extends LeaseContext {
   readonly locks: Locks;
@@ -33,91 +34,115 @@ interface Observation extends JobState {
   readonly occurrence: Occurrence;
   /** What to add to this host's clock to get the job's time: a whole number of periods. */
   readonly correctionMs: number;
-}
-
-interface Started {
-  readonly held: Held;
-  readonly record: JobRecord;
-  readonly modRevision: bigint;
-  readonly isPeriod: boolean;
+  /** The last start is this call's, which then could not run the job. */
+  readonly isOwnStart: boolean;
 }
 
 const namedTimeoutMs = 3_600_000;
+/** The longest default wait of a client that has never reached the cluster, and whose endpoints may be wrong. */
+const unreachedMsMax = 60_000;
 const pollMsMin = 20;
 const pollMsMax = 2_000;
-const errorLengthMax = 200;
 
 /** One call of `client.once`. */
 export class OnceCall {
   readonly #context: OnceContext;
   readonly #request: OnceRequest;
-  readonly #subject: string;
   readonly #store: RecordStore;
   readonly #called: Instant;
-  /** The tokens with which this call may have recorded a start, but did not run the job. */
-  readonly #unusedTokens = new Set<bigint>();
+  /** The tokens with which this call may have recorded a start. */
+  readonly #tokens = new Set<bigint>();
+  /** The leases of periods that this call has seen or granted. Its start makes all but one of them useless. */
+  readonly #leases = new Set<string>();
   #observation: Observation | undefined;
 
   constructor(context: OnceContext, request: OnceRequest) {
     this.#context = context;
     this.#request = request;
-    this.#subject = `job ${JSON.stringify(request.name)}`;
     this.#store = new RecordStore(context, request.name);
     this.#called = readClocks(context.core.clock);
   }
 
   async run<T>(job: Job<T>): Promise<OnceResult<T>> {
     const outcome = await this.#startOrSkip();
-    if ('held' in outcome) {
-      return { ran: true, occurrence: outcome.record.lastRun.occurrence, value: await this.#runJob(outcome, job) };
+    if (!('held' in outcome)) {
+      if (channels.jobSkip.hasSubscribers) channels.jobSkip.publish({ name: this.#request.name, ...outcome });
+      return outcome;
     }
-    if (channels.jobSkip.hasSubscribers) channels.jobSkip.publish({ name: this.#request.name, ...outcome });
-    return outcome;
+    const { period, lastRun } = outcome.record;
+    const useless = [...this.#leases].filter((lease) => lease !== period?.lease);
+    const revoked = Promise.all(useless.map((lease) => this.#store.revokeLease(lease)));
+    const run = new StartedRun(this.#context.core, this.#request, this.#store, outcome);
+    return { ran: true, occurrence: lastRun.occurrence, value: await run.run(job).finally(() => revoked) };
   }
 
   /** Repeats `#attempt` until it has a final result or the timeout has passed. */
   async #startOrSkip(): Promise<Started | Skipped> {
     const { core } = this.#context;
-    const { schedule, options } = this.#request;
-    const defaultMs = typeof schedule === 'string' ? namedTimeoutMs : periodAt(this.#clockMs(), schedule).remainingMs;
-    const remainingMs = (): number => (this.#request.timeoutMs ?? defaultMs) - elapsedMs(core.clock, this.#called);
-    const failsIfUnreached =
-      this.#request.timeoutMs === undefined && (options.failsIfUnreached ?? options.signal === undefined);
+    const { options, subject, timeoutMs } = this.#request;
+    let pending: Skipped | undefined;
     for (let round = 0; ; round++) {
       try {
         const outcome = await this.#attempt();
         if ('held' in outcome) return outcome;
         const mayChange = outcome.reason === 'busy' || (outcome.reason === 'running' && options.retry === true);
-        if (!mayChange || remainingMs() <= 0) return outcome;
+        if (!mayChange || this.#remainingMs() <= 0) return outcome;
+        pending = outcome;
       } catch (error) {
         if (!(error instanceof LeaseError)) throw error;
-        const isFinal = !error.retryable || remainingMs() <= 0 || (failsIfUnreached && !core.calls.hasReachedCluster);
-        // The job has not run.
-        if (isFinal) throw withFlags(error, { mayHaveApplied: false });
-        recordRetry(core, this.#subject, error);
+        const isOver = this.#remainingMs() <= 0;
+        // The timeout has cut short the last of several reads.
+        if (isOver && error.retryable && pending !== undefined) return pending;
+        if (isOver || !error.retryable) throw this.#explain(error);
+        pending = undefined;
+        recordRetry(core, subject, error);
+        if (round === 0 && timeoutMs === undefined && !core.calls.hasReachedCluster) {
+          warn(`${subject} has not reached the cluster, and keeps trying for up to a minute: ${error.message}`);
+        }
       }
       const pollMs = Math.min(pollMsMax, pollMsMin * 2 ** round) * (1 - core.clock.random() / 2);
-      await withAnySignal([options.signal, core.closed], (either) =>
-        sleep(core.clock, Math.min(pollMs, remainingMs()), either),
-      );
+      const sleepMs = Math.min(pollMs, this.#remainingMs());
+      await withAnySignal([options.signal, core.closed], (either) => sleep(core.clock, sleepMs, either));
     }
+  }
+
+  #remainingMs(): number {
+    const { clock, calls } = this.#context.core;
+    const { schedule, timeoutMs } = this.#request;
+    const fullMs = typeof schedule === 'string' ? namedTimeoutMs : periodAt(this.#called.wallMs, schedule).remainingMs;
+    const defaultMs = calls.hasReachedCluster ? fullMs : Math.min(fullMs, unreachedMsMax);
+    return (timeoutMs ?? defaultMs) - elapsedMs(clock, this.#called);
+  }
+
+  /** The caller's timeout bounds each request. The end of a period does not, because a call may come just before it. */
+  #settings(): CallSettings {
+    const { options, timeoutMs = 0 } = this.#request;
+    const remainingMs = Math.max(1, this.#remainingMs());
+    const isBound = timeoutMs > 0 && remainingMs < this.#context.core.timeoutMs;
+    return { signal: options.signal, timeout: isBound ? remainingMs : undefined };
+  }
+
+  #explain(error: LeaseError): LeaseError {
+    // The job has not run.
+    if (error.code !== 'permission_denied') return withFlags(error, { mayHaveApplied: false });
+    const remedy = `grant the user access to the prefix ${this.#store.prefixText}, or use a namespace that it may write`;
+    return new LeaseError(error.code, `${this.#request.subject}: ${error.message}; ${remedy}`, { cause: error });
   }
 
   async #attempt(): Promise<Started | Skipped> {
     const { name, options } = this.#request;
     const observation = await this.#observe();
-    const { record, occurrence, isLocked } = observation;
-    const isOwnStart = record !== undefined && this.#unusedTokens.has(record.lastRun.token);
+    const { record, occurrence, isLocked, isOwnStart } = observation;
     const state = isOwnStart ? 'new' : stateOf(occurrence, record);
     if (state !== 'new' && !(state === 'failed' && options.retry === true)) return this.#skip(state, observation);
     if (isLocked) return this.#skip('busy', observation);
-    const { ttl, session, signal, label, maxHold } = options;
-    const lockOptions = { ttl, session, signal, label, maxHold };
+    const { ttl, session, label } = options;
+    const lockOptions = { ttl, session, label, ...this.#settings() };
     const held = (await this.#context.locks.tryAcquire('lock', jobLockName(name), [lockOptions])) as Held | undefined;
     if (held === undefined) return this.#skip('busy', observation);
     let started: Started | undefined;
     try {
-      started = await this.#recordStart(held, observation, isOwnStart);
+      started = await this.#recordStart(held, observation);
     } finally {
       if (started === undefined) await held[Symbol.asyncDispose]();
     }
@@ -125,42 +150,43 @@ export class OnceCall {
   }
 
   async #observe(): Promise<Observation> {
-    const { schedule, options } = this.#request;
-    const settings = { signal: options.signal };
-    const state = await this.#store.read(settings);
-    if (typeof schedule === 'string') return { ...state, occurrence: { name: schedule }, correctionMs: 0 };
-    if (this.#observation?.modRevision === state.modRevision) return { ...this.#observation, ...state };
+    const { schedule } = this.#request;
+    const state = await this.#store.read(this.#settings());
+    const isOwnStart = state.record !== undefined && this.#tokens.has(state.record.lastRun.token);
+    if (typeof schedule === 'string') return { ...state, occurrence: { name: schedule }, correctionMs: 0, isOwnStart };
+    // A call that takes up its own start must keep the period of that start.
+    const last = this.#observation;
+    if (last !== undefined && (isOwnStart || last.modRevision === state.modRevision)) {
+      return { ...last, ...state, isOwnStart };
+    }
     const correctionMs = (await this.#measurePeriodsBehind(state, schedule)) * schedule;
-    this.#observation = { ...state, occurrence: periodAt(this.#called.wallMs + correctionMs, schedule), correctionMs };
+    const occurrence = periodAt(this.#called.wallMs + correctionMs, schedule);
+    this.#observation = { ...state, occurrence, correctionMs, isOwnStart };
     return this.#observation;
   }
 
   async #measurePeriodsBehind({ record, createRevision, modRevision }: JobState, everyMs: number): Promise<number> {
     if (record?.period === undefined) return 0;
-    const { corrections } = this.#context;
-    const { name, options } = this.#request;
-    const sinceRecordMs = await this.#store.readElapsedMs(record.period, modRevision, { signal: options.signal });
-    const periods = periodsBehind(record.period, sinceRecordMs, this.#clockMs(), everyMs);
-    if (periods > 0 && !corrections.has(name)) this.#warnOfClock(periods, record.period);
+    const { corrections, core } = this.#context;
+    const { name } = this.#request;
+    const sinceRecordMs = await this.#store.readElapsedMs(record.period, modRevision, this.#settings());
+    // An upper bound, so that a step back during the call does not count as being behind.
+    const clockMs = this.#called.wallMs + elapsedMs(core.clock, this.#called);
+    const periods = periodsBehind(record.period, sinceRecordMs, clockMs, everyMs);
+    if (periods > 0 && corrections.markBehind(name)) this.#warnOfClock(periods, record.period);
     // Without its lease, the result is an assumption.
     if (sinceRecordMs === undefined) return periods;
     return corrections.update(name, { periods, everyMs, createRevision, measured: this.#called });
   }
 
-  /** This host's wall clock. A step back during the call is ignored, because it would count as being behind. */
-  #clockMs(): number {
-    return this.#called.wallMs + Math.floor(elapsedMs(this.#context.core.clock, this.#called));
-  }
-
   /** Resolves to undefined if the record has changed, or the lock was lost. */
-  async #recordStart(held: Held, observation: Observation, isOwnStart: boolean): Promise<Started | undefined> {
-    const { record: previous, occurrence, correctionMs } = observation;
+  async #recordStart(held: Held, observation: Observation): Promise<Started | undefined> {
+    const { record: previous, occurrence, isOwnStart } = observation;
     const { schedule, options } = this.#request;
     const { host = '', pid = 0, label } = this.#context.locks.identify(options);
-    const isRepeat = previous?.lastRun.occurrence === occurrence.name;
     const lastRun: JobRun = {
       occurrence: occurrence.name,
-      attempt: isRepeat ? previous.lastRun.attempt + (isOwnStart ? 0 : 1) : 1,
+      attempt: lastAttempt(occurrence, previous) + (isOwnStart ? 0 : 1),
       result: 'running',
       error: undefined,
       token: held.token,
@@ -170,62 +196,39 @@ export class OnceCall {
       startedAt: this.#context.core.clock.wallMs(),
       duration: undefined,
     };
-    let { period, named = [] } = previous ?? {};
-    const [oldLease, isPeriod] = [period?.lease, typeof schedule === 'number'];
-    if (typeof schedule === 'number') {
-      // A step forward during the call must not be added to a correction that was measured before it.
-      const waitedMs = Math.floor(this.#context.core.clock.monotonicMs() - this.#called.monotonicMs);
-      const timeMs = this.#called.wallMs + waitedMs + correctionMs;
-      const clockHost = correctionMs > 0 && period !== undefined ? period.clockHost : host;
-      const lease = await this.#store.grantLease(schedule);
-      period = { startMs: occurrence.startMs ?? 0, succeeded: false, timeMs, lease, clockHost };
-    } else {
-      named = withNamed(named, occurrence.name, false);
+    const { period, named = [] } = previous ?? {};
+    const record =
+      typeof schedule === 'number'
+        ? { lastRun, period: await this.#beginPeriod(observation, schedule, host, lastRun.attempt), named }
+        : { lastRun, period, named: withNamed(named, lastRun, false) };
+    this.#tokens.add(held.token);
+    let [modRevision, mayHaveApplied]: [bigint | undefined, boolean] = [undefined, false];
+    try {
+      if (held.held()) modRevision = await this.#store.write(record, observation.modRevision, held.guard);
+    } catch (error) {
+      mayHaveApplied = error instanceof LeaseError && error.mayHaveApplied;
+      throw error;
+    } finally {
+      const isUnused = modRevision === undefined && !mayHaveApplied && record.period !== period;
+      if (isUnused && record.period !== undefined) await this.#store.revokeLease(record.period.lease);
     }
-    const record = { lastRun, period, named };
-    this.#unusedTokens.add(held.token);
-    const modRevision = held.held() ? await this.#store.write(record, observation.modRevision, held.guard) : undefined;
-    const unusedLease = modRevision === undefined ? period?.lease : oldLease;
-    if (isPeriod && unusedLease !== undefined) await this.#store.revokeLease(unusedLease);
-    return modRevision !== undefined && held.held() ? { held, record, modRevision, isPeriod } : undefined;
+    return modRevision !== undefined && held.held() ? { held, record, modRevision } : undefined;
   }
 
-  async #runJob<T>(started: Started, job: Job<T>): Promise<T> {
-    const { held } = started;
-    const { clock } = this.#context.core;
-    const start = readClocks(clock);
-    const context = createJobContext(held, started.record.lastRun);
-    const [outcome] = await Promise.allSettled([held.withinMaxHold(async () => await job(context))]);
-    const loss = held.held() ? undefined : lostError(held.signal);
-    const failure = outcome.status === 'rejected' ? outcome.reason : undefined;
-    const result = loss !== undefined ? 'lost' : outcome.status === 'rejected' ? 'failed' : 'succeeded';
-    const lastRun: Omit<JobRunMessage, 'name'> = {
-      ...started.record.lastRun,
-      result,
-      error: result === 'succeeded' ? undefined : describeError(loss ?? failure),
-      duration: Math.round(elapsedMs(clock, start)),
-    };
-    await this.#recordResult(started, lastRun);
-    await held[Symbol.asyncDispose]();
-    if (channels.jobRun.hasSubscribers) channels.jobRun.publish({ name: this.#request.name, ...lastRun });
-    if (outcome.status === 'rejected') throw outcome.reason;
-    if (loss !== undefined) throw lostDuringCallbackError(loss);
-    return outcome.value;
-  }
-
-  /** Tries for as long as the lock is held, and at least once. Never rejects. */
-  async #recordResult({ held, record, modRevision, isPeriod }: Started, lastRun: JobRun): Promise<void> {
-    const succeeded = lastRun.result === 'succeeded';
-    const { period, named } = record;
-    const finished: JobRecord = isPeriod
-      ? { lastRun, period: period && { ...period, succeeded }, named }
-      : { lastRun, period, named: withNamed(named, lastRun.occurrence, succeeded) };
-    const shouldRetry = (error: unknown): error is LeaseError => error instanceof LeaseError && error.retryable;
-    const problem = await retry(this.#context.core, { subject: this.#subject, signal: held.signal, shouldRetry }, () =>
-      this.#store.write(finished, modRevision),
-    ).then((written) => (written === undefined ? 'its record has changed' : undefined), describeError);
-    if (!succeeded || problem === undefined) return;
-    warn(`${this.#subject} succeeded, but could not record that, so a call with retry may repeat it: ${problem}`);
+  async #beginPeriod(
+    { record, correctionMs }: Observation,
+    everyMs: number,
+    host: string,
+    attempt: number,
+  ): Promise<PeriodRecord> {
+    const { startMs } = periodAt(this.#called.wallMs + correctionMs, everyMs);
+    // A lower bound, so that a step forward during the call is not added to a correction that was measured before it.
+    const waitedMs = Math.floor(this.#context.core.clock.monotonicMs() - this.#called.monotonicMs);
+    const timeMs = this.#called.wallMs + waitedMs + correctionMs;
+    const lease = await this.#store.grantLease(everyMs);
+    for (const each of [lease, record?.period?.lease]) if (each !== undefined) this.#leases.add(each);
+    const clockHost = correctionMs > 0 ? (record?.period?.clockHost ?? host) : host;
+    return { startMs, attempt, succeeded: false, timeMs, lease, clockHost };
   }
 
   #skip(reason: Skipped['reason'], { occurrence, record }: Observation): Skipped {
@@ -236,44 +239,18 @@ export class OnceCall {
       succeeded: `it has already succeeded${whereIfSame}`,
       failed: `it has already failed or crashed${whereIfSame}, and retry is not set`,
       running: `it is running${where}`,
-      superseded: 'a later period has been started',
+      superseded: `a later period, ${new Date(record?.period?.startMs ?? 0).toISOString()}, has been started`,
       busy: lastRun?.result === 'running' ? `${lastRun.occurrence} is still running${where}` : 'its lock is held',
     }[reason];
-    const message = escapeControls(`${this.#subject} did not run for ${occurrence.name}: ${text}`);
+    const message = escapeControls(`${this.#request.subject} did not run for ${occurrence.name}: ${text}`);
     return { ran: false, occurrence: occurrence.name, reason, message, lastRun };
   }
 
   #warnOfClock(periods: number, { clockHost }: PeriodRecord): void {
     warn(
-      `${this.#subject}: this host's clock is ${periods} ${periods === 1 ? 'period' : 'periods'} behind the clock that ` +
+      `${this.#request.subject}: this host's clock is ${periods} ${periods === 1 ? 'period' : 'periods'} behind the clock that ` +
         `${clockHost} had when it ran the job. The job still runs once per period, and its occurrences follow the ` +
         `later clock. Correct the wrong clock; if it was ahead, also delete the key ${this.#store.keyText}`,
     );
   }
-}
-
-function createJobContext(lock: Held, { occurrence, attempt }: JobRun): JobContext {
-  return {
-    occurrence,
-    attempt,
-    token: lock.token,
-    get signal(): AbortSignal {
-      return lock.signal;
-    },
-    get guard(): JobContext['guard'] {
-      return lock.guard;
-    },
-    held: () => lock.held(),
-    lock,
-  };
-}
-
-/** A job may throw anything, even an object that cannot be converted to text. */
-function describeError(error: unknown): string {
-  const message = (error as { readonly message?: unknown } | null | undefined)?.message ?? error;
-  return (typeof message === 'object' ? 'an object was thrown' : String(message)).slice(0, errorLengthMax);
-}
-
-function warn(message: string): void {
-  process.emitWarning(escapeControls(message), 'LeaseholdWarning');
 }

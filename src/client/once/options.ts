@@ -4,6 +4,7 @@ import { usageError } from '../arguments/check.ts';
 import type { Held } from '../lock/held.ts';
 import { type LockOptions, parseMaxHoldMs, parseTimeoutMs } from '../lock/locks.ts';
 import { type Duration, durationMs } from '../values.ts';
+import { warn } from './warnings.ts';
 
 /** The options of `client.once` besides `every` and `occurrence`. */
 export interface OnceSettings extends Omit<LockOptions, 'timeout'> {
@@ -14,11 +15,10 @@ export interface OnceSettings extends Omit<LockOptions, 'timeout'> {
   readonly retry?: boolean | undefined;
   /**
    * Maximum wait for another run of the job, or through an outage. By default until the end of the period, or an hour
-   * for a named occurrence. With 0, the call does not wait.
+   * for a named occurrence, but at most a minute if the client has never reached the cluster. With 0, the call does
+   * not wait.
    */
   readonly timeout?: Duration | undefined;
-  /** @internal Fails if the client has never reached the cluster, although there is a `signal`. */
-  readonly failsIfUnreached?: boolean;
 }
 
 /** Options of `client.once`, with either `every` or `occurrence`. */
@@ -40,8 +40,8 @@ export type OnceOptions = OnceSettings &
 export interface JobContext
   extends Pick<Held, 'signal' | 'token' | 'guard' | 'held'>,
     Pick<JobRun, 'occurrence' | 'attempt'> {
-  /** @internal */
-  readonly lock: Held;
+  /** @internal For `leasectl once`. */
+  readonly lock?: Held;
 }
 
 /** The function that `client.once` runs. */
@@ -54,11 +54,16 @@ export interface OnceRequest {
   readonly name: string;
   /** The length of a period in milliseconds, or the name of an occurrence. */
   readonly schedule: number | string;
+  /** Names the job in messages. */
+  readonly subject: string;
   readonly timeoutMs: number | undefined;
+  readonly maxHoldMs: number | undefined;
   readonly options: OnceSettings;
 }
 
 const occurrenceLengthMax = 100;
+/** A minute, an hour and a day. */
+const likelySeconds: readonly number[] = [60, 3_600, 86_400];
 
 /** Throws `invalid_argument`, also for options that only a call that runs the job would use. */
 export function parseOnceRequest(name: string, options: OnceOptions): OnceRequest {
@@ -81,6 +86,10 @@ export function parseOnceRequest(name: string, options: OnceOptions): OnceReques
   if (schedule === 0) reject('every must be at least 1 ms');
   if (ttl !== undefined && session !== undefined) reject('session and ttl cannot be combined');
   if (ttl !== undefined && durationMs(ttl, 'ttl') === 0) reject('ttl must be positive');
-  parseMaxHoldMs(options.maxHold);
-  return { name, schedule, timeoutMs: parseTimeoutMs(options.timeout), options };
+  const subject = `job ${JSON.stringify(name)}`;
+  if (typeof every === 'number' && likelySeconds.includes(every)) {
+    warn(`${subject}: every ${every} means milliseconds; write '${every}s', or '${every}ms' if that is meant`);
+  }
+  const [timeoutMs, maxHoldMs] = [parseTimeoutMs(options.timeout), parseMaxHoldMs(options.maxHold)];
+  return { name, subject, schedule, timeoutMs, maxHoldMs, options };
 }

@@ -45,6 +45,11 @@ export class RecordStore {
     return decodeUtf8(this.#key);
   }
 
+  /** The start of all the job's keys, for messages. */
+  get prefixText(): string {
+    return JSON.stringify(decodeUtf8(this.#queue.key.subarray(0, -1)));
+  }
+
   /** Rejects with `invalid_argument` if the key has another value than a record, which must not be overwritten. */
   async read(settings: CallSettings): Promise<JobState> {
     const success = [{ requestRange: { key: this.#key } }, { requestRange: { ...this.#queue, keysOnly: true } }];

@@ -6,7 +6,7 @@
  * which its clock is behind that. For the same reason, a run by a clock that is ahead does not suppress later runs.
  * Invariants: F11 (an occurrence runs once), V16 (no period is skipped).
  */
-import type { JobRecord, PeriodRecord } from '../../listing/jobs.ts';
+import type { JobRecord, JobRun, PeriodRecord, StartedOccurrence } from '../../listing/jobs.ts';
 
 /** What a call is to run. `startMs` is set for a period. */
 export interface Occurrence {
@@ -46,18 +46,33 @@ export function periodsBehind(
   return Math.max(0, Math.floor((timeMs + passedMs - clockMs) / everyMs + tolerance));
 }
 
-export function stateOf({ name, startMs }: Occurrence, record: JobRecord | undefined): OccurrenceState {
+function findStarted({ name, startMs }: Occurrence, { period, named }: JobRecord): StartedOccurrence | undefined {
+  if (startMs === undefined) return named.find(({ occurrence }) => occurrence === name);
+  return period?.startMs === startMs ? period : undefined;
+}
+
+/** 0 if it has not been started. */
+export function lastAttempt(occurrence: Occurrence, record: JobRecord | undefined): number {
+  return (record && findStarted(occurrence, record)?.attempt) ?? 0;
+}
+
+export function stateOf(occurrence: Occurrence, record: JobRecord | undefined): OccurrenceState {
   if (record === undefined) return 'new';
-  const { lastRun, period, named } = record;
+  const [{ name, startMs }, { lastRun, period }] = [occurrence, record];
   if (startMs !== undefined && period !== undefined && startMs < period.startMs) return 'superseded';
-  const samePeriod = period?.startMs === startMs ? period : undefined;
-  const started = startMs === undefined ? named.find(({ occurrence }) => occurrence === name) : samePeriod;
+  const started = findStarted(occurrence, record);
   if (started === undefined) return 'new';
   if (started.succeeded) return 'succeeded';
   return lastRun.occurrence === name && lastRun.result === 'running' ? 'running' : 'failed';
 }
 
 /** Returns the list of named occurrences with this one as its latest. */
-export function withNamed(named: JobRecord['named'], occurrence: string, succeeded: boolean): JobRecord['named'] {
-  return [...named.filter((each) => each.occurrence !== occurrence), { occurrence, succeeded }].slice(-namedMax);
+export function withNamed(
+  named: JobRecord['named'],
+  { occurrence, attempt }: JobRun,
+  succeeded: boolean,
+): JobRecord['named'] {
+  return [...named.filter((each) => each.occurrence !== occurrence), { occurrence, attempt, succeeded }].slice(
+    -namedMax,
+  );
 }

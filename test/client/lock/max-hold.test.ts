@@ -77,3 +77,15 @@ test("unlock ends a leader's term, and observers see no other value", () =>
     await sleep(cluster.clock, 100);
     expect(term.held()).toBe(false);
   }));
+
+test('maxHold ends a call soon also during an outage', () =>
+  simulated(async ({ host, client, timed }) => {
+    const { ms } = await timed(client.lock('a', { maxHold: '1s' }, () => host.isolate() ?? hang()));
+    expect(ms).toBeLessThan(2_100);
+  }));
+
+test('a listener of the signal may call release', () =>
+  simulated(async ({ client }) => {
+    const callback = (held) => held.signal.addEventListener('abort', () => void held.release().catch(() => {}));
+    await expect(client.lock('a', callback)).resolves.toBeUndefined();
+  }));

@@ -71,5 +71,10 @@ export const onceMutants: readonly Mutant[] = [
     ['F12'],
     edit(once, "'lock', jobLockName(name),", "'lock', jobLockName(name) + occurrence.name,"),
   ),
-  mutant('J12', 'a success is not remembered', ['F11'], edit(once, 'period && { ...period, succeeded }', 'period')),
+  mutant(
+    'J12',
+    'a success is not remembered',
+    ['F11'],
+    edit('src/client/once/run.ts', 'period && { ...period, succeeded }', 'period'),
+  ),
 ];

@@ -1,0 +1,125 @@
+/** Runs a job whose start has been recorded, records its result, and releases its lock. */
+import type { JobRecord, JobRun } from '../../listing/jobs.ts';
+import { elapsedMs, readClocks } from '../clock.ts';
+import type { Core } from '../core.ts';
+import { channels, type JobRunMessage } from '../diagnostics.ts';
+import { hasCode, LeaseError } from '../errors.ts';
+import type { Guard } from '../kv/guard.ts';
+import { type Held, lostDuringCallbackError } from '../lock/held.ts';
+import { heldCompares } from '../lock/queue-txns.ts';
+import { lostError } from '../lock/wait.ts';
+import { retry } from '../retry.ts';
+import type { Job, JobContext, OnceRequest } from './options.ts';
+import type { RecordStore } from './record.ts';
+import { withNamed } from './schedule.ts';
+import { warn } from './warnings.ts';
+
+/** A start that has been recorded. */
+export interface Started {
+  readonly held: Held;
+  readonly record: JobRecord;
+  readonly modRevision: bigint;
+}
+
+type FinishedRun = Omit<JobRunMessage, 'name'>;
+
+const errorLengthMax = 200;
+
+export class StartedRun {
+  readonly #core: Core;
+  readonly #request: OnceRequest;
+  readonly #store: RecordStore;
+  readonly #started: Started;
+
+  constructor(core: Core, request: OnceRequest, store: RecordStore, started: Started) {
+    this.#core = core;
+    this.#request = request;
+    this.#store = store;
+    this.#started = started;
+  }
+
+  /** Rejects with the job's error, or if the lock was lost before the job finished. */
+  async run<T>(job: Job<T>): Promise<T> {
+    const { held, record } = this.#started;
+    const { name, maxHoldMs, subject } = this.#request;
+    const start = readClocks(this.#core.clock);
+    const context = createJobContext(held, record.lastRun);
+    if (maxHoldMs !== undefined) held.startMaxHold(maxHoldMs);
+    const [outcome] = await Promise.allSettled([held.withinMaxHold(async () => await job(context))]);
+    let loss = held.held() ? undefined : lostError(held.signal);
+    held.stopMaxHold();
+    const duration = Math.round(elapsedMs(this.#core.clock, start));
+    const finished = (): FinishedRun => {
+      const result = loss !== undefined ? 'lost' : outcome.status === 'rejected' ? 'failed' : 'succeeded';
+      const error =
+        result === 'succeeded' ? undefined : describeError(loss ?? (outcome as PromiseRejectedResult).reason);
+      return { ...record.lastRun, result, error, duration };
+    };
+    let problem = await this.#record(finished(), loss === undefined ? guardOf(held) : undefined);
+    if (problem === 'refused' && loss === undefined) {
+      // The lock may have been unlocked unnoticed, or its lease may have ended after the job had finished.
+      loss = await held.release().then(
+        () => undefined,
+        (error) => (hasCode(error, 'not_held') ? error : undefined),
+      );
+      problem = await this.#record(finished());
+    }
+    await held[Symbol.asyncDispose]();
+    if (channels.jobRun.hasSubscribers) channels.jobRun.publish({ name, ...finished() });
+    if (outcome.status === 'rejected') throw outcome.reason;
+    if (loss !== undefined) throw lostDuringCallbackError(loss);
+    if (problem !== undefined) {
+      const cause = problem === 'refused' ? 'its record has changed' : problem.message;
+      warn(`${subject} succeeded, but could not record that, so a call with retry may repeat it: ${cause}`);
+    }
+    return outcome.value;
+  }
+
+  /** Tries while the lock is held, and at least once. Resolves to the reason if the result was not recorded. */
+  async #record(lastRun: JobRun, guard?: Guard): Promise<Error | 'refused' | undefined> {
+    const { held, record, modRevision } = this.#started;
+    const { schedule, subject } = this.#request;
+    const { period, named } = record;
+    const succeeded = lastRun.result === 'succeeded';
+    const finished: JobRecord =
+      typeof schedule === 'number'
+        ? { lastRun, period: period && { ...period, succeeded }, named }
+        : { lastRun, period, named: withNamed(named, lastRun, succeeded) };
+    const shouldRetry = (error: unknown): error is LeaseError => error instanceof LeaseError && error.retryable;
+    const write = (): Promise<bigint | undefined> => this.#store.write(finished, modRevision, guard);
+    return await retry(this.#core, { subject, signal: held.signal, shouldRetry }, write).then(
+      (written) => (written === undefined ? 'refused' : undefined),
+      (error: Error) => error,
+    );
+  }
+}
+
+/** Unlike `held.guard`, it does not throw once the lock is lost. */
+function guardOf({ acquired: { key, token, handle } }: Held): Guard {
+  return { compare: heldCompares(key, token, handle.session.id) };
+}
+
+function createJobContext(lock: Held, { occurrence, attempt }: JobRun): JobContext {
+  return {
+    occurrence,
+    attempt,
+    token: lock.token,
+    get signal(): AbortSignal {
+      return lock.signal;
+    },
+    get guard(): Guard {
+      return lock.guard;
+    },
+    held: () => lock.held(),
+    lock,
+  };
+}
+
+/** A job may throw anything, even a value that cannot be converted to text. */
+function describeError(error: unknown): string {
+  try {
+    return String((error as { readonly message?: unknown } | null)?.message ?? error).slice(0, errorLengthMax);
+  } catch {
+    return 'an object was thrown';
+  }
+}
