@@ -77,6 +77,8 @@ function buildTestCluster(common) {
     packages: 'external',
     // Its only use there is `createRequire`, which also accepts a path.
     define: { 'import.meta.url': '__filename' },
+    // Its exports replace the globals of the same names, which a test's fake timers would stop.
+    inject: ['src/testing/real-timers.ts'],
     plugins: [sharedClient()],
   });
 }

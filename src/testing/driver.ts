@@ -4,6 +4,7 @@
  * for it.
  */
 import { LeaseError } from '../client/errors.ts';
+import { afterRealTime, nextIteration } from './real-timers.ts';
 import type { Timeline } from './timeline.ts';
 
 /** A caller that waits for time to pass. */
@@ -32,7 +33,7 @@ export class Driver {
   #running = false;
   /** A call was made since the last step. */
   #hasNewRequest = false;
-  #warning: NodeJS.Timeout | undefined;
+  #cancelWarning: (() => void) | undefined;
   #stepsThisInstant = 0;
   #failure: { readonly error: unknown } | undefined;
 
@@ -82,17 +83,17 @@ export class Driver {
 
   #scheduleWarning(): void {
     const text = 'a call is pending but virtual time is not advancing: use `await cluster.until(call)` or `advance`';
-    clearTimeout(this.#warning);
-    this.#warning = setTimeout(() => process.emitWarning(text, 'TestCluster'), warnAfterMs).unref();
+    this.#cancelWarning?.();
+    this.#cancelWarning = afterRealTime(warnAfterMs, () => process.emitWarning(text, 'TestCluster'));
   }
 
   stop(): void {
     this.#hasNewRequest = false;
-    clearTimeout(this.#warning);
+    this.#cancelWarning?.();
   }
 
   #addWaiter(waiter: Waiter): void {
-    clearTimeout(this.#warning);
+    this.#cancelWarning?.();
     this.#waiters.add(waiter);
     if (this.#running) return;
     this.#running = true;
@@ -159,5 +160,5 @@ export class Driver {
  * iterations interleaves with the steps deterministically.
  */
 function flushMicrotasks(): Promise<void> {
-  return new Promise((resolve) => setImmediate(resolve));
+  return nextIteration();
 }

@@ -42,12 +42,14 @@ afterAll(async () => {
 /** Installs Jest beside the application, where the application cannot resolve its packages. */
 function installJest() {
   const cwd = join(home, 'jest');
-  mkdirSync(cwd);
+  const program = join(cwd, 'node_modules/jest/bin/jest.js');
+  if (existsSync(program)) return program;
+  mkdirSync(cwd, { recursive: true });
   execSync('npm install jest@30.5.2 --prefix . --prefer-offline --ignore-scripts --no-audit --no-fund', {
     cwd,
     stdio: 'pipe',
   });
-  return join(cwd, 'node_modules/jest/bin/jest.js');
+  return program;
 }
 
 function write(name, text) {
@@ -134,6 +136,73 @@ test('Jest loads it without configuration', { timeout: 180_000 }, () => {
   write('app.test.js', [requires, embedRequires, embedTest, scenario, scenarioTest].join('\n'));
   const report = node(installJest(), 'app.test', '--json', `--cacheDirectory=${join(home, 'cache')}`);
   expect(JSON.parse(report).numPassedTests).toBe(2);
+});
+
+/** Uses locks, leases, watches, `once` and `close` of the test cluster. */
+const simulatedTest = `test('the test cluster', async () => {
+  const cluster = await TestCluster.start();
+  const [client, other] = [cluster.client(), cluster.client()];
+  await cluster.until(async () => {
+    const order = [];
+    await Promise.all([client, other, client].map((each) => each.lock('job', (held) => order.push(held.token))));
+    expect(new Set(order).size).toBe(3);
+    const lease = await client.lease({ ttl: '10s' });
+    await lease.put('worker', 'here');
+    const events = other.watch('worker', { from: (await other.get('worker')).modRevision })[Symbol.asyncIterator]();
+    expect((await events.next()).value.type).toBe('put');
+    await cluster.killLeader();
+    await cluster.advance('30s');
+    expect((await other.get('worker')).text).toBe('here');
+    await lease.detach();
+    expect((await events.next()).value.type).toBe('delete');
+    await events.return();
+    const run = () => client.once('report', { every: '1h' }, () => {});
+    expect([(await run()).ran, (await run()).ran]).toEqual([true, false]);
+    await Promise.all(Array.from({ length: 100 }, (_, index) => client.put('k' + index, 'v')));
+  });
+  await other.close();
+  await cluster.close();
+  expect(timers.getTimerCount()).toBe(0);
+}, 30000);`;
+
+/** Uses real members with the settings that docs/develop/testing.md gives. */
+const realTest = (settings) => `test('real members', async () => {
+  timers.useFakeTimers(${settings});
+  const cluster = await startCluster({ partitions: true, log: () => {} });
+  cluster.isolate(await cluster.untilLeader());
+  const client = cluster.members[await cluster.untilLeader()].client();
+  expect(await client.lock('job', { timeout: '30s' }, () => 'ran')).toBe('ran');
+  await cluster.close();
+}, 90000);`;
+
+const runners = {
+  Jest: {
+    timers: 'jest',
+    load: 'require',
+    advancing: '{ advanceTimers: true }',
+    args: () => [installJest(), '--json', '--runInBand', `--cacheDirectory=${join(home, 'cache')}`],
+  },
+  Vitest: {
+    timers: 'vi',
+    load: 'await import',
+    advancing: '{ shouldAdvanceTime: true }',
+    args: () => [join(root, 'node_modules/vitest/vitest.mjs'), 'run', '--globals', '--reporter=json', '--maxWorkers=1'],
+  },
+};
+
+test.each(Object.keys(runners))('the fake timers of %s do not stop the test cluster', { timeout: 300_000 }, (name) => {
+  const { timers, load, args } = runners[name];
+  const steps = ['timers.useFakeTimers();', `const { TestCluster } = ${load}('leasehold/client/testing');`];
+  write(`fake-${name}-before.test.js`, [`const timers = ${timers};`, ...steps, simulatedTest].join('\n'));
+  write(`fake-${name}-after.test.js`, [`const timers = ${timers};`, ...steps.reverse(), simulatedTest].join('\n'));
+  expect(JSON.parse(node(...args(), `fake-${name}`)).numPassedTests).toBe(2);
+});
+
+test.each(Object.keys(runners))('real members work if the fake timers of %s advance', { timeout: 300_000 }, (name) => {
+  const { timers, load, advancing, args } = runners[name];
+  const header = `const timers = ${timers};\nconst { startCluster } = ${load}('leasehold/server');`;
+  write(`advancing-${name}.test.js`, `${header}\n${realTest(advancing)}`);
+  expect(JSON.parse(node(...args(), `advancing-${name}`)).numPassedTests).toBe(1);
 });
 
 const tsc = (...args) =>

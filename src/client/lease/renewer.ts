@@ -210,7 +210,8 @@ export class Renewer {
     this.#ready.add(lease);
     if (this.#flushScheduled) return;
     this.#flushScheduled = true;
-    queueMicrotask(() => {
+    // Jest's fake timers stop `queueMicrotask`, and the test cluster must work with them.
+    void Promise.resolve().then(() => {
       this.#flushScheduled = false;
       this.#flush();
     });

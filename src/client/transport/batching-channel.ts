@@ -20,6 +20,8 @@ const busyGapMs = batchStreamMs / 4;
 export interface BatchingOptions {
   /** Runs the callback after the other work of this iteration of the event loop. */
   readonly defer?: (callback: () => void) => unknown;
+  /** Runs the callback after the pending promise callbacks. */
+  readonly nextTick?: (callback: () => void) => void;
   /** How long a stream takes further batches. */
   readonly reuseMs?: number;
 }
@@ -32,6 +34,7 @@ export class BatchingChannel implements Channel {
   readonly #channel: Channel;
   readonly #clock: Clock;
   readonly #defer: (callback: () => void) => unknown;
+  readonly #nextTick: (callback: () => void) => void;
   readonly #reuseMs: number;
   #streams: BatchStream[] = [];
   #busyRequests = 0;
@@ -41,11 +44,12 @@ export class BatchingChannel implements Channel {
   #openCalls = 0;
   #unsupportedUntilMs = Number.NEGATIVE_INFINITY;
 
-  constructor(channel: Channel, clock: Clock, { defer, reuseMs = batchStreamMs }: BatchingOptions = {}) {
+  constructor(channel: Channel, clock: Clock, { defer, nextTick, reuseMs = batchStreamMs }: BatchingOptions = {}) {
     this.endpoint = channel.endpoint;
     this.#channel = channel;
     this.#clock = clock;
     this.#defer = defer ?? ((callback) => realSetImmediate(callback));
+    this.#nextTick = nextTick ?? ((callback) => process.nextTick(callback));
     this.#reuseMs = reuseMs;
   }
 
@@ -84,7 +88,7 @@ export class BatchingChannel implements Channel {
     const [first] = this.#collected;
     if (first !== undefined && !isSameMetadata(first.options.metadata, call.options.metadata)) this.#flush();
     // A lone call waits only for the pending promise callbacks. Under load, calls also come from separate callbacks.
-    if (this.#openCalls === 0) process.nextTick(this.#flush);
+    if (this.#openCalls === 0) this.#nextTick(this.#flush);
     else if (this.#collected.length === 0) this.#defer(this.#flush);
     if (this.#collected.push(call) === batchCallsMax) this.#flush();
   }
