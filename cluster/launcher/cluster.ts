@@ -8,10 +8,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { removePath } from '../../src/platform/files.ts';
+import { PeerLinks } from '../../src/platform/peer-links.ts';
 import { allCertificateFlags, type ClientCertificate, certificateFlags, ensureCertificates } from './certificates.ts';
-import { buildMemberFlags, freeLayout } from './layout.ts';
+import { buildMemberFlags, freeLayout, type MemberSpec } from './layout.ts';
 import { isReady, MemberProcess, metric, type ProcessSettings } from './member-process.ts';
-import { PeerLinks } from './peer-links.ts';
+import { memberAddress, ownAddress } from './namespaces.ts';
 import { until } from './poll.ts';
 
 export type StartupResult =
@@ -136,7 +137,7 @@ export class ProcessCluster extends Cluster {
   static async start(settings: ClusterSettings = {}): Promise<ProcessCluster> {
     const directory = mkdtempSync(join(tmpdir(), 'leasehold-'));
     const specs = await freeLayout(settings.members ?? 3, settings.dataDirs ?? directory);
-    const links = await PeerLinks.between(settings.proxied === false ? [] : specs);
+    const links = await proxyPeerLinks(settings.proxied === false ? [] : specs);
     const certs = join(directory, 'certs');
     const names = specs.map(({ name }) => name);
     const { rootPassword, flags = [] } = settings;
@@ -198,6 +199,12 @@ export class ProcessCluster extends Cluster {
     await this.#links.close();
     await removePath(this.directory);
   }
+}
+
+/** Starts the proxies through which these members can reach each other. */
+export function proxyPeerLinks(specs: readonly MemberSpec[]): Promise<PeerLinks> {
+  const members = specs.map(({ name, peerPort }) => ({ name, host: memberAddress(name), port: peerPort }));
+  return PeerLinks.between(members, ownAddress);
 }
 
 /** Waits until /readyz returns 200 on every member. Throws if a member has exited. */

@@ -1,9 +1,9 @@
 /**
  * Implements `npm start`: validates the flags, starts the members, prints their addresses and example commands, and
- * stops them on request.
+ * restarts or stops them on request.
  */
 import { existsSync } from 'node:fs';
-import { dirname, relative, resolve } from 'node:path';
+import { dirname, resolve } from 'node:path';
 import { parseArgv, parseBool } from '../../src/base/argv.ts';
 import { checkDataDir } from '../../src/ops/config/preflight.ts';
 import { DataDirError } from '../../src/storage/datadir/error.ts';
@@ -13,17 +13,16 @@ import { Cluster } from './cluster.ts';
 import { findExistingCluster } from './existing-cluster.ts';
 import { buildMemberFlags, checkPortsFree, clientTarget, layout, type MemberSpec } from './layout.ts';
 import { MemberProcess } from './member-process.ts';
+import { displayPath, type Output, showTail } from './output.ts';
+import { offerRestarts } from './restarts.ts';
 
 /** The environment of `start`, which tests replace. */
-export interface StartContext {
+export interface StartContext extends Output {
   /** The `leasehold.js` to start, and the name of the tool in the printed first steps. */
   readonly memberProgram: string;
   readonly toolCommand: string;
   /** How the user starts this, before flags; `npm start --` by default. */
   readonly command?: string;
-  log(line: string): void;
-  logError(line: string): void;
-  readonly colors: Colors;
   /** Fire on the first and on the second Ctrl-C or SIGTERM. */
   readonly stop: AbortSignal;
   readonly stopNow: AbortSignal;
@@ -31,19 +30,10 @@ export interface StartContext {
   onStarted(cluster: Cluster): void;
 }
 
-/** Colours text, if the terminal supports it. */
-export interface Colors {
-  bold(text: string): string;
-  dim(text: string): string;
-  green(text: string): string;
-  red(text: string): string;
-}
-
 const membersMax = 5;
 /** A member may take 5 s to transfer leadership and shut down. This allows one second more. */
 const graceMs = 6_000;
 const serveTimeoutMs = 60_000;
-const logTailLines = 10;
 
 const formatHelp = (command: string): string => `${command}: run a local cluster
   --members N      Number of members: 1, 3 or 5 (default: 3, or as in the existing data)
@@ -51,6 +41,7 @@ const formatHelp = (command: string): string => `${command}: run a local cluster
                    (default: 2379, 22379, 32379 …, or the ports of the existing data)
   --data-dir D     Folder for data and logs, reused by later starts (default: ./data)
   --tls            Require client certificates, which are created in D/certs
+  --chaos          Run copies of your application under faults; see --chaos --help
 `;
 
 /** Runs until stopped; returns the exit code. */
@@ -134,9 +125,7 @@ async function run(
       context,
     );
   }
-  const allExited = cluster.watch((member, exitReason) => reportExit(member, exitReason, cluster, context));
-  const first = await Promise.race([stopped.then(() => 'stopped'), allExited.then(() => 'gone')]);
-  if (first === 'gone') {
+  if ((await offerRestarts(cluster.members, context, context.stop)) === 'noneLeft') {
     context.logError('leasehold: no member is left');
     return 1;
   }
@@ -208,10 +197,10 @@ function printSummary({ specs, pids, leader, seconds, client }: ClusterSummary, 
     client === undefined
       ? ''
       : ` --cacert=${displayPath(client.paths.ca)} --cert=${displayPath(client.paths.cert)} --key=${displayPath(client.paths.key)}`;
+  context.log(green('the cluster is ready for clients'));
+  // Scripts wait for this line, and parse those of the members.
   context.log(
-    green(
-      `${specs.length === 1 ? 'one member serves' : `${specs.length} members serve`} after ${seconds.toFixed(1)} s`,
-    ),
+    dim(`${specs.length === 1 ? 'one member serves' : `${specs.length} members serve`} after ${seconds.toFixed(1)} s`),
   );
   for (const [i, spec] of specs.entries()) {
     const role = spec.name === leader ? bold('leader  ') : 'follower';
@@ -228,36 +217,9 @@ function printSummary({ specs, pids, leader, seconds, client }: ClusterSummary, 
     context.log(`  and ${displayPath(client.paths.ca)} as an authority, or accept the browser's warning`);
   }
   context.log('try:');
+  context.log(`  ${context.toolCommand} --endpoints=${targets.join(',')}${files} endpoint status -w table`);
+  context.log("or, if you have etcd's tools:");
   if (process.platform !== 'win32') context.log('  export ETCDCTL_API=3');
   context.log(`  etcdctl --endpoints=${targets.join(',')}${files} lease grant 60`);
-  context.log(`  ${context.toolCommand} --endpoints=${targets.join(',')}${files} endpoint status -w table`);
   context.log('Ctrl-C stops everything.');
-}
-
-function reportExit(member: MemberProcess, exitReason: string, cluster: Cluster, context: StartContext): void {
-  const runningCount = cluster.members.filter((item) => item.running).length;
-  context.logError(
-    context.colors.red(
-      `${member.name} ended: ${exitReason}; ${runningCount} of ${cluster.members.length} members left`,
-    ),
-  );
-  showTail(member, context);
-  context.logError(`  restart it with: node ${[member.program, ...member.flags].map(shellQuote).join(' ')}`);
-}
-
-/** Quotes a word for a shell. */
-function shellQuote(word: string): string {
-  if (process.platform === 'win32') return `"${word}"`;
-  return /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
-}
-
-function showTail(member: MemberProcess, context: StartContext): void {
-  context.logError(`  the end of ${displayPath(member.logFile)}:`);
-  for (const line of member.logTail(logTailLines).split('\n')) context.logError(context.colors.dim(`    ${line}`));
-}
-
-/** A path for display: relative if it is below the current directory. */
-function displayPath(path: string): string {
-  const relativePath = relative('.', path);
-  return relativePath.startsWith('..') ? path : relativePath;
 }

@@ -4,10 +4,10 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { ProcessCluster } from '../../cluster/launcher/cluster.ts';
+import { ProcessCluster, proxyPeerLinks } from '../../cluster/launcher/cluster.ts';
 import { buildMemberFlags, clientTarget, freeLayout, type MemberSpec } from '../../cluster/launcher/layout.ts';
 import { MemberProcess } from '../../cluster/launcher/member-process.ts';
-import { PeerLinks } from '../../cluster/launcher/peer-links.ts';
+import type { PeerLinks } from '../../src/platform/peer-links.ts';
 import { Credentials, type Security } from './credentials.ts';
 import { postJson } from './gateway.ts';
 
@@ -75,7 +75,7 @@ export class Cluster {
     const names = layout.map(({ name }) => name);
     const credentials = security === undefined ? undefined : new Credentials(folder, names, security);
     const scheme = security === undefined ? 'http' : 'https';
-    const links = isProxied ? await PeerLinks.between(layout) : undefined;
+    const links = isProxied ? await proxyPeerLinks(layout) : undefined;
     const flags = layout.map((member) => [
       ...buildMemberFlags(member, layout, { token: folder, scheme, dialPorts: links?.dialPorts(member.name) }),
       ...(credentials?.memberFlags(member.name) ?? []),

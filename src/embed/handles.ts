@@ -3,9 +3,11 @@ import { checkMethods } from '../client/arguments/check.ts';
 import { Client, type ClientOptions } from '../client/client.ts';
 import { closedError, type LeaseError } from '../client/errors.ts';
 import type { ListenOptions } from '../client/listen-options.ts';
-import type { MemberProcess } from './member-process.ts';
+import { type Duration, durationMs } from '../client/values.ts';
+import type { ClusterFaults } from './cluster-faults.ts';
+import type { MemberRunner } from './member-runner.ts';
 
-/** A member has exited without a call of `close`. It is not restarted. */
+/** A member has exited without a call of `close`, `kill` or `restart`. It is not restarted automatically. */
 export class MemberFailedEvent extends Event {
   readonly memberName: string;
   /** Has the exit status and the last lines of the member's log. */
@@ -85,43 +87,100 @@ checkMethods(Server.prototype, ['server.client({ namespace, label, timeout }?)']
 export class Member extends Server {
   readonly name: string;
   readonly dataDir: string;
-  /** The ID of its process. A test can kill it, but it ignores SIGINT and SIGUSR2. */
+  /** The ID of its latest process. A test can kill it, but it ignores SIGINT and SIGUSR2. */
   readonly pid: number;
-  readonly #process: MemberProcess;
+  readonly #runner: MemberRunner;
 
   /** @internal */
-  constructor(process: MemberProcess, endpoints: readonly string[]) {
-    const { socketPath, clusterFile } = process.plan;
+  constructor(runner: MemberRunner, endpoints: readonly string[]) {
+    const { name, socketPath, clusterFile } = runner.plan;
     super(endpoints, socketPath === undefined ? endpoints : [`unix://${socketPath}`], clusterFile);
-    this.name = process.name;
-    this.dataDir = process.dataDir;
-    this.pid = process.pid;
-    this.#process = process;
-    void process.failed.then((error) => this.dispatchEvent(new MemberFailedEvent(this.name, error)));
+    this.name = name;
+    this.dataDir = runner.dataDir;
+    this.pid = runner.process.pid;
+    this.#runner = runner;
+    runner.onRestarted = () => Object.assign(this, { pid: runner.process.pid });
+    runner.onFailed = (error) => this.dispatchEvent(new MemberFailedEvent(name, error));
   }
 
   protected stop(): Promise<void> {
-    return this.#process.stop();
+    return this.#runner.stop();
   }
 }
 
-/** The result of `startCluster`. It also dispatches the `failed` events of its members. */
+/**
+ * The result of `startCluster`. It also dispatches the `failed` events of its members. Its methods for faults have the
+ * names and arguments of `TestCluster`'s, and take an index into `members`.
+ */
 export class Cluster extends Server {
   readonly members: readonly Member[];
+  readonly #faults: ClusterFaults;
 
   /** @internal */
-  constructor(members: readonly Member[]) {
+  constructor(members: readonly Member[], faults: ClusterFaults) {
     super(
       members.flatMap(({ endpoints }) => endpoints),
       members.flatMap(({ ownEndpoints }) => ownEndpoints),
     );
     this.members = members;
+    this.#faults = faults;
     for (const member of members) {
       member.addEventListener('failed', ({ error }) => this.dispatchEvent(new MemberFailedEvent(member.name, error)));
     }
   }
 
+  /** Waits until a leader can reach a majority, for 60 s by default, and returns its index. */
+  async untilLeader({ within = '60s' }: { readonly within?: Duration } = {}): Promise<number> {
+    return await this.#faults.untilLeader(durationMs(within, 'within'));
+  }
+
+  /**
+   * Kills a member's process at once, as `kill -9` does, and resolves when it has exited. The member keeps its data and
+   * ports, and there is no `failed` event. Does nothing if it is down.
+   */
+  kill(index: number): Promise<void> {
+    return this.#faults.kill(index);
+  }
+
+  /** Kills the leader, after waiting for one if necessary, and returns its index. */
+  async killLeader(): Promise<number> {
+    const leader = await this.untilLeader();
+    await this.kill(leader);
+    return leader;
+  }
+
+  /**
+   * Starts a member from its data, at the same endpoints; kills it first if it is running. Resolves when it serves
+   * clients, or without waiting for that if faults keep it from a majority. Rejects if it fails to start.
+   */
+  restart(index: number): Promise<void> {
+    return this.#faults.restart(index);
+  }
+
+  /** Pauses a member's process with SIGSTOP until `resume`; its clock continues. Throws on Windows. */
+  pause(index: number): void {
+    this.#faults.pause(index);
+  }
+
+  /** Resumes a paused member. */
+  resume(index: number): void {
+    this.#faults.resume(index);
+  }
+
+  /** Cuts a member off from all others until `heal`; clients still reach it. Needs the option `partitions`. */
+  isolate(index: number): void {
+    this.#faults.isolate(index);
+  }
+
+  /** Heals all links between members. */
+  heal(): void {
+    this.#faults.heal();
+  }
+
   protected async stop(): Promise<void> {
     await Promise.all(this.members.map((member) => member.close()));
+    await this.#faults.close();
   }
 }
+
+checkMethods(Cluster.prototype, ['await cluster.untilLeader({ within }?)']);

@@ -3,89 +3,65 @@
  * handlers or umask (docs/decisions/0064). `platform/embedding.ts` is the child's side.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
-import { existsSync, mkdirSync, mkdtempSync, writeFileSync } from 'node:fs';
-import { rm } from 'node:fs/promises';
-import { createRequire } from 'node:module';
-import { tmpdir } from 'node:os';
-import { dirname, join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { fileURLToPath } from 'node:url';
-import { clusterFileVariable } from '../client/cluster-file.ts';
 import { LeaseError } from '../client/errors.ts';
-import { embeddedVariable, type ReadyMessage } from '../platform/embedding.ts';
-import { packageUrl } from '../platform/package-files.ts';
+import { leaderQuery, type MemberMessage } from '../platform/embedding.ts';
 import { sendSignal } from '../platform/shutdown.ts';
+import type { MemberCommand } from './member-command.ts';
 import type { ServerOptions } from './options.ts';
-import type { MemberPlan } from './plan.ts';
 
-/** These configure the application, or connect it to systemd or to Node's watch mode. */
-const applicationVariables =
-  /^(LEASEHOLD_.*|ETCD_.*|NODE_(OPTIONS|V8_COVERAGE|UNIQUE_ID)|UV_THREADPOOL_SIZE|NOTIFY_SOCKET|WATCH_REPORT_DEPENDENCIES)$/;
 const lastLinesMax = 10;
 /** A member limits its own shutdown to seconds, unless it is repairing its disk. */
 const stopMsMax = 120_000;
 
+/** One process of a member, from its start to its exit. */
 export class MemberProcess {
   readonly name: string;
-  readonly dataDir: string;
-  readonly plan: MemberPlan;
   /** Resolves with the client URLs once it serves clients. */
   readonly ready: Promise<readonly string[]>;
-  /** Resolves if it exits without a call of `stop`. */
-  readonly failed: Promise<LeaseError>;
+  /** Resolves when it has exited: with an error, unless `stop` or `kill` was called. */
+  readonly exited: Promise<LeaseError | undefined>;
   readonly #child: ChildProcess;
-  readonly #exited: Promise<LeaseError>;
   readonly #lastLines: string[] = [];
-  #isStopping = false;
+  /** The callers of `confirmLeadership`, which share one query. */
+  readonly #leadershipWaiters: ((isLeader: boolean) => void)[] = [];
+  #isReady = false;
+  #isEnding = false;
 
-  constructor(plan: MemberPlan, options: ServerOptions) {
-    const { name, dataDir, flags, socketPath, clusterFile } = plan;
-    const program = findProgram();
+  constructor(name: string, { args, env }: MemberCommand, log: ServerOptions['log']) {
     this.name = name;
-    this.plan = plan;
-    this.dataDir = dataDir ?? mkdtempSync(join(tmpdir(), 'leasehold-'));
-    const tempDirs = dataDir === undefined ? [this.dataDir] : [];
-    if (socketPath !== undefined) {
-      mkdirSync(dirname(socketPath), { mode: 0o700 });
-      tempDirs.push(dirname(socketPath));
-    }
-    const preload = process.versions['pnp'] === undefined ? undefined : writeYarnPreload(program);
-    if (preload !== undefined) tempDirs.push(dirname(preload));
-    const logFlags = options.log === undefined ? ['--log-level=warn', '--log-format=console'] : [];
-    const args = [
-      ...(preload === undefined ? [] : ['--require', preload]),
-      program,
-      `--name=${name}`,
-      `--data-dir=${this.dataDir}`,
-      ...flags,
-      ...logFlags,
-      ...(options.flags ?? []),
-    ];
-    const inherited = Object.entries(process.env).filter(([variable]) => !applicationVariables.test(variable));
     this.#child = spawn(process.execPath, args, {
-      env: {
-        ...Object.fromEntries(inherited),
-        ...options.env,
-        ...(clusterFile === undefined ? {} : { [clusterFileVariable]: clusterFile }),
-        [embeddedVariable]: JSON.stringify(tempDirs),
-      },
+      env,
       stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
       // Ctrl-C must reach only the application, which still needs the member to release its locks.
       detached: true,
       windowsHide: true,
     });
     for (const input of [this.#child.stdout, this.#child.stderr]) {
-      if (input) createInterface({ input }).on('line', (line) => this.#onLine(line, options.log));
+      if (input) createInterface({ input }).on('line', (line) => this.#onLine(line, log));
     }
-    this.#exited = this.#waitForExit(tempDirs, options.log);
+    this.exited = this.#waitForExit(log);
     this.ready = new Promise((resolve) =>
-      this.#child.once('message', ({ clientUrls }: ReadyMessage) => resolve(clientUrls)),
+      this.#child.on('message', (message: MemberMessage) => {
+        if (message.type === 'leadership') this.#reportLeadership(message.isLeader);
+        if (message.type !== 'ready') return;
+        this.#isReady = true;
+        resolve(message.clientUrls);
+      }),
     );
-    this.failed = new Promise((resolve) => void this.#exited.then((error) => this.#isStopping || resolve(error)));
   }
 
   get pid(): number {
     return this.#child.pid ?? 0;
+  }
+
+  get isReady(): boolean {
+    return this.#isReady;
+  }
+
+  /** False from the call of `stop` or `kill`, or from the exit. */
+  get isRunning(): boolean {
+    return !this.#isEnding;
   }
 
   /** Returns a message about this member that ends with the last lines of its log. */
@@ -96,22 +72,46 @@ export class MemberProcess {
     return [summary, ...this.#lastLines.filter((line) => line !== cause)].join('\n  ');
   }
 
-  /** Resolves when the process has exited and its temporary directory is deleted. Never rejects. */
+  /** Resolves with whether it leads a majority. A suspended process answers when it resumes. */
+  confirmLeadership(): Promise<boolean> {
+    if (!this.#isReady || this.#isEnding) return Promise.resolve(false);
+    return new Promise((resolve) => {
+      // Sending fails only if the child is exiting.
+      if (this.#leadershipWaiters.push(resolve) === 1) this.#child.send(leaderQuery, () => {});
+    });
+  }
+
+  signal(signal: NodeJS.Signals): void {
+    if (this.pid !== 0) sendSignal(this.#child, signal);
+  }
+
+  /** Resolves when the process has exited. Never rejects. */
+  async kill(): Promise<void> {
+    this.#isEnding = true;
+    this.signal('SIGKILL');
+    await this.exited;
+  }
+
+  /** Like `kill`, but lets the member shut down gracefully. */
   async stop(): Promise<void> {
-    this.#isStopping = true;
-    if (this.pid !== 0) for (const signal of ['SIGTERM', 'SIGCONT'] as const) sendSignal(this.#child, signal);
-    const timer = setTimeout(() => this.#child.kill('SIGKILL'), stopMsMax);
-    await this.#exited;
+    this.#isEnding = true;
+    for (const signal of ['SIGTERM', 'SIGCONT'] as const) this.signal(signal);
+    const timer = setTimeout(() => this.signal('SIGKILL'), stopMsMax);
+    await this.exited;
     clearTimeout(timer);
+  }
+
+  #reportLeadership(isLeader: boolean): void {
+    for (const resolve of this.#leadershipWaiters.splice(0)) resolve(isLeader);
   }
 
   #onLine(line: string, log: ServerOptions['log']): void {
     if (this.#lastLines.push(line) > lastLinesMax) this.#lastLines.shift();
     if (log !== undefined) log(line, this.name);
-    else if (!this.#isStopping) console.error(`leasehold member ${this.name}: ${line}`);
+    else if (!this.#isEnding) console.error(`leasehold member ${this.name}: ${line}`);
   }
 
-  async #waitForExit(tempDirs: readonly string[], log: ServerOptions['log']): Promise<LeaseError> {
+  async #waitForExit(log: ServerOptions['log']): Promise<LeaseError | undefined> {
     const problem = await new Promise<string>((resolve) => {
       this.#child.on(
         'error',
@@ -121,34 +121,11 @@ export class MemberProcess {
         resolve(signal === null ? `exited with code ${code}` : `was killed by ${signal}`),
       );
     });
+    this.#reportLeadership(false);
+    if (this.#isEnding) return undefined;
     const error = new LeaseError('unavailable', this.describe(problem));
-    if (!this.#isStopping) this.#onLine(problem, log);
-    for (const path of tempDirs) await rm(path, { recursive: true, force: true, maxRetries: 3 }).catch(() => {});
+    this.#onLine(problem, log);
+    this.#isEnding = true;
     return error;
   }
-}
-
-function findProgram(): string {
-  const program = fileURLToPath(packageUrl('dist/bin/leasehold.js'));
-  if (existsSync(program)) return program;
-  throw new LeaseError(
-    'unimplemented',
-    `${program} is missing; leasehold/server cannot be bundled, so make leasehold external`,
-  );
-}
-
-/**
- * Yarn's Plug'n'Play keeps packages in archives, which Node reads only with its loader. That loader also replaces file
- * handles by its own, which cannot sync. Returns a temporary script that installs it without them.
- */
-function writeYarnPreload(program: string): string {
-  const loader = JSON.stringify(createRequire(program).resolve('pnpapi'));
-  const path = join(mkdtempSync(join(tmpdir(), 'leasehold-')), 'preload.cjs');
-  const lines = [
-    "const fs = require('node:fs/promises'), { open } = fs;",
-    `require(${loader}).setup();`,
-    'fs.open = open;',
-  ];
-  writeFileSync(path, lines.join('\n'));
-  return path;
 }

@@ -39,10 +39,16 @@ export interface MemberOptions extends ServerOptions {
 export interface ClusterOptions extends ServerOptions {
   /** The number of members, from 1 to 7. By default that of the existing data, or else 3. */
   readonly members?: number | undefined;
+  /**
+   * Enables `isolate`. The members then reach each other through proxies in this process, so the cluster has no quorum
+   * while its event loop is blocked. False by default.
+   */
+  readonly partitions?: boolean | undefined;
 }
 
 const isText = (value: unknown): value is string => typeof value === 'string' && value !== '';
 const text: Kind = { expected: 'a string that is not empty', accepts: isText };
+const boolean: Kind = { expected: 'true or false', accepts: (value) => typeof value === 'boolean' };
 const integer = (min: number, max: number): Kind => ({
   expected: `an integer from ${min} to ${max}`,
   accepts: (value) => typeof value === 'number' && Number.isInteger(value) && value >= min && value <= max,
@@ -69,7 +75,7 @@ const peers: Kind = {
 };
 const kindsByFunction = {
   startMember: { name: text, clusterFile: text, peers, host: text, port: integer(0, 65_535), ...serverKinds },
-  startCluster: { members: integer(1, 7), ...serverKinds },
+  startCluster: { members: integer(1, 7), partitions: boolean, ...serverKinds },
 };
 
 /** Throws `invalid_argument`, also for an unknown option: a misspelled `dataDir` would otherwise lose the data. */

@@ -3,11 +3,12 @@ import { join, resolve } from 'node:path';
 import { type ClusterFile, clusterFileVariable, isFileContents, readClusterFile } from '../client/cluster-file.ts';
 import { invalidArgument } from '../client/errors.ts';
 import { freePorts, listenError } from '../platform/free-ports.ts';
+import { PeerLinks } from '../platform/peer-links.ts';
 import { inspectDataDir } from '../storage/datadir/inspect.ts';
 import { dataPaths } from '../storage/datadir/paths.ts';
 import { planClientPort } from './client-port.ts';
 import { toListenUrls } from './listen-addresses.ts';
-import { type ClusterOptions, type MemberOptions, toPeerUrl } from './options.ts';
+import { type ClusterOptions, givenFlag, type MemberOptions, toPeerUrl } from './options.ts';
 
 export interface MemberPlan {
   readonly name: string;
@@ -106,9 +107,18 @@ function planFromFile({ name, dataDir, peers, host, port }: MemberOptions, sourc
   };
 }
 
+export interface ClusterPlan {
+  readonly members: readonly MemberPlan[];
+  /** With the option `partitions`: the running proxies through which the members dial. The caller must close them. */
+  readonly links: PeerLinks | undefined;
+}
+
 /** The names and directories are those of `leasehold-cluster`. */
-export async function planCluster(options: ClusterOptions): Promise<readonly MemberPlan[]> {
-  const { members, dataDir } = options;
+export async function planCluster(options: ClusterOptions): Promise<ClusterPlan> {
+  const { members, dataDir, partitions } = options;
+  if (partitions && givenFlag(options, 'peer-dial', false) !== undefined) {
+    throw invalidArgument('partitions sets --peer-dial itself; remove it from flags');
+  }
   if ((await readPeerUrls(dataDir)).size > 0) {
     throw invalidArgument(`${dataDir} has the data of a single member; use startMember, or another dataDir`);
   }
@@ -122,13 +132,22 @@ export async function planCluster(options: ClusterOptions): Promise<readonly Mem
   const all = await Promise.all(
     Array.from({ length }, (_, index) => localPeer(`n${index + 1}`, stored.get(`n${index + 1}`))),
   );
-  return await Promise.all(
-    all.map((self) => {
-      const moved = all.filter((peer) => peer !== self && peer.url !== peer.listedUrl);
-      const dialFlag = `--peer-dial=${moved.map(({ name, url }) => `${name}=${url}`).join()}`;
-      return plan(self, all, { ...options, dataDir: dataDir && join(dataDir, self.name) }, [dialFlag]);
-    }),
-  );
+  const targets = all.map(({ name, url }) => ({ name, host: loopback, port: Number(new URL(url).port) }));
+  const links = partitions ? await PeerLinks.between(targets, loopback) : undefined;
+  const planOne = (self: Peer): Promise<MemberPlan> => {
+    const dialed =
+      links === undefined
+        ? all.filter((peer) => peer !== self && peer.url !== peer.listedUrl).map(({ name, url }) => `${name}=${url}`)
+        : [...links.dialPorts(self.name)].map(([name, port]) => `${name}=http://${loopback}:${port}`);
+    const ownOptions = { ...options, dataDir: dataDir && join(dataDir, self.name) };
+    return plan(self, all, ownOptions, [`--peer-dial=${dialed.join()}`]);
+  };
+  try {
+    return { members: await Promise.all(all.map(planOne)), links };
+  } catch (error) {
+    await links?.close();
+    throw error;
+  }
 }
 
 /** `moreFlags` override the others. */

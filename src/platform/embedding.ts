@@ -7,12 +7,18 @@ export const embeddedVariable = 'EMBEDDED_LEASEHOLD';
 /** PM2 and nodemon send these to all descendants of an application, which needs its member to release its locks. */
 export const applicationSignals: readonly NodeJS.Signals[] = ['SIGINT', 'SIGUSR2'];
 
-export interface ReadyMessage {
-  readonly clientUrls: readonly string[];
-}
+/** Asks a member that serves clients whether it leads. */
+export const leaderQuery = 'leader?';
+
+/** What a member sends to its application. */
+export type MemberMessage =
+  | { readonly type: 'ready'; readonly clientUrls: readonly string[] }
+  | { readonly type: 'leadership'; readonly isLeader: boolean };
+
+type ReportReady = (clientUrls: readonly string[], confirmLeadership: () => Promise<boolean>) => void;
 
 /** If this member is embedded, ends it with its application. Returns a function that reports that it serves clients. */
-export function attachToApplication(): ((message: ReadyMessage) => void) | undefined {
+export function attachToApplication(): ReportReady | undefined {
   const text = process.env[embeddedVariable];
   if (text === undefined || process.send === undefined) return undefined;
   const tempDirs = JSON.parse(text) as string[];
@@ -27,5 +33,13 @@ export function attachToApplication(): ((message: ReadyMessage) => void) | undef
   if (!process.connected) kill();
   process.on('disconnect', kill);
   process.channel?.unref();
-  return (message) => void process.send?.(message, () => {});
+  const send = (message: MemberMessage): void => void process.send?.(message, () => {});
+  let confirm: (() => Promise<boolean>) | undefined;
+  process.on('message', (message) => {
+    if (message === leaderQuery) void confirm?.().then((isLeader) => send({ type: 'leadership', isLeader }));
+  });
+  return (clientUrls, confirmLeadership) => {
+    confirm = confirmLeadership;
+    send({ type: 'ready', clientUrls });
+  };
 }

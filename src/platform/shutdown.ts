@@ -26,6 +26,8 @@ export function onShutdownRequest(listener: () => void, ignored: readonly NodeJS
   process.channel?.unref();
 }
 
+export const canSuspendProcesses = !isWindows;
+
 /** Sends a signal to a child. Windows cannot suspend a process: SIGSTOP throws there, and SIGCONT does nothing. */
 export function sendSignal(child: ChildProcess, signal: NodeJS.Signals): void {
   // Sending fails only if the child is already exiting.

@@ -219,6 +219,8 @@ export class TcpProxy {
 
   /** Pauses reading until a throttled link would have sent these bytes. */
   #throttle(flow: Flow, from: Socket, bytes: number): void {
+    // An unlimited link must not depend on the clock, which a test's fake timers may set back.
+    if (flow.bytesPerSecond === Number.POSITIVE_INFINITY) return;
     const nowMs = performance.now();
     flow.freeAtMs = Math.max(flow.freeAtMs, nowMs - lateMsMax) + (1_000 * bytes) / flow.bytesPerSecond;
     if (flow.freeAtMs <= nowMs) return;

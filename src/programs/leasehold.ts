@@ -51,9 +51,9 @@ async function serve(given: MemberConfig): Promise<void> {
   for (const warning of [...config.warnings, limitWarning]) if (warning !== undefined) log.warn(warning);
   const notify = createNotifier(process.env, log);
   stop.signal.addEventListener('abort', () => notify('STOPPING=1'));
-  const code = await runMember(config, log, stop.signal, (clientUrls) => {
+  const code = await runMember(config, log, stop.signal, (clientUrls, confirmLeadership) => {
     notify('READY=1');
-    notifyApplication?.({ clientUrls });
+    notifyApplication?.(clientUrls, confirmLeadership);
   });
   log.flush();
   // Everything is closed and synced. Pending work for disconnected callers would only keep the process alive.

@@ -56,7 +56,7 @@ export async function runMember(
   config: MemberConfig,
   baseLog: Logger,
   stop: AbortSignal,
-  ready: (clientUrls: readonly string[]) => void = () => undefined,
+  ready: RunningMemberDeps['ready'] = () => undefined,
 ): Promise<number> {
   const recentLines = new RecentLines();
   const log = recentLines.wrap(baseLog);
@@ -88,8 +88,8 @@ async function enrollAndServe(options: StartOptions, file: ClusterFileConfig, st
   const { config, log, credentials } = options;
   const paths = dataPaths(config.dataDir);
   const dataDirOptions = { config, file, acceptor: credentials.peerAcceptor, log };
-  const ready = (clientUrls: readonly string[]): void =>
-    void recordServing(dataDirOptions).then(() => options.ready(clientUrls));
+  const ready: StartOptions['ready'] = (...args) =>
+    void recordServing(dataDirOptions).then(() => options.ready(...args));
   let damage: DataDirError | undefined;
   let hasRun = false;
   for (;;) {

@@ -82,7 +82,7 @@ export interface RunningMemberDeps {
   readonly recentLines: RecentLines;
   readonly isBumpRequested?: boolean;
   /** Called once, when the member has published its name and client URLs, and serves clients. */
-  readonly ready: (clientUrls: readonly string[]) => void;
+  readonly ready: (clientUrls: readonly string[], confirmLeadership: () => Promise<boolean>) => void;
 }
 
 export class RunningMember {
@@ -234,6 +234,16 @@ export class RunningMember {
     };
   }
 
+  /** Whether this member leads and serves leases. The barrier shows that a majority still follows it. */
+  async #confirmLeadership(): Promise<boolean> {
+    if (this.#node.primaryTerm === undefined) return false;
+    const timeoutMs = this.#deps.config.electionMs;
+    return await this.#member.barrier({ timeoutMs, signal: AbortSignal.timeout(timeoutMs) }).then(
+      () => this.#node.primaryTerm !== undefined,
+      () => false,
+    );
+  }
+
   /** A failure does not end the process, because the next one would not know that it must keep its data. */
   #recordDivergence(reason: string): void {
     const { config, booted, log } = this.#deps;
@@ -336,7 +346,7 @@ export class RunningMember {
   #reportStarted(): void {
     if (this.#hasReportedStart) return;
     this.#hasReportedStart = true;
-    this.#deps.ready(this.#clientUrls);
+    this.#deps.ready(this.#clientUrls, () => this.#confirmLeadership());
   }
 
   #every(periodMs: number, task: () => void): void {

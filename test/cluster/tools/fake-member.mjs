@@ -16,6 +16,7 @@ mkdirSync(flags['data-dir'], { recursive: true });
 writeFileSync(join(flags['data-dir'], 'pid'), String(process.pid));
 console.error(`member ${flags.name} ${again ? 'finds its data' : 'starts fresh'}`);
 if (mode === 'die' && number === 2) {
+  console.error('{"level":"error","ts":"2027-01-04T00:00:00Z","caller":"disk","file":"wal","msg":"the disk failed"}');
   console.error('something is wrong');
   process.exit(3);
 }

@@ -1,6 +1,6 @@
 /** `npm start` with fake members: its output, its errors, and that it leaves no process behind. */
 import { spawnSync } from 'node:child_process';
-import { readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer, type Server } from 'node:net';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -154,6 +154,8 @@ describe('start', () => {
       expect(text).toContain(
         `etcdctl --endpoints=127.0.0.1:${base},127.0.0.1:${base + 10},127.0.0.1:${base + 20} lease grant 60`,
       );
+      expect(text).toContain('the cluster is ready');
+      expect(text).toContain('try:\n  leasectl ');
       const pids = ['n1', 'n2', 'n3'].map(readPid);
       expect(pids.map(isAlive)).toEqual([true, true, true]);
       expect(text.match(/(?<= pid )\d+/g)).toEqual(pids.map(String));
@@ -164,36 +166,75 @@ describe('start', () => {
     expect(readFileSync(join(dir, 'n3.log'), 'utf8')).toBe('member n3 starts fresh\nmember n3 finds its data\n');
   });
 
-  it('reports a dead member with its log and a restart command, and exits when none is left', {
-    tags: ['posix'],
-  }, async () => {
-    const base = await freeBasePort();
-    const started = new LauncherRun([`--base-port=${base}`, `--data-dir=${dir}`]);
-    await started.waitForOutput('Ctrl-C stops everything.');
-    process.kill(readPid('n1'), 'SIGKILL');
-    await started.waitForOutput('restart it with');
-    expect(started.lines.slice(-4)[0]).toBe('! n1 ended: signal SIGKILL; 2 of 3 members left');
-    expect(started.lines.slice(-4)[2]).toBe('!     member n1 starts fresh');
-    process.kill(readPid('n2'), 'SIGKILL');
-    process.kill(readPid('n3'), 'SIGKILL');
-    expect(await started.ended).toBe(1);
-    expect(started.lines.at(-1)).toBe('! leasehold: no member is left');
-  });
+  describe('when a member exits', { tags: ['posix'] }, () => {
+    async function launch() {
+      const started = new LauncherRun([`--base-port=${await freeBasePort()}`, `--data-dir=${dir}`]);
+      await started.waitForOutput('Ctrl-C stops everything.');
+      return started;
+    }
 
-  it('the restart command is quoted for the shell', {
-    tags: ['posix'],
-  }, async () => {
-    const base = await freeBasePort();
-    const data = join(dir, "it's mine");
-    const started = new LauncherRun([`--base-port=${base}`, `--data-dir=${data}`]);
-    await started.waitForOutput('Ctrl-C stops everything.');
-    process.kill(Number(readFileSync(join(data, 'n2', 'pid'), 'utf8')), 'SIGKILL');
-    await started.waitForOutput('restart it with');
-    const command = started.lines.at(-1)?.replace(/^.* with: node /, '') ?? '';
-    const words = spawnSync('sh', ['-c', `printf '%s\\n' ${command}`], { encoding: 'utf8' }).stdout.split('\n');
-    expect(words).toContain(`--data-dir=${join(data, 'n2')}`);
-    started.interrupt();
-    await started.ended;
+    /** Kills a member, and returns a function that runs the offered command in a shell. */
+    async function kill(started: LauncherRun, name: string) {
+      started.lines.length = 0;
+      process.kill(readPid(name), 'SIGKILL');
+      await started.waitForOutput('restart it with');
+      const command = started.lines.at(-1).replace(/^.* with: /, '');
+      return () => expect(spawnSync('sh', ['-c', command]).status).toBe(0);
+    }
+
+    it('it is reported in two lines, and the launcher exits when none is left', async () => {
+      const started = await launch();
+      await kill(started, 'n1');
+      expect(started.lines).toEqual([
+        '! n1 ended: signal SIGKILL; 2 of 3 members left',
+        `!   restart it with: rm ${join(dir, 'n1.down')}`,
+      ]);
+      process.kill(readPid('n2'), 'SIGKILL');
+      process.kill(readPid('n3'), 'SIGKILL');
+      expect(await started.ended).toBe(1);
+      expect(started.lines.at(-1)).toBe('! leasehold: no member is left');
+      expect(existsSync(join(dir, 'n1.down'))).toBe(false);
+    });
+
+    it('two stay down until their commands are run, also in a folder that needs quotes', async () => {
+      dir = join(dir, "it's mine");
+      const started = await launch();
+      await kill(started, 'n1');
+      for (let round = 0; round < 2; round++) {
+        const restart = await kill(started, 'n2');
+        expect(started.lines[1]).toContain('no quorum');
+        restart();
+        await expect.poll(() => started.lines.at(-1)).toMatch(/^n2 restarted: pid \d+; 2 of 3 members run$/);
+        await expect.poll(() => started.lines.at(-1).includes(`pid ${readPid('n2')};`)).toBe(true);
+      }
+      expect(isAlive(readPid('n1'))).toBe(false);
+      started.interrupt();
+      expect(await started.ended).toBe(0);
+      expect([isAlive(readPid('n2')), existsSync(join(dir, 'n1.down'))]).toEqual([false, false]);
+    });
+
+    it('one that fails at its restart is reported with a readable log, and stays down', async () => {
+      const started = await launch();
+      const restart = await kill(started, 'n2');
+      process.env['FAKE_MEMBER'] = 'die';
+      restart();
+      await expect.poll(() => started.lines.join('\n')).toMatch(/n2 ended: exit code 3.*restart it with/s);
+      expect(started.lines).toContain('!     error: the disk failed {"file":"wal"}');
+      expect(existsSync(join(dir, 'n2.down'))).toBe(true);
+      started.interrupt();
+      await started.ended;
+      expect(clusters.at(-1).members[1].exits).toEqual(['SIGKILL', '3']);
+    });
+
+    it('it is not restarted if its data was deleted too', async () => {
+      const started = await launch();
+      const restart = await kill(started, 'n2');
+      rmSync(join(dir, 'n2'), { recursive: true });
+      restart();
+      await expect.poll(() => started.lines.at(-1)).toContain('n2 cannot restart');
+      started.interrupt();
+      expect(await started.ended).toBe(0);
+    });
   });
 
   it('exits if a member dies during startup', async () => {

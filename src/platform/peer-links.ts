@@ -1,8 +1,11 @@
 /** The links between the members of one cluster, which can be cut or made slow. */
 
-import { TcpProxy } from '../../src/platform/tcp-proxy.ts';
-import type { MemberSpec } from './layout.ts';
-import { memberAddress, ownAddress } from './namespaces.ts';
+import { type ProxyTarget, TcpProxy } from './tcp-proxy.ts';
+
+/** A member, with the address at which it listens for its peers. */
+export interface LinkedMember extends ProxyTarget {
+  readonly name: string;
+}
 
 /** One proxy per direction between two members, so that a cut affects exactly the named links. */
 export class PeerLinks {
@@ -13,22 +16,29 @@ export class PeerLinks {
     this.#proxies = proxies;
   }
 
-  static async between(specs: readonly MemberSpec[]): Promise<PeerLinks> {
+  /** The proxies run on this process's event loop, and listen at `host`. */
+  static async between(members: readonly LinkedMember[], host?: string): Promise<PeerLinks> {
     const proxies = new Map<string, ReadonlyMap<string, TcpProxy>>();
-    for (const from of specs) {
-      const outgoing = new Map<string, TcpProxy>();
-      for (const to of specs) {
-        if (to === from) continue;
-        const proxy = new TcpProxy({ host: memberAddress(to.name), port: to.peerPort });
-        await proxy.listen(0, ownAddress);
-        outgoing.set(to.name, proxy);
+    const links = new PeerLinks(proxies);
+    try {
+      for (const from of members) {
+        const outgoing = new Map<string, TcpProxy>();
+        proxies.set(from.name, outgoing);
+        for (const to of members) {
+          if (to === from) continue;
+          const proxy = new TcpProxy({ host: to.host, port: to.port });
+          await proxy.listen(0, host);
+          outgoing.set(to.name, proxy);
+        }
       }
-      proxies.set(from.name, outgoing);
+    } catch (error) {
+      await links.close();
+      throw error;
     }
-    return new PeerLinks(proxies);
+    return links;
   }
 
-  /** Returns the ports through which member `name` reaches the others, for `buildMemberFlags`. */
+  /** Returns the ports through which member `name` reaches the others, for its `--peer-dial`. */
   dialPorts(name: string): ReadonlyMap<string, number> {
     return new Map([...(this.#proxies.get(name) ?? [])].map(([to, proxy]) => [to, proxy.port]));
   }
