@@ -106,8 +106,9 @@ async function renderPage(request: HttpRequest, url: URL | undefined, options: G
   if (section === 'livez' || section === 'readyz') {
     return isGet ? checkPage(member, section, subpath, url.searchParams) : notAllowed;
   }
-  // Other clients get etcd's response, which some probes expect.
-  if (url.pathname === '/' && isRead && hasConsole === true && request.headers.accept?.includes('text/html')) {
+  // For `/`, clients other than browsers get etcd's response, which some probes expect.
+  const isEntry = url.pathname === '/' ? request.headers.accept?.includes('text/html') : url.pathname === '/console/';
+  if (isEntry && isRead && hasConsole === true) {
     return { status: 302, type: textType, body: '', headers: { Location: '/console' } };
   }
   if (section === 'console' && hasConsole === true) {

@@ -33,9 +33,22 @@ test('the CSP of every file forbids other origins, inline code and framing', asy
     expect((await get(fixture.port, path, 'HEAD')).status).toBe(200);
     expect((await get(fixture.port, path, 'POST')).status).toBe(405);
   }
-  for (const path of ['/console/', '/console/page.ts', '/console/x/page.js', '/console/..%2fbin%2fleasehold.js']) {
+  for (const path of ['/console//', '/console/page.ts', '/console/x/page.js', '/console/..%2fbin%2fleasehold.js']) {
     expect((await get(fixture.port, path)).status, path).toBe(404);
   }
+});
+
+test("/console/ leads to the console, and so does / for a browser; other clients get etcd's 404 for /", async () => {
+  fixture = await Fixture.start();
+  const { port } = fixture;
+  const answer = async (path: string, accept: string, method = 'GET') => {
+    const { status, headers } = await httpRequest(port, path, '', { method, headers: { accept } });
+    return [status, headers.location];
+  };
+  expect(await answer('/console/', '*/*')).toEqual([302, '/console']);
+  expect(await answer('/', 'text/html,*/*;q=0.8')).toEqual([302, '/console']);
+  expect(await answer('/', '*/*')).toEqual([404, undefined]);
+  expect(await answer('/', 'text/html', 'POST')).toEqual([404, undefined]);
 });
 
 test('connect-src lists the member URLs that a CSP can express', async () => {
@@ -59,7 +72,7 @@ describe('the console is not served', () => {
     ['without the JSON gateway', { gateway: false }],
   ])('%s', async (_, options) => {
     fixture = await Fixture.start(options);
-    for (const path of files) expect((await get(fixture.port, path)).status).toBe(404);
+    for (const path of [...files, '/console/']) expect((await get(fixture.port, path)).status).toBe(404);
   });
 
   test('on the metrics listener', async () => {
