@@ -18,6 +18,11 @@ export class ApiError extends Error {
     return this.status === 0;
   }
 
+  /** Whether the member or the cluster could not answer, so that the request may succeed later. */
+  get isUnavailable(): boolean {
+    return this.isUnreachable || this.status >= 500;
+  }
+
   /** Whether the token is missing or no longer valid. */
   get needsSignIn(): boolean {
     return this.status === 401 || this.message.endsWith('user name is empty');
@@ -109,12 +114,8 @@ async function post(url: string, requests: readonly object[], timeoutMs: number)
 }
 
 /** Sends a unary request. Throws an `ApiError` if it fails. */
-export async function callUnary<T>(
-  path: string,
-  request: object,
-  { origin = currentOrigin(), timeoutMs = requestTimeoutMs } = {},
-): Promise<T> {
-  return (await (await post(`${origin}${path}`, [request], timeoutMs)).json()) as T;
+export async function callUnary<T>(path: string, request: object, origin = currentOrigin()): Promise<T> {
+  return (await (await post(`${origin}${path}`, [request], requestTimeoutMs)).json()) as T;
 }
 
 /** Yields the newline-delimited responses of a streaming RPC. Leaving the loop cancels the stream. */

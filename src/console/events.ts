@@ -1,6 +1,7 @@
-/** Merges the logs of all members into a deduplicated list of readable events. Performs no I/O. */
-import type { ClusterStatus, LogLine } from './api.ts';
+/** Merges the logs of all members into a list of events without repeats. Performs no I/O. */
+import type { ClusterStatus } from './api.ts';
 import { formatId, memberName } from './format.ts';
+import { type Fields, type Sentence, toSentence } from './log-sentences.ts';
 
 /** Why a lease ended. `deleted` applies to a key-bound lease whose last key was deleted. */
 export type Cause = 'expired' | 'revoked' | 'deleted';
@@ -13,109 +14,89 @@ export interface ClusterEvent {
   readonly details: string;
 }
 
-// The patterns in this file must also match the messages of release 0.2.0, whose members appear during a rolling
-// upgrade.
+interface ParsedLine {
+  readonly atMs: number;
+  readonly level: string;
+  readonly message: string;
+  readonly fields: Fields;
+  /** The name of the member that logged it. */
+  readonly source: string;
+}
 
-/**
- * State changes, which all members log at about the same time. They are merged within a short window; other lines,
- * within a long one.
- */
-const stateChanges = /^(elected leader|lost leader|started|stopping|added|removed|a member)/;
-const changeWindowMs = 5_000;
-const repeatWindowMs = 10 * 60_000;
-/** Routine startup messages, which the `started` event already covers. */
-const routineMessages =
-  /^(serving|published|ready to serve|empty data directory|first formation|no member of the cluster)/;
-/** Fields of a leader change that only some members know: the previous leader and the cause. */
-const optionalFields = ['after', 'why'];
+/** These lines become events in `lease-ends.ts`, together with what the page observes about the same lease. */
+export const lostLeaseMessage = 'a previously renewed lease expired';
 const shownMax = 40;
 
 interface MergedEvent {
-  atMs: number;
-  details: string;
-  readonly level: string;
-  text: string;
-  readonly countByMember: Map<string, number>;
+  readonly first: ParsedLine;
+  last: ParsedLine;
+  readonly sentences: Sentence[];
+  readonly countBySource: Map<string, number>;
+}
+
+/** Returns the lines of all members, oldest first. */
+export function parseLines({ members }: ClusterStatus): readonly ParsedLine[] {
+  const lines = members.flatMap((member) =>
+    (member.report?.lines ?? []).map(({ time_ms = '0', level = '', text = '', fields = '{}' }) => ({
+      atMs: Number(time_ms),
+      level,
+      message: text,
+      fields: JSON.parse(fields) as Fields,
+      source: memberName(member),
+    })),
+  );
+  return lines.sort((a, b) => a.atMs - b.atMs);
 }
 
 /** Returns the events, newest first. `observed` are events that the page detected itself. */
-export function mergeEvents({ members }: ClusterStatus, observed: readonly ClusterEvent[]): readonly ClusterEvent[] {
-  const names = new Map(members.map((member) => [member.id, memberName(member)]));
-  const lines = members.flatMap((member) =>
-    (member.report?.lines ?? []).map((line) => ({ line, source: memberName(member), atMs: Number(line.time_ms ?? 0) })),
-  );
+export function mergeEvents(status: ClusterStatus, observed: readonly ClusterEvent[]): readonly ClusterEvent[] {
+  const lines = parseLines(status).filter(({ message }) => message !== lostLeaseMessage);
+  const names = collectNames(status, lines);
   const all: MergedEvent[] = [];
   const latest = new Map<string, MergedEvent>();
-  for (const { line, source, atMs } of lines.sort((a, b) => a.atMs - b.atMs)) {
-    if (routineMessages.test(line.text ?? '')) continue;
-    const { text, details } = formatLine(line, names);
-    const isChange = stateChanges.test(line.text ?? '');
-    const key = isChange ? `${line.text} ${identifyingFields(line)}` : text;
-    const existing = latest.get(key);
-    // A member that connects later logs the same election later.
-    const isLateReport = line.text === 'elected leader' && existing?.countByMember.has(source) === false;
-    const windowMs = isChange ? changeWindowMs : repeatWindowMs;
-    if (existing === undefined || (atMs - existing.atMs > windowMs && !isLateReport)) {
-      const merged = { atMs, level: line.level ?? '', text, details, countByMember: new Map([[source, 1]]) };
-      latest.set(key, merged);
-      all.push(merged);
-      continue;
+  for (const line of lines) {
+    const sentence = toSentence({ ...line, member: (field) => nameOf(line.fields[field], names) });
+    if (sentence === undefined) continue;
+    let event = latest.get(sentence.topic);
+    const isNewState = event?.sentences[0]?.state !== sentence.state;
+    if (event === undefined || isNewState || line.atMs - event.last.atMs > sentence.windowMs) {
+      event = { first: line, last: line, sentences: [], countBySource: new Map() };
+      latest.set(sentence.topic, event);
+      all.push(event);
     }
-    existing.countByMember.set(source, (existing.countByMember.get(source) ?? 0) + 1);
-    // Prefer the longest text, because only some members know the previous leader and the cause.
-    if (text.length > existing.text.length) existing.text = text;
-    if (!isChange) Object.assign(existing, { atMs, details });
+    event.last = line;
+    event.sentences.push(sentence);
+    event.countBySource.set(line.source, (event.countBySource.get(line.source) ?? 0) + 1);
   }
-  const fromLogs = all.map(({ countByMember, details, ...event }) => {
-    const times = Math.max(...countByMember.values());
-    const repeats = times > 1 ? `${times} times` : '';
-    const loggedBy = `logged by ${[...countByMember.keys()].sort().join(', ')}`;
-    return { ...event, details: [details, repeats, loggedBy].filter(Boolean).join(' · ') };
-  });
-  return [...fromLogs, ...observed].sort((a, b) => b.atMs - a.atMs).slice(0, shownMax);
+  return [...observed, ...all.map(toEvent).reverse()].sort((a, b) => b.atMs - a.atMs).slice(0, shownMax);
 }
 
-function identifyingFields({ fields = '{}' }: LogLine): string {
-  return JSON.stringify(JSON.parse(fields), (name, value: unknown) =>
-    optionalFields.includes(name) ? undefined : value,
+function toEvent({ first, last, sentences, countBySource }: MergedEvent): ClusterEvent {
+  const sources = [...countBySource.keys()];
+  const { text, details = '', level = first.level, windowMs } = sentences.at(-1) as Sentence;
+  if (windowMs === Number.POSITIVE_INFINITY) {
+    // These lines report one fact. Prefer the longest text, because only some members know its cause.
+    const [longest = ''] = sentences.map((each) => each.text(sources)).sort((a, b) => b.length - a.length);
+    return { atMs: first.atMs, level, text: longest, details };
+  }
+  const times = Math.max(...countBySource.values());
+  const { atMs } = times > 1 ? last : first;
+  return {
+    atMs,
+    level,
+    text: text(sources),
+    details: times > 1 ? `${details} Logged ${times} times.`.trim() : details,
+  };
+}
+
+/** A removed member is no longer listed, but earlier lines may have its name. */
+function collectNames({ members }: ClusterStatus, lines: readonly ParsedLine[]): ReadonlyMap<unknown, string> {
+  const logged = lines.flatMap(({ fields: { member, name } }) =>
+    member !== undefined && typeof name === 'string' ? [[member, name] as const] : [],
   );
+  return new Map([...logged, ...members.flatMap(({ id, name }) => (name ? [[id, name] as const] : []))]);
 }
 
-/** Formats a log line, replacing member IDs with names. */
-function formatLine(
-  { text = '', fields = '{}' }: LogLine,
-  names: ReadonlyMap<string, string>,
-): Pick<ClusterEvent, 'text' | 'details'> {
-  const { leader, term, after, why, ...rest } = JSON.parse(fields) as Record<string, unknown>;
-  // The log has decimal lease IDs, and the rest of the page hexadecimal ones.
-  if (/^\d+$/.test(String(rest['lease']))) rest['lease'] = formatId(String(rest['lease']));
-  // IDs are strings, like all 64-bit integers.
-  const formatScalar = (value: unknown): string =>
-    typeof value === 'string' ? (names.get(value) ?? value) : JSON.stringify(value);
-  const formatValue = (value: unknown): string => [value].flat().map(formatScalar).join(', ');
-  const inTerm = term === undefined ? '' : `term ${formatValue(term)}`;
-  const cause = why === undefined ? '' : `: ${formatValue(why)}`;
-  if (text === 'elected leader') {
-    return {
-      text: `${formatValue(leader)} became leader${after === undefined ? '' : ` after ${formatValue(after)}${cause}`}`,
-      details: inTerm,
-    };
-  }
-  if (text === 'lost leader') {
-    const leaderName = leader === undefined ? 'The leader' : formatValue(leader);
-    return { text: `${leaderName} lost leadership${cause}`, details: inTerm };
-  }
-  if (text === 'started') {
-    return { text: `${formatValue(rest['name'])} started`, details: `boot ${formatValue(rest['boot'])}` };
-  }
-  if (text === 'request stats') {
-    return { text: `Slow: ${formatValue(rest['response type'])}`, details: `took ${formatValue(rest['time spent'])}` };
-  }
-  // Drop the member's own repeat count, because the page counts repeats itself.
-  const details = Object.entries({ leader, term, after, why, ...rest })
-    .filter(([name, value]) => name !== 'times' && value !== undefined)
-    .map(([name, value]) =>
-      name.endsWith('Ms') ? `${name.slice(0, -2)} ${value} ms` : `${name} ${formatValue(value)}`,
-    );
-  return { text: text.charAt(0).toUpperCase() + text.slice(1), details: details.join(', ') };
+function nameOf(id: unknown, names: ReadonlyMap<unknown, string>): string {
+  return names.get(id) ?? (/^\d+$/.test(String(id)) ? `Member ${formatId(String(id))}` : String(id ?? '(unknown)'));
 }

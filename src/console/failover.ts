@@ -1,10 +1,12 @@
 /**
- * Selects the member that the page queries: the one that served the page or, while that is down, another one. Failover
- * may be impossible, because members can advertise addresses that the browser cannot reach.
+ * Selects the member that the page queries: the one that served the page or, while that is down or has no quorum,
+ * another one. Failover may be impossible, because members can advertise addresses that the browser cannot reach.
  */
 
 const failoverTimeoutMs = 2_000;
 const failbackTimeoutMs = 5_000;
+
+type Check = 'readyz' | 'livez';
 
 let origin = '';
 let isProbing = false;
@@ -12,22 +14,26 @@ let isProbing = false;
 /** The origin of the selected member, or an empty string for the member that served the page. */
 export const currentOrigin = (): string => origin;
 
-/** Switches to whichever of these members first reports that it is ready, if any does. */
-export async function failOver(urls: readonly string[]): Promise<void> {
-  origin = await Promise.any(urls.map((url) => probe(new URL(url).origin, failoverTimeoutMs))).catch(() => origin);
+/**
+ * Switches to whichever member first reports that it is ready: the one that served the page, or one at these URLs. With
+ * `livez`, any running member will do.
+ */
+export async function failOver(urls: readonly string[], check: Check): Promise<void> {
+  const probes = ['', ...urls.map((url) => new URL(url).origin)].map((each) => probe(each, check, failoverTimeoutMs));
+  origin = await Promise.any(probes).catch(() => origin);
 }
 
 /** Switches back to the member that served the page, if it is ready. Call this periodically. */
 export async function failBack(): Promise<void> {
   if (origin === '' || isProbing) return;
   isProbing = true;
-  origin = await probe('', failbackTimeoutMs).catch(() => origin);
+  origin = await probe('', 'readyz', failbackTimeoutMs).catch(() => origin);
   isProbing = false;
 }
 
-/** Rejects unless a member is ready at this origin. */
-async function probe(target: string, timeoutMs: number): Promise<string> {
-  const { ok } = await fetch(`${target}/readyz`, { signal: AbortSignal.timeout(timeoutMs) });
-  if (!ok) throw new Error('the member is not ready');
+/** Rejects unless a member at this origin passes the check. */
+async function probe(target: string, check: Check, timeoutMs: number): Promise<string> {
+  const { ok } = await fetch(`${target}/${check}`, { signal: AbortSignal.timeout(timeoutMs) });
+  if (!ok) throw new Error(`the member fails /${check}`);
   return target;
 }

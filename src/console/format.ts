@@ -19,6 +19,22 @@ export function formatDelay(ms: number): string {
   return ms < 1_000 ? `${Math.round(ms)} ms` : formatDuration(ms);
 }
 
+/** Like `formatDuration`, but without a decimal for whole seconds. */
+export function formatTtl(ms: number): string {
+  return formatDuration(ms).replace('.0', '');
+}
+
+/** Formats Unix milliseconds as the local time of day. */
+export function formatTime(atMs: number): string {
+  return new Date(atMs).toLocaleTimeString('en-GB');
+}
+
+/** Sorts names and joins them: `n1, n2 and n3`. */
+export function formatList(names: readonly string[], conjunction = 'and'): string {
+  const sorted = names.toSorted((a, b) => a.localeCompare(b, 'en', { numeric: true }));
+  return [sorted.slice(0, -1).join(', '), sorted.at(-1)].filter(Boolean).join(` ${conjunction} `);
+}
+
 /** Formats an integer with narrow spaces as thousands separators. */
 export function formatCount(value: number): string {
   return String(value).replace(/\B(?=(\d{3})+$)/g, '\u202f');

@@ -13,17 +13,20 @@ export const holdersShownMax = 10;
 export class LockList {
   readonly #pages: AsyncGenerator<readonly LockQueue[], void, undefined>;
   readonly #unshown: LockQueue[] = [];
+  readonly #isLocal: boolean;
   #isRead = false;
   #hasReadLocks = false;
 
-  constructor(prefix: string) {
+  /** With `isLocal`, it reads the member's own copy, which needs no quorum, but may be outdated and has no TTLs. */
+  constructor(prefix: string, isLocal: boolean) {
+    this.#isLocal = isLocal;
     const bytes = new TextEncoder().encode(prefix);
     this.#pages = readQueues({
-      pages: readPages(bytes),
+      pages: readPages(bytes, isLocal),
       prefixLength: bytes.length,
       read: async (from, to, revision) => {
         this.#hasReadLocks = true;
-        return ((await readRange(from, to, revision)).kvs ?? []).map(parseKeyValue);
+        return ((await readRange(from, to, revision, { serializable: isLocal })).kvs ?? []).map(parseKeyValue);
       },
     });
   }
@@ -43,15 +46,18 @@ export class LockList {
     }
     const queues = this.#unshown.splice(0, locksPerScreen);
     const shown = new Set(queues.flatMap(({ holders }) => holders.slice(0, holdersShownMax).map(({ lease }) => lease)));
-    return await addRemaining(queues, async (lease) => (shown.has(lease) ? await readRemainingMs(lease) : undefined));
+    return await addRemaining(queues, async (lease) =>
+      !this.#isLocal && shown.has(lease) ? await readRemainingMs(lease) : undefined,
+    );
   }
 }
 
-async function* readPages(prefix: Uint8Array): LockSource['pages'] {
+async function* readPages(prefix: Uint8Array, serializable: boolean): LockSource['pages'] {
   const all = Uint8Array.of(0);
   const end = prefix.length === 0 ? all : prefixEnd(prefix);
   for (let [from, revision] = [prefix.length === 0 ? all : prefix, 0n]; ; ) {
-    const { header, kvs = [], more } = await readRange(from, end, revision, { keys_only: true, limit: keysPerPage });
+    const options = { keys_only: true, limit: keysPerPage, serializable };
+    const { header, kvs = [], more } = await readRange(from, end, revision, options);
     revision ||= BigInt(header.revision);
     const items = kvs.map(parseKeyValue);
     yield { items, revision };

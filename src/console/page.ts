@@ -5,32 +5,31 @@ import {
   type ClusterStatus,
   fetchExpiringLeases,
   fetchStatus,
-  hasEnded,
   isSignedIn,
   type MemberStatus,
   signIn,
   signOut,
 } from './api.ts';
+import { assessCluster, disconnected, findLeader } from './availability.ts';
 import { byId, element, setText } from './dom.ts';
-import type { Cause } from './events.ts';
 import { currentOrigin, failBack, failOver } from './failover.ts';
-import { formatDuration, formatError, memberName } from './format.ts';
+import { formatDuration, formatError, formatTime, memberName } from './format.ts';
 import { RateHistory } from './rates.ts';
+import { markStale, showNotice } from './views/availability.ts';
 import { showCharts } from './views/charts.ts';
 import { showClients } from './views/clients.ts';
-import { clearEvents, recordExpiries, recordReleases, showEvents } from './views/events.ts';
+import { clearEvents, recordEnds, showEvents } from './views/events.ts';
 import { clearJobs, refreshJobs } from './views/jobs.ts';
-import { countDown, type RemovedLease, showLeases } from './views/leases.ts';
+import { countDown, showLeases } from './views/leases.ts';
 import { clearLocks, refreshLocks } from './views/locks.ts';
-import { findLeader, showMembers } from './views/members.ts';
-import { clearWhy, showWhy } from './views/why.ts';
-import { fetchCause } from './why.ts';
+import { showMembers } from './views/members.ts';
+import { clearWhy } from './views/why.ts';
 
 const pollIntervalMs = 1_000;
 const countdownIntervalMs = 100;
 const leasesMax = 25;
-/** The maximum number of leases that are looked up per poll after they have left the table. */
-const lookupsPerPollMax = 10;
+/** The sections whose data needs a leader. */
+const replicatedSections = ['lock-list', 'job-list', 'lease-list'];
 
 const summary = byId('summary');
 const errorBanner = byId('error-banner');
@@ -44,13 +43,10 @@ let ownMemberId: string | undefined;
 let lastPollTime: string | undefined;
 let paused = false;
 const history = new RateHistory();
-/**
- * Expired leases that have no event yet. An event is created when the members' expiry counters rise, which may be a
- * poll or two after the lease has left the table.
- */
-let pendingExpiries: readonly RemovedLease[] = [];
-/** How long a lease stays in `pendingExpiries` after it has left the table. */
-const pendingMsMax = 3_000;
+let leaderlessPolls = 0;
+let isLoadingLeases = false;
+/** Why the page last left the member that served it. */
+let failoverReason = '';
 
 /** Aborts when the user signs out, so that late responses are not shown to the next one. */
 let session = new AbortController();
@@ -67,63 +63,80 @@ async function poll(): Promise<void> {
   const { signal } = session;
   void failBack();
   try {
-    lastStatus = await inSession(fetchStatus({ history: lastStatus === undefined }));
-    ownMemberId ??= lastStatus.header.member_id;
-    lastPollTime = new Date().toLocaleTimeString('en-GB');
-    showMembers(lastStatus);
-    showClients(lastStatus);
-    const leader = findLeader(lastStatus);
-    const responding = lastStatus.members.filter(({ report }) => report !== undefined).length;
-    if (leader !== undefined) {
-      refreshLocks();
-      refreshJobs();
-    }
-    const leaderText = leader === undefined ? 'no leader' : `${memberName(leader)} is the leader`;
-    setText(summary, `${responding} of ${lastStatus.members.length} members responding, ${leaderText}`);
-    const rates = history.add(lastStatus, performance.now());
-    const sinceMs = performance.now() - pendingMsMax;
-    pendingExpiries = [...pendingExpiries, ...(await inSession(refreshLeases()))].filter(
-      ({ removedAtMs }) => removedAtMs > sinceMs,
-    );
-    recordExpiries(rates, pendingExpiries.slice(0, rates.expired));
-    pendingExpiries = pendingExpiries.slice(rates.expired);
-    showCharts(history.rates);
-    showEvents(lastStatus);
-    showPanel(view);
-    showFailover(lastStatus);
-    showFreeze(lastStatus);
+    const status = await inSession(fetchStatus({ history: lastStatus === undefined }));
+    lastStatus = status;
+    ownMemberId ??= status.header.member_id;
+    leaderlessPolls = findLeader(status) === undefined ? leaderlessPolls + 1 : 0;
+    // This member may be cut off from a working majority.
+    const isOutage = assessCluster(status, leaderlessPolls)?.severity === 'outage';
+    if (isOutage && (await inSession(leaveMember('has no quorum', 'readyz')))) return;
+    showStatus(status);
   } catch (error) {
     if (signal.aborted) return;
-    if (error instanceof ApiError && error.needsSignIn) showSignIn();
-    else {
-      showError(error);
-      if (error instanceof ApiError && error.isUnreachable) await failOver(otherMembers().map(({ url }) => url));
-    }
+    if (error instanceof ApiError && error.needsSignIn) return showSignIn();
+    for (const id of [...replicatedSections, 'member-list']) markStale(id, true);
+    const isUnreachable = error instanceof ApiError && error.isUnreachable;
+    showError(isUnreachable ? 'is not responding' : `returned an error: ${formatError(error)}`);
+    if (!isUnreachable) return showNotice(undefined);
+    // Without a quorum no member is ready, but a survivor can still report on the cluster.
+    for (const check of ['readyz', 'livez'] as const) if (await leaveMember('is not responding', check)) return;
+    showNotice(disconnected);
   }
 }
 
-/** Updates the lease table, records the leases that clients released, and returns those that expired. */
-async function refreshLeases(): Promise<readonly RemovedLease[]> {
+/** Returns whether the page now queries another member. */
+async function leaveMember(reason: string, check: 'readyz' | 'livez'): Promise<boolean> {
+  const previous = currentOrigin();
+  await failOver(
+    otherMembers().map(({ url }) => url),
+    check,
+  );
+  if (previous === '') failoverReason = reason;
+  return currentOrigin() !== previous;
+}
+
+function showStatus(status: ClusterStatus): void {
+  lastPollTime = formatTime(Date.now());
+  const [leader, notice] = [findLeader(status), assessCluster(status, leaderlessPolls)];
+  const isOutage = notice?.severity === 'outage';
+  showNotice(notice);
+  if (isOutage) for (const id of replicatedSections) markStale(id, true);
+  markStale('member-list', false);
+  showMembers(status);
+  showClients(status);
+  if (leader !== undefined || isOutage) {
+    refreshLocks(isOutage);
+    refreshJobs(isOutage);
+  }
+  if (leader !== undefined && !isLoadingLeases) void refreshLeases();
+  const responding = status.members.filter(({ report }) => report !== undefined).length;
+  const leaderText = leader === undefined ? 'no leader' : `${memberName(leader)} is the leader`;
+  setText(summary, `${responding} of ${status.members.length} members responding, ${leaderText}`);
+  const { expired } = history.add(status, performance.now());
+  showCharts(history.rates);
+  showEvents(status, expired);
+  showPanel(view);
+  showFailover(status);
+  showFreeze(status);
+}
+
+/** Runs beside the polls, because the request waits for a leader and must not delay the notice that there is none. */
+async function refreshLeases(): Promise<void> {
+  const { signal } = session;
+  isLoadingLeases = true;
   try {
-    const removed = showLeases(await inSession(fetchExpiringLeases(leasesMax))).slice(0, lookupsPerPollMax);
-    const ended = await inSession(Promise.all(removed.map(({ id }) => hasEnded(id))));
-    const endedLeases = removed.filter((_lease, index) => ended[index]);
-    const causes = await inSession(Promise.all(endedLeases.map(({ id }) => fetchCause(id))));
-    const endedBy = (cause: Cause): RemovedLease[] => endedLeases.filter((_lease, index) => causes[index] === cause);
-    for (const cause of ['revoked', 'deleted'] as const) recordReleases(cause, endedBy(cause));
-    return endedLeases.filter(({ isDue }, index) =>
-      causes[index] === undefined ? isDue : causes[index] === 'expired',
-    );
+    recordEnds(showLeases(await inSession(fetchExpiringLeases(leasesMax))));
+    markStale('lease-list', false);
   } catch (error) {
-    if (!(error instanceof ApiError) || error.needsSignIn) throw error;
-    showLeases({});
+    if (signal.aborted) return;
     // Members before 0.5.0 refuse the whole list.
-    const message =
-      error.status === 403
-        ? 'You may not read the keys of these leases: sign in as root, or as a user who may.'
-        : error.message;
-    setText(byId('leases-note'), message);
-    return [];
+    const isDenied = error instanceof ApiError && error.status === 403;
+    if (isDenied) showLeases({});
+    markStale('lease-list', !isDenied);
+    const denial = 'You may not read the keys of these leases: sign in as root, or as a user who may.';
+    setText(byId('leases-note'), isDenied ? denial : formatError(error));
+  } finally {
+    isLoadingLeases = false;
   }
 }
 
@@ -134,6 +147,7 @@ function showSignIn(): void {
   if (wasSignedIn) setText(signInError, 'You are signed out: the token is no longer valid.');
   setText(summary, 'Sign in to see more');
   errorBanner.hidden = true;
+  showNotice(undefined);
   if (form.hidden) {
     showPanel(form);
     form.querySelector('input')?.focus();
@@ -144,7 +158,6 @@ function showSignIn(): void {
 function clearUserData(): void {
   session.abort();
   session = new AbortController();
-  pendingExpiries = [];
   for (const field of view.querySelectorAll('input')) field.value = '';
   clearWhy();
   clearLocks();
@@ -158,7 +171,7 @@ function showFailover({ header, members }: ClusterStatus): void {
   errorBanner.hidden = currentOrigin() === '';
   const queried = members.find(({ id }) => id === header.member_id);
   if (!errorBanner.hidden && queried !== undefined) {
-    setText(errorBanner, `${ownName()} is not responding. Showing data from ${memberName(queried)}.`);
+    setText(errorBanner, `${ownName()} ${failoverReason}. Showing data from ${memberName(queried)}.`);
   }
 }
 
@@ -174,20 +187,15 @@ function showFreeze({ members }: ClusterStatus): void {
 }
 
 /** Shows the error, with links to the consoles of the other members. */
-function showError(error: unknown): void {
+function showError(problem: string): void {
   setText(summary, lastPollTime === undefined ? '' : `As of ${lastPollTime}`);
   const links = otherMembers().flatMap(({ member, url }) => {
     const link = element('a', '', memberName(member));
     link.href = new URL('/console', url).href;
     return [' ', link];
   });
-  const isUnreachable = error instanceof ApiError && error.isUnreachable;
   errorBanner.replaceChildren(
-    element(
-      'span',
-      '',
-      `${ownName()} ${isUnreachable ? 'is not responding' : `returned an error: ${formatError(error)}`}.`,
-    ),
+    element('span', '', `${ownName()} ${problem}.`),
     ...(links.length > 0 ? [' Try'] : []),
     ...links,
   );
@@ -223,10 +231,6 @@ form.addEventListener('submit', (event) => {
     })
     .catch((error: unknown) => setText(signInError, formatError(error)));
 });
-byId('why-form').addEventListener('submit', (event) => {
-  event.preventDefault();
-  void showWhy();
-});
 signOutButton.addEventListener('click', () => {
   signOut();
   showSignIn();
@@ -237,7 +241,7 @@ pauseButton.addEventListener('click', () => {
 });
 
 setInterval(() => {
-  if (!paused && byId('frozen').hidden) countDown();
+  if (!paused && byId('frozen').hidden && !byId('lease-list').classList.contains('stale')) countDown();
 }, countdownIntervalMs);
 
 for (;;) {

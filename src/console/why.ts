@@ -45,29 +45,33 @@ const causes: Readonly<Record<string, Cause>> = {
   DELETED: 'deleted',
   EMPTIED: 'deleted',
 };
-/**
- * A member pings the client of an expired lease before it explains the lease, which can take seconds. Polling must not
- * wait for that.
- */
-const causeTimeoutMs = 500;
 
 const toBigInt = (text = '0'): bigint => BigInt(text);
 
-/** Returns the rows that explain a lease, key or lock. */
-export async function fetchExplanation(name: string, { header, members }: ClusterStatus): Promise<readonly Row[]> {
+/** Returns the rows that explain a lease, key or lock. With `isLock`, the name is never read as a lease ID. */
+export async function fetchExplanation(
+  name: string,
+  { header, members }: ClusterStatus,
+  isLock: boolean,
+): Promise<readonly Row[]> {
   const fetchReports = (lease: bigint) =>
     Promise.all(members.map((member) => fetchReport(member, member.id === header.member_id, lease)));
-  return (await explain(name, { fetchReports, readHolderHistory })).rows;
+  return (await explain(name, { fetchReports, readHolderHistory }, { isLock })).rows;
 }
 
-/** Returns why a lease ended, or undefined if the member does not report it promptly. */
-export async function fetchCause(id: string): Promise<Cause | undefined> {
-  const response = await callExplain(id, { timeoutMs: causeTimeoutMs }).catch(() => undefined);
-  return causes[response?.end?.cause ?? ''];
+/**
+ * Returns why and when a lease ended, or undefined if the member does not report it. This can take seconds, because the
+ * member first pings the client of an expired lease.
+ */
+export async function fetchEnd(
+  id: string,
+): Promise<{ readonly cause: Cause | undefined; readonly agoMs: number; readonly revision: bigint } | undefined> {
+  const { end } = (await callExplain(id, currentOrigin()).catch(() => undefined)) ?? {};
+  return end && { cause: causes[end.cause ?? ''], agoMs: Number(end.ago_ms ?? 0), revision: toBigInt(end.revision) };
 }
 
-function callExplain(id: string, options: { origin?: string; timeoutMs?: number }): Promise<JsonExplainResponse> {
-  return callUnary('/v1/lease/explain', { id }, options);
+function callExplain(id: string, origin: string): Promise<JsonExplainResponse> {
+  return callUnary('/v1/lease/explain', { id }, origin);
 }
 
 async function fetchReport(member: MemberStatus, isQueriedMember: boolean, lease: bigint): Promise<MemberReport> {
@@ -80,7 +84,7 @@ async function fetchReport(member: MemberStatus, isQueriedMember: boolean, lease
   const origin = isQueriedMember ? currentOrigin() : url && new URL(url).origin;
   if (origin === undefined) return unreachable;
   try {
-    const response = await callExplain(String(BigInt.asIntN(64, lease)), { origin });
+    const response = await callExplain(String(BigInt.asIntN(64, lease)), origin);
     // From the browser's network, the advertised address may lead to a different member.
     return response.header.member_id === member.id
       ? { ...identity, response: parseExplainResponse(response), receivedAtMs: Date.now() }

@@ -40,8 +40,13 @@ type ExplainResult<R extends MemberReport> = { readonly rows: readonly Row[] } &
   | { readonly type: 'nothing' }
 );
 
-export async function explain<R extends MemberReport>(name: string, sources: Sources<R>): Promise<ExplainResult<R>> {
-  const digits = leaseIdPattern.exec(name)?.[1];
+/** With `isLock`, the name is never read as a lease ID. */
+export async function explain<R extends MemberReport>(
+  name: string,
+  sources: Sources<R>,
+  { isLock = false } = {},
+): Promise<ExplainResult<R>> {
+  const digits = isLock ? undefined : leaseIdPattern.exec(name)?.[1];
   const asLease = digits === undefined ? undefined : await explainLease(sources, BigInt(`0x${digits}`));
   if (asLease !== undefined && (asLease.timeline.live ?? asLease.timeline.end) !== undefined) {
     return { type: 'lease', explanation: asLease, rows: asLease.rows };

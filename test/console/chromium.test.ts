@@ -3,17 +3,15 @@
  * @module-tag slow
  */
 import { hostname } from 'node:os';
-import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { type Browser, chromium, type Page } from 'playwright-core';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { ProcessCluster } from '../../cluster/launcher/cluster.ts';
 import type { MemberProcess } from '../../cluster/launcher/member-process.ts';
 import { Client } from '../../src/client/client.ts';
 import { findChromium } from './browser.ts';
+import { checkLayouts, expectPageText } from './page-checks.ts';
 
 const program = findChromium();
-const screenshots = fileURLToPath(new URL('../../.cache/console/', import.meta.url));
 /** Looks like markup, and must stay text. */
 const key = '<img src=x onerror=alert(1)>';
 
@@ -50,8 +48,7 @@ describe('the console', () => {
     const response = await fetch(`http://${follower.endpoint}${path}`, { method: 'POST', body: JSON.stringify(body) });
     return (await response.json()) as T;
   };
-  const expectText = (selector: string, text: string) =>
-    expect.poll(async () => (await page.locator(selector).allInnerTexts())[0], { timeout: 20_000 }).toContain(text);
+  const expectText = (selector: string, text: string) => expectPageText(page, selector, text);
 
   const search = async (name: string) => {
     await page.locator('#why-name').fill(name);
@@ -63,21 +60,7 @@ describe('the console', () => {
     await page.locator('#locks-prefix').press('Enter');
   };
 
-  /** Checks for overflow and saves a screenshot, in both themes and widths. */
-  const checkLayout = async (name: string) => {
-    for (const colorScheme of ['light', 'dark'] as const) {
-      for (const width of [1280, 390]) {
-        await page.emulateMedia({ colorScheme });
-        await page.setViewportSize({ width, height: 844 });
-        expect(await page.evaluate('document.documentElement.scrollWidth')).toBeLessThanOrEqual(width);
-        await page.screenshot({
-          path: join(screenshots, `${name}-${colorScheme}-${width}.png`),
-          fullPage: true,
-          caret: 'initial',
-        });
-      }
-    }
-  };
+  const checkLayout = (name: string) => checkLayouts(page, name);
 
   test('shows members, leases and ended leases, and escapes their keys', async () => {
     await expectText('#summary', `3 of 3 members responding, ${leader.name} is the leader`);
@@ -91,9 +74,9 @@ describe('the console', () => {
     await expectText('#leases', 'cache/42');
     await post('/v3/lease/revoke', { ID: 0xa1 });
     await post('/v3/kv/deleterange', { key: btoa('cache/42') });
-    await expectText('#events', `Deleted ${key}. The lease was not renewed for 2 s`);
+    await expectText('#events', `The key ${key} expired after its TTL of 2 s.`);
     await expectText('#events li:has(.expired)', key);
-    await expectText('#events li:has(.revoked)', 'invoice/a1');
+    await expectText('#events li:has(.revoked)', 'A client revoked the lease of the lock invoice.');
     await expectText('#events li:has(.deleted)', 'cache/42');
   });
 
@@ -195,7 +178,7 @@ describe('the console', () => {
   test('shows a lease freeze with a countdown', async () => {
     await post('/v1/lease/freeze', { for_ms: 1_200_000, why: 'new switch' });
     await expectText('#frozen', 'suspended for another 19 min 5');
-    await expectText('#events', 'the leases are frozen');
+    await expectText('#events', 'Lease expiry was suspended for 20 min');
     await search('invoice');
     await expectText('#why', 'lease expiry is suspended');
     await checkLayout('frozen');
@@ -219,7 +202,7 @@ describe('the console', () => {
     }
     leader.signal('SIGKILL');
     await expectText('#summary', '2 of 3 members responding');
-    await expectText('#events', 'the connection to it was lost');
+    await expect.poll(() => page.locator('#events').textContent()).toMatch(/the connection to (it|n\d) was lost/);
     const next = await cluster.leader();
     await expectText('#summary', `${next.name} is the leader`);
     await expectText('#members', 'unreachable');
@@ -306,7 +289,7 @@ describe('the console', () => {
     await (await route.request().response()).finished();
     await page.waitForTimeout(500);
     expect(await page.content()).not.toMatch(/secret\/|workers\/|invoice/);
-    expect(await page.locator('#view input').evaluateAll((all) => all.map(({ value }) => value))).toEqual(['', '']);
+    expect(await page.locator('#view input').evaluateAll((all) => all.map(({ value }) => value))).toEqual(['', '', '']);
     expect(await page.locator('#sign-in').isVisible()).toBe(true);
   });
 });

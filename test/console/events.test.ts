@@ -2,6 +2,7 @@
 import { expect, test } from 'vitest';
 import type { ClusterStatus, Report } from '../../src/console/api.ts';
 import { mergeEvents } from '../../src/console/events.ts';
+import { LeaseEnds } from '../../src/console/lease-ends.ts';
 import { RateHistory } from '../../src/console/rates.ts';
 
 const status = (reports: Readonly<Record<string, Report | undefined>>): ClusterStatus => ({
@@ -39,22 +40,36 @@ test('merges an event that several members logged, with its cause and their name
     }),
     [{ atMs: 1_050, level: 'info', text: 'seen here', details: '' }],
   );
-  expect(events).toEqual([
-    { atMs: 9_000, level: 'info', text: 'Added a member', details: 'member 4, urls http://h4:1 · logged by n3' },
-    {
-      atMs: 1_190,
-      level: 'info',
-      text: 'n2 became leader after n3: it handed over',
-      details: 'term 4 · logged by n2, n3',
-    },
-    { atMs: 1_100, level: 'info', text: 'n3 became leader', details: 'term 3 · logged by n2, n3' },
-    { atMs: 1_050, level: 'info', text: 'seen here', details: '' },
-    {
-      atMs: 1_000,
-      level: 'warn',
-      text: 'n1 lost leadership: the connection to it was lost',
-      details: 'term 3 · logged by n2, n3',
-    },
+  expect(events.map(({ atMs, level, text }) => [atMs, level, text])).toEqual([
+    [9_000, 'info', 'Member 4 was added to the cluster.'],
+    [1_190, 'info', 'n2 took over as the leader: n3 handed over.'],
+    [1_100, 'info', 'n3 became the leader.'],
+    [1_050, 'info', 'seen here'],
+    [1_000, 'warn', 'n2 and n3 lost the leader n1: the connection to it was lost.'],
+  ]);
+});
+
+test('a problem is one event when it begins and one when it ends, however often members log it', () => {
+  const fields = { problem: 'unreachable', name: 'n1', member: '1' };
+  const lines = (offsetMs: number) => [
+    line(offsetMs, 'a member is not connected', fields),
+    line(offsetMs + 60_000, 'no messages arrive from a member; check that it runs', fields, 'warn'),
+    line(offsetMs + 3_000_000, 'no messages arrive from a member; check that it runs', fields, 'warn'),
+    line(offsetMs + 3_100_000, 'a problem with a member is resolved', fields),
+  ];
+  const again = line(3_200_000, 'a member is not connected', fields);
+  const reports = { 1: undefined, 2: { lines: [...lines(1), again] }, 3: { lines: lines(900) } };
+  expect(mergeEvents(status(reports), []).map(({ level, text, details }) => [level, text, details])).toEqual([
+    ['warn', 'n1 is unreachable from n2.', ''],
+    ['info', 'n1 is reachable again from n2 and n3.', ''],
+    ['warn', 'n1 is unreachable from n2 and n3.', 'Check that it runs.'],
+  ]);
+});
+
+test('any other message names its source, its member and its cause, and no other field', () => {
+  const lines = [line(1, 'failed to send a snapshot', { to: '2', index: 77, error: 'EPIPE' }, 'warn')];
+  expect(mergeEvents(status({ 1: { lines }, 2: undefined }), [])).toMatchObject([
+    { text: 'n1 reports: failed to send a snapshot.', details: 'It concerns n2. Cause: EPIPE.' },
   ]);
 });
 
@@ -67,7 +82,10 @@ test('classifies the messages of release 0.2.0', () => {
     line(5, 'a member votes from now on', { member: '5' }),
   ];
   const events = mergeEvents(status({ 1: { lines } }), []);
-  expect(events.map(({ details }) => details)).toEqual(['member 5 · logged by n1', 'member 4 · logged by n1']);
+  expect(events.map(({ text }) => text)).toEqual([
+    'Member 5 became a voting member.',
+    'Member 4 became a voting member.',
+  ]);
 });
 
 test('merges repeated warnings', () => {
@@ -79,14 +97,9 @@ test('merges repeated warnings', () => {
     2: { lines: [slow(2_000_000, '500ms')] },
   };
   expect(mergeEvents(status(reports), [])).toEqual([
-    { atMs: 2_000_000, level: 'warn', text: 'Slow: /etcdserverpb.KV/Put', details: 'took 500ms · logged by n2' },
-    { atMs: 60_000, level: 'warn', text: 'Slow: /etcdserverpb.KV/Put', details: 'took 350ms · 2 times · logged by n1' },
-    {
-      atMs: 500,
-      level: 'warn',
-      text: 'Apply request took too long',
-      details: 'took 124 ms, expected 100 ms · logged by n1',
-    },
+    { atMs: 2_000_000, level: 'warn', text: 'n2 took 500ms for a Put request.', details: '' },
+    { atMs: 60_000, level: 'warn', text: 'n1 took 350ms for a Put request.', details: 'Logged 2 times.' },
+    { atMs: 500, level: 'warn', text: 'n1 took 124 ms to apply requests.', details: '' },
   ]);
 });
 
@@ -130,7 +143,40 @@ test('backfills rates from the samples taken before the page was opened', () => 
   ]);
 });
 
-test('shows the decimal lease ID of a log line in hexadecimal', () => {
-  const lines = [line(1_000, 'a previously renewed lease expired', { lease: '255' }, 'warn')];
-  expect(mergeEvents(status({ 1: { lines } }), [])[0].details).toContain('lease ff');
+const expiry = (id: number, key: string, atMs = 0) =>
+  ({ id: String(id), cause: 'expired', atMs, ttlMs: 5_000, keys: [key], keyCount: 1 }) as const;
+
+test('an expiry that the log, the lease table and a counter all report is one event', () => {
+  const fields = { lease: '255', ttlMs: 5_000, key: 'pay/ff', keys: 1, renewedBy: 'h:1', client: 'paused' };
+  const logged = status({ 1: { lines: [line(90_000, 'a previously renewed lease expired', fields)] } });
+  const ends = new LeaseEnds();
+  ends.addCounted(1, 0);
+  ends.add(expiry(255, 'pay/ff'), 1_000);
+  for (const nowMs of [2_000, 9_000]) {
+    ends.addLogged(logged, nowMs);
+    ends.addCounted(0, nowMs);
+  }
+  expect(mergeEvents(logged, ends.events)).toMatchObject([
+    {
+      level: 'warn',
+      text: 'A holder or waiter of the lock pay lost its lease.',
+      details: 'The lease ff was not renewed for 5 s. The client at h:1 was paused.',
+    },
+  ]);
+});
+
+test('expiries that the page cannot name are summed in one event, which is no warning', () => {
+  const ends = new LeaseEnds();
+  for (const [second, count] of [1, 2, 0, 0, 0, 0, 0].entries()) ends.addCounted(count, second * 1_000);
+  expect(ends.events).toMatchObject([{ level: 'info', text: expect.stringMatching(/^3 other leases expired since /) }]);
+});
+
+test('planned expiries neither repeat nor displace a lost lock', () => {
+  const ends = new LeaseEnds();
+  ends.add(expiry(255, 'pay/ff'), 0);
+  for (let id = 1; id < 100; id++) ends.add(expiry(id, 'cache', id), id);
+  expect(ends.events).toMatchObject([
+    { level: 'warn', text: expect.stringContaining('the lock pay') },
+    { level: 'info', text: 'The key cache expired after its TTL of 5 s.' },
+  ]);
 });

@@ -2,7 +2,7 @@
 
 import type { ExpiringLease, ExpiringLeases } from '../api.ts';
 import { byId, element, setText } from '../dom.ts';
-import { formatCount, formatDuration, formatId, formatKey } from '../format.ts';
+import { decodeBase64, formatCount, formatDuration, formatId, formatKey, formatTtl } from '../format.ts';
 
 const table = byId('leases');
 const rows = table.querySelector('tbody') as HTMLTableSectionElement;
@@ -11,12 +11,12 @@ const note = byId('leases-note');
 /** A lease that was removed from the table. */
 export interface RemovedLease {
   readonly id: string;
-  /** `ttl` and `keys` are formatted for display. `keys` is empty if the lease had none. */
-  readonly ttl: string;
-  readonly keys: string;
+  readonly ttlMs: number;
+  /** Up to five of its `keyCount` keys. */
+  readonly keys: readonly string[];
+  readonly keyCount: number;
   /** Whether its TTL had run out. */
   readonly isDue: boolean;
-  readonly removedAtMs: number;
 }
 
 /** A removed lease counts as expired if its countdown was this close to zero. That covers the polling interval. */
@@ -26,8 +26,7 @@ interface Row {
   readonly row: HTMLTableRowElement;
   readonly remaining: HTMLElement;
   readonly bar: HTMLProgressElement;
-  readonly ttl: string;
-  keys: string;
+  lease: ExpiringLease;
   expiresAtMs: number;
 }
 
@@ -35,7 +34,7 @@ interface Row {
 const rowsById = new Map<string, Row>();
 
 /**
- * Updates the table and returns the removed leases, due ones first. A lease is removed when it ends or when others
+ * Updates the table and returns the removed leases. A lease is removed when it ends or when others
  * expire sooner.
  */
 export function showLeases({ leases = [], count: all = '0', exact = false }: ExpiringLeases): readonly RemovedLease[] {
@@ -48,9 +47,15 @@ export function showLeases({ leases = [], count: all = '0', exact = false }: Exp
   const nowMs = performance.now();
   const ids = new Set(leases.map(({ id }) => id));
   const removed: RemovedLease[] = [];
-  for (const [id, { row, ttl, keys, expiresAtMs }] of rowsById) {
+  for (const [id, { row, lease, expiresAtMs }] of rowsById) {
     if (ids.has(id)) continue;
-    removed.push({ id, isDue: expiresAtMs - nowMs < dueWithinMs, ttl, keys, removedAtMs: nowMs });
+    removed.push({
+      id,
+      ttlMs: Number(lease.granted_ttl_ms),
+      keys: (lease.keys ?? []).map((key) => new TextDecoder().decode(decodeBase64(key))),
+      keyCount: Number(lease.key_count ?? 0),
+      isDue: expiresAtMs - nowMs < dueWithinMs,
+    });
     row.remove();
     rowsById.delete(id);
   }
@@ -59,12 +64,12 @@ export function showLeases({ leases = [], count: all = '0', exact = false }: Exp
     rowsById.set(lease.id, entry);
     entry.expiresAtMs = nowMs + Number(lease.ttl_ms ?? 0);
     entry.bar.max = Number(lease.granted_ttl_ms);
-    entry.keys = formatKeys(lease);
-    setText(entry.row.querySelector('.keys') as HTMLElement, entry.keys || 'none');
+    entry.lease = lease;
+    setText(entry.row.querySelector('.keys') as HTMLElement, formatKeys(lease) || 'none');
     if (rows.children[index] !== entry.row) rows.insertBefore(entry.row, rows.children[index] ?? null);
   });
   countDown();
-  return removed.sort((a, b) => Number(b.isDue) - Number(a.isDue));
+  return removed;
 }
 
 /** Updates the remaining times. Call this periodically. */
@@ -77,15 +82,15 @@ export function countDown(): void {
   }
 }
 
-function newRow({ id, granted_ttl_ms }: ExpiringLease): Row {
+function newRow(lease: ExpiringLease): Row {
   const remaining = element('span');
   const bar = element('progress');
   bar.setAttribute('aria-hidden', 'true');
-  const ttl = formatDuration(Number(granted_ttl_ms)).replace('.0', '');
+  const ttl = formatTtl(Number(lease.granted_ttl_ms));
   const row = element('tr');
-  row.append(element('td', 'remaining', remaining, bar), element('td', 'id', formatId(id)));
+  row.append(element('td', 'remaining', remaining, bar), element('td', 'id', formatId(lease.id)));
   row.append(element('td', 'keys'), element('td', 'ttl', ttl));
-  return { row, remaining, bar, ttl, keys: '', expiresAtMs: 0 };
+  return { row, remaining, bar, lease, expiresAtMs: 0 };
 }
 
 function formatKeys({ keys = [], key_count = '0' }: ExpiringLease): string {

@@ -6,9 +6,10 @@ import { lockRows } from '../../listing/format.ts';
 import type { LockInfo } from '../../listing/read.ts';
 import { ApiError } from '../api.ts';
 import { byId, setText } from '../dom.ts';
-import { formatCount, formatDuration, formatError } from '../format.ts';
+import { formatCount, formatError, formatTtl } from '../format.ts';
 import { holdersShownMax, LockList } from '../locks.ts';
-import { showRows } from './table.ts';
+import { markStale } from './availability.ts';
+import { type LockRow, showRows } from './table.ts';
 
 const refreshIntervalMs = 3_000;
 const table = byId<HTMLTableElement>('locks');
@@ -17,14 +18,17 @@ const nextButton = byId('locks-next');
 let prefix = '';
 /** The results of any other list are discarded. */
 let list: LockList | undefined;
+let isLocal = false;
 let screen = 0;
 let isLoading = false;
 let loading = Promise.resolve();
 let refreshAtMs = 0;
 
-/** Call at every poll. */
-export function refreshLocks(): void {
-  if (!isLoading && screen <= 1 && performance.now() >= refreshAtMs) showFirstScreen();
+/** Call at every poll. During an outage, the table shows the member's own copy. */
+export function refreshLocks(isOutage: boolean): void {
+  const hasChanged = isOutage !== isLocal;
+  isLocal = isOutage;
+  if (hasChanged || (!isLoading && screen <= 1 && performance.now() >= refreshAtMs)) showFirstScreen();
 }
 
 /** Call when the user changes, because the next one may have other permissions. */
@@ -34,7 +38,7 @@ export function clearLocks(): void {
 }
 
 function showFirstScreen(): void {
-  [list, screen] = [new LockList(prefix), 0];
+  [list, screen] = [new LockList(prefix, isLocal), 0];
   loading = showNextScreen(list);
 }
 
@@ -47,6 +51,12 @@ async function showNextScreen(current: LockList): Promise<void> {
   refreshAtMs = performance.now() + refreshIntervalMs;
   if (result.status === 'fulfilled') {
     render(result.value, describeScreen(result.value.length, current.hasMore), current.hasMore);
+    markStale('lock-list', isLocal);
+  } else if (result.reason instanceof ApiError && result.reason.isUnavailable) {
+    // The last known holders are more useful than an empty table.
+    markStale('lock-list', true);
+    setText(note, formatError(result.reason));
+    [nextButton.hidden, screen] = [true, 0];
   } else {
     const isDenied = result.reason instanceof ApiError && result.reason.status === 403;
     render([], isDenied ? 'Enter a prefix whose keys you may read.' : formatError(result.reason), false);
@@ -57,17 +67,20 @@ async function showNextScreen(current: LockList): Promise<void> {
 function describeScreen(count: number, hasMore: boolean): string {
   if (count === 0 && hasMore) return `Page ${screen}: none among these keys. Continue, or enter a prefix.`;
   if (screen > 1) return `Page ${screen}, not refreshed`;
-  return hasMore ? 'Page 1' : `${count === 0 ? 'None' : count} in use`;
+  if (isLocal) return 'The last known state. Holders may have given up.';
+  if (hasMore) return 'Page 1';
+  return count === 0 ? 'None in use' : `${count} in use. Select one to explain it.`;
 }
 
 function render(locks: readonly LockInfo[], text: string, hasMore: boolean): void {
-  showRows(table, locks.flatMap(shownRows));
+  const rows = locks.flatMap((lock) => shownRows(lock).map((cells): LockRow => ({ lock: lock.name, cells })));
+  showRows(table, rows);
   nextButton.hidden = !hasMore;
   setText(note, text);
 }
 
 function shownRows(lock: LockInfo): readonly (readonly string[])[] {
-  const rows = lockRows(lock, (ms) => formatDuration(ms).replace('.0', ''));
+  const rows = lockRows(lock, formatTtl);
   const [name = '', kind = '', , , waiters = ''] = rows[0] ?? [];
   const more = rows.length - holdersShownMax;
   if (more <= 0) return rows;

@@ -2,20 +2,11 @@
 
 import { describeProblems, type ReportingMember } from '../../diagnosis/health.ts';
 import type { ClusterStatus, MemberStatus, Report } from '../api.ts';
+import { findLeader } from '../availability.ts';
 import { byId, element } from '../dom.ts';
 import { formatBytes, formatCount, formatDuration, memberName } from '../format.ts';
 
 const list = byId('members');
-
-/** Returns the leader that most members report, or undefined if none reports one. */
-export function findLeader({ members }: ClusterStatus): MemberStatus | undefined {
-  const votes = new Map<string, number>();
-  for (const { report } of members) {
-    if (report?.leader !== undefined) votes.set(report.leader, (votes.get(report.leader) ?? 0) + 1);
-  }
-  const [first] = [...votes].sort(([, a], [, b]) => b - a);
-  return members.find(({ id }) => id === first?.[0]);
-}
 
 /** Every member reports the alarms of all members, in this format. */
 const alarmPattern = /^memberID:(\d+) alarm:(\w+)/;
@@ -26,28 +17,35 @@ function describeAlarms({ members }: ClusterStatus, id: string): ReadonlySet<str
   return new Set(matches.flatMap((match) => (match?.[1] === id ? [`Alarm: ${match[2]}`] : [])));
 }
 
-function toHealthReport(member: MemberStatus): ReportingMember<string> {
-  const { problems = [], longest_pause_ms = '0' } = member.report ?? {};
+function toHealthReport(member: MemberStatus, hasLeader: boolean): ReportingMember<string> {
+  const { problems: all = [], longest_pause_ms = '0' } = member.report ?? {};
+  // A member that is cut off sends its clients to the others, but without a leader none of them can serve.
+  const problems = all.filter(({ kind }) => hasLeader || kind !== 'cut_off');
   return { id: member.id, name: memberName(member), report: { problems, longestPauseMs: BigInt(longest_pause_ms) } };
 }
 
 export function showMembers(status: ClusterStatus): void {
   const leader = findLeader(status);
-  const problems = describeProblems(status.members.map(toHealthReport));
+  const problems = describeProblems(status.members.map((member) => toHealthReport(member, leader !== undefined)));
   const byName = [...status.members].sort((a, b) =>
     memberName(a).localeCompare(memberName(b), 'en', { numeric: true }),
   );
   const cards = byName.map((member) => {
     const { report } = member;
     const role = member === leader ? 'leader' : member.is_learner === true ? 'learner' : 'follower';
-    const badge = report === undefined ? 'unreachable' : role;
-    const card = element('li', '', element('h3', '', memberName(member), element('span', `role ${badge}`, badge)));
+    const badge = report === undefined ? 'unreachable' : report.leader === undefined ? 'no leader' : role;
+    const card = element(
+      'li',
+      '',
+      element('h3', '', memberName(member), element('span', `role ${badge.replace(' ', '-')}`, badge)),
+    );
     card.append(element('p', 'address', member.client_urls?.join(', ') ?? ''));
     for (const alarm of describeAlarms(status, member.id)) card.append(element('p', 'error', alarm));
     for (const problem of problems) if (problem.member === member.id) card.append(element('p', 'error', problem.text));
     if (report === undefined) return card;
     card.append(element('dl', '', ...detailRows(status, member.id, report)));
-    for (const error of report.errors ?? []) if (!alarmPattern.test(error)) card.append(element('p', 'error', error));
+    const errors = (report.errors ?? []).filter((error) => !alarmPattern.test(error) && !error.endsWith(': no leader'));
+    for (const error of errors) card.append(element('p', 'error', error));
     return card;
   });
   list.replaceChildren(...cards);

@@ -2,9 +2,10 @@
 
 import { fetchStatus } from '../api.ts';
 import { byId, element, setText } from '../dom.ts';
-import { formatError } from '../format.ts';
+import { formatError, formatTime } from '../format.ts';
 import { fetchExplanation } from '../why.ts';
 
+const section = byId('search');
 const field = byId<HTMLInputElement>('why-name');
 const lines = byId('why');
 const note = byId('why-note');
@@ -18,19 +19,35 @@ export function clearWhy(): void {
   setText(note, '');
 }
 
-export async function showWhy(): Promise<void> {
+/** Explains a lock, and moves the view and the focus to the explanation. */
+export async function explainLock(name: string): Promise<void> {
+  field.value = name;
+  const shown = showWhy(name, true);
+  section.focus({ preventScroll: true });
+  section.scrollIntoView({ block: 'nearest' });
+  await shown;
+  // The section has grown.
+  if (document.activeElement === section) section.scrollIntoView({ block: 'nearest' });
+}
+
+async function showWhy(name: string, isLock: boolean): Promise<void> {
   clearWhy();
-  const [name, search] = [field.value.trim(), latestSearch];
+  const search = latestSearch;
   if (name === '') return;
   setText(note, 'Querying all members …');
   try {
-    const rows = await fetchExplanation(name, await fetchStatus());
+    const rows = await fetchExplanation(name, await fetchStatus(), isLock);
     if (search !== latestSearch) return;
     for (const [label, text] of rows) {
       lines.append(element('dt', label.startsWith(' ') ? 'indented' : '', label.trim()), element('dd', '', text));
     }
-    setText(note, `As of ${new Date().toLocaleTimeString('en-GB')}`);
+    setText(note, `As of ${formatTime(Date.now())}`);
   } catch (error) {
     if (search === latestSearch) setText(note, `Search failed: ${formatError(error)}`);
   }
 }
+
+byId('why-form').addEventListener('submit', (event) => {
+  event.preventDefault();
+  void showWhy(field.value.trim(), false);
+});

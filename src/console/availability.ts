@@ -1,0 +1,84 @@
+/** Decides whether the cluster can serve, and words the notice at the top of the page. Performs no I/O. */
+import type { ClusterStatus, MemberStatus } from './api.ts';
+import { formatList, memberName } from './format.ts';
+
+export interface Notice {
+  /** During an `outage`, the page has no current data about locks and leases. */
+  readonly severity: 'warning' | 'outage';
+  readonly title: string;
+  readonly cause: string;
+  /** What it means for the holders of locks. */
+  readonly effect?: string;
+  readonly steps?: readonly string[];
+}
+
+/** An election normally ends within this many polls. */
+const electionPollsMax = 5;
+
+const outageEffect =
+  'No lock can be acquired, renewed or released. Holders give up their locks when their own count of the TTL runs out. No lease expires in the cluster, so nobody else gets a lock meanwhile.';
+const checkLinks = 'check the network between the peer ports. "leasectl doctor" names the broken links.';
+
+/** Returns the leader that most members report, or undefined if none reports one. */
+export function findLeader({ members }: ClusterStatus): MemberStatus | undefined {
+  const votes = new Map<string, number>();
+  for (const { report } of members) {
+    if (report?.leader !== undefined) votes.set(report.leader, (votes.get(report.leader) ?? 0) + 1);
+  }
+  const [first] = [...votes].sort(([, a], [, b]) => b - a);
+  return members.find(({ id }) => id === first?.[0]);
+}
+
+/** Returns undefined if all is well. `leaderlessPolls` counts the consecutive polls that found no leader. */
+export function assessCluster(status: ClusterStatus, leaderlessPolls: number): Notice | undefined {
+  const voters = status.members.filter(({ is_learner }) => is_learner !== true);
+  const absent = voters.filter(({ report }) => report === undefined).map(memberName);
+  const [responding, quorum] = [voters.length - absent.length, Math.floor(voters.length / 2) + 1];
+  const absence = `${formatList(absent)} ${absent.length === 1 ? 'is' : 'are'} not responding`;
+  if (findLeader(status) !== undefined) {
+    if (absent.length === 0) return undefined;
+    return { severity: 'warning', title: absence, cause: describeMargin(responding - quorum) };
+  }
+  if (responding < quorum) {
+    const needed = quorum - responding;
+    return {
+      severity: 'outage',
+      title: 'No quorum',
+      cause: `${absence}. The cluster needs ${quorum} of its ${voters.length} voting members, and has ${responding}.`,
+      effect: outageEffect,
+      steps: [
+        `Start ${needed === 1 ? formatList(absent, 'or') : `at least ${needed} of ${formatList(absent)}`}. The cluster then recovers by itself.`,
+        `If they are running, ${checkLinks} They may have a quorum that this page cannot reach.`,
+        'Only if they are permanently lost, follow "When a majority is lost" in docs/BACKUPS.md.',
+      ],
+    };
+  }
+  if (leaderlessPolls <= electionPollsMax) {
+    const cause = 'A majority is responding. Requests wait for the election, which normally takes a few seconds.';
+    return { severity: 'warning', title: 'Electing a leader', cause };
+  }
+  return {
+    severity: 'outage',
+    title: 'No leader',
+    cause: `${responding} of ${voters.length} voting members are responding, but they have not elected a leader.`,
+    effect: outageEffect,
+    steps: ["Look for problems on the members' cards below, and in their logs.", `Then ${checkLinks}`],
+  };
+}
+
+/** `spare` is the number of responding voters beyond a quorum. */
+function describeMargin(spare: number): string {
+  if (spare < 0) return 'Too few members respond for a quorum. The cluster stops unless the others reach its leader.';
+  if (spare === 0) return 'The cluster still has a quorum. One more failure would stop it.';
+  return `The cluster still has a quorum, and tolerates ${spare} more ${spare === 1 ? 'failure' : 'failures'}.`;
+}
+
+export const disconnected: Notice = {
+  severity: 'outage',
+  title: 'This page cannot reach any member',
+  cause: 'Either the members are down, or this browser has no connection to them. The cluster may be working.',
+  steps: [
+    'Check your connection, including any VPN or port forwarding. The page keeps trying.',
+    'Run "leasectl doctor" on a machine that reaches the members, and start those that are down.',
+  ],
+};

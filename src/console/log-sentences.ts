@@ -1,0 +1,163 @@
+/**
+ * Words a member's log line as a sentence about named members. The patterns must also match the messages of earlier
+ * releases, whose members appear during a rolling upgrade.
+ */
+import { formatDelay, formatDuration, formatList } from './format.ts';
+
+export type Fields = Readonly<Record<string, unknown>>;
+
+export interface Sentence {
+  /** A line repeats the previous line of its topic if both have the same `state`, and it follows within `windowMs`. */
+  readonly topic: string;
+  readonly state?: string;
+  readonly windowMs: number;
+  /** `sources` are the names of the members that logged it. */
+  text(sources: readonly string[]): string;
+  readonly details?: string;
+  /** Overrides the level of the line. */
+  readonly level?: 'warn';
+}
+
+interface Line {
+  readonly message: string;
+  readonly fields: Fields;
+  readonly source: string;
+  /** Returns the name of the member whose ID is in this field. */
+  member(field: string): string;
+}
+
+/** All members log a change of state within this time. */
+const changeWindowMs = 5_000;
+const repeatWindowMs = 10 * 60_000;
+const always = Number.POSITIVE_INFINITY;
+
+/** Messages that another event already covers. */
+const routineMessages =
+  /^(serving|published|ready to serve|empty data directory|first formation|no member of the cluster|stopped$|transferred leadership|(sending|receiving) a snapshot|more previously renewed)/;
+
+/** The words for the beginning and the end of each kind of problem. Those of a link are followed by its observers. */
+const problemTexts: ReadonlyMap<unknown, readonly [begun: string, ended: string, isLink?: true]> = new Map([
+  ['unreachable', ['is unreachable from', 'is reachable again from', true]],
+  ['one_way_link', ['receives no messages from', 'again receives messages from', true]],
+  ['slow_link', ['has slow round trips to', 'has normal round trips again to', true]],
+  ['cut_off', ['is cut off from the cluster, and cannot serve clients', 'is no longer cut off']],
+  ['slow_disk', ['has a slow disk', 'no longer has a slow disk']],
+  ['hung_disk', ['has a hung disk', 'no longer has a hung disk']],
+  ['full_disk', ['has an almost full disk', 'has enough disk space again']],
+  ['low_memory', ['has almost no free memory', 'has enough free memory again']],
+]);
+
+const membershipTexts: readonly (readonly [RegExp, string])[] = [
+  [/^added a member/, 'was added to the cluster'],
+  [/^removed a member/, 'was removed from the cluster'],
+  [/^a member (was promoted|votes from now on)/, 'became a voting member'],
+  [/^a member has new peer URLs/, 'has new peer URLs'],
+];
+
+/** Returns undefined for a routine line. */
+export function toSentence(line: Line): Sentence | undefined {
+  if (routineMessages.test(line.message)) return undefined;
+  return describeLeader(line) ?? describeProblem(line) ?? describeChange(line) ?? describeActivity(line) ?? quote(line);
+}
+
+function describeLeader({ message, fields: { term, after, why }, member }: Line): Sentence | undefined {
+  const [leader, cause] = [member('leader'), why === undefined ? '' : `: ${why}`];
+  if (message === 'elected leader') {
+    const previous = member('after');
+    const reason = why === undefined ? '' : `: ${String(why).replace(/\bit\b/, () => previous)}`;
+    const text = after === undefined ? `${leader} became the leader.` : `${leader} took over as the leader${reason}.`;
+    // A member that connects later logs the same election later.
+    return { topic: `term ${term}`, windowMs: always, text: () => text };
+  }
+  if (message !== 'lost leader') return undefined;
+  // A follower that is cut off logs this too, while the leader continues to lead.
+  const text = (sources: readonly string[]): string =>
+    sources.includes(leader)
+      ? `${leader} stopped leading${cause}.`
+      : `${formatList(sources)} lost the leader ${leader}${cause}.`;
+  return { topic: `lost ${leader}`, windowMs: changeWindowMs, text };
+}
+
+function describeProblem({ message, fields: { problem }, member }: Line): Sentence | undefined {
+  const texts = problemTexts.get(problem);
+  if (texts === undefined) return undefined;
+  const [[begun, ended, isLink], name] = [texts, member('member')];
+  const state = message.endsWith('is resolved') ? ended : begun;
+  const remedy = message.split('; ')[1];
+  return {
+    topic: `${problem} ${name}`,
+    state,
+    windowMs: always,
+    text: (sources) => `${name} ${state}${isLink ? ` ${formatList(sources)}` : ''}.`,
+    ...(state === begun && { level: 'warn' }),
+    ...(remedy !== undefined && { details: `${capitalize(remedy)}.` }),
+  };
+}
+
+/** Describes a change of the cluster, which every member logs. */
+function describeChange({ message, fields: { urls, seconds, by, why }, member }: Line): Sentence | undefined {
+  const change = (text: string, details = '', windowMs = changeWindowMs): Sentence => ({
+    topic: text + details,
+    windowMs,
+    text: () => text,
+    details,
+  });
+  const membership = membershipTexts.find(([pattern]) => pattern.test(message))?.[1];
+  if (membership !== undefined) {
+    return change(`${member('member')} ${membership}.`, urls ? `Its peer address is ${urls}.` : '', always);
+  }
+  const author = by ? ` by ${by}` : '';
+  if (message.startsWith('lease expiry is suspended')) {
+    const duration = formatDuration(Number(seconds) * 1_000);
+    return change(`Lease expiry was suspended for ${duration}${author}.`, why ? `The reason given is "${why}".` : '');
+  }
+  return message.startsWith('lease expiry resumed') ? change(`${capitalize(message)}${author}.`) : undefined;
+}
+
+/** Describes what one member did. */
+function describeActivity({ message, fields, source, member }: Line): Sentence | undefined {
+  const did = (predicate: string, windowMs = repeatWindowMs): Sentence => ({
+    topic: `${source} ${message.replace(/\d+/g, '')}`,
+    windowMs,
+    text: () => `${source} ${predicate}.`,
+  });
+  const took = formatDelay(Number(fields['tookMs']));
+  const leaderless = /^no leader for (\d+) s/.exec(message)?.[1];
+  if (leaderless !== undefined) {
+    return did(`has had no leader for ${formatDuration(Number(leaderless) * 1_000)}`, 2 * repeatWindowMs);
+  }
+  if (message === 'started') {
+    const text = (sources: readonly string[]): string => `${formatList(sources)} started.`;
+    return { topic: message, windowMs: changeWindowMs, text };
+  }
+  if (message === 'stopping') return did('is stopping', changeWindowMs);
+  if (message.startsWith('catching up with the leader')) return did('began to catch up with the leader');
+  if (message === 'caught up with the leader') return did(`caught up with the leader in ${took}`);
+  if (message === 'sent a snapshot') return did(`sent a snapshot to ${member('to')}`, changeWindowMs);
+  if (message === 'installed a snapshot') return did(`installed a snapshot from ${member('from')}`, changeWindowMs);
+  if (message === 'apply request took too long') return did(`took ${took} to apply requests`);
+  if (message.startsWith('leader failed to send out heartbeat')) {
+    return did(`was stalled for ${took}, and sent its heartbeats late`);
+  }
+  if (message !== 'request stats') return undefined;
+  const method = String(fields['response type']).split('/').at(-1);
+  return did(`took ${fields['time spent']} for a ${method} request`);
+}
+
+/** Any other message is shown as it is, with the fields that say whom it concerns and why. */
+function quote({ message, fields, member }: Line): Sentence {
+  const peerField = ['member', 'to', 'from'].find((field) => fields[field] !== undefined);
+  const other = peerField === undefined ? (fields['client'] ?? fields['address']) : member(peerField);
+  const cause = fields['why'] ?? fields['error'] ?? fields['damage'];
+  const details = [other && `It concerns ${other}.`, cause && `Cause: ${cause}.`].filter(Boolean).join(' ');
+  return {
+    topic: `${message} ${peerField && other}`,
+    windowMs: repeatWindowMs,
+    text: (sources) => `${formatList(sources)} ${sources.length === 1 ? 'reports' : 'report'}: ${message}.`,
+    details,
+  };
+}
+
+function capitalize(text: string): string {
+  return text.charAt(0).toUpperCase() + text.slice(1);
+}
