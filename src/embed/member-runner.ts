@@ -22,7 +22,7 @@ export class MemberRunner {
   #isPaused = false;
   #isStopped = false;
 
-  /** Starts the member. Without a watchdog it cannot be restarted, and its temporary directories end with its process. */
+  /** Starts the member. Without a watchdog it cannot restart, and its temporary directories end with its process. */
   constructor(plan: MemberPlan, options: ServerOptions, watchdog?: Watchdog) {
     this.plan = plan;
     this.#command = prepareCommand(plan, options);
@@ -42,14 +42,14 @@ export class MemberRunner {
 
   /** Whether it runs or is about to, and is not paused. */
   get isActive(): boolean {
-    return this.#isUp && !this.#isPaused;
+    return this.#isUp() && !this.#isPaused;
   }
 
   get isStopped(): boolean {
     return this.#isStopped;
   }
 
-  get #isUp(): boolean {
+  #isUp(): boolean {
     return this.#process.isRunning || this.#pendingRestart !== undefined;
   }
 
@@ -77,7 +77,7 @@ export class MemberRunner {
   }
 
   pause(): void {
-    if (!this.#isUp) return;
+    if (!this.#isUp()) return;
     this.#isPaused = true;
     this.#guard();
     this.#process.signal('SIGSTOP');
