@@ -15,10 +15,10 @@ const client = new Client({ endpoints: (process.env.LEASEHOLD_ENDPOINTS ?? '127.
 /** Adds 1 to the balance, and records the deposit in the same transaction. */
 async function deposit(held) {
   const balance = Number((await client.get('balance'))?.text ?? 0);
-  // A process can be paused anywhere. If it is paused here for longer than its TTL, others change the balance meanwhile.
-  await sleep(300);
   // With the guard, the cluster applies the writes only if the lock is still held with this token.
   const txn = mode === 'fenced' ? client.txn().if(held.guard) : client.txn();
+  // A process can be paused anywhere, also after its last check. If that outlasts its TTL, others change the balance.
+  await sleep(300);
   const writes = (t) => [t.put('balance', String(balance + 1)), t.put(`deposits/${held.token}`, '1')];
   const { succeeded } = await txn.then(writes).commit();
   console.log(`token ${held.token}: ${succeeded ? `balance ${balance} -> ${balance + 1}` : 'the write was rejected'}`);

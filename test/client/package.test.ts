@@ -2,12 +2,13 @@
  * The packed library in an application outside the checkout: Node, default Jest, TypeScript, and esbuild bundles.
  * @module-tag slow
  */
-import { execFileSync, execSync, spawnSync } from 'node:child_process';
-import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { execSync, spawnSync } from 'node:child_process';
+import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { installPacked } from '../support/packed.ts';
 import { tempDir } from '../support/temp.ts';
 import { type ClientTarget, startTarget } from './target.ts';
 
@@ -16,23 +17,8 @@ const home = tempDir('leasehold-package-');
 const app = join(home, 'app');
 let target: ClientTarget;
 
-/** Unpacks the tarball, and copies the locked production dependencies so that no registry is needed. */
-function install() {
-  const installed = join(app, 'node_modules', 'leasehold');
-  mkdirSync(installed, { recursive: true });
-  const { version, packages } = JSON.parse(readFileSync(join(root, 'package-lock.json'), 'utf8'));
-  execSync(`npm pack --ignore-scripts --silent --pack-destination "${home}"`, { cwd: root, stdio: 'pipe' });
-  execFileSync('tar', ['-xzf', `../../../leasehold-${version}.tgz`, '--strip-components=1'], { cwd: installed });
-  for (const [path, { dev, optional, devOptional }] of Object.entries(packages)) {
-    if (path !== '' && !dev && !optional && !devOptional) {
-      cpSync(join(root, path), join(app, path), { recursive: true, dereference: true });
-    }
-  }
-  write('package.json', '{ "name": "app" }');
-}
-
 beforeAll(async () => {
-  install();
+  installPacked(app);
   target = await startTarget();
 }, 180_000);
 afterAll(async () => {

@@ -17,12 +17,12 @@ const page = readFileSync(join(root, 'docs/learn/tutorial.md'), 'utf8');
 /** Masks lease IDs, remaining times and member names. */
 const normalize = (text: string) => text.replace(/\b[0-9a-f]{16}\b|remaining\(\d+s\)|\bn[123]\b/g, '_');
 
-/** A folder in which `dist` and `leasehold/client` resolve as they do in a clone. */
+/** A folder in which `dist`, `examples` and `leasehold/client` resolve as they do in a clone. */
 function createFolder() {
   const folder = tempDir('leasehold-tutorial-');
   mkdirSync(join(folder, 'node_modules'));
   symlinkSync(root, join(folder, 'node_modules/leasehold'));
-  symlinkSync(join(root, 'dist'), join(folder, 'dist'));
+  for (const name of ['dist', 'examples']) symlinkSync(join(root, name), join(folder, name));
   return folder;
 }
 

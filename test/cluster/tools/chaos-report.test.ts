@@ -42,6 +42,7 @@ const report: ChaosReport = {
   fault: 'kill,stop',
   seed: '0x1',
   rounds: 3,
+  faultsNotRun: [],
   seconds: 12,
   renewals: 1_234,
   silentEnded: 5,
@@ -85,4 +86,9 @@ test('a report with violations starts with the first one, and escapes its text',
   expect(page).toContain('First, at 0:05: L1: &#60;img src=x onerror=alert(1)&#62; ended &#34;early&#34;');
   expect(page).toContain('<path class="violation"');
   expect(page).not.toMatch(/<img|<b>/);
+});
+
+test('a report names the faults for which there was no time', () => {
+  const page = renderReport({ ...report, faultsNotRun: ['power', 'far'] }, 'npm run chaos');
+  expect(page).toContain('not run: power, far; raise --minutes');
 });

@@ -39,6 +39,8 @@ test('a six-second run with mixed faults produces a report', async () => {
   const report = JSON.parse(stdout) as ChaosReport & { readonly repeat: string; readonly page: string };
   expect(report.violations).toEqual([]);
   expect(report.rounds).toBeGreaterThanOrEqual(1);
+  const struck = new Set(report.timeline.strikes.map(({ fault }) => fault));
+  expect([...struck, ...report.faultsNotRun]).toEqual(expect.arrayContaining(['replace', 'slow-disk']));
   expect(report.timeline.members.flatMap(({ spans }) => spans.map(({ role }) => role))).toContain('leads');
   expect(report.repeat).toBe(`npm run chaos -- ${flags.slice(0, 4).join(' ')}`);
   expect(readFileSync(report.page, 'utf8')).toContain('0 violations');
