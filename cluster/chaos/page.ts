@@ -113,7 +113,7 @@ svg .median, svg .most { fill: none; stroke-width: 2; stroke-linecap: round; str
 .holds { fill: var(--accent); background: var(--accent); }
 .lost { fill: var(--bad); background: var(--bad); }
 .affected { fill: var(--fault); background: var(--fault); }
-.note { margin: 0 0 12px; padding: 8px 12px; border-left: 3px solid var(--warn); background: var(--paper); overflow-wrap: anywhere; }
+p.note { margin: 0 0 12px; padding: 8px 12px; border-left: 3px solid var(--warn); background: var(--paper); overflow-wrap: anywhere; }
 .events { width: 100%; table-layout: fixed; font-size: 14px; }
 .events td { padding: 2px 8px; text-align: left; vertical-align: top; overflow-wrap: anywhere; white-space: pre-wrap; }
 .events td:first-child { width: 4em; color: var(--quiet); }

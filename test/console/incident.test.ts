@@ -134,6 +134,7 @@ describe('the console during an incident', () => {
     try {
       await expectText('#error-banner', `${own.name} has no quorum. Showing data from n`);
       await expectText('#availability', `${own.name} is not responding`);
+      await expectText('#events', `${own.name} is unreachable from`);
     } finally {
       cluster.heal();
     }

@@ -12,8 +12,6 @@ import { checkPackages, debian } from '../../../real-clients/targets.ts';
 import { createApp, ledgerArgs, prelude, startChaos } from './chaos-run.ts';
 
 vi.setConfig({ testTimeout: 180_000 });
-/** With this duration, a run has exactly one fault. */
-const oneFault = '--minutes=0.001';
 
 const startApp = (program, ...flags) =>
   startChaos([...flags, '--', 'node', 'app.mjs'], { cwd: createApp({ 'app.mjs': `${prelude}\n${program}` }) });
@@ -29,7 +27,7 @@ async function openReport(path, skip) {
 }
 
 test('the unfenced ledger loses an update, and the report shows the pause', async ({ skip }) => {
-  const run = startChaos(ledgerArgs('unfenced', '--minutes=1'));
+  const run = startChaos(ledgerArgs('unfenced', '--fault=pause-holder', '--minutes=1'));
   const { code, failure, faults, lostLocks } = await run.ended();
   expect(code).toBe(1);
   expect(failure.text).toBe('the check exited with 1 after pause-holder');
@@ -47,14 +45,14 @@ test('the unfenced ledger loses an update, and the report shows the pause', asyn
   await checkLayouts(page, 'chaos-failed');
 });
 
-test('the fenced ledger passes the same pause', async ({ skip }) => {
-  const run = startChaos(ledgerArgs('fenced', oneFault, '-w', 'json'));
+test('the fenced ledger passes the same pauses', async ({ skip }) => {
+  // A pause can come just after the write, so there are several.
+  const run = startChaos(ledgerArgs('fenced', '--fault=pause-holder', '--minutes=0.35', '-w', 'json'));
   const { code, ...result } = await run.ended();
   expect(code, run.stderr).toBe(0);
   expect(JSON.parse(run.stdout)).toEqual(result);
-  expect(result).toMatchObject({ passed: true, failure: null, checksPassed: 3, faults: [{ fault: 'pause-holder' }] });
-  const rejected = result.events.filter(({ text }) => text.includes('the write was rejected'));
-  expect(rejected.map(({ source }) => source)).toContain(`copy ${result.faults[0].copy}`);
+  expect(result).toMatchObject({ passed: true, failure: null, checksPassed: result.faults.length + 2 });
+  expect(result.events.map(({ text }) => text)).toContainEqual(expect.stringContaining('the write was rejected'));
   await checkLayouts(await openReport(run.page, skip), 'chaos-passed');
 });
 
@@ -117,7 +115,7 @@ print('holds', flush=True)
 while True:
     lock.refresh()
     time.sleep(0.5)`;
-  const run = startChaos([oneFault, '--fault=kill-holder', '--', '/usr/bin/python3', '-c', program]);
+  const run = startChaos(['--minutes=0.001', '--fault=kill-holder', '--', '/usr/bin/python3', '-c', program]);
   const { code, faults, events, lostLocks } = await run.ended();
   expect(code, run.stdout).toBe(0);
   const holders = events.filter(({ text }) => text === 'holds').map(({ source }) => source);
