@@ -15,9 +15,16 @@ const colors = pc.createColors(
 );
 const stop = new AbortController();
 const stopNow = new AbortController();
+// npm may forward a Ctrl-C that the terminal has also sent to this process.
+const duplicateMsMax = 200;
+let stoppedMs = 0;
+function onSignal(): void {
+  if (!stop.signal.aborted) stoppedMs = performance.now();
+  (performance.now() - stoppedMs > duplicateMsMax ? stopNow : stop).abort();
+}
 for (const signal of new Set([...shutdownSignals, 'SIGHUP'])) {
   if (signal === 'SIGHUP' && isUnderNohup()) process.on(signal, () => undefined);
-  else process.on(signal, () => (stop.signal.aborted ? stopNow : stop).abort());
+  else process.on(signal, onSignal);
 }
 // npm forwards signals only to its shell, which exits without passing them on, so stop when the parent exits.
 const parent = process.ppid;

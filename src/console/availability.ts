@@ -16,7 +16,7 @@ export interface Notice {
 const electionPollsMax = 5;
 
 const outageEffect =
-  'No lock can be acquired, renewed or released. Holders give up their locks when their own count of the TTL runs out. No lease expires in the cluster, so nobody else gets a lock meanwhile.';
+  'No lock can be acquired, renewed or released. Holders give up their locks when their own count of the TTL runs out. While no members have a quorum, no lease expires, so nobody else gets a lock.';
 const checkLinks = 'check the network between the peer ports. "leasectl doctor" names the broken links.';
 
 /** Returns the leader that most members report, or undefined if none reports one. */

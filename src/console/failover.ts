@@ -16,11 +16,13 @@ export const currentOrigin = (): string => origin;
 
 /**
  * Switches to whichever member first reports that it is ready: the one that served the page, or one at these URLs. With
- * `livez`, any running member will do.
+ * `livez`, any running member will do. Resolves to whether any passed the check.
  */
-export async function failOver(urls: readonly string[], check: Check): Promise<void> {
+export async function failOver(urls: readonly string[], check: Check): Promise<boolean> {
   const probes = ['', ...urls.map((url) => new URL(url).origin)].map((each) => probe(each, check, failoverTimeoutMs));
-  origin = await Promise.any(probes).catch(() => origin);
+  const first = await Promise.any(probes).catch(() => undefined);
+  origin = first ?? origin;
+  return first !== undefined;
 }
 
 /** Switches back to the member that served the page, if it is ready. Call this periodically. */

@@ -95,7 +95,11 @@ function describeProblem({ message, fields: { problem }, member }: Line): Senten
 }
 
 /** Describes a change of the cluster, which every member logs. */
-function describeChange({ message, fields: { urls, seconds, by, why }, member }: Line): Sentence | undefined {
+function describeChange({
+  message,
+  fields: { member: id, urls, seconds, by, why },
+  member,
+}: Line): Sentence | undefined {
   const change = (text: string, details = '', windowMs = changeWindowMs): Sentence => ({
     topic: text + details,
     windowMs,
@@ -104,7 +108,9 @@ function describeChange({ message, fields: { urls, seconds, by, why }, member }:
   });
   const membership = membershipTexts.find(([pattern]) => pattern.test(message))?.[1];
   if (membership !== undefined) {
-    return change(`${member('member')} ${membership}.`, urls ? `Its peer address is ${urls}.` : '', always);
+    const sentence = change(`${member('member')} ${membership}.`, urls ? `Its peer address is ${urls}.` : '', always);
+    // A replacement has the name and the address of its predecessor.
+    return { ...sentence, topic: `${id} ${membership} ${urls}` };
   }
   const author = by ? ` by ${by}` : '';
   if (message.startsWith('lease expiry is suspended')) {

@@ -69,7 +69,9 @@ async function poll(): Promise<void> {
     leaderlessPolls = findLeader(status) === undefined ? leaderlessPolls + 1 : 0;
     // This member may be cut off from a working majority.
     const isOutage = assessCluster(status, leaderlessPolls)?.severity === 'outage';
-    if (isOutage && (await inSession(leaveMember('has no quorum', 'readyz')))) return;
+    const previous = currentOrigin();
+    if (isOutage) await inSession(leaveMember('has no quorum', 'readyz'));
+    if (currentOrigin() !== previous) return;
     showStatus(status);
   } catch (error) {
     if (signal.aborted) return;
@@ -84,15 +86,15 @@ async function poll(): Promise<void> {
   }
 }
 
-/** Returns whether the page now queries another member. */
+/** Returns whether a member passed the check. That may be the same member again. */
 async function leaveMember(reason: string, check: 'readyz' | 'livez'): Promise<boolean> {
   const previous = currentOrigin();
-  await failOver(
+  const isFound = await failOver(
     otherMembers().map(({ url }) => url),
     check,
   );
   if (previous === '') failoverReason = reason;
-  return currentOrigin() !== previous;
+  return isFound;
 }
 
 function showStatus(status: ClusterStatus): void {

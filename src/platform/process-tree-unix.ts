@@ -62,6 +62,8 @@ export class UnixProcessTree implements ProcessTree {
 
   #update(table: readonly ProcessInfo[]): void {
     this.#owner ??= table.find(({ pid }) => pid === this.#id.owner);
+    // The ID of a session is reused only after the session has ended.
+    for (const each of table) if (!this.#isKnown(each)) this.#sessions.delete(each.pid);
     const previousSessions = [...this.#sessions];
     for (const session of this.#droppedSessions) {
       if (!table.some(({ pid }) => pid === session)) this.#sessions.add(session);
@@ -82,10 +84,14 @@ export class UnixProcessTree implements ProcessTree {
     this.#droppedSessions = previousSessions.filter((session) => !this.#sessions.has(session));
   }
 
-  #isMember({ pid, session, started, environment }: ProcessInfo): boolean {
+  #isKnown({ pid, started }: ProcessInfo): boolean {
     const known = this.#members.get(pid);
-    if (known !== undefined && (known.started ?? started) === started) return true;
-    if (this.#sessions.has(session)) return true;
+    return known !== undefined && (known.started ?? started) === started;
+  }
+
+  #isMember(info: ProcessInfo): boolean {
+    const { session, started, environment } = info;
+    if (this.#isKnown(info) || this.#sessions.has(session)) return true;
     // Reading an environment is slow, and a process older than the one that started the command cannot have inherited
     // the name.
     return started >= (this.#owner?.started ?? 0) && environment().includes(this.#id.name);

@@ -180,3 +180,9 @@ test('planned expiries neither repeat nor displace a lost lock', () => {
     { level: 'info', text: 'The key cache expired after its TTL of 5 s.' },
   ]);
 });
+
+test('each replacement of a member is an event, although its name stays', () => {
+  const lines = ['4', '5'].map((member, index) => line(60_000 * index, 'added a member', { member }));
+  const members = [{ id: '1', name: 'n1', report: { lines } }, ...['4', '5'].map((id) => ({ id, name: 'n3' }))];
+  expect(mergeEvents({ header: { member_id: '1' }, members }, [])).toHaveLength(2);
+});

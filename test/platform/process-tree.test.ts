@@ -42,6 +42,11 @@ test('a member stays one when it is orphaned, but a reused PID is not a member',
   expect(scanTables([row(20, 10, 5), row(21, 20, 5)], [row(21, 1, 5)], reused)).toEqual([[20, 21], [21], []]);
 });
 
+test("a process that reuses the ID of a member's session is not a member", () => {
+  const [command, reused] = [row(20, 10, 5), [row(21, 1, 21, '', 99), row(22, 21, 21, '', 100)]];
+  expect(scanTables([command, row(21, 20, 21)], [command, ...reused])).toEqual([[20, 21], [20]]);
+});
+
 test('known members remain if the process table cannot be read', () => {
   const tree = new UnixProcessTree({ name: 'tree', owner: process.ppid, root: process.pid }, () => {
     throw new Error('EAGAIN');

@@ -25,11 +25,14 @@ const pollMs = 50;
 /** How long output may still arrive after an exit. A descendant can keep the pipes open for longer. */
 const outputMsMax = 300;
 const killMsMax = 5_000;
+/** A tree must notice the end of a Unix session before its ID is reused. */
+const scanIntervalMs = 5_000;
 
 export class RunningCommand {
   /** Resolves when the command's own process has exited. */
   readonly exited: Promise<Exit>;
   readonly #tree: ProcessTree | undefined;
+  readonly #scanTimer = setInterval(() => this.#tree?.scan(), scanIntervalMs).unref();
 
   constructor({ argv: [file = '', ...args], shell = false, env, source }: CommandSpec, journal: Journal) {
     const [name, startedMs] = [crypto.randomUUID(), Date.now()];
@@ -81,6 +84,7 @@ export class RunningCommand {
     for (const endMs = nowMs() + killMsMax; nowMs() < endMs && this.pids.length > 0; await sleep(pollMs)) {
       this.#tree?.kill();
     }
+    clearInterval(this.#scanTimer);
     return hasExited;
   }
 }

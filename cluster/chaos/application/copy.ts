@@ -23,7 +23,7 @@ export class Copy {
   startedMs = 0;
   readonly #settings: CopySettings;
   #command: RunningCommand | undefined;
-  #isStopping = false;
+  #isStopped = true;
 
   constructor(number: number, settings: CopySettings) {
     this.number = number;
@@ -44,13 +44,15 @@ export class Copy {
     return this.#command?.pids ?? [];
   }
 
+  /** Does nothing unless it is new, or `stop` was called since its last start. */
   start(): void {
+    if (!this.#isStopped) return;
     const { argv, env, journal, onExit } = this.#settings;
     const endpoints = this.proxies.map(({ port }) => `${loopback}:${port}`);
     const variables = { ...env, ...endpointVariables(endpoints), LEASEHOLD_INSTANCE: String(this.number) };
     const command = new RunningCommand({ argv, env: variables, source: this.name }, journal);
-    [this.#command, this.#isStopping, this.startedMs] = [command, false, journal.elapsedMs];
-    void command.exited.then((exit) => this.#command === command && !this.#isStopping && onExit(this, exit));
+    [this.#command, this.#isStopped, this.startedMs] = [command, false, journal.elapsedMs];
+    void command.exited.then((exit) => this.#command === command && !this.#isStopped && onExit(this, exit));
   }
 
   signal(signal: 'SIGSTOP' | 'SIGCONT'): void {
@@ -59,7 +61,7 @@ export class Copy {
 
   /** See `RunningCommand.stop`. */
   async stop(graceMs: number): Promise<boolean> {
-    this.#isStopping = true;
+    this.#isStopped = true;
     return (await this.#command?.stop(graceMs)) ?? true;
   }
 

@@ -92,7 +92,10 @@ async function injectIntoMembers(
     begin(
       `${killed.map(({ name }) => name).join(' and ')} are killed for ${formatDuration(outageMs)}, so there is no quorum`,
     );
-    await whileKilled(killed, () => wait(outageMs, stop));
+    await whileKilled(killed, async () => {
+      await wait(outageMs, stop);
+      observer.locks.markOutage();
+    });
     // The new leader restarts the TTLs of the leases that their holders have given up.
     return ttlMs;
   }
@@ -104,11 +107,18 @@ async function injectIntoHolder(fault: HolderFault, context: FaultContext): Prom
   const [extraMs, delayFactor] = [prng.between(1_000, 2_500), prng.between(50, 130) / 100];
   const { copy, request, ttlMs } = await aim(context, fault === 'pause-holder' || fault === 'kill-holder');
   const who = `${copy.name}, which holds ${request === undefined ? 'no known lock' : describeLock(request)},`;
-  const waitPastTtl = async (): Promise<void> => {
+  const waitForExpiry = async (): Promise<void> => {
+    // Without a known lock, the fault lasts for the assumed TTL.
     const hasEnded = await waitUntil(() => request?.isEnded === true, Math.min(ttlMs, ttlMsMax) + 2_000, stop);
-    if (!hasEnded && ttlMs > ttlMsMax) {
-      warn(`a TTL of ${formatDuration(ttlMs)} outlasted a fault; use a shorter one for this test`);
-    }
+    if (hasEnded || request === undefined || stop.aborted) return;
+    warn(
+      ttlMs > ttlMsMax
+        ? `a TTL of ${formatDuration(ttlMs)} outlasted a fault; use a shorter one for this test`
+        : `a holder kept its lock through ${fault}; it must run outside containers, and use only the given endpoints`,
+    );
+  };
+  const waitPastTtl = async (): Promise<void> => {
+    await waitForExpiry();
     // The next holder works meanwhile.
     await wait(extraMs, stop);
   };
@@ -121,7 +131,7 @@ async function injectIntoHolder(fault: HolderFault, context: FaultContext): Prom
     await copy.stop(0);
     await wait(extraMs, stop);
     if (!stop.aborted) copy.start();
-    await waitUntil(() => request?.isEnded !== false, Math.min(ttlMs, ttlMsMax), stop);
+    if (request !== undefined) await waitForExpiry();
   } else if (fault === 'isolate-holder') {
     begin(`${who} is cut off from the cluster past its TTL of ${formatDuration(ttlMs)}`, copy);
     for (const proxy of copy.proxies) proxy.stall();
@@ -130,7 +140,10 @@ async function injectIntoHolder(fault: HolderFault, context: FaultContext): Prom
     const delayMs = Math.round(delayFactor * Math.min(ttlMs, ttlMsMax));
     begin(`${who} has its requests delayed by ${formatDuration(delayMs)}`, copy);
     for (const proxy of copy.proxies) proxy.delay('up', delayMs);
-    await wait(2 * delayMs + extraMs, stop);
+    await wait(delayMs + extraMs, stop);
+    copy.heal();
+    // The requests on their way are still delayed.
+    await wait(delayMs, stop);
   }
   copy.heal();
   return 0;

@@ -1,6 +1,7 @@
 /** Follows the locks and elections of the application from the events of their keys. Times are the journal's. */
 import type { DeleteEvent, KeyValue } from '../../../src/client/client.ts';
 import { decodeIdentity, type Identity } from '../../../src/listing/identity.ts';
+import { jobKeyPrefix } from '../../../src/listing/jobs.ts';
 import { isAdmitted, type LockMode, parseLockKey } from '../../../src/listing/lock-key.ts';
 
 /** A holder or a waiter. */
@@ -14,6 +15,8 @@ export interface Request {
   /** Undefined while it waits. */
   heldSinceMs: number | undefined;
   isEnded: boolean;
+  /** It existed during an outage that outlasted a TTL, so its client has probably given it up. */
+  hadOutage: boolean;
 }
 
 export interface Lock {
@@ -64,7 +67,7 @@ export class LockTracker {
 
   /**
    * The names of the locks and elections that had contenders, have had no holder since `sinceMs`, and should have one.
-   * A lock whose last holder released it may simply be no longer needed.
+   * A lock whose last holder released it may simply be no longer needed, and a job's is needed once a period.
    */
   vacantSince(sinceMs: number): readonly string[] {
     const isExpected = ({ isElection, lastEnd, heldMs, changedMs, firstSeenMs }: Lock): boolean =>
@@ -74,7 +77,13 @@ export class LockTracker {
     return [...this.#locks.values()]
       .filter((lock) => lock.hadContenders && lock.holderCount === 0 && isExpected(lock))
       .filter(({ changedMs, lastEnd }) => changedMs < sinceMs || lastEnd !== 'released')
-      .map(({ name }) => name);
+      .map(({ name }) => name)
+      .filter((name) => !name.includes(jobKeyPrefix));
+  }
+
+  /** Call it at the end of an outage that has outlasted the TTL. */
+  markOutage(): void {
+    for (const request of this.#requests.values()) request.hadOutage = true;
   }
 
   put({ keyText: key, value, lease, createRevision: token }: KeyValue, atMs: number): void {
@@ -99,6 +108,7 @@ export class LockTracker {
       identity,
       heldSinceMs: undefined,
       isEnded: false,
+      hadOutage: false,
     };
     this.#requests.set(key, request);
     lock.requests.add(request);
@@ -116,7 +126,8 @@ export class LockTracker {
     if (request.heldSinceMs !== undefined) {
       const loss = describeLoss(identity, cause);
       if (--lock.holderCount === 0) [lock.heldMs, lock.changedMs] = [lock.heldMs + atMs - lock.changedMs, atMs];
-      lock.lastEnd = loss === undefined ? 'released' : lock.requests.size > 0 ? 'lostWithWaiters' : 'lost';
+      const isReleased = loss === undefined && !request.hadOutage;
+      lock.lastEnd = isReleased ? 'released' : lock.requests.size > 0 ? 'lostWithWaiters' : 'lost';
       this.#listener.onEnded(request, loss);
     }
     this.#admit(lock, atMs);

@@ -31,8 +31,9 @@ const lostLocksMax = 1_000;
 const reportedLossesMax = 10;
 /** Holds are merged across gaps of up to this part of the time so far, which bounds their number. */
 const gapFraction = 1 / 2_000;
-/** An unknown owner is looked up at most this often for new holds, and for those that have lasted this long. */
+/** An unknown owner is looked up at most this often, unless it has lost its lock or held it for `longHoldMs`. */
 const lookupIntervalMs = 50;
+const longHoldMs = 1_000;
 
 export class Observer {
   readonly locks = new LockTracker({
@@ -48,10 +49,11 @@ export class Observer {
   readonly #copies: readonly Copy[];
   readonly #journal: Journal;
   readonly #stop = new AbortController();
-  /** By process ID or lease. */
-  readonly #owners = new Map<number | bigint, Promise<Copy | undefined>>();
+  /** Undefined for an ID that belongs to no copy, such as one from a container. */
+  readonly #ownersByPid = new Map<number, Copy | undefined>();
+  readonly #ownersByLease = new Map<bigint, Promise<Copy | undefined>>();
   readonly #holds = new Map<Copy, Hold[]>();
-  #lookupMs = Number.NEGATIVE_INFINITY;
+  #nextLookupMs = 0;
   #fault: string | undefined;
   #lossesInFault = 0;
   #revision = 1n;
@@ -87,16 +89,9 @@ export class Observer {
   }
 
   /** Our clients write their process ID. Any other is recognized by the connection on which it renews its lease. */
-  ownerOf({ identity: { pid }, lease }: Request): Promise<Copy | undefined> {
-    const id = pid ?? lease;
-    const cached = this.#owners.get(id);
-    if (cached !== undefined) return cached;
-    const byPid = pid === undefined ? undefined : this.#copies.find(({ pids }) => pids.includes(pid));
-    const owner = byPid === undefined ? this.#findByLease(lease) : Promise.resolve(byPid);
-    const [oldest = id] = this.#owners.keys();
-    if (this.#owners.size >= cachedOwnersMax) this.#owners.delete(oldest);
-    this.#owners.set(id, owner);
-    return owner;
+  async ownerOf({ identity: { pid }, lease }: Request): Promise<Copy | undefined> {
+    const byPid = pid === undefined ? undefined : memoize(this.#ownersByPid, pid, () => this.#findByPid(pid));
+    return byPid ?? (await memoize(this.#ownersByLease, lease, () => this.#findByLease(lease)));
   }
 
   /** Ends the watch, and returns the holds of all copies. */
@@ -123,20 +118,21 @@ export class Observer {
 
   /** Finds the owner while its process and connection exist. */
   async #onAcquired(request: Request): Promise<void> {
-    const atMs = this.#journal.elapsedMs;
-    if (this.#isOwnerCached(request) || atMs - this.#lookupMs < lookupIntervalMs) return;
-    this.#lookupMs = atMs;
-    await this.ownerOf(request);
+    if (this.#mayLookUp(request)) await this.ownerOf(request);
   }
 
-  #isOwnerCached({ identity, lease }: Request): boolean {
-    return this.#owners.has(identity.pid ?? lease);
+  #mayLookUp({ identity: { pid }, lease }: Request): boolean {
+    if (this.#ownersByPid.get(pid ?? 0) !== undefined || this.#ownersByLease.has(lease)) return true;
+    const atMs = this.#journal.elapsedMs;
+    if (atMs < this.#nextLookupMs) return false;
+    this.#nextLookupMs = atMs + lookupIntervalMs;
+    return true;
   }
 
   async #onEnded(request: Request, cause: string | undefined): Promise<void> {
     const [atMs, fault] = [this.#journal.elapsedMs, this.#fault];
     const { lock, token, heldSinceMs = atMs } = request;
-    if (cause === undefined && !this.#isOwnerCached(request) && atMs - heldSinceMs < lookupIntervalMs) return;
+    if (cause === undefined && atMs - heldSinceMs < longHoldMs && !this.#mayLookUp(request)) return;
     const copy = await this.ownerOf(request);
     if (copy !== undefined) {
       this.#addHold(copy, { copy: copy.number, lock: lock.name, fromMs: heldSinceMs, toMs: atMs });
@@ -160,6 +156,14 @@ export class Observer {
     }
   }
 
+  /** Reading the process table blocks the proxies, so it may take only about a tenth of the time. */
+  #findByPid(pid: number): Copy | undefined {
+    const startedMs = this.#journal.elapsedMs;
+    const copy = this.#copies.find(({ pids }) => pids.includes(pid));
+    this.#nextLookupMs = Math.max(this.#nextLookupMs, startedMs + 10 * (this.#journal.elapsedMs - startedMs));
+    return copy;
+  }
+
   async #findByLease(lease: bigint): Promise<Copy | undefined> {
     const findAt = async (member: MemberProcess, index: number): Promise<Copy> => {
       const response = await sendRequest(member, 'v1/lease/explain', { timeoutMs: 5_000, body: { id: String(lease) } });
@@ -169,8 +173,17 @@ export class Observer {
       if (copy === undefined) throw new Error('no copy has renewed the lease through this member');
       return copy;
     };
-    return await Promise.any(this.#members.map(findAt)).catch(() => void this.#owners.delete(lease));
+    return await Promise.any(this.#members.map(findAt)).catch(() => void this.#ownersByLease.delete(lease));
   }
+}
+
+function memoize<Key, Value>(cache: Map<Key, Value>, key: Key, compute: () => Value): Value {
+  if (!cache.has(key)) {
+    const [oldest = key] = cache.keys();
+    if (cache.size >= cachedOwnersMax) cache.delete(oldest);
+    cache.set(key, compute());
+  }
+  return cache.get(key) as Value;
 }
 
 export function describeLock({ lock, token }: Request): string {

@@ -3,6 +3,7 @@ import { accessSync, constants, mkdirSync, rmSync, writeFileSync } from 'node:fs
 import { join } from 'node:path';
 import { startProcess } from '../../../src/cli/lock/subprocess.ts';
 import type { JobState } from '../../../src/cli/lock/supervision.ts';
+import { escapeControls } from '../../../src/listing/escape.ts';
 import { treeEnvironment } from '../../../src/platform/process-tree.ts';
 import { ProcessCluster } from '../../launcher/cluster.ts';
 import type { StartContext } from '../../launcher/start.ts';
@@ -39,7 +40,7 @@ export async function testApplication(argv: readonly string[], context: StartCon
   context.stopNow.addEventListener('abort', () => process.exit(130));
   const result = await runOnNewCluster(options, context, log);
   if (result === undefined) return 2;
-  const json = JSON.stringify(result, (_, value) => value ?? null);
+  const json = escapeControls(JSON.stringify(result, (_, value) => value ?? null));
   writeFileSync(pagePath, renderHtml(result));
   writeFileSync(jsonPath, `${json}\n`);
   for (const line of [...renderText(result), `  report: ${pagePath}`]) log(line);

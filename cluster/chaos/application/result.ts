@@ -28,7 +28,7 @@ export interface Result {
   readonly failure: Failure | undefined;
   /** What limits the value of a pass. */
   readonly warnings: readonly string[];
-  /** Whether it was stopped before `--minutes` had passed. */
+  /** Whether it was stopped before `--minutes` had passed, or before its first fault. */
   readonly interrupted: boolean;
   readonly seed: string;
   readonly repeat: string;

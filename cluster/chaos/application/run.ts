@@ -33,7 +33,8 @@ const readyMsMax = 60_000;
 /** How long a lock may stay vacant after the cluster has recovered. */
 const vacantMsMax = 15_000;
 const checkMsMax = 60_000;
-const stopGraceMs = 5_000;
+/** Windows has no SIGTERM. */
+const stopGraceMs = process.platform === 'win32' ? 0 : 5_000;
 const restartDelayMs = 1_000;
 
 export class ApplicationRun {
@@ -69,7 +70,8 @@ export class ApplicationRun {
     await withAnySignal([interrupted, this.#ended.signal], (stop) => this.#injectFaults(stop)).catch((error) =>
       this.#fail('cluster', `the cluster did not recover: ${error.message}`),
     );
-    const wasInterrupted = interrupted.aborted && Number.isFinite(this.#options.durationMs);
+    const wasInterrupted =
+      interrupted.aborted && (Number.isFinite(this.#options.durationMs) || this.#faults.length === 0);
     await this.#stopCopies();
     if (!this.#copies.some(({ hasConnected }) => hasConnected)) {
       this.#fail(
@@ -175,8 +177,7 @@ export class ApplicationRun {
   }
 
   async #onExit(copy: Copy, { type, text }: Exit): Promise<void> {
-    const { startedMs } = copy;
-    const output = this.#journal.lastLines(copy.name, startedMs);
+    const output = this.#journal.lastLines(copy.name, copy.startedMs);
     if (type === 'notStarted') return this.#fail('notStarted', `${copy.name} ${text}`);
     if (this.#faults.length === 0) {
       return this.#fail(
@@ -190,15 +191,14 @@ export class ApplicationRun {
     }
     this.#journal.add('note', `${copy.name} ${text}, and is started again`);
     await Promise.all([copy.stop(0), wait(restartDelayMs, this.#ended.signal)]);
-    // A fault may have started it meanwhile.
-    if (!this.#ended.signal.aborted && copy.startedMs === startedMs) copy.start();
+    if (!this.#ended.signal.aborted) copy.start();
   }
 
   async #stopCopies(): Promise<void> {
     this.#ended.abort();
     const haveExited = await Promise.all(this.#copies.map((copy) => copy.stop(stopGraceMs)));
     const killed = this.#copies.filter((_, index) => !haveExited[index]).map(({ name }) => name);
-    if (killed.length === 0) return;
+    if (killed.length === 0 || stopGraceMs === 0) return;
     this.#warnings.add(
       `${killed.join(', ')} did not exit within ${formatDuration(stopGraceMs)} of SIGTERM, and had to be killed`,
     );

@@ -48,10 +48,20 @@ test('Ctrl-C resumes a paused holder, and the last check still runs', async () =
   const cwd = createApp({ 'app.mjs': holder });
   const run = startChaos(['--minutes=5', '--check=true', '--', 'node', 'app.mjs'], { cwd });
   await run.printed('is paused past its TTL of 30');
+  // npm forwards the signal that the terminal has already sent.
   run.child.kill('SIGINT');
+  setTimeout(() => run.child.kill('SIGINT'), 20);
   const { warnings, ...result } = await run.ended();
   expect(result).toMatchObject({ code: 130, passed: true, interrupted: true, checksPassed: 2 });
   expect(warnings).toEqual([expect.stringMatching(/^not run: kill-holder, .*lose-quorum; raise --minutes/)]);
+});
+
+test('a run that is stopped before its first fault has not passed', async () => {
+  const cwd = createApp({ 'app.mjs': holder });
+  const run = startChaos(['--check=sleep 1', '--', 'node', 'app.mjs'], { cwd });
+  await expect.poll(() => run.processes().map((pid) => readProc(pid, 'cmdline'))).toContain('sleep\u00001\u0000');
+  run.child.kill('SIGTERM');
+  expect(await run.ended()).toMatchObject({ code: 130, faults: [] });
 });
 
 test('no process outlives SIGKILL of the test, not even a paused one', async () => {

@@ -76,3 +76,19 @@ test('a lock is not vacant if it was released, had no contender, or is seldom us
   tracker.delete('seldom/2', 'expired', 65_000);
   expect(tracker.vacantSince(70_000)).toEqual([]);
 });
+
+test('a lock is vacant if its copies give up during an outage, and delete their keys after it', () => {
+  const { tracker, put } = createTracker();
+  for (const lease of [1, 2]) put(0, `a/${lease}`, lease);
+  tracker.markOutage();
+  for (const lease of [1, 2]) tracker.delete(`a/${lease}`, 'revoked', 9_000);
+  expect(tracker.vacantSince(10_000)).toEqual(['a']);
+});
+
+test("a job's lock is not vacant between its runs", () => {
+  const { tracker, put } = createTracker();
+  for (const lease of [1, 2]) put(0, `app/once:report/${lease}`, lease);
+  tracker.delete('app/once:report/2', 'deleted', 1);
+  tracker.delete('app/once:report/1', 'expired', 9_000);
+  expect(tracker.vacantSince(10_000)).toEqual([]);
+});

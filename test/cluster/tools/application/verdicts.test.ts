@@ -65,10 +65,11 @@ test('output and lock names stay text in the terminal and in the report', async 
     console.error(${hostile});
     process.exit(4);`,
     '--instances=1',
+    '--write-out=json',
   );
   expect(await run.ended()).toMatchObject({ code: 1, failure: { type: 'exit' } });
-  expect(run.stdout).toContain('copy 1 exited with 4; if its supervisor would start it again, use --restart');
-  expect(run.stdout.replaceAll('\n', '')).not.toMatch(/\p{Cc}/u);
+  expect(run.stderr).toContain('copy 1 exited with 4; if its supervisor would start it again, use --restart');
+  expect((run.stdout + run.stderr).replaceAll('\n', '')).not.toMatch(/\p{Cc}/u);
   const page = await openReport(run.page, skip);
   expect(await page.locator('img, script').count()).toBe(0);
   expect(await page.locator('.events .output').first().textContent()).toContain(`copy 1: ${markup}`);
@@ -88,6 +89,18 @@ test('copies that give up after a loss leave their lock vacant, unless they exit
   expect(faults.map(({ copy }) => copy).sort()).toEqual([1, 2]);
   expect(await restarted.ended(), restarted.stdout).toMatchObject({ code: 0 });
   expect(restarted.stdout).toMatch(/copy \d exited with 1, and is started again/);
+});
+
+test('a fault that the holder evades is reported', async () => {
+  const run = startApp(
+    `const { members } = await (await fetch(\`http://\${process.env.LEASEHOLD_ENDPOINTS.split(',')[0]}/v3/cluster/member/list\`, { method: 'POST', body: '{}' })).json();
+    const direct = new Client({ endpoints: members.flatMap(({ clientURLs }) => clientURLs) });
+    await direct.lock('job', { ttl: '2s' }, () => sleep(600_000));`,
+    '--instances=1',
+    '--fault=isolate-holder',
+    '--minutes=0.001',
+  );
+  expect((await run.ended()).warnings).toContainEqual(expect.stringContaining('kept its lock through isolate-holder'));
 });
 
 test('a seed repeats the faults, and a run without a lock says so', async () => {
