@@ -37,7 +37,9 @@ export class RunningCommand {
   constructor({ argv: [file = '', ...args], shell = false, env, source }: CommandSpec, journal: Journal) {
     const [name, startedMs] = [crypto.randomUUID(), Date.now()];
     const notStarted = ({ code, message }: NodeJS.ErrnoException): Exit => {
-      const reason = { ENOENT: 'there is no such program', EACCES: 'it is not executable' }[code ?? ''] ?? message;
+      const hint = file.includes(' ') ? '; do not quote the command with its arguments' : '';
+      const reason =
+        { ENOENT: `there is no such program${hint}`, EACCES: 'it is not executable' }[code ?? ''] ?? message;
       return { type: 'notStarted', text: `could not start ${JSON.stringify(file)}: ${reason}` };
     };
     try {

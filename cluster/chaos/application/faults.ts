@@ -107,6 +107,7 @@ async function injectIntoHolder(fault: HolderFault, context: FaultContext): Prom
   const [extraMs, delayFactor] = [prng.between(1_000, 2_500), prng.between(50, 130) / 100];
   const { copy, request, ttlMs } = await aim(context, fault === 'pause-holder' || fault === 'kill-holder');
   const who = `${copy.name}, which holds ${request === undefined ? 'no known lock' : describeLock(request)},`;
+  const pastTtl = `past ${request === undefined ? 'an assumed' : 'its'} TTL of ${formatDuration(ttlMs)}`;
   const waitForExpiry = async (): Promise<void> => {
     // Without a known lock, the fault lasts for the assumed TTL.
     const hasEnded = await waitUntil(() => request?.isEnded === true, Math.min(ttlMs, ttlMsMax) + 2_000, stop);
@@ -123,7 +124,7 @@ async function injectIntoHolder(fault: HolderFault, context: FaultContext): Prom
     await wait(extraMs, stop);
   };
   if (fault === 'pause-holder') {
-    begin(`${who} is paused past its TTL of ${formatDuration(ttlMs)}`, copy);
+    begin(`${who} is paused ${pastTtl}`, copy);
     await waitPastTtl();
     copy.signal('SIGCONT');
   } else if (fault === 'kill-holder') {
@@ -133,7 +134,7 @@ async function injectIntoHolder(fault: HolderFault, context: FaultContext): Prom
     if (!stop.aborted) copy.start();
     if (request !== undefined) await waitForExpiry();
   } else if (fault === 'isolate-holder') {
-    begin(`${who} is cut off from the cluster past its TTL of ${formatDuration(ttlMs)}`, copy);
+    begin(`${who} is cut off from the cluster ${pastTtl}`, copy);
     for (const proxy of copy.proxies) proxy.stall();
     await waitPastTtl();
   } else {

@@ -3,6 +3,7 @@ import type { DeleteEvent, KeyValue } from '../../../src/client/client.ts';
 import { decodeIdentity, type Identity } from '../../../src/listing/identity.ts';
 import { jobKeyPrefix } from '../../../src/listing/jobs.ts';
 import { isAdmitted, type LockMode, parseLockKey } from '../../../src/listing/lock-key.ts';
+import { Activity } from './activity.ts';
 
 /** A holder or a waiter. */
 export interface Request {
@@ -30,9 +31,10 @@ export interface Lock {
   changedMs: number;
   /** For how long it had a holder until `changedMs`. */
   heldMs: number;
-  /** It had a waiter, or was held under different leases. */
+  /** Different processes have asked for it. */
   hadContenders: boolean;
-  lastLease: bigint | undefined;
+  /** The first of them. */
+  readonly firstClient: string;
   /** How its last holder ended. */
   lastEnd: 'released' | 'lost' | 'lostWithWaiters' | undefined;
 }
@@ -51,8 +53,7 @@ const constantFraction = 0.5;
 const constantMsMin = 3_000;
 
 export class LockTracker {
-  /** The number of acquisitions so far. */
-  acquisitions = 0;
+  readonly #activity = new Activity();
   readonly #listener: LockListener;
   readonly #locks = new Map<string, Lock>();
   readonly #requests = new Map<string, Request>();
@@ -61,16 +62,24 @@ export class LockTracker {
     this.#listener = listener;
   }
 
+  /** The number of acquisitions so far. */
+  get acquisitions(): number {
+    return this.#activity.count;
+  }
+
   get holders(): readonly Request[] {
     return [...this.#requests.values()].filter(({ heldSinceMs }) => heldSinceMs !== undefined);
   }
 
   /**
    * The names of the locks and elections that had contenders, have had no holder since `sinceMs`, and should have one.
-   * A lock whose last holder released it may simply be no longer needed, and a job's is needed once a period.
+   * A lock whose last holder released it may simply be no longer needed, unless all locking has stopped. A job's lock
+   * is needed only once a period.
    */
   vacantSince(sinceMs: number): readonly string[] {
+    const hasStopped = this.#activity.hasStoppedBefore(sinceMs);
     const isExpected = ({ isElection, lastEnd, heldMs, changedMs, firstSeenMs }: Lock): boolean =>
+      hasStopped ||
       isElection ||
       lastEnd === 'lostWithWaiters' ||
       (lastEnd === 'lost' && heldMs >= Math.max(constantMsMin, constantFraction * (changedMs - firstSeenMs)));
@@ -98,7 +107,9 @@ export class LockTracker {
     if (mode === undefined && (lease === 0n || !/(^|[^a-z])(locks?|leader)([^a-z]|$)/i.test(key))) return;
     const name = mode === undefined ? key : key.slice(0, key.lastIndexOf('/'));
     const isElection = mode !== undefined && identity.host === undefined && identity.label !== undefined;
-    const lock = this.#locks.get(name) ?? this.#addLock(name, isElection, atMs);
+    const client = identity.pid === undefined ? String(lease) : `${identity.host} ${identity.pid}`;
+    const lock = this.#locks.get(name) ?? this.#addLock(name, isElection, client, atMs);
+    lock.hadContenders ||= client !== lock.firstClient;
     const request = {
       key,
       lock,
@@ -123,8 +134,13 @@ export class LockTracker {
     request.isEnded = true;
     this.#requests.delete(key);
     lock.requests.delete(request);
+    // The waiters with the same lease end in the same revision.
+    for (const other of cause === 'expired' || cause === 'revoked' ? lock.requests : []) {
+      if (other.lease === request.lease && other.heldSinceMs === undefined) lock.requests.delete(other);
+    }
     if (request.heldSinceMs !== undefined) {
       const loss = describeLoss(identity, cause);
+      this.#activity.end(atMs);
       if (--lock.holderCount === 0) [lock.heldMs, lock.changedMs] = [lock.heldMs + atMs - lock.changedMs, atMs];
       const isReleased = loss === undefined && !request.hadOutage;
       lock.lastEnd = isReleased ? 'released' : lock.requests.size > 0 ? 'lostWithWaiters' : 'lost';
@@ -142,7 +158,7 @@ export class LockTracker {
     for (const kv of items.toSorted((a, b) => Number(a.createRevision - b.createRevision))) this.put(kv, atMs);
   }
 
-  #addLock(name: string, isElection: boolean, atMs: number): Lock {
+  #addLock(name: string, isElection: boolean, firstClient: string, atMs: number): Lock {
     for (const old of this.#locks.values()) {
       if (this.#locks.size < namesMax) break;
       if (old.requests.size === 0) this.#locks.delete(old.name);
@@ -154,7 +170,7 @@ export class LockTracker {
       requests: new Set(),
       firstSeenMs: atMs,
       ...counts,
-      lastLease: undefined,
+      firstClient,
       lastEnd: undefined,
     };
     this.#locks.set(name, lock);
@@ -165,15 +181,10 @@ export class LockTracker {
     const [first] = lock.requests;
     for (const request of lock.requests) {
       if (request.heldSinceMs !== undefined) continue;
-      if (!isAdmitted(request.mode, first?.mode ?? request.mode, lock.holderCount)) {
-        lock.hadContenders = true;
-        return;
-      }
+      if (!isAdmitted(request.mode, first?.mode ?? request.mode, lock.holderCount)) return;
       if (lock.holderCount++ === 0) lock.changedMs = atMs;
-      lock.hadContenders ||= (lock.lastLease ?? request.lease) !== request.lease;
-      lock.lastLease = request.lease;
+      this.#activity.begin(atMs);
       request.heldSinceMs = atMs;
-      this.acquisitions++;
       this.#listener.onAcquired(request);
     }
   }

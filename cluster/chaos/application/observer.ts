@@ -152,7 +152,12 @@ export class Observer {
     if (last === undefined || hold.fromMs - last.toMs > Math.max(20, gapFraction * hold.toMs)) holds.push(hold);
     else {
       const lock = last.lock === hold.lock ? hold.lock : 'several locks';
-      holds[holds.length - 1] = { ...hold, lock, fromMs: Math.min(last.fromMs, hold.fromMs) };
+      holds[holds.length - 1] = {
+        ...hold,
+        lock,
+        fromMs: Math.min(last.fromMs, hold.fromMs),
+        toMs: Math.max(last.toMs, hold.toMs),
+      };
     }
   }
 

@@ -75,7 +75,7 @@ function renderChart({ members, faults, holds, lostLocks, instances, failure }: 
       }),
     ]);
     const own = faults.filter(isOwn).map((fault) => ({ ...fault, kind: 'affected' }));
-    if (own.length > 0) chart.addRow('', own);
+    if (own.length > 0) chart.addRow('its faults', own);
   }
   chart.addMembers();
   return chart.render(failure === undefined ? [] : [failure]);

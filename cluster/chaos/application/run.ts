@@ -67,6 +67,9 @@ export class ApplicationRun {
     const roles = new RoleTracker(this.#journal.startedMs, cluster.members);
     await Promise.all(this.#copies.map((copy) => copy.listen()));
     for (const copy of this.#copies) copy.start();
+    const announceStop = (): void =>
+      this.#journal.add('note', 'stopping; Ctrl-C again skips the last check and the report');
+    interrupted.addEventListener('abort', announceStop);
     await withAnySignal([interrupted, this.#ended.signal], (stop) => this.#injectFaults(stop)).catch((error) =>
       this.#fail('cluster', `the cluster did not recover: ${error.message}`),
     );
@@ -220,7 +223,9 @@ export class ApplicationRun {
       if (locks.acquisitions === 0) {
         warnings.add('the application never took a lock or led an election, so no holder was tested');
       } else if (this.#faults.some(({ text }) => text.includes('no known lock'))) {
-        warnings.add('some faults found no holder, and affected a random copy; make the copies take locks more often');
+        warnings.add(
+          'some faults found no holder, and affected a random copy; the copies take locks seldom, or have stopped',
+        );
       }
       if (check === undefined) warnings.add("there was no --check, so the application's data was not tested");
       if (faultsNotRun.length > 0) warnings.add(describeNotRun(faultsNotRun));

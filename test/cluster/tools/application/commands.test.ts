@@ -17,6 +17,11 @@ test('a missing command is named', async () => {
   expect(run.stdout).toMatch(/FAILED: copy \d could not start "no-such-program": there is no such program/);
 });
 
+test('a quoted command gets a hint', async () => {
+  const { failure } = await startChaos(['--', 'node app.js']).ended();
+  expect(failure.text).toContain('there is no such program; do not quote the command with its arguments');
+});
+
 test('a command that exits at once fails with its output, also with --restart', async () => {
   const run = startChaos(['--restart', '--instances=1', '--', 'sh', '-c', 'printf "no config" >&2; exit 3']);
   expect(await run.ended()).toMatchObject({ code: 1, failure: { type: 'exit', output: ['no config'] } });
@@ -53,6 +58,7 @@ test('Ctrl-C resumes a paused holder, and the last check still runs', async () =
   setTimeout(() => run.child.kill('SIGINT'), 20);
   const { warnings, ...result } = await run.ended();
   expect(result).toMatchObject({ code: 130, passed: true, interrupted: true, checksPassed: 2 });
+  expect(run.stdout).toContain('stopping; Ctrl-C again skips the last check and the report');
   expect(warnings).toEqual([expect.stringMatching(/^not run: kill-holder, .*lose-quorum; raise --minutes/)]);
 });
 

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { LockTracker } from '../../../../cluster/chaos/application/locks.ts';
 
-const identity = (more = {}) => JSON.stringify({ client: 'leasehold', host: 'web', pid: 7, ...more });
+const identity = (pid) => JSON.stringify({ client: 'leasehold', host: 'web', pid: Number(pid) });
 
 function createTracker() {
   const events = [];
@@ -11,7 +11,7 @@ function createTracker() {
     onEnded: ({ key }, cause) => events.push(`-${key}${cause === undefined ? '' : `: ${cause}`}`),
   });
   let revision = 0n;
-  const item = (keyText, lease, value = identity()) => {
+  const item = (keyText, lease, value = identity(lease)) => {
     return { keyText, lease: BigInt(lease), value: Buffer.from(value), createRevision: ++revision };
   };
   return { tracker, events, item, put: (atMs, ...args) => tracker.put(item(...args), atMs) };
@@ -91,4 +91,28 @@ test("a job's lock is not vacant between its runs", () => {
   tracker.delete('app/once:report/2', 'deleted', 1);
   tracker.delete('app/once:report/1', 'expired', 9_000);
   expect(tracker.vacantSince(10_000)).toEqual([]);
+});
+
+test('waiters in the process of the holder end with it, and are no contenders', () => {
+  const { tracker, events, put } = createTracker();
+  for (const key of ['order/1-1', 'order/1-2']) put(0, key, 1);
+  put(0, 'order/2', 2, identity(1));
+  for (const key of ['order/1-1', 'order/1-2', 'order/2']) tracker.delete(key, 'expired', 5_000);
+  expect(events).not.toContain('+order/1-2');
+  expect(tracker.vacantSince(6_000)).toEqual([]);
+});
+
+test.each([
+  ['are vacant if they were taken all the time', 500, ['a']],
+  ['are not vacant if they were taken periodically', 30_000, []],
+  ['are not vacant after one burst', 10, []],
+])('released locks that nobody takes again %s', (_, intervalMs, vacant) => {
+  const { tracker, put } = createTracker();
+  for (let lease = 1; lease <= 20; lease++) {
+    put(lease * intervalMs, `a/${lease.toString(16)}`, lease);
+    tracker.delete(`a/${lease.toString(16)}`, 'deleted', lease * intervalMs + 5);
+  }
+  expect(tracker.vacantSince(700_000)).toEqual(vacant);
+  put(700_001, 'other/1', 1);
+  expect(tracker.vacantSince(700_000)).toEqual([]);
 });
