@@ -1,5 +1,5 @@
 /**
- * Tests a denied watch, and a token that a restart invalidates, against leasehold and etcd.
+ * Tests a denied job and watch, and a token that a restart invalidates, against leasehold and etcd.
  * @module-tag etcd
  */
 import { spawnSync } from 'node:child_process';
@@ -42,6 +42,17 @@ describe.each(Object.keys(targets) as (keyof typeof targets)[])('%s with users',
     await user?.close();
     await root?.close();
     await target?.stop();
+  });
+
+  test('a job that is not allowed names the prefix to grant, and runs in a permitted namespace', async () => {
+    const once = (client) => client.once('report', { every: '1h' }, () => 'done');
+    await expect(once(user)).rejects.toMatchObject({
+      code: 'permission_denied',
+      message: expect.stringContaining('grant the user access to the prefix "once:report'),
+    });
+    const auth = { user: 'some', password: 's' };
+    await using permitted = new Client({ endpoints: target.endpoints, auth, namespace: 'mine/' });
+    expect(await once(permitted)).toMatchObject({ ran: true });
   });
 
   test('a watch that is not allowed throws; others resume when the member has lost their token', async () => {
