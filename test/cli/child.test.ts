@@ -14,7 +14,7 @@ test('a program that cannot be signalled ends only when it exits', async () => {
   });
   onTestFinished(() => kill.mockRestore());
   const { ended } = startChild([process.execPath, '-e', 'process.exit(7)'], process.env, AbortSignal.abort());
-  expect(await ended).toEqual({ text: 'exit status 7', code: 7 });
+  expect(await ended).toEqual({ text: 'exit status 7', code: 7, shellCode: 7, hasStarted: true });
   expect(kill).toHaveBeenCalledOnce();
 });
 
@@ -25,6 +25,8 @@ test.each([
   expect(await startChild([executable], process.env).ended).toEqual({
     text: `exec: "${executable}": ${reason}`,
     code: 1,
+    shellCode: 127,
+    hasStarted: false,
   });
 });
 
@@ -37,6 +39,8 @@ test('a file without execute permission is not found in $PATH, as in etcdctl, an
   expect(await startChild(['job'], { PATH }).ended).toEqual({
     text: 'exec: "job": executable file not found in $PATH',
     code: 1,
+    shellCode: 126,
+    hasStarted: false,
   });
   expect((await startChild([join(PATH, 'job')], { PATH }).ended)?.text).toMatch(/: permission denied$/);
 });

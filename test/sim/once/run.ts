@@ -57,6 +57,8 @@ class Run {
   /** The period in which a clock jumps far ahead, for three periods. */
   readonly #aheadPeriod: number;
   readonly #counts: Record<string, number> = {};
+  /** The runs that take about a period, with the period in which each started. */
+  readonly #longJobs = new Map<JobContext, number>();
   #hasMajority = true;
   #fail: (error: unknown) => void = () => {};
 
@@ -155,11 +157,15 @@ class Run {
   }
 
   async #job({ process, jobs }: Instance, job: JobContext): Promise<void> {
-    const end = this.#checks.onJobStart(job);
-    const startPeriod = this.#period;
+    const endForChecks = this.#checks.onJobStart(job);
+    const end = (): void => {
+      endForChecks();
+      this.#longJobs.delete(job);
+    };
     const random = this.#random;
     jobs.add(end);
     const isLong = random.chance(0.02);
+    if (isLong) this.#longJobs.set(job, this.#period);
     await sleep(
       process.clock,
       isLong ? random.between(0.5 * everyMs, 1.3 * everyMs) : random.between(1, 1_000),
@@ -167,11 +173,6 @@ class Run {
     );
     jobs.delete(end);
     end();
-    if (isLong) {
-      for (let period = startPeriod; period + 1 / 3 < this.#now; period++) {
-        this.#checks.facts(period).wasOverrun ||= period > startPeriod || this.#rules.retry;
-      }
-    }
     if (random.chance(0.15)) throw new JobFailure('the job failed');
   }
 
@@ -195,6 +196,9 @@ class Run {
       if (leader !== undefined) ({ term } = this.#cluster.status(leader));
       facts.changedLeader ||= term !== lastTerm;
       facts.lostMajority ||= !this.#hasMajority;
+      for (const [job, startPeriod] of this.#longJobs) {
+        facts.wasOverrun ||= this.#now % 1 > 1 / 3 && job.held() && (this.#period > startPeriod || this.#rules.retry);
+      }
       for (const { index, isFaulty } of this.#instances) if (isFaulty) facts.faultyInstances.add(index);
     }
   }
