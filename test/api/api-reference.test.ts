@@ -49,7 +49,7 @@ test('the listed HTTP endpoints have the documented status', async () => {
   for (const [, first = '', here] of text.matchAll(/^\| (`\/[^|]*) \| ([^|]*) \|$/gm)) {
     for (const [, path = ''] of first.matchAll(/`([^`]+)`/g)) {
       const { status } = await fetch(`http://127.0.0.1:${fixture.port}${path.replace('…', 'x')}`);
-      expect(status, path).toBe(here === '404' ? 404 : 200);
+      expect(status, path).toBe(here.startsWith('404') ? 404 : 200);
       statuses.set(path, status);
     }
   }

@@ -17,6 +17,14 @@ const keepsLease =
 export const differences: readonly Difference[] = [
   {
     releases: ['0.4.0'],
+    file: 'test/client/arguments.test.ts',
+    titles: ['a mistake fails with the right call'],
+    reason:
+      'It expects an error for an array of names, which the types did not allow. Since 0.5.0, that takes several locks, ' +
+      'and the usage says `names`.',
+  },
+  {
+    releases: ['0.4.0'],
     file: 'test/client/msgpack.test.ts',
     titles: [
       ...[1, 3, 4, 5, 6, 7, 10, 11, 12, 13].map((index) => `refuses value ${index} wherever`),
