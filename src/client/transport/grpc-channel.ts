@@ -362,7 +362,8 @@ class GrpcStream implements StreamCall {
 const brokenConnectionPattern =
   /^(Received RST_STREAM with code|Write error:|Write failed with error|No message received|Failed to start HTTP\/2 stream)/;
 /** Messages that prove that the server did not process the call: REFUSED_STREAM, or a connection already closing. */
-const notProcessedPattern = /^(Stream refused by server|Failed to start HTTP\/2 stream)/;
+const notProcessedPattern =
+  /^(Stream refused by server|Write error: .* NGHTTP2_REFUSED_STREAM$|Failed to start HTTP\/2 stream)/;
 
 function unsentFailure(grpcCode: number, text: string): CallFailure {
   return new CallFailure(grpcCode, text, false);

@@ -107,6 +107,16 @@ describe('failures before sending', () => {
     const failure = await catchFailure(call(openChannel(member.endpoint)));
     expect(failure).toMatchObject({ code: grpcCodes.unavailable, sent: false });
   });
+
+  test('REFUSED_STREAM that arrives while the request is being written', () => {
+    const failureOf = (name) =>
+      toCallFailure(
+        { code: grpcCodes.unavailable, details: `Write error: Stream closed with error code ${name}` },
+        true,
+      );
+    expect(failureOf('NGHTTP2_REFUSED_STREAM').sent).toBe(false);
+    expect(failureOf('NGHTTP2_INTERNAL_ERROR').sent).toBe(true);
+  });
 });
 
 describe('failures after sending', () => {

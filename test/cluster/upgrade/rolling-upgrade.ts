@@ -3,11 +3,11 @@
  * events, and measures how long writes pause.
  */
 import { setTimeout as pause } from 'node:timers/promises';
+import { nowMs } from '../../../cluster/chaos/now.ts';
 import {
   createEtcd3Client,
   ExpiringLeases,
   KeyPoller,
-  nowMs,
   PutStream,
   RenewedLeases,
 } from '../../../cluster/chaos/workload.ts';
