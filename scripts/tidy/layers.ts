@@ -31,7 +31,7 @@ const layers: ReadonlyMap<string, Layer> = new Map([
   ['client', impure('schema', 'listing')],
   ['storage', impure('base', 'raft', 'store', 'state', 'format', 'platform')],
   // It reads PEM files as the client does.
-  ['transport', impure('base', 'raft', 'store', 'node', 'http2', 'platform', 'client')],
+  ['transport', impure('base', 'raft', 'store', 'node', 'http2', 'schema', 'platform', 'client')],
   // It reads cluster files as the client does.
   ['ops', impure('base', 'store', 'platform', 'listing', 'client', 'transport')],
   ['api', impure(...core, 'http2', 'schema', 'platform', 'listing', 'transport', 'ops')],

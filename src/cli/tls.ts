@@ -1,13 +1,7 @@
 /** Loads the TLS files that the flags name, and prints why connections failed. */
 import { readFileSync } from 'node:fs';
-import {
-  type ClusterFile,
-  ClusterFileError,
-  clusterTls,
-  describeExposure,
-  readClusterFile,
-} from '../client/cluster-file.ts';
-import type { NamedTlsOptions } from '../client/transport/tls.ts';
+import { type ClusterFile, ClusterFileError, describeExposure, readClusterFile } from '../client/cluster-file.ts';
+import { clusterTls, type NamedTlsOptions } from '../client/transport/tls.ts';
 import { badArgs } from './exit.ts';
 import type { FlagValues } from './global-flags.ts';
 import type { Sink } from './output/output.ts';

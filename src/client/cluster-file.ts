@@ -5,7 +5,6 @@
 import { createHash } from 'node:crypto';
 import { readFileSync, statSync } from 'node:fs';
 import { isIP } from 'node:net';
-import type { NamedTlsOptions } from './transport/tls.ts';
 
 export const clusterFileVariable = 'LEASEHOLD_CLUSTER_FILE';
 /** Every member's certificates have this name, wherever it runs. */
@@ -173,10 +172,4 @@ export function parseHostName(text: string): string | undefined {
   return /^([\w-]{1,63}\.)*[\w-]{1,63}\.?$/.test(host) && host.length < 255 && !/(^|\.)\d+\.?$/.test(host)
     ? host
     : undefined;
-}
-
-/** The TLS options with which a client reaches the members of the file. */
-export function clusterTls({ label, client }: ClusterFile): NamedTlsOptions {
-  const name = `the cluster file (${label})`;
-  return { ...client, serverName: memberServerName, names: { ca: name, cert: name, key: name } };
 }

@@ -4,9 +4,6 @@
  */
 import type { CallFailure } from '../errors.ts';
 
-/** Tells a member that this client changes its connection without being asked to. */
-export const libraryUserAgent = 'leasehold-client';
-
 /** gRPC metadata, with lower-case names. */
 export type Metadata = Readonly<Record<string, string>>;
 

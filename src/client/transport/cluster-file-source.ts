@@ -1,11 +1,11 @@
 /** Follows a client's cluster file, so that a running client gets rotated credentials and new addresses. */
 import { resolve } from 'node:path';
 import type { Clock } from '../clock.ts';
-import { type ClusterFile, clusterTls, describeExposure, isFileContents, readClusterFile } from '../cluster-file.ts';
+import { type ClusterFile, describeExposure, isFileContents, readClusterFile } from '../cluster-file.ts';
 import { invalidArgument } from '../errors.ts';
 import type { Balancer } from './balancer.ts';
 import { startPolling } from './poller.ts';
-import type { TlsOptions } from './tls.ts';
+import { clusterTls, type TlsOptions } from './tls.ts';
 
 const pollMs = 5_000;
 const warnedPaths = new Set<string>();

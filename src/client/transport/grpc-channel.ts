@@ -6,18 +6,12 @@
 import { isIP } from 'node:net';
 import { checkServerIdentity } from 'node:tls';
 import * as grpc from '@grpc/grpc-js';
+import { libraryUserAgent } from '../../schema/user-agent.ts';
 import { onAbort } from '../abort.ts';
 import { systemClock } from '../clock.ts';
 import { CallFailure, grpcCodes, isFromMember } from '../errors.ts';
 import { BatchingChannel } from './batching-channel.ts';
-import {
-  type Connect,
-  libraryUserAgent,
-  type Metadata,
-  type StreamCall,
-  type StreamSink,
-  type UnaryOptions,
-} from './channel.ts';
+import type { Connect, Metadata, StreamCall, StreamSink, UnaryOptions } from './channel.ts';
 import { type Endpoint, parseEndpoint, parseHost, socketPath } from './endpoint.ts';
 import { addressesOption, channelTarget, KnownAddresses } from './endpoint-resolver.ts';
 import { type Dialer, type MemberConnection, ReconnectingChannel } from './reconnecting-channel.ts';

@@ -9,12 +9,8 @@ import { connect } from 'node:tls';
 import { onAbort } from '../abort.ts';
 import { memberServerName } from '../cluster-file.ts';
 import { parseHost, socketPath } from './endpoint.ts';
+import { diagnosisProtocol, isUntrusted, rejectionPrefix } from './rejection.ts';
 import type { ClientTls } from './tls.ts';
-
-/** The ALPN protocol with which a client asks a member for the reason of a rejection. */
-export const diagnosisProtocol = 'leasehold-diagnosis';
-/** Starts the line with that reason. */
-export const rejectionPrefix = 'leasehold: client certificate rejected: ';
 
 /**
  * The probe waits this long for the handshake, and as long again for a rejection. A member that accepts the certificate
@@ -27,11 +23,6 @@ const connectErrorPattern = /\bconnect E[A-Z]+/;
 const certificateAlertPattern = /alert ([a-z ]*(?:certificate|unknown ca)[a-z ]*)/;
 /** A client that keeps reconnecting reuses a result for this long. */
 const reuseMs = 5_000;
-
-/** Whether a verification error code of OpenSSL means that no trusted CA issued the certificate. */
-export function isUntrusted(code: string): boolean {
-  return /^UNABLE_TO_(GET_ISSUER|VERIFY_LEAF)|SELF_SIGNED|^CERT_(SIGNATURE_FAILURE|UNTRUSTED)$/.test(code);
-}
 
 export class TlsDiagnosis {
   readonly #target: string;

@@ -1,6 +1,7 @@
 /** Converts the library's TLS options into options of `node:tls`. */
 import { readFileSync } from 'node:fs';
 import { createSecureContext, type SecureContext } from 'node:tls';
+import { type ClusterFile, memberServerName } from '../cluster-file.ts';
 import { invalidArgument, LeaseError } from '../errors.ts';
 import { type Identity, PemError, type PemSource, readCertificates, readIdentity } from './pem.ts';
 
@@ -71,4 +72,10 @@ function grpcDefaultCas(): PemSource | undefined {
   const name = 'GRPC_DEFAULT_SSL_ROOTS_FILE_PATH';
   const path = process.env[name];
   return path ? { name: `${name}: ${path}`, data: readFileSync(path) } : undefined;
+}
+
+/** The TLS options with which a client reaches the members of the file. */
+export function clusterTls({ label, client }: ClusterFile): NamedTlsOptions {
+  const name = `the cluster file (${label})`;
+  return { ...client, serverName: memberServerName, names: { ca: name, cert: name, key: name } };
 }

@@ -13,13 +13,13 @@ import {
 } from '../../base/limits.ts';
 import type { SharedLimit } from '../../base/shared-limit.ts';
 import type { UploadAccount } from '../../base/upload-budget.ts';
-import { libraryUserAgent } from '../../client/transport/channel.ts';
 import { Connection, writerBytes } from '../../http2/connection.ts';
 import type { FrameWriter } from '../../http2/frame-writer.ts';
 import { errorCodes } from '../../http2/protocol.ts';
 import type { RequestHeaders } from '../../http2/request-headers.ts';
 import type { Stream } from '../../http2/stream.ts';
 import type { ConnectionHost } from '../../http2/streams.ts';
+import { libraryUserAgent } from '../../schema/user-agent.ts';
 import { remoteHost } from '../socket/remote-host.ts';
 import { distrustEvent } from '../tls/certificate-policy.ts';
 import type { Call, CallConnection, CallOptions } from './call.ts';
