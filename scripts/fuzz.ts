@@ -22,23 +22,23 @@ interface Target {
 }
 
 const targets: readonly Target[] = [
-  { name: 'hpack', sync: true, sources: 'http2/hpack/ http2/request-headers' },
+  { name: 'hpack', sync: true, sources: 'transport/http2/hpack/ transport/http2/request-headers' },
   {
     name: 'peer',
     sync: false,
     sources: `transport/peer/wire/ transport/peer/channel transport/peer/handshake/hello transport/peer/handshake/validate
-      transport/peer/handshake/rejection raft/validate store/commands/tuple raft/confchange/membership`,
+      transport/peer/handshake/rejection core/raft/validate core/store/commands/tuple core/raft/confchange/membership`,
   },
   {
     name: 'gateway',
     sync: false,
-    sources: 'api/gateway/json api/gateway/handler api/gateway/http- api/gateway/http1-',
+    sources: 'server/api/gateway/json server/api/gateway/handler server/api/gateway/http- server/api/gateway/http1-',
   },
   {
     name: 'http2',
     sync: false,
-    sources: `http2/ transport/grpc/call transport/grpc/connection transport/grpc/framing transport/grpc/server
-      transport/grpc/compression api/gateway/http2-`,
+    sources: `transport/http2/ transport/grpc/call transport/grpc/connection transport/grpc/framing
+      transport/grpc/server transport/grpc/compression server/api/gateway/http2-`,
   },
 ];
 

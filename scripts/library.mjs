@@ -21,7 +21,7 @@ const entries = {
 };
 
 /** The client and the folders that it imports. */
-const clientFolders = ['client', 'listing', 'schema'];
+const clientFolders = ['client', 'credentials', 'proto'];
 
 /**
  * An ES module bundle has no `require`, but gRPC and other CommonJS dependencies need it for Node's built-in modules.

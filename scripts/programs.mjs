@@ -5,7 +5,7 @@
  * The bundles are not minified, so stack traces name functions and point to readable code. In a clone,
  * `node --enable-source-maps` maps them to the sources.
  */
-import { copyFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { copyFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -52,11 +52,11 @@ const programOptions = {
 };
 
 // Remove the bundles and source maps of earlier builds.
-for (const file of readdirSync(join(dist, 'programs'))) if (file.includes('.cjs')) rmSync(join(dist, 'programs', file));
+rmSync(join(dist, 'programs'), { recursive: true, force: true });
 await Promise.all([
   build({
     absWorkingDir: root,
-    entryPoints: ['page.ts', 'page.css', 'page.html', 'icon.svg'].map((name) => `src/console/${name}`),
+    entryPoints: ['page.ts', 'page.css', 'page.html', 'icon.svg'].map((name) => `src/tools/console/${name}`),
     outdir: 'dist/console',
     bundle: true,
     format: 'esm',
@@ -68,9 +68,9 @@ await Promise.all([
   build({
     ...programOptions,
     entryPoints: {
-      leasehold: 'src/programs/leasehold.ts',
+      leasehold: 'src/bin/main/leasehold.ts',
       'load-worker': 'src/storage/backend/load-worker.ts',
-      'lock-supervisor': 'src/cli/lock/supervisor-process.ts',
+      'lock-supervisor': 'src/tools/cli/lock/supervisor-process.ts',
     },
     plugins: [...programOptions.plugins, clientFromLibrary()],
   }),
@@ -89,7 +89,7 @@ copyFileSync(join(root, 'package-lock.json'), join(dist, 'lockfile.json'));
 async function buildTools() {
   const { metafile } = await build({
     ...programOptions,
-    entryPoints: { leasectl: 'src/programs/leasectl.ts', cluster: 'cluster/launcher/program.ts' },
+    entryPoints: { leasectl: 'src/bin/main/leasectl.ts', cluster: 'cluster/launcher/program.ts' },
     packages: 'bundle',
     external: ['yaml', 'msgpackr'],
     metafile: true,

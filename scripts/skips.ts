@@ -14,7 +14,7 @@ export const permittedSkips: readonly PermittedSkip[] = [
   {
     file: 'test/cluster/lifecycle/startup-errors.test.ts',
     reason: 'root may write everywhere',
-    coveredBy: 'test/ops/config/preflight.test.ts, which drops its privileges',
+    coveredBy: 'test/server/config/preflight.test.ts, which drops its privileges',
   },
   {
     file: 'test/cluster/upgrade/client.test.ts',

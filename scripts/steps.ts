@@ -20,7 +20,7 @@ export const staticSteps: readonly Step[] = [
   { name: 'tidy', args: ['--import', 'tsx', join(root, 'scripts/tidy.ts')] },
   { name: 'types', args: [bin('typescript/bin/tsc'), '-p', join(root, 'tsconfig.json')] },
   // The console uses DOM types instead of Node's.
-  { name: 'console types', args: [bin('typescript/bin/tsc'), '-p', join(root, 'src/console/tsconfig.json')] },
+  { name: 'console types', args: [bin('typescript/bin/tsc'), '-p', join(root, 'src/tools/console/tsconfig.json')] },
   { name: 'dead code', args: [bin('knip/bin/knip.js'), '--no-progress'] },
 ];
 

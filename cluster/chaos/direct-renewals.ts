@@ -4,8 +4,8 @@
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import * as grpc from '@grpc/grpc-js';
-import { toBigInt, toInt64 } from '../../src/api/wire/int64.ts';
-import { wire } from '../../src/api/wire/messages.ts';
+import { toBigInt, toInt64 } from '../../src/server/api/wire/int64.ts';
+import { wire } from '../../src/server/api/wire/messages.ts';
 import { nowMs } from './now.ts';
 
 const identity = (bytes: Uint8Array): Buffer => Buffer.from(bytes);

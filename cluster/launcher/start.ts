@@ -5,7 +5,7 @@
 import { existsSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { parseArgv, parseBool } from '../../src/base/argv.ts';
-import { checkDataDir } from '../../src/ops/config/preflight.ts';
+import { checkDataDir } from '../../src/server/config/preflight.ts';
 import { DataDirError } from '../../src/storage/datadir/error.ts';
 import { browserPassword } from '../../src/transport/tls/certificate-folder.ts';
 import { type ClientCertificate, certificateFlags, ensureCertificates } from './certificates.ts';

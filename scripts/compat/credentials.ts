@@ -1,7 +1,7 @@
 /** Certificates and users for clusters that require authentication. */
 import { join } from 'node:path';
 import { type ClientCertificate, certificateFlags, ensureCertificates } from '../../cluster/launcher/certificates.ts';
-import { leasectl } from '../../src/cli/leasectl.ts';
+import { leasectl } from '../../src/tools/cli/leasectl.ts';
 
 /** What a client must present: a certificate whose common name is its user, or one plus a user name and password. */
 export type Security = 'certificate' | 'user';

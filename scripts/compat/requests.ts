@@ -1,21 +1,21 @@
 /**
  * Sends the same random valid and invalid requests to etcd and leasehold. Status codes, error texts and responses must
  * be equal, apart from ids, terms, remaining TTLs and the differences in docs/reference/etcd-differences.md.
- * test/api/differential defines the requests and the allowed differences. Both clusters are recreated after a
+ * test/server/api/differential defines the requests and the allowed differences. Both clusters are recreated after a
  * difference that may have made their states diverge.
  */
 import { CommandLine } from '../../cluster/command-line.ts';
 import { ProcessCluster } from '../../cluster/launcher/cluster.ts';
-import { methodTypes, wireType } from '../../src/api/wire/codec.ts';
-import { toNumber } from '../../src/api/wire/int64.ts';
-import { wire } from '../../src/api/wire/messages.ts';
 import { Prng } from '../../src/base/prng.ts';
-import { skipReason } from '../../test/api/differential/comparable.ts';
-import { ComparedServer } from '../../test/api/differential/compared-server.ts';
-import { isSame, knownDifference } from '../../test/api/differential/known-differences.ts';
-import { RandomCalls, type Step } from '../../test/api/differential/random-calls.ts';
-import { classifyEncoding } from '../../test/api/wire/classify-encoding.ts';
-import type { Status } from '../../test/api/wire-client.ts';
+import { methodTypes, wireType } from '../../src/server/api/wire/codec.ts';
+import { toNumber } from '../../src/server/api/wire/int64.ts';
+import { wire } from '../../src/server/api/wire/messages.ts';
+import { skipReason } from '../../test/server/api/differential/comparable.ts';
+import { ComparedServer } from '../../test/server/api/differential/compared-server.ts';
+import { isSame, knownDifference } from '../../test/server/api/differential/known-differences.ts';
+import { RandomCalls, type Step } from '../../test/server/api/differential/random-calls.ts';
+import { classifyEncoding } from '../../test/server/api/wire/classify-encoding.ts';
+import type { Status } from '../../test/server/api/wire-client.ts';
 import { RealEtcd } from '../../test/support/real-etcd.ts';
 
 export interface CompareOptions {

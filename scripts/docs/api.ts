@@ -2,7 +2,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import protobuf from 'protobufjs';
-import { methods } from '../../src/schema/generated/methods.ts';
+import { methods } from '../../src/proto/generated/methods.ts';
 import { root } from '../steps.ts';
 import { code, paragraphs, prose, type Sections, table } from './markdown.ts';
 

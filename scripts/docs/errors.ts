@@ -1,7 +1,7 @@
 /** The error reference, from the server's error table and the client's mapping of it. */
 
-import { type ErrorName, errorTable } from '../../src/api/wire/errors.ts';
 import { CallFailure, toLeaseError } from '../../src/client/errors.ts';
+import { type ErrorName, errorTable } from '../../src/server/api/wire/errors.ts';
 import { codes } from '../../src/transport/rpc/status.ts';
 import { code, type Sections, table } from './markdown.ts';
 

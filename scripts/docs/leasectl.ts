@@ -1,9 +1,9 @@
 /** The leasectl reference, from the command definitions. */
-import { groups } from '../../src/cli/command-table.ts';
-import type { Command } from '../../src/cli/context.ts';
-import { exitCodes } from '../../src/cli/exit.ts';
-import type { Flag } from '../../src/cli/flags.ts';
-import { globalFlags } from '../../src/cli/global-flags.ts';
+import { groups } from '../../src/tools/cli/command-table.ts';
+import type { Command } from '../../src/tools/cli/context.ts';
+import { exitCodes } from '../../src/tools/cli/exit.ts';
+import type { Flag } from '../../src/tools/cli/flags.ts';
+import { globalFlags } from '../../src/tools/cli/global-flags.ts';
 import { code, codeBlock, paragraphs, prose, type Sections, table } from './markdown.ts';
 
 const exitMeanings: Readonly<Record<keyof typeof exitCodes, string>> = {

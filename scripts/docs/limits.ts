@@ -1,9 +1,9 @@
 /** The limits that clients can reach, with their values from the code. */
 
-import { type ErrorName, errorText } from '../../src/api/wire/errors.ts';
 import * as limits from '../../src/base/limits.ts';
-import { findFlag } from '../../src/ops/config/flags/flags.ts';
-import { batchBytesMax, batchCallsMax } from '../../src/schema/batch-limits.ts';
+import { batchBytesMax, batchCallsMax } from '../../src/proto/batch-limits.ts';
+import { type ErrorName, errorText } from '../../src/server/api/wire/errors.ts';
+import { findFlag } from '../../src/server/config/flags/flags.ts';
 import { code, type Sections, table } from './markdown.ts';
 
 const count = (value: number): string => value.toLocaleString('en-US');

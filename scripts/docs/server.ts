@@ -1,7 +1,7 @@
 /** The server reference, from the flag tables and the programs' help. */
 import { execFileSync } from 'node:child_process';
-import { type MemberFlag, namesAndAliases } from '../../src/ops/config/flags/definition.ts';
-import { memberFlags } from '../../src/ops/config/flags/flags.ts';
+import { type MemberFlag, namesAndAliases } from '../../src/server/config/flags/definition.ts';
+import { memberFlags } from '../../src/server/config/flags/flags.ts';
 import { root } from '../steps.ts';
 import { code, codeBlock, prose, type Sections, table } from './markdown.ts';
 

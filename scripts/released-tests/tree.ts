@@ -27,6 +27,8 @@ const entryPoints = [
   'src/embed/embed.ts',
   'src/cli/leasectl.ts',
 ];
+/** Where this tree has the files whose paths differ in the releases. */
+const movedFiles: Readonly<Record<string, string>> = { 'src/cli/leasectl.ts': 'src/tools/cli/leasectl.ts' };
 /** The client checks the classes of the first two, tests observe the third, and the last says where etcd is built. */
 const sharedModules = [
   'src/client/errors.ts',
@@ -48,7 +50,7 @@ export function prepareTree({ commit, release }: OldRelease): string {
   const archive = execFileSync('git', ['archive', commit], { cwd: root, maxBuffer: 2 ** 28 });
   execFileSync('tar', ['-xf', '-'], { cwd: home, input: archive });
   for (const path of [...entryPoints, ...sharedModules].filter((each) => existsSync(join(home, each)))) {
-    writeFileSync(join(home, path), `export * from ${JSON.stringify(join(root, path))};\n`);
+    writeFileSync(join(home, path), `export * from ${JSON.stringify(join(root, movedFiles[path] ?? path))};\n`);
   }
   const escapeDots = (text: string): string => text.replaceAll('.', '\\.');
   for (const path of filesWithRelease) {

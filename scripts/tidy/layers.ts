@@ -1,4 +1,4 @@
-/** Checks that the top-level folders of `src/` depend one way. Type imports count like any other. */
+/** Checks that the folders of `src/` depend one way. Type imports count like any other. */
 import { isBuiltin } from 'node:module';
 import { type Import, importsOf, type Problem, type Source } from './source.ts';
 
@@ -11,42 +11,52 @@ export interface Layer {
 
 const pure = (...uses: readonly string[]): Layer => ({ uses, pure: true });
 const impure = (...uses: readonly string[]): Layer => ({ uses, pure: false });
-const core = ['base', 'raft', 'store', 'lessor', 'state', 'node'];
+const core = ['base', 'core/raft', 'core/store', 'core/lessor', 'core/state', 'core/node'];
+const storage = ['storage/format', 'storage'];
+const client = ['client/listing', 'credentials', 'client'];
+const operation = ['server/log', 'server/config', 'server/metrics', 'server/process'];
 
-/** The folders of `src/`, lowest first. */
+/** The layers of `src/`, lowest first. A file belongs to the innermost folder that is listed. */
 const layers: ReadonlyMap<string, Layer> = new Map([
   ['base', pure()],
-  ['raft', pure('base')],
-  ['store', pure('base', 'raft')],
-  ['lessor', pure('base', 'raft', 'store')],
-  ['state', pure('base', 'raft', 'store', 'lessor')],
-  ['node', pure('base', 'raft', 'store', 'lessor', 'state')],
-  ['format', pure('base', 'raft', 'store')],
-  ['http2', pure('base')],
-  ['schema', pure()],
+  ['core/raft', pure('base')],
+  ['core/store', pure('base', 'core/raft')],
+  ['core/lessor', pure('base', 'core/raft', 'core/store')],
+  ['core/state', pure('base', 'core/raft', 'core/store', 'core/lessor')],
+  ['core/node', pure('base', 'core/raft', 'core/store', 'core/lessor', 'core/state')],
+  ['storage/format', pure('base', 'core/raft', 'core/store')],
+  ['transport/http2', pure('base')],
+  ['proto', pure()],
   ['platform', impure('base')],
-  ['listing', impure()],
-  ['diagnosis', impure('schema', 'listing')],
-  ['console', impure('schema', 'listing', 'diagnosis')],
-  ['client', impure('schema', 'listing')],
-  ['storage', impure('base', 'raft', 'store', 'state', 'format', 'platform')],
-  // It reads PEM files as the client does.
-  ['transport', impure('base', 'raft', 'store', 'node', 'http2', 'schema', 'platform', 'client')],
-  // It reads cluster files as the client does.
-  ['ops', impure('base', 'store', 'platform', 'listing', 'client', 'transport')],
-  ['api', impure(...core, 'http2', 'schema', 'platform', 'listing', 'transport', 'ops')],
+  ['credentials', impure()],
+  ['client/listing', impure()],
+  ['tools/diagnosis', impure('proto', 'client/listing')],
+  ['tools/console', impure('proto', 'client/listing', 'tools/diagnosis')],
+  ['client', impure('proto', 'credentials', 'client/listing')],
+  ['storage', impure('base', 'core/raft', 'core/store', 'core/state', 'storage/format', 'platform')],
+  [
+    'transport',
+    impure('base', 'core/raft', 'core/store', 'core/node', 'transport/http2', 'proto', 'platform', 'credentials'),
+  ],
+  ['server/log', impure('platform', 'client/listing')],
+  ['server/config', impure('base', 'platform', 'credentials', 'transport', 'server/log')],
+  ['server/metrics', impure('base', 'core/store', 'platform', 'transport', 'server/log')],
+  ['server/process', impure('platform', 'server/log')],
+  ['server/api', impure(...core, 'transport/http2', 'proto', 'platform', 'client/listing', 'transport', ...operation)],
   // A new member uses the client to query a discovery service.
-  ['server', impure(...core, 'format', 'schema', 'platform', 'client', 'storage', 'transport', 'ops', 'api')],
-  ['testing', impure(...core, 'format', 'platform', 'client', 'storage', 'transport', 'ops', 'api', 'server')],
+  [
+    'server',
+    impure(...core, 'proto', 'platform', 'credentials', 'client', ...storage, 'transport', ...operation, 'server/api'),
+  ],
+  ['testing', impure(...core, 'platform', 'client', ...storage, 'transport', ...operation, 'server/api', 'server')],
   // `leasectl log` and `leasectl snapshot` read a member's files, and `leasectl cert` writes its certificates.
   [
-    'cli',
-    impure('base', 'raft', 'format', 'schema', 'platform', 'listing', 'diagnosis', 'client', 'storage', 'transport'),
+    'tools/cli',
+    impure('base', 'core/raft', 'proto', 'platform', 'tools/diagnosis', ...client, ...storage, 'transport'),
   ],
   // It runs members as processes, and reads only the member list from their directories.
-  ['embed', impure('platform', 'client', 'storage')],
-  ['programs', impure('platform', 'client', 'transport', 'ops', 'server', 'cli')],
-  ['bin', impure('programs')],
+  ['embed', impure('platform', 'credentials', 'client', 'storage')],
+  ['bin', impure('platform', 'credentials', 'client', 'transport', ...operation, 'server', 'tools/cli')],
 ]);
 
 /** Checks that each folder uses only earlier ones, which rules out cycles, and that the core uses only the core. */
@@ -66,8 +76,8 @@ export function checkLayerOrder(table: ReadonlyMap<string, Layer>): readonly Pro
 }
 
 function layerFolder(path: string): string | undefined {
-  const [root, folder = ''] = path.split('/');
-  return root === 'src' && layers.has(folder) ? folder : undefined;
+  const [root, outer = '', inner = ''] = path.split('/');
+  return root === 'src' ? [`${outer}/${inner}`, outer].find((folder) => layers.has(folder)) : undefined;
 }
 
 export function isPure(path: string): boolean {
@@ -99,14 +109,15 @@ export function checkLayers(sources: readonly Source[]): readonly Problem[] {
 /** Folders of `src/` that `cluster/` may import from. It runs members as processes, and never imports the server. */
 const clusterUses: readonly string[] = [
   'base',
-  'storage',
-  'ops',
+  'storage/datadir',
+  'storage/fs',
+  'server/config',
   'platform',
   'transport/tls',
-  'api/wire',
-  'listing',
+  'server/api/wire',
+  'credentials',
   'client',
-  'cli/lock',
+  'tools/cli/lock',
 ];
 
 /** `cluster/` may import `src/`, and tests and scripts may import `cluster/`. */
@@ -152,7 +163,7 @@ function checkExternalImport(path: string, layer: Layer, imported: Import): stri
     return bare ? `Node modules are imported as node:${imported.specifier}` : undefined;
   }
   if (imported.specifier === 'node:zlib' && path === 'src/base/binary/crc.ts') return undefined;
-  if (imported.specifier === 'msgpackr/pack' && path === 'src/store/commands/msgpack.ts') return undefined;
+  if (imported.specifier === 'msgpackr/pack' && path === 'src/core/store/commands/msgpack.ts') return undefined;
   const what = imported.specifier.startsWith('node:') ? 'a Node module' : 'a package';
   return `imports ${what} (${imported.specifier}) in the pure core`;
 }

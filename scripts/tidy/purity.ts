@@ -103,7 +103,7 @@ function mutableReason(source: Source, declaration: ts.VariableDeclaration): str
     const text = value.getText(source.tree);
     if (text === 'new Uint8Array(0)') return undefined;
     // These are scratch buffers, which carry no state from one call to the next.
-    const isEncoder = text.startsWith('new Packr(') && source.path === 'src/store/commands/msgpack.ts';
+    const isEncoder = text.startsWith('new Packr(') && source.path === 'src/core/store/commands/msgpack.ts';
     const isInt64Scratch = /^new \w+Array\b/.test(text) && source.path === 'src/base/binary/int64.ts';
     return isEncoder || isInt64Scratch
       ? undefined

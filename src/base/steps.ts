@@ -25,7 +25,7 @@ export function valueCost(bytes: number): number {
 
 /**
  * A resumable computation, in which `yield` lets other work run. A read may yield `storeNotNeeded` once its remaining
- * steps only process what it has collected, so that a sweep need not wait for it (`store/mvcc/open-read.ts`).
+ * steps only process what it has collected, so that a sweep need not wait for it (`core/store/mvcc/open-read.ts`).
  */
 export type Steps<T> = Generator<'storeNotNeeded' | undefined, T, void>;
 

@@ -5,8 +5,6 @@
  * @module leasehold/client
  */
 
-import { formatIdentity } from '../listing/identity.ts';
-import type { LockHolder, LockInfo } from '../listing/read.ts';
 import { checkMethods } from './arguments/check.ts';
 import { type CompactOptions, Kv, type PutSettings } from './kv/kv.ts';
 import type { DeleteOptions, ListOptions, PutOptions, ReadOptions } from './kv/operations.ts';
@@ -15,6 +13,8 @@ import type { Deleted, KeyValue, Listing, Written } from './kv/results.ts';
 import { Txn } from './kv/txn.ts';
 import { LeaseClient } from './lease/lease-client.ts';
 import { Limiter } from './limiter.ts';
+import { formatIdentity } from './listing/identity.ts';
+import type { LockHolder, LockInfo } from './listing/read.ts';
 import { BlockerChecks } from './lock/blocker-checks.ts';
 import { Cleanup, deleteKeys } from './lock/cleanup.ts';
 import { WaitDiagnoses } from './lock/diagnosis.ts';
@@ -49,9 +49,6 @@ import { WatchStreamPool } from './watch/stream-pool.ts';
 import { View } from './watch/view.ts';
 import { Watch, type WatchOptions } from './watch/watch.ts';
 
-export type { JobRun } from '../listing/jobs.ts';
-export type { LockParticipant, LockQueue } from '../listing/queues.ts';
-export type { LockHolder, LockInfo } from '../listing/read.ts';
 export type { Instant } from './clock.ts';
 export type {
   JobRunMessage,
@@ -86,6 +83,9 @@ export type { Lease, LeaseLostEvent, LeaseOptions } from './lease/lease.ts';
 export type { Granted, GrantOptions, TimeToLive } from './lease/lease-calls.ts';
 export type { LeaseInfo, ScanLeasesOptions } from './lease/scan.ts';
 export type { LostReason, Renewed } from './lease/tracked-lease.ts';
+export type { JobRun } from './listing/jobs.ts';
+export type { LockParticipant, LockQueue } from './listing/queues.ts';
+export type { LockHolder, LockInfo } from './listing/read.ts';
 export type { CampaignOptions, Election, ElectionOptions } from './lock/election.ts';
 export type { Held } from './lock/held.ts';
 export type { HeldFor, HeldLocks } from './lock/held-locks.ts';

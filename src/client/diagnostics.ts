@@ -3,8 +3,8 @@
  * Callers check `hasSubscribers` before they do any work for a message.
  */
 import { channel } from 'node:diagnostics_channel';
-import type { JobRun } from '../listing/jobs.ts';
 import type { LeaseError } from './errors.ts';
+import type { JobRun } from './listing/jobs.ts';
 import type { Skipped } from './once/result.ts';
 
 /** Identifies the lock in a message. */

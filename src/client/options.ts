@@ -1,7 +1,8 @@
 /** Client options, with their defaults and validation. */
+
+import { clusterFileVariable } from '../credentials/cluster-file.ts';
 import { checkCall } from './arguments/check.ts';
 import { type Clock, systemClock } from './clock.ts';
-import { clusterFileVariable } from './cluster-file.ts';
 import { invalidArgument } from './errors.ts';
 import type { Connect } from './transport/channel.ts';
 import { ClusterFileSource } from './transport/cluster-file-source.ts';

@@ -3,9 +3,10 @@
  * member's shortage of space. Long-running calls retry it as they retry an outage. Connection events need not show it,
  * so one that lasts is reported with a warning.
  */
-import { escapeControls } from '../listing/escape.ts';
+
 import type { Core } from './core.ts';
 import { LeaseError } from './errors.ts';
+import { escapeControls } from './listing/escape.ts';
 
 /** A refusal that ends sooner, for example because the retry went to another member, causes no warning. */
 const warningDelayMs = 2_000;

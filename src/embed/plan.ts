@@ -1,7 +1,7 @@
 /** Chooses the names, directories and addresses of embedded members, and expresses them as flags. */
 import { join, resolve } from 'node:path';
-import { type ClusterFile, clusterFileVariable, isFileContents, readClusterFile } from '../client/cluster-file.ts';
 import { invalidArgument } from '../client/errors.ts';
+import { type ClusterFile, clusterFileVariable, isFileContents, readClusterFile } from '../credentials/cluster-file.ts';
 import { freePorts, listenError } from '../platform/free-ports.ts';
 import { PeerLinks } from '../platform/peer-links.ts';
 import { inspectDataDir } from '../storage/datadir/inspect.ts';

@@ -4,23 +4,23 @@
  * Invariants: S4 (failed syncs are never acknowledged).
  */
 import { snapshotRetryMs, snapshotRetryMsMax } from '../base/limits.ts';
-import type { Input } from '../node/input.ts';
-import type { Ports } from '../node/ports.ts';
-import type { Logger } from '../ops/log/logger.ts';
-import { fitsInMemory } from '../ops/memory.ts';
-import type { Metrics } from '../ops/metrics/metrics.ts';
-import { dataFormatOfEntries } from '../raft/confchange/membership.ts';
-import type { MemberId } from '../raft/entry.ts';
-import type { WriteCallback } from '../raft/wal.ts';
+import type { Input } from '../core/node/input.ts';
+import type { Ports } from '../core/node/ports.ts';
+import { dataFormatOfEntries } from '../core/raft/confchange/membership.ts';
+import type { MemberId } from '../core/raft/entry.ts';
+import type { WriteCallback } from '../core/raft/wal.ts';
+import { versionQuotaBytes } from '../core/store/quota.ts';
 import type { DiskRepair } from '../storage/repair.ts';
 import { readAhead } from '../storage/snapshot/read-ahead.ts';
 import { BackendUnreadableError } from '../storage/snapshot/source.ts';
 import { SnapshotRejectedError } from '../storage/snapshot/stage.ts';
 import type { MemberStorage } from '../storage/storage.ts';
-import { versionQuotaBytes } from '../store/quota.ts';
 import type { Peers } from '../transport/peer/peers.ts';
 import type { SnapshotReceiver } from '../transport/peer/snapshot-stream.ts';
+import type { Logger } from './log/logger.ts';
+import type { Metrics } from './metrics/metrics.ts';
 import { logDiagnostic } from './monitoring/diagnostics.ts';
+import { fitsInMemory } from './process/memory.ts';
 
 export interface HostPortsOptions {
   readonly self: MemberId;

@@ -3,10 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { type FlagSpec, type ParsedArgv, parseArgv, parseDurationMs } from '../base/argv.ts';
-import { ClusterFileError, type ListedMember, parseMembers, readClusterFile } from '../client/cluster-file.ts';
-import { describeArgvError, isOn } from '../ops/config/config.ts';
-import { isLocal } from '../ops/config/urls.ts';
-import { splitList } from '../ops/config/values.ts';
+import { ClusterFileError, type ListedMember, parseMembers, readClusterFile } from '../credentials/cluster-file.ts';
 import { ClusterAuthority } from '../transport/tls/cluster-authority.ts';
 import {
   describeFounders,
@@ -20,6 +17,9 @@ import {
 } from '../transport/tls/member-file.ts';
 import { TlsConfigError } from '../transport/tls/settings.ts';
 import { StagedFiles } from '../transport/tls/staged-files.ts';
+import { describeArgvError, isOn } from './config/config.ts';
+import { isLocal } from './config/urls.ts';
+import { splitList } from './config/values.ts';
 
 const help = `leasehold init: creates the files from which a secure cluster runs
 

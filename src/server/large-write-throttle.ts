@@ -6,11 +6,11 @@
  * Invariants: V6 (pending work is bounded).
  */
 
-import type { HostClock } from '../api/host-clock.ts';
-import { largeBytesMin } from '../node/input-queue.ts';
-import type { Node } from '../node/node.ts';
-import type { Command } from '../store/commands/command.ts';
-import { growthBytes, rewrittenBytes } from '../store/quota.ts';
+import { largeBytesMin } from '../core/node/input-queue.ts';
+import type { Node } from '../core/node/node.ts';
+import type { Command } from '../core/store/commands/command.ts';
+import { growthBytes, rewrittenBytes } from '../core/store/quota.ts';
+import type { HostClock } from './api/host-clock.ts';
 
 /** The backend is far behind when this many bytes are waiting to be written to it. */
 export const backlogBytesMax = 16 * 1024 * 1024;

@@ -1,10 +1,29 @@
 /** Implements `Member`: turns the API services' requests into node input and delivers the results. */
 
 import { randomBytes } from 'node:crypto';
-import { CatchUp } from '../api/catch-up.ts';
-import { type HostClock, hostClock } from '../api/host-clock.ts';
-import { LeaseCallers } from '../api/lease/callers.ts';
-import { LostLeases } from '../api/lease/lost-leases.ts';
+import type { Steps } from '../base/steps.ts';
+import { findNextToExpire } from '../core/lessor/primary/next-to-expire.ts';
+import type { Problem } from '../core/node/health/health.ts';
+import type { LeaseHistory } from '../core/node/lease-history.ts';
+import type { Node } from '../core/node/node.ts';
+import { LeaseQueryBatch } from '../core/node/requests/lease-query.ts';
+import type {
+  BarrierResponse,
+  ClientLeaseResponse,
+  ProposalResponse,
+  UnavailableReason,
+} from '../core/node/requests/response.ts';
+import { decodeMembership } from '../core/raft/confchange/membership.ts';
+import { type MemberId, NO_MEMBER } from '../core/raft/entry.ts';
+import type { WatchHub } from '../core/state/watch/hub.ts';
+import type { Command, LeaseId } from '../core/store/commands/command.ts';
+import type { Outcome } from '../core/store/commands/outcome.ts';
+import type { RaisedAlarm } from '../core/store/records/alarm-record.ts';
+import type { Scheduler } from '../platform/scheduler.ts';
+import { CatchUp } from './api/catch-up.ts';
+import { type HostClock, hostClock } from './api/host-clock.ts';
+import { LeaseCallers } from './api/lease/callers.ts';
+import { LostLeases } from './api/lease/lost-leases.ts';
 import type {
   Member,
   MemberEntry,
@@ -15,30 +34,11 @@ import type {
   MemberStatus,
   RequestContext,
   StateDigest,
-} from '../api/member.ts';
-import { UnavailableError } from '../api/wire/errors.ts';
-import type { Steps } from '../base/steps.ts';
-import { findNextToExpire } from '../lessor/primary/next-to-expire.ts';
-import type { Problem } from '../node/health/health.ts';
-import type { LeaseHistory } from '../node/lease-history.ts';
-import type { Node } from '../node/node.ts';
-import { LeaseQueryBatch } from '../node/requests/lease-query.ts';
-import type {
-  BarrierResponse,
-  ClientLeaseResponse,
-  ProposalResponse,
-  UnavailableReason,
-} from '../node/requests/response.ts';
-import { TcpAckProbe } from '../ops/tcp-ack-probe.ts';
-import type { Scheduler } from '../platform/scheduler.ts';
-import { decodeMembership } from '../raft/confchange/membership.ts';
-import { type MemberId, NO_MEMBER } from '../raft/entry.ts';
-import type { WatchHub } from '../state/watch/hub.ts';
-import type { Command, LeaseId } from '../store/commands/command.ts';
-import type { Outcome } from '../store/commands/outcome.ts';
-import type { RaisedAlarm } from '../store/schema/alarm-record.ts';
+} from './api/member.ts';
+import { UnavailableError } from './api/wire/errors.ts';
 import { LargeWriteThrottle } from './large-write-throttle.ts';
 import type { BackendMaintenance } from './maintenance/backend.ts';
+import { TcpAckProbe } from './process/tcp-ack-probe.ts';
 
 export interface LocalMemberOptions extends Omit<MemberOptions, 'newLeaseId' | 'minTtlSeconds' | 'minTtlMs'> {
   readonly clusterId: bigint;

@@ -1,14 +1,14 @@
 /** Tracks the applied member list, persists it to the MEMBERS file, and logs each change. */
 
-import type { Logger } from '../ops/log/logger.ts';
 import {
   decodeMembership,
   type MemberDescriptor,
   type Membership,
   membershipVersion,
-} from '../raft/confchange/membership.ts';
-import { isVoter } from '../raft/quorum.ts';
+} from '../core/raft/confchange/membership.ts';
+import { isVoter } from '../core/raft/quorum.ts';
 import type { MemberStorage } from '../storage/storage.ts';
+import type { Logger } from './log/logger.ts';
 
 export class MembershipTracker {
   #latest: Membership;

@@ -4,16 +4,9 @@
  */
 
 import { setImmediate as nextIteration } from 'node:timers/promises';
-import { loadTypes } from '../api/wire/codec.ts';
-import type { ClusterFileConfig } from '../ops/config/cluster-file.ts';
-import type { MemberConfig } from '../ops/config/config.ts';
-import { exitImmediately } from '../ops/exit.ts';
-import type { Logger } from '../ops/log/logger.ts';
-import { RecentLines } from '../ops/log/recent-lines.ts';
-import { setMemoryFlags } from '../ops/v8-flags.ts';
+import { emptyLog, initialLog } from '../core/raft/confchange/bootstrap.ts';
+import { encodeMembership } from '../core/raft/confchange/membership.ts';
 import { Scheduler } from '../platform/scheduler.ts';
-import { emptyLog, initialLog } from '../raft/confchange/bootstrap.ts';
-import { encodeMembership } from '../raft/confchange/membership.ts';
 import { bootMember } from '../storage/boot.ts';
 import { isBumpRequested } from '../storage/datadir/enrollment-files.ts';
 import { DataDirError } from '../storage/datadir/error.ts';
@@ -25,6 +18,7 @@ import { dataPaths } from '../storage/datadir/paths.ts';
 import { recordForced } from '../storage/force-new-cluster.ts';
 import { fsWalProvider } from '../storage/wal/fs-wal.ts';
 import { TlsConfigError } from '../transport/tls/settings.ts';
+import { loadTypes } from './api/wire/codec.ts';
 import { handleForceNewCluster } from './bootstrap/force-new-cluster.ts';
 import { resolveInitialCluster } from './bootstrap/initial-cluster.ts';
 import { joinCluster } from './bootstrap/join.ts';
@@ -38,10 +32,16 @@ import {
   restartingMember,
 } from './bootstrap/membership.ts';
 import { checkFitsInMemory, loaderThreadCount } from './bootstrap/memory-estimate.ts';
+import type { ClusterFileConfig } from './config/cluster-file.ts';
+import type { MemberConfig } from './config/config.ts';
 import { isUnusableData, prepareDataDir, recordServing } from './enrollment/data-dir.ts';
+import type { Logger } from './log/logger.ts';
+import { RecentLines } from './log/recent-lines.ts';
 import { loadCredentials } from './network/credentials.ts';
 import { checkAllPorts, checkClientPorts } from './network/listen.ts';
 import { openPeerPort } from './network/peer-port.ts';
+import { exitImmediately } from './process/exit.ts';
+import { setMemoryFlags } from './process/v8-flags.ts';
 import { RunningMember, type RunningMemberDeps } from './running-member.ts';
 import { StartupError } from './startup-error.ts';
 

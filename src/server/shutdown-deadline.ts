@@ -2,8 +2,9 @@
  * Limits the duration of a graceful shutdown. If a disk or peer hangs, the process exits with code 1 and names the step
  * that it was waiting for. The next start replays the WAL.
  */
-import { exitImmediately } from '../ops/exit.ts';
-import type { Logger } from '../ops/log/logger.ts';
+
+import type { Logger } from './log/logger.ts';
+import { exitImmediately } from './process/exit.ts';
 
 const stopMsMax = 5_000;
 

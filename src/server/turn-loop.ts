@@ -10,7 +10,7 @@
 
 import { turnGatherMsMax, turnPollsMax } from '../base/limits.ts';
 import { stepsMsMax } from '../base/steps.ts';
-import type { Node } from '../node/node.ts';
+import type { Node } from '../core/node/node.ts';
 import type { Scheduler } from '../platform/scheduler.ts';
 
 /**

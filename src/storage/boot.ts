@@ -7,12 +7,12 @@
  */
 
 import { randomInt } from 'node:crypto';
+import { decodeMembership, type Membership, membershipVersion } from '../core/raft/confchange/membership.ts';
+import type { Entry } from '../core/raft/entry.ts';
+import type { LoadedLog } from '../core/raft/wal.ts';
+import { StateMachine } from '../core/state/state-machine.ts';
+import { BACKEND_FORMAT } from '../core/store/records/meta-record.ts';
 import { Scheduler } from '../platform/scheduler.ts';
-import { decodeMembership, type Membership, membershipVersion } from '../raft/confchange/membership.ts';
-import type { Entry } from '../raft/entry.ts';
-import type { LoadedLog } from '../raft/wal.ts';
-import { StateMachine } from '../state/state-machine.ts';
-import { BACKEND_FORMAT } from '../store/schema/meta-record.ts';
 import { activateBackend, chooseBackend } from './backend/choose.ts';
 import { peekMeta } from './backend/leveldb/peek-meta.ts';
 import { LoadThreads, type WorkerCountPolicy } from './backend/load-threads.ts';

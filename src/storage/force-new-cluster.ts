@@ -11,16 +11,16 @@
 import { randomBytes } from 'node:crypto';
 import { rm } from 'node:fs/promises';
 import { promisify } from 'node:util';
-import { syncDirectory } from '../platform/files.ts';
-import { restoredClusterId } from '../raft/confchange/bootstrap.ts';
+import { restoredClusterId } from '../core/raft/confchange/bootstrap.ts';
 import {
   decodeMembership,
   encodeMembership,
   type MemberDescriptor,
   type Membership,
   membershipVersion,
-} from '../raft/confchange/membership.ts';
-import { type Entry, type MemberId, NO_MEMBER } from '../raft/entry.ts';
+} from '../core/raft/confchange/membership.ts';
+import { type Entry, type MemberId, NO_MEMBER } from '../core/raft/entry.ts';
+import { syncDirectory } from '../platform/files.ts';
 import { type BootOptions, type BootResult, bootMember } from './boot.ts';
 import { DataDirError, type DataDirErrorKind } from './datadir/error.ts';
 import { type DataPaths, type MemberPaths, memberPaths } from './datadir/paths.ts';

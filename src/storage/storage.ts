@@ -22,7 +22,7 @@
  * IDENTITY also records the data format. It is raised before anything in a newer format is written (D5), so that an
  * older release refuses to start instead of treating the data as damaged (S7).
  *
- * The WAL's encoding and recovery, and etcd's file format for backups, do no I/O and are in `src/format`.
+ * The WAL's encoding and recovery, and etcd's file format for backups, do no I/O and are in `src/storage/format`.
  *
  * `MemberStorage`, in this file, holds the open generation and switches to its successor. The node decides what to
  * write. A failed write is normally fatal (S4), except while the generation is known to be damaged, when memory may
@@ -41,20 +41,20 @@ import {
   versionFilesDataFormat,
 } from '../base/data-format.ts';
 import { logWaitingBytesMax } from '../base/limits.ts';
-import { syncDirectory } from '../platform/files.ts';
-import type { Scheduler } from '../platform/scheduler.ts';
 import {
   dataFormatOfEntries,
   dataFormatOfMembership,
   decodeMembership,
   type Membership,
   membershipVersion,
-} from '../raft/confchange/membership.ts';
-import type { Entry, Index, LogBase, WriteGroup } from '../raft/entry.ts';
-import type { SnapshotHeader } from '../raft/message.ts';
-import type { WriteCallback } from '../raft/wal.ts';
-import type { BackendBatch } from '../store/backend.ts';
-import { BACKEND_FORMAT } from '../store/schema/meta-record.ts';
+} from '../core/raft/confchange/membership.ts';
+import type { Entry, Index, LogBase, WriteGroup } from '../core/raft/entry.ts';
+import type { SnapshotHeader } from '../core/raft/message.ts';
+import type { WriteCallback } from '../core/raft/wal.ts';
+import type { BackendBatch } from '../core/store/backend.ts';
+import { BACKEND_FORMAT } from '../core/store/records/meta-record.ts';
+import { syncDirectory } from '../platform/files.ts';
+import type { Scheduler } from '../platform/scheduler.ts';
 import type { DiskBackend } from './backend/backend.ts';
 import { classifyBackendError, isCausedByDamage, isCausedByFullDisk } from './backend/errors.ts';
 import type { BackendQuarantine } from './backend/quarantine.ts';

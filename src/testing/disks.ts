@@ -4,20 +4,20 @@
  */
 import { byteString } from '../base/bytes.ts';
 import { Prng } from '../base/prng.ts';
-import { MemoryBackend } from '../format/memory-backend.ts';
-import { MemoryFiles } from '../format/memory-files.ts';
-import { MemoryWal } from '../format/memory-wal.ts';
-import type { NodeInitialState } from '../node/options.ts';
-import { emptyLog, initialLog } from '../raft/confchange/bootstrap.ts';
-import { decodeMembership } from '../raft/confchange/membership.ts';
-import type { Index, LogBase, MemberId, WriteGroup } from '../raft/entry.ts';
-import type { SnapshotHeader } from '../raft/message.ts';
-import type { SnapshotMeta } from '../raft/types.ts';
-import { loadState } from '../state/state-loader.ts';
-import { StateMachine } from '../state/state-machine.ts';
+import type { NodeInitialState } from '../core/node/options.ts';
+import { emptyLog, initialLog } from '../core/raft/confchange/bootstrap.ts';
+import { decodeMembership } from '../core/raft/confchange/membership.ts';
+import type { Index, LogBase, MemberId, WriteGroup } from '../core/raft/entry.ts';
+import type { SnapshotHeader } from '../core/raft/message.ts';
+import type { SnapshotMeta } from '../core/raft/types.ts';
+import { loadState } from '../core/state/state-loader.ts';
+import { StateMachine } from '../core/state/state-machine.ts';
+import type { BackendRecord } from '../core/store/backend.ts';
+import { BackendCorruption } from '../core/store/records/verifier.ts';
+import { MemoryBackend } from '../storage/format/memory-backend.ts';
+import { MemoryFiles } from '../storage/format/memory-files.ts';
+import { MemoryWal } from '../storage/format/memory-wal.ts';
 import { decodeSnapshotMeta } from '../storage/snapshot/meta.ts';
-import type { BackendRecord } from '../store/backend.ts';
-import { BackendCorruption } from '../store/schema/verifier.ts';
 
 /** The member to which the directory belongs. */
 export interface DirectoryOwner {

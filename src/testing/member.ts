@@ -1,17 +1,17 @@
 /** One member of a test cluster: the node, services and disks of a real member, in a restartable simulated process. */
 
-import { createServices } from '../api/services.ts';
-import { rpcError } from '../api/wire/errors.ts';
 import { Prng } from '../base/prng.ts';
-import type { Input } from '../node/input.ts';
-import type { Node } from '../node/node.ts';
-import { type NodeOptions, tickOptions } from '../node/options.ts';
-import type { PeerMessage } from '../node/peer-message.ts';
-import type { Ports } from '../node/ports.ts';
-import { Metrics } from '../ops/metrics/metrics.ts';
-import { computeMemberId, initialMembership } from '../raft/confchange/bootstrap.ts';
-import type { MemberId } from '../raft/entry.ts';
+import type { Input } from '../core/node/input.ts';
+import type { Node } from '../core/node/node.ts';
+import { type NodeOptions, tickOptions } from '../core/node/options.ts';
+import type { PeerMessage } from '../core/node/peer-message.ts';
+import type { Ports } from '../core/node/ports.ts';
+import { computeMemberId, initialMembership } from '../core/raft/confchange/bootstrap.ts';
+import type { MemberId } from '../core/raft/entry.ts';
+import { createServices } from '../server/api/services.ts';
+import { rpcError } from '../server/api/wire/errors.ts';
 import { LocalMember } from '../server/local-member.ts';
+import { Metrics } from '../server/metrics/metrics.ts';
 import type { Acceptor, ConnectionEnd, DropListener } from './connection.ts';
 import { type DirectoryOwner, Disks } from './disks.ts';
 import type { Host } from './host.ts';

@@ -6,10 +6,10 @@
  * that sent no response and applied no log entry. After those turns, `Driver` need not yield.
  */
 
-import type { Input } from '../node/input.ts';
-import { Node } from '../node/node.ts';
-import { ClientLeaseQuery, LeaseQueryBatch } from '../node/requests/lease-query.ts';
-import type { ClientLeaseResponse } from '../node/requests/response.ts';
+import type { Input } from '../core/node/input.ts';
+import { Node } from '../core/node/node.ts';
+import { ClientLeaseQuery, LeaseQueryBatch } from '../core/node/requests/lease-query.ts';
+import type { ClientLeaseResponse } from '../core/node/requests/response.ts';
 
 /** Wraps a batch of lease queries, such as renewals, to report each response. */
 class ObservedQueries extends LeaseQueryBatch {

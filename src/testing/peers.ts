@@ -4,9 +4,9 @@
  * transport. Inputs addressed to an earlier boot are dropped.
  */
 import { Prng } from '../base/prng.ts';
-import type { PeerMessage } from '../node/peer-message.ts';
-import type { MemberId } from '../raft/entry.ts';
-import type { SnapshotHeader } from '../raft/message.ts';
+import type { PeerMessage } from '../core/node/peer-message.ts';
+import type { MemberId } from '../core/raft/entry.ts';
+import type { SnapshotHeader } from '../core/raft/message.ts';
 import { defaultTimings } from '../transport/peer/timings.ts';
 import type { TestMember } from './member.ts';
 import type { Network } from './network.ts';

@@ -3,13 +3,13 @@
  * deadlines as the real gRPC server.
  */
 
-import type { CallContext } from '../api/call-context.ts';
-import type { Member } from '../api/member.ts';
-import { rpcError, toRpcError } from '../api/wire/errors.ts';
 import { receiveSlackBytes, watchStreamBufferBytesMax } from '../base/limits.ts';
 import type { Timer } from '../client/clock.ts';
 import { CallFailure } from '../client/errors.ts';
 import type { Metadata } from '../client/transport/channel.ts';
+import type { CallContext } from '../server/api/call-context.ts';
+import type { Member } from '../server/api/member.ts';
+import { rpcError, toRpcError } from '../server/api/wire/errors.ts';
 import {
   callUnary,
   type Incoming,

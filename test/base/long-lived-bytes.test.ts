@@ -1,9 +1,9 @@
 /** Long-lived buffers must not keep larger buffers alive. */
 import { expect, test } from 'vitest';
-import { toWatchSpec } from '../../src/api/wire/convert.ts';
-import { wire } from '../../src/api/wire/messages.ts';
 import { allocLongLived } from '../../src/base/bytes.ts';
-import { packCommands } from '../../src/store/commands/codec.ts';
+import { packCommands } from '../../src/core/store/commands/codec.ts';
+import { toWatchSpec } from '../../src/server/api/wire/convert.ts';
+import { wire } from '../../src/server/api/wire/messages.ts';
 
 test('allocLongLived allocates exactly the requested size', () => {
   for (const count of [1, 100, 1_000, 5_000, 100_000]) expect(allocLongLived(count).buffer.byteLength).toBe(count);

@@ -1,6 +1,6 @@
 /**
- * Tests the order of reservations and evictions (V6). `test/http2/uploads.test.ts` combines the budget with flow
- * control.
+ * Tests the order of reservations and evictions (V6). `test/transport/http2/uploads.test.ts` combines the budget with
+ * flow control.
  */
 import { expect, test } from 'vitest';
 import { Upload, type UploadAccount, UploadBudget } from '../../src/base/upload-budget.ts';

@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { beforeEach, expect, test } from 'vitest';
 import { freePorts } from '../../src/platform/free-ports.ts';
-import { Fixture, until } from '../api/wire-client.ts';
+import { Fixture, until } from '../server/api/wire-client.ts';
 import { tempDir } from '../support/temp.ts';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
@@ -74,7 +74,7 @@ test("a member sets V8's flags once its state is loaded", async () => {
 
 test.each([
   ['the bundle', [], 'dist/programs/leasectl.cjs'],
-  ['the source with --enable-source-maps', ['--enable-source-maps'], 'src/programs/leasectl.ts'],
+  ['the source with --enable-source-maps', ['--enable-source-maps'], 'src/bin/main/leasectl.ts'],
 ])('a stack trace names the function and its line in %s', (_where, flags, path) => {
   const script = `stream.Writable.prototype.write = () => { throw new Error('injected failure'); };
     require('./dist/bin/leasectl.js');`;

@@ -4,7 +4,7 @@
  * @module-tag slow
  */
 import { expect, test } from 'vitest';
-import { wire } from '../../src/api/wire/messages.ts';
+import { wire } from '../../src/server/api/wire/messages.ts';
 import { budgets, findExcesses, formatExcess } from './budgets.ts';
 import { clientCounts, countWork } from './count.ts';
 import { workloads } from './workloads.ts';

@@ -4,8 +4,8 @@
  * and counts are the same on every machine.
  */
 
-import type { CallContext } from '../../src/api/call-context.ts';
 import { gatherFreshMsMax } from '../../src/base/limits.ts';
+import type { CallContext } from '../../src/server/api/call-context.ts';
 import { planMembers } from '../../src/testing/member.ts';
 import { MessageReader } from '../../src/transport/grpc/framing.ts';
 import { totalLength } from '../../src/transport/rpc/framed-messages.ts';

@@ -1,13 +1,13 @@
 /** An instrumented member: the real node and services, on in-memory disks without latency. */
 
-import { hostClock } from '../../src/api/host-clock.ts';
-import { createServices } from '../../src/api/services.ts';
-import { groupSizeBytes } from '../../src/format/wal-group.ts';
-import { Node } from '../../src/node/node.ts';
-import type { PeerMessage } from '../../src/node/peer-message.ts';
-import { Metrics } from '../../src/ops/metrics/metrics.ts';
-import type { MemberId } from '../../src/raft/entry.ts';
+import { Node } from '../../src/core/node/node.ts';
+import type { PeerMessage } from '../../src/core/node/peer-message.ts';
+import type { MemberId } from '../../src/core/raft/entry.ts';
+import { hostClock } from '../../src/server/api/host-clock.ts';
+import { createServices } from '../../src/server/api/services.ts';
 import { LocalMember } from '../../src/server/local-member.ts';
+import { Metrics } from '../../src/server/metrics/metrics.ts';
+import { groupSizeBytes } from '../../src/storage/format/wal-group.ts';
 import { Disks } from '../../src/testing/disks.ts';
 import type { MemberPlan } from '../../src/testing/member.ts';
 import { createCountingScheduler } from '../../src/testing/scheduler.ts';

@@ -4,15 +4,15 @@
  * @module-tag slow
  */
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
-import { buildLargeResponse } from '../../src/api/wire/encode/large-kv-responses.ts';
-import type { LargeResponse } from '../../src/api/wire/encode/large-response.ts';
-import { StateMachine } from '../../src/state/state-machine.ts';
-import type { Command, Range, Txn } from '../../src/store/commands/command.ts';
-import type { RangeResult, TxnResult } from '../../src/store/commands/outcome.ts';
-import { Blocks } from '../../src/store/mvcc/memory/blocks.ts';
-import { KeyVersion } from '../../src/store/mvcc/memory/key-version.ts';
-import { VersionList } from '../../src/store/mvcc/memory/version-list.ts';
-import { compare, del, makeEntry, put, range, txn } from '../state/support/commands.ts';
+import { StateMachine } from '../../src/core/state/state-machine.ts';
+import type { Command, Range, Txn } from '../../src/core/store/commands/command.ts';
+import type { RangeResult, TxnResult } from '../../src/core/store/commands/outcome.ts';
+import { Blocks } from '../../src/core/store/mvcc/memory/blocks.ts';
+import { KeyVersion } from '../../src/core/store/mvcc/memory/key-version.ts';
+import { VersionList } from '../../src/core/store/mvcc/memory/version-list.ts';
+import { buildLargeResponse } from '../../src/server/api/wire/encode/large-kv-responses.ts';
+import type { LargeResponse } from '../../src/server/api/wire/encode/large-response.ts';
+import { compare, del, makeEntry, put, range, txn } from '../core/state/support/commands.ts';
 
 const keys = 20_000;
 const lease = 7n;

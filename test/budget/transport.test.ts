@@ -6,8 +6,8 @@ import { type AddressInfo, createServer, type Server, type Socket } from 'node:n
 import { buffer } from 'node:stream/consumers';
 import { afterEach, describe, expect, it } from 'vitest';
 import { until } from '../../cluster/launcher/poll.ts';
-import { transportErrors } from '../../src/api/wire/errors.ts';
 import { Scheduler } from '../../src/platform/scheduler.ts';
+import { transportErrors } from '../../src/server/api/wire/errors.ts';
 import { GrpcServer } from '../../src/transport/grpc/server.ts';
 import type { Outgoing, ServiceTable, Unary } from '../../src/transport/rpc/service.ts';
 import { createUploadAccount } from '../support/upload-account.ts';

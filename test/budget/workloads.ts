@@ -1,5 +1,5 @@
 /** The workloads that have a budget. */
-import { wire } from '../../src/api/wire/messages.ts';
+import { wire } from '../../src/server/api/wire/messages.ts';
 import type { CountedCluster, OpenStream } from './cluster.ts';
 import type { CountedMember } from './member.ts';
 

@@ -2,7 +2,7 @@
 import { onTestFinished, vi } from 'vitest';
 import type { Client } from '../../src/client/client.ts';
 import { getHeader } from '../../src/client/wire/codec.ts';
-import { AlarmAction, AlarmType } from '../../src/schema/generated/enums.ts';
+import { AlarmAction, AlarmType } from '../../src/proto/generated/enums.ts';
 
 export async function setAlarm(
   { core: { calls } }: Client,

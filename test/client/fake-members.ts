@@ -4,7 +4,7 @@ import { CallFailure, grpcCodes } from '../../src/client/errors.ts';
 import type { Channel, StreamCall, StreamSink } from '../../src/client/transport/channel.ts';
 import { calls } from '../../src/client/wire/calls.ts';
 import { decode, encode, type Sparse } from '../../src/client/wire/codec.ts';
-import type { RangeRequest, RangeResponse, WatchRequest, WatchResponse } from '../../src/schema/generated/messages.ts';
+import type { RangeRequest, RangeResponse, WatchRequest, WatchResponse } from '../../src/proto/generated/messages.ts';
 
 interface PendingTimer extends Timer {
   readonly atMs: number;

@@ -10,7 +10,7 @@ import { ProcessCluster } from '../../cluster/launcher/cluster.ts';
 import { retry } from '../../cluster/launcher/poll.ts';
 import { Client } from '../../src/client/client.ts';
 import { removePath } from '../../src/platform/files.ts';
-import { runLeasectl } from '../cli/run-leasectl.ts';
+import { runLeasectl } from '../tools/cli/run-leasectl.ts';
 import { settledDigests } from './support/helpers.ts';
 
 // Users' home directories have spaces and non-ASCII letters in their names.

@@ -4,7 +4,7 @@
  * @module-tag slow
  */
 import { expect, test } from 'vitest';
-import type { ProposalResponse } from '../../src/node/requests/response.ts';
+import type { ProposalResponse } from '../../src/core/node/requests/response.ts';
 import type { SimMember } from '../sim/cluster/member.ts';
 import type { CallRecord } from '../sim/history.ts';
 import { transferWhilePartitioned } from '../sim/scenarios/leadership.ts';

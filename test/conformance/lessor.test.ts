@@ -6,13 +6,13 @@
 import { expect, test } from 'vitest';
 import { expireCommandsInFlightMax, leasesPerCommandMax } from '../../src/base/limits.ts';
 import { Prng } from '../../src/base/prng.ts';
-import { StateMachine } from '../../src/state/state-machine.ts';
-import { PrimaryHarness } from '../lessor/primary/harness.ts';
-import { NodeHarness } from '../node/harness.ts';
+import { StateMachine } from '../../src/core/state/state-machine.ts';
+import { PrimaryHarness } from '../core/lessor/primary/harness.ts';
+import { NodeHarness } from '../core/node/harness.ts';
+import { del, MachineDriver, put, text } from '../core/state/support/commands.ts';
+import { readEvents } from '../core/state/support/compare.ts';
 import { modelCases, runModelCase } from '../sim/lease-model/cases.ts';
 import { LeaseModel } from '../sim/lease-model/model.ts';
-import { del, MachineDriver, put, text } from '../state/support/commands.ts';
-import { readEvents } from '../state/support/compare.ts';
 import { collectGarbage } from '../support/collect-garbage.ts';
 
 const expiredIds = (harness: PrimaryHarness): bigint[] =>

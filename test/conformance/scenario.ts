@@ -1,7 +1,7 @@
 /** A simulated cluster with helpers for the conformance tests. All invariant checks of the simulator are enabled. */
 
-import { NO_MEMBER } from '../../src/raft/entry.ts';
-import type { Command } from '../../src/store/commands/command.ts';
+import { NO_MEMBER } from '../../src/core/raft/entry.ts';
+import type { Command } from '../../src/core/store/commands/command.ts';
 import type { SimMember } from '../sim/cluster/member.ts';
 import type { CallRecord, ClientCall } from '../sim/history.ts';
 import { createFaultFreeSim } from '../sim/scenarios/fault-free.ts';

@@ -7,18 +7,16 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { ProcessCluster } from '../../cluster/launcher/cluster.ts';
 import type { MemberProcess } from '../../cluster/launcher/member-process.ts';
 import { retry } from '../../cluster/launcher/poll.ts';
-import type { Sparse } from '../../src/api/wire/codec.ts';
-import { toBigInt, toInt64, toNumber } from '../../src/api/wire/int64.ts';
+import { TcpProxy } from '../../src/platform/tcp-proxy.ts';
+import type { Sparse } from '../../src/server/api/wire/codec.ts';
+import { toBigInt, toInt64, toNumber } from '../../src/server/api/wire/int64.ts';
 import {
   type RequestOp,
   type TxnRequest,
   type WatchCreateRequest,
   type WatchResponse,
   wire,
-} from '../../src/api/wire/messages.ts';
-import { TcpProxy } from '../../src/platform/tcp-proxy.ts';
-import { type Fields, observe, plainCall } from '../api/plain-call.ts';
-import { bytes, text, type WireClient } from '../api/wire-client.ts';
+} from '../../src/server/api/wire/messages.ts';
 import {
   type GrpcConnection,
   openConnection,
@@ -27,6 +25,8 @@ import {
   settledDigests,
   TestClient,
 } from '../cluster/support/helpers.ts';
+import { type Fields, observe, plainCall } from '../server/api/plain-call.ts';
+import { bytes, text, type WireClient } from '../server/api/wire-client.ts';
 
 let cluster: ProcessCluster;
 let connections: GrpcConnection[] = [];

@@ -1,10 +1,10 @@
 /** The real protocol servers and services of a client port, on a member and sockets in memory. */
 import assert from 'node:assert/strict';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { Logins } from '../../src/api/auth/logins.ts';
-import { createProtocolServers } from '../../src/api/gateway/client-port.ts';
-import { Metrics } from '../../src/ops/metrics/metrics.ts';
-import { FakeMember } from '../api/fake-member.ts';
+import { Logins } from '../../src/server/api/auth/logins.ts';
+import { createProtocolServers } from '../../src/server/api/gateway/client-port.ts';
+import { Metrics } from '../../src/server/metrics/metrics.ts';
+import { FakeMember } from '../server/api/fake-member.ts';
 import { createUploadAccount } from '../support/upload-account.ts';
 import { MemorySocket } from './memory-socket.ts';
 import { failOnUncaught } from './uncaught.ts';

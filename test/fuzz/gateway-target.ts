@@ -4,8 +4,8 @@
  * is split.
  */
 import assert from 'node:assert/strict';
-import { JsonBody } from '../../src/api/gateway/json/body.ts';
-import { declaredMethods, httpPaths, lookupType, methodTypes } from '../../src/api/wire/codec.ts';
+import { JsonBody } from '../../src/server/api/gateway/json/body.ts';
+import { declaredMethods, httpPaths, lookupType, methodTypes } from '../../src/server/api/wire/codec.ts';
 import { runConnection } from './client-port.ts';
 import { joinRecords, splitRecords } from './records.ts';
 

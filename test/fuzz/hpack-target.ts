@@ -3,9 +3,9 @@
  * COMPRESSION_ERROR, and the result depends neither on the bytes around it nor on the cache of the previous block.
  */
 import assert from 'node:assert/strict';
-import { HpackDecoder } from '../../src/http2/hpack/decoder.ts';
-import { ConnectionError, errorCodes } from '../../src/http2/protocol.ts';
-import { RequestHeaders, RequestHeadersReader } from '../../src/http2/request-headers.ts';
+import { HpackDecoder } from '../../src/transport/http2/hpack/decoder.ts';
+import { ConnectionError, errorCodes } from '../../src/transport/http2/protocol.ts';
+import { RequestHeaders, RequestHeadersReader } from '../../src/transport/http2/request-headers.ts';
 import { joinRecords, splitRecords } from './records.ts';
 
 const padding = Buffer.alloc(8, 0xff);

@@ -5,11 +5,11 @@
  */
 import assert from 'node:assert/strict';
 import { gzipSync } from 'node:zlib';
-import { declaredMethods, methodTypes } from '../../src/api/wire/codec.ts';
 import { Prng } from '../../src/base/prng.ts';
-import { HpackDecoder } from '../../src/http2/hpack/decoder.ts';
-import { flags, frameTypes, preface } from '../../src/http2/protocol.ts';
-import { randomRequest } from '../api/random-requests.ts';
+import { declaredMethods, methodTypes } from '../../src/server/api/wire/codec.ts';
+import { HpackDecoder } from '../../src/transport/http2/hpack/decoder.ts';
+import { flags, frameTypes, preface } from '../../src/transport/http2/protocol.ts';
+import { randomRequest } from '../server/api/random-requests.ts';
 import { runConnection } from './client-port.ts';
 import { joinRecords, splitRecords } from './records.ts';
 

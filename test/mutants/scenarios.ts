@@ -2,10 +2,13 @@
  * Scripted scenarios by name. Each targets one kind of bug: it passes on the unmodified code and fails with the mutant.
  */
 
-import { authReenabled, passwordChanged, permissionRevoked } from '../api/auth/revocation-scenarios.ts';
-import { checkConflictingAppends } from '../raft/support/conflicting-appends.ts';
-import { checkFollowerCommits, checkWithheldAnnouncements } from '../raft/support/follower-commits.ts';
-import { shorterAppend } from '../raft/support/shorter-append.ts';
+import { checkConflictingAppends } from '../core/raft/support/conflicting-appends.ts';
+import { checkFollowerCommits, checkWithheldAnnouncements } from '../core/raft/support/follower-commits.ts';
+import { shorterAppend } from '../core/raft/support/shorter-append.ts';
+import { checkLeaseCacheInvalidation, runAuthModel } from '../core/state/auth/fixture.ts';
+import { checkTxnLeases } from '../core/state/support/leased-txns.ts';
+import { checkLeaseListing } from '../core/state/support/listed-leases.ts';
+import { authReenabled, passwordChanged, permissionRevoked } from '../server/api/auth/revocation-scenarios.ts';
 import { checkLaggingLeader } from '../sim/api/lagging-leader.ts';
 import { checkReturningMember } from '../sim/api/returning-member.ts';
 import { runUnusedLocks } from '../sim/api/unused-locks/run.ts';
@@ -71,9 +74,6 @@ import {
 } from '../sim/scenarios/renewal.ts';
 import { alarmChangesAfterRestart } from '../sim/scenarios/stored-alarm.ts';
 import { corruptGroupBeforeOthers, powerFailsDuringWrites } from '../sim/scenarios/wal.ts';
-import { checkLeaseCacheInvalidation, runAuthModel } from '../state/auth/fixture.ts';
-import { checkTxnLeases } from '../state/support/leased-txns.ts';
-import { checkLeaseListing } from '../state/support/listed-leases.ts';
 import { formatIsRaisedFirst, newerBackendIsPreserved } from '../storage/format-scenarios.ts';
 import { checkFreezeAcrossLeaders } from '../testing/freeze-scenario.ts';
 import { forgedBoot, forgedRemoval } from '../transport/peer/impostor-scripts.ts';

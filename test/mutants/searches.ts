@@ -5,7 +5,7 @@
 import { runBusyRound } from '../client/faults/busy-round.ts';
 import { generatePlan } from '../client/faults/plan.ts';
 import { runRound } from '../client/faults/round.ts';
-import { PrimarySimulation } from '../lessor/primary/simulation.ts';
+import { PrimarySimulation } from '../core/lessor/primary/simulation.ts';
 import { runApiSimulation } from '../sim/api/run.ts';
 import { runEnrollment } from '../sim/enrollment/run.ts';
 import { runJobs } from '../sim/once/run.ts';

@@ -14,7 +14,7 @@ vi.mock('node:os', async (original) => ({
 
 test.each(['darwin', 'win32'])('on %s, little free memory does not reject growth', async (platform) => {
   simulatePlatform(platform);
-  const { fitsInMemory } = await import('../../src/ops/memory.ts');
+  const { fitsInMemory } = await import('../../src/server/process/memory.ts');
   expect(fitsInMemory(2 * 2 ** 30)).toBe(true);
   expect(fitsInMemory(totalBytes)).toBe(false);
 });

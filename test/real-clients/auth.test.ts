@@ -5,11 +5,11 @@
  */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { userLines } from '../../scripts/compat/clients/etcdctl-user-lines.ts';
-import { wireType } from '../../src/api/wire/codec.ts';
 import { Prng } from '../../src/base/prng.ts';
+import { wireType } from '../../src/server/api/wire/codec.ts';
 import { codes } from '../../src/transport/rpc/status.ts';
-import type { Status } from '../api/wire-client.ts';
 import { type GrpcConnection, openConnection } from '../cluster/support/helpers.ts';
+import type { Status } from '../server/api/wire-client.ts';
 import { startEtcd, type Target } from '../support/etcd-cluster.ts';
 import { referenceEtcd } from '../support/etcd-programs.ts';
 import { runReferenceEtcdctl } from './run-reference-etcdctl.ts';

@@ -9,9 +9,9 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
 import { ProcessCluster } from '../../cluster/launcher/cluster.ts';
 import { retry } from '../../cluster/launcher/poll.ts';
-import { wire } from '../../src/api/wire/messages.ts';
-import { bytes, framed } from '../api/wire-client.ts';
+import { wire } from '../../src/server/api/wire/messages.ts';
 import { type GrpcConnection, openConnection, TestClient } from '../cluster/support/helpers.ts';
+import { bytes, framed } from '../server/api/wire-client.ts';
 import { tempDir } from '../support/temp.ts';
 import { checkPackages } from './targets.ts';
 

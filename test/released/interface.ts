@@ -1,6 +1,6 @@
 /** Lists what a built checkout offers to programs, one fact per line, by running it. */
 import { execFileSync } from 'node:child_process';
-import { readdirSync, readFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import protobuf from 'protobufjs';
@@ -60,7 +60,9 @@ function describeFlags(checkout: string) {
 }
 
 async function describeLeasectl(checkout: string) {
-  const load = (name: string) => import(pathToFileURL(join(checkout, `dist/cli/${name}.js`)).href);
+  // Up to 0.4.0, the folder is `dist/cli`.
+  const folder = existsSync(join(checkout, 'src/tools')) ? 'dist/tools/cli' : 'dist/cli';
+  const load = (name: string) => import(pathToFileURL(join(checkout, folder, `${name}.js`)).href);
   const [{ allCommands: commands }, { allGlobalFlags: globalFlags }] = await Promise.all([
     load('command-table'),
     load('global-flags'),

@@ -5,7 +5,7 @@
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { root } from '../../scripts/steps.ts';
-import { readConfig } from '../../src/ops/config/config.ts';
+import { readConfig } from '../../src/server/config/config.ts';
 import { oldReleases } from '../support/old-releases.ts';
 import { describeInterface } from './interface.ts';
 import { typeErrors } from './types.ts';

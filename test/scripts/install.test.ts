@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { ProcessCluster } from '../../cluster/launcher/cluster.ts';
-import { etcdVersion } from '../../src/ops/version.ts';
+import { etcdVersion } from '../../src/base/version.ts';
 import { freePorts } from '../../src/platform/free-ports.ts';
 import { cloneTo, gitMissing } from '../support/clone.ts';
 import { tempDir } from '../support/temp.ts';

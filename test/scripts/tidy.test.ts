@@ -19,7 +19,7 @@ function violations(files: Readonly<Record<string, string>>): readonly string[] 
 }
 
 /** The same for one file of the core. */
-const inCore = (code: string): readonly string[] => violations({ 'src/raft/log.ts': header + code });
+const inCore = (code: string): readonly string[] => violations({ 'src/core/raft/log.ts': header + code });
 
 describe('purity of the core', () => {
   it.each([
@@ -50,7 +50,7 @@ describe('purity of the core', () => {
   ])('rejects %s', (code, reason) => {
     const found = inCore(code);
     expect(
-      found.some((line) => line.includes(reason) && line.startsWith('src/raft/log.ts:')),
+      found.some((line) => line.includes(reason) && line.startsWith('src/core/raft/log.ts:')),
       found.join('\n'),
     ).toBe(true);
   });
@@ -70,7 +70,7 @@ describe('purity of the core', () => {
 
   it('names the line', () => {
     expect(inCore('\nexport const now = () => Date.now();')).toEqual([
-      'src/raft/log.ts:3 Date (no clock): not allowed in the pure core',
+      'src/core/raft/log.ts:3 Date (no clock): not allowed in the pure core',
     ]);
   });
 
@@ -78,7 +78,7 @@ describe('purity of the core', () => {
     expect(
       violations({
         'src/storage/wal/fs-wal.ts': `${header}import { open } from 'node:fs/promises';\nexport const f = async () => open('x');\n`,
-        'src/store/commands/msgpack.ts': `${header}import { Packr } from 'msgpackr/pack';\nexport const packr = new Packr();\n`,
+        'src/core/store/commands/msgpack.ts': `${header}import { Packr } from 'msgpackr/pack';\nexport const packr = new Packr();\n`,
         'src/base/binary/crc.ts': `${header}import { crc32 } from 'node:zlib';\nexport const crc = crc32;\n`,
       }),
     ).toEqual([]);
@@ -89,36 +89,36 @@ describe('layers', () => {
   const value = `${header}export const x = 1;\nexport type X = number;\n`;
   it('rejects imports from a higher or unrelated layer', () => {
     const found = violations({
-      'src/state/x.ts': value,
-      'src/node/node.ts': value,
-      'src/raft/a.ts': `${header}import { x } from '../state/x.ts';\nexport const a = x;\n`,
-      'src/base/b.ts': `${header}import { x } from '../node/node.ts';\nexport const b = x;\n`,
+      'src/core/state/x.ts': value,
+      'src/core/node/node.ts': value,
+      'src/core/raft/a.ts': `${header}import { x } from '../state/x.ts';\nexport const a = x;\n`,
+      'src/base/b.ts': `${header}import { x } from '../core/node/node.ts';\nexport const b = x;\n`,
     });
     expect(found).toEqual([
-      'src/base/b.ts:2 base must not import from node (src/node/node.ts)',
-      'src/raft/a.ts:2 raft must not import from state (src/state/x.ts)',
+      'src/base/b.ts:2 base must not import from core/node (src/core/node/node.ts)',
+      'src/core/raft/a.ts:2 core/raft must not import from core/state (src/core/state/x.ts)',
     ]);
   });
 
-  it('applies the rules of the top-level folder', () => {
+  it('applies the rules of the innermost listed folder', () => {
     const usesClock = `${header}export const now = () => Date.now();\n`;
     const found = violations({
       'src/storage/wal/a.ts': usesClock,
-      'src/format/b.ts': `${header}import { now } from '../storage/wal/a.ts';\nexport const b = now;\n`,
-      'src/format/nested/c.ts': usesClock,
+      'src/storage/format/b.ts': `${header}import { now } from '../wal/a.ts';\nexport const b = now;\n`,
+      'src/storage/format/nested/c.ts': usesClock,
     });
     expect(found).toEqual([
-      'src/format/b.ts:2 format must not import from storage (src/storage/wal/a.ts)',
-      'src/format/nested/c.ts:2 Date (no clock): not allowed in the pure core',
+      'src/storage/format/b.ts:2 storage/format must not import from storage (src/storage/wal/a.ts)',
+      'src/storage/format/nested/c.ts:2 Date (no clock): not allowed in the pure core',
     ]);
   });
 
   it('counts imports of types', () => {
     const found = violations({
-      'src/lessor/x.ts': value,
-      'src/store/a.ts': `${header}import type { X } from '../lessor/x.ts';\nexport type A = X;\n`,
+      'src/core/lessor/x.ts': value,
+      'src/core/store/a.ts': `${header}import type { X } from '../lessor/x.ts';\nexport type A = X;\n`,
     });
-    expect(found).toEqual(['src/store/a.ts:2 store must not import from lessor (src/lessor/x.ts)']);
+    expect(found).toEqual(['src/core/store/a.ts:2 core/store must not import from core/lessor (src/core/lessor/x.ts)']);
   });
 
   it('rejects a table that permits a cycle, or I/O below the core', () => {
@@ -137,19 +137,19 @@ describe('layers', () => {
     const found = violations({
       'src/client/a.ts': value,
       'src/client/b.ts': `${header}import { x } from '../testing/c.ts';\nexport const b = x;\n`,
-      'src/testing/c.ts': `${header}import { x } from '../node/n.ts';\nexport const c = x;\n`,
+      'src/testing/c.ts': `${header}import { x } from '../core/node/n.ts';\nexport const c = x;\n`,
       'src/testing/d.ts': `${header}import { x } from '../client/a.ts';\nexport const d = x;\n`,
-      'src/node/n.ts': value,
+      'src/core/node/n.ts': value,
     });
     expect(found).toEqual(['src/client/b.ts:2 client must not import from testing (src/testing/c.ts)']);
   });
 
   it('allows cluster/ to import lower layers, but not the server or tests', () => {
     const found = violations({
-      'src/storage/a.ts': value,
+      'src/storage/fs/a.ts': value,
       'src/server/b.ts': value,
       'test/c.ts': value,
-      'cluster/launcher/layout.ts': `${header}import { x } from '../../src/storage/a.ts';\nexport const c = x;\n`,
+      'cluster/launcher/layout.ts': `${header}import { x } from '../../src/storage/fs/a.ts';\nexport const c = x;\n`,
       'cluster/chaos/run.ts': `${header}import { x } from '../../src/server/b.ts';\nexport const c = x;\n`,
       'cluster/launcher/start.ts': `${header}import { x } from '../../test/c.ts';\nexport const c = x;\n`,
     });
@@ -177,12 +177,12 @@ describe('layers', () => {
       'src/attic/x.ts': value,
       'src/base/a.ts': value,
       'src/base/b.ts': `${header}import { x } from './a';\nexport const b = x;\n`,
-      'src/ops/c.ts': `${header}import { join } from 'path';\nexport const c = join;\n`,
+      'src/server/process/c.ts': `${header}import { join } from 'path';\nexport const c = join;\n`,
     });
     expect(found).toEqual([
       'src/attic/x.ts:1 folder is not in the table of scripts/tidy/layers.ts',
       'src/base/b.ts:2 imports ./a without its .ts extension',
-      'src/ops/c.ts:2 Node modules are imported as node:path',
+      'src/server/process/c.ts:2 Node modules are imported as node:path',
     ]);
   });
 
@@ -243,30 +243,30 @@ describe('invariants', () => {
   const page = (rows: string): string => `# Invariants\n\n| id | sentence | tests |\n|---|---|---|\n${rows}`;
   it('requires a row for every id used in src', () => {
     const found = violations({
-      'docs/internals/invariants.md': page('| R1 | one leader | `test/raft/log.test.ts` |\n'),
-      'src/raft/log.ts':
+      'docs/internals/invariants.md': page('| R1 | one leader | `test/core/raft/log.test.ts` |\n'),
+      'src/core/raft/log.ts':
         "/** Keeps R1 and R2; V8 is an engine. */\nassert(true, 'R9: next > match');\nassert(true, 'R1: yes');\n",
-      'test/raft/log.test.ts': header,
+      'test/core/raft/log.test.ts': header,
     });
     expect(found).toEqual([
-      'src/raft/log.ts:1 R2 is not in docs/internals/invariants.md',
-      'src/raft/log.ts:2 R9 is not in docs/internals/invariants.md',
+      'src/core/raft/log.ts:1 R2 is not in docs/internals/invariants.md',
+      'src/core/raft/log.ts:2 R9 is not in docs/internals/invariants.md',
     ]);
   });
 
   it('requires every row to name an existing test', () => {
     const found = violations({
       'docs/internals/invariants.md': page(
-        '| R1 | a | |\n| R2 | b | `test/gone.test.ts` |\n| R2 | c | `src/raft/log.ts` |\n',
+        '| R1 | a | |\n| R2 | b | `test/gone.test.ts` |\n| R2 | c | `src/core/raft/log.ts` |\n',
       ),
-      'src/raft/log.ts': '/** Keeps R2. */\n',
+      'src/core/raft/log.ts': '/** Keeps R2. */\n',
     });
     expect(found).toEqual([
       'docs/internals/invariants.md:5 R1: names no test',
       'docs/internals/invariants.md:5 R1: no header or assert in src/ names it',
       'docs/internals/invariants.md:6 R2: test test/gone.test.ts does not exist',
       'docs/internals/invariants.md:7 R2: listed twice',
-      'docs/internals/invariants.md:7 R2: src/raft/log.ts is not a test',
+      'docs/internals/invariants.md:7 R2: src/core/raft/log.ts is not a test',
     ]);
   });
 

@@ -1,6 +1,6 @@
 import { afterEach, expect, test, vi } from 'vitest';
 import { snapshotRetryMs } from '../../src/base/limits.ts';
-import type { Input } from '../../src/node/input.ts';
+import type { Input } from '../../src/core/node/input.ts';
 import { createHostPorts, type HostPortsOptions } from '../../src/server/host-ports.ts';
 import type { DiskBackend } from '../../src/storage/backend/backend.ts';
 import { BackendUnreadableError } from '../../src/storage/snapshot/source.ts';

@@ -3,15 +3,15 @@
  * @module-tag slow
  */
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import type { UnavailableError } from '../../src/api/wire/errors.ts';
 import { runToCompletion } from '../../src/base/steps.ts';
-import { largeBytesMin } from '../../src/node/input-queue.ts';
+import { largeBytesMin } from '../../src/core/node/input-queue.ts';
+import { preEncodeTxn } from '../../src/core/store/commands/codec.ts';
+import type { Command, Txn, TxnOp } from '../../src/core/store/commands/command.ts';
+import { precomputeGrowth } from '../../src/core/store/quota.ts';
+import type { UnavailableError } from '../../src/server/api/wire/errors.ts';
 import { backlogBytesMax, batchBytes } from '../../src/server/large-write-throttle.ts';
 import { LocalMember } from '../../src/server/local-member.ts';
-import { preEncodeTxn } from '../../src/store/commands/codec.ts';
-import type { Command, Txn, TxnOp } from '../../src/store/commands/command.ts';
-import { precomputeGrowth } from '../../src/store/quota.ts';
-import { NodeHarness } from '../node/harness.ts';
+import { NodeHarness } from '../core/node/harness.ts';
 
 beforeEach(() => void vi.useFakeTimers());
 afterEach(() => void vi.useRealTimers());

@@ -2,11 +2,11 @@
 
 import { setImmediate } from 'node:timers/promises';
 import { expect, test } from 'vitest';
-import { whenReadable } from '../../src/api/kv/read.ts';
 import { Scheduler } from '../../src/platform/scheduler.ts';
+import { whenReadable } from '../../src/server/api/kv/read.ts';
 import { LocalMember } from '../../src/server/local-member.ts';
-import { commandEntry, NodeHarness } from '../node/harness.ts';
-import { put } from '../state/support/commands.ts';
+import { commandEntry, NodeHarness } from '../core/node/harness.ts';
+import { put } from '../core/state/support/commands.ts';
 
 /** A follower that is writing a put to its WAL. `read` records the number of keys that a serializable read sees. */
 function followerWithPendingWrite() {

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import type { Logger } from '../../src/ops/log/logger.ts';
-import { encodeMembership, type Membership } from '../../src/raft/confchange/membership.ts';
+import { encodeMembership, type Membership } from '../../src/core/raft/confchange/membership.ts';
+import type { Logger } from '../../src/server/log/logger.ts';
 import { MembershipTracker } from '../../src/server/membership-tracker.ts';
 
 function list(number: number, voters: readonly bigint[], learners: readonly bigint[] = [], host = 'h'): Membership {

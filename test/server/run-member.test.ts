@@ -4,20 +4,20 @@
  */
 import { setImmediate as turn } from 'node:timers/promises';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { WalRecovery } from '../../src/format/wal-recovery.ts';
-import { Applier } from '../../src/node/applier.ts';
-import { type MemberConfig, readConfig } from '../../src/ops/config/config.ts';
-import { openLogDestinations } from '../../src/ops/log/destinations.ts';
-import { createLogger } from '../../src/ops/log/logger.ts';
+import { Applier } from '../../src/core/node/applier.ts';
+import { StateMachine } from '../../src/core/state/state-machine.ts';
 import { freePorts } from '../../src/platform/free-ports.ts';
+import { type MemberConfig, readConfig } from '../../src/server/config/config.ts';
+import { openLogDestinations } from '../../src/server/config/log-destinations.ts';
+import { createLogger } from '../../src/server/log/logger.ts';
 import * as peerPorts from '../../src/server/network/peer-port.ts';
 import { runMember } from '../../src/server/run-member.ts';
-import { StateMachine } from '../../src/state/state-machine.ts';
+import { WalRecovery } from '../../src/storage/format/wal-recovery.ts';
 import { collectGarbage } from '../support/collect-garbage.ts';
 import { tempDir } from '../support/temp.ts';
 
 // Otherwise the shutdown deadline would exit the test process.
-vi.mock('../../src/ops/exit.ts', () => ({ exitImmediately: vi.fn() }));
+vi.mock('../../src/server/process/exit.ts', () => ({ exitImmediately: vi.fn() }));
 
 const errorLog = createLogger('error', 'json', (formatGap) => openLogDestinations(['stderr'], formatGap));
 

@@ -1,7 +1,7 @@
 /** The deadline of a graceful shutdown. */
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import type { exitImmediately } from '../../src/ops/exit.ts';
-import { createLogger } from '../../src/ops/log/logger.ts';
+import { createLogger } from '../../src/server/log/logger.ts';
+import type { exitImmediately } from '../../src/server/process/exit.ts';
 import { ShutdownDeadline } from '../../src/server/shutdown-deadline.ts';
 
 beforeEach(() => void vi.useFakeTimers());

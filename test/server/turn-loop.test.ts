@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { turnGatherMsMax, turnPollsMax } from '../../src/base/limits.ts';
 import { stepsMsMax } from '../../src/base/steps.ts';
-import type { Node } from '../../src/node/node.ts';
+import type { Node } from '../../src/core/node/node.ts';
 import { Scheduler } from '../../src/platform/scheduler.ts';
 import { emptyPollTurnsMax, probePeriodTurns, TurnLoop } from '../../src/server/turn-loop.ts';
 

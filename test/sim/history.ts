@@ -2,8 +2,8 @@
  * The records that checkers read: what clients observed, and what the log contains. The simulation creates each record
  * once and completes it in place.
  */
-import type { ClientLeaseResponse, UnavailableReason } from '../../src/node/requests/response.ts';
-import type { Entry } from '../../src/raft/entry.ts';
+import type { ClientLeaseResponse, UnavailableReason } from '../../src/core/node/requests/response.ts';
+import type { Entry } from '../../src/core/raft/entry.ts';
 import type {
   Command,
   Compact,
@@ -14,9 +14,9 @@ import type {
   Range,
   Revoke,
   Txn,
-} from '../../src/store/commands/command.ts';
-import type { AppliedCommand, Outcome, RangeResult, RejectionReason } from '../../src/store/commands/outcome.ts';
-import type { EventView } from '../../src/store/mvcc/events.ts';
+} from '../../src/core/store/commands/command.ts';
+import type { AppliedCommand, Outcome, RangeResult, RejectionReason } from '../../src/core/store/commands/outcome.ts';
+import type { EventView } from '../../src/core/store/mvcc/events.ts';
 
 /** A client request with concrete IDs, keys and values. Put values are unique within a run. */
 export type ClientCall =

@@ -2,12 +2,12 @@
  * The interface through which the simulation reports events to the checkers, which throw a `Violation` on failure.
  * Calls are synchronous and in order of simulation time. They must be cheap, with no scan per event.
  */
-import type { Node } from '../../src/node/node.ts';
-import type { PeerMessage } from '../../src/node/peer-message.ts';
-import type { Diagnostic } from '../../src/node/ports.ts';
-import type { Entry, HardState, Index, LogBase, MemberId, Term, WriteGroup } from '../../src/raft/entry.ts';
-import type { AppliedCommand, Outcome } from '../../src/store/commands/outcome.ts';
-import type { EventView } from '../../src/store/mvcc/events.ts';
+import type { Node } from '../../src/core/node/node.ts';
+import type { PeerMessage } from '../../src/core/node/peer-message.ts';
+import type { Diagnostic } from '../../src/core/node/ports.ts';
+import type { Entry, HardState, Index, LogBase, MemberId, Term, WriteGroup } from '../../src/core/raft/entry.ts';
+import type { AppliedCommand, Outcome } from '../../src/core/store/commands/outcome.ts';
+import type { EventView } from '../../src/core/store/mvcc/events.ts';
 import type { CallRecord, LockRecord, WatchRecord } from './history.ts';
 import type { Fault } from './schedule/schedule.ts';
 

@@ -5,10 +5,10 @@
  */
 import { oldestDataFormat } from '../../src/base/data-format.ts';
 import { Prng } from '../../src/base/prng.ts';
-import type { PeerMessage } from '../../src/node/peer-message.ts';
-import { initialLog, initialMembership } from '../../src/raft/confchange/bootstrap.ts';
-import type { Entry, MemberId } from '../../src/raft/entry.ts';
-import type { AppliedCommand } from '../../src/store/commands/outcome.ts';
+import type { PeerMessage } from '../../src/core/node/peer-message.ts';
+import { initialLog, initialMembership } from '../../src/core/raft/confchange/bootstrap.ts';
+import type { Entry, MemberId } from '../../src/core/raft/entry.ts';
+import type { AppliedCommand } from '../../src/core/store/commands/outcome.ts';
 import { type Hello, localPeerInfo, newestPeerProtocol } from '../../src/transport/peer/handshake/hello.ts';
 import { checkDialer, isFatal } from '../../src/transport/peer/handshake/validate.ts';
 import { Clients } from './clients/clients.ts';

@@ -7,8 +7,8 @@ import { cp, readdir, readFile, rm, truncate, writeFile } from 'node:fs/promises
 import { join } from 'node:path';
 import { beforeAll, describe, expect, test, vi } from 'vitest';
 import { Prng } from '../../src/base/prng.ts';
+import { StateLoader } from '../../src/core/state/state-loader.ts';
 import { Scheduler } from '../../src/platform/scheduler.ts';
-import { StateLoader } from '../../src/state/state-loader.ts';
 import { LoadThreads } from '../../src/storage/backend/load-threads.ts';
 import { readBackend } from '../../src/storage/backend/open.ts';
 import { formatChecksummed } from '../../src/storage/datadir/checksummed-text.ts';

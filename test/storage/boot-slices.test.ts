@@ -3,19 +3,19 @@
  * @module-tag slow
  */
 import { afterEach, expect, test, vi } from 'vitest';
-import { decodeEntries } from '../../src/format/wal-group.ts';
-import { copyIfSparse } from '../../src/format/wal-recovery.ts';
+import { StateLoader } from '../../src/core/state/state-loader.ts';
+import { KeyIndex } from '../../src/core/store/mvcc/key-index.ts';
 import { Scheduler } from '../../src/platform/scheduler.ts';
-import { StateLoader } from '../../src/state/state-loader.ts';
 import { DiskBackend } from '../../src/storage/backend/backend.ts';
 import { peekMeta } from '../../src/storage/backend/leveldb/peek-meta.ts';
 import { VarintReader } from '../../src/storage/backend/leveldb/varint-reader.ts';
-import { KeyIndex } from '../../src/store/mvcc/key-index.ts';
-import { put } from '../state/support/commands.ts';
+import { decodeEntries } from '../../src/storage/format/wal-group.ts';
+import { copyIfSparse } from '../../src/storage/format/wal-recovery.ts';
+import { put } from '../core/state/support/commands.ts';
 import { BackendFixture } from './backend/version-files/fixture.ts';
 import { boot, entryAt, freshMember, run } from './test-member.ts';
 
-vi.mock('../../src/format/wal-group.ts', { spy: true });
+vi.mock('../../src/storage/format/wal-group.ts', { spy: true });
 afterEach(() => void vi.restoreAllMocks());
 
 /** Counts the calls of a spy during `work`: the total, and the maximum in one event loop iteration. */

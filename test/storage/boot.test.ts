@@ -1,8 +1,8 @@
 import { cp, mkdir, readdir, rename, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { emptyLog } from '../../src/raft/confchange/bootstrap.ts';
-import type { Membership } from '../../src/raft/confchange/membership.ts';
+import { emptyLog } from '../../src/core/raft/confchange/bootstrap.ts';
+import type { Membership } from '../../src/core/raft/confchange/membership.ts';
 import { readIdentity, writeIdentity } from '../../src/storage/datadir/identity.ts';
 import { createMember, memberExists } from '../../src/storage/datadir/member.ts';
 import { readMembers, writeMembers } from '../../src/storage/datadir/members-file.ts';

@@ -5,14 +5,14 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import type { BackendRecord } from '../../src/core/store/backend.ts';
+import { sealRecord } from '../../src/core/store/records/records.ts';
 import { Scheduler } from '../../src/platform/scheduler.ts';
 import { peekMeta } from '../../src/storage/backend/leveldb/peek-meta.ts';
 import { DataDirError } from '../../src/storage/datadir/error.ts';
 import { readIdentity } from '../../src/storage/datadir/identity.ts';
 import { createMember } from '../../src/storage/datadir/member.ts';
 import { type DataPaths, dataPaths, memberPaths } from '../../src/storage/datadir/paths.ts';
-import type { BackendRecord } from '../../src/store/backend.ts';
-import { sealRecord } from '../../src/store/schema/records.ts';
 import { hashFiles } from './hash-files.ts';
 import { downgradeBackend, readMetaRecord, writeInto } from './legacy-backend.ts';
 import { boot, createOptions, entryAt, memberGeneration, run, writeBackend } from './test-member.ts';

@@ -1,9 +1,9 @@
 /** Rewrites a backend on disk in the format used before release 0.1.0. */
 
+import type { BackendOp, BackendRecord } from '../../src/core/store/backend.ts';
 import { Scheduler } from '../../src/platform/scheduler.ts';
 import { DiskBackend } from '../../src/storage/backend/backend.ts';
-import type { BackendOp, BackendRecord } from '../../src/store/backend.ts';
-import { toLegacyMeta } from '../state/support/legacy-backend.ts';
+import { toLegacyMeta } from '../core/state/support/legacy-backend.ts';
 
 /** Writes directly to a closed backend. */
 export async function writeInto(directory: string, ops: readonly BackendOp[]): Promise<void> {

@@ -4,7 +4,8 @@ import { join } from 'node:path';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { fileFaults, listFiles } from '../../cluster/chaos/damage/file-faults.ts';
 import { Prng } from '../../src/base/prng.ts';
-import { loadState } from '../../src/state/state-loader.ts';
+import { loadState } from '../../src/core/state/state-loader.ts';
+import { unpackRecords } from '../../src/core/store/records/version-pack.ts';
 import { LevelStore } from '../../src/storage/backend/leveldb/store.ts';
 import * as ownerFile from '../../src/storage/backend/owner-file.ts';
 import { nextBoot, readIdentity, writeIdentity } from '../../src/storage/datadir/identity.ts';
@@ -13,7 +14,6 @@ import { dataPaths } from '../../src/storage/datadir/paths.ts';
 import { recordForced, wasForced } from '../../src/storage/force-new-cluster.ts';
 import * as space from '../../src/storage/fs/space.ts';
 import * as levelMetadata from '../../src/storage/scrub/level-metadata.ts';
-import { unpackRecords } from '../../src/store/schema/version-pack.ts';
 import { scratchDirectory } from './scratch.ts';
 import {
   boot,

@@ -3,16 +3,16 @@
  * writes the backend.
  */
 
-import { initialLog, initialMembership } from '../../src/raft/confchange/bootstrap.ts';
-import type { Entry, WriteGroup } from '../../src/raft/entry.ts';
-import { StateMachine } from '../../src/state/state-machine.ts';
+import { initialLog, initialMembership } from '../../src/core/raft/confchange/bootstrap.ts';
+import type { Entry, WriteGroup } from '../../src/core/raft/entry.ts';
+import { StateMachine } from '../../src/core/state/state-machine.ts';
+import type { BackendBatch, BackendRecord } from '../../src/core/store/backend.ts';
+import { encodeCommand, packCommands } from '../../src/core/store/commands/codec.ts';
 import { type BootOptions, type BootResult, bootMember } from '../../src/storage/boot.ts';
 import { type CreateMemberOptions, createMember } from '../../src/storage/datadir/member.ts';
 import { type DataPaths, dataPaths, generationPaths } from '../../src/storage/datadir/paths.ts';
 import type { MemberStorage } from '../../src/storage/storage.ts';
 import { fsWalProvider } from '../../src/storage/wal/fs-wal.ts';
-import type { BackendBatch, BackendRecord } from '../../src/store/backend.ts';
-import { encodeCommand, packCommands } from '../../src/store/commands/codec.ts';
 import { scratchDirectory } from './scratch.ts';
 
 export const memberId = 7n;

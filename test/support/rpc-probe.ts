@@ -6,10 +6,10 @@ import { request as httpRequest, type IncomingMessage } from 'node:http';
 import { request as httpsRequest } from 'node:https';
 import { createInterface } from 'node:readline';
 import * as grpc from '@grpc/grpc-js';
-import { jsonToProtobuf } from '../../src/api/gateway/json/decode.ts';
-import { protobufToJson } from '../../src/api/gateway/json/encode.ts';
-import { JsonTypes } from '../../src/api/gateway/json/schema.ts';
-import { declaredMethods, httpPaths, methodTypes } from '../../src/api/wire/codec.ts';
+import { jsonToProtobuf } from '../../src/server/api/gateway/json/decode.ts';
+import { protobufToJson } from '../../src/server/api/gateway/json/encode.ts';
+import { JsonTypes } from '../../src/server/api/gateway/json/schema.ts';
+import { declaredMethods, httpPaths, methodTypes } from '../../src/server/api/wire/codec.ts';
 
 export const transports = ['gRPC', 'JSON'] as const;
 export type Transport = (typeof transports)[number];

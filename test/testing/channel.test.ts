@@ -1,11 +1,11 @@
 /** Tests that the in-memory channel returns the same gRPC codes and messages as the real one. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { wire } from '../../src/api/wire/messages.ts';
 import { CallFailure } from '../../src/client/errors.ts';
 import type { Channel, StreamCall } from '../../src/client/transport/channel.ts';
 import { grpcConnect } from '../../src/client/transport/grpc-channel.ts';
+import { wire } from '../../src/server/api/wire/messages.ts';
 import { TestCluster } from '../../src/testing/test-cluster.ts';
-import { Fixture } from '../api/wire-client.ts';
+import { Fixture } from '../server/api/wire-client.ts';
 
 let fixture: Fixture;
 let cluster: TestCluster;

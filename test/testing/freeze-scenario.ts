@@ -1,8 +1,8 @@
 /** Scenarios for L17: a freeze that outlives its leader, and an expire command that is applied after a freeze. */
-import { StateMachine } from '../../src/state/state-machine.ts';
+import { StateMachine } from '../../src/core/state/state-machine.ts';
 import { TestCluster } from '../../src/testing/test-cluster.ts';
+import { MachineDriver } from '../core/state/support/commands.ts';
 import { fail } from '../sim/checks/fail.ts';
-import { MachineDriver } from '../state/support/commands.ts';
 
 const freezeMs = 30_000;
 /** Restarted members lose track of some elapsed time: part of the freeze, and half of the lease's TTL. */

@@ -1,7 +1,7 @@
 /** What happened in a run, in bounded memory. Times are in ms since its start. */
 import type { Readable } from 'node:stream';
 import { stripVTControlCharacters } from 'node:util';
-import { escapeControls } from '../../../src/listing/escape.ts';
+import { escapeControls } from '../../../src/client/listing/escape.ts';
 import { nowMs } from '../now.ts';
 import { formatClock } from '../timeline.ts';
 

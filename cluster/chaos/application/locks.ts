@@ -1,8 +1,8 @@
 /** Follows the locks and elections of the application from the events of their keys. Times are the journal's. */
 import type { DeleteEvent, KeyValue } from '../../../src/client/client.ts';
-import { decodeIdentity, type Identity } from '../../../src/listing/identity.ts';
-import { jobKeyPrefix } from '../../../src/listing/jobs.ts';
-import { isAdmitted, type LockMode, parseLockKey } from '../../../src/listing/lock-key.ts';
+import { decodeIdentity, type Identity } from '../../../src/client/listing/identity.ts';
+import { jobKeyPrefix } from '../../../src/client/listing/jobs.ts';
+import { isAdmitted, type LockMode, parseLockKey } from '../../../src/client/listing/lock-key.ts';
 import { Activity } from './activity.ts';
 
 /** A holder or a waiter. */

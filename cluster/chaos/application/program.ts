@@ -1,10 +1,10 @@
 /** `leasehold-cluster --chaos`: starts a temporary cluster, tests an application on it, and writes the report. */
 import { accessSync, constants, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { startProcess } from '../../../src/cli/lock/subprocess.ts';
-import type { JobState } from '../../../src/cli/lock/supervision.ts';
-import { escapeControls } from '../../../src/listing/escape.ts';
+import { escapeControls } from '../../../src/client/listing/escape.ts';
 import { treeEnvironment } from '../../../src/platform/process-tree.ts';
+import { startProcess } from '../../../src/tools/cli/lock/subprocess.ts';
+import type { JobState } from '../../../src/tools/cli/lock/supervision.ts';
 import { ProcessCluster } from '../../launcher/cluster.ts';
 import type { StartContext } from '../../launcher/start.ts';
 import { type Options, parseOptions } from './options.ts';

@@ -1,5 +1,5 @@
 /** Renders the result of a run as text and as an HTML page. */
-import { escapeControls } from '../../../src/listing/escape.ts';
+import { escapeControls } from '../../../src/client/listing/escape.ts';
 import { Chart, escapeHtml } from '../chart.ts';
 import { renderPage } from '../page.ts';
 import { formatClock } from '../timeline.ts';

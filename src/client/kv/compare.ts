@@ -1,5 +1,5 @@
 /** Builds transaction conditions, which compare one key, or every key of a range, with a constant. */
-import { CompareResult } from '../../schema/generated/enums.ts';
+import { CompareResult } from '../../proto/generated/enums.ts';
 import { checkMethods } from '../arguments/check.ts';
 import {
   checkNonNegativeInt64,

@@ -1,7 +1,7 @@
 /** Transaction conditions (etcd's `Compare`) in their wire form. */
 
-import { CompareResult, CompareTarget } from '../../schema/generated/enums.ts';
-import type { Compare } from '../../schema/generated/messages.ts';
+import { CompareResult, CompareTarget } from '../../proto/generated/enums.ts';
+import type { Compare } from '../../proto/generated/messages.ts';
 import type { Sparse } from '../wire/codec.ts';
 
 /** A condition for `client.txn().if(guard)`, true if all its comparisons are. Keys include the client's namespace. */

@@ -2,7 +2,7 @@
  * Builds key-value operations, each a request and a function that converts its response. Single calls and transactions
  * share them.
  */
-import { SortOrder, SortTarget as WireSortTarget } from '../../schema/generated/enums.ts';
+import { SortOrder, SortTarget as WireSortTarget } from '../../proto/generated/enums.ts';
 import type {
   DeleteRangeRequest,
   DeleteRangeResponse,
@@ -10,7 +10,7 @@ import type {
   PutResponse,
   RangeRequest,
   RangeResponse,
-} from '../../schema/generated/messages.ts';
+} from '../../proto/generated/messages.ts';
 import { invalidArgument } from '../errors.ts';
 import {
   type Codec,

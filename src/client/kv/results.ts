@@ -3,7 +3,7 @@
  * undecodable value does not fail the list or watch that contains it.
  */
 
-import type { KeyValue as WireKeyValue } from '../../schema/generated/messages.ts';
+import type { KeyValue as WireKeyValue } from '../../proto/generated/messages.ts';
 import { type Codec, decodeUtf8, json, withoutNamespace } from '../values.ts';
 
 export interface DecodeOptions<T> {

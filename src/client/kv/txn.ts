@@ -3,7 +3,7 @@
  * writes is sent once; a read-only one is retried like any read.
  */
 
-import type { Compare, RequestOp, ResponseOp, TxnRequest, TxnResponse } from '../../schema/generated/messages.ts';
+import type { Compare, RequestOp, ResponseOp, TxnRequest, TxnResponse } from '../../proto/generated/messages.ts';
 import { checkMethods, usageError } from '../arguments/check.ts';
 import type { Core } from '../core.ts';
 import { invalidArgument, LeaseError } from '../errors.ts';

@@ -3,7 +3,7 @@
  * or while members run an older release, the lease is granted first and revoked if nothing was put.
  */
 
-import type { TxnRequest, TxnResponse } from '../../schema/generated/messages.ts';
+import type { TxnRequest, TxnResponse } from '../../proto/generated/messages.ts';
 import { type Budget, createBudget } from '../budget.ts';
 import { type Instant, readClocks } from '../clock.ts';
 import type { Core } from '../core.ts';

@@ -3,7 +3,7 @@
  * and then queries the leases individually, several at a time.
  */
 
-import type { ListResponse, LeaseInfo as WireLease } from '../../schema/generated/messages.ts';
+import type { ListResponse, LeaseInfo as WireLease } from '../../proto/generated/messages.ts';
 import type { Core } from '../core.ts';
 import { hasCode, invalidArgument } from '../errors.ts';
 import type { CallSettings } from '../transport/calls.ts';

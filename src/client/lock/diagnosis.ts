@@ -4,11 +4,12 @@
  * A request that is admitted within `searchDelayMs` causes no further call, and all waiters of a client in one queue
  * share their searches.
  */
-import { escapeControls } from '../../listing/escape.ts';
-import { parseSuffix } from '../../listing/lock-key.ts';
-import type { KeyValue } from '../../schema/generated/messages.ts';
+
+import type { KeyValue } from '../../proto/generated/messages.ts';
 import type { Timer } from '../clock.ts';
 import type { Core } from '../core.ts';
+import { escapeControls } from '../listing/escape.ts';
+import { parseSuffix } from '../listing/lock-key.ts';
 import { concatBytes, decodeUtf8, hasPrefix, keyId, toBytes, type WireRange, withoutNamespace } from '../values.ts';
 import { type CallbackScope, enclosingScopes } from './callback-scope.ts';
 import { searchForeignKey } from './foreign-keys.ts';

@@ -2,9 +2,10 @@
  * Searches a queue for a foreign key: one that belongs to no lock or election, such as the application's data or a
  * registered service. It blocks every later request, and no release deletes it.
  */
-import { parseLockKey, parseSuffix } from '../../listing/lock-key.ts';
-import type { KeyValue } from '../../schema/generated/messages.ts';
+
+import type { KeyValue } from '../../proto/generated/messages.ts';
 import type { Core } from '../core.ts';
+import { parseLockKey, parseSuffix } from '../listing/lock-key.ts';
 import { decodeUtf8, type WireRange } from '../values.ts';
 import { getHeader } from '../wire/codec.ts';
 import { firstKv, oldestKeyRequest } from './queue-txns.ts';

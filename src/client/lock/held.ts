@@ -4,13 +4,13 @@
  * after a process pause.
  */
 
-import { encodeIdentity, type Identity } from '../../listing/identity.ts';
 import { onAbort, unlessAborted } from '../abort.ts';
 import { checkMethods } from '../arguments/check.ts';
 import { type Clock, elapsedMs, type Instant, readClocks, type Timer } from '../clock.ts';
 import { channels, type LockLossMessage, type LockMessage } from '../diagnostics.ts';
 import { LeaseError } from '../errors.ts';
 import type { Guard } from '../kv/guard.ts';
+import { encodeIdentity, type Identity } from '../listing/identity.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import { withoutNamespace } from '../values.ts';
 import type { DeletionCause } from '../watch/causes.ts';

@@ -1,9 +1,9 @@
 /** Acquires locks of every mode, with or without waiting, and runs callbacks under them. */
 import { hostname } from 'node:os';
-import { encodeIdentity, type Identity, labelLengthMax } from '../../listing/identity.ts';
 import { channels, type LockMessage } from '../diagnostics.ts';
 import { cancelledError, closedError, hasCode, invalidArgument, LeaseError, withFlags, wrapError } from '../errors.ts';
 import { isResponse, Limiter } from '../limiter.ts';
+import { encodeIdentity, type Identity, labelLengthMax } from '../listing/identity.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import { type Duration, decodeUtf8, durationMs, type KeyLike, toBytes, type WireRange } from '../values.ts';
 import { type CallbackScope, runInScopes } from './callback-scope.ts';

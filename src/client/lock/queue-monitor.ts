@@ -8,7 +8,7 @@
  * Invariants: F8 (semaphores respect their limit), F9 (lock modes exclude each other), V9 (lock waiters eventually
  * acquire), V14 (unused locks are granted).
  */
-import type { KeyValue } from '../../schema/generated/messages.ts';
+import type { KeyValue } from '../../proto/generated/messages.ts';
 import { onAbort } from '../abort.ts';
 import type { Core } from '../core.ts';
 import { LeaseError } from '../errors.ts';

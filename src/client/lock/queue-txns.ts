@@ -4,7 +4,7 @@
  * `Mode`). This file builds the transactions that enter, check and leave a queue, and reads their responses.
  */
 
-import type { KeyValue } from '../../schema/generated/messages.ts';
+import type { KeyValue } from '../../proto/generated/messages.ts';
 import { invalidArgument, type LeaseError } from '../errors.ts';
 import { type Guard, keyHas } from '../kv/guard.ts';
 import { sortFields } from '../kv/operations.ts';

@@ -1,9 +1,9 @@
-/** Implements `client.scanLocks` by connecting `listing/read.ts` to the client's calls. */
+/** Implements `client.scanLocks` by connecting `client/listing/read.ts` to the client's calls. */
 
-import { addRemaining, type LockInfo, readQueues } from '../../listing/read.ts';
 import { hasCode } from '../errors.ts';
 import { listAll, listPages } from '../kv/pages.ts';
 import type { LeaseContext } from '../lease/lease.ts';
+import { addRemaining, type LockInfo, readQueues } from '../listing/read.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import { type KeyLike, toBytes } from '../values.ts';
 

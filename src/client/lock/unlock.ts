@@ -1,9 +1,10 @@
 /** Implements `client.unlock`, which deletes the keys of a lock's holders. */
-import { encodeIdentity } from '../../listing/identity.ts';
-import type { LockHolder } from '../../listing/read.ts';
+
 import { usageError } from '../arguments/check.ts';
 import { createBudget } from '../budget.ts';
 import type { LeaseContext } from '../lease/lease.ts';
+import { encodeIdentity } from '../listing/identity.ts';
+import type { LockHolder } from '../listing/read.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import { concatBytes, type KeyLike, toBytes } from '../values.ts';
 import type { Cleanup } from './cleanup.ts';

@@ -4,14 +4,15 @@
  * is held by another run, it reads again at intervals.
  * Invariants: F11 (an occurrence runs once), V16 (no period is skipped), F12 (runs do not overlap).
  */
-import { escapeControls } from '../../listing/escape.ts';
-import { formatIdentity } from '../../listing/identity.ts';
-import { type JobRun, jobLockName, type PeriodRecord } from '../../listing/jobs.ts';
+
 import { withAnySignal } from '../abort.ts';
 import { elapsedMs, type Instant, readClocks, sleep } from '../clock.ts';
 import { channels } from '../diagnostics.ts';
 import { LeaseError, withFlags } from '../errors.ts';
 import type { LeaseContext } from '../lease/lease.ts';
+import { escapeControls } from '../listing/escape.ts';
+import { formatIdentity } from '../listing/identity.ts';
+import { type JobRun, jobLockName, type PeriodRecord } from '../listing/jobs.ts';
 import type { Held } from '../lock/held.ts';
 import type { Locks } from '../lock/locks.ts';
 import { recordRetry } from '../refusals.ts';

@@ -1,6 +1,7 @@
 /** The arguments of `client.once`. */
-import type { JobRun } from '../../listing/jobs.ts';
+
 import { usageError } from '../arguments/check.ts';
+import type { JobRun } from '../listing/jobs.ts';
 import type { Held } from '../lock/held.ts';
 import { type LockOptions, parseMaxHoldMs, parseTimeoutMs } from '../lock/locks.ts';
 import { type Duration, durationMs } from '../values.ts';

@@ -1,4 +1,8 @@
 /** Reads and writes the record of one job, and the lease that measures the time since its last period began. */
+
+import { invalidArgument } from '../errors.ts';
+import { type Guard, keyHas } from '../kv/guard.ts';
+import type { LeaseContext } from '../lease/lease.ts';
 import {
   decodeJobRecord,
   encodeJobRecord,
@@ -6,10 +10,7 @@ import {
   jobLockName,
   jobRecordKey,
   type PeriodRecord,
-} from '../../listing/jobs.ts';
-import { invalidArgument } from '../errors.ts';
-import { type Guard, keyHas } from '../kv/guard.ts';
-import type { LeaseContext } from '../lease/lease.ts';
+} from '../listing/jobs.ts';
 import { firstKv, queueRange } from '../lock/queue-txns.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import { decodeUtf8, toBytes, type WireRange, wireKey } from '../values.ts';

@@ -1,5 +1,5 @@
 /** The results of `client.once`. */
-import type { JobRun } from '../../listing/jobs.ts';
+import type { JobRun } from '../listing/jobs.ts';
 
 /** The result of a call of `once` that did not run its job. */
 export interface Skipped {

@@ -1,10 +1,11 @@
 /** Runs a job whose start has been recorded, records its result, and releases its lock. */
-import type { JobRecord, JobRun } from '../../listing/jobs.ts';
+
 import { elapsedMs, readClocks } from '../clock.ts';
 import type { Core } from '../core.ts';
 import { channels, type JobRunMessage } from '../diagnostics.ts';
 import { hasCode, LeaseError } from '../errors.ts';
 import type { Guard } from '../kv/guard.ts';
+import type { JobRecord, JobRun } from '../listing/jobs.ts';
 import { type Held, lostDuringCallbackError } from '../lock/held.ts';
 import { heldCompares } from '../lock/queue-txns.ts';
 import { lostError } from '../lock/wait.ts';

@@ -6,7 +6,7 @@
  * which its clock is behind that. For the same reason, a run by a clock that is ahead does not suppress later runs.
  * Invariants: F11 (an occurrence runs once), V16 (no period is skipped).
  */
-import type { JobRecord, JobRun, PeriodRecord, StartedOccurrence } from '../../listing/jobs.ts';
+import type { JobRecord, JobRun, PeriodRecord, StartedOccurrence } from '../listing/jobs.ts';
 
 /** What a call is to run. `startMs` is set for a period. */
 export interface Occurrence {

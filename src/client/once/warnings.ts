@@ -1,5 +1,5 @@
 /** Warnings about jobs, which contain users' text. */
-import { escapeControls } from '../../listing/escape.ts';
+import { escapeControls } from '../listing/escape.ts';
 
 export function warn(message: string): void {
   process.emitWarning(escapeControls(message), 'LeaseholdWarning');

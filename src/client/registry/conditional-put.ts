@@ -3,7 +3,7 @@
  * therefore cannot overwrite a later write. An attempt whose response was lost is recognized by its value.
  */
 
-import type { KeyValue } from '../../schema/generated/messages.ts';
+import type { KeyValue } from '../../proto/generated/messages.ts';
 import type { Core } from '../core.ts';
 import { LeaseError } from '../errors.ts';
 import { keyHas } from '../kv/guard.ts';

@@ -3,7 +3,7 @@
  * (docs/decisions/0071). An occasional lone call is sent as an RPC of its own, and so are all calls to a server without
  * that service. Each call keeps its own result, timeout and signal.
  */
-import { batchBytesMax, batchCallsMax, batchStreamMs } from '../../schema/batch-limits.ts';
+import { batchBytesMax, batchCallsMax, batchStreamMs } from '../../proto/batch-limits.ts';
 import type { Clock } from '../clock.ts';
 import { Batch, type BatchedCall } from './batch.ts';
 import { BatchStream } from './batch-stream.ts';

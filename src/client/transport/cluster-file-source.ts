@@ -1,7 +1,7 @@
 /** Follows a client's cluster file, so that a running client gets rotated credentials and new addresses. */
 import { resolve } from 'node:path';
+import { type ClusterFile, describeExposure, isFileContents, readClusterFile } from '../../credentials/cluster-file.ts';
 import type { Clock } from '../clock.ts';
-import { type ClusterFile, describeExposure, isFileContents, readClusterFile } from '../cluster-file.ts';
 import { invalidArgument } from '../errors.ts';
 import type { Balancer } from './balancer.ts';
 import { startPolling } from './poller.ts';

@@ -6,7 +6,7 @@
 import { isIP } from 'node:net';
 import { checkServerIdentity } from 'node:tls';
 import * as grpc from '@grpc/grpc-js';
-import { libraryUserAgent } from '../../schema/user-agent.ts';
+import { libraryUserAgent } from '../../proto/user-agent.ts';
 import { onAbort } from '../abort.ts';
 import { systemClock } from '../clock.ts';
 import { CallFailure, grpcCodes, isFromMember } from '../errors.ts';

@@ -4,7 +4,7 @@
  * are avoided.
  */
 
-import type { StatusResponse } from '../../schema/generated/messages.ts';
+import type { StatusResponse } from '../../proto/generated/messages.ts';
 import type { Clock } from '../clock.ts';
 import { LeaseError } from '../errors.ts';
 import { getHeader, wireCall } from '../wire/codec.ts';

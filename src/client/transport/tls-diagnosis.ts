@@ -6,10 +6,10 @@
  */
 import { isIP } from 'node:net';
 import { connect } from 'node:tls';
+import { memberServerName } from '../../credentials/cluster-file.ts';
+import { diagnosisProtocol, isUntrusted, rejectionPrefix } from '../../credentials/rejection.ts';
 import { onAbort } from '../abort.ts';
-import { memberServerName } from '../cluster-file.ts';
 import { parseHost, socketPath } from './endpoint.ts';
-import { diagnosisProtocol, isUntrusted, rejectionPrefix } from './rejection.ts';
 import type { ClientTls } from './tls.ts';
 
 /**

@@ -1,9 +1,9 @@
 /** Converts the library's TLS options into options of `node:tls`. */
 import { readFileSync } from 'node:fs';
 import { createSecureContext, type SecureContext } from 'node:tls';
-import { type ClusterFile, memberServerName } from '../cluster-file.ts';
+import { type ClusterFile, memberServerName } from '../../credentials/cluster-file.ts';
+import { type Identity, PemError, type PemSource, readCertificates, readIdentity } from '../../credentials/pem.ts';
 import { invalidArgument, LeaseError } from '../errors.ts';
-import { type Identity, PemError, type PemSource, readCertificates, readIdentity } from './pem.ts';
 
 /** TLS: how to verify members, and the client's own certificate. */
 export interface TlsOptions {

@@ -2,8 +2,8 @@
  * Decodes why keys were deleted. `leasehold.v1.Watch` reports this in extra fields. Causes are not available from etcd,
  * from older leasehold releases, or for history that those releases wrote.
  */
-import { Cause } from '../../schema/generated/enums.ts';
-import type { WatchResponse, Event as WireEvent } from '../../schema/generated/messages.ts';
+import { Cause } from '../../proto/generated/enums.ts';
+import type { WatchResponse, Event as WireEvent } from '../../proto/generated/messages.ts';
 import { decode } from '../wire/codec.ts';
 
 /** `deleted`: by a request; `expired`: its lease expired; `revoked`: its lease was revoked. */

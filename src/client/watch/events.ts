@@ -1,5 +1,5 @@
 /** Events of a watch. Values are decoded on first access, so an invalid value does not end the watch. */
-import { EventType } from '../../schema/generated/enums.ts';
+import { EventType } from '../../proto/generated/enums.ts';
 import { type DecodeOptions, KeyValue } from '../kv/results.ts';
 import { decodeUtf8 } from '../values.ts';
 import type { DeletionCause, EventWithCause } from './causes.ts';

@@ -3,7 +3,7 @@
  * so a stream that breaks in between causes neither gaps nor duplicates.
  */
 
-import type { WatchResponse, Event as WireEvent } from '../../schema/generated/messages.ts';
+import type { WatchResponse, Event as WireEvent } from '../../proto/generated/messages.ts';
 import { getHeader } from '../wire/codec.ts';
 
 export class Position {

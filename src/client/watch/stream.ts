@@ -3,7 +3,7 @@
  * with ids valid only on this stream. `Position` tracks revisions, and `WatchStreamPool` reconnects.
  */
 
-import type { WatchCreateRequest, WatchRequest, WatchResponse } from '../../schema/generated/messages.ts';
+import type { WatchCreateRequest, WatchRequest, WatchResponse } from '../../proto/generated/messages.ts';
 import { CallFailure, grpcCodes, invalidArgument, type LeaseError, toLeaseError } from '../errors.ts';
 import type { StreamCall, StreamSink } from '../transport/channel.ts';
 import { encode, getHeader, type Sparse } from '../wire/codec.ts';

@@ -3,8 +3,8 @@
  * After a compaction it lists the current keys and yields them as a `resync`. Memory is bounded: if the consumer lags,
  * the watch leaves the stream and resumes once the consumer has caught up.
  */
-import { FilterType } from '../../schema/generated/enums.ts';
-import type { WatchCreateRequest, WatchResponse } from '../../schema/generated/messages.ts';
+import { FilterType } from '../../proto/generated/enums.ts';
+import type { WatchCreateRequest, WatchResponse } from '../../proto/generated/messages.ts';
 import { onAbort } from '../abort.ts';
 import { sleep } from '../clock.ts';
 import { closedError, type LeaseError, needsNewToken, wrapError } from '../errors.ts';

@@ -1,5 +1,5 @@
 /** The short names by which the library and `leasectl` refer to gRPC methods. */
-import type { methods } from '../../schema/generated/methods.ts';
+import type { methods } from '../../proto/generated/methods.ts';
 
 export const calls = {
   range: '/etcdserverpb.KV/Range',

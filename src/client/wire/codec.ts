@@ -3,9 +3,9 @@
  * a missing message is null, and a missing field of a oneof is undefined.
  */
 import protobuf from 'protobufjs/light.js';
-import { declarations, type MessageName, messageOf } from '../../schema/declarations.ts';
-import type { Messages, ResponseHeader } from '../../schema/generated/messages.ts';
-import { methods } from '../../schema/generated/methods.ts';
+import { declarations, type MessageName, messageOf } from '../../proto/declarations.ts';
+import type { Messages, ResponseHeader } from '../../proto/generated/messages.ts';
+import { methods } from '../../proto/generated/methods.ts';
 import { CallFailure, grpcCodes, invalidArgument } from '../errors.ts';
 import { type CallName, calls } from './calls.ts';
 

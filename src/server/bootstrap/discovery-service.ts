@@ -5,11 +5,11 @@
  */
 import { posix } from 'node:path';
 import type { Client } from '../../client/client.ts';
-import { type InitialMember, parseInitialCluster } from '../../ops/config/cluster.ts';
-import type { MemberConfig } from '../../ops/config/config.ts';
-import type { DiscoveryService } from '../../ops/config/discovery.ts';
-import type { Logger } from '../../ops/log/logger.ts';
-import { computeMemberId } from '../../raft/confchange/bootstrap.ts';
+import { computeMemberId } from '../../core/raft/confchange/bootstrap.ts';
+import { type InitialMember, parseInitialCluster } from '../config/cluster.ts';
+import type { MemberConfig } from '../config/config.ts';
+import type { DiscoveryService } from '../config/discovery.ts';
+import type { Logger } from '../log/logger.ts';
 import { StartupError } from '../startup-error.ts';
 import type { InitialCluster } from './membership.ts';
 

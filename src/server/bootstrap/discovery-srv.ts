@@ -3,9 +3,9 @@
  * publishes its name, it is named after its record, so that all members derive the same list.
  */
 import type { SrvRecord } from 'node:dns';
-import type { MemberConfig } from '../../ops/config/config.ts';
-import type { DiscoveryDomain } from '../../ops/config/discovery.ts';
 import { errorCode } from '../../platform/error-code.ts';
+import type { MemberConfig } from '../config/config.ts';
+import type { DiscoveryDomain } from '../config/discovery.ts';
 import { StartupError } from '../startup-error.ts';
 import type { InitialCluster } from './membership.ts';
 import { type HostResolver, resolveUrl, shareEndpoint } from './resolve-urls.ts';

@@ -3,12 +3,12 @@
  * ignored if the previous start had it too, so that a forgotten flag does not drop the members added since.
  */
 
-import type { MemberConfig } from '../../ops/config/config.ts';
-import type { Logger } from '../../ops/log/logger.ts';
 import { type ExistingMember, inspectDataDir } from '../../storage/datadir/inspect.ts';
 import { lockDataDir } from '../../storage/datadir/lock.ts';
 import { dataPaths } from '../../storage/datadir/paths.ts';
 import { convertToNewCluster, wasForced } from '../../storage/force-new-cluster.ts';
+import type { MemberConfig } from '../config/config.ts';
+import type { Logger } from '../log/logger.ts';
 import { checkAllPorts } from '../network/listen.ts';
 import { checkFitsInMemory } from './memory-estimate.ts';
 

@@ -1,8 +1,8 @@
 /** Determines the members of a new cluster from the flags, a discovery service or DNS. */
 import { resolveSrv } from 'node:dns/promises';
-import type { UrlMismatch } from '../../ops/config/cluster.ts';
-import type { MemberConfig } from '../../ops/config/config.ts';
-import type { Logger } from '../../ops/log/logger.ts';
+import type { UrlMismatch } from '../config/cluster.ts';
+import type { MemberConfig } from '../config/config.ts';
+import type { Logger } from '../log/logger.ts';
 import { StartupError } from '../startup-error.ts';
 import { discoverFromService } from './discovery-service.ts';
 import { discoverFromSrv } from './discovery-srv.ts';

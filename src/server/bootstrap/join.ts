@@ -7,16 +7,16 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { oldestDataFormat } from '../../base/data-format.ts';
-import { findJoinStatus } from '../../node/join.ts';
-import type { Node } from '../../node/node.ts';
-import type { MemberConfig } from '../../ops/config/config.ts';
-import { sameUrl } from '../../ops/config/urls.ts';
-import type { Logger } from '../../ops/log/logger.ts';
-import { decodeMembership } from '../../raft/confchange/membership.ts';
+import { findJoinStatus } from '../../core/node/join.ts';
+import type { Node } from '../../core/node/node.ts';
+import { decodeMembership } from '../../core/raft/confchange/membership.ts';
 import type { BootResources } from '../../storage/boot.ts';
 import { requestJoin } from '../../transport/peer/join.ts';
 import { defaultTimings } from '../../transport/peer/timings.ts';
 import type { TlsAcceptor } from '../../transport/tls/acceptor.ts';
+import type { MemberConfig } from '../config/config.ts';
+import { sameUrl } from '../config/urls.ts';
+import type { Logger } from '../log/logger.ts';
 import { StartupError } from '../startup-error.ts';
 import type { NewMember } from './membership.ts';
 

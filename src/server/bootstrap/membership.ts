@@ -3,23 +3,23 @@
  * members. Later it comes from the data directory, and conflicting flags only cause warnings.
  */
 import { oldestDataFormat } from '../../base/data-format.ts';
-import type { InitialMember } from '../../ops/config/cluster.ts';
-import type { MemberConfig } from '../../ops/config/config.ts';
-import { checkMisnamedDataDir } from '../../ops/config/preflight.ts';
-import { sameUrl, sameUrls } from '../../ops/config/urls.ts';
 import {
   computeMemberId,
   type InitialMembership,
   initialMembership,
   matchesConfiguredId,
   validateInitialMembers,
-} from '../../raft/confchange/bootstrap.ts';
-import type { Membership } from '../../raft/confchange/membership.ts';
-import type { MemberId } from '../../raft/entry.ts';
+} from '../../core/raft/confchange/bootstrap.ts';
+import type { Membership } from '../../core/raft/confchange/membership.ts';
+import type { MemberId } from '../../core/raft/entry.ts';
 import type { BootResult } from '../../storage/boot.ts';
 import type { MemberKey } from '../../storage/datadir/identity.ts';
 import type { ExistingMember } from '../../storage/datadir/inspect.ts';
 import type { PeerAddress } from '../../transport/peer/address.ts';
+import type { InitialMember } from '../config/cluster.ts';
+import type { MemberConfig } from '../config/config.ts';
+import { checkMisnamedDataDir } from '../config/preflight.ts';
+import { sameUrl, sameUrls } from '../config/urls.ts';
 import { StartupError } from '../startup-error.ts';
 
 /** A new member, with an empty data directory. */

@@ -6,17 +6,17 @@
 
 import { readdir } from 'node:fs/promises';
 import { availableParallelism } from 'node:os';
-import { fitsInMemory } from '../../ops/memory.ts';
+import type { BackendRecord, RecordOrPack } from '../../core/store/backend.ts';
+import { versionQuotaBytes } from '../../core/store/quota.ts';
+import { RecordChecker } from '../../core/store/records/record-checker.ts';
+import { unpackRecords } from '../../core/store/records/version-pack.ts';
+import { readVersion } from '../../core/store/records/version-record.ts';
 import { availableMemory } from '../../platform/memory.ts';
 import type { DiskBackend } from '../../storage/backend/backend.ts';
 import { visitRecords } from '../../storage/backend/load.ts';
 import { workersOnlyBytesMin } from '../../storage/backend/load-threads.ts';
 import { totalFileBytes } from '../../storage/fs/file-sizes.ts';
-import type { BackendRecord, RecordOrPack } from '../../store/backend.ts';
-import { versionQuotaBytes } from '../../store/quota.ts';
-import { RecordChecker } from '../../store/schema/record-checker.ts';
-import { unpackRecords } from '../../store/schema/version-pack.ts';
-import { readVersion } from '../../store/schema/version-record.ts';
+import { fitsInMemory } from '../process/memory.ts';
 import { StartupError } from '../startup-error.ts';
 
 /** Upper bound on memory per byte on disk. A backend with only short, new keys reaches it. */

@@ -1,8 +1,9 @@
 /** Publishes this member's name and client URLs to the cluster, with retries. Warns if the name has changed. */
-import type { MemberConfig } from '../../ops/config/config.ts';
-import type { Logger } from '../../ops/log/logger.ts';
-import type { MemberId } from '../../raft/entry.ts';
+
+import type { MemberId } from '../../core/raft/entry.ts';
+import type { MemberConfig } from '../config/config.ts';
 import type { LocalMember } from '../local-member.ts';
+import type { Logger } from '../log/logger.ts';
 
 const retryMs = 100;
 

@@ -7,10 +7,10 @@
  * rise with a cluster file).
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { MemberConfig } from '../../ops/config/config.ts';
-import type { Logger } from '../../ops/log/logger.ts';
-import { bumpedRevisionMax, fixedBump } from '../../store/mvcc/bump.ts';
+import { bumpedRevisionMax, fixedBump } from '../../core/store/mvcc/bump.ts';
+import type { MemberConfig } from '../config/config.ts';
 import type { LocalMember } from '../local-member.ts';
+import type { Logger } from '../log/logger.ts';
 
 const attemptTimeoutMs = 2_000;
 const retryMs = 100;

@@ -5,16 +5,11 @@
  */
 import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { isReport } from '../../node/enrollment/inquiry.ts';
-import { type Admission, Newcomer } from '../../node/enrollment/newcomer.ts';
-import type { ClusterFileConfig } from '../../ops/config/cluster-file.ts';
-import type { MemberConfig } from '../../ops/config/config.ts';
-import { markFounded } from '../../ops/config/founded-marker.ts';
-import { checkMisnamedDataDir } from '../../ops/config/preflight.ts';
-import type { Logger } from '../../ops/log/logger.ts';
-import { emptyLog, initialLog } from '../../raft/confchange/bootstrap.ts';
-import { encodeMembership } from '../../raft/confchange/membership.ts';
-import { NO_MEMBER } from '../../raft/entry.ts';
+import { isReport } from '../../core/node/enrollment/inquiry.ts';
+import { type Admission, Newcomer } from '../../core/node/enrollment/newcomer.ts';
+import { emptyLog, initialLog } from '../../core/raft/confchange/bootstrap.ts';
+import { encodeMembership } from '../../core/raft/confchange/membership.ts';
+import { NO_MEMBER } from '../../core/raft/entry.ts';
 import {
   type Binding,
   deleteBumpRequest,
@@ -35,6 +30,11 @@ import { markForced, wasForced } from '../../storage/force-new-cluster.ts';
 import { inquire } from '../../transport/peer/inquiry.ts';
 import { defaultTimings } from '../../transport/peer/timings.ts';
 import type { TlsAcceptor } from '../../transport/tls/acceptor.ts';
+import type { ClusterFileConfig } from '../config/cluster-file.ts';
+import type { MemberConfig } from '../config/config.ts';
+import { markFounded } from '../config/founded-marker.ts';
+import { checkMisnamedDataDir } from '../config/preflight.ts';
+import type { Logger } from '../log/logger.ts';
 import { checkClientPorts } from '../network/listen.ts';
 import { openNewcomerPort } from '../network/peer-port.ts';
 import { StartupError } from '../startup-error.ts';

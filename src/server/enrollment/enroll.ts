@@ -1,7 +1,7 @@
 /** Runs a newcomer's rounds until it is admitted, and reports what it waits for. The simulator runs it too. */
-import { type Answer, type Inquiry, isReport } from '../../node/enrollment/inquiry.ts';
-import type { Admission, Answers, Newcomer, NewcomerOptions, Wait } from '../../node/enrollment/newcomer.ts';
-import type { ClaimRefusal } from '../../raft/confchange/claim.ts';
+import { type Answer, type Inquiry, isReport } from '../../core/node/enrollment/inquiry.ts';
+import type { Admission, Answers, Newcomer, NewcomerOptions, Wait } from '../../core/node/enrollment/newcomer.ts';
+import type { ClaimRefusal } from '../../core/raft/confchange/claim.ts';
 
 export interface EnrollmentHost {
   /** Never rejects. */

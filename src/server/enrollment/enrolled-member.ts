@@ -3,13 +3,13 @@
  * in the member list current. The simulator runs it too. Invariants: S14 (only arrivals replace members), V15 (listed
  * members become voters).
  */
-import { type Answer, type Inquiry, isReport, type Report } from '../../node/enrollment/inquiry.ts';
-import { memberName } from '../../node/leader/membership-changes.ts';
-import type { Node } from '../../node/node.ts';
-import { type ClaimRefusal, findOccupant } from '../../raft/confchange/claim.ts';
-import { decodeMembership } from '../../raft/confchange/membership.ts';
-import { type MemberId, NO_MEMBER } from '../../raft/entry.ts';
-import { internalCaller } from '../../store/commands/caller.ts';
+import { type Answer, type Inquiry, isReport, type Report } from '../../core/node/enrollment/inquiry.ts';
+import { memberName } from '../../core/node/leader/membership-changes.ts';
+import type { Node } from '../../core/node/node.ts';
+import { type ClaimRefusal, findOccupant } from '../../core/raft/confchange/claim.ts';
+import { decodeMembership } from '../../core/raft/confchange/membership.ts';
+import { type MemberId, NO_MEMBER } from '../../core/raft/entry.ts';
+import { internalCaller } from '../../core/store/commands/caller.ts';
 import type { LocalMember } from '../local-member.ts';
 
 export interface EnrolledMember {

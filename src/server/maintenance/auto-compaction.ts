@@ -5,10 +5,10 @@
  * The `revision` policy keeps the last N revisions and runs every five minutes.
  */
 
-import type { Member } from '../../api/member.ts';
-import type { AutoCompactionRule } from '../../ops/config/numbers.ts';
-import type { Logger } from '../../ops/log/logger.ts';
-import { internalCaller } from '../../store/commands/caller.ts';
+import { internalCaller } from '../../core/store/commands/caller.ts';
+import type { Member } from '../api/member.ts';
+import type { AutoCompactionRule } from '../config/numbers.ts';
+import type { Logger } from '../log/logger.ts';
 
 const hourMs = 3_600_000;
 const samplesPerCompaction = 10;

@@ -6,15 +6,15 @@
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { MemberSnapshot } from '../../api/member.ts';
-import { rpcError, UnavailableError } from '../../api/wire/errors.ts';
-import type { Node } from '../../node/node.ts';
-import type { BarrierResponse } from '../../node/requests/response.ts';
-import type { Logger } from '../../ops/log/logger.ts';
-import type { DiskMetrics } from '../../ops/metrics/disk.ts';
-import { type Index, NO_MEMBER } from '../../raft/entry.ts';
+import type { Node } from '../../core/node/node.ts';
+import type { BarrierResponse } from '../../core/node/requests/response.ts';
+import { type Index, NO_MEMBER } from '../../core/raft/entry.ts';
 import type { BootResources } from '../../storage/boot.ts';
 import type { RpcError } from '../../transport/rpc/status.ts';
+import type { MemberSnapshot } from '../api/member.ts';
+import { rpcError, UnavailableError } from '../api/wire/errors.ts';
+import type { Logger } from '../log/logger.ts';
+import type { DiskMetrics } from '../metrics/disk.ts';
 import type { DiskIntegrity } from './disk-integrity.ts';
 
 const pollIntervalMs = 20;

@@ -4,17 +4,17 @@
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';
-import { fetchPeerReport } from '../../api/cluster/look.ts';
-import type { Member } from '../../api/member.ts';
-import { toNumber } from '../../api/wire/int64.ts';
-import type { Node } from '../../node/node.ts';
-import type { Logger } from '../../ops/log/logger.ts';
-import type { MetricRegistry } from '../../ops/metrics/collectors.ts';
-import { NO_MEMBER } from '../../raft/entry.ts';
+import type { Node } from '../../core/node/node.ts';
+import { NO_MEMBER } from '../../core/raft/entry.ts';
 import type { DataDirLock } from '../../storage/datadir/lock.ts';
 import type { DiskRepair } from '../../storage/repair.ts';
 import type { MemberStorage } from '../../storage/storage.ts';
 import type { Peers } from '../../transport/peer/peers.ts';
+import { fetchPeerReport } from '../api/cluster/look.ts';
+import type { Member } from '../api/member.ts';
+import { toNumber } from '../api/wire/int64.ts';
+import type { Logger } from '../log/logger.ts';
+import type { MetricRegistry } from '../metrics/collectors.ts';
 import { Scrubber } from './scrubber.ts';
 import { SelfRepair } from './self-repair.ts';
 

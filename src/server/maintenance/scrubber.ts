@@ -2,7 +2,7 @@
  * Schedules scrub passes and limits their rate. `DiskRepair` does the reading.
  * Invariants: S11 (periodic checks find file damage).
  */
-import type { Logger } from '../../ops/log/logger.ts';
+import type { Logger } from '../log/logger.ts';
 
 const mebibyte = 1024 * 1024;
 /**

@@ -3,8 +3,8 @@
  * until it succeeds. `DiskRepair` does the writing. Invariants: S10 (safe disk repair from memory).
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Logger } from '../../ops/log/logger.ts';
 import type { DiskRepair } from '../../storage/repair.ts';
+import type { Logger } from '../log/logger.ts';
 
 const retryMsMin = 1_000;
 /** The longest delay between attempts, and the interval at which a lasting failure is logged. */

@@ -1,7 +1,7 @@
 /** Reports in a metric and the log when this member sends its clients elsewhere because it is behind the leader. */
-import type { CatchUp } from '../../api/catch-up.ts';
-import type { Logger } from '../../ops/log/logger.ts';
-import type { MetricRegistry } from '../../ops/metrics/collectors.ts';
+import type { CatchUp } from '../api/catch-up.ts';
+import type { Logger } from '../log/logger.ts';
+import type { MetricRegistry } from '../metrics/collectors.ts';
 
 export function monitorCatchUp(catchUp: CatchUp, registry: MetricRegistry, log: Logger): void {
   const help = '1 while this member sends its clients to other members, because it is catching up with the leader.';

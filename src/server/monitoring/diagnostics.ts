@@ -1,9 +1,9 @@
 /** Logs a problem that the node has detected, its automatic reaction, and what the operator should do. */
 import { unreachable } from '../../base/assert.ts';
-import type { Diagnostic } from '../../node/ports.ts';
-import type { Logger } from '../../ops/log/logger.ts';
-import type { MemberId } from '../../raft/entry.ts';
-import type { InvalidKind } from '../../raft/types.ts';
+import type { Diagnostic } from '../../core/node/ports.ts';
+import type { MemberId } from '../../core/raft/entry.ts';
+import type { InvalidKind } from '../../core/raft/types.ts';
+import type { Logger } from '../log/logger.ts';
 
 const historyGuide = 'docs/operate/troubleshooting.md#diverged-history';
 

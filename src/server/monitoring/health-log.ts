@@ -1,8 +1,8 @@
 /** Logs each member's problems when they begin, at growing intervals while they last, and when they end. */
 
-import type { Member } from '../../api/member.ts';
-import type { Problem, ProblemKind } from '../../node/health/health.ts';
-import type { Logger } from '../../ops/log/logger.ts';
+import type { Problem, ProblemKind } from '../../core/node/health/health.ts';
+import type { Member } from '../api/member.ts';
+import type { Logger } from '../log/logger.ts';
 
 /** A problem is logged after this long. The two connections with a restarted member can open seconds apart. */
 const confirmMs = 1_000;

@@ -1,8 +1,9 @@
 /** Logs leader changes with their cause, and long waits for a leader or a snapshot. */
-import type { Logger } from '../../ops/log/logger.ts';
-import { type MemberId, NO_MEMBER } from '../../raft/entry.ts';
-import type { Raft } from '../../raft/raft.ts';
+
+import { type MemberId, NO_MEMBER } from '../../core/raft/entry.ts';
+import type { Raft } from '../../core/raft/raft.ts';
 import type { Peers } from '../../transport/peer/peers.ts';
+import type { Logger } from '../log/logger.ts';
 import type { MembershipTracker } from '../membership-tracker.ts';
 
 export interface LeaderLogDeps {

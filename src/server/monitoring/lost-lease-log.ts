@@ -3,9 +3,9 @@
  * never renewed, such as cache entries, are not logged. Beyond ten lines per second, only a count is logged.
  */
 
-import type { ClientState, LostLease } from '../../api/lease/lost-leases.ts';
-import type { Member } from '../../api/member.ts';
-import type { Logger } from '../../ops/log/logger.ts';
+import type { ClientState, LostLease } from '../api/lease/lost-leases.ts';
+import type { Member } from '../api/member.ts';
+import type { Logger } from '../log/logger.ts';
 
 const linesPerSecond = 10;
 const keyLengthMax = 256;

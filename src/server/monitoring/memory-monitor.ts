@@ -3,10 +3,10 @@
  * freed only when V8 collects them.
  */
 import { requestGc } from '../../base/gc.ts';
-import { memoryReserve } from '../../ops/memory.ts';
+import type { Blocks } from '../../core/store/mvcc/memory/blocks.ts';
+import type { KeyTable } from '../../core/store/mvcc/memory/key-table.ts';
 import { availableMemory, memoryLimit } from '../../platform/memory.ts';
-import type { Blocks } from '../../store/mvcc/memory/blocks.ts';
-import type { KeyTable } from '../../store/mvcc/memory/key-table.ts';
+import { memoryReserve } from '../process/memory.ts';
 
 /** Large responses raise memory use briefly, so a mild shortage must last this long before writes are rejected. */
 const shortageMsMin = 900;

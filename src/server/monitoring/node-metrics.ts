@@ -1,10 +1,10 @@
 /** The metrics read from the node at each scrape: Raft, the store, leases, space, and disk and link health. */
 import { getHeapStatistics } from 'node:v8';
-import { problemKinds } from '../../node/health/health.ts';
-import type { Node } from '../../node/node.ts';
-import type { MetricRegistry } from '../../ops/metrics/collectors.ts';
-import { type MemberId, NO_MEMBER } from '../../raft/entry.ts';
+import { problemKinds } from '../../core/node/health/health.ts';
+import type { Node } from '../../core/node/node.ts';
+import { type MemberId, NO_MEMBER } from '../../core/raft/entry.ts';
 import { type LocalMember, reportedQuota } from '../local-member.ts';
+import type { MetricRegistry } from '../metrics/collectors.ts';
 import type { SpaceMonitor } from './space-monitor.ts';
 import type { TurnMonitor } from './turn-monitor.ts';
 

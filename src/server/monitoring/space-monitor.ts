@@ -4,10 +4,10 @@
  * Invariants: S5 (growth stops before space runs out).
  */
 
-import type { Node } from '../../node/node.ts';
-import type { MemberConfig } from '../../ops/config/config.ts';
-import type { Logger } from '../../ops/log/logger.ts';
+import type { Node } from '../../core/node/node.ts';
 import type { MemberStorage } from '../../storage/storage.ts';
+import type { MemberConfig } from '../config/config.ts';
+import type { Logger } from '../log/logger.ts';
 import { formatRoughDuration, GrowthForecast } from './growth-forecast.ts';
 import { MemoryMonitor } from './memory-monitor.ts';
 import { type SpaceCause, SpaceLog } from './space-log.ts';

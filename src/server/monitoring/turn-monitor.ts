@@ -2,9 +2,10 @@
  * Counts slow turns, and heartbeats that are late because the leader was paused or starved of CPU. Logs each
  * kind with etcd's message, at most once every ten seconds.
  */
-import type { MemberConfig } from '../../ops/config/config.ts';
-import type { LogFields, Logger } from '../../ops/log/logger.ts';
+
 import { LogThrottle } from '../../transport/peer/log-throttle.ts';
+import type { MemberConfig } from '../config/config.ts';
+import type { LogFields, Logger } from '../log/logger.ts';
 
 const logIntervalMs = 10_000;
 

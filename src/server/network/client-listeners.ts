@@ -1,12 +1,12 @@
 /** Creates and opens the listeners for the client, HTTP and metrics URLs. */
 
-import { Admission } from '../../api/admission/admission.ts';
-import { type ClientPortOptions, createClientListener, createMetricsListener } from '../../api/gateway/client-port.ts';
-import type { MemberConfig } from '../../ops/config/config.ts';
-import type { ListenUrl } from '../../ops/config/urls.ts';
-import type { Logger } from '../../ops/log/logger.ts';
 import type { ClientListener } from '../../transport/grpc/listener/client-listener.ts';
 import type { TlsAcceptor } from '../../transport/tls/acceptor.ts';
+import { Admission } from '../api/admission/admission.ts';
+import { type ClientPortOptions, createClientListener, createMetricsListener } from '../api/gateway/client-port.ts';
+import type { MemberConfig } from '../config/config.ts';
+import type { ListenUrl } from '../config/urls.ts';
+import type { Logger } from '../log/logger.ts';
 import { groupByAddress, type Listener, listenAt } from './listen.ts';
 
 const clientFlag = 'listen-client-urls';

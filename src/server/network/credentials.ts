@@ -1,11 +1,11 @@
 /** Loads the member's credentials: the TLS acceptors for clients and peers, and the JWT keys. */
 
-import type { JwtKeys } from '../../api/auth/jwt.ts';
-import type { MemberConfig } from '../../ops/config/config.ts';
-import type { Logger } from '../../ops/log/logger.ts';
 import type { Scheduler } from '../../platform/scheduler.ts';
 import { TlsAcceptor } from '../../transport/tls/acceptor.ts';
 import type { TlsSettings } from '../../transport/tls/settings.ts';
+import type { JwtKeys } from '../api/auth/jwt.ts';
+import type { MemberConfig } from '../config/config.ts';
+import type { Logger } from '../log/logger.ts';
 import { IssuedCertificates } from './issued-certificates.ts';
 import { loadTokenKeys } from './token-keys.ts';
 

@@ -1,13 +1,13 @@
 /** Issues and renews the certificates of a member with a cluster file, and follows a rotation of its secrets. */
 import { readFile } from 'node:fs/promises';
 import { createSecureContext } from 'node:tls';
-import { memberServerName, parseClusterFile } from '../../client/cluster-file.ts';
-import type { ClusterFileConfig } from '../../ops/config/cluster-file.ts';
-import type { Logger } from '../../ops/log/logger.ts';
+import { memberServerName, parseClusterFile } from '../../credentials/cluster-file.ts';
 import { ClusterAuthority } from '../../transport/tls/cluster-authority.ts';
 import { sharedOptions, type TlsMaterial } from '../../transport/tls/material.ts';
 import { type MemberFile, toMemberFile } from '../../transport/tls/member-file.ts';
 import type { TlsSettings } from '../../transport/tls/settings.ts';
+import type { ClusterFileConfig } from '../config/cluster-file.ts';
+import type { Logger } from '../log/logger.ts';
 
 const dayMs = 86_400_000;
 /** A certificate is renewed after this part of its lifetime. */

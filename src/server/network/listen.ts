@@ -4,10 +4,10 @@
  */
 import { lstatSync, rmSync } from 'node:fs';
 import { type AddressInfo, connect, createServer, isIPv6, type ListenOptions, type Server } from 'node:net';
-import type { Addresses } from '../../ops/config/addresses.ts';
-import type { MemberConfig } from '../../ops/config/config.ts';
-import { type ListenUrl, sameAddress } from '../../ops/config/urls.ts';
 import { errorCode } from '../../platform/error-code.ts';
+import type { Addresses } from '../config/addresses.ts';
+import type { MemberConfig } from '../config/config.ts';
+import { type ListenUrl, sameAddress } from '../config/urls.ts';
 import { StartupError } from '../startup-error.ts';
 
 /** Both methods reject with the system error. */

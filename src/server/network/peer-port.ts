@@ -4,12 +4,10 @@
  * data (see `KnownBoots`).
  */
 import { oldestDataFormat, sharedDataFormat } from '../../base/data-format.ts';
-import type { Inquiry, Report } from '../../node/enrollment/inquiry.ts';
-import type { Input } from '../../node/input.ts';
-import type { MemberConfig } from '../../ops/config/config.ts';
-import type { Logger } from '../../ops/log/logger.ts';
-import { type Membership, membershipVersion } from '../../raft/confchange/membership.ts';
-import { NO_MEMBER } from '../../raft/entry.ts';
+import type { Inquiry, Report } from '../../core/node/enrollment/inquiry.ts';
+import type { Input } from '../../core/node/input.ts';
+import { type Membership, membershipVersion } from '../../core/raft/confchange/membership.ts';
+import { NO_MEMBER } from '../../core/raft/entry.ts';
 import type { BootResources } from '../../storage/boot.ts';
 import { supersededRemedy, withoutAdvice } from '../../storage/datadir/error.ts';
 import { disownMember } from '../../storage/datadir/member.ts';
@@ -18,7 +16,9 @@ import type { RejectionEvent } from '../../transport/peer/handshake/rejection.ts
 import { Peers } from '../../transport/peer/peers.ts';
 import type { TlsAcceptor } from '../../transport/tls/acceptor.ts';
 import { type MemberNames, type NewMember, peerAddresses, type RestartingMember } from '../bootstrap/membership.ts';
+import type { MemberConfig } from '../config/config.ts';
 import { createSnapshotReceiver } from '../host-ports.ts';
+import type { Logger } from '../log/logger.ts';
 import { StartupError } from '../startup-error.ts';
 import { groupByAddress, type Listener, listenAt } from './listen.ts';
 

@@ -1,8 +1,8 @@
 /** Loads the key files of --auth-token, and checks that they match the signing method and each other. */
 import { createPrivateKey, createPublicKey, createSecretKey, type KeyObject } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
-import { createSignature, type JwtKeys } from '../../api/auth/jwt.ts';
-import type { JwtSettings, SignMethod } from '../../ops/config/auth-token.ts';
+import { createSignature, type JwtKeys } from '../api/auth/jwt.ts';
+import type { JwtSettings, SignMethod } from '../config/auth-token.ts';
 import { StartupError } from '../startup-error.ts';
 
 /** OpenSSL's curve name for each signing method. */

@@ -6,20 +6,20 @@
  * identical state), S8 (restores get new IDs and revisions).
  */
 
-import { Lessor } from '../../lessor/lessor.ts';
-import type { BackendOps } from '../../store/backend.ts';
-import { createBumpMarker, markerPrefix } from '../../store/mvcc/bump.ts';
-import type { KeyVersion } from '../../store/mvcc/memory/key-version.ts';
-import { createDetachedVersion } from '../../store/mvcc/memory/version-writer.ts';
-import { FIRST_REVISION } from '../../store/mvcc/revision.ts';
-import { quotaSize } from '../../store/quota.ts';
-import { Scalars } from '../../store/scalars.ts';
-import { authRecord } from '../../store/schema/auth-record.ts';
-import { type BackendMeta, metaRecord } from '../../store/schema/meta-record.ts';
-import { RecordSum } from '../../store/schema/record-sum.ts';
-import { sealRecord } from '../../store/schema/records.ts';
-import { stateDigest } from '../../store/schema/state-digest.ts';
-import { WriteQueue } from '../../store/schema/write-queue.ts';
+import { Lessor } from '../../core/lessor/lessor.ts';
+import type { BackendOps } from '../../core/store/backend.ts';
+import { createBumpMarker, markerPrefix } from '../../core/store/mvcc/bump.ts';
+import type { KeyVersion } from '../../core/store/mvcc/memory/key-version.ts';
+import { createDetachedVersion } from '../../core/store/mvcc/memory/version-writer.ts';
+import { FIRST_REVISION } from '../../core/store/mvcc/revision.ts';
+import { quotaSize } from '../../core/store/quota.ts';
+import { authRecord } from '../../core/store/records/auth-record.ts';
+import { type BackendMeta, metaRecord } from '../../core/store/records/meta-record.ts';
+import { RecordSum } from '../../core/store/records/record-sum.ts';
+import { sealRecord } from '../../core/store/records/records.ts';
+import { stateDigest } from '../../core/store/records/state-digest.ts';
+import { WriteQueue } from '../../core/store/records/write-queue.ts';
+import { Scalars } from '../../core/store/scalars.ts';
 import type { Contents } from './contents.ts';
 
 /** The log position of a restored backend. No such entry exists; it only serves as the base of the new logs. */
@@ -32,7 +32,7 @@ export interface RestoredRevision {
   readonly revision: number;
   /** Defaults to `revision`. */
   readonly compactRevision?: number;
-  /** Before it serves, the cluster must still move its revision according to the clock (`store/mvcc/bump.ts`). */
+  /** Before it serves, the cluster must still move its revision according to the clock (`core/store/mvcc/bump.ts`). */
   readonly bumpPending: boolean;
 }
 

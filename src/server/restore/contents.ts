@@ -4,11 +4,11 @@
  */
 
 import { emptyBytes } from '../../base/bytes.ts';
-import type { RestoredLease } from '../../format/bbolt/state.ts';
-import { allLeases } from '../../lessor/list.ts';
-import type { StateMachine } from '../../state/state-machine.ts';
-import type { KeyVersion } from '../../store/mvcc/memory/key-version.ts';
-import type { AuthRecord, Role, User } from '../../store/schema/auth-record.ts';
+import { allLeases } from '../../core/lessor/list.ts';
+import type { StateMachine } from '../../core/state/state-machine.ts';
+import type { KeyVersion } from '../../core/store/mvcc/memory/key-version.ts';
+import type { AuthRecord, Role, User } from '../../core/store/records/auth-record.ts';
+import type { RestoredLease } from '../../storage/format/bbolt/state.ts';
 
 export interface Contents {
   readonly revision: number;

@@ -1,8 +1,9 @@
 /** `leasehold restore --dry-run` loads the member it wrote, and reports what the real run and the start need. */
-import { effectiveQuota, memoryReserve } from '../../ops/memory.ts';
+
 import { availableMemory } from '../../platform/memory.ts';
 import { bootMember } from '../../storage/boot.ts';
 import { checkFitsInMemory, loaderThreadCount } from '../bootstrap/memory-estimate.ts';
+import { effectiveQuota, memoryReserve } from '../process/memory.ts';
 import { RestoreError } from './error.ts';
 import { describeContents, type RestoreResult } from './summary.ts';
 

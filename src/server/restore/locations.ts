@@ -3,9 +3,9 @@
  * otherwise invalid, because a migration that fails for that reason must mark its data directory too.
  */
 import { type FlagSpec, parseArgv, parseBool } from '../../base/argv.ts';
-import { ConfigError } from '../../ops/config/error.ts';
-import { readConfigFile } from '../../ops/config/file.ts';
-import { type Environment, FlagValues } from '../../ops/config/values.ts';
+import { ConfigError } from '../config/error.ts';
+import { readConfigFile } from '../config/file.ts';
+import { type Environment, FlagValues } from '../config/values.ts';
 
 export interface Locations {
   /** The data directory of a migration; undefined for a dry run or an ordinary restore. */

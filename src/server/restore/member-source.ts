@@ -13,18 +13,18 @@ import {
   snapshotBodyBytes,
   snapshotHashBytes,
 } from '../../base/snapshot-header.ts';
-import { fitsInMemory } from '../../ops/memory.ts';
+import { StateLoader } from '../../core/state/state-loader.ts';
+import type { StateMachine } from '../../core/state/state-machine.ts';
+import { versionQuotaBytes } from '../../core/store/quota.ts';
+import { BackendCorruption } from '../../core/store/records/verifier.ts';
 import { removePath } from '../../platform/files.ts';
-import { StateLoader } from '../../state/state-loader.ts';
-import type { StateMachine } from '../../state/state-machine.ts';
 import { bootMember } from '../../storage/boot.ts';
 import { findLockHolder } from '../../storage/datadir/lock-holder.ts';
 import { type DataPaths, dataPaths, memberPaths } from '../../storage/datadir/paths.ts';
 import { makeDirectory, pathExists, removeTree } from '../../storage/fs/durable.ts';
 import { type OpenFile, verifyHash } from '../../storage/snapshot/open-file.ts';
-import { versionQuotaBytes } from '../../store/quota.ts';
-import { BackendCorruption } from '../../store/schema/verifier.ts';
 import { checkFitsInMemory } from '../bootstrap/memory-estimate.ts';
+import { fitsInMemory } from '../process/memory.ts';
 import { RestoreError } from './error.ts';
 
 /** Bytes before each record: the lengths of its key and value. */

@@ -10,8 +10,8 @@ import {
   type MemberConfig,
   memberFlagSpecs,
   readConfig,
-} from '../../ops/config/config.ts';
-import type { Environment } from '../../ops/config/values.ts';
+} from '../config/config.ts';
+import type { Environment } from '../config/values.ts';
 import { readLocations } from './locations.ts';
 
 export interface RestoreOptions {

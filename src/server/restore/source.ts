@@ -5,11 +5,11 @@
 import { randomInt } from 'node:crypto';
 import { realpathSync, statSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
-import { EtcdFile, EtcdFileError, isEtcdFile } from '../../format/bbolt/reader.ts';
-import { EtcdState } from '../../format/bbolt/state.ts';
 import { errorCode } from '../../platform/error-code.ts';
 import { isFlocked, lockingProcess } from '../../platform/file-locks.ts';
 import { dataPaths, memberPaths } from '../../storage/datadir/paths.ts';
+import { EtcdFile, EtcdFileError, isEtcdFile } from '../../storage/format/bbolt/reader.ts';
+import { EtcdState } from '../../storage/format/bbolt/state.ts';
 import { pathExists } from '../../storage/fs/durable.ts';
 import { hasHash, type OpenFile, openFile, verifyHash } from '../../storage/snapshot/open-file.ts';
 import { type Contents, MachineContents, withoutAuth } from './contents.ts';

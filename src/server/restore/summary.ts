@@ -1,6 +1,6 @@
 /** The output of a successful `leasehold restore`. */
 
-import type { MemberDescriptor, Membership } from '../../raft/confchange/membership.ts';
+import type { MemberDescriptor, Membership } from '../../core/raft/confchange/membership.ts';
 import type { DataPaths } from '../../storage/datadir/paths.ts';
 import { shortScale } from '../bootstrap/revision-bump.ts';
 import type { RestoredRevision, RestoredState } from './backend.ts';

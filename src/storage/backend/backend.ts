@@ -9,10 +9,10 @@
  */
 
 import { assert } from '../../base/assert.ts';
+import type { WriteCallback } from '../../core/raft/wal.ts';
+import type { Backend, BackendBatch, BackendRecord, RecordOrPack } from '../../core/store/backend.ts';
+import { unpackRecords } from '../../core/store/records/version-pack.ts';
 import type { Scheduler } from '../../platform/scheduler.ts';
-import type { WriteCallback } from '../../raft/wal.ts';
-import type { Backend, BackendBatch, BackendRecord, RecordOrPack } from '../../store/backend.ts';
-import { unpackRecords } from '../../store/schema/version-pack.ts';
 import type { ReadFile } from '../fs/durable.ts';
 import { SerialQueue } from '../serial-queue.ts';
 import { type BackendSnapshot, LevelStore } from './leveldb/store.ts';

@@ -5,12 +5,12 @@
  * Invariants: S3 (corrupt members are repaired or stop), S7 (data is kept until durably replaced).
  */
 
-import type { WalIdentity } from '../../format/wal-segment.ts';
+import type { LoadedLog } from '../../core/raft/wal.ts';
+import type { StateMachine } from '../../core/state/state-machine.ts';
 import type { Scheduler } from '../../platform/scheduler.ts';
-import type { LoadedLog } from '../../raft/wal.ts';
-import type { StateMachine } from '../../state/state-machine.ts';
 import { DataDirError } from '../datadir/error.ts';
 import type { Identity } from '../datadir/identity.ts';
+import type { WalIdentity } from '../format/wal-segment.ts';
 import { pathExists } from '../fs/durable.ts';
 import { DiskBackend } from './backend.ts';
 import type { LoadedState } from './load.ts';

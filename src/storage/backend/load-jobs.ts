@@ -1,8 +1,8 @@
 /** The jobs into which loading a backend is split. Inputs and outputs are plain data, so any thread can run them. */
 
+import type { RecordOrPack } from '../../core/store/backend.ts';
+import { type VersionPart, VersionPartLoader } from '../../core/store/load/version-part.ts';
 import type { Scheduler } from '../../platform/scheduler.ts';
-import type { RecordOrPack } from '../../store/backend.ts';
-import { type VersionPart, VersionPartLoader } from '../../store/load/version-part.ts';
 import { findTableDamage, type TableFiles } from './leveldb/table-check.ts';
 import { mergeTables, type TableRange } from './leveldb/table-merge.ts';
 import { type VersionFileSet, visitVersions } from './version-files/read.ts';

@@ -10,12 +10,12 @@
 import { randomInt } from 'node:crypto';
 import { readdir } from 'node:fs/promises';
 import { compareBytes } from '../../base/bytes.ts';
+import { StateLoader } from '../../core/state/state-loader.ts';
+import type { StateMachine } from '../../core/state/state-machine.ts';
+import type { RecordOrPack } from '../../core/store/backend.ts';
+import { BackendCorruption } from '../../core/store/records/verifier.ts';
+import { VERSION_FAMILY } from '../../core/store/records/version-record.ts';
 import type { Scheduler } from '../../platform/scheduler.ts';
-import { StateLoader } from '../../state/state-loader.ts';
-import type { StateMachine } from '../../state/state-machine.ts';
-import type { RecordOrPack } from '../../store/backend.ts';
-import { BackendCorruption } from '../../store/schema/verifier.ts';
-import { VERSION_FAMILY } from '../../store/schema/version-record.ts';
 import { totalFileBytes } from '../fs/file-sizes.ts';
 import { findTableDamage } from './leveldb/table-check.ts';
 import { mergeTables, type RecordVisitor, type TableRange } from './leveldb/table-merge.ts';

@@ -5,12 +5,12 @@
  */
 import { randomInt } from 'node:crypto';
 import { requestGc } from '../../base/gc.ts';
-import type { WalIdentity } from '../../format/wal-segment.ts';
+import { StateLoader } from '../../core/state/state-loader.ts';
+import { StateMachine } from '../../core/state/state-machine.ts';
+import { BackendCorruption, UnsupportedBackend } from '../../core/store/records/verifier.ts';
 import type { Scheduler } from '../../platform/scheduler.ts';
-import { StateLoader } from '../../state/state-loader.ts';
-import { StateMachine } from '../../state/state-machine.ts';
-import { BackendCorruption, UnsupportedBackend } from '../../store/schema/verifier.ts';
 import { DataDirError } from '../datadir/error.ts';
+import type { WalIdentity } from '../format/wal-segment.ts';
 import { makeDirectory, pathExists } from '../fs/durable.ts';
 import { hasErrorCode } from '../fs/errors.ts';
 import { DiskBackend } from './backend.ts';

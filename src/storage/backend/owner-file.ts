@@ -5,9 +5,9 @@
  */
 import { join } from 'node:path';
 import { unknownFormatMessage } from '../../base/data-format.ts';
-import type { WalIdentity } from '../../format/wal-segment.ts';
 import { formatChecksummed, formatId, parseChecksummed } from '../datadir/checksummed-text.ts';
 import { DataDirError } from '../datadir/error.ts';
+import type { WalIdentity } from '../format/wal-segment.ts';
 import { type ReadFile, readIfExists } from '../fs/durable.ts';
 import { replaceFile } from '../fs/replace-file.ts';
 

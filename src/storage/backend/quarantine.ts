@@ -8,8 +8,8 @@
  */
 import { readdir } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
+import type { Index } from '../../core/raft/entry.ts';
 import { renamePath, syncDirectory } from '../../platform/files.ts';
-import type { Index } from '../../raft/entry.ts';
 import { type Guard, pathExists, removeTree } from '../fs/durable.ts';
 
 /** Logs a message for the operator. */

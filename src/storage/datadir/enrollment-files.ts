@@ -5,8 +5,8 @@
  */
 import { writeFileSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
+import type { MemberId } from '../../core/raft/entry.ts';
 import { renamePath, syncDirectory, syncDirectoryBlocking } from '../../platform/files.ts';
-import type { MemberId } from '../../raft/entry.ts';
 import { pathExists, readIfExists } from '../fs/durable.ts';
 import { replaceFile } from '../fs/replace-file.ts';
 import { formatChecksummed, formatId, parseChecksummed, parseCount, parseId } from './checksummed-text.ts';

@@ -11,7 +11,7 @@
  */
 import { randomBytes } from 'node:crypto';
 import { newestDataFormat, release, unknownFormatMessage } from '../../base/data-format.ts';
-import type { MemberId } from '../../raft/entry.ts';
+import type { MemberId } from '../../core/raft/entry.ts';
 import { readIfExists } from '../fs/durable.ts';
 import { type ReplaceOptions, replaceFile } from '../fs/replace-file.ts';
 import { formatChecksummed, formatId, parseChecksummed, parseCount, parseId } from './checksummed-text.ts';

@@ -3,7 +3,7 @@
  * a newer format, belongs to etcd, or awaits a migration. Invariants: S6 (wrong data directories are rejected).
  */
 import { join } from 'node:path';
-import type { Membership } from '../../raft/confchange/membership.ts';
+import type { Membership } from '../../core/raft/confchange/membership.ts';
 import { pathExists, readIfExists } from '../fs/durable.ts';
 import { DataDirError, fileSystemError, isSyscallError, supersededRemedy, withoutAdvice } from './error.ts';
 import { type Identity, readIdentity } from './identity.ts';

@@ -7,7 +7,7 @@
  * follows the new file's rename, the contents are uncertain and the process must exit.
  * Invariants: S4 (failed syncs are never acknowledged), S6 (wrong data directories are rejected).
  */
-import type { MemberId } from '../../raft/entry.ts';
+import type { MemberId } from '../../core/raft/entry.ts';
 import { type Guard, readIfExists, type StepHook } from '../fs/durable.ts';
 import { replaceFile } from '../fs/replace-file.ts';
 import { SerialQueue } from '../serial-queue.ts';

@@ -9,8 +9,8 @@ import {
   type MemberDescriptor,
   type Membership,
   membershipVersion,
-} from '../../raft/confchange/membership.ts';
-import { type MemberId, NO_MEMBER } from '../../raft/entry.ts';
+} from '../../core/raft/confchange/membership.ts';
+import { type MemberId, NO_MEMBER } from '../../core/raft/entry.ts';
 import { type Guard, readIfExists } from '../fs/durable.ts';
 import { replaceFile } from '../fs/replace-file.ts';
 import { formatChecksummed, formatId, parseChecksummed, parseCount, parseId } from './checksummed-text.ts';

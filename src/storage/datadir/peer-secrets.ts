@@ -5,7 +5,7 @@
  * In stored data, a secret is called a `mark`. Invariants: S9 (unauthenticated peers cause no damage).
  */
 import { randomBytes } from 'node:crypto';
-import type { MemberId } from '../../raft/entry.ts';
+import type { MemberId } from '../../core/raft/entry.ts';
 import { type Guard, readIfExists } from '../fs/durable.ts';
 import { replaceFile } from '../fs/replace-file.ts';
 import { SerialQueue } from '../serial-queue.ts';

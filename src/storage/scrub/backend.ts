@@ -4,11 +4,11 @@
  * Invariants: S2 (corrupt data is never used), S11 (periodic checks find file damage).
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { WalIdentity } from '../../format/wal-segment.ts';
-import { recordsByteLength } from '../../store/schema/contiguous-record.ts';
-import { RecordPack } from '../../store/schema/record-pack.ts';
+import { recordsByteLength } from '../../core/store/records/contiguous-record.ts';
+import { RecordPack } from '../../core/store/records/record-pack.ts';
 import type { DiskBackend } from '../backend/backend.ts';
 import { findOwnerMismatch } from '../backend/owner-file.ts';
+import type { WalIdentity } from '../format/wal-segment.ts';
 import { describeReadError } from '../fs/errors.ts';
 import { BackendEmptyError, BackendUnreadableError, openSnapshot, reportIfDamage } from '../snapshot/source.ts';
 import { findMetadataDamage } from './level-metadata.ts';

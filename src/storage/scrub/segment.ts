@@ -4,9 +4,9 @@
  */
 import { stat } from 'node:fs/promises';
 import { PauseCounter } from '../../base/steps.ts';
-import { decodeEntries, decodeGroupHeader } from '../../format/wal-group.ts';
-import { findDataEnd, PAGE_BYTES, SECTOR_BYTES, segmentKey } from '../../format/wal-segment.ts';
 import type { Scheduler } from '../../platform/scheduler.ts';
+import { decodeEntries, decodeGroupHeader } from '../format/wal-group.ts';
+import { findDataEnd, PAGE_BYTES, SECTOR_BYTES, segmentKey } from '../format/wal-segment.ts';
 import type { ScrubReader } from './reader.ts';
 
 const stepBytes = 128 * 1024;

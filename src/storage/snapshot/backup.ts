@@ -7,7 +7,17 @@
  */
 
 import { PauseCounter } from '../../base/steps.ts';
-import { authItems } from '../../format/bbolt/auth-records.ts';
+import type { BackendRecord, RecordOrPack } from '../../core/store/backend.ts';
+import type { AuthRecord } from '../../core/store/records/auth-record.ts';
+import { recordsByteLength } from '../../core/store/records/contiguous-record.ts';
+import { RecordChecker, type VerifiedRecord } from '../../core/store/records/record-checker.ts';
+import { countLeases, decodeRecord } from '../../core/store/records/records.ts';
+import { BackendCorruption, BackendVerifier } from '../../core/store/records/verifier.ts';
+import { unpackRecords } from '../../core/store/records/version-pack.ts';
+import { readVersion } from '../../core/store/records/version-record.ts';
+import type { Scheduler } from '../../platform/scheduler.ts';
+import type { BackendSnapshot } from '../backend/leveldb/store.ts';
+import { authItems } from '../format/bbolt/auth-records.ts';
 import {
   type BucketItem,
   countVersion,
@@ -17,18 +27,8 @@ import {
   leaseItemBytes,
   metaItems,
   versionItem,
-} from '../../format/bbolt/buckets.ts';
-import { FileLayout, TreeSize, TreeWriter } from '../../format/bbolt/writer.ts';
-import type { Scheduler } from '../../platform/scheduler.ts';
-import type { BackendRecord, RecordOrPack } from '../../store/backend.ts';
-import type { AuthRecord } from '../../store/schema/auth-record.ts';
-import { recordsByteLength } from '../../store/schema/contiguous-record.ts';
-import { RecordChecker, type VerifiedRecord } from '../../store/schema/record-checker.ts';
-import { countLeases, decodeRecord } from '../../store/schema/records.ts';
-import { BackendCorruption, BackendVerifier } from '../../store/schema/verifier.ts';
-import { unpackRecords } from '../../store/schema/version-pack.ts';
-import { readVersion } from '../../store/schema/version-record.ts';
-import type { BackendSnapshot } from '../backend/leveldb/store.ts';
+} from '../format/bbolt/buckets.ts';
+import { FileLayout, TreeSize, TreeWriter } from '../format/bbolt/writer.ts';
 import { type BackendSource, BackendUnreadableError, checkReadable, reportIfDamage } from './source.ts';
 
 /** The size of a chunk in the Snapshot RPC, as in etcd. */

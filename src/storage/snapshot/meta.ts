@@ -3,12 +3,12 @@
  * the same read as the records.
  */
 
-import { decodeMembership } from '../../raft/confchange/membership.ts';
-import type { SnapshotMeta } from '../../raft/types.ts';
-import type { BackendRecord } from '../../store/backend.ts';
-import { RecordChecker } from '../../store/schema/record-checker.ts';
-import { decodeRecord } from '../../store/schema/records.ts';
-import { BackendCorruption, UnsupportedBackend } from '../../store/schema/verifier.ts';
+import { decodeMembership } from '../../core/raft/confchange/membership.ts';
+import type { SnapshotMeta } from '../../core/raft/types.ts';
+import type { BackendRecord } from '../../core/store/backend.ts';
+import { RecordChecker } from '../../core/store/records/record-checker.ts';
+import { decodeRecord } from '../../core/store/records/records.ts';
+import { BackendCorruption, UnsupportedBackend } from '../../core/store/records/verifier.ts';
 
 /** Decodes a backend's first record, which is the meta record because its key sorts first. */
 export function decodeSnapshotMeta(first: BackendRecord): SnapshotMeta | BackendCorruption {

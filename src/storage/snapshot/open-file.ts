@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto';
 import { closeSync, fstatSync, openSync, readSync } from 'node:fs';
 import { snapshotBlockBytes, snapshotHashBytes } from '../../base/snapshot-header.ts';
-import type { FileBytes } from '../../format/bbolt/reader.ts';
+import type { FileBytes } from '../format/bbolt/reader.ts';
 
 const readAheadBytes = 256 * 1024;
 

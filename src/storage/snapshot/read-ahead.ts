@@ -3,7 +3,7 @@
  * the node, which cannot wait for the disk. The iterator yields undefined while the next chunk is still being read.
  * Only a few chunks are buffered.
  */
-import type { RecordOrPack, RecordStream } from '../../store/backend.ts';
+import type { RecordOrPack, RecordStream } from '../../core/store/backend.ts';
 
 const bufferedChunksMax = 2;
 

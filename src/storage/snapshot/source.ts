@@ -5,11 +5,11 @@
  */
 
 import { PauseCounter } from '../../base/steps.ts';
-import type { SnapshotMeta } from '../../raft/types.ts';
-import type { RecordOrPack } from '../../store/backend.ts';
-import { recordsByteLength } from '../../store/schema/contiguous-record.ts';
-import { BackendCorruption, BackendVerifier } from '../../store/schema/verifier.ts';
-import { unpackRecords } from '../../store/schema/version-pack.ts';
+import type { SnapshotMeta } from '../../core/raft/types.ts';
+import type { RecordOrPack } from '../../core/store/backend.ts';
+import { recordsByteLength } from '../../core/store/records/contiguous-record.ts';
+import { BackendCorruption, BackendVerifier } from '../../core/store/records/verifier.ts';
+import { unpackRecords } from '../../core/store/records/version-pack.ts';
 import { DiskBackend } from '../backend/backend.ts';
 import { classifyBackendError } from '../backend/errors.ts';
 import type { ReadFile } from '../fs/durable.ts';

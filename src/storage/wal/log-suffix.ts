@@ -4,8 +4,8 @@
  * Invariants: R6 (persist before sending), S10 (safe disk repair from memory).
  */
 import { assert } from '../../base/assert.ts';
-import type { Entry, HardState, Index, WriteGroup } from '../../raft/entry.ts';
-import type { LoadedLog } from '../../raft/wal.ts';
+import type { Entry, HardState, Index, WriteGroup } from '../../core/raft/entry.ts';
+import type { LoadedLog } from '../../core/raft/wal.ts';
 
 /** The limits of one write when a repair copies the suffix to its new WAL. */
 const groupBytes = 1024 * 1024;

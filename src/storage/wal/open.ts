@@ -9,17 +9,17 @@ import { open, readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { allocStateMemory } from '../../base/bytes.ts';
 import { unknownFormatMessage } from '../../base/data-format.ts';
-import { type RecoveredLog, type WalExpectation, WalRecovery } from '../../format/wal-recovery.ts';
-import { decodeRepairJournal, findMissingSegment, repairJournalName } from '../../format/wal-repair.ts';
+import type { Scheduler } from '../../platform/scheduler.ts';
+import { DataDirError, rejoinRemedy } from '../datadir/error.ts';
+import { type RecoveredLog, type WalExpectation, WalRecovery } from '../format/wal-recovery.ts';
+import { decodeRepairJournal, findMissingSegment, repairJournalName } from '../format/wal-repair.ts';
 import {
   decodeSegmentFormat,
   parseSegmentName,
   SECTOR_BYTES,
   WAL_FORMAT,
   type WalDamage,
-} from '../../format/wal-segment.ts';
-import type { Scheduler } from '../../platform/scheduler.ts';
-import { DataDirError, rejoinRemedy } from '../datadir/error.ts';
+} from '../format/wal-segment.ts';
 import { FileReader } from '../fs/file-reader.ts';
 import type { SegmentFiles } from './segment-files.ts';
 

@@ -8,8 +8,6 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { assert } from '../../base/assert.ts';
 import { walFillBytes } from '../../base/limits.ts';
-import type { RepairStep } from '../../format/wal-repair.ts';
-import { type CreateStep, parseSegmentName, segmentName } from '../../format/wal-segment.ts';
 import {
   directorySyncFlag,
   durableWriteFlag,
@@ -17,6 +15,8 @@ import {
   needsSyncAfterWrite,
   retryWhileInUse,
 } from '../../platform/files.ts';
+import type { RepairStep } from '../format/wal-repair.ts';
+import { type CreateStep, parseSegmentName, segmentName } from '../format/wal-segment.ts';
 import { isNoSpace } from '../fs/errors.ts';
 
 /** Completes a call; `error` is undefined or null on success. */

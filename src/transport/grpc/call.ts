@@ -4,10 +4,10 @@
  */
 
 import { Upload, type UploadAccount, type UploadListener } from '../../base/upload-budget.ts';
-import { errorCodes } from '../../http2/protocol.ts';
-import type { RequestHeaders } from '../../http2/request-headers.ts';
-import type { Stream, StreamHandler } from '../../http2/stream.ts';
 import type { Scheduler } from '../../platform/scheduler.ts';
+import { errorCodes } from '../http2/protocol.ts';
+import type { RequestHeaders } from '../http2/request-headers.ts';
+import type { Stream, StreamHandler } from '../http2/stream.ts';
 import { deliver, totalLength } from '../rpc/framed-messages.ts';
 import type {
   ConnectionLiveness,

@@ -4,7 +4,7 @@
  */
 
 import { statusTextBytesMax } from '../../base/limits.ts';
-import { readUint32 } from '../../http2/frame-reader.ts';
+import { readUint32 } from '../http2/frame-reader.ts';
 import { RpcError } from '../rpc/status.ts';
 import { decompress } from './compression.ts';
 

@@ -5,8 +5,8 @@
  */
 
 import { responsePartBytes, responseStallMsMax } from '../../base/limits.ts';
-import type { Stream } from '../../http2/stream.ts';
 import type { Scheduler } from '../../platform/scheduler.ts';
+import type { Stream } from '../http2/stream.ts';
 import { grpcPrefixBytes, type Outgoing, type UnaryResponse } from '../rpc/service.ts';
 import type { TransportFailure } from '../rpc/status.ts';
 import { canCompressSync, compress } from './compression.ts';

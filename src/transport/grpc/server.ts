@@ -6,10 +6,10 @@
 
 import { grpcIdleMsMax, grpcKeepaliveDefaults, grpcPingMsMax, streamsMax } from '../../base/limits.ts';
 import { SharedLimit } from '../../base/shared-limit.ts';
-import { writerBytes } from '../../http2/connection.ts';
-import { FrameWriter } from '../../http2/frame-writer.ts';
-import type { RequestHeaders } from '../../http2/request-headers.ts';
-import type { Stream } from '../../http2/stream.ts';
+import { writerBytes } from '../http2/connection.ts';
+import { FrameWriter } from '../http2/frame-writer.ts';
+import type { RequestHeaders } from '../http2/request-headers.ts';
+import type { Stream } from '../http2/stream.ts';
 import { type Method, type RpcContext, type ServiceTable, splitMethodName } from '../rpc/service.ts';
 import { RpcError } from '../rpc/status.ts';
 import { Call, type CallOptions } from './call.ts';

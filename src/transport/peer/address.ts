@@ -1,5 +1,5 @@
 /** Parses peer URLs, without resolving host names. */
-import type { MemberId } from '../../raft/entry.ts';
+import type { MemberId } from '../../core/raft/entry.ts';
 
 /** Another member of the cluster and its peer URL: `http://host:port`, `https://host:port` or `unix://path`. */
 export interface PeerAddress {

@@ -5,7 +5,7 @@
  *
  * Peers remember the highest boot that they have seen. On the wire a probe is called `ask`.
  */
-import type { MemberId } from '../../raft/entry.ts';
+import type { MemberId } from '../../core/raft/entry.ts';
 import { sleep } from './abort.ts';
 import { dial, type PeerContext } from './dial.ts';
 import type { PeerEndpoints } from './endpoints.ts';

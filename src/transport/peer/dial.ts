@@ -7,7 +7,7 @@
  * On the wire, `ask` is a bootstrap probe, `refusal` a rejection, and `marks` the peer secrets.
  */
 import { randomBytes } from 'node:crypto';
-import type { MemberId } from '../../raft/entry.ts';
+import type { MemberId } from '../../core/raft/entry.ts';
 import { onAbort } from './abort.ts';
 import type { Channel } from './channel.ts';
 import { connectToPeer, type DialOptions, handshakeTimedOut } from './connect.ts';

@@ -5,7 +5,7 @@
  */
 import type { LookupAddress } from 'node:dns';
 import { lookup } from 'node:dns/promises';
-import type { MemberId } from '../../raft/entry.ts';
+import type { MemberId } from '../../core/raft/entry.ts';
 import { isPeerUrl, listUrls, type PeerAddress, peerUrlHost } from './address.ts';
 
 /** All addresses of a host; rejects if there are none. */

@@ -1,11 +1,17 @@
 /**
- * Carries a newcomer's inquiry and its report (`node/enrollment/inquiry.ts`), on a connection of their own. A newcomer
- * has no IDs to check, so mutual TLS alone authenticates both sides.
+ * Carries a newcomer's inquiry and its report (`core/node/enrollment/inquiry.ts`), on a connection of their own. A
+ * newcomer has no IDs to check, so mutual TLS alone authenticates both sides.
  */
-import { type Answer, type Inquiry, inquiryTypes, processStates, type Report } from '../../node/enrollment/inquiry.ts';
-import { claimRefusals } from '../../raft/confchange/claim.ts';
-import { memberTextBytesMax } from '../../raft/confchange/membership.ts';
-import { NO_MEMBER } from '../../raft/entry.ts';
+import {
+  type Answer,
+  type Inquiry,
+  inquiryTypes,
+  processStates,
+  type Report,
+} from '../../core/node/enrollment/inquiry.ts';
+import { claimRefusals } from '../../core/raft/confchange/claim.ts';
+import { memberTextBytesMax } from '../../core/raft/confchange/membership.ts';
+import { NO_MEMBER } from '../../core/raft/entry.ts';
 import { onAbort } from './abort.ts';
 import { isPeerUrl } from './address.ts';
 import { Channel } from './channel.ts';

@@ -7,7 +7,7 @@
  * fails, because stale messages are of no use to a returning peer.
  */
 import { peerConnectingBytesMax, peerQueueBytesMax, peerSocketBytesMax } from '../../base/limits.ts';
-import type { PeerMessage } from '../../node/peer-message.ts';
+import type { PeerMessage } from '../../core/node/peer-message.ts';
 import { onAbort, sleep } from './abort.ts';
 import type { Channel } from './channel.ts';
 import { type DialRejection, type DialResult, dial, type PeerContext } from './dial.ts';

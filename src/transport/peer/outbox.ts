@@ -7,7 +7,7 @@
  */
 import { assert } from '../../base/assert.ts';
 import { peerFrameBytesMax, peerPartBytes, peerPartBytesMin } from '../../base/limits.ts';
-import type { PeerMessage } from '../../node/peer-message.ts';
+import type { PeerMessage } from '../../core/node/peer-message.ts';
 import { Fragmenter } from './wire/fragments.ts';
 import { type FrameBytes, FrameWriter, seal } from './wire/frame.ts';
 import { estimateMessageBytes, writePeerMessage } from './wire/message-codec.ts';

@@ -9,13 +9,13 @@
 
 import { setMaxListeners } from 'node:events';
 import { assert } from '../../base/assert.ts';
-import type { Answer, Inquiry } from '../../node/enrollment/inquiry.ts';
-import type { PeerMessage } from '../../node/peer-message.ts';
-import type { PeersPort } from '../../node/ports.ts';
-import type { MemberDescriptor } from '../../raft/confchange/membership.ts';
-import type { MemberId } from '../../raft/entry.ts';
-import type { SnapshotHeader } from '../../raft/message.ts';
-import type { RecordOrPack } from '../../store/backend.ts';
+import type { Answer, Inquiry } from '../../core/node/enrollment/inquiry.ts';
+import type { PeerMessage } from '../../core/node/peer-message.ts';
+import type { PeersPort } from '../../core/node/ports.ts';
+import type { MemberDescriptor } from '../../core/raft/confchange/membership.ts';
+import type { MemberId } from '../../core/raft/entry.ts';
+import type { SnapshotHeader } from '../../core/raft/message.ts';
+import type { RecordOrPack } from '../../core/store/backend.ts';
 import type { TlsAcceptor } from '../tls/acceptor.ts';
 import { Acceptor, type AcceptorOptions, type IncomingCounters, type MessageEvents } from './acceptor.ts';
 import { isPeerUrl, listUrls, type PeerAddress, parsePeerUrl } from './address.ts';

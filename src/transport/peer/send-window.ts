@@ -9,7 +9,7 @@ import { peerPartBytesMin } from '../../base/limits.ts';
 /**
  * How long an urgent message waits behind bulk data on a saturated link. If half a round trip is longer, that applies,
  * so that the window can grow. With the default election timeout, it lies between the two thresholds of
- * `node/health/slow-leader.ts`: a leader can tell that its link is saturated, and that alone does not make it step
+ * `core/node/health/slow-leader.ts`: a leader can tell that its link is saturated, and that alone does not make it step
  * down.
  */
 const queueDelayMs = 150;

@@ -10,12 +10,12 @@
 
 import { setImmediate as yieldToEventLoop } from 'node:timers/promises';
 import { peerFrameBytesMax, snapshotFrameBytesMax } from '../../base/limits.ts';
-import type { MemberId } from '../../raft/entry.ts';
-import type { SnapshotHeader } from '../../raft/message.ts';
-import type { RecordOrPack } from '../../store/backend.ts';
-import { countRecords } from '../../store/schema/contiguous-record.ts';
-import { RecordPack } from '../../store/schema/record-pack.ts';
-import { unpackRecords } from '../../store/schema/version-pack.ts';
+import type { MemberId } from '../../core/raft/entry.ts';
+import type { SnapshotHeader } from '../../core/raft/message.ts';
+import type { RecordOrPack } from '../../core/store/backend.ts';
+import { countRecords } from '../../core/store/records/contiguous-record.ts';
+import { RecordPack } from '../../core/store/records/record-pack.ts';
+import { unpackRecords } from '../../core/store/records/version-pack.ts';
 import { onAbort } from './abort.ts';
 import type { Channel } from './channel.ts';
 import { dial, type PeerContext } from './dial.ts';

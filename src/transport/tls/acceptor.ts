@@ -5,7 +5,7 @@
 
 import { isIP, type Socket } from 'node:net';
 import { connect, createServer, type Server, type TLSSocket } from 'node:tls';
-import { diagnosisProtocol, isUntrusted, rejectionPrefix } from '../../client/transport/rejection.ts';
+import { diagnosisProtocol, isUntrusted, rejectionPrefix } from '../../credentials/rejection.ts';
 import type { Scheduler } from '../../platform/scheduler.ts';
 import { CertificatePolicy } from './certificate-policy.ts';
 import { setServerContext } from './context.ts';

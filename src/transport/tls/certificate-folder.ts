@@ -5,7 +5,7 @@
 import type { X509Certificate } from 'node:crypto';
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { type Identity, readCertificates, readIdentity } from '../../client/transport/pem.ts';
+import { type Identity, readCertificates, readIdentity } from '../../credentials/pem.ts';
 import { type CertificateRequest, type KeyPair, newAuthority, newCertificate, type Purpose } from './authority.ts';
 import { trustOptions } from './context.ts';
 import { describeReadError } from './files.ts';

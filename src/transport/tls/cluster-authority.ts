@@ -1,6 +1,6 @@
 /** Derives the CAs of a cluster file from its secrets, and issues their certificates (docs/decisions/0073). */
 import { createECDH, createHash, createPrivateKey, hkdfSync, type KeyObject, X509Certificate } from 'node:crypto';
-import type { ClientCredentials } from '../../client/cluster-file.ts';
+import type { ClientCredentials } from '../../credentials/cluster-file.ts';
 import { authorityForKey, type CertificateRequest, type KeyPair, newCertificate } from './authority.ts';
 
 /** CAs and client certificates do not expire, and do not depend on the clock of the machine that issues them. */

@@ -3,7 +3,7 @@
  * keep using an outdated CRL. Node's `crl` option would reject every client once the CRL's next update is due.
  */
 import { setImmediate } from 'node:timers/promises';
-import { PemError, type PemSource, pemBlocks } from '../../client/transport/pem.ts';
+import { PemError, type PemSource, pemBlocks } from '../../credentials/pem.ts';
 import { asn1Packages } from './asn1.ts';
 
 const sequenceTag = 0x30;

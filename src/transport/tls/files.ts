@@ -1,6 +1,6 @@
 /** Reads a group of TLS files by path, and parses them again only when their contents have changed. */
 import { readFile } from 'node:fs/promises';
-import { PemError, type PemSource } from '../../client/transport/pem.ts';
+import { PemError, type PemSource } from '../../credentials/pem.ts';
 import { TlsConfigError } from './settings.ts';
 
 /** By flag name; undefined if the flag is not set. */

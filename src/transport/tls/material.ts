@@ -4,7 +4,7 @@ import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { createSecureContext, type SecureContext, type SecureContextOptions } from 'node:tls';
 import { assert } from '../../base/assert.ts';
-import { type Identity, readCertificates, readIdentity } from '../../client/transport/pem.ts';
+import { type Identity, readCertificates, readIdentity } from '../../credentials/pem.ts';
 import { newSelfSigned } from './authority.ts';
 import { defaultCipherList } from './ciphers.ts';
 import { trustOptions } from './context.ts';

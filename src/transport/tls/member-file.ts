@@ -8,7 +8,7 @@ import {
   parseHostName,
   readSection,
   sealSection,
-} from '../../client/cluster-file.ts';
+} from '../../credentials/cluster-file.ts';
 
 /** The part of a member's file that `leasehold init` generates. */
 export interface MemberSection {

@@ -12,7 +12,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { dirname } from 'node:path';
-import type { PemSource } from '../../client/transport/pem.ts';
+import type { PemSource } from '../../credentials/pem.ts';
 import { describeReadError } from './files.ts';
 import { TlsConfigError } from './settings.ts';
 

@@ -5,7 +5,7 @@
 import { X509Certificate } from 'node:crypto';
 import { duplexPair } from 'node:stream';
 import { connect, createServer, type SecureContextOptions, type TLSSocket } from 'node:tls';
-import { isUntrusted } from '../../client/transport/rejection.ts';
+import { isUntrusted } from '../../credentials/rejection.ts';
 import { setServerContext } from './context.ts';
 
 export type Role = 'server' | 'client';

@@ -3,8 +3,8 @@
  * and derived from the documented key layout without the library's code.
  */
 
-import type { Range } from '../../../src/store/commands/command.ts';
-import { defaultRange } from '../../../src/store/mvcc/range.ts';
+import type { Range } from '../../../src/core/store/commands/command.ts';
+import { defaultRange } from '../../../src/core/store/mvcc/range.ts';
 import type { TestMember } from '../../../src/testing/member.ts';
 
 export class OwnerOracle {

@@ -8,7 +8,7 @@ import type { Lease } from '../../../src/client/lease/lease.ts';
 import type { Channel, Connect } from '../../../src/client/transport/channel.ts';
 import { grpcConnect } from '../../../src/client/transport/grpc-channel.ts';
 import { calls } from '../../../src/client/wire/calls.ts';
-import { until } from '../../api/wire-client.ts';
+import { until } from '../../server/api/wire-client.ts';
 import { type ClientTarget, startTarget } from '../target.ts';
 
 let target: ClientTarget;

@@ -4,7 +4,7 @@
  */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { Client, json } from '../../../src/client/client.ts';
-import { until } from '../../api/wire-client.ts';
+import { until } from '../../server/api/wire-client.ts';
 import { type ClientTarget, startTarget } from '../target.ts';
 
 let target: ClientTarget;

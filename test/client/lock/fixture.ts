@@ -8,8 +8,8 @@ import { CallFailure, grpcCodes } from '../../../src/client/errors.ts';
 import type { ClientOptions } from '../../../src/client/options.ts';
 import type { Channel, Connect, UnaryOptions } from '../../../src/client/transport/channel.ts';
 import { grpcConnect } from '../../../src/client/transport/grpc-channel.ts';
-import { type Fields, type Plain, plainCall } from '../../api/plain-call.ts';
 import { type GrpcConnection, openConnection } from '../../cluster/support/helpers.ts';
+import { type Fields, type Plain, plainCall } from '../../server/api/plain-call.ts';
 import { type ClientTarget, startTarget } from '../target.ts';
 
 export interface QueuedKey {

@@ -1,12 +1,12 @@
 /** Tests acquiring, trying, holding, releasing and cancelling locks. */
 import { getEventListeners } from 'node:events';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
-import { toInt64 } from '../../../src/api/wire/int64.ts';
 import type { Held } from '../../../src/client/client.ts';
 import { systemClock } from '../../../src/client/clock.ts';
 import { CallFailure, grpcCodes } from '../../../src/client/errors.ts';
 import { grpcConnect } from '../../../src/client/transport/grpc-channel.ts';
-import type { Fields } from '../../api/plain-call.ts';
+import { toInt64 } from '../../../src/server/api/wire/int64.ts';
+import type { Fields } from '../../server/api/plain-call.ts';
 import { hang, intercept, LockFixture, latch, lostResponse, txnPath } from './fixture.ts';
 
 let fixture: LockFixture;

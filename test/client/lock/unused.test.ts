@@ -1,9 +1,9 @@
 /** Tests that a client whose lease is renewed, but whose other requests fail, leaves no lock unused (V14). */
 import { expect, test } from 'vitest';
-import { wire } from '../../../src/api/wire/messages.ts';
 import { Client } from '../../../src/client/client.ts';
 import { CallFailure, grpcCodes } from '../../../src/client/errors.ts';
 import type { Connect } from '../../../src/client/transport/channel.ts';
+import { wire } from '../../../src/server/api/wire/messages.ts';
 import type { ClientProcess, TestCluster } from '../../../src/testing/test-cluster.ts';
 import { simulated } from '../simulated.ts';
 

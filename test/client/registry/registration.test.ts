@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
 import { Client, json, type Registration } from '../../../src/client/client.ts';
 import type { Connect } from '../../../src/client/transport/channel.ts';
-import { until } from '../../api/wire-client.ts';
+import { until } from '../../server/api/wire-client.ts';
 import { intercept, lostResponse, txnPath } from '../lock/fixture.ts';
 import { type ClientTarget, startTarget } from '../target.ts';
 

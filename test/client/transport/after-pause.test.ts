@@ -2,7 +2,7 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { Client } from '../../../src/client/client.ts';
 import { TcpProxy } from '../../../src/platform/tcp-proxy.ts';
-import { Fixture } from '../../api/wire-client.ts';
+import { Fixture } from '../../server/api/wire-client.ts';
 
 async function connect() {
   const fixture = await Fixture.start();

@@ -14,7 +14,7 @@ import { grpcConnect } from '../../../src/client/transport/grpc-channel.ts';
 import { Streams } from '../../../src/client/transport/streams.ts';
 import { Tokens } from '../../../src/client/transport/tokens.ts';
 import { decode, encode } from '../../../src/client/wire/codec.ts';
-import { until } from '../../api/wire-client.ts';
+import { until } from '../../server/api/wire-client.ts';
 import { RealEtcd } from '../../support/real-etcd.ts';
 
 const auth = { user: 'root', password: 'secret' };

@@ -14,8 +14,8 @@ import { grpcConnect } from '../../../src/client/transport/grpc-channel.ts';
 import { isUsable } from '../../../src/client/transport/member-list.ts';
 import { Streams } from '../../../src/client/transport/streams.ts';
 import { decode, encode } from '../../../src/client/wire/codec.ts';
-import { until } from '../../api/wire-client.ts';
 import { startLeasehold } from '../../real-clients/targets.ts';
+import { until } from '../../server/api/wire-client.ts';
 import { type ClientTarget, startTarget } from '../target.ts';
 
 let target: ClientTarget;

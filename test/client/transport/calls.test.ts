@@ -10,7 +10,7 @@ import { type CallKind, type CallSettings, Calls } from '../../../src/client/tra
 import { grpcConnect } from '../../../src/client/transport/grpc-channel.ts';
 import { Streams } from '../../../src/client/transport/streams.ts';
 import { encode } from '../../../src/client/wire/codec.ts';
-import { until } from '../../api/wire-client.ts';
+import { until } from '../../server/api/wire-client.ts';
 import { afterRequest, type OnCall, respond, StubMember } from './stub-member.ts';
 
 const resources: { stop(): void }[] = [];

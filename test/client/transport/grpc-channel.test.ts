@@ -8,7 +8,7 @@ import { CallFailure, grpcCodes } from '../../../src/client/errors.ts';
 import type { Channel } from '../../../src/client/transport/channel.ts';
 import { grpcConnect, toCallFailure } from '../../../src/client/transport/grpc-channel.ts';
 import { TcpProxy } from '../../../src/platform/tcp-proxy.ts';
-import { until } from '../../api/wire-client.ts';
+import { until } from '../../server/api/wire-client.ts';
 import { afterRequest, frameMessage, type OnCall, respond, StubMember } from './stub-member.ts';
 
 const resources: { stop(): void }[] = [];

@@ -9,7 +9,7 @@ import { grpcConnect } from '../../../src/client/transport/grpc-channel.ts';
 import { preferLeader } from '../../../src/client/transport/leader-hint.ts';
 import { startPolling } from '../../../src/client/transport/poller.ts';
 import { encode } from '../../../src/client/wire/codec.ts';
-import { until } from '../../api/wire-client.ts';
+import { until } from '../../server/api/wire-client.ts';
 import { afterRequest, respond, StubMember } from './stub-member.ts';
 
 interface StubStatus {

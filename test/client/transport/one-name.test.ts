@@ -6,9 +6,9 @@ import { lookup } from 'node:dns/promises';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { until } from '../../../cluster/launcher/poll.ts';
 import { Client } from '../../../src/client/client.ts';
+import { NO_MEMBER } from '../../../src/core/raft/entry.ts';
 import { TcpProxy } from '../../../src/platform/tcp-proxy.ts';
-import { NO_MEMBER } from '../../../src/raft/entry.ts';
-import { Fixture } from '../../api/wire-client.ts';
+import { Fixture } from '../../server/api/wire-client.ts';
 
 vi.mock('node:dns/promises', () => ({ lookup: vi.fn() }));
 

@@ -8,7 +8,7 @@ import { LeaseError } from '../../../src/client/errors.ts';
 import type { Channel } from '../../../src/client/transport/channel.ts';
 import { grpcConnect } from '../../../src/client/transport/grpc-channel.ts';
 import { calls } from '../../../src/client/wire/calls.ts';
-import { until } from '../../api/wire-client.ts';
+import { until } from '../../server/api/wire-client.ts';
 import { type ClientTarget, startTarget } from '../target.ts';
 
 let target: ClientTarget;

@@ -5,7 +5,7 @@
 import { getEventListeners } from 'node:events';
 import { expect, test } from 'vitest';
 import { Client } from '../../../src/client/client.ts';
-import { until } from '../../api/wire-client.ts';
+import { until } from '../../server/api/wire-client.ts';
 import { collectGarbage } from '../../support/collect-garbage.ts';
 import { FakeClock, FakeMembers, flush } from '../fake-members.ts';
 import { startTarget } from '../target.ts';

@@ -1,7 +1,7 @@
 /** Tests watches and views against a real member. */
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
 import { Client, json, type WatchEvent } from '../../../src/client/client.ts';
-import { until } from '../../api/wire-client.ts';
+import { until } from '../../server/api/wire-client.ts';
 import { type ClientTarget, startTarget } from '../target.ts';
 
 let target: ClientTarget;

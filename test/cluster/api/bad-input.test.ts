@@ -10,11 +10,11 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { ProcessCluster } from '../../../cluster/launcher/cluster.ts';
 import { type MemberProcess, metric } from '../../../cluster/launcher/member-process.ts';
 import { retry } from '../../../cluster/launcher/poll.ts';
-import type { Sparse, WireType } from '../../../src/api/wire/codec.ts';
-import { toInt64, toNumber } from '../../../src/api/wire/int64.ts';
-import { type RequestOp, type TxnRequest, wire } from '../../../src/api/wire/messages.ts';
 import { watchersPerStreamMax } from '../../../src/base/limits.ts';
-import { bytes, type Status } from '../../api/wire-client.ts';
+import type { Sparse, WireType } from '../../../src/server/api/wire/codec.ts';
+import { toInt64, toNumber } from '../../../src/server/api/wire/int64.ts';
+import { type RequestOp, type TxnRequest, wire } from '../../../src/server/api/wire/messages.ts';
+import { bytes, type Status } from '../../server/api/wire-client.ts';
 import {
   type GrpcConnection,
   http2Frame,

@@ -9,8 +9,8 @@ import { expect, test } from 'vitest';
 import { ProcessCluster } from '../../../cluster/launcher/cluster.ts';
 import { metric } from '../../../cluster/launcher/member-process.ts';
 import { Client } from '../../../src/client/client.ts';
-import { runLeasectl } from '../../cli/run-leasectl.ts';
 import { RunningCommand } from '../../real-clients/run-etcdctl.ts';
+import { runLeasectl } from '../../tools/cli/run-leasectl.ts';
 
 const mebibyte = 2 ** 20;
 const quotaBytes = 16 * mebibyte;

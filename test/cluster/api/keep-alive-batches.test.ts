@@ -7,8 +7,8 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { ProcessCluster } from '../../../cluster/launcher/cluster.ts';
 import type { MemberProcess } from '../../../cluster/launcher/member-process.ts';
 import { retry } from '../../../cluster/launcher/poll.ts';
-import { toBigInt, toInt64, toNumber } from '../../../src/api/wire/int64.ts';
-import type { WireClient } from '../../api/wire-client.ts';
+import { toBigInt, toInt64, toNumber } from '../../../src/server/api/wire/int64.ts';
+import type { WireClient } from '../../server/api/wire-client.ts';
 import { type GrpcConnection, openConnection, TestClient } from '../support/helpers.ts';
 
 let cluster: ProcessCluster;

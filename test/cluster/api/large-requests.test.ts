@@ -9,7 +9,7 @@ import { afterEach, expect, test } from 'vitest';
 import { ProcessCluster } from '../../../cluster/launcher/cluster.ts';
 import type { MemberProcess } from '../../../cluster/launcher/member-process.ts';
 import { Client, LeaseError } from '../../../src/client/client.ts';
-import { runLeasectl } from '../../cli/run-leasectl.ts';
+import { runLeasectl } from '../../tools/cli/run-leasectl.ts';
 import { settledDigests } from '../support/helpers.ts';
 
 const clients: Client[] = [];

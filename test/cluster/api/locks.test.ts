@@ -7,9 +7,9 @@ import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { ProcessCluster } from '../../../cluster/launcher/cluster.ts';
 import type { MemberProcess } from '../../../cluster/launcher/member-process.ts';
 import { retry } from '../../../cluster/launcher/poll.ts';
-import { wire } from '../../../src/api/wire/messages.ts';
-import { type Fields, observe, type Plain, plainCall } from '../../api/plain-call.ts';
-import { bytes, type Status, type WireClient } from '../../api/wire-client.ts';
+import { wire } from '../../../src/server/api/wire/messages.ts';
+import { type Fields, observe, type Plain, plainCall } from '../../server/api/plain-call.ts';
+import { bytes, type Status, type WireClient } from '../../server/api/wire-client.ts';
 import { type GrpcConnection, openConnection, settledDigests } from '../support/helpers.ts';
 
 const waiters = Number(process.env['WAITERS'] ?? 50);

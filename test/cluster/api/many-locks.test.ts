@@ -6,7 +6,7 @@ import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
 import { startCluster } from '../../../src/embed/embed.ts';
-import { leasectlPath } from '../../cli/lock/harness.ts';
+import { leasectlPath } from '../../tools/cli/lock/harness.ts';
 
 const count = 100_000;
 

@@ -8,9 +8,9 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { ProcessCluster } from '../../../cluster/launcher/cluster.ts';
 import { retry } from '../../../cluster/launcher/poll.ts';
-import { toInt64 } from '../../../src/api/wire/int64.ts';
-import { wire } from '../../../src/api/wire/messages.ts';
-import { bytes } from '../../api/wire-client.ts';
+import { toInt64 } from '../../../src/server/api/wire/int64.ts';
+import { wire } from '../../../src/server/api/wire/messages.ts';
+import { bytes } from '../../server/api/wire-client.ts';
 import { RealEtcd } from '../../support/real-etcd.ts';
 import { type GrpcConnection, openConnection, TestClient } from '../support/helpers.ts';
 

@@ -7,8 +7,8 @@ import { type ClientHttp2Session, connect } from 'node:http2';
 import { afterEach, expect, test, vi } from 'vitest';
 import { ProcessCluster } from '../../../cluster/launcher/cluster.ts';
 import { retry } from '../../../cluster/launcher/poll.ts';
-import { wire } from '../../../src/api/wire/messages.ts';
-import { bytes } from '../../api/wire-client.ts';
+import { wire } from '../../../src/server/api/wire/messages.ts';
+import { bytes } from '../../server/api/wire-client.ts';
 import { openConnection, residentBytes, TestClient } from '../support/helpers.ts';
 
 const mebibyte = 1024 * 1024;

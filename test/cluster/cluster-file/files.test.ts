@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { Client } from '../../../src/client/client.ts';
 import { startMember } from '../../../src/embed/embed.ts';
-import { readConfig } from '../../../src/ops/config/config.ts';
+import { readConfig } from '../../../src/server/config/config.ts';
 import { runInit } from '../../../src/server/init.ts';
 import { tempDir } from '../../support/temp.ts';
 import { createCluster } from './fixture.ts';

@@ -16,8 +16,8 @@ import { defaultProgram } from '../../../cluster/launcher/member-process.ts';
 import { retry } from '../../../cluster/launcher/poll.ts';
 import { root } from '../../../scripts/steps.ts';
 import { TcpProxy } from '../../../src/platform/tcp-proxy.ts';
-import { runLeasectl } from '../../cli/run-leasectl.ts';
 import { tempDir } from '../../support/temp.ts';
+import { runLeasectl } from '../../tools/cli/run-leasectl.ts';
 import { firingAlerts, hasPromtool, rules, scrape } from './promtool.ts';
 
 const polling = { timeout: 40_000, interval: 300 };

@@ -9,7 +9,7 @@ import { expect, test } from 'vitest';
 import { parse, parseAllDocuments } from 'yaml';
 import { findHelm, manifests, renderChart } from '../../../scripts/chart.ts';
 import { root } from '../../../scripts/steps.ts';
-import { effectiveQuota } from '../../../src/ops/memory.ts';
+import { effectiveQuota } from '../../../src/server/process/memory.ts';
 import { hostsMissing, readCodeBlocks, runOnEmptyHosts } from './empty-hosts.ts';
 
 const timeout = 300_000;

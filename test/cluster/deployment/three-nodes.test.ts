@@ -7,7 +7,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
-import { readConfig } from '../../../src/ops/config/config.ts';
+import { readConfig } from '../../../src/server/config/config.ts';
 import { CertificateFolder } from '../../../src/transport/tls/certificate-folder.ts';
 import { tempDir } from '../../support/temp.ts';
 import { hostsMissing, readCodeBlocks, runOnEmptyHosts } from './empty-hosts.ts';

@@ -14,7 +14,7 @@ import { ProcessCluster } from '../../../cluster/launcher/cluster.ts';
 import { defaultProgram } from '../../../cluster/launcher/member-process.ts';
 import { until } from '../../../cluster/launcher/poll.ts';
 import { postJson } from '../../../scripts/compat/gateway.ts';
-import { runLeasectl } from '../../cli/run-leasectl.ts';
+import { runLeasectl } from '../../tools/cli/run-leasectl.ts';
 import { storagePaths } from '../support/helpers.ts';
 import { restore } from '../support/restored-cluster.ts';
 

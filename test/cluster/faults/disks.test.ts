@@ -26,8 +26,8 @@ import { retry, until } from '../../../cluster/launcher/poll.ts';
 import { Client } from '../../../src/client/client.ts';
 import { startMember } from '../../../src/embed/embed.ts';
 import { freePorts } from '../../../src/platform/free-ports.ts';
-import { runLeasectl } from '../../cli/run-leasectl.ts';
 import { tempDir } from '../../support/temp.ts';
+import { runLeasectl } from '../../tools/cli/run-leasectl.ts';
 import { type GrpcConnection, openConnection, settledDigests, storagePaths, TestClient } from '../support/helpers.ts';
 
 const mebibyte = 1024 * 1024;

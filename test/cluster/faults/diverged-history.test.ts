@@ -9,8 +9,8 @@ import { expect, onTestFinished, test } from 'vitest';
 import { DynamicCluster, waitForExit } from '../../../cluster/launcher/dynamic-cluster.ts';
 import type { MemberProcess } from '../../../cluster/launcher/member-process.ts';
 import { retry } from '../../../cluster/launcher/poll.ts';
-import { runLeasectl } from '../../cli/run-leasectl.ts';
 import { tempDir } from '../../support/temp.ts';
+import { runLeasectl } from '../../tools/cli/run-leasectl.ts';
 import { runProgram } from '../support/helpers.ts';
 
 const leasectl = ({ endpoint }: MemberProcess, ...args: string[]) => runLeasectl([...args, `--endpoints=${endpoint}`]);

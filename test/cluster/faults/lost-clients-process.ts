@@ -10,7 +10,7 @@ import { fileURLToPath } from 'node:url';
 import { ProcessCluster } from '../../../cluster/launcher/cluster.ts';
 import type { MemberProcess } from '../../../cluster/launcher/member-process.ts';
 import { Client } from '../../../src/client/client.ts';
-import { runLeasectl } from '../../cli/run-leasectl.ts';
+import { runLeasectl } from '../../tools/cli/run-leasectl.ts';
 
 type Holder = Awaited<ReturnType<typeof startHolder>>;
 

@@ -9,10 +9,10 @@ import { afterEach, expect, test } from 'vitest';
 import { ProcessCluster } from '../../../cluster/launcher/cluster.ts';
 import { type MemberProcess, metric } from '../../../cluster/launcher/member-process.ts';
 import { retry } from '../../../cluster/launcher/poll.ts';
-import { toNumber } from '../../../src/api/wire/int64.ts';
-import { wire } from '../../../src/api/wire/messages.ts';
-import { bytes } from '../../api/wire-client.ts';
-import { runLeasectl } from '../../cli/run-leasectl.ts';
+import { toNumber } from '../../../src/server/api/wire/int64.ts';
+import { wire } from '../../../src/server/api/wire/messages.ts';
+import { bytes } from '../../server/api/wire-client.ts';
+import { runLeasectl } from '../../tools/cli/run-leasectl.ts';
 import { type GrpcConnection, openConnection, settledDigests, TestClient } from '../support/helpers.ts';
 
 const quotaBytes = 120 * 2 ** 20;

@@ -12,7 +12,7 @@ import { ProcessCluster } from '../../../cluster/launcher/cluster.ts';
 import type { MemberProcess } from '../../../cluster/launcher/member-process.ts';
 import { retry, until } from '../../../cluster/launcher/poll.ts';
 import { Client } from '../../../src/client/client.ts';
-import { WireClient } from '../../api/wire-client.ts';
+import { WireClient } from '../../server/api/wire-client.ts';
 import { TestClient } from '../support/helpers.ts';
 
 let cluster: ProcessCluster;

@@ -8,14 +8,14 @@ import { afterEach, expect, test } from 'vitest';
 import { ProcessCluster } from '../../../cluster/launcher/cluster.ts';
 import { metric } from '../../../cluster/launcher/member-process.ts';
 import { retry, until } from '../../../cluster/launcher/poll.ts';
-import { declaredMethods, methodTypes } from '../../../src/api/wire/codec.ts';
-import { errorText } from '../../../src/api/wire/errors.ts';
 import { Prng } from '../../../src/base/prng.ts';
-import { computeMemberId, initialMembership } from '../../../src/raft/confchange/bootstrap.ts';
-import { decodeMembership } from '../../../src/raft/confchange/membership.ts';
+import { computeMemberId, initialMembership } from '../../../src/core/raft/confchange/bootstrap.ts';
+import { decodeMembership } from '../../../src/core/raft/confchange/membership.ts';
+import { decodeCommand } from '../../../src/core/store/commands/codec.ts';
+import { declaredMethods, methodTypes } from '../../../src/server/api/wire/codec.ts';
+import { errorText } from '../../../src/server/api/wire/errors.ts';
 import { dataPaths, memberPaths } from '../../../src/storage/datadir/paths.ts';
 import { PeerSecretsFile } from '../../../src/storage/datadir/peer-secrets.ts';
-import { decodeCommand } from '../../../src/store/commands/codec.ts';
 import { readProbeResponse } from '../../../src/transport/peer/bootstrap-probe.ts';
 import { type Hello, localPeerInfo, readHello, writeHello } from '../../../src/transport/peer/handshake/hello.ts';
 import { readRejection } from '../../../src/transport/peer/handshake/rejection.ts';
@@ -28,7 +28,7 @@ import {
   readSnapshotHeader,
   readSnapshotRecords,
 } from '../../../src/transport/peer/wire/snapshot-codec.ts';
-import { randomRequest } from '../../api/random-requests.ts';
+import { randomRequest } from '../../server/api/random-requests.ts';
 import { mutateBytes } from '../../support/mutate-bytes.ts';
 import { encodePeerMessage } from '../../transport/peer/messages.ts';
 import {
@@ -66,7 +66,7 @@ test(`${overWire} requests to a live member`, { timeout: limitMs }, async () => 
   if (member === undefined) throw new Error('a cluster of one has one member');
   openConnections.push(...Array.from({ length: 4 }, () => openConnection(member.endpoint)));
   const methods = [...declaredMethods()];
-  // An alarm would block other requests. test/api/fuzz.test.ts fuzzes alarms and disarms them.
+  // An alarm would block other requests. test/server/api/fuzz.test.ts fuzzes alarms and disarms them.
   const unary = methods
     .filter(([name, kind]) => kind === 'unary' && name !== '/etcdserverpb.Maintenance/Alarm')
     .map(([name]) => name);

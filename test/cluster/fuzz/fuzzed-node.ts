@@ -3,13 +3,13 @@
  * Sent messages are recorded, so that plausible responses can be generated.
  */
 import type { Prng } from '../../../src/base/prng.ts';
-import { Node } from '../../../src/node/node.ts';
-import type { PeerMessage } from '../../../src/node/peer-message.ts';
-import { initialLog, initialMembership } from '../../../src/raft/confchange/bootstrap.ts';
-import type { Entry } from '../../../src/raft/entry.ts';
-import { StateMachine } from '../../../src/state/state-machine.ts';
-import { encodeCommand, packCommands } from '../../../src/store/commands/codec.ts';
-import type { Command } from '../../../src/store/commands/command.ts';
+import { Node } from '../../../src/core/node/node.ts';
+import type { PeerMessage } from '../../../src/core/node/peer-message.ts';
+import { initialLog, initialMembership } from '../../../src/core/raft/confchange/bootstrap.ts';
+import type { Entry } from '../../../src/core/raft/entry.ts';
+import { StateMachine } from '../../../src/core/state/state-machine.ts';
+import { encodeCommand, packCommands } from '../../../src/core/store/commands/codec.ts';
+import type { Command } from '../../../src/core/store/commands/command.ts';
 import { anyBytes, anyMessageOfType, messageTypes } from '../../transport/peer/messages.ts';
 
 const ids = [1n, 2n, 3n];

@@ -1,8 +1,8 @@
 /** Generates random HTTP/2 frames for the fuzzer. Most of them are valid for a gRPC client. */
 
-import { declaredMethods, methodTypes } from '../../../src/api/wire/codec.ts';
 import type { Prng } from '../../../src/base/prng.ts';
-import { randomRequest } from '../../api/random-requests.ts';
+import { declaredMethods, methodTypes } from '../../../src/server/api/wire/codec.ts';
+import { randomRequest } from '../../server/api/random-requests.ts';
 import { http2Frame } from '../support/helpers.ts';
 
 /** Generates a frame that usually fits the open streams: it opens, continues or resets an RPC. */

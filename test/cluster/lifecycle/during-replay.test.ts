@@ -8,9 +8,9 @@ import { afterEach, expect, test } from 'vitest';
 import { ProcessCluster } from '../../../cluster/launcher/cluster.ts';
 import type { MemberProcess } from '../../../cluster/launcher/member-process.ts';
 import { retry } from '../../../cluster/launcher/poll.ts';
-import { EtcdFile } from '../../../src/format/bbolt/reader.ts';
-import { EtcdState } from '../../../src/format/bbolt/state.ts';
-import { fileBytes } from '../../format/bbolt/build-file.ts';
+import { EtcdFile } from '../../../src/storage/format/bbolt/reader.ts';
+import { EtcdState } from '../../../src/storage/format/bbolt/state.ts';
+import { fileBytes } from '../../storage/format/bbolt/build-file.ts';
 import { openConnection, storagePaths, TestClient } from '../support/helpers.ts';
 
 const puts = 2_000;

@@ -18,7 +18,7 @@ import { createMemberSpec, peerUrl } from '../../../cluster/launcher/layout.ts';
 import { fetchPage, isReady, MemberProcess } from '../../../cluster/launcher/member-process.ts';
 import { retry, until } from '../../../cluster/launcher/poll.ts';
 import { freePorts } from '../../../src/platform/free-ports.ts';
-import { runLeasectl } from '../../cli/run-leasectl.ts';
+import { runLeasectl } from '../../tools/cli/run-leasectl.ts';
 import { type GrpcConnection, openConnection, TestClient } from '../support/helpers.ts';
 
 const open: DynamicCluster[] = [];

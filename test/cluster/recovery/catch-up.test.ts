@@ -8,8 +8,8 @@ import { expect, onTestFinished, test } from 'vitest';
 import { ProcessCluster } from '../../../cluster/launcher/cluster.ts';
 import type { MemberProcess } from '../../../cluster/launcher/member-process.ts';
 import { retry, until } from '../../../cluster/launcher/poll.ts';
-import { WireClient } from '../../api/wire-client.ts';
-import { runLeasectl } from '../../cli/run-leasectl.ts';
+import { WireClient } from '../../server/api/wire-client.ts';
+import { runLeasectl } from '../../tools/cli/run-leasectl.ts';
 import { storagePaths, TestClient } from '../support/helpers.ts';
 
 const valueBytes = 50_000;

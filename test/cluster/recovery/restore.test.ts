@@ -9,9 +9,9 @@ import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { ProcessCluster } from '../../../cluster/launcher/cluster.ts';
 import type { MemberProcess } from '../../../cluster/launcher/member-process.ts';
 import { retry } from '../../../cluster/launcher/poll.ts';
-import { wire } from '../../../src/api/wire/messages.ts';
-import { bytes } from '../../api/wire-client.ts';
-import { runLeasectl } from '../../cli/run-leasectl.ts';
+import { wire } from '../../../src/server/api/wire/messages.ts';
+import { bytes } from '../../server/api/wire-client.ts';
+import { runLeasectl } from '../../tools/cli/run-leasectl.ts';
 import { type GrpcConnection, openConnection, TestClient } from '../support/helpers.ts';
 import { hashTree, RestoredCluster, restore } from '../support/restored-cluster.ts';
 

@@ -8,10 +8,10 @@ import { ProcessCluster } from '../../../cluster/launcher/cluster.ts';
 import { buildMemberFlags } from '../../../cluster/launcher/layout.ts';
 import { MemberProcess } from '../../../cluster/launcher/member-process.ts';
 import { retry } from '../../../cluster/launcher/poll.ts';
-import { bytes } from '../../api/wire-client.ts';
-import { runLeasectl } from '../../cli/run-leasectl.ts';
+import { bytes } from '../../server/api/wire-client.ts';
 import { buildBeforeAll, historyMissing, releaseProgram } from '../../support/build-release.ts';
 import { oldReleases } from '../../support/old-releases.ts';
+import { runLeasectl } from '../../tools/cli/run-leasectl.ts';
 import { openConnection } from '../support/helpers.ts';
 import { hashTree, RestoredCluster } from '../support/restored-cluster.ts';
 

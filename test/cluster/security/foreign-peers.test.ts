@@ -11,7 +11,7 @@ import { ProcessCluster } from '../../../cluster/launcher/cluster.ts';
 import { createMemberSpec } from '../../../cluster/launcher/layout.ts';
 import { MemberProcess } from '../../../cluster/launcher/member-process.ts';
 import { retry, until } from '../../../cluster/launcher/poll.ts';
-import { computeMemberId, initialMembership } from '../../../src/raft/confchange/bootstrap.ts';
+import { computeMemberId, initialMembership } from '../../../src/core/raft/confchange/bootstrap.ts';
 import { localPeerInfo, writeHello } from '../../../src/transport/peer/handshake/hello.ts';
 import { newRejection, writeRejection } from '../../../src/transport/peer/handshake/rejection.ts';
 import { encodeFrame } from '../../transport/peer/raw.ts';

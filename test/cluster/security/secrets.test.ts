@@ -11,8 +11,8 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { defaultProgram } from '../../../cluster/launcher/member-process.ts';
-import { runLeasectl } from '../../cli/run-leasectl.ts';
 import { startLeasehold } from '../../real-clients/targets.ts';
+import { runLeasectl } from '../../tools/cli/run-leasectl.ts';
 
 let target: Awaited<ReturnType<typeof startLeasehold>>;
 const secrets: string[] = [];

@@ -12,9 +12,9 @@ import { retry } from '../../../cluster/launcher/poll.ts';
 import { start } from '../../../cluster/launcher/start.ts';
 import { Client, type Lease } from '../../../src/client/client.ts';
 import { freePorts } from '../../../src/platform/free-ports.ts';
-import { until } from '../../api/wire-client.ts';
-import { runLeasectl } from '../../cli/run-leasectl.ts';
+import { until } from '../../server/api/wire-client.ts';
 import { tempDir } from '../../support/temp.ts';
+import { runLeasectl } from '../../tools/cli/run-leasectl.ts';
 
 const home = tempDir('leasehold-tls-');
 

@@ -4,10 +4,10 @@
  * @module-tag slow
  */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import type { Sparse, WireType } from '../../../src/api/wire/codec.ts';
-import { wire } from '../../../src/api/wire/messages.ts';
-import { bytes, type WireClient } from '../../api/wire-client.ts';
+import type { Sparse, WireType } from '../../../src/server/api/wire/codec.ts';
+import { wire } from '../../../src/server/api/wire/messages.ts';
 import { startLeasehold } from '../../real-clients/targets.ts';
+import { bytes, type WireClient } from '../../server/api/wire-client.ts';
 import { type GrpcConnection, openConnection } from '../support/helpers.ts';
 
 let target: Awaited<ReturnType<typeof startLeasehold>>;

@@ -11,9 +11,9 @@ import * as grpc from '@grpc/grpc-js';
 import type { ProcessCluster } from '../../../cluster/launcher/cluster.ts';
 import { defaultProgram, fetchState, type MemberProcess } from '../../../cluster/launcher/member-process.ts';
 import { retry } from '../../../cluster/launcher/poll.ts';
-import { toBigInt, toInt64, toNumber } from '../../../src/api/wire/int64.ts';
-import { wire } from '../../../src/api/wire/messages.ts';
-import { bytes, WireClient } from '../../api/wire-client.ts';
+import { toBigInt, toInt64, toNumber } from '../../../src/server/api/wire/int64.ts';
+import { wire } from '../../../src/server/api/wire/messages.ts';
+import { bytes, WireClient } from '../../server/api/wire-client.ts';
 
 /** A dedicated gRPC connection to one member. */
 export interface GrpcConnection {

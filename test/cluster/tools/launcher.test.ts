@@ -8,7 +8,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { Cluster } from '../../../cluster/launcher/cluster.ts';
 import { buildMemberFlags, checkPortsFree, layout, type MemberSpec } from '../../../cluster/launcher/layout.ts';
 import { start } from '../../../cluster/launcher/start.ts';
-import { readConfig } from '../../../src/ops/config/config.ts';
+import { readConfig } from '../../../src/server/config/config.ts';
 import { tempDir } from '../../support/temp.ts';
 
 let dir = '';

@@ -1,7 +1,7 @@
 /** Planted bugs in user authorization and peer authentication. */
 import { edit, type Mutant } from '../mutant.ts';
 
-const authorizer = 'src/state/auth/authorizer.ts';
+const authorizer = 'src/core/state/auth/authorizer.ts';
 
 export const authMutants: readonly Mutant[] = [
   {
@@ -54,7 +54,7 @@ export const authMutants: readonly Mutant[] = [
     id: 'U5',
     what: 'only the first key of a range is authorized',
     edits: [
-      edit('src/store/mvcc/intervals.ts', 'return to !== undefined && to <= range.to;', 'return from < range.to;'),
+      edit('src/core/store/mvcc/intervals.ts', 'return to !== undefined && to <= range.to;', 'return from < range.to;'),
     ],
     caughtBy: ['A1'],
     searches: ['scenario:auth-model', 'sim:users'],
@@ -64,7 +64,7 @@ export const authMutants: readonly Mutant[] = [
     what: 'a revoked permission stays cached',
     edits: [
       edit(
-        'src/state/auth/store.ts',
+        'src/core/state/auth/store.ts',
         '    this.#roles.set(role.name, role);\n    this.#permissionCache.clear();',
         '    this.#roles.set(role.name, role);',
       ),
@@ -75,7 +75,7 @@ export const authMutants: readonly Mutant[] = [
   {
     id: 'U7',
     what: 'the cached authorization of a lease survives when another user attaches a key',
-    edits: [edit('src/state/apply.ts', '  parts.authorizer.onApplied(caller, command);\n', '')],
+    edits: [edit('src/core/state/apply.ts', '  parts.authorizer.onApplied(caller, command);\n', '')],
     caughtBy: ['A1'],
     searches: ['scenario:lease-cache-invalidation'],
   },
@@ -84,7 +84,7 @@ export const authMutants: readonly Mutant[] = [
     what: 'a command is executed before it is authorized',
     edits: [
       edit(
-        'src/state/apply.ts',
+        'src/core/state/apply.ts',
         '  const denial = yield* parts.authorizer.checkCommand(caller, command);\n  if (denial !== undefined) return rejectWith(denial);\n  const executed = dispatch(parts, command, term, observer);\n',
         '  const executed = dispatch(parts, command, term, observer);\n  const denial = yield* parts.authorizer.checkCommand(caller, command);\n  if (denial !== undefined) return rejectWith(denial);\n',
       ),
@@ -97,7 +97,7 @@ export const authMutants: readonly Mutant[] = [
     what: 'a watch continues after its permission is revoked',
     edits: [
       edit(
-        'src/api/watch/stream.ts',
+        'src/server/api/watch/stream.ts',
         '    if (cancelReason !== undefined) {\n      this.#remove(entry);\n',
         '    if (cancelReason !== undefined && entry.id < 0n) {\n      this.#remove(entry);\n',
       ),
@@ -110,7 +110,7 @@ export const authMutants: readonly Mutant[] = [
     what: 'an open stream is not reauthorized after a password change',
     edits: [
       edit(
-        'src/api/interceptors/guards.ts',
+        'src/server/api/interceptors/guards.ts',
         '    if (users.settings === settings) return;\n',
         '    if (users.settings.enabled === settings.enabled) return;\n',
       ),
@@ -123,7 +123,7 @@ export const authMutants: readonly Mutant[] = [
     what: 'old tokens become valid when auth is enabled again',
     edits: [
       edit(
-        'src/state/auth/store.ts',
+        'src/core/state/auth/store.ts',
         'enabled: true, tokenKey: Uint8Array.from(tokenKey) });',
         'enabled: true, tokenKey: this.#settings.tokenKey.length > 0 ? this.#settings.tokenKey : Uint8Array.from(tokenKey) });',
       ),
@@ -156,7 +156,7 @@ export const authMutants: readonly Mutant[] = [
     what: 'roles loaded from the backend grant nothing until they change',
     edits: [
       edit(
-        'src/state/auth/store.ts',
+        'src/core/state/auth/store.ts',
         'this.#roles.set(record.role.name, record.role);',
         'this.#roles.set(record.role.name, { ...record.role, permissions: [] });',
       ),

@@ -5,7 +5,7 @@ export const backlogMutants: readonly Mutant[] = [
   {
     id: 'BL1',
     what: 'every renewal waits for the read index',
-    edits: [edit('src/lessor/primary/primary.ts', ' && this.#needsReadIndex(query, slot)', '')],
+    edits: [edit('src/core/lessor/primary/primary.ts', ' && this.#needsReadIndex(query, slot)', '')],
     caughtBy: ['L19'],
     searches: ['scenario:renewed-during-long-command'],
   },
@@ -14,7 +14,7 @@ export const backlogMutants: readonly Mutant[] = [
     what: 'a follower forwards no renewal during a long command',
     edits: [
       edit(
-        'src/node/proposer.ts',
+        'src/core/node/proposer.ts',
         'if (leaderTasks.leaderTerm === undefined) this.#forwardQueries(nowMs);',
         'if (leaderTasks.leaderTerm === undefined) return;',
       ),
@@ -26,7 +26,7 @@ export const backlogMutants: readonly Mutant[] = [
     id: 'BL3',
     what: 'a clear counts only when it is applied',
     edits: [
-      edit('src/lessor/primary/primary.ts', 'if (leaderState.decisions.hasCommittedClear(slot)) return true;', ''),
+      edit('src/core/lessor/primary/primary.ts', 'if (leaderState.decisions.hasCommittedClear(slot)) return true;', ''),
     ],
     caughtBy: ['L19'],
     searches: ['scenario:renewed-during-long-command'],
@@ -36,7 +36,7 @@ export const backlogMutants: readonly Mutant[] = [
     what: 'a clear waits until the checkpoint before it is applied',
     edits: [
       edit(
-        'src/lessor/primary/decisions.ts',
+        'src/core/lessor/primary/decisions.ts',
         '(this.#codes.get(slot) & ~CODES.checkpoint) === NONE',
         '!this.has(slot)',
       ),
@@ -47,14 +47,14 @@ export const backlogMutants: readonly Mutant[] = [
   {
     id: 'BL5',
     what: 'a clear counts before it is committed',
-    edits: [edit('src/lessor/primary/clears.ts', ' || next.index > index', '')],
+    edits: [edit('src/core/lessor/primary/clears.ts', ' || next.index > index', '')],
     caughtBy: ['L1', 'L6'],
     searches: ['scenario:model-5', 'primary', 'sim:backlog'],
   },
   {
     id: 'BL6',
     what: 'a renewal overtakes the write that removes the last key of its lease',
-    edits: [edit('src/lessor/primary/primary.ts', 'this.#writes.mayWrite(key)', "key === ''")],
+    edits: [edit('src/core/lessor/primary/primary.ts', 'this.#writes.mayWrite(key)', "key === ''")],
     caughtBy: ['L2'],
     searches: ['scenario:follower-applies-first'],
   },
@@ -63,7 +63,7 @@ export const backlogMutants: readonly Mutant[] = [
     what: 'pending writes inside a transaction are not tracked',
     edits: [
       edit(
-        'src/lessor/primary/pending-writes.ts',
+        'src/core/lessor/primary/pending-writes.ts',
         'for (const inner of op.success) this.onProposed(inner, index);',
         '',
       ),
@@ -74,7 +74,7 @@ export const backlogMutants: readonly Mutant[] = [
   {
     id: 'BL8',
     what: 'a renewal overtakes a revoke that a follower has applied',
-    edits: [edit('src/lessor/primary/primary.ts', 'this.onRevokeProposed(command.id, term);', 'return;')],
+    edits: [edit('src/core/lessor/primary/primary.ts', 'this.onRevokeProposed(command.id, term);', 'return;')],
     caughtBy: ['L2'],
     searches: ['scenario:follower-applies-first'],
   },

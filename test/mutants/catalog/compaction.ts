@@ -1,9 +1,9 @@
 /** Planted bugs in compaction and nested transactions. */
 import { edit, type Mutant } from '../mutant.ts';
 
-const hub = 'src/state/watch/hub.ts';
-const reads = 'src/store/mvcc/reads.ts';
-const compaction = 'src/store/mvcc/compaction.ts';
+const hub = 'src/core/state/watch/hub.ts';
+const reads = 'src/core/store/mvcc/reads.ts';
+const compaction = 'src/core/store/mvcc/compaction.ts';
 
 /** Removes the check that a watcher's next revision has not been compacted. */
 const noCompactionCheck = edit(
@@ -53,7 +53,7 @@ export const compactionMutants: readonly Mutant[] = [
     what: 'a nested txn is not validated before the outer one is executed',
     edits: [
       edit(
-        'src/store/mvcc/txn.ts',
+        'src/core/store/mvcc/txn.ts',
         "op.type === 'chosen'\n          ? yield* this.#validate(op, deleted, rangeOps)\n          : ",
         "op.type === 'chosen' ? undefined : ",
       ),
@@ -66,7 +66,7 @@ export const compactionMutants: readonly Mutant[] = [
     what: 'the sweep position is not restored from the backend',
     edits: [
       edit(
-        'src/state/state-machine.ts',
+        'src/core/state/state-machine.ts',
         'if (!this.compaction.restore(meta.sweep)) return false;',
         'if (!this.compaction.restore(undefined)) return false;',
       ),

@@ -1,8 +1,8 @@
 /** Planted bugs in corruption detection (D6). */
 import { edit, type Mutant } from '../mutant.ts';
 
-const comparison = 'src/node/corruption/digest-comparison.ts';
-const checker = 'src/node/corruption/checker.ts';
+const comparison = 'src/core/node/corruption/digest-comparison.ts';
+const checker = 'src/core/node/corruption/checker.ts';
 
 export const corruptionMutants: readonly Mutant[] = [
   {
@@ -46,14 +46,16 @@ export const corruptionMutants: readonly Mutant[] = [
   {
     id: 'Q5',
     what: 'a member that discarded its state accepts a snapshot below its applied index',
-    edits: [edit('src/raft/snapshot.ts', '  if (core.needsSnapshot && index < core.applying) return undefined;\n', '')],
+    edits: [
+      edit('src/core/raft/snapshot.ts', '  if (core.needsSnapshot && index < core.applying) return undefined;\n', ''),
+    ],
     caughtBy: ['R11', 'R5'],
     searches: ['sim:states'],
   },
   {
     id: 'Q6',
     what: 'the memory check is not notified of swept versions',
-    edits: [edit('src/store/mvcc/kv-store.ts', '      this.memoryCheck?.onSwept(version);\n', '')],
+    edits: [edit('src/core/store/mvcc/kv-store.ts', '      this.memoryCheck?.onSwept(version);\n', '')],
     caughtBy: ['D6'],
     searches: ['sim:states', 'sim:usual'],
   },
@@ -62,7 +64,7 @@ export const corruptionMutants: readonly Mutant[] = [
     what: 'a leader whose backend fails verification does not check its memory',
     edits: [
       edit(
-        'src/node/node.ts',
+        'src/core/node/node.ts',
         '        if (input.damaged === true) this.corruptionChecker.scheduleMemoryCheck();\n',
         '',
       ),

@@ -1,14 +1,14 @@
 /** Edits shared by several mutants. */
 import { edit } from '../mutant.ts';
 
-const primary = 'src/lessor/primary/primary.ts';
-const leaseApply = 'src/lessor/apply.ts';
-const leaderTasks = 'src/node/leader/leader-tasks.ts';
-const forwards = 'src/node/leader/forward-queue.ts';
+const primary = 'src/core/lessor/primary/primary.ts';
+const leaseApply = 'src/core/lessor/apply.ts';
+const leaderTasks = 'src/core/node/leader/leader-tasks.ts';
+const forwards = 'src/core/node/leader/forward-queue.ts';
 
 /** Applies an `expire` of an older term. */
 export const noTermCheck = edit(
-  'src/state/apply.ts',
+  'src/core/state/apply.ts',
   "return command.term === term ? applyExpire(lessor, kv, command, observer) : rejectWith('wrongTerm');",
   'return applyExpire(lessor, kv, command, observer);',
 );

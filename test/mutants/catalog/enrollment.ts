@@ -1,8 +1,8 @@
 /** Planted bugs in the rules by which members with a cluster file found their cluster and replace themselves. */
 import { type Edit, edit, type Mutant } from '../mutant.ts';
 
-const newcomer = 'src/node/enrollment/newcomer.ts';
-const claim = 'src/raft/confchange/claim.ts';
+const newcomer = 'src/core/node/enrollment/newcomer.ts';
+const claim = 'src/core/raft/confchange/claim.ts';
 const member = 'src/server/enrollment/enrolled-member.ts';
 
 /** The mutants that random faults would take minutes to find. */
@@ -139,7 +139,11 @@ export const enrollmentMutants: readonly Mutant[] = [
     'CF18',
     'two members cannot swap their addresses',
     ['V15'],
-    edit('src/raft/confchange/changer.ts', 'if (isTaken && (isAdd || context.nameOf === undefined))', 'if (isTaken)'),
+    edit(
+      'src/core/raft/confchange/changer.ts',
+      'if (isTaken && (isAdd || context.nameOf === undefined))',
+      'if (isTaken)',
+    ),
   ),
   mutant(
     'CF19',
@@ -185,7 +189,7 @@ export const enrollmentMutants: readonly Mutant[] = [
     'a silent member is removed although no newcomer has arrived',
     ['S14'],
     edit(
-      'src/node/leader/membership-changes.ts',
+      'src/core/node/leader/membership-changes.ts',
       '    const { authorizer } = machine;\n',
       `    const { authorizer } = machine;
     const now = this.#raft.status();

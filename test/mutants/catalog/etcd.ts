@@ -10,9 +10,9 @@ import {
   unstampedExpire,
 } from './edits.ts';
 
-const primary = 'src/lessor/primary/primary.ts';
-const leaderTasks = 'src/node/leader/leader-tasks.ts';
-const proposer = 'src/node/proposer.ts';
+const primary = 'src/core/lessor/primary/primary.ts';
+const leaderTasks = 'src/core/node/leader/leader-tasks.ts';
+const proposer = 'src/core/node/proposer.ts';
 
 /** Delays expires by one turn. `onLoss` is the code that handles the queued ones after leadership is lost. */
 const queuedExpires = (onLoss: string): ReturnType<typeof edit>[] => [
@@ -48,7 +48,7 @@ export const etcdMutants: readonly Mutant[] = [
     what: 'a leader that ticked recently skips the quorum round',
     edits: [
       edit(
-        'src/node/node.ts',
+        'src/core/node/node.ts',
         '    this.raft.tick();\n',
         '    this.raft.tick();\n    this.#leaderTasks.activeUntilMs = this.#clock.dueMs + 300;\n',
       ),
@@ -93,7 +93,11 @@ export const etcdMutants: readonly Mutant[] = [
         '    if (term === undefined || term !== this.leaderTerm) return [];\n    const mayExpire',
         '    if (term === undefined) return [];\n    const mayExpire',
       ),
-      edit('src/node/node.ts', 'this.#proposer.forward(nowMs);', 'this.#proposer.forward(nowMs, this.#leaderTasks);'),
+      edit(
+        'src/core/node/node.ts',
+        'this.#proposer.forward(nowMs);',
+        'this.#proposer.forward(nowMs, this.#leaderTasks);',
+      ),
       edit(
         proposer,
         'forward(nowMs: ActiveTime): void {',
@@ -130,7 +134,7 @@ export const etcdMutants: readonly Mutant[] = [
       noRound,
       edit(leaderTasks, '    if (this.#areResponsesPaused()) return [];\n', ''),
       edit(
-        'src/lessor/primary/primary.ts',
+        'src/core/lessor/primary/primary.ts',
         'renewalDeadlineMs(addMs(leaseMs, this.#options.graceMs),',
         'renewalDeadlineMs(leaseMs + 0 * this.#options.graceMs,',
       ),
@@ -177,7 +181,7 @@ export const etcdMutants: readonly Mutant[] = [
   takeResponses(leaseMs`,
       ),
       edit(
-        'src/lessor/primary/query-queue.ts',
+        'src/core/lessor/primary/query-queue.ts',
         '  /** Removes and returns every query that waits. */\n',
         "  blockedRenewals(): LeaseQuery<Key>[] {\n    return [...this.#blocked.values()].flat().filter(({ kind }) => kind === 'keepAlive');\n  }\n\n  /** Removes and returns every query that waits. */\n",
       ),

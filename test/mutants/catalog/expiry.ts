@@ -3,12 +3,12 @@
 import { edit, type Mutant } from '../mutant.ts';
 import { acceptAllForwards, noTermCheck, promotedLate, unstampedExpire } from './edits.ts';
 
-const primary = 'src/lessor/primary/primary.ts';
-const expiry = 'src/lessor/primary/expiry.ts';
-const clock = 'src/lessor/primary/clock.ts';
-const deadlines = 'src/lessor/primary/deadlines.ts';
-const leaderTasks = 'src/node/leader/leader-tasks.ts';
-const proposer = 'src/node/proposer.ts';
+const primary = 'src/core/lessor/primary/primary.ts';
+const expiry = 'src/core/lessor/primary/expiry.ts';
+const clock = 'src/core/lessor/primary/clock.ts';
+const deadlines = 'src/core/lessor/primary/deadlines.ts';
+const leaderTasks = 'src/core/node/leader/leader-tasks.ts';
+const proposer = 'src/core/node/proposer.ts';
 
 /** Stops the expiry clock during a long command. */
 const heldClock = [
@@ -19,7 +19,7 @@ const heldClock = [
     'if (!this.isHeld) this.#dueMs = Math.min(this.#dueMs + 5 * elapsedMs, this.#leaseMs - this.#uncountedStallsMs()) as DueTime;',
   ),
   edit(
-    'src/node/node.ts',
+    'src/core/node/node.ts',
     '    const { busy } = this.#applier;\n',
     '    const { busy } = this.#applier;\n    this.#clock.isHeld = busy;\n',
   ),
@@ -30,9 +30,13 @@ export const expiryMutants: readonly Mutant[] = [
     id: 'M24',
     what: 'a promotion takes the deadline from the wall clock: time of the grant plus TTL',
     edits: [
-      edit('src/lessor/lessor.ts', '  #lastStamp = 0;\n', '  #lastStamp = 0;\n  readonly wallMs: number[] = [];\n'),
       edit(
-        'src/lessor/lessor.ts',
+        'src/core/lessor/lessor.ts',
+        '  #lastStamp = 0;\n',
+        '  #lastStamp = 0;\n  readonly wallMs: number[] = [];\n',
+      ),
+      edit(
+        'src/core/lessor/lessor.ts',
         '    this.#fill(slot, this.#lastStamp, grantedMs, 0);\n',
         '    this.#fill(slot, this.#lastStamp, grantedMs, 0);\n    this.wallMs[slot] = Date.now();\n',
       ),

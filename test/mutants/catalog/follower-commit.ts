@@ -1,9 +1,9 @@
 /** Bugs in the conditions under which a follower commits by itself, or confirms the leader (docs/decisions/0066). */
 import { edit, type Mutant } from '../mutant.ts';
 
-const followerCommit = 'src/raft/follower-commit.ts';
-const readIndex = 'src/raft/read-index.ts';
-const leaderTasks = 'src/node/leader/leader-tasks.ts';
+const followerCommit = 'src/core/raft/follower-commit.ts';
+const readIndex = 'src/core/raft/read-index.ts';
+const leaderTasks = 'src/core/node/leader/leader-tasks.ts';
 
 export const followerCommitMutants: readonly Mutant[] = [
   {
@@ -37,7 +37,7 @@ export const followerCommitMutants: readonly Mutant[] = [
   {
     id: 'FC5',
     what: 'an announcement outlives its leader',
-    edits: [edit('src/raft/core.ts', '    this.leaderDurable = 0;\n', '')],
+    edits: [edit('src/core/raft/core.ts', '    this.leaderDurable = 0;\n', '')],
     caughtBy: ['R7'],
     searches: ['scenario:follower-commits'],
   },
@@ -60,7 +60,7 @@ export const followerCommitMutants: readonly Mutant[] = [
   {
     id: 'FC8',
     what: 'a follower commits a configuration before the leader',
-    edits: [edit('src/raft/leader.ts', '  leadership.leaderCommitIndex = log.lastIndex;\n', '')],
+    edits: [edit('src/core/raft/leader.ts', '  leadership.leaderCommitIndex = log.lastIndex;\n', '')],
     caughtBy: ['R15'],
     searches: ['changes'],
   },
@@ -68,7 +68,11 @@ export const followerCommitMutants: readonly Mutant[] = [
     id: 'FC9',
     what: 'a follower acknowledges a disarm before the leader has committed it',
     edits: [
-      edit('src/node/proposer.ts', 'if (!followerCommitTypes.has(command.type)) this.#raft.requireLeaderCommit();', ''),
+      edit(
+        'src/core/node/proposer.ts',
+        'if (!followerCommitTypes.has(command.type)) this.#raft.requireLeaderCommit();',
+        '',
+      ),
     ],
     caughtBy: ['S5'],
     searches: ['scenario:disarm-through-follower'],
@@ -99,7 +103,7 @@ export const followerCommitMutants: readonly Mutant[] = [
   {
     id: 'FC13',
     what: 'a read keeps waiting for an index that a later leader has dropped',
-    edits: [edit('src/node/requests/read-barriers.ts', ' || group.term < term', '')],
+    edits: [edit('src/core/node/requests/read-barriers.ts', ' || group.term < term', '')],
     caughtBy: ['V3'],
     searches: ['scenario:read-index-is-replaced'],
   },
@@ -133,7 +137,7 @@ export const followerCommitMutants: readonly Mutant[] = [
   {
     id: 'FC17',
     what: 'a renewal that waited for its grant also waits for the rest of its read index',
-    edits: [edit('src/lessor/primary/query-queue.ts', 'if (this.#granted.size > 0) this.#resumeGranted();', '')],
+    edits: [edit('src/core/lessor/primary/query-queue.ts', 'if (this.#granted.size > 0) this.#resumeGranted();', '')],
     caughtBy: ['L19'],
     searches: ['scenario:renewed-before-leader-grants'],
   },
@@ -147,7 +151,7 @@ export const followerCommitMutants: readonly Mutant[] = [
   {
     id: 'FC19',
     what: 'the first entry of a term is announced before it is committed',
-    edits: [edit('src/raft/leader.ts', 'leaderCommitIndex: next', 'leaderCommitIndex: 0')],
+    edits: [edit('src/core/raft/leader.ts', 'leaderCommitIndex: next', 'leaderCommitIndex: 0')],
     caughtBy: ['R8'],
     searches: ['scenario:withheld-announcements'],
   },

@@ -1,8 +1,8 @@
 /** Planted bugs in the replicated lease state and in checkpoints. */
 import { edit, type Mutant } from '../mutant.ts';
 
-const checkpoints = 'src/lessor/primary/checkpoints.ts';
-const leaseApply = 'src/lessor/apply.ts';
+const checkpoints = 'src/core/lessor/primary/checkpoints.ts';
+const leaseApply = 'src/core/lessor/apply.ts';
 /** A checkpoint that is skipped is not scheduled again. */
 const noRescheduleAfterSkip = [
   edit(
@@ -55,7 +55,7 @@ export const leaseStateMutants: readonly Mutant[] = [
     what: 'a put that names another lease does not detach the key from the first',
     edits: [
       edit(
-        'src/store/mvcc/kv-store.ts',
+        'src/core/store/mvcc/kv-store.ts',
         '    if (leaseSlot === NO_SLOT) this.#lessor.detach(version.slot);\n    else this.#lessor.attach(version.slot, leaseSlot);',
         '    if (leaseSlot !== NO_SLOT && previous?.hasLease !== true) this.#lessor.attach(version.slot, leaseSlot);',
       ),
@@ -68,7 +68,7 @@ export const leaseStateMutants: readonly Mutant[] = [
     what: "a revoke deletes its keys in the order of the lease's list, not of their bytes",
     edits: [
       edit(
-        'src/lessor/attached-keys.ts',
+        'src/core/lessor/attached-keys.ts',
         'return found.length < 2 ? found : yield* sortInSteps(found, (a, b) => (a.key < b.key ? -1 : 1), newVersionList);',
         'return found;',
       ),
@@ -144,7 +144,7 @@ export const leaseStateMutants: readonly Mutant[] = [
     what: 'lease ids are compared as signed numbers',
     edits: [
       edit(
-        'src/lessor/search.ts',
+        'src/core/lessor/search.ts',
         'const unsignedId = BigInt.asUintN(64, id);',
         'const unsignedId = BigInt.asIntN(64, id);',
       ),
@@ -155,7 +155,9 @@ export const leaseStateMutants: readonly Mutant[] = [
   {
     id: 'M68',
     what: 'a page of leases begins with the last one of the page before',
-    edits: [edit('src/lessor/search.ts', 'return unsignedId > this.#after &&', 'return unsignedId >= this.#after &&')],
+    edits: [
+      edit('src/core/lessor/search.ts', 'return unsignedId > this.#after &&', 'return unsignedId >= this.#after &&'),
+    ],
     caughtBy: ['L15'],
     searches: ['scenario:lease-listing'],
   },
@@ -164,7 +166,7 @@ export const leaseStateMutants: readonly Mutant[] = [
     what: 'only the leader knows of a freeze',
     edits: [
       edit(
-        'src/node/node.ts',
+        'src/core/node/node.ts',
         "this.#clock.advance(monoMs, this.#machine.scalars.get('frozenMs'))",
         "this.#clock.advance(monoMs, this.raft.role === 'leader' ? this.#machine.scalars.get('frozenMs') : 0)",
       ),
@@ -177,7 +179,7 @@ export const leaseStateMutants: readonly Mutant[] = [
     what: 'a new leader restarts the freeze',
     edits: [
       edit(
-        'src/node/leader/leader-tasks.ts',
+        'src/core/node/leader/leader-tasks.ts',
         'if (leftMs > 0 && beforeMs - leftMs < freezeCheckpointIntervalMs) return undefined;',
         'if (leftMs > 0) return undefined;',
       ),
@@ -188,7 +190,7 @@ export const leaseStateMutants: readonly Mutant[] = [
   {
     id: 'M74',
     what: 'an expire that follows a freeze in the log takes effect',
-    edits: [edit('src/state/apply.ts', "      if (isFrozen(scalars)) return { type: 'done', touched: 0 };\n", '')],
+    edits: [edit('src/core/state/apply.ts', "      if (isFrozen(scalars)) return { type: 'done', touched: 0 };\n", '')],
     caughtBy: ['L17'],
     searches: ['scenario:frozen-across-leaders'],
   },
@@ -197,7 +199,7 @@ export const leaseStateMutants: readonly Mutant[] = [
     what: 'a txn also grants the leases of the branch that was not chosen',
     edits: [
       edit(
-        'src/lessor/txn-leases.ts',
+        'src/core/lessor/txn-leases.ts',
         'for (const { id, ttlMs } of this.#referenced) {',
         'for (const { id, ttlMs } of this.#declared.values()) {\n      if (this.#lessor.slotOf(id) !== NO_SLOT) continue;',
       ),
@@ -208,14 +210,14 @@ export const leaseStateMutants: readonly Mutant[] = [
   {
     id: 'M85',
     what: 'a key-bound lease is revoked although the txn gave it another key',
-    edits: [edit('src/lessor/txn-leases.ts', ' || lessor.keyCountAt(slot) > 0) continue;', ') continue;')],
+    edits: [edit('src/core/lessor/txn-leases.ts', ' || lessor.keyCountAt(slot) > 0) continue;', ') continue;')],
     caughtBy: ['L5', 'L18'],
     searches: ['scenario:leased-txns', 'sim:beyond'],
   },
   {
     id: 'M86',
     what: 'a key-bound lease is revoked in the middle of a command',
-    edits: [edit('src/lessor/lessor.ts', 'this.#emptied.push(this.idAt(slot));', 'this.revoke(slot);')],
+    edits: [edit('src/core/lessor/lessor.ts', 'this.#emptied.push(this.idAt(slot));', 'this.revoke(slot);')],
     caughtBy: ['L9', 'L18'],
     searches: ['scenario:leased-txns'],
   },
@@ -224,7 +226,7 @@ export const leaseStateMutants: readonly Mutant[] = [
     what: 'an expired key-bound lease is reported as revoked twice',
     edits: [
       edit(
-        'src/lessor/apply.ts',
+        'src/core/lessor/apply.ts',
         '  observer?.onRevoked(slot, revocation);\n',
         "  observer?.onRevoked(slot, revocation);\n  if (revocation.cause === 'expired' && lessor.isKeyBoundAt(slot)) observer?.onRevoked(slot, { cause: 'emptied', keyCount: 0, revision: 0 });\n",
       ),
@@ -235,21 +237,23 @@ export const leaseStateMutants: readonly Mutant[] = [
   {
     id: 'M88',
     what: 'the lease of a txn outlives its last key',
-    edits: [edit('src/lessor/txn-leases.ts', 'grant(id, ttlMs, true)', 'grant(id, ttlMs)')],
+    edits: [edit('src/core/lessor/txn-leases.ts', 'grant(id, ttlMs, true)', 'grant(id, ttlMs)')],
     caughtBy: ['L18'],
     searches: ['sim:beyond'],
   },
   {
     id: 'M89',
     what: 'the lease of a txn gets no deadline',
-    edits: [edit('src/lessor/txn-leases.ts', 'this.#observer?.onGranted(slot);', '')],
+    edits: [edit('src/core/lessor/txn-leases.ts', 'this.#observer?.onGranted(slot);', '')],
     caughtBy: ['L4'],
     searches: ['sim:beyond'],
   },
   {
     id: 'M90',
     what: 'a txn that takes several turns renews an existing lease whose id it declares',
-    edits: [edit('src/node/leader/leader-tasks.ts', ' && this.#machine.lessor.stampAt(slot) > this.#stampBefore', '')],
+    edits: [
+      edit('src/core/node/leader/leader-tasks.ts', ' && this.#machine.lessor.stampAt(slot) > this.#stampBefore', ''),
+    ],
     caughtBy: ['L4', 'L6'],
     searches: ['sim:beyond'],
   },

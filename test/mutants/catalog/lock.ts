@@ -1,8 +1,8 @@
 /** Planted bugs in the wait queues of locks and elections. */
 import { edit, type Mutant } from '../mutant.ts';
 
-const queue = 'src/state/lock/queue.ts';
-const acquireCall = 'src/api/lock/acquire-call.ts';
+const queue = 'src/core/state/lock/queue.ts';
+const acquireCall = 'src/server/api/lock/acquire-call.ts';
 const lockInvariants = ['F3', 'F1', 'F2', 'F4'];
 
 export const lockMutants: readonly Mutant[] = [
@@ -118,7 +118,9 @@ export const lockMutants: readonly Mutant[] = [
   {
     id: 'Y9',
     what: 'a member that refuses requests forwards renewals, but not releases',
-    edits: [edit('src/api/interceptors/catch-up.ts', '&& isReleaseRequest(txn)', '&& isReleaseRequest(txn) && false')],
+    edits: [
+      edit('src/server/api/interceptors/catch-up.ts', '&& isReleaseRequest(txn)', '&& isReleaseRequest(txn) && false'),
+    ],
     caughtBy: ['V14'],
     searches: ['scenario:locks-on-full-disk'],
   },

@@ -1,9 +1,9 @@
 /** Planted bugs in membership changes. */
 import { edit, type Mutant } from '../mutant.ts';
 
-const leader = 'src/raft/leader.ts';
-const join = 'src/node/join.ts';
-const quorum = 'src/raft/quorum.ts';
+const leader = 'src/core/raft/leader.ts';
+const join = 'src/core/node/join.ts';
+const quorum = 'src/core/raft/quorum.ts';
 
 export const membershipMutants: readonly Mutant[] = [
   {
@@ -42,14 +42,14 @@ export const membershipMutants: readonly Mutant[] = [
   {
     id: 'M58',
     what: 'a configuration stays active after its entry is truncated',
-    edits: [edit('src/raft/core.ts', '      this.configurations.truncateFrom(first.index);\n', '')],
+    edits: [edit('src/core/raft/core.ts', '      this.configurations.truncateFrom(first.index);\n', '')],
     caughtBy: ['R10', 'R15', 'R16', 'R1', 'R4', 'R5', 'R7', 'S1', 'V1'],
     searches: ['changes'],
   },
   {
     id: 'M66',
     what: 'a new leader assumes that dead members are healthy and removes a live one',
-    edits: [edit('src/raft/status.ts', 'progress.hasResponded && canTakeOver', 'canTakeOver')],
+    edits: [edit('src/core/raft/status.ts', 'progress.hasResponded && canTakeOver', 'canTakeOver')],
     caughtBy: ['V1'],
     searches: ['scenario:removal-after-election'],
   },
@@ -59,7 +59,7 @@ export const membershipMutants: readonly Mutant[] = [
     edits: [
       edit(leader, "  if (kind === 'configuration') switchToConfig(core, leadership, before);\n", ''),
       edit(
-        'src/raft/invariants.ts',
+        'src/core/raft/invariants.ts',
         'core.leadership.followers.size === voters.length + learners.length - 1',
         'voters.length + learners.length > 0',
       ),
@@ -78,7 +78,7 @@ export const membershipMutants: readonly Mutant[] = [
         "if (boot === 1 || (boot > 0 && !hasForked && local.compareBoot(member, boot, token) !== 'older'))",
       ),
       edit(
-        'src/raft/follower.ts',
+        'src/core/raft/follower.ts',
         'term, round: 0, needsSnapshot: true });',
         'term, round: 0, needsSnapshot: core.needsSnapshot });',
       ),

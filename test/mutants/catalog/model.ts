@@ -4,14 +4,16 @@
  */
 import { edit, type Mutant } from '../mutant.ts';
 
-const primary = 'src/lessor/primary/primary.ts';
-const leaderTasks = 'src/node/leader/leader-tasks.ts';
+const primary = 'src/core/lessor/primary/primary.ts';
+const leaderTasks = 'src/core/node/leader/leader-tasks.ts';
 
 export const modelMutants: readonly Mutant[] = [
   {
     id: 'C2',
     what: 'a round confirms queries that arrived after it began',
-    edits: [edit('src/lessor/primary/query-queue.ts', 'if (query.ticket > upTo) break;', 'if (upTo === 0) break;')],
+    edits: [
+      edit('src/core/lessor/primary/query-queue.ts', 'if (query.ticket > upTo) break;', 'if (upTo === 0) break;'),
+    ],
     caughtBy: ['L1', 'R12', 'L2'],
     searches: ['scenario:model-2', 'sim:leases', 'sim:usual'],
   },
@@ -20,7 +22,7 @@ export const modelMutants: readonly Mutant[] = [
     what: 'a keep-alive is acknowledged while an expire of its lease is in flight',
     edits: [
       edit(
-        'src/lessor/primary/decisions.ts',
+        'src/core/lessor/primary/decisions.ts',
         '  has(slot: number',
         '  expires(slot: number): boolean {\n    return this.#codes.get(slot) === CODES.expire;\n  }\n\n  has(slot: number',
       ),

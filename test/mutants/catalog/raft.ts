@@ -1,11 +1,11 @@
 /** Classic Raft bugs. Those in membership changes are in `membership.ts`. */
 import { edit, type Mutant } from '../mutant.ts';
 
-const core = 'src/raft/core.ts';
-const leader = 'src/raft/leader.ts';
-const follower = 'src/raft/follower.ts';
-const election = 'src/raft/election.ts';
-const readIndex = 'src/raft/read-index.ts';
+const core = 'src/core/raft/core.ts';
+const leader = 'src/core/raft/leader.ts';
+const follower = 'src/core/raft/follower.ts';
+const election = 'src/core/raft/election.ts';
+const readIndex = 'src/core/raft/read-index.ts';
 const durabilityCheck =
   'if (pending.hardVersion > this.#hardDurable || pending.requiredIndex > this.log.persisted) waiting.push(pending);';
 
@@ -52,7 +52,7 @@ export const raftMutants: readonly Mutant[] = [
     what: 'the up-to-date check of a vote compares lengths only',
     edits: [
       edit(
-        'src/raft/log.ts',
+        'src/core/raft/log.ts',
         'return lastTerm > this.lastTerm || (lastTerm === this.lastTerm && lastIndex >= this.lastIndex);',
         'return lastTerm >= 0 && lastIndex >= this.lastIndex;',
       ),
@@ -63,7 +63,7 @@ export const raftMutants: readonly Mutant[] = [
   {
     id: 'M04',
     what: 'the up-to-date check of a vote rejects an equal log',
-    edits: [edit('src/raft/log.ts', '&& lastIndex >= this.lastIndex);', '&& lastIndex > this.lastIndex);')],
+    edits: [edit('src/core/raft/log.ts', '&& lastIndex >= this.lastIndex);', '&& lastIndex > this.lastIndex);')],
     caughtBy: ['V1'],
     searches: ['raft', 'sim:usual'],
   },
@@ -107,7 +107,7 @@ export const raftMutants: readonly Mutant[] = [
     what: 'a stale acknowledgement lowers the match index',
     edits: [
       edit(
-        'src/raft/progress.ts',
+        'src/core/raft/progress.ts',
         '    if (index <= this.#match) return false;\n',
         '    if (index === this.#match) return false;\n',
       ),
@@ -136,7 +136,7 @@ export const raftMutants: readonly Mutant[] = [
       edit(readIndex, '  if (!core.ownTermCommitted) return;\n', ''),
       edit(leader, '  core.appendEmpty();\n', ''),
       edit(
-        'src/raft/invariants.ts',
+        'src/core/raft/invariants.ts',
         'log.term(core.leadership.termStart) === core.term || core.leadership.termStart <= log.base.index,\n',
         'core.term > 0,\n',
       ),
@@ -170,7 +170,7 @@ export const raftMutants: readonly Mutant[] = [
     what: 'a leader serves linearizable reads without a quorum round',
     edits: [
       edit(
-        'src/node/node.ts',
+        'src/core/node/node.ts',
         "      case 'barrier':\n",
         `      case 'barrier':
         if (input.type === 'barrier' && this.#leaderTasks.leaderTerm !== undefined) {
@@ -243,7 +243,7 @@ export const raftMutants: readonly Mutant[] = [
     what: 'a snapshot at or below the commit index is installed',
     edits: [
       edit(
-        'src/raft/snapshot.ts',
+        'src/core/raft/snapshot.ts',
         '  if (core.needsSnapshot ? index < log.base.index : index <= commit) return undefined;\n',
         '  if (core.needsSnapshot && index < log.base.index) return undefined;\n',
       ),

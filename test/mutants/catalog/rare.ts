@@ -7,7 +7,7 @@ export const rareMutants: readonly Mutant[] = [
     what: 'a follower acknowledges its whole log instead of the appended entries',
     edits: [
       edit(
-        'src/raft/follower.ts',
+        'src/core/raft/follower.ts',
         'acceptAppend(core, message.from, Math.max(lastNew, core.commit), message.round);',
         'acceptAppend(core, message.from, Math.max(lastNew, log.lastIndex), message.round);',
       ),
@@ -20,7 +20,7 @@ export const rareMutants: readonly Mutant[] = [
     what: 'installing a snapshot keeps a log suffix that does not match it',
     edits: [
       edit(
-        'src/raft/log.ts',
+        'src/core/raft/log.ts',
         'const kept = this.term(base.index) === base.term ? this.#entries.slice(base.index - this.#base.index) : [];',
         'const kept = base.index > 0 ? this.#entries.slice(base.index - this.#base.index) : [];',
       ),
@@ -33,7 +33,7 @@ export const rareMutants: readonly Mutant[] = [
     what: 'the log after a snapshot is compacted while the snapshot is being sent',
     edits: [
       edit(
-        'src/node/backend-writer.ts',
+        'src/core/node/backend-writer.ts',
         '    for (const pinned of this.#pins.values()) upTo = Math.min(upTo, pinned);\n',
         '    if (this.#pins.size > upTo) upTo = 0;\n',
       ),
@@ -44,7 +44,7 @@ export const rareMutants: readonly Mutant[] = [
   {
     id: 'X4',
     what: 'the stored vote is not restored at startup',
-    edits: [edit('src/raft/core.ts', 'this.vote = restored.hardState.vote;', 'this.vote = NO_MEMBER;')],
+    edits: [edit('src/core/raft/core.ts', 'this.vote = restored.hardState.vote;', 'this.vote = NO_MEMBER;')],
     caughtBy: ['R1'],
     searches: ['sim:usual'],
   },
@@ -53,7 +53,7 @@ export const rareMutants: readonly Mutant[] = [
     what: 'keep-alives stay blocked after a revoke and block the next lease in the slot',
     edits: [
       edit(
-        'src/lessor/primary/primary.ts',
+        'src/core/lessor/primary/primary.ts',
         '    if (deadlineMs !== undefined) this.#expiredDeadlinesMs.push(deadlineMs);\n    this.#queries.unblock(slot);',
         '    if (deadlineMs !== undefined) this.#expiredDeadlinesMs.push(deadlineMs);',
       ),
@@ -66,7 +66,7 @@ export const rareMutants: readonly Mutant[] = [
     what: 'a response to a query of an earlier boot is accepted',
     edits: [
       edit(
-        'src/node/requests/client-requests.ts',
+        'src/core/node/requests/client-requests.ts',
         '    if (message.boot !== this.#boot) return;\n',
         "    if (message.boot !== this.#boot && message.type === 'forwardRejection') return;\n",
       ),
@@ -79,7 +79,7 @@ export const rareMutants: readonly Mutant[] = [
     what: 'alarms loaded from the backend are counted twice once they change',
     edits: [
       edit(
-        'src/state/alarms.ts',
+        'src/core/state/alarms.ts',
         '    this.#raised = raised;\n    this.#hasRecord = true;\n    this.records.addToSum',
         '    this.#raised = raised;\n    this.records.addToSum',
       ),
@@ -91,7 +91,11 @@ export const rareMutants: readonly Mutant[] = [
     id: 'X8',
     what: 'the log after a snapshot is retained forever if sending failed',
     edits: [
-      edit('src/node/backend-writer.ts', '    this.#pins.delete(member);', '    if (ok) this.#pins.delete(member);'),
+      edit(
+        'src/core/node/backend-writer.ts',
+        '    this.#pins.delete(member);',
+        '    if (ok) this.#pins.delete(member);',
+      ),
     ],
     caughtBy: ['V6'],
     searches: ['scenario:abandoned-snapshot', 'sim:usual'],
@@ -99,7 +103,7 @@ export const rareMutants: readonly Mutant[] = [
   {
     id: 'X9',
     what: 'a sweep that was lost in an earlier term blocks the next sweep of the same leader',
-    edits: [edit('src/node/leader/sweep-scheduler.ts', '    if (term !== this.#term) this.reset();\n', '')],
+    edits: [edit('src/core/node/leader/sweep-scheduler.ts', '    if (term !== this.#term) this.reset();\n', '')],
     caughtBy: ['V6'],
     searches: ['scenario:sweep-from-lost-term'],
   },
@@ -108,7 +112,7 @@ export const rareMutants: readonly Mutant[] = [
     what: 'a lagging watcher misses the events in an installed snapshot',
     edits: [
       edit(
-        'src/state/watch/hub.ts',
+        'src/core/state/watch/hub.ts',
         '      if (watcher.isUnsynced) {\n        watcher.lastRevision = this.#revision;\n        continue;\n      }\n',
         '      if (watcher.isUnsynced) continue;\n',
       ),
@@ -121,7 +125,7 @@ export const rareMutants: readonly Mutant[] = [
     what: 'a candidate mistakes a later key with the same name for its own',
     edits: [
       edit(
-        'src/state/lock/queue.ts',
+        'src/core/state/lock/queue.ts',
         'if (readFirst(state, defaultRange(key))?.createRevision !== createRevision)',
         'if (readFirst(state, defaultRange(key)) === undefined)',
       ),

@@ -3,15 +3,17 @@
  */
 import { edit, type Mutant } from '../mutant.ts';
 
-const conflict = 'src/raft/conflict.ts';
-const catchUp = 'src/api/catch-up.ts';
-const guard = 'src/api/interceptors/catch-up.ts';
+const conflict = 'src/core/raft/conflict.ts';
+const catchUp = 'src/server/api/catch-up.ts';
+const guard = 'src/server/api/interceptors/catch-up.ts';
 
 export const recoveryMutants: readonly Mutant[] = [
   {
     id: 'N1',
     what: 'the create revision of a rewritten key is kept in 32 bits',
-    edits: [edit('src/store/mvcc/memory/version-writer.ts', 'Math.floor(fields.createRevision / TWO_POW_32)', '0')],
+    edits: [
+      edit('src/core/store/mvcc/memory/version-writer.ts', 'Math.floor(fields.createRevision / TWO_POW_32)', '0'),
+    ],
     caughtBy: ['K2', 'K6', 'L9'],
     searches: ['sim:restored'],
   },
@@ -19,7 +21,11 @@ export const recoveryMutants: readonly Mutant[] = [
     id: 'N2',
     what: 'the backend records the compacted revision in 32 bits',
     edits: [
-      edit('src/store/schema/meta-record.ts', 'BigInt(meta.compactRevision)', 'BigInt(meta.compactRevision % 2 ** 32)'),
+      edit(
+        'src/core/store/records/meta-record.ts',
+        'BigInt(meta.compactRevision)',
+        'BigInt(meta.compactRevision % 2 ** 32)',
+      ),
     ],
     caughtBy: ['D3', 'K6', 'R11', 'V1', 'V2'],
     searches: ['sim:restored'],

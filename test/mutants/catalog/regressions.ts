@@ -7,7 +7,7 @@ import { type Edit, edit, type Mutant } from '../mutant.ts';
 import { clientMutants } from './client.ts';
 import { leaseStateMutants } from './lease-state.ts';
 
-const leaderMonitor = 'src/node/health/leader-monitor.ts';
+const leaderMonitor = 'src/core/node/health/leader-monitor.ts';
 
 type Bug = Pick<Mutant, 'what' | 'edits' | 'caughtBy'>;
 
@@ -34,7 +34,7 @@ export const regressionMutants: readonly Mutant[] = [
       'a member that lost its last acknowledged WAL write as torn requests no snapshot',
       'V2',
       edit(
-        'src/raft/follower.ts',
+        'src/core/raft/follower.ts',
         "      core.send({ type: 'heartbeatReply', from, to: message.from, term, round: 0, needsSnapshot: true });\n",
         '',
       ),
@@ -46,7 +46,7 @@ export const regressionMutants: readonly Mutant[] = [
     bug(
       'a follower retries a rejected query at once instead of at the next tick',
       'V6',
-      edit('src/node/requests/lease-queries.ts', 'this.#rejected.push(query)', 'this.#unsent.push(query)'),
+      edit('src/core/node/requests/lease-queries.ts', 'this.#rejected.push(query)', 'this.#unsent.push(query)'),
     ),
   ),
   pair('G3', 'L4-11', sameAs('M90', leaseStateMutants)),
@@ -66,7 +66,7 @@ export const regressionMutants: readonly Mutant[] = [
     bug(
       'a member that was cut off serves again as soon as one slow round trip succeeds',
       'V13',
-      edit('src/node/health/health.ts', 'addMs(nowMs, recoveryTimeouts * this.#timeoutMs)', 'nowMs'),
+      edit('src/core/node/health/health.ts', 'addMs(nowMs, recoveryTimeouts * this.#timeoutMs)', 'nowMs'),
     ),
   ),
   pair(

@@ -1,9 +1,9 @@
 /** Planted bugs in carrying remaining TTLs across a leader change. */
 import { edit, type Mutant } from '../mutant.ts';
 
-const leaderTasks = 'src/node/leader/leader-tasks.ts';
-const remainingTtls = 'src/lessor/primary/remaining-ttls.ts';
-const primary = 'src/lessor/primary/primary.ts';
+const leaderTasks = 'src/core/node/leader/leader-tasks.ts';
+const remainingTtls = 'src/core/lessor/primary/remaining-ttls.ts';
+const primary = 'src/core/lessor/primary/primary.ts';
 
 export const remainingTtlMutants: readonly Mutant[] = [
   {

@@ -3,10 +3,10 @@
 import { edit, type Mutant } from '../mutant.ts';
 import { ignorePendingCheckpoint, noRound } from './edits.ts';
 
-const primary = 'src/lessor/primary/primary.ts';
-const expiry = 'src/lessor/primary/expiry.ts';
-const queryQueue = 'src/lessor/primary/query-queue.ts';
-const proposer = 'src/node/proposer.ts';
+const primary = 'src/core/lessor/primary/primary.ts';
+const expiry = 'src/core/lessor/primary/expiry.ts';
+const queryQueue = 'src/core/lessor/primary/query-queue.ts';
+const proposer = 'src/core/node/proposer.ts';
 /** Allows a deadline to decrease. */
 const decreasingDeadline = [
   edit(

@@ -7,7 +7,7 @@ export const stepMutants: readonly Mutant[] = [
     what: 'a read between two steps of a command sees part of its effects',
     edits: [
       edit(
-        'src/store/mvcc/reads.ts',
+        'src/core/store/mvcc/reads.ts',
         'const result = yield* readKeys(kv, range, kv.revisions.current);',
         'const result = yield* readKeys(kv, range, 0);',
       ),
@@ -20,7 +20,7 @@ export const stepMutants: readonly Mutant[] = [
     what: 'a sweep removes versions that an open read still needs',
     edits: [
       edit(
-        'src/state/apply.ts',
+        'src/core/state/apply.ts',
         '  for (const read of openReads) if (read.revision < kv.revisions.compacted) yield* read.drain();\n',
         '',
       ),

@@ -1,8 +1,8 @@
 /** Planted bugs in the handling of disk faults and of data written by other releases. */
 import { edit, type Mutant } from '../mutant.ts';
 
-const machine = 'src/state/state-machine.ts';
-const memoryWal = 'src/format/memory-wal.ts';
+const machine = 'src/core/state/state-machine.ts';
+const memoryWal = 'src/storage/format/memory-wal.ts';
 const fsWal = 'src/storage/wal/fs-wal.ts';
 
 /** Writes the applied index one batch later than the data that it describes. */
@@ -25,7 +25,7 @@ export const storageMutants: readonly Mutant[] = [
   {
     id: 'M17',
     what: 'loading the backend does not attach keys to their leases',
-    edits: [edit('src/store/load/key-loader.ts', '      this.#lessor.attach(key, slot);\n', '')],
+    edits: [edit('src/core/store/load/key-loader.ts', '      this.#lessor.attach(key, slot);\n', '')],
     caughtBy: ['D1', 'D3', 'L5', 'R11'],
     searches: ['sim:usual'],
   },
@@ -48,7 +48,7 @@ export const storageMutants: readonly Mutant[] = [
     what: 'a corrupt group in the middle of the WAL is treated as its end',
     edits: [
       edit(
-        'src/format/wal-recovery.ts',
+        'src/storage/format/wal-recovery.ts',
         'if (trailing.laterGroup !== undefined) {',
         'if (trailing.laterGroup !== undefined && trailing.dirtyEnd < 0) {',
       ),
@@ -68,13 +68,13 @@ export const storageMutants: readonly Mutant[] = [
     what: 'as M20, and the digest of the backend is not verified',
     edits: [
       ...lateMeta,
-      edit('src/store/schema/verifier.ts', 'if (digest !== meta.digest)', "if (digest === '')"),
+      edit('src/core/store/records/verifier.ts', 'if (digest !== meta.digest)', "if (digest === '')"),
       edit(
-        'src/state/state-loader.ts',
+        'src/core/state/state-loader.ts',
         "assert(machine.digest() === meta.digest, 'D3: a restored state must match the stored digest');",
         '',
       ),
-      edit('src/store/mvcc/kv-store.ts', '    if (!this.history.isComplete) return false;\n', ''),
+      edit('src/core/store/mvcc/kv-store.ts', '    if (!this.history.isComplete) return false;\n', ''),
     ],
     caughtBy: ['V4', 'D3', 'D1', 'R11'],
     searches: ['sim:disks', 'sim:usual'],
@@ -103,7 +103,7 @@ export const storageMutants: readonly Mutant[] = [
     what: 'an unknown backend format is treated as corruption',
     edits: [
       edit(
-        'src/store/schema/meta-record.ts',
+        'src/core/store/records/meta-record.ts',
         "return { type: 'unknown', message: unknownFormatMessage('image format', format, BACKEND_FORMAT) };",
         "return unknownFormatMessage('image format', format, BACKEND_FORMAT);",
       ),

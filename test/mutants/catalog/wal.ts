@@ -1,7 +1,7 @@
 /** Planted bugs that expose WAL pages to torn writes at a power failure. */
 import { edit, type Mutant } from '../mutant.ts';
 
-const tail = 'src/format/wal-tail.ts';
+const tail = 'src/storage/format/wal-tail.ts';
 
 export const walMutants: readonly Mutant[] = [
   {
@@ -23,7 +23,7 @@ export const walMutants: readonly Mutant[] = [
     what: 'recovery overwrites the last WAL pages without saving their contents',
     edits: [
       edit(
-        'src/format/wal-repair.ts',
+        'src/storage/format/wal-repair.ts',
         "  return { type: 'create', segment: JOURNAL_SEGMENT, sizeBytes: file.length, header: file };\n",
         "  return { type: 'create', segment: JOURNAL_SEGMENT, sizeBytes: 1, header: Buffer.alloc(1) };\n",
       ),

@@ -1,8 +1,8 @@
 /** Planted bugs in watches and in the causes reported for deletions. */
 import { edit, type Mutant } from '../mutant.ts';
 
-const hub = 'src/state/watch/hub.ts';
-const stream = 'src/api/watch/stream.ts';
+const hub = 'src/core/state/watch/hub.ts';
+const stream = 'src/server/api/watch/stream.ts';
 const next = 'const next = start === 0 ? revision + 1 : start;';
 
 export const watchMutants: readonly Mutant[] = [
@@ -66,7 +66,7 @@ export const watchMutants: readonly Mutant[] = [
     what: 'the deletions of an expire count as deletions by a request',
     edits: [
       edit(
-        'src/lessor/apply.ts',
+        'src/core/lessor/apply.ts',
         '  for (const key of keys) kv.delete(key, deleteCauses[cause], id);',
         '  for (const key of keys) kv.delete(key);',
       ),
@@ -79,7 +79,7 @@ export const watchMutants: readonly Mutant[] = [
     what: 'the delete event of the etcd API includes the lease id',
     edits: [
       edit(
-        'src/store/mvcc/memory/key-version.ts',
+        'src/core/store/mvcc/memory/key-version.ts',
         'return (this.#flags() & (FLAG.lease | FLAG.deletion)) === FLAG.lease;',
         'return (this.#flags() & FLAG.lease) !== 0;',
       ),

@@ -1,10 +1,10 @@
 /** Resolving the initial members through DNS: SRV records, and hosts with several names. */
 import { Resolver } from 'node:dns/promises';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { type MemberConfig, readConfig } from '../../../src/ops/config/config.ts';
 import { discoverFromSrv } from '../../../src/server/bootstrap/discovery-srv.ts';
 import { checkSameAddresses } from '../../../src/server/bootstrap/initial-cluster.ts';
 import type { InitialCluster } from '../../../src/server/bootstrap/membership.ts';
+import { type MemberConfig, readConfig } from '../../../src/server/config/config.ts';
 import { DnsServer } from '../../support/dns-server.ts';
 
 // Never query the system's DNS server.

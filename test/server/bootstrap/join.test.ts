@@ -2,9 +2,9 @@
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { expect, onTestFinished, test } from 'vitest';
-import { readConfig } from '../../../src/ops/config/config.ts';
-import type { Logger } from '../../../src/ops/log/logger.ts';
 import { joinCluster } from '../../../src/server/bootstrap/join.ts';
+import { readConfig } from '../../../src/server/config/config.ts';
+import type { Logger } from '../../../src/server/log/logger.ts';
 
 test('a shutdown request between two attempts ends the join with its abort reason, which means a clean exit', async () => {
   const peer = createServer((socket) => socket.destroy());

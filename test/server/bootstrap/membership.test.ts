@@ -5,8 +5,7 @@
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeEach, describe, expect, it } from 'vitest';
-import { type MemberConfig, readConfig } from '../../../src/ops/config/config.ts';
-import { computeMemberId } from '../../../src/raft/confchange/bootstrap.ts';
+import { computeMemberId } from '../../../src/core/raft/confchange/bootstrap.ts';
 import {
   checkBootstrapFlags,
   checkCanParticipate,
@@ -17,6 +16,7 @@ import {
   peerAddresses,
   restartingMember,
 } from '../../../src/server/bootstrap/membership.ts';
+import { type MemberConfig, readConfig } from '../../../src/server/config/config.ts';
 import type { BootResult } from '../../../src/storage/boot.ts';
 import { tempDir } from '../../support/temp.ts';
 

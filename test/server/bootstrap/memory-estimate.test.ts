@@ -5,14 +5,14 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, test, vi } from 'vitest';
-import { memoryReserve } from '../../../src/ops/memory.ts';
+import { StateMachine } from '../../../src/core/state/state-machine.ts';
+import type { BackendRecord } from '../../../src/core/store/backend.ts';
 import { Scheduler } from '../../../src/platform/scheduler.ts';
 import { checkFitsInMemory, estimateMemory, loaderThreadCount } from '../../../src/server/bootstrap/memory-estimate.ts';
-import { StateMachine } from '../../../src/state/state-machine.ts';
+import { memoryReserve } from '../../../src/server/process/memory.ts';
 import { DiskBackend } from '../../../src/storage/backend/backend.ts';
-import type { BackendRecord } from '../../../src/store/backend.ts';
-import { commandEntry } from '../../node/harness.ts';
-import { put } from '../../state/support/commands.ts';
+import { commandEntry } from '../../core/node/harness.ts';
+import { put } from '../../core/state/support/commands.ts';
 import { scratchDirectory } from '../../storage/scratch.ts';
 
 const mebibyte = 2 ** 20;

@@ -1,9 +1,9 @@
 /** Publishing a member's name and client URLs. */
 import { expect, it } from 'vitest';
-import type { MemberEntry } from '../../../src/api/member.ts';
-import { readConfig } from '../../../src/ops/config/config.ts';
-import type { Logger } from '../../../src/ops/log/logger.ts';
+import type { MemberEntry } from '../../../src/server/api/member.ts';
 import { publish } from '../../../src/server/bootstrap/publish.ts';
+import { readConfig } from '../../../src/server/config/config.ts';
+import type { Logger } from '../../../src/server/log/logger.ts';
 
 const self = 7n;
 const urls = ['http://127.0.0.1:2379'];

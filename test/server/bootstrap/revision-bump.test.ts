@@ -1,8 +1,8 @@
 /** The revision that a restored member proposes, with correct and incorrect clocks (S8). */
 import { afterEach, expect, test, vi } from 'vitest';
+import { StateMachine } from '../../../src/core/state/state-machine.ts';
 import { bumpRevision } from '../../../src/server/bootstrap/revision-bump.ts';
-import { StateMachine } from '../../../src/state/state-machine.ts';
-import { MachineDriver } from '../../state/support/commands.ts';
+import { MachineDriver } from '../../core/state/support/commands.ts';
 
 afterEach(() => vi.restoreAllMocks());
 

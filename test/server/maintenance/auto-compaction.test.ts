@@ -1,12 +1,12 @@
 /** Auto-compaction with a fake clock. The expected values are those of etcd 3.4's compactor. */
 import { describe, expect, test } from 'vitest';
-import type { AutoCompactionRule } from '../../../src/ops/config/numbers.ts';
+import type { AutoCompactionRule } from '../../../src/server/config/numbers.ts';
 import {
   type CompactionPolicy,
   createAutoCompactor,
   createCompactionPolicy,
 } from '../../../src/server/maintenance/auto-compaction.ts';
-import { FakeMember, otherMember } from '../../api/fake-member.ts';
+import { FakeMember, otherMember } from '../api/fake-member.ts';
 
 const minute = 60_000;
 const hour = 60 * minute;

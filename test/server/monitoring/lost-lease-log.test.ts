@@ -1,9 +1,9 @@
 /** Logging of leases that expire after having been renewed. */
 import { expect, test } from 'vitest';
-import { LostLeases } from '../../../src/api/lease/lost-leases.ts';
+import { LostLeases } from '../../../src/server/api/lease/lost-leases.ts';
 import { createLostLeaseLog } from '../../../src/server/monitoring/lost-lease-log.ts';
-import { FakeMember } from '../../api/fake-member.ts';
-import { put } from '../../state/support/commands.ts';
+import { put } from '../../core/state/support/commands.ts';
+import { FakeMember } from '../api/fake-member.ts';
 
 test('only renewed leases are logged, at most ten per second and then as a count', () => {
   const member = new FakeMember();

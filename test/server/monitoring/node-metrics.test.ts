@@ -1,9 +1,9 @@
 /** A scrape shows the current leader, independently of the polling for the log. */
 import { expect, test, vi } from 'vitest';
-import { MetricRegistry } from '../../../src/ops/metrics/collectors.ts';
+import { MetricRegistry } from '../../../src/server/metrics/collectors.ts';
 import { LeaderLog } from '../../../src/server/monitoring/leader-log.ts';
 import { NodeMetrics } from '../../../src/server/monitoring/node-metrics.ts';
-import { NodeHarness } from '../../node/harness.ts';
+import { NodeHarness } from '../../core/node/harness.ts';
 
 test('a scrape right after an election counts it, and the change is still logged once', async () => {
   const harness = new NodeHarness();

@@ -1,10 +1,10 @@
 /** How disk, memory and state size are reported to the node, the log and the metrics. */
 import { expect, test } from 'vitest';
-import type { Input } from '../../../src/node/input.ts';
-import type { Logger } from '../../../src/ops/log/logger.ts';
+import type { Input } from '../../../src/core/node/input.ts';
+import { StateMachine } from '../../../src/core/state/state-machine.ts';
+import type { Logger } from '../../../src/server/log/logger.ts';
 import { MemoryMonitor } from '../../../src/server/monitoring/memory-monitor.ts';
 import { SpaceMonitor } from '../../../src/server/monitoring/space-monitor.ts';
-import { StateMachine } from '../../../src/state/state-machine.ts';
 
 const hour = 3_600_000;
 

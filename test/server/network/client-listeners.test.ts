@@ -4,16 +4,16 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { connect } from 'node:tls';
 import { expect, onTestFinished, test } from 'vitest';
-import { readConfig } from '../../../src/ops/config/config.ts';
-import type { Logger } from '../../../src/ops/log/logger.ts';
-import { Metrics } from '../../../src/ops/metrics/metrics.ts';
 import { Scheduler } from '../../../src/platform/scheduler.ts';
+import { readConfig } from '../../../src/server/config/config.ts';
+import type { Logger } from '../../../src/server/log/logger.ts';
+import { Metrics } from '../../../src/server/metrics/metrics.ts';
 import { createListeners } from '../../../src/server/network/client-listeners.ts';
 import { loadCredentials } from '../../../src/server/network/credentials.ts';
 import { type KeyPair, newAuthority, newCertificate } from '../../../src/transport/tls/authority.ts';
-import { FakeMember } from '../../api/fake-member.ts';
 import { createCrl } from '../../support/revocation.ts';
 import { tempDir } from '../../support/temp.ts';
+import { FakeMember } from '../api/fake-member.ts';
 
 const ca = newAuthority('CA', 10, Date.now());
 const issueCertificate = (purpose: 'host' | 'client', name: string): KeyPair =>

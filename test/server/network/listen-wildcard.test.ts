@@ -1,6 +1,6 @@
 /** Which address is bound for `0.0.0.0`. The listener is a fake, so that no port is opened beyond loopback. */
 import { expect, test } from 'vitest';
-import { parseListenUrls } from '../../../src/ops/config/urls.ts';
+import { parseListenUrls } from '../../../src/server/config/urls.ts';
 import { listenAt } from '../../../src/server/network/listen.ts';
 import { remoteHost } from '../../../src/transport/socket/remote-host.ts';
 

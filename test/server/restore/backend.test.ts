@@ -3,15 +3,15 @@
 import { describe, expect, test } from 'vitest';
 import { emptyBytes } from '../../../src/base/bytes.ts';
 import { Prng } from '../../../src/base/prng.ts';
-import { allLeases } from '../../../src/lessor/list.ts';
+import { allLeases } from '../../../src/core/lessor/list.ts';
+import { loadState } from '../../../src/core/state/state-loader.ts';
+import { StateMachine } from '../../../src/core/state/state-machine.ts';
+import type { KeyValue } from '../../../src/core/store/commands/outcome.ts';
+import { BackendCorruption } from '../../../src/core/store/records/verifier.ts';
 import { buildRestoredBackend, type RestoredState } from '../../../src/server/restore/backend.ts';
 import { MachineContents } from '../../../src/server/restore/contents.ts';
-import { loadState } from '../../../src/state/state-loader.ts';
-import { StateMachine } from '../../../src/state/state-machine.ts';
-import type { KeyValue } from '../../../src/store/commands/outcome.ts';
-import { BackendCorruption } from '../../../src/store/schema/verifier.ts';
-import { MachineDriver, put, randomLog, range } from '../../state/support/commands.ts';
-import { FakeBackend } from '../../state/support/fake-backend.ts';
+import { MachineDriver, put, randomLog, range } from '../../core/state/support/commands.ts';
+import { FakeBackend } from '../../core/state/support/fake-backend.ts';
 
 /** The state after a random log. */
 function randomState(seed: number): StateMachine {

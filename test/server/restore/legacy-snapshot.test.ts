@@ -5,12 +5,12 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { Prng } from '../../../src/base/prng.ts';
 import { formatSnapshotHeader, snapshotBodyBytes } from '../../../src/base/snapshot-header.ts';
+import { StateMachine } from '../../../src/core/state/state-machine.ts';
 import { RestoreError } from '../../../src/server/restore/error.ts';
 import { readSnapshotFile } from '../../../src/server/restore/member-source.ts';
-import { StateMachine } from '../../../src/state/state-machine.ts';
 import { openFile } from '../../../src/storage/snapshot/open-file.ts';
-import { randomLog } from '../../state/support/commands.ts';
-import { FakeBackend } from '../../state/support/fake-backend.ts';
+import { randomLog } from '../../core/state/support/commands.ts';
+import { FakeBackend } from '../../core/state/support/fake-backend.ts';
 import { scratchDirectory } from '../../storage/scratch.ts';
 
 /** Encodes the state as release 0.1.0 did. */

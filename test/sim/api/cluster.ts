@@ -4,8 +4,8 @@
  */
 import { Prng } from '../../../src/base/prng.ts';
 import { applyStepsPerTurnMax } from '../../../src/base/steps.ts';
-import type { PeerMessage } from '../../../src/node/peer-message.ts';
-import type { MemberId } from '../../../src/raft/entry.ts';
+import type { PeerMessage } from '../../../src/core/node/peer-message.ts';
+import type { MemberId } from '../../../src/core/raft/entry.ts';
 import { ClientProcess } from '../../../src/testing/client-process.ts';
 import { Driver } from '../../../src/testing/driver.ts';
 import { Host } from '../../../src/testing/host.ts';

@@ -1,5 +1,5 @@
 /** Clients that use only leases: one that stays alive, and one that stops renewing and observes the expiry. */
-import { type Int, toNumber } from '../../../src/api/wire/int64.ts';
+import { type Int, toNumber } from '../../../src/server/api/wire/int64.ts';
 import type { History } from './history.ts';
 import { Session } from './session.ts';
 import type { Stub } from './stub.ts';

@@ -3,7 +3,7 @@
  * and codec, and then through a socket buffer, in which nothing overtakes.
  */
 import { peerFrameBytesMax, peerQueueBytesMax, peerReassembledBytesMax } from '../../../src/base/limits.ts';
-import type { PeerMessage } from '../../../src/node/peer-message.ts';
+import type { PeerMessage } from '../../../src/core/node/peer-message.ts';
 import type { Timeline } from '../../../src/testing/timeline.ts';
 import { Outbox } from '../../../src/transport/peer/outbox.ts';
 import { SendWindow } from '../../../src/transport/peer/send-window.ts';

@@ -2,7 +2,7 @@
  * A client of the Lock or Election service, such as jetcd. It uses short deadlines, cancels calls, and retries with the
  * same lease on any member, sometimes before the previous call has ended.
  */
-import { type Int, toNumber } from '../../../src/api/wire/int64.ts';
+import { type Int, toNumber } from '../../../src/server/api/wire/int64.ts';
 import type { History, HoldRecord } from './history.ts';
 import { Session } from './session.ts';
 import { type Call, isLeaseNotFound, type Stub } from './stub.ts';

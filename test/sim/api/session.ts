@@ -3,8 +3,9 @@
  * of the TTL after the last response, and on the next member 500 ms after an error. It stays on a member that does not
  * respond.
  */
-import { type Int, toBigInt, toNumber } from '../../../src/api/wire/int64.ts';
+
 import type { Channel, StreamCall } from '../../../src/client/transport/channel.ts';
+import { type Int, toBigInt, toNumber } from '../../../src/server/api/wire/int64.ts';
 import type { History, LeaseRecord } from './history.ts';
 import { decode, encode, paths, type Stub } from './stub.ts';
 

@@ -1,8 +1,9 @@
 /** A client process that calls etcd's RPCs by their wire format, on a member of its choice and without any retries. */
-import { methodTypes, wireType } from '../../../src/api/wire/codec.ts';
+
 import type { Prng } from '../../../src/base/prng.ts';
 import { CallFailure } from '../../../src/client/errors.ts';
 import type { Channel } from '../../../src/client/transport/channel.ts';
+import { methodTypes, wireType } from '../../../src/server/api/wire/codec.ts';
 import type { ClientProcess } from '../../../src/testing/client-process.ts';
 import type { TestMember } from '../../../src/testing/member.ts';
 import type { Cluster } from './cluster.ts';

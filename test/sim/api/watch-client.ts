@@ -2,9 +2,10 @@
  * A client that opens short watches of all keys, on any member. Every revision has an event, so the responses alone
  * show whether one was skipped or repeated.
  */
-import { toNumber } from '../../../src/api/wire/int64.ts';
-import { type WatchResponse, wire } from '../../../src/api/wire/messages.ts';
+
 import type { Channel } from '../../../src/client/transport/channel.ts';
+import { toNumber } from '../../../src/server/api/wire/int64.ts';
+import { type WatchResponse, wire } from '../../../src/server/api/wire/messages.ts';
 import { Violation } from '../violation.ts';
 import type { Stub } from './stub.ts';
 

@@ -2,13 +2,13 @@
  * The simulator's observer. It passes each event to the individual invariant checkers in dependency order, and checks
  * the complete history at the end of a run.
  */
-import type { PeerMessage } from '../../../src/node/peer-message.ts';
-import type { Diagnostic } from '../../../src/node/ports.ts';
-import type { Entry, MemberId, WriteGroup } from '../../../src/raft/entry.ts';
-import type { StateMachine } from '../../../src/state/state-machine.ts';
-import { decodeCommand } from '../../../src/store/commands/codec.ts';
-import type { AppliedCommand, Outcome } from '../../../src/store/commands/outcome.ts';
-import type { EventView } from '../../../src/store/mvcc/events.ts';
+import type { PeerMessage } from '../../../src/core/node/peer-message.ts';
+import type { Diagnostic } from '../../../src/core/node/ports.ts';
+import type { Entry, MemberId, WriteGroup } from '../../../src/core/raft/entry.ts';
+import type { StateMachine } from '../../../src/core/state/state-machine.ts';
+import { decodeCommand } from '../../../src/core/store/commands/codec.ts';
+import type { AppliedCommand, Outcome } from '../../../src/core/store/commands/outcome.ts';
+import type { EventView } from '../../../src/core/store/mvcc/events.ts';
 import { type CallRecord, type LockRecord, offeredIds, type WatchRecord } from '../history.ts';
 import type { ObservedMember, Observer, RunContext } from '../observer.ts';
 import { CallChecks } from './call-checks.ts';

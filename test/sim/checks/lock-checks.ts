@@ -7,8 +7,8 @@
  * F4: a fenced resource never rejects the current owner.
  */
 import { byteString } from '../../../src/base/bytes.ts';
-import type { Outcome } from '../../../src/store/commands/outcome.ts';
-import type { Model, ModelValue } from '../../state/support/model.ts';
+import type { Outcome } from '../../../src/core/store/commands/outcome.ts';
+import type { Model, ModelValue } from '../../core/state/support/model.ts';
 import type { LockRecord } from '../history.ts';
 import { fail } from './fail.ts';
 

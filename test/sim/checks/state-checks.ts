@@ -4,16 +4,16 @@
  * appear twice (K3). Every later application, on any member and after any restart or snapshot, must have the same
  * result (R5, D1, D3, R11). At the end, nothing may be missing (S1).
  */
-import type { Diagnostic } from '../../../src/node/ports.ts';
-import type { Entry, Index, MemberId, Term } from '../../../src/raft/entry.ts';
-import type { StateMachine } from '../../../src/state/state-machine.ts';
-import type { Caller } from '../../../src/store/commands/caller.ts';
-import type { Command, LeaseId } from '../../../src/store/commands/command.ts';
-import type { AppliedCommand } from '../../../src/store/commands/outcome.ts';
-import { isDenial } from '../../state/auth/auth-model.ts';
-import { unpackCommands } from '../../state/support/at-once.ts';
-import { Model, type ModelEvent, type TxnLeaseChanges } from '../../state/support/model.ts';
-import { toModelOutcome } from '../../state/support/model-format.ts';
+import type { Diagnostic } from '../../../src/core/node/ports.ts';
+import type { Entry, Index, MemberId, Term } from '../../../src/core/raft/entry.ts';
+import type { StateMachine } from '../../../src/core/state/state-machine.ts';
+import type { Caller } from '../../../src/core/store/commands/caller.ts';
+import type { Command, LeaseId } from '../../../src/core/store/commands/command.ts';
+import type { AppliedCommand } from '../../../src/core/store/commands/outcome.ts';
+import { isDenial } from '../../core/state/auth/auth-model.ts';
+import { unpackCommands } from '../../core/state/support/at-once.ts';
+import { Model, type ModelEvent, type TxnLeaseChanges } from '../../core/state/support/model.ts';
+import { toModelOutcome } from '../../core/state/support/model-format.ts';
 import { type CommittedEntry, offeredIds } from '../history.ts';
 import { isEqual, show } from './equal.ts';
 import { fail } from './fail.ts';

@@ -2,12 +2,12 @@
  * Compares the state machine with the model. Each `diff` function describes the first difference, or returns undefined.
  */
 import { byteString } from '../../../src/base/bytes.ts';
-import type { StateMachine } from '../../../src/state/state-machine.ts';
-import type { LeaseId } from '../../../src/store/commands/command.ts';
-import type { KeyValue } from '../../../src/store/commands/outcome.ts';
-import { range, text } from '../../state/support/commands.ts';
-import type { Model, ModelEvent, ModelValue } from '../../state/support/model.ts';
-import { toModelResult } from '../../state/support/model-format.ts';
+import type { StateMachine } from '../../../src/core/state/state-machine.ts';
+import type { LeaseId } from '../../../src/core/store/commands/command.ts';
+import type { KeyValue } from '../../../src/core/store/commands/outcome.ts';
+import { range, text } from '../../core/state/support/commands.ts';
+import type { Model, ModelEvent, ModelValue } from '../../core/state/support/model.ts';
+import { toModelResult } from '../../core/state/support/model-format.ts';
 import { isEqual, show } from './equal.ts';
 
 /** The expected state of a lease. `lease` is undefined if it must not exist. */

@@ -7,8 +7,8 @@
  * (W11) and in bounded batches (W12).
  */
 import { byteString } from '../../../src/base/bytes.ts';
-import type { EventView } from '../../../src/store/mvcc/events.ts';
-import type { Model, ModelEvent } from '../../state/support/model.ts';
+import type { EventView } from '../../../src/core/store/mvcc/events.ts';
+import type { Model, ModelEvent } from '../../core/state/support/model.ts';
 import type { WatchRecord } from '../history.ts';
 import { show } from './equal.ts';
 import { fail } from './fail.ts';

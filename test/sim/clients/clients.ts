@@ -4,10 +4,10 @@
  * responds to every call that it received.
  */
 
-import type { Node } from '../../../src/node/node.ts';
-import { ClientLeaseQuery, LeaseQueryBatch } from '../../../src/node/requests/lease-query.ts';
-import type { ClientLeaseResponse, UnavailableReason } from '../../../src/node/requests/response.ts';
-import { isDenial } from '../../state/auth/auth-model.ts';
+import type { Node } from '../../../src/core/node/node.ts';
+import { ClientLeaseQuery, LeaseQueryBatch } from '../../../src/core/node/requests/lease-query.ts';
+import type { ClientLeaseResponse, UnavailableReason } from '../../../src/core/node/requests/response.ts';
+import { isDenial } from '../../core/state/auth/auth-model.ts';
 import type { SimMember } from '../cluster/member.ts';
 import type { CallOutcome, CallRecord, CallResult, ClientCall, WatchRecord } from '../history.ts';
 import type { Simulation } from '../simulation.ts';
@@ -137,7 +137,7 @@ export class Clients {
         },
       });
     } else {
-      // The header is taken before the renewal, as in `api/lease/keep-alive-formats.ts`.
+      // The header is taken before the renewal, as in `server/api/lease/keep-alive-formats.ts`.
       const { revision } = node.machine;
       const respond = (response: ClientLeaseResponse): void =>
         this.#reply(
@@ -197,7 +197,7 @@ export class Clients {
   }
 }
 
-/** Starts a read in the step that reached the barrier. It may take further steps, as in `api/kv/read.ts`. */
+/** Starts a read in the step that reached the barrier. It may take further steps, as in `server/api/kv/read.ts`. */
 function read(
   member: SimMember,
   node: Node,

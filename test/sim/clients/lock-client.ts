@@ -10,8 +10,8 @@ import {
   parseJoinResult,
   proclaimCommand,
   queuePrefix,
-} from '../../../src/state/lock/queue.ts';
-import type { Command, LeaseId, Txn } from '../../../src/store/commands/command.ts';
+} from '../../../src/core/state/lock/queue.ts';
+import type { Command, LeaseId, Txn } from '../../../src/core/store/commands/command.ts';
 import type { SimMember } from '../cluster/member.ts';
 import type { CallRecord, LockRecord } from '../history.ts';
 import type { ClientOp } from '../schedule/schedule.ts';

@@ -1,11 +1,11 @@
 /**
- * The server side of a wait in a lock queue. It follows `api/lock/queues.ts` without promises, and uses the real
+ * The server side of a wait in a lock queue. It follows `server/api/lock/queues.ts` without promises, and uses the real
  * `QueueWaiter`. It sleeps until the candidate is first, and then confirms that after a read barrier. A wait also ends
  * at its deadline, or when its member crashes.
  */
 
-import type { Node } from '../../../src/node/node.ts';
-import { type Candidate, type QueuePosition, QueueWaiter } from '../../../src/state/lock/queue.ts';
+import type { Node } from '../../../src/core/node/node.ts';
+import { type Candidate, type QueuePosition, QueueWaiter } from '../../../src/core/state/lock/queue.ts';
 import type { SimMember } from '../cluster/member.ts';
 import { Violation } from '../violation.ts';
 

@@ -53,8 +53,8 @@ export class StockSession {
   }
 
   /**
-   * A member that is cut off refuses the stream (`api/interceptors/guards.ts`), and gRPC retries it once, at the next
-   * endpoint.
+   * A member that is cut off refuses the stream (`server/api/interceptors/guards.ts`), and gRPC retries it once, at the
+   * next endpoint.
    */
   #open(): void {
     const connected = this.#sim.members.filter(({ up }) => up);

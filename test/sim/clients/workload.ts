@@ -4,9 +4,9 @@
  * key.
  */
 import { Prng } from '../../../src/base/prng.ts';
-import type { Compare, LeaseId, Put, Range, Txn, TxnOp } from '../../../src/store/commands/command.ts';
-import type { KeyValue, Result } from '../../../src/store/commands/outcome.ts';
-import { defaultRange } from '../../../src/store/mvcc/range.ts';
+import type { Compare, LeaseId, Put, Range, Txn, TxnOp } from '../../../src/core/store/commands/command.ts';
+import type { KeyValue, Result } from '../../../src/core/store/commands/outcome.ts';
+import { defaultRange } from '../../../src/core/store/mvcc/range.ts';
 import type { SimMember } from '../cluster/member.ts';
 import type { CallRecord, ClientCall } from '../history.ts';
 import type { ClientOp, KeyCompare, KeyPut, KeyRange, Op, Renewal, TxnPart, TxnSpec } from '../schedule/schedule.ts';

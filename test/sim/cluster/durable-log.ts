@@ -1,6 +1,6 @@
 /** Tracks which part of a member's log is guaranteed to be durable, so that checks need not parse the WAL. */
-import type { HardState, Index, LogBase, Term, WriteGroup } from '../../../src/raft/entry.ts';
-import type { LoadedLog } from '../../../src/raft/wal.ts';
+import type { HardState, Index, LogBase, Term, WriteGroup } from '../../../src/core/raft/entry.ts';
+import type { LoadedLog } from '../../../src/core/raft/wal.ts';
 import type { DurableLog } from '../observer.ts';
 
 export class DurableLogTracker implements DurableLog {

@@ -3,8 +3,8 @@
  * start with an empty directory only as a learner. A voter without its directory stays down until an operator removes
  * it (R16).
  */
-import { findJoinStatus, readMembership } from '../../../src/node/join.ts';
-import { decodeMembership, type Membership } from '../../../src/raft/confchange/membership.ts';
+import { findJoinStatus, readMembership } from '../../../src/core/node/join.ts';
+import { decodeMembership, type Membership } from '../../../src/core/raft/confchange/membership.ts';
 import type { Simulation } from '../simulation.ts';
 import type { SimMember } from './member.ts';
 

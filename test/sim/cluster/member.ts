@@ -4,12 +4,12 @@
  */
 import { oldestDataFormat } from '../../../src/base/data-format.ts';
 import { Prng } from '../../../src/base/prng.ts';
-import type { Input } from '../../../src/node/input.ts';
-import { Node } from '../../../src/node/node.ts';
-import type { PeerMessage } from '../../../src/node/peer-message.ts';
-import { dataFormatOfEntries } from '../../../src/raft/confchange/membership.ts';
-import type { Index, MemberId, WriteGroup } from '../../../src/raft/entry.ts';
-import { decodeCommand } from '../../../src/store/commands/codec.ts';
+import type { Input } from '../../../src/core/node/input.ts';
+import { Node } from '../../../src/core/node/node.ts';
+import type { PeerMessage } from '../../../src/core/node/peer-message.ts';
+import { dataFormatOfEntries } from '../../../src/core/raft/confchange/membership.ts';
+import type { Index, MemberId, WriteGroup } from '../../../src/core/raft/entry.ts';
+import { decodeCommand } from '../../../src/core/store/commands/codec.ts';
 import type { FaultKind } from '../faults/kinds.ts';
 import type { DurableLog, ObservedMember } from '../observer.ts';
 import type { Simulation } from '../simulation.ts';

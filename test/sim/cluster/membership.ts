@@ -3,10 +3,10 @@
  * is committed. A removed member stops when it contacts a member that knows of the removal (V12).
  */
 
-import type { MemberChange } from '../../../src/raft/confchange/member-change.ts';
-import { decodeMembership, type Membership } from '../../../src/raft/confchange/membership.ts';
-import { type Entry, type MemberId, NO_MEMBER } from '../../../src/raft/entry.ts';
-import { internalCaller } from '../../../src/store/commands/caller.ts';
+import type { MemberChange } from '../../../src/core/raft/confchange/member-change.ts';
+import { decodeMembership, type Membership } from '../../../src/core/raft/confchange/membership.ts';
+import { type Entry, type MemberId, NO_MEMBER } from '../../../src/core/raft/entry.ts';
+import { internalCaller } from '../../../src/core/store/commands/caller.ts';
 import type { Simulation } from '../simulation.ts';
 import { Violation } from '../violation.ts';
 import { join } from './join.ts';

@@ -2,7 +2,7 @@
  * Detects message storms (V6). A burst after a stall is allowed, but a request-and-reject loop lasts for several ticks.
  */
 import { appendBytesMax } from '../../../src/base/limits.ts';
-import type { PeerMessage } from '../../../src/node/peer-message.ts';
+import type { PeerMessage } from '../../../src/core/node/peer-message.ts';
 import type { Noise } from '../schedule/schedule.ts';
 import { Violation } from '../violation.ts';
 

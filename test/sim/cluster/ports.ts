@@ -3,11 +3,11 @@
  * streams. Every completion becomes an `Input`. The first disk error ends the process (S4).
  */
 import { newestDataFormat, oldestDataFormat } from '../../../src/base/data-format.ts';
-import type { Ports } from '../../../src/node/ports.ts';
-import type { Index, WriteGroup } from '../../../src/raft/entry.ts';
-import type { SnapshotHeader } from '../../../src/raft/message.ts';
-import { BackendCorruption } from '../../../src/store/schema/verifier.ts';
-import { verifyRecords } from '../../state/support/at-once.ts';
+import type { Ports } from '../../../src/core/node/ports.ts';
+import type { Index, WriteGroup } from '../../../src/core/raft/entry.ts';
+import type { SnapshotHeader } from '../../../src/core/raft/message.ts';
+import { BackendCorruption } from '../../../src/core/store/records/verifier.ts';
+import { verifyRecords } from '../../core/state/support/at-once.ts';
 import { Violation } from '../violation.ts';
 import type { SimMember } from './member.ts';
 

@@ -1,10 +1,14 @@
 /** Checks S13 to S15 and durability from what the simulation knows about all machines. */
 
-import type { Admission } from '../../../src/node/enrollment/newcomer.ts';
-import type { Node } from '../../../src/node/node.ts';
-import type { PeerMessage } from '../../../src/node/peer-message.ts';
-import { type MemberDescriptor, type Membership, membershipVersion } from '../../../src/raft/confchange/membership.ts';
-import type { MemberId } from '../../../src/raft/entry.ts';
+import type { Admission } from '../../../src/core/node/enrollment/newcomer.ts';
+import type { Node } from '../../../src/core/node/node.ts';
+import type { PeerMessage } from '../../../src/core/node/peer-message.ts';
+import {
+  type MemberDescriptor,
+  type Membership,
+  membershipVersion,
+} from '../../../src/core/raft/confchange/membership.ts';
+import type { MemberId } from '../../../src/core/raft/entry.ts';
 import { Violation } from '../violation.ts';
 import type { Machine } from './machine.ts';
 import { must } from './must.ts';

@@ -1,7 +1,7 @@
 /** The faults and the operator's actions in an enrollment simulation. Each returns false if it does not apply now. */
 
-import type { MemberChange } from '../../../src/raft/confchange/member-change.ts';
-import { internalCaller } from '../../../src/store/commands/caller.ts';
+import type { MemberChange } from '../../../src/core/raft/confchange/member-change.ts';
+import { internalCaller } from '../../../src/core/store/commands/caller.ts';
 import type { TestMember } from '../../../src/testing/member.ts';
 import { founderName } from './checks.ts';
 import type { Machine, SimFile } from './machine.ts';

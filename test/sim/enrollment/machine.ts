@@ -4,14 +4,14 @@
  */
 
 import { Prng } from '../../../src/base/prng.ts';
-import type { Inquiry, Report } from '../../../src/node/enrollment/inquiry.ts';
-import { type Admission, Newcomer } from '../../../src/node/enrollment/newcomer.ts';
-import type { Logger } from '../../../src/ops/log/logger.ts';
-import { decodeMembership, encodeMembership, type Membership } from '../../../src/raft/confchange/membership.ts';
-import type { MemberId } from '../../../src/raft/entry.ts';
+import type { Inquiry, Report } from '../../../src/core/node/enrollment/inquiry.ts';
+import { type Admission, Newcomer } from '../../../src/core/node/enrollment/newcomer.ts';
+import { decodeMembership, encodeMembership, type Membership } from '../../../src/core/raft/confchange/membership.ts';
+import type { MemberId } from '../../../src/core/raft/entry.ts';
 import { bumpRevision } from '../../../src/server/bootstrap/revision-bump.ts';
 import { enroll } from '../../../src/server/enrollment/enroll.ts';
 import { announcePeerUrls, answerInquiry } from '../../../src/server/enrollment/enrolled-member.ts';
+import type { Logger } from '../../../src/server/log/logger.ts';
 import { Host } from '../../../src/testing/host.ts';
 import { TestMember } from '../../../src/testing/member.ts';
 import { must } from './must.ts';

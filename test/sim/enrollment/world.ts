@@ -1,10 +1,10 @@
 /** The machines of an enrollment simulation, and the network that carries their inquiries and Raft messages. */
 
 import { Prng } from '../../../src/base/prng.ts';
-import type { Answer, Inquiry } from '../../../src/node/enrollment/inquiry.ts';
-import type { PeerMessage } from '../../../src/node/peer-message.ts';
-import { type MemberDescriptor, membershipVersion } from '../../../src/raft/confchange/membership.ts';
-import type { MemberId } from '../../../src/raft/entry.ts';
+import type { Answer, Inquiry } from '../../../src/core/node/enrollment/inquiry.ts';
+import type { PeerMessage } from '../../../src/core/node/peer-message.ts';
+import { type MemberDescriptor, membershipVersion } from '../../../src/core/raft/confchange/membership.ts';
+import type { MemberId } from '../../../src/core/raft/entry.ts';
 import { Driver } from '../../../src/testing/driver.ts';
 import type { TestMember } from '../../../src/testing/member.ts';
 import { Network } from '../../../src/testing/network.ts';

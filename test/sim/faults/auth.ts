@@ -3,10 +3,10 @@
  * as one of these users, with the token from its last login.
  */
 import type { Prng } from '../../../src/base/prng.ts';
-import type { Node } from '../../../src/node/node.ts';
-import { type AuthStore, root } from '../../../src/state/auth/store.ts';
-import { type AuthChange, accessTypes, authChange } from '../../../src/store/commands/auth-change.ts';
-import type { Caller } from '../../../src/store/commands/caller.ts';
+import type { Node } from '../../../src/core/node/node.ts';
+import { type AuthStore, root } from '../../../src/core/state/auth/store.ts';
+import { type AuthChange, accessTypes, authChange } from '../../../src/core/store/commands/auth-change.ts';
+import type { Caller } from '../../../src/core/store/commands/caller.ts';
 import { keyBytes, keyCount, rangeEndBytes } from '../clients/workload.ts';
 import type { FaultHandlers } from './injector.ts';
 import type { FaultKind } from './kinds.ts';

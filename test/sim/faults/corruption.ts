@@ -4,12 +4,12 @@
  */
 import { type ByteString, compareByteStrings } from '../../../src/base/bytes.ts';
 import type { Prng } from '../../../src/base/prng.ts';
-import type { MemoryFiles } from '../../../src/format/memory-files.ts';
-import { decodeEntries, decodeGroupHeader } from '../../../src/format/wal-group.ts';
-import { recoverWal, type WalExpectation } from '../../../src/format/wal-recovery.ts';
-import { decodeRepairJournal, type RepairStep, repairJournalName } from '../../../src/format/wal-repair.ts';
-import { SECTOR_BYTES, segmentKey, segmentName } from '../../../src/format/wal-segment.ts';
-import type { Entry } from '../../../src/raft/entry.ts';
+import type { Entry } from '../../../src/core/raft/entry.ts';
+import type { MemoryFiles } from '../../../src/storage/format/memory-files.ts';
+import { decodeEntries, decodeGroupHeader } from '../../../src/storage/format/wal-group.ts';
+import { recoverWal, type WalExpectation } from '../../../src/storage/format/wal-recovery.ts';
+import { decodeRepairJournal, type RepairStep, repairJournalName } from '../../../src/storage/format/wal-repair.ts';
+import { SECTOR_BYTES, segmentKey, segmentName } from '../../../src/storage/format/wal-segment.ts';
 import type { SimDisks } from '../cluster/disks.ts';
 
 /** The location and contents of a write group in the WAL. */

@@ -2,7 +2,7 @@
  * Implements disk faults. Corruption is limited so that every committed entry stays recoverable from a healthy quorum.
  * The `scorched` profile lifts this limit, except for two kinds of damage that a member cannot detect.
  */
-import { flipRecordBit } from '../../format/backend-faults.ts';
+import { flipRecordBit } from '../../storage/format/backend-faults.ts';
 import type { SimMember } from '../cluster/member.ts';
 import type { Simulation } from '../simulation.ts';
 import { flipLastBit, flipOldBit, lastGroupEntries, loseMiddleRecords, loseSegment, misdirect } from './corruption.ts';

@@ -2,7 +2,7 @@
  * Implements membership faults: operators add, remove and replace members. These have no effect without spare machines.
  */
 import { oldestDataFormat } from '../../../src/base/data-format.ts';
-import { isVoter } from '../../../src/raft/quorum.ts';
+import { isVoter } from '../../../src/core/raft/quorum.ts';
 import type { SimMember } from '../cluster/member.ts';
 import type { FaultContext, FaultHandlers } from './injector.ts';
 import type { FaultKind } from './kinds.ts';

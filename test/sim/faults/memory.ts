@@ -2,7 +2,7 @@
  * Flips a bit in a running member's memory, and simulates an operator who disarms the resulting alarm. Only the digest
  * sums are changed, so all other checks still apply to the member.
  */
-import { internalCaller } from '../../../src/store/commands/caller.ts';
+import { internalCaller } from '../../../src/core/store/commands/caller.ts';
 import type { Simulation } from '../simulation.ts';
 import type { FaultHandlers } from './injector.ts';
 import type { FaultKind } from './kinds.ts';

@@ -3,10 +3,10 @@
  * once it is chosen, which is the earliest time at which any member could apply it.
  */
 
-import type { Entry } from '../../../src/raft/entry.ts';
-import { StateMachine } from '../../../src/state/state-machine.ts';
-import type { Command } from '../../../src/store/commands/command.ts';
-import { unpackCommands } from '../../state/support/at-once.ts';
+import type { Entry } from '../../../src/core/raft/entry.ts';
+import { StateMachine } from '../../../src/core/state/state-machine.ts';
+import type { Command } from '../../../src/core/store/commands/command.ts';
+import { unpackCommands } from '../../core/state/support/at-once.ts';
 import { Violation } from '../violation.ts';
 
 /** A keep-alive and its response. */

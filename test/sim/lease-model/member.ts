@@ -3,20 +3,20 @@
  * only a log, a term and a role.
  */
 
-import { LessorClock } from '../../../src/lessor/primary/clock.ts';
-import { LeaderTasks } from '../../../src/node/leader/leader-tasks.ts';
-import { LeaseHistory } from '../../../src/node/lease-history.ts';
-import type { NodeOptions } from '../../../src/node/options.ts';
-import type { PeerMessage } from '../../../src/node/peer-message.ts';
-import type { Ports } from '../../../src/node/ports.ts';
-import { Proposer } from '../../../src/node/proposer.ts';
-import type { ClientRequests } from '../../../src/node/requests/client-requests.ts';
-import { LeaseQueries } from '../../../src/node/requests/lease-queries.ts';
-import { Proposals } from '../../../src/node/requests/proposals.ts';
-import { HistoryLimit } from '../../../src/node/space/history-limit.ts';
-import type { Entry, MemberId } from '../../../src/raft/entry.ts';
-import type { Raft } from '../../../src/raft/raft.ts';
-import { StateMachine } from '../../../src/state/state-machine.ts';
+import { LessorClock } from '../../../src/core/lessor/primary/clock.ts';
+import { LeaderTasks } from '../../../src/core/node/leader/leader-tasks.ts';
+import { LeaseHistory } from '../../../src/core/node/lease-history.ts';
+import type { NodeOptions } from '../../../src/core/node/options.ts';
+import type { PeerMessage } from '../../../src/core/node/peer-message.ts';
+import type { Ports } from '../../../src/core/node/ports.ts';
+import { Proposer } from '../../../src/core/node/proposer.ts';
+import type { ClientRequests } from '../../../src/core/node/requests/client-requests.ts';
+import { LeaseQueries } from '../../../src/core/node/requests/lease-queries.ts';
+import { Proposals } from '../../../src/core/node/requests/proposals.ts';
+import { HistoryLimit } from '../../../src/core/node/space/history-limit.ts';
+import type { Entry, MemberId } from '../../../src/core/raft/entry.ts';
+import type { Raft } from '../../../src/core/raft/raft.ts';
+import { StateMachine } from '../../../src/core/state/state-machine.ts';
 
 /** The part of Raft that `LeaderTasks` and `Proposer` use. */
 interface StubRaft {

@@ -4,12 +4,12 @@
  * counts as applied once it is *chosen*, that is, stored on a quorum. Checks L1, L2, L2-mirror and L8.
  */
 
-import type { LeaderTasks } from '../../../src/node/leader/leader-tasks.ts';
-import { Proposals } from '../../../src/node/requests/proposals.ts';
-import type { Configuration } from '../../../src/raft/confchange/membership.ts';
-import type { Entry, MemberId } from '../../../src/raft/entry.ts';
-import { committedIndex, hasQuorum } from '../../../src/raft/quorum.ts';
-import type { Command } from '../../../src/store/commands/command.ts';
+import type { LeaderTasks } from '../../../src/core/node/leader/leader-tasks.ts';
+import { Proposals } from '../../../src/core/node/requests/proposals.ts';
+import type { Configuration } from '../../../src/core/raft/confchange/membership.ts';
+import type { Entry, MemberId } from '../../../src/core/raft/entry.ts';
+import { committedIndex, hasQuorum } from '../../../src/core/raft/quorum.ts';
+import type { Command } from '../../../src/core/store/commands/command.ts';
 import { LeaseModelChecker, type ModelKeepAlive } from './checker.ts';
 import { ModelMember } from './member.ts';
 

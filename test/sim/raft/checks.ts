@@ -3,8 +3,8 @@
  * of acknowledged entries (S1).
  */
 
-import type { Entry, Index, MemberId, Term } from '../../../src/raft/entry.ts';
-import type { Raft } from '../../../src/raft/raft.ts';
+import type { Entry, Index, MemberId, Term } from '../../../src/core/raft/entry.ts';
+import type { Raft } from '../../../src/core/raft/raft.ts';
 import { type ObservedRaftMember, RaftChecks } from '../checks/raft/raft-checks.ts';
 import { Violation } from '../violation.ts';
 

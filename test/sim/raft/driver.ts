@@ -1,6 +1,6 @@
 /** Drives the Raft simulation with a constant load of proposals and rounds, and with faults until it is healed. */
 import type { Prng } from '../../../src/base/prng.ts';
-import type { Raft } from '../../../src/raft/raft.ts';
+import type { Raft } from '../../../src/core/raft/raft.ts';
 import type { RaftSimMember } from './member.ts';
 import type { RaftSimulation } from './simulation.ts';
 

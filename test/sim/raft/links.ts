@@ -3,9 +3,9 @@
  * snapshots.
  */
 
-import type { MemberId } from '../../../src/raft/entry.ts';
-import type { Message } from '../../../src/raft/message.ts';
-import type { Raft } from '../../../src/raft/raft.ts';
+import type { MemberId } from '../../../src/core/raft/entry.ts';
+import type { Message } from '../../../src/core/raft/message.ts';
+import type { Raft } from '../../../src/core/raft/raft.ts';
 import type { RaftSimMember } from './member.ts';
 import type { RaftSimulation } from './simulation.ts';
 

@@ -3,11 +3,11 @@
  * and a crash loses unsynced writes.
  */
 
-import { decodeMembership, type Membership } from '../../../src/raft/confchange/membership.ts';
-import type { Entry, Index, MemberId, WriteGroup } from '../../../src/raft/entry.ts';
-import type { SnapshotHeader } from '../../../src/raft/message.ts';
-import { Raft } from '../../../src/raft/raft.ts';
-import { type FakeBackend, FakeDisk } from '../../raft/support/fake-disk.ts';
+import { decodeMembership, type Membership } from '../../../src/core/raft/confchange/membership.ts';
+import type { Entry, Index, MemberId, WriteGroup } from '../../../src/core/raft/entry.ts';
+import type { SnapshotHeader } from '../../../src/core/raft/message.ts';
+import { Raft } from '../../../src/core/raft/raft.ts';
+import { type FakeBackend, FakeDisk } from '../../core/raft/support/fake-disk.ts';
 import type { ObservedRaftMember } from '../checks/raft/raft-checks.ts';
 import { Violation } from '../violation.ts';
 import { extendDigest } from './checks.ts';

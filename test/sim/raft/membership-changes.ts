@@ -4,11 +4,11 @@
  * members keep running.
  */
 import type { Prng } from '../../../src/base/prng.ts';
-import { applyConfChange, type ChangeContext, nextAutoPromotion } from '../../../src/raft/confchange/changer.ts';
-import type { MemberChange } from '../../../src/raft/confchange/member-change.ts';
-import { encodeMembership, type Membership } from '../../../src/raft/confchange/membership.ts';
-import type { MemberId } from '../../../src/raft/entry.ts';
-import type { Raft } from '../../../src/raft/raft.ts';
+import { applyConfChange, type ChangeContext, nextAutoPromotion } from '../../../src/core/raft/confchange/changer.ts';
+import type { MemberChange } from '../../../src/core/raft/confchange/member-change.ts';
+import { encodeMembership, type Membership } from '../../../src/core/raft/confchange/membership.ts';
+import type { MemberId } from '../../../src/core/raft/entry.ts';
+import type { Raft } from '../../../src/core/raft/raft.ts';
 import { RaftSimMember } from './member.ts';
 import type { RaftSimulation } from './simulation.ts';
 

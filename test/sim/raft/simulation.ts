@@ -4,9 +4,9 @@
  */
 import { appendBytesMax } from '../../../src/base/limits.ts';
 import { Prng } from '../../../src/base/prng.ts';
-import { initialLog, initialMembership } from '../../../src/raft/confchange/bootstrap.ts';
-import type { Entry, Index } from '../../../src/raft/entry.ts';
-import type { Raft } from '../../../src/raft/raft.ts';
+import { initialLog, initialMembership } from '../../../src/core/raft/confchange/bootstrap.ts';
+import type { Entry, Index } from '../../../src/core/raft/entry.ts';
+import type { Raft } from '../../../src/core/raft/raft.ts';
 import { MessageChecks } from '../checks/raft/message-checks.ts';
 import { Timeline } from '../cluster/timeline.ts';
 import { Violation } from '../violation.ts';

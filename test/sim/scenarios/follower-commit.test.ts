@@ -1,7 +1,7 @@
 import { setImmediate } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { BackendMaintenance } from '../../../src/server/maintenance/backend.ts';
-import { del, put } from '../../state/support/commands.ts';
+import { del, put } from '../../core/state/support/commands.ts';
 import {
   disarmThroughFollower,
   forwardedInMinority,

@@ -2,7 +2,7 @@
  * Scenarios in which a follower commits before its leader, or confirms it by forwarding a renewal
  * (docs/decisions/0066).
  */
-import type { Command } from '../../../src/store/commands/command.ts';
+import type { Command } from '../../../src/core/store/commands/command.ts';
 import type { SimMember } from '../cluster/member.ts';
 import type { ClientCall } from '../history.ts';
 import type { Simulation } from '../simulation.ts';

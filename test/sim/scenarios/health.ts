@@ -3,7 +3,7 @@
  * wrongly.
  */
 
-import type { Node } from '../../../src/node/node.ts';
+import type { Node } from '../../../src/core/node/node.ts';
 import type { SimMember } from '../cluster/member.ts';
 import type { FaultKind } from '../faults/kinds.ts';
 import type { Simulation } from '../simulation.ts';

@@ -2,7 +2,7 @@
  * Scenarios about partitions and leader changes. Each is the shortest path to a kind of bug that random search rarely
  * finds. `seed` varies delays and elections. Each throws a `Violation` if an invariant is broken.
  */
-import { NO_MEMBER } from '../../../src/raft/entry.ts';
+import { NO_MEMBER } from '../../../src/core/raft/entry.ts';
 import type { SimMember } from '../cluster/member.ts';
 import type { Simulation } from '../simulation.ts';
 import { Violation } from '../violation.ts';

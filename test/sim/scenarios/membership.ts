@@ -3,8 +3,8 @@
  * empty log must never count as a voter. `seed` varies delays.
  */
 
-import type { MemberChange } from '../../../src/raft/confchange/member-change.ts';
-import { type MemberId, NO_MEMBER } from '../../../src/raft/entry.ts';
+import type { MemberChange } from '../../../src/core/raft/confchange/member-change.ts';
+import { type MemberId, NO_MEMBER } from '../../../src/core/raft/entry.ts';
 import type { SimMember } from '../cluster/member.ts';
 import { allChecks } from '../run.ts';
 import { Simulation } from '../simulation.ts';

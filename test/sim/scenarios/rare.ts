@@ -9,8 +9,8 @@ import {
   leaveCommand,
   parseJoinResult,
   queuePrefix,
-} from '../../../src/state/lock/queue.ts';
-import type { Command, LeaseId } from '../../../src/store/commands/command.ts';
+} from '../../../src/core/state/lock/queue.ts';
+import type { Command, LeaseId } from '../../../src/core/store/commands/command.ts';
 import { queueName } from '../clients/lock-client.ts';
 import { LockWait, type LockWaitResult } from '../clients/lock-wait.ts';
 import { openWatch } from '../clients/watch-client.ts';

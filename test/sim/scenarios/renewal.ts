@@ -3,8 +3,8 @@
  * of L1 or L2.
  */
 import { NO_SLOT } from '../../../src/base/collections/id-table.ts';
-import { withLeases } from '../../../src/store/commands/command.ts';
-import { del, put, txn } from '../../state/support/commands.ts';
+import { withLeases } from '../../../src/core/store/commands/command.ts';
+import { del, put, txn } from '../../core/state/support/commands.ts';
 import type { SimMember } from '../cluster/member.ts';
 import type { CallRecord, ClientCall } from '../history.ts';
 import type { Simulation } from '../simulation.ts';

@@ -1,6 +1,6 @@
 /** Building blocks for scenarios: starting a cluster, making calls, and common requests. */
-import type { Range } from '../../../src/store/commands/command.ts';
-import { defaultRange as plainRange } from '../../../src/store/mvcc/range.ts';
+import type { Range } from '../../../src/core/store/commands/command.ts';
+import { defaultRange as plainRange } from '../../../src/core/store/mvcc/range.ts';
 import type { SimMember } from '../cluster/member.ts';
 import type { CallRecord, ClientCall } from '../history.ts';
 import type { Noise } from '../schedule/schedule.ts';

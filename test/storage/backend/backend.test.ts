@@ -3,12 +3,12 @@ import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { describe, expect, test, vi } from 'vitest';
 import { backendOpsPerStepMax } from '../../../src/base/limits.ts';
+import type { BackendOp, BackendOps, BackendRecord } from '../../../src/core/store/backend.ts';
 import { Scheduler } from '../../../src/platform/scheduler.ts';
 import { DiskBackend } from '../../../src/storage/backend/backend.ts';
 import { writeAtomically } from '../../../src/storage/backend/leveldb/batch.ts';
 import { mergeTables } from '../../../src/storage/backend/leveldb/table-merge.ts';
-import type { BackendOp, BackendOps, BackendRecord } from '../../../src/store/backend.ts';
-import { type BackendHarness, backendContract } from '../../format/backend-contract.ts';
+import { type BackendHarness, backendContract } from '../format/backend-contract.ts';
 import { scratchDirectory } from '../scratch.ts';
 
 vi.mock('../../../src/storage/backend/leveldb/batch.ts', { spy: true });

@@ -7,13 +7,13 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { expect, test, vi } from 'vitest';
 import { Prng } from '../../../src/base/prng.ts';
+import { StateMachine } from '../../../src/core/state/state-machine.ts';
+import type { BackendOp } from '../../../src/core/store/backend.ts';
 import { Scheduler } from '../../../src/platform/scheduler.ts';
-import { StateMachine } from '../../../src/state/state-machine.ts';
 import { DiskBackend } from '../../../src/storage/backend/backend.ts';
 import { LoadThreads, workersOnlyBytesMin } from '../../../src/storage/backend/load-threads.ts';
 import { createBackend, readBackend } from '../../../src/storage/backend/open.ts';
-import type { BackendOp } from '../../../src/store/backend.ts';
-import { del, MachineDriver, put } from '../../state/support/commands.ts';
+import { del, MachineDriver, put } from '../../core/state/support/commands.ts';
 import { scratchDirectory } from '../scratch.ts';
 
 const owner = { clusterId: 1n, memberId: 2n, generation: 1 };

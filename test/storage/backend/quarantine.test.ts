@@ -6,8 +6,8 @@ import { cp, mkdir, readdir, readFile, rename, rm, writeFile } from 'node:fs/pro
 import { join } from 'node:path';
 import { describe, expect, test, vi } from 'vitest';
 import { versionFilesDataFormat } from '../../../src/base/data-format.ts';
-import { initialLog, initialMembership } from '../../../src/raft/confchange/bootstrap.ts';
-import type { SnapshotHeader } from '../../../src/raft/message.ts';
+import { initialLog, initialMembership } from '../../../src/core/raft/confchange/bootstrap.ts';
+import type { SnapshotHeader } from '../../../src/core/raft/message.ts';
 import * as tables from '../../../src/storage/backend/load.ts';
 import { DataDirError } from '../../../src/storage/datadir/error.ts';
 import { readIdentity, writeIdentity } from '../../../src/storage/datadir/identity.ts';

@@ -2,7 +2,7 @@
 import { chmod, mkdir, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import type { Membership } from '../../../src/raft/confchange/membership.ts';
+import type { Membership } from '../../../src/core/raft/confchange/membership.ts';
 import {
   formatChecksummed,
   parseChecksummed,

@@ -4,13 +4,13 @@
 import { readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { encodeMembership } from '../../../src/raft/confchange/membership.ts';
+import { encodeMembership } from '../../../src/core/raft/confchange/membership.ts';
+import type { BackendBatch } from '../../../src/core/store/backend.ts';
 import type { BootResult } from '../../../src/storage/boot.ts';
 import { type Identity, nextBoot, readIdentity, writeIdentity } from '../../../src/storage/datadir/identity.ts';
 import { createMember } from '../../../src/storage/datadir/member.ts';
 import { type DataPaths, dataPaths, memberPaths } from '../../../src/storage/datadir/paths.ts';
 import { replaceFile } from '../../../src/storage/fs/replace-file.ts';
-import type { BackendBatch } from '../../../src/store/backend.ts';
 import { scratchDirectory } from '../scratch.ts';
 import { suspendAt } from '../suspend.ts';
 import { boot, createOptions, machineAt, writeBackend } from '../test-member.ts';

@@ -3,19 +3,19 @@ import { cpSync } from 'node:fs';
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
-import type { WriteGroup } from '../../../src/raft/entry.ts';
-import type { SnapshotHeader } from '../../../src/raft/message.ts';
-import { loadState } from '../../../src/state/state-loader.ts';
-import { StateMachine } from '../../../src/state/state-machine.ts';
+import type { WriteGroup } from '../../../src/core/raft/entry.ts';
+import type { SnapshotHeader } from '../../../src/core/raft/message.ts';
+import { loadState } from '../../../src/core/state/state-loader.ts';
+import { StateMachine } from '../../../src/core/state/state-machine.ts';
+import type { BackendRecord } from '../../../src/core/store/backend.ts';
+import { encodeCommand, packCommands } from '../../../src/core/store/commands/codec.ts';
+import { unpackRecords } from '../../../src/core/store/records/version-pack.ts';
 import { DiskBackend } from '../../../src/storage/backend/backend.ts';
 import type { BootResult } from '../../../src/storage/boot.ts';
 import { type DataPaths, dataPaths } from '../../../src/storage/datadir/paths.ts';
 import { pathExists } from '../../../src/storage/fs/durable.ts';
 import { BackendEmptyError, BackendUnreadableError, openSnapshot } from '../../../src/storage/snapshot/source.ts';
 import { SnapshotRejectedError } from '../../../src/storage/snapshot/stage.ts';
-import type { BackendRecord } from '../../../src/store/backend.ts';
-import { encodeCommand, packCommands } from '../../../src/store/commands/codec.ts';
-import { unpackRecords } from '../../../src/store/schema/version-pack.ts';
 import { scratchDirectory } from '../scratch.ts';
 import {
   backendRecords,

@@ -1,7 +1,7 @@
 import { setImmediate as turn } from 'node:timers/promises';
 import { expect, test } from 'vitest';
+import type { BackendRecord } from '../../../src/core/store/backend.ts';
 import { readAhead } from '../../../src/storage/snapshot/read-ahead.ts';
-import type { BackendRecord } from '../../../src/store/backend.ts';
 
 /** Reads `count` chunks of two numbered records, and then fails if an error is given. */
 function startReading(count: number, error?: Error) {

@@ -2,13 +2,13 @@
 import { readdir, readFile, rm, truncate, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
+import type { BackendBatch } from '../../../src/core/store/backend.ts';
 import { Scheduler } from '../../../src/platform/scheduler.ts';
 import { DiskBackend } from '../../../src/storage/backend/backend.ts';
 import { tablesInUse } from '../../../src/storage/backend/leveldb/manifest.ts';
 import { openSnapshotFile } from '../../../src/storage/snapshot/backup.ts';
 import { BackendUnreadableError, openSnapshot } from '../../../src/storage/snapshot/source.ts';
 import { findUnreadableTable } from '../../../src/storage/snapshot/tables.ts';
-import type { BackendBatch } from '../../../src/store/backend.ts';
 import { scratchDirectory } from '../scratch.ts';
 import { machineAt } from '../test-member.ts';
 

@@ -6,14 +6,20 @@ import { cp, readdir, readFile, rename, rm, truncate, writeFile } from 'node:fs/
 import { join } from 'node:path';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { Prng } from '../../../src/base/prng.ts';
-import { decodeGroupHeader } from '../../../src/format/wal-group.ts';
-import { recoverWal } from '../../../src/format/wal-recovery.ts';
-import { findDataEnd, PAGE_BYTES, SECTOR_BYTES, segmentKey, segmentName } from '../../../src/format/wal-segment.ts';
-import type { WriteGroup } from '../../../src/raft/entry.ts';
+import type { WriteGroup } from '../../../src/core/raft/entry.ts';
+import { decodeGroupHeader } from '../../../src/storage/format/wal-group.ts';
+import { recoverWal } from '../../../src/storage/format/wal-recovery.ts';
+import {
+  findDataEnd,
+  PAGE_BYTES,
+  SECTOR_BYTES,
+  segmentKey,
+  segmentName,
+} from '../../../src/storage/format/wal-segment.ts';
 import { FsWal } from '../../../src/storage/wal/fs-wal.ts';
 import { WalDamageError } from '../../../src/storage/wal/open.ts';
-import { entries, entry, hardState, LogModel } from '../../format/wal-model.ts';
 import { tempDir } from '../../support/temp.ts';
+import { entries, entry, hardState, LogModel } from '../format/wal-model.ts';
 
 const identity = { clusterId: 0xc1n, memberId: 0xa1n, generation: 3 };
 /** Three writes of a page each, and the seal. */
@@ -335,7 +341,7 @@ describe('faults in the WAL files', () => {
   });
 
   it('a newer format: rejected, and the file is named', async () => {
-    const { encodeSegmentHeader, segmentKey } = await import('../../../src/format/wal-segment.ts');
+    const { encodeSegmentHeader, segmentKey } = await import('../../../src/storage/format/wal-segment.ts');
     const header = encodeSegmentHeader({ ...identity, salt: 1n, number: 1, sizeBytes: segmentBytes });
     header.writeUInt32LE(2, 12);
     header.writeUInt32LE(segmentKey(header), 8);

@@ -3,13 +3,13 @@ import { readdir, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeEach, describe, expect, it } from 'vitest';
 import type { Prng } from '../../../src/base/prng.ts';
-import { parseSegmentName, segmentName } from '../../../src/format/wal-segment.ts';
-import type { LogBase, WriteGroup } from '../../../src/raft/entry.ts';
+import type { LogBase, WriteGroup } from '../../../src/core/raft/entry.ts';
+import { parseSegmentName, segmentName } from '../../../src/storage/format/wal-segment.ts';
 import { FsWal, type FsWalOpenOptions } from '../../../src/storage/wal/fs-wal.ts';
 import { realWalSyscalls, type WalSyscalls } from '../../../src/storage/wal/segment-files.ts';
-import { type ReopenResult, type WalHarness, walContract } from '../../format/wal-contract.ts';
-import { entries, entry, hardState, LogModel } from '../../format/wal-model.ts';
 import { tempDir } from '../../support/temp.ts';
+import { type ReopenResult, type WalHarness, walContract } from '../format/wal-contract.ts';
+import { entries, entry, hardState, LogModel } from '../format/wal-model.ts';
 import { CrashingCalls } from './crashing-calls.ts';
 
 const identity = { clusterId: 0xc1n, memberId: 0xa1n, generation: 1 };

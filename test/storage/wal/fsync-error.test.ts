@@ -5,11 +5,11 @@
 
 import { join } from 'node:path';
 import { beforeEach, describe, expect, it } from 'vitest';
-import type { WriteGroup } from '../../../src/raft/entry.ts';
+import type { WriteGroup } from '../../../src/core/raft/entry.ts';
 import { FsWal } from '../../../src/storage/wal/fs-wal.ts';
 import { realWalSyscalls, type WalSyscalls } from '../../../src/storage/wal/segment-files.ts';
-import { entry, hardState, LogModel } from '../../format/wal-model.ts';
 import { tempDir } from '../../support/temp.ts';
+import { entry, hardState, LogModel } from '../format/wal-model.ts';
 
 const identity = { clusterId: 1n, memberId: 2n, generation: 1 };
 const start = { index: 0, term: 0 };

@@ -2,12 +2,12 @@
 
 import { connect } from 'node:http2';
 import { expect, test, vi } from 'vitest';
-import { transportErrors } from '../../../src/api/wire/errors.ts';
-import { wire } from '../../../src/api/wire/messages.ts';
-import type { RequestHeaders } from '../../../src/http2/request-headers.ts';
-import type { Stream } from '../../../src/http2/stream.ts';
+import { transportErrors } from '../../../src/server/api/wire/errors.ts';
+import { wire } from '../../../src/server/api/wire/messages.ts';
 import { Call, type CallConnection } from '../../../src/transport/grpc/call.ts';
-import { bytes, Fixture, framed, until } from '../../api/wire-client.ts';
+import type { RequestHeaders } from '../../../src/transport/http2/request-headers.ts';
+import type { Stream } from '../../../src/transport/http2/stream.ts';
+import { bytes, Fixture, framed, until } from '../../server/api/wire-client.ts';
 
 const methods = ['KV/Put', 'Lease/LeaseKeepAlive', 'Watch/Watch', 'Maintenance/Snapshot', 'No/Such'];
 /** No bytes, a partial prefix, a partial message, a compressed message, and an empty message. */

@@ -5,8 +5,8 @@
 import { type ClientHttp2Session, connect, type IncomingHttpHeaders } from 'node:http2';
 import { gunzipSync, gzipSync } from 'node:zlib';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { wire } from '../../../src/api/wire/messages.ts';
-import { bytes, Fixture } from '../../api/wire-client.ts';
+import { wire } from '../../../src/server/api/wire/messages.ts';
+import { bytes, Fixture } from '../../server/api/wire-client.ts';
 
 let fixture: Fixture;
 let session: ClientHttp2Session;

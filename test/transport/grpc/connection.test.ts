@@ -3,13 +3,13 @@ import { EventEmitter } from 'node:events';
 import type { Socket } from 'node:net';
 import { expect, test } from 'vitest';
 import { SharedLimit } from '../../../src/base/shared-limit.ts';
-import { writerBytes } from '../../../src/http2/connection.ts';
-import { FrameWriter } from '../../../src/http2/frame-writer.ts';
-import type { Stream } from '../../../src/http2/stream.ts';
 import { GrpcConnection, type GrpcHost } from '../../../src/transport/grpc/connection.ts';
 import type { AcceptedConnection } from '../../../src/transport/grpc/listener/protocol-server.ts';
-import { emptySettings, headers, preface, settings, windowUpdate } from '../../http2/client.ts';
+import { writerBytes } from '../../../src/transport/http2/connection.ts';
+import { FrameWriter } from '../../../src/transport/http2/frame-writer.ts';
+import type { Stream } from '../../../src/transport/http2/stream.ts';
 import { createUploadAccount } from '../../support/upload-account.ts';
+import { emptySettings, headers, preface, settings, windowUpdate } from '../http2/client.ts';
 
 const large = 2 ** 30;
 

@@ -7,7 +7,7 @@ import {
   MessageReader,
   parseTimeoutMs,
 } from '../../../src/transport/grpc/framing.ts';
-import { framed } from '../../api/wire-client.ts';
+import { framed } from '../../server/api/wire-client.ts';
 
 const createReader = (bytesMax = 1_000) => {
   const messages: string[] = [];

@@ -1,8 +1,8 @@
 /** Tests a multi-megabyte range response alongside other RPCs on the same connection. */
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { toNumber } from '../../../src/api/wire/int64.ts';
-import { wire } from '../../../src/api/wire/messages.ts';
-import { bytes, Fixture, type WireClient } from '../../api/wire-client.ts';
+import { toNumber } from '../../../src/server/api/wire/int64.ts';
+import { wire } from '../../../src/server/api/wire/messages.ts';
+import { bytes, Fixture, type WireClient } from '../../server/api/wire-client.ts';
 
 const mebibyte = 1024 * 1024;
 const keyCount = 16;

@@ -5,12 +5,12 @@
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, test, vi } from 'vitest';
-import { LargeResponse } from '../../../src/api/wire/encode/large-response.ts';
 import { responsePartBytes } from '../../../src/base/limits.ts';
 import { runToCompletion } from '../../../src/base/steps.ts';
-import type { Stream } from '../../../src/http2/stream.ts';
 import { Scheduler } from '../../../src/platform/scheduler.ts';
+import { LargeResponse } from '../../../src/server/api/wire/encode/large-response.ts';
 import { type ResponseTarget, sendLargeResponse } from '../../../src/transport/grpc/large-response.ts';
+import type { Stream } from '../../../src/transport/http2/stream.ts';
 import { grpcPrefixBytes } from '../../../src/transport/rpc/service.ts';
 
 const parts = 40;

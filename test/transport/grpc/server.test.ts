@@ -10,7 +10,6 @@ import { Duplex } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
-import { transportErrors } from '../../../src/api/wire/errors.ts';
 import {
   clientSocketBytesMax,
   grpcGoawayMsMax,
@@ -21,15 +20,16 @@ import {
 import { Prng } from '../../../src/base/prng.ts';
 import { Scheduler } from '../../../src/platform/scheduler.ts';
 import { TcpProxy } from '../../../src/platform/tcp-proxy.ts';
+import { transportErrors } from '../../../src/server/api/wire/errors.ts';
 import { ClientListener, type ListenerOptions } from '../../../src/transport/grpc/listener/client-listener.ts';
 import { GrpcServer, type GrpcServerOptions } from '../../../src/transport/grpc/server.ts';
 import type { ConnectionLiveness, ServiceTable } from '../../../src/transport/rpc/service.ts';
 import { RpcError } from '../../../src/transport/rpc/status.ts';
-import { bytes, framed, text, until } from '../../api/wire-client.ts';
 import { http2Frame, http2Preface } from '../../cluster/support/helpers.ts';
-import { data, headers, literals, ping, requestFields, reset } from '../../http2/client.ts';
+import { bytes, framed, text, until } from '../../server/api/wire-client.ts';
 import { collectGarbage } from '../../support/collect-garbage.ts';
 import { createUploadAccount } from '../../support/upload-account.ts';
+import { data, headers, literals, ping, requestFields, reset } from '../http2/client.ts';
 
 /** What the stub services observed. */
 interface Observations {

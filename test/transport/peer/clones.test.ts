@@ -1,7 +1,7 @@
 /** S6: a process that no peer reaches by dialing is never recorded or heard, so it cannot lock out the real member. */
 import { expect, test } from 'vitest';
 import { Prng } from '../../../src/base/prng.ts';
-import type { HealthReport } from '../../../src/node/peer-message.ts';
+import type { HealthReport } from '../../../src/core/node/peer-message.ts';
 import { freePorts } from '../../../src/platform/free-ports.ts';
 import type { PeerAddress } from '../../../src/transport/peer/address.ts';
 import type { PeerTimings } from '../../../src/transport/peer/timings.ts';

@@ -6,7 +6,7 @@ import {
   peerReassembledBytesMax,
   peerSocketBytesMax,
 } from '../../../src/base/limits.ts';
-import type { PeerMessage } from '../../../src/node/peer-message.ts';
+import type { PeerMessage } from '../../../src/core/node/peer-message.ts';
 import { startPair, TestMember, unreachableUrl, until } from './member.ts';
 import { startOlderMember } from './older-member.ts';
 

@@ -5,12 +5,12 @@
 
 import { onTestFinished } from 'vitest';
 import { until as poll } from '../../../cluster/launcher/poll.ts';
-import type { PeerMessage } from '../../../src/node/peer-message.ts';
+import type { PeerMessage } from '../../../src/core/node/peer-message.ts';
+import type { MemberId } from '../../../src/core/raft/entry.ts';
+import type { SnapshotHeader } from '../../../src/core/raft/message.ts';
+import type { BackendRecord, RecordOrPack } from '../../../src/core/store/backend.ts';
+import { unpackRecords } from '../../../src/core/store/records/version-pack.ts';
 import { TcpProxy } from '../../../src/platform/tcp-proxy.ts';
-import type { MemberId } from '../../../src/raft/entry.ts';
-import type { SnapshotHeader } from '../../../src/raft/message.ts';
-import type { BackendRecord, RecordOrPack } from '../../../src/store/backend.ts';
-import { unpackRecords } from '../../../src/store/schema/version-pack.ts';
 import type { PeerAddress } from '../../../src/transport/peer/address.ts';
 import type { KnownBoots } from '../../../src/transport/peer/dial.ts';
 import type { RejectionEvent } from '../../../src/transport/peer/handshake/rejection.ts';

@@ -1,7 +1,7 @@
 /** Arbitrary peer messages, for property tests and fuzzing. Built from a `Prng`, so that a seed repeats a run. */
 import type { Prng } from '../../../src/base/prng.ts';
-import type { PeerMessage, PeerResponse } from '../../../src/node/peer-message.ts';
-import type { Entry, EntryKind } from '../../../src/raft/entry.ts';
+import type { PeerMessage, PeerResponse } from '../../../src/core/node/peer-message.ts';
+import type { Entry, EntryKind } from '../../../src/core/raft/entry.ts';
 import { ByteWriter } from '../../../src/transport/peer/wire/byte-writer.ts';
 import { writePeerMessage } from '../../../src/transport/peer/wire/message-codec.ts';
 

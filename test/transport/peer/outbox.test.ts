@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { peerFrameBytesMax, peerQueueBytesMax, peerReassembledBytesMax } from '../../../src/base/limits.ts';
 import { Prng } from '../../../src/base/prng.ts';
-import type { PeerMessage } from '../../../src/node/peer-message.ts';
+import type { PeerMessage } from '../../../src/core/node/peer-message.ts';
 import { Outbox } from '../../../src/transport/peer/outbox.ts';
 import { Reassembler } from '../../../src/transport/peer/wire/fragments.ts';
 import { FrameParser } from '../../../src/transport/peer/wire/frame.ts';

@@ -3,14 +3,14 @@
  * @module-tag slow
  */
 import { expect, test, vi } from 'vitest';
-import type { RecordOrPack } from '../../../src/store/backend.ts';
-import { RecordPack } from '../../../src/store/schema/record-pack.ts';
+import type { RecordOrPack } from '../../../src/core/store/backend.ts';
+import { RecordPack } from '../../../src/core/store/records/record-pack.ts';
 import {
   readSnapshotEnd,
   readSnapshotPacks,
   readSnapshotRecords,
 } from '../../../src/transport/peer/wire/snapshot-codec.ts';
-import { encodePack, parsePacks, recordsWithValues, recordText } from '../../state/support/packs.ts';
+import { encodePack, parsePacks, recordsWithValues, recordText } from '../../core/state/support/packs.ts';
 import { startPair, TestMember, until } from './member.ts';
 import { startOlderMember } from './older-member.ts';
 

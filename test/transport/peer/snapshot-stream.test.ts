@@ -3,8 +3,8 @@ import { existsSync, readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { snapshotFrameBytesMax } from '../../../src/base/limits.ts';
 import { Prng } from '../../../src/base/prng.ts';
-import type { SnapshotHeader } from '../../../src/raft/message.ts';
-import type { BackendRecord } from '../../../src/store/backend.ts';
+import type { SnapshotHeader } from '../../../src/core/raft/message.ts';
+import type { BackendRecord } from '../../../src/core/store/backend.ts';
 import {
   readSnapshotEnd,
   readSnapshotHeader,

@@ -13,7 +13,7 @@ import { Scheduler } from '../../../src/platform/scheduler.ts';
 import { TlsAcceptor } from '../../../src/transport/tls/acceptor.ts';
 import { type KeyPair, newAuthority, newCertificate, type Purpose } from '../../../src/transport/tls/authority.ts';
 import type { TlsSettings } from '../../../src/transport/tls/settings.ts';
-import { Fixture, until } from '../../api/wire-client.ts';
+import { Fixture, until } from '../../server/api/wire-client.ts';
 import { createCrl } from '../../support/revocation.ts';
 import { tempDir } from '../../support/temp.ts';
 import { defaultTls } from '../../support/tls-settings.ts';

@@ -2,13 +2,13 @@
 
 import { writeFileSync } from 'node:fs';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { readConfig } from '../../../src/ops/config/config.ts';
-import type { Logger } from '../../../src/ops/log/logger.ts';
 import { Scheduler } from '../../../src/platform/scheduler.ts';
+import { readConfig } from '../../../src/server/config/config.ts';
+import type { Logger } from '../../../src/server/log/logger.ts';
 import { loadCredentials } from '../../../src/server/network/credentials.ts';
 import type { TlsAcceptor } from '../../../src/transport/tls/acceptor.ts';
 import type { KeyPair } from '../../../src/transport/tls/authority.ts';
-import { Fixture } from '../../api/wire-client.ts';
+import { Fixture } from '../../server/api/wire-client.ts';
 import { createCrl, crlPem } from '../../support/revocation.ts';
 import { admissionCases, admittedBy, buildConfig } from './admission-cases.ts';
 import { chain, intermediate, issue, loopback, root, scratch } from './pki.ts';

@@ -9,8 +9,8 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect, onTestFinished, test } from 'vitest';
 import { freePorts } from '../../../src/platform/free-ports.ts';
-import { runLeasectl } from '../../cli/run-leasectl.ts';
 import { referenceEtcd } from '../../support/etcd-programs.ts';
+import { runLeasectl } from '../../tools/cli/run-leasectl.ts';
 import { admissionCases, admittedBy, buildConfig } from './admission-cases.ts';
 import { scratch } from './pki.ts';
 

@@ -11,9 +11,13 @@
 
 import type { Level } from 'level';
 import { backendOpsPerStepMax } from '../../../base/limits.ts';
+import type { BackendOps } from '../../../core/store/backend.ts';
+import {
+  decodePartialWrite,
+  encodePartialWrite,
+  partialWriteKey,
+} from '../../../core/store/records/partial-write-record.ts';
 import type { DirectoryHandle } from '../../../platform/files.ts';
-import type { BackendOps } from '../../../store/backend.ts';
-import { decodePartialWrite, encodePartialWrite, partialWriteKey } from '../../../store/schema/partial-write-record.ts';
 
 export type Database = Level<Uint8Array, Uint8Array>;
 type Batch = ReturnType<Database['batch']>;

@@ -7,9 +7,9 @@
 import { Level } from 'level';
 import { assert } from '../../../base/assert.ts';
 import { backendScanRecordsMax } from '../../../base/limits.ts';
+import type { BackendBatch, BackendRecord } from '../../../core/store/backend.ts';
 import { type DirectoryHandle, openDirectory } from '../../../platform/files.ts';
 import type { Scheduler } from '../../../platform/scheduler.ts';
-import type { BackendBatch, BackendRecord } from '../../../store/backend.ts';
 import { withDescriptorRetry } from '../../fs/descriptors.ts';
 import type { ExpectedFiles } from '../../scrub/level-metadata.ts';
 import { type Database, dropPartialBatch, writeAtomically, writeInParts } from './batch.ts';

@@ -3,7 +3,7 @@
 import { BufferView, copyWords } from '../../../base/binary/buffer-view.ts';
 import { compareViews } from '../../../base/binary/key-order.ts';
 import { defineLayout } from '../../../base/binary/layout.ts';
-import { ContiguousRecord } from '../../../store/schema/contiguous-record.ts';
+import { ContiguousRecord } from '../../../core/store/records/contiguous-record.ts';
 import { keyTag, sequenceBytes } from './manifest.ts';
 import { type BlockHandle, VarintReader } from './varint-reader.ts';
 

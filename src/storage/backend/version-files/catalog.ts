@@ -1,16 +1,16 @@
 /**
  * The catalog is a set of LevelDB records that list the backend's version files, and the versions swept from each. The
  * records sort after the versions that LevelDB holds itself, and are not part of snapshots. A golden test freezes their
- * layouts. Each ends in a CRC-32, like those of `store/schema/records.ts`.
+ * layouts. Each ends in a CRC-32, like those of `core/store/records/records.ts`.
  * Invariants: S2 (corrupt data is never used), D3 (replay is idempotent).
  */
 
 import { defineLayout } from '../../../base/binary/layout.ts';
-import type { BackendOp, BackendRecord } from '../../../store/backend.ts';
-import { CRC_BYTES, readUint64, writeUint64 } from '../../../store/schema/fields.ts';
-import { RecordChecker } from '../../../store/schema/record-checker.ts';
-import { sealRecord } from '../../../store/schema/records.ts';
-import { VERSION_FAMILY, VERSION_KEY_BYTES, versionHeader } from '../../../store/schema/version-record.ts';
+import type { BackendOp, BackendRecord } from '../../../core/store/backend.ts';
+import { CRC_BYTES, readUint64, writeUint64 } from '../../../core/store/records/fields.ts';
+import { RecordChecker } from '../../../core/store/records/record-checker.ts';
+import { sealRecord } from '../../../core/store/records/records.ts';
+import { VERSION_FAMILY, VERSION_KEY_BYTES, versionHeader } from '../../../core/store/records/version-record.ts';
 import { VersionFileError } from '../errors.ts';
 
 /** The catalog's keys are in [from, to). */

@@ -11,13 +11,13 @@
 
 import { BufferView } from '../../../base/binary/buffer-view.ts';
 import { crc32 } from '../../../base/binary/crc.ts';
-import { PAGE_BYTES, roundUpToPage } from '../../../format/wal-segment.ts';
-import type { RecordOrPack } from '../../../store/backend.ts';
-import { recordsByteLength } from '../../../store/schema/contiguous-record.ts';
-import { CRC_BYTES } from '../../../store/schema/fields.ts';
-import { RecordPack, SIZE_BYTES } from '../../../store/schema/record-pack.ts';
-import { readPack, versionEnd } from '../../../store/schema/version-pack.ts';
-import { VERSION_KEY_BYTES } from '../../../store/schema/version-record.ts';
+import type { RecordOrPack } from '../../../core/store/backend.ts';
+import { recordsByteLength } from '../../../core/store/records/contiguous-record.ts';
+import { CRC_BYTES } from '../../../core/store/records/fields.ts';
+import { RecordPack, SIZE_BYTES } from '../../../core/store/records/record-pack.ts';
+import { readPack, versionEnd } from '../../../core/store/records/version-pack.ts';
+import { VERSION_KEY_BYTES } from '../../../core/store/records/version-record.ts';
+import { PAGE_BYTES, roundUpToPage } from '../../format/wal-segment.ts';
 import { VersionFileError } from '../errors.ts';
 import type { FileBytes } from './file-bytes.ts';
 

@@ -3,8 +3,8 @@
  * show in their errors. Only a few sockets are kept open for this, briefly. The others are destroyed at once.
  */
 import type { Socket } from 'node:net';
-import { FrameWriter } from '../../../http2/frame-writer.ts';
-import { errorCodes, frameHeaderBytes, frameTypes } from '../../../http2/protocol.ts';
+import { FrameWriter } from '../../http2/frame-writer.ts';
+import { errorCodes, frameHeaderBytes, frameTypes } from '../../http2/protocol.ts';
 import { clientConnectionLimit } from '../../socket/open-files.ts';
 import { peek } from '../../socket/peek.ts';
 import { detectProtocol } from './detect-protocol.ts';

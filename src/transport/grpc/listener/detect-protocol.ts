@@ -1,5 +1,5 @@
 /** Detects the protocol of a connection from its first bytes: "PRI" starts HTTP/2, and the byte 22 a TLS handshake. */
-import { frameHeaderBytes, framePayloadBytesMax, frameTypes, preface as prefaceText } from '../../../http2/protocol.ts';
+import { frameHeaderBytes, framePayloadBytesMax, frameTypes, preface as prefaceText } from '../../http2/protocol.ts';
 
 export type Protocol = 'http1' | 'http2';
 export type DetectedProtocol = Protocol | 'tls' | 'invalid';

@@ -14,7 +14,7 @@
  */
 import { newestDataFormat, oldestDataFormat, release } from '../../../base/data-format.ts';
 import { peerReassembledBytesMax } from '../../../base/limits.ts';
-import type { MemberId } from '../../../raft/entry.ts';
+import type { MemberId } from '../../../core/raft/entry.ts';
 import { ByteReader } from '../wire/byte-reader.ts';
 import type { ByteWriter } from '../wire/byte-writer.ts';
 import { newRejection, type Rejection } from './rejection.ts';

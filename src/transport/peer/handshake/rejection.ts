@@ -1,6 +1,6 @@
 /** The reasons for rejecting a peer connection, their encoding, and their translation for release 0.1. */
 import { peerFirstFrameBytesMax } from '../../../base/limits.ts';
-import type { MemberId } from '../../../raft/entry.ts';
+import type { MemberId } from '../../../core/raft/entry.ts';
 import { ByteReader } from '../wire/byte-reader.ts';
 import type { ByteWriter } from '../wire/byte-writer.ts';
 

@@ -9,7 +9,7 @@
  * Stored and wire names call a secret a "mark".
  */
 import { createHmac, timingSafeEqual } from 'node:crypto';
-import type { MemberId } from '../../../raft/entry.ts';
+import type { MemberId } from '../../../core/raft/entry.ts';
 import type { ByteReader } from '../wire/byte-reader.ts';
 import type { ByteWriter } from '../wire/byte-writer.ts';
 import type { Hello } from './hello.ts';

@@ -6,7 +6,7 @@
  * The boot counter is stored in the data directory, so an old copy repeats a number that peers have already seen.
  */
 import { releaseOfDataFormat } from '../../../base/data-format.ts';
-import type { MemberId } from '../../../raft/entry.ts';
+import type { MemberId } from '../../../core/raft/entry.ts';
 import type { Hello, PeerInfo } from './hello.ts';
 import { newRejection, type Rejection, type RejectionReason } from './rejection.ts';
 

@@ -4,7 +4,7 @@
  * socket and log.
  * Invariants: D6 (diverged members stop serving).
  *
- * The message types document their fields; start at `node/peer-message.ts`.
+ * The message types document their fields; start at `core/node/peer-message.ts`.
  */
 import { asBuffer, longLivedCopy } from '../../../base/bytes.ts';
 import type {
@@ -17,9 +17,9 @@ import type {
   PeerResponse,
   SpaceStatus,
   TtlTransfer,
-} from '../../../node/peer-message.ts';
-import { changeRejections } from '../../../raft/confchange/member-change.ts';
-import type { Entry, EntryKind } from '../../../raft/entry.ts';
+} from '../../../core/node/peer-message.ts';
+import { changeRejections } from '../../../core/raft/confchange/member-change.ts';
+import type { Entry, EntryKind } from '../../../core/raft/entry.ts';
 import { ByteReader } from './byte-reader.ts';
 import type { ByteWriter } from './byte-writer.ts';
 import { messageTypes } from './message-types.ts';

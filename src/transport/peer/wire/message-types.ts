@@ -1,5 +1,5 @@
 /** How each type of peer message is sent. Add a new type with the next tag and the newest data format. */
-import type { PeerMessage } from '../../../node/peer-message.ts';
+import type { PeerMessage } from '../../../core/node/peer-message.ts';
 
 interface MessageType {
   /** Its number on the wire, which never changes. */

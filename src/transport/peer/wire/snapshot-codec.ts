@@ -5,11 +5,11 @@
  */
 
 import { BufferView } from '../../../base/binary/buffer-view.ts';
-import type { SnapshotHeader } from '../../../raft/message.ts';
-import type { BackendRecord, RecordOrPack } from '../../../store/backend.ts';
-import { recordsByteLength } from '../../../store/schema/contiguous-record.ts';
-import type { RecordPack } from '../../../store/schema/record-pack.ts';
-import { readPack } from '../../../store/schema/version-pack.ts';
+import type { SnapshotHeader } from '../../../core/raft/message.ts';
+import type { BackendRecord, RecordOrPack } from '../../../core/store/backend.ts';
+import { recordsByteLength } from '../../../core/store/records/contiguous-record.ts';
+import type { RecordPack } from '../../../core/store/records/record-pack.ts';
+import { readPack } from '../../../core/store/records/version-pack.ts';
 import { ByteReader } from './byte-reader.ts';
 import type { ByteWriter } from './byte-writer.ts';
 

@@ -6,9 +6,9 @@
 import { pathToFileURL } from 'node:url';
 import { chromium } from 'playwright-core';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { findChromium } from '../../../console/browser.ts';
-import { checkLayouts } from '../../../console/page-checks.ts';
 import { checkPackages, debian } from '../../../real-clients/targets.ts';
+import { findChromium } from '../../../tools/console/browser.ts';
+import { checkLayouts } from '../../../tools/console/page-checks.ts';
 import { createApp, ledgerArgs, prelude, startChaos } from './chaos-run.ts';
 
 vi.setConfig({ testTimeout: 180_000 });

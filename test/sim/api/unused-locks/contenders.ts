@@ -1,8 +1,9 @@
 /** Clients that acquire and release one lock in a loop: through the library, or through the Lock and Campaign RPCs. */
-import type { Int } from '../../../../src/api/wire/int64.ts';
+
 import type { Prng } from '../../../../src/base/prng.ts';
 import type { Client, Held, LockOptions } from '../../../../src/client/client.ts';
 import { LeaseError } from '../../../../src/client/errors.ts';
+import type { Int } from '../../../../src/server/api/wire/int64.ts';
 import type { TestMember } from '../../../../src/testing/member.ts';
 import type { Cluster } from '../cluster.ts';
 import { emptyHistory, validUntilMs } from '../history.ts';

@@ -1,6 +1,6 @@
 /** The states in which one member refuses or delays work, while the others are healthy. */
-import type { SpaceReport } from '../../../../src/node/input.ts';
-import type { AlarmKind } from '../../../../src/store/commands/command.ts';
+import type { SpaceReport } from '../../../../src/core/node/input.ts';
+import type { AlarmKind } from '../../../../src/core/store/commands/command.ts';
 import { type FaultContext, faults } from '../faults.ts';
 
 type Fault = (context: FaultContext, ms: number) => Promise<void>;

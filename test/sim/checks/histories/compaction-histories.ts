@@ -1,5 +1,5 @@
 /** Legal and illegal histories of reads and watches after a compaction: K6, W8, W9. */
-import { put, range } from '../../../state/support/commands.ts';
+import { put, range } from '../../../core/state/support/commands.ts';
 import type { CallResult, ClientCall } from '../../history.ts';
 import { type HistoryCase, Scenario } from './scenario.ts';
 

@@ -2,9 +2,9 @@
  * Legal and illegal histories of lease expiry: L3, L4, L7, L12, L14. Each case controls the clock and when members run.
  */
 
-import type { MemberId } from '../../../../src/raft/entry.ts';
-import type { Raft } from '../../../../src/raft/raft.ts';
-import type { Command, LeaseId } from '../../../../src/store/commands/command.ts';
+import type { MemberId } from '../../../../src/core/raft/entry.ts';
+import type { Raft } from '../../../../src/core/raft/raft.ts';
+import type { Command, LeaseId } from '../../../../src/core/store/commands/command.ts';
 import { ExpiryChecks } from '../lease/expiry-checks.ts';
 import { LessorTimes } from '../lease/lessor-time.ts';
 import { PromotionDeadlines } from '../lease/promotion-deadlines.ts';

@@ -3,9 +3,9 @@
  * never does.
  */
 
-import { type Configuration, encodeMembership } from '../../../../src/raft/confchange/membership.ts';
-import type { Entry, HardState, Index, MemberId, Term } from '../../../../src/raft/entry.ts';
-import type { Raft } from '../../../../src/raft/raft.ts';
+import { type Configuration, encodeMembership } from '../../../../src/core/raft/confchange/membership.ts';
+import type { Entry, HardState, Index, MemberId, Term } from '../../../../src/core/raft/entry.ts';
+import type { Raft } from '../../../../src/core/raft/raft.ts';
 import { MessageChecks } from '../raft/message-checks.ts';
 import { type ObservedRaftMember, RaftChecks } from '../raft/raft-checks.ts';
 

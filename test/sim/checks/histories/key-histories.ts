@@ -1,5 +1,5 @@
 /** Illegal key-value histories: K1 to K6, S1, D1, R11. */
-import { compare, put, range, txn } from '../../../state/support/commands.ts';
+import { compare, put, range, txn } from '../../../core/state/support/commands.ts';
 import { type HistoryCase, Scenario, withOverrides } from './scenario.ts';
 
 /** `a` is 1 at revision 2 and 2 at revision 3. */

@@ -1,7 +1,7 @@
 /** Illegal lease histories: L1, L2 and its converse, L5, L6, L8 to L11, L13. */
-import type { Command } from '../../../../src/store/commands/command.ts';
-import type { AppliedCommand } from '../../../../src/store/commands/outcome.ts';
-import { del, put, txn } from '../../../state/support/commands.ts';
+import type { Command } from '../../../../src/core/store/commands/command.ts';
+import type { AppliedCommand } from '../../../../src/core/store/commands/outcome.ts';
+import { del, put, txn } from '../../../core/state/support/commands.ts';
 import { type HistoryCase, Scenario, withOverrides } from './scenario.ts';
 
 const id = 7n;

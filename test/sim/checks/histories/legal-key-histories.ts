@@ -1,6 +1,6 @@
 /** Key-value histories that look suspicious but are legal. */
-import { StateMachine } from '../../../../src/state/state-machine.ts';
-import { compare, del, put, range, txn } from '../../../state/support/commands.ts';
+import { StateMachine } from '../../../../src/core/state/state-machine.ts';
+import { compare, del, put, range, txn } from '../../../core/state/support/commands.ts';
 import { type HistoryCase, Scenario } from './scenario.ts';
 
 /** Runs both the revision check and the linearizability search. */

@@ -1,6 +1,6 @@
 /** Lease histories that look suspicious but are legal. */
-import type { Command } from '../../../../src/store/commands/command.ts';
-import { put } from '../../../state/support/commands.ts';
+import type { Command } from '../../../../src/core/store/commands/command.ts';
+import { put } from '../../../core/state/support/commands.ts';
 import { type HistoryCase, Scenario } from './scenario.ts';
 
 const id = 7n;

@@ -1,6 +1,6 @@
 /** Legal and illegal histories of locks and elections: F1 to F4. */
-import type { Outcome } from '../../../../src/store/commands/outcome.ts';
-import { bytes, compare, del, put, txn } from '../../../state/support/commands.ts';
+import type { Outcome } from '../../../../src/core/store/commands/outcome.ts';
+import { bytes, compare, del, put, txn } from '../../../core/state/support/commands.ts';
 import type { LockRecord } from '../../history.ts';
 import { LockChecks } from '../lock-checks.ts';
 import { type HistoryCase, Scenario } from './scenario.ts';

@@ -1,5 +1,5 @@
 /** Legal and illegal Raft histories: R1 to R10, R12, R14 to R16. */
-import type { Message } from '../../../../src/raft/message.ts';
+import type { Message } from '../../../../src/core/raft/message.ts';
 import { entry, FakeCluster, type FakeMember } from './fake-cluster.ts';
 import type { HistoryCase } from './scenario.ts';
 

@@ -3,13 +3,13 @@
  * checks in time order, as in a simulation run. The state machine is the real one unless a case overrides parts of it.
  */
 
-import type { Entry } from '../../../../src/raft/entry.ts';
-import { StateMachine } from '../../../../src/state/state-machine.ts';
-import { encodeCommand, packCommands } from '../../../../src/store/commands/codec.ts';
-import type { Command, LeaseId } from '../../../../src/store/commands/command.ts';
-import type { AppliedCommand, Outcome } from '../../../../src/store/commands/outcome.ts';
-import type { EventView } from '../../../../src/store/mvcc/events.ts';
-import { bytes, range } from '../../../state/support/commands.ts';
+import type { Entry } from '../../../../src/core/raft/entry.ts';
+import { StateMachine } from '../../../../src/core/state/state-machine.ts';
+import { encodeCommand, packCommands } from '../../../../src/core/store/commands/codec.ts';
+import type { Command, LeaseId } from '../../../../src/core/store/commands/command.ts';
+import type { AppliedCommand, Outcome } from '../../../../src/core/store/commands/outcome.ts';
+import type { EventView } from '../../../../src/core/store/mvcc/events.ts';
+import { bytes, range } from '../../../core/state/support/commands.ts';
 import type { CallRecord, CallResult, ClientCall, WatchRecord } from '../../history.ts';
 import type { RunContext } from '../../observer.ts';
 import { Incarnations } from '../lease/incarnations.ts';

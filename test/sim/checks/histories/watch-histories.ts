@@ -1,5 +1,5 @@
 /** Legal and illegal watch histories: W1 to W12. */
-import { bytes, del, put, txn } from '../../../state/support/commands.ts';
+import { bytes, del, put, txn } from '../../../core/state/support/commands.ts';
 import { type HistoryCase, Scenario } from './scenario.ts';
 
 /** `a` at revisions 2 and 3, `a` and `b` at 4, `x` at 5, `b` deleted at 6. */

@@ -8,8 +8,8 @@
  * L14: commands are bounded in size and in deadline order.
  */
 
-import type { Index, Term } from '../../../../src/raft/entry.ts';
-import type { LeaseId } from '../../../../src/store/commands/command.ts';
+import type { Index, Term } from '../../../../src/core/raft/entry.ts';
+import type { LeaseId } from '../../../../src/core/store/commands/command.ts';
 import { fail } from '../fail.ts';
 import { type EntryRecord, isPrimaryCommand } from '../state-checks.ts';
 import type { Incarnation, IncarnationEvents, Incarnations } from './incarnations.ts';

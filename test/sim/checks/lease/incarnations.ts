@@ -3,8 +3,8 @@
  * id can be granted again, so guarantees are tracked per incarnation.
  */
 
-import type { Index, Term } from '../../../../src/raft/entry.ts';
-import type { LeaseId } from '../../../../src/store/commands/command.ts';
+import type { Index, Term } from '../../../../src/core/raft/entry.ts';
+import type { LeaseId } from '../../../../src/core/store/commands/command.ts';
 import type { EntryRecord } from '../state-checks.ts';
 
 export type EndCause = 'expire' | 'revoke' | 'emptied';

@@ -9,8 +9,8 @@
  *
  * If a response could refer to several incarnations of an id, it must be valid for at least one.
  */
-import type { ClientLeaseResponse } from '../../../../src/node/requests/response.ts';
-import type { LeaseId } from '../../../../src/store/commands/command.ts';
+import type { ClientLeaseResponse } from '../../../../src/core/node/requests/response.ts';
+import type { LeaseId } from '../../../../src/core/store/commands/command.ts';
 import type { CallRecord } from '../../history.ts';
 import { fail } from '../fail.ts';
 import type { Incarnation, IncarnationEvents, Incarnations } from './incarnations.ts';

@@ -2,8 +2,8 @@
  * Checks each member's diagnostic record of expired and revoked leases against the log (L16). It must list exactly the
  * leases that each entry removed, in order, with the right cause and revision.
  */
-import type { LeaseHistory } from '../../../../src/node/lease-history.ts';
-import type { Entry, Index } from '../../../../src/raft/entry.ts';
+import type { LeaseHistory } from '../../../../src/core/node/lease-history.ts';
+import type { Entry, Index } from '../../../../src/core/raft/entry.ts';
 import { fail } from '../fail.ts';
 import type { Incarnation } from './incarnations.ts';
 

@@ -4,7 +4,7 @@
  * turns, `dueMs` counts 250 ms at once. It counts the rest when the member has run for a quarter of the gap, or for 1 s
  * if that is less. Load has no effect on it (L4).
  */
-import type { MemberId } from '../../../../src/raft/entry.ts';
+import type { MemberId } from '../../../../src/core/raft/entry.ts';
 
 export interface LessorTime {
   readonly nowMs: number;

@@ -2,9 +2,9 @@
  * Computes the deadline that each lease must get when a member is promoted. It depends on when that member applied the
  * lease's checkpoint, and on the remaining TTLs it received in a leadership transfer.
  */
-import type { TtlTransfer } from '../../../../src/node/peer-message.ts';
-import type { Index, MemberId, Term } from '../../../../src/raft/entry.ts';
-import type { LeaseId } from '../../../../src/store/commands/command.ts';
+import type { TtlTransfer } from '../../../../src/core/node/peer-message.ts';
+import type { Index, MemberId, Term } from '../../../../src/core/raft/entry.ts';
+import type { LeaseId } from '../../../../src/core/store/commands/command.ts';
 import type { Incarnation } from './incarnations.ts';
 import { type LessorTimes, withDriftMargin } from './lessor-time.ts';
 

@@ -4,8 +4,8 @@
  * promotion and when each entry was proposed.
  */
 
-import type { Index, MemberId, Term } from '../../../../src/raft/entry.ts';
-import type { Raft } from '../../../../src/raft/raft.ts';
+import type { Index, MemberId, Term } from '../../../../src/core/raft/entry.ts';
+import type { Raft } from '../../../../src/core/raft/raft.ts';
 import { fail } from '../fail.ts';
 import type { Incarnation } from './incarnations.ts';
 import type { LessorTime, LessorTimes } from './lessor-time.ts';

@@ -1,6 +1,6 @@
 /** Partitions a history into independent components, which can be checked separately. */
-import type { LeaseId, Txn } from '../../../../src/store/commands/command.ts';
-import { text } from '../../../state/support/commands.ts';
+import type { LeaseId, Txn } from '../../../../src/core/store/commands/command.ts';
+import { text } from '../../../core/state/support/commands.ts';
 import type { ClientCall } from '../../history.ts';
 import { inRange, type LinearOp } from './model.ts';
 

@@ -2,7 +2,7 @@
  * Checks the complete history after a run. The revision check always runs. The slower linearizability search runs for
  * every 20th seed, and as a second opinion when the revision check fails.
  */
-import type { LeaseId } from '../../../../src/store/commands/command.ts';
+import type { LeaseId } from '../../../../src/core/store/commands/command.ts';
 import { type CallRecord, offeredIds } from '../../history.ts';
 import type { RunContext } from '../../observer.ts';
 import { Violation } from '../../violation.ts';

@@ -3,10 +3,10 @@
  * live leases. It has no revisions, so it accepts any response to historical reads and to compares of create or mod
  * revisions.
  */
-import type { Command, Compare, LeaseId, Put, Range, Txn, TxnOp } from '../../../../src/store/commands/command.ts';
-import type { KeyValue, Outcome, RangeResult, TxnResult } from '../../../../src/store/commands/outcome.ts';
-import { isDenial } from '../../../state/auth/auth-model.ts';
-import { text } from '../../../state/support/commands.ts';
+import type { Command, Compare, LeaseId, Put, Range, Txn, TxnOp } from '../../../../src/core/store/commands/command.ts';
+import type { KeyValue, Outcome, RangeResult, TxnResult } from '../../../../src/core/store/commands/outcome.ts';
+import { isDenial } from '../../../core/state/auth/auth-model.ts';
+import { text } from '../../../core/state/support/commands.ts';
 import { type ClientCall, offeredIds } from '../../history.ts';
 
 interface Cell {

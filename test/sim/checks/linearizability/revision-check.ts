@@ -8,12 +8,12 @@
  * K6: revision errors are exact.
  */
 
-import type { MemberId } from '../../../../src/raft/entry.ts';
-import { encodeCommand } from '../../../../src/store/commands/codec.ts';
-import type { Command } from '../../../../src/store/commands/command.ts';
-import type { AppliedCommand } from '../../../../src/store/commands/outcome.ts';
-import type { Model } from '../../../state/support/model.ts';
-import { toModelResult } from '../../../state/support/model-format.ts';
+import type { MemberId } from '../../../../src/core/raft/entry.ts';
+import { encodeCommand } from '../../../../src/core/store/commands/codec.ts';
+import type { Command } from '../../../../src/core/store/commands/command.ts';
+import type { AppliedCommand } from '../../../../src/core/store/commands/outcome.ts';
+import type { Model } from '../../../core/state/support/model.ts';
+import { toModelResult } from '../../../core/state/support/model-format.ts';
 import { type CallRecord, type CallResult, type CommittedEntry, hasEffect } from '../../history.ts';
 import { isEqual, show } from '../equal.ts';
 import { fail } from '../fail.ts';

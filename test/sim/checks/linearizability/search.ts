@@ -3,8 +3,8 @@
  * neither revisions nor the log order. Independent components are searched separately. Exceeding the step limit counts
  * as a failure.
  */
-import type { LeaseId } from '../../../../src/store/commands/command.ts';
-import type { Outcome } from '../../../../src/store/commands/outcome.ts';
+import type { LeaseId } from '../../../../src/core/store/commands/command.ts';
+import type { Outcome } from '../../../../src/core/store/commands/outcome.ts';
 import type { CallRecord } from '../../history.ts';
 import { show } from '../equal.ts';
 import { fail } from '../fail.ts';

@@ -7,10 +7,10 @@
  * R10: a campaign needs a pre-vote quorum or a leadership transfer, and a member with an active leader grants no votes.
  * R12 is delegated to `RoundChecks`.
  */
-import type { HealthReport } from '../../../../src/node/peer-message.ts';
-import { type Index, type MemberId, NO_MEMBER, type Term } from '../../../../src/raft/entry.ts';
-import type { Message } from '../../../../src/raft/message.ts';
-import type { Raft } from '../../../../src/raft/raft.ts';
+import type { HealthReport } from '../../../../src/core/node/peer-message.ts';
+import { type Index, type MemberId, NO_MEMBER, type Term } from '../../../../src/core/raft/entry.ts';
+import type { Message } from '../../../../src/core/raft/message.ts';
+import type { Raft } from '../../../../src/core/raft/raft.ts';
 import { fail } from '../fail.ts';
 import type { ObservedRaftMember, RaftChecks } from './raft-checks.ts';
 import { RoundChecks } from './round-checks.ts';

@@ -11,11 +11,11 @@
  * R16: every new voter was a learner first.
  */
 
-import { type Configuration, decodeMembership } from '../../../../src/raft/confchange/membership.ts';
-import { type Entry, type Index, type MemberId, NO_MEMBER, type Term } from '../../../../src/raft/entry.ts';
-import type { DurableIndex } from '../../../../src/raft/message.ts';
-import { countVoterChanges, hasQuorum, isVoter } from '../../../../src/raft/quorum.ts';
-import type { Raft } from '../../../../src/raft/raft.ts';
+import { type Configuration, decodeMembership } from '../../../../src/core/raft/confchange/membership.ts';
+import { type Entry, type Index, type MemberId, NO_MEMBER, type Term } from '../../../../src/core/raft/entry.ts';
+import type { DurableIndex } from '../../../../src/core/raft/message.ts';
+import { countVoterChanges, hasQuorum, isVoter } from '../../../../src/core/raft/quorum.ts';
+import type { Raft } from '../../../../src/core/raft/raft.ts';
 import type { DurableLog } from '../../observer.ts';
 import { fail } from '../fail.ts';
 

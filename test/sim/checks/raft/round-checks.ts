@@ -4,12 +4,12 @@
  * the leader must have committed an entry of its term. A request from a follower that is a quorum with the leader needs
  * no round.
  */
-import type { ForwardQueries, ForwardReplies } from '../../../../src/node/peer-message.ts';
-import type { Configuration } from '../../../../src/raft/confchange/membership.ts';
-import type { Index, MemberId, Term } from '../../../../src/raft/entry.ts';
-import type { Message, RoundReply } from '../../../../src/raft/message.ts';
-import { hasQuorum } from '../../../../src/raft/quorum.ts';
-import type { Raft } from '../../../../src/raft/raft.ts';
+import type { ForwardQueries, ForwardReplies } from '../../../../src/core/node/peer-message.ts';
+import type { Configuration } from '../../../../src/core/raft/confchange/membership.ts';
+import type { Index, MemberId, Term } from '../../../../src/core/raft/entry.ts';
+import type { Message, RoundReply } from '../../../../src/core/raft/message.ts';
+import { hasQuorum } from '../../../../src/core/raft/quorum.ts';
+import type { Raft } from '../../../../src/core/raft/raft.ts';
 import { Violation } from '../../violation.ts';
 import type { ObservedRaftMember, RaftChecks } from './raft-checks.ts';
 

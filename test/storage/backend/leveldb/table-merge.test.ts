@@ -7,12 +7,12 @@ import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { Prng } from '../../../../src/base/prng.ts';
 import { PauseCounter } from '../../../../src/base/steps.ts';
+import type { BackendOp, BackendRecord } from '../../../../src/core/store/backend.ts';
 import { Scheduler } from '../../../../src/platform/scheduler.ts';
 import { DiskBackend } from '../../../../src/storage/backend/backend.ts';
 import * as manifest from '../../../../src/storage/backend/leveldb/manifest.ts';
 import { MalformedTableError, TableCursor } from '../../../../src/storage/backend/leveldb/table.ts';
 import { mergeTables, type TableRange } from '../../../../src/storage/backend/leveldb/table-merge.ts';
-import type { BackendOp, BackendRecord } from '../../../../src/store/backend.ts';
 import { scratchDirectory } from '../../scratch.ts';
 
 const formatRecord = ({ key, value }: BackendRecord): string =>

@@ -15,7 +15,7 @@ import { mergeRetryMs } from '../../../../src/storage/backend/version-files/vers
 import * as space from '../../../../src/storage/fs/space.ts';
 import { openSnapshotFile } from '../../../../src/storage/snapshot/backup.ts';
 import { BackendUnreadableError, openSnapshot } from '../../../../src/storage/snapshot/source.ts';
-import { put } from '../../../state/support/commands.ts';
+import { put } from '../../../core/state/support/commands.ts';
 import { scratchDirectory } from '../../scratch.ts';
 import { BackendFixture, dumpRecords, loadDigest } from './fixture.ts';
 

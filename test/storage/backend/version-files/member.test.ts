@@ -8,10 +8,10 @@ import { readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { sharedDataFormat } from '../../../../src/base/data-format.ts';
+import type { BackendBatch } from '../../../../src/core/store/backend.ts';
 import { nextBoot, writeIdentity } from '../../../../src/storage/datadir/identity.ts';
 import { createMember } from '../../../../src/storage/datadir/member.ts';
 import { type DataPaths, dataPaths, memberPaths } from '../../../../src/storage/datadir/paths.ts';
-import type { BackendBatch } from '../../../../src/store/backend.ts';
 import { scratchDirectory } from '../../scratch.ts';
 import {
   boot,

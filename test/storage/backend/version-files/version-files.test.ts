@@ -6,10 +6,10 @@
 import { readFileSync } from 'node:fs';
 import { expect, test, vi } from 'vitest';
 import { Prng } from '../../../../src/base/prng.ts';
+import type { RecordOrPack } from '../../../../src/core/store/backend.ts';
 import type { BackendSnapshot } from '../../../../src/storage/backend/leveldb/store.ts';
 import { VersionFiles } from '../../../../src/storage/backend/version-files/version-files.ts';
-import type { RecordOrPack } from '../../../../src/store/backend.ts';
-import { del, put } from '../../../state/support/commands.ts';
+import { del, put } from '../../../core/state/support/commands.ts';
 import { BackendFixture, dumpRecords, fileBytes } from './fixture.ts';
 
 test.each([0, 1, 20])('random changes round-trip, with %i writes before the first version file', async (before) => {

@@ -7,14 +7,14 @@ import { get } from 'node:http';
 import { connect as connectHttp2 } from 'node:http2';
 import { connect, type Socket } from 'node:net';
 import { afterEach, describe, expect, onTestFinished, test } from 'vitest';
-import { wire } from '../../../../src/api/wire/messages.ts';
 import { Prng } from '../../../../src/base/prng.ts';
 import { Scheduler } from '../../../../src/platform/scheduler.ts';
+import { wire } from '../../../../src/server/api/wire/messages.ts';
 import { createCountingScheduler } from '../../../../src/testing/scheduler.ts';
 import { ClientListener } from '../../../../src/transport/grpc/listener/client-listener.ts';
 import type { AcceptedConnection, ProtocolServer } from '../../../../src/transport/grpc/listener/protocol-server.ts';
-import { FakeMember } from '../../../api/fake-member.ts';
-import { Fixture, type FixtureOptions, until } from '../../../api/wire-client.ts';
+import { FakeMember } from '../../../server/api/fake-member.ts';
+import { Fixture, type FixtureOptions, until } from '../../../server/api/wire-client.ts';
 
 const http2Preface = 'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n';
 const emptySettings = '\0\0\0\x04\0\0\0\0\0';

@@ -11,7 +11,7 @@ import {
   peerSocketBytesMax,
 } from '../../../../src/base/limits.ts';
 import { Prng } from '../../../../src/base/prng.ts';
-import type { PeerMessage } from '../../../../src/node/peer-message.ts';
+import type { PeerMessage } from '../../../../src/core/node/peer-message.ts';
 import { Fragmenter, Reassembler } from '../../../../src/transport/peer/wire/fragments.ts';
 import { type Frame, FrameParser, FrameWriter } from '../../../../src/transport/peer/wire/frame.ts';
 import { startPair, TestMember, until } from '../member.ts';

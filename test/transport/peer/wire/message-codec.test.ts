@@ -1,7 +1,7 @@
 /** @module-tag slow */
 import { expect, test } from 'vitest';
 import { Prng } from '../../../../src/base/prng.ts';
-import type { PeerMessage } from '../../../../src/node/peer-message.ts';
+import type { PeerMessage } from '../../../../src/core/node/peer-message.ts';
 import { decodePeerMessage, estimateMessageBytes } from '../../../../src/transport/peer/wire/message-codec.ts';
 import { anyBytes, anyMessage, anyMessageOfType, encodePeerMessage, messageTypes } from '../messages.ts';
 

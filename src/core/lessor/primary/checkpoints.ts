@@ -1,0 +1,162 @@
+/**
+ * Schedules checkpoints, which write the remaining TTL of leases to the log so that a leader failure does not restart
+ * the TTL of an unrenewed lease. Safety does not depend on them. A lease that is renewed on time is never checkpointed.
+ * 10,000 unrenewed one-minute leases cost 0.9 MB of log and 0.25 s of CPU.
+ *
+ * Invariants: L6 (a checkpoint is within bounds and never increases between renewals), L7 (each lease stays scheduled,
+ * exactly once).
+ */
+
+import { TimingWheel } from '../../../base/collections/timing-wheel.ts';
+import { checkpointEveryMs, leaseMovesPerTurnMax, promotionSliceLeasesMax } from '../../../base/limits.ts';
+import type { Term } from '../../raft/entry.ts';
+import type { Checkpoint } from '../../store/commands/command.ts';
+import { checkpointRemainingMs } from './deadlines.ts';
+import type { PendingDecisions } from './decisions.ts';
+import type { Expiry } from './expiry.ts';
+import type { LeaseTable } from './lease-table.ts';
+import type { PrimaryLimits } from './limits.ts';
+import { addMs, DISTANT_PAST, type DueTime, type LeaseTime, laterOf } from './time.ts';
+
+/**
+ * The interval between two checkpoints of a lease. Each member deducts the time since it applied a checkpoint
+ * (`RemainingTtls`), so further checkpoints help only a member that applied it late or has restarted.
+ */
+export function checkpointIntervalMs(grantedMs: number): number {
+  return Math.max(5_000, grantedMs / 20);
+}
+
+/** The time from a renewal to the first checkpoint. A healthy lease is renewed earlier, at a third of its TTL. */
+export function firstCheckpointDelayMs(grantedMs: number): number {
+  return grantedMs / 2;
+}
+
+/** The checkpoint schedule of one term. */
+export class CheckpointScheduler {
+  readonly #table: LeaseTable;
+  readonly #decisions: PendingDecisions;
+  readonly #expiry: Expiry;
+  /** When each lease's next checkpoint is due: a `LeaseTime` for the first, and a `DueTime` for the following ones. */
+  readonly #wheel: TimingWheel<LeaseTime | DueTime, DueTime>;
+  #isBehind = false;
+  /** A token bucket: the number of leases that may be checkpointed now. */
+  #tokens = 0;
+  /** When the bucket was last refilled, and when `decide` last returned commands. */
+  #refilledMs: DueTime;
+  #decidedMs: DueTime = DISTANT_PAST;
+  /** The range of slots that `repeatAll` has yet to visit. */
+  #repeatFrom = 0;
+  #repeatTo = 0;
+
+  constructor(table: LeaseTable, decisions: PendingDecisions, expiry: Expiry, dueMs: DueTime) {
+    this.#table = table;
+    this.#decisions = decisions;
+    this.#expiry = expiry;
+    this.#refilledMs = dueMs;
+    this.#wheel = new TimingWheel(dueMs);
+  }
+
+  /** Whether the last `decide` left work for the next turn. */
+  get isBehind(): boolean {
+    return this.#isBehind || this.#repeatFrom < this.#repeatTo;
+  }
+
+  /** Schedules the first checkpoint after a grant, or after a renewal received at `receiptMs`. */
+  onRenewed(slot: number, receiptMs: LeaseTime): void {
+    this.#schedule(slot, addMs(receiptMs, firstCheckpointDelayMs(this.#table.grantedMsAt(slot))));
+  }
+
+  /** Postpones the checkpoint while a renewal is pending, because the renewal would have to wait for a clear. */
+  postpone(slot: number, receiptMs: LeaseTime): void {
+    if (this.#wheel.has(slot)) {
+      this.#wheel.postpone(slot, addMs(receiptMs, firstCheckpointDelayMs(this.#table.grantedMsAt(slot))));
+    }
+  }
+
+  /**
+   * Schedules a lease at promotion. If the previous leader transferred its deadline, the checkpoint is due at half the
+   * TTL. Otherwise the last renewal is unknown, and the checkpoint is due within one checkpoint interval.
+   */
+  onPromoted(slot: number, leaseMs: LeaseTime, deadlineMs: LeaseTime | undefined): void {
+    const grantedMs = this.#table.grantedMsAt(slot);
+    const soonMs = addMs(leaseMs, Math.min(checkpointIntervalMs(grantedMs), firstCheckpointDelayMs(grantedMs)));
+    const isKnown = deadlineMs !== undefined && this.#table.remainingMsAt(slot) === 0;
+    this.#schedule(slot, isKnown ? laterOf(leaseMs, addMs(deadlineMs, -firstCheckpointDelayMs(grantedMs))) : soonMs);
+  }
+
+  /** Repeats all checkpoints for `Primary.repeatCheckpoints`. Each `decide` handles a batch of slots. */
+  repeatAll(dueMs: DueTime): void {
+    this.#repeatFrom = 0;
+    this.#repeatTo = this.#table.slotCount;
+    this.#repeatSlice(dueMs);
+  }
+
+  remove(slot: number): void {
+    this.#wheel.remove(slot);
+  }
+
+  /** Makes a checkpoint that could not be proposed due again immediately. */
+  onProposalDropped(slot: number, dueMs: DueTime): void {
+    this.#wheel.set(slot, dueMs);
+  }
+
+  /** Returns the checkpoint commands to propose now. Every lease that it examines is rescheduled. */
+  decide(term: Term, leaseMs: LeaseTime, dueMs: DueTime, limits: PrimaryLimits): Checkpoint[] {
+    this.#repeatSlice(dueMs);
+    this.#isBehind = !this.#wheel.advance(dueMs, leaseMovesPerTurnMax);
+    this.#refill(dueMs, limits);
+    const commands: Checkpoint[] = [];
+    // Without a minimum interval, every turn would propose a small entry with the few new tokens.
+    if (dueMs - this.#decidedMs < checkpointEveryMs) return commands;
+    let leases: Checkpoint['leases'][number][] = [];
+    // Skipped leases use no tokens, so their number per turn is limited separately.
+    for (let budget = leaseMovesPerTurnMax; budget > 0 && this.#tokens >= 1; budget--) {
+      const slot = this.#wheel.peekDue(dueMs);
+      if (slot < 0) break;
+      const grantedMs = this.#table.grantedMsAt(slot);
+      this.#wheel.set(slot, addMs(dueMs, checkpointIntervalMs(grantedMs)));
+      const deadlineMs = this.#expiry.deadlineMsOf(slot);
+      if (deadlineMs <= dueMs + limits.checkpointRemainingMsMin || this.#decisions.has(slot)) continue;
+      const remainingMs = checkpointRemainingMs(deadlineMs, leaseMs, grantedMs);
+      // A checkpoint is useful only if it shortens the TTL at the next promotion, and it must not increase between
+      // renewals (L6).
+      const knownMs = this.#table.remainingMsAt(slot) || grantedMs;
+      if (remainingMs >= knownMs) continue;
+      const stamp = this.#table.stampAt(slot);
+      this.#decisions.add(slot, 'checkpoint', stamp);
+      this.#tokens--;
+      leases.push({ id: this.#table.idAt(slot), stamp, remainingMs });
+      if (leases.length < limits.leasesPerCommandMax) continue;
+      commands.push({ type: 'checkpoint', term, leases });
+      leases = [];
+    }
+    if (leases.length > 0) commands.push({ type: 'checkpoint', term, leases });
+    if (commands.length > 0) this.#decidedMs = dueMs;
+    return commands;
+  }
+
+  #repeatSlice(dueMs: DueTime): void {
+    const end = Math.min(this.#repeatTo, this.#repeatFrom + promotionSliceLeasesMax);
+    for (let slot = this.#repeatFrom; slot < end; slot++) {
+      if (this.#table.isLive(slot) && this.#table.remainingMsAt(slot) > 0 && this.#wheel.has(slot)) {
+        this.#wheel.set(slot, dueMs < this.#wheel.dueAt(slot) ? dueMs : this.#wheel.dueAt(slot));
+      }
+    }
+    this.#repeatFrom = end;
+  }
+
+  #schedule(slot: number, atMs: LeaseTime): void {
+    // A renewal can also move the checkpoint earlier, if it was due more than half a TTL from now.
+    if (this.#wheel.has(slot) && atMs >= this.#wheel.dueAt(slot)) this.#wheel.postpone(slot, atMs);
+    else this.#wheel.set(slot, atMs);
+  }
+
+  /** The bucket holds 10% of the per-second limit and refills at 90% of it, so that no second exceeds the limit. */
+  #refill(dueMs: DueTime, limits: PrimaryLimits): void {
+    const perSecond = limits.checkpointLeasesPerSecondMax;
+    const burst = Math.max(1, perSecond / 10);
+    const refilled = this.#tokens + ((dueMs - this.#refilledMs) * (perSecond - burst)) / 1_000;
+    this.#tokens = Math.min(burst, refilled);
+    this.#refilledMs = dueMs;
+  }
+}

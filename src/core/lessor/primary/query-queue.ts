@@ -1,0 +1,202 @@
+/**
+ * Queues the primary's *queries*: renewals and time-to-live requests. A query waits for a round, unless its follower
+ * has confirmed the leader by forwarding it. `Primary` may then *defer* it until its read index is applied, or *block*
+ * it while a command for its lease is pending. A waiting query delays no other lease, and the confirmed renewals of one
+ * lease keep their order.
+ * Invariants: L14 (expiry in bounded batches).
+ */
+
+import { assert } from '../../../base/assert.ts';
+import { inputsPerTurnMax, waitingRequestsMax } from '../../../base/limits.ts';
+import type { Index } from '../../raft/entry.ts';
+import type { LeaseId } from '../../store/commands/command.ts';
+import type { LeaseTime } from './time.ts';
+
+export interface LeaseQuery<Key> {
+  /** Identifies the caller; opaque here. */
+  readonly key: Key;
+  readonly kind: 'keepAlive' | 'timeToLive';
+  readonly id: LeaseId;
+  /** Issued after the query arrived. It is never lower than that of an earlier query. */
+  readonly ticket: number;
+  /** The arrival time. */
+  readonly receiptMs: LeaseTime;
+  /** The read index of its round, set by the queue. A query that arrives with one needs no round or ticket. */
+  readIndex?: Index | undefined;
+  /** Its position in the order of arrival, from 1, which the queue sets. */
+  arrival?: number;
+  /** Set by the queue once the query has been deferred or blocked. */
+  hasWaited?: boolean;
+}
+
+/** Whether everything that was committed before the query was sent is applied. */
+export function isCaughtUp({ readIndex }: LeaseQuery<unknown>, applied: Index): boolean {
+  return readIndex !== undefined && readIndex <= applied;
+}
+
+/**
+ * A read index may stay uncommitted while queries keep arriving. This is more than the clients of three members can
+ * have waiting.
+ */
+const deferredMax = 4 * waitingRequestsMax;
+
+/** The queries of one member while it leads. */
+export class QueryQueue<Key> {
+  /** The queries that wait for a round, in ticket order. */
+  #unconfirmed: LeaseQuery<Key>[] = [];
+  /** The confirmed queries, in order of confirmation. Those before `#start` have been taken. */
+  #queue: LeaseQuery<Key>[] = [];
+  #start = 0;
+  #deferred: LeaseQuery<Key>[] = [];
+  /** The last renewal of each lease in `#deferred`. */
+  readonly #deferredRenewals = new Map<LeaseId, LeaseQuery<Key>>();
+  /** The leases with deferred renewals that were granted since the last `takeReady`. */
+  readonly #granted = new Set<LeaseId>();
+  #arrivals = 0;
+  /** Blocked queries in order, by the lease's slot. */
+  readonly #blocked = new Map<number, LeaseQuery<Key>[]>();
+  /** Queries that were unblocked and must be examined again. */
+  #unblocked: LeaseQuery<Key>[] = [];
+
+  /** The number of queries that wait for a round or for their read index. */
+  get waiting(): number {
+    return this.#unconfirmed.length + this.#queue.length - this.#start + this.#deferred.length;
+  }
+
+  /** The number of queries so far, which is the `arrival` of the last. */
+  get arrivals(): number {
+    return this.#arrivals;
+  }
+
+  get blockedLeases(): number {
+    return this.#blocked.size;
+  }
+
+  push(query: LeaseQuery<Key>): void {
+    query.arrival = ++this.#arrivals;
+    if (query.readIndex !== undefined) this.#queue.push(query);
+    else {
+      assert((this.#unconfirmed.at(-1)?.ticket ?? 0) <= query.ticket, 'tickets must be in order of arrival');
+      this.#unconfirmed.push(query);
+    }
+  }
+
+  /** Sets the read index of the queries with tickets up to `upTo`. */
+  confirmRound(upTo: number, index: Index): void {
+    let count = 0;
+    for (const query of this.#unconfirmed) {
+      if (query.ticket > upTo) break;
+      query.readIndex = index;
+      this.#queue.push(query);
+      count++;
+    }
+    this.#unconfirmed = this.#unconfirmed.slice(count);
+  }
+
+  /** Takes the queries to examine: all unblocked ones, then a bounded number of deferred and newly confirmed ones. */
+  takeReady(applied: Index): LeaseQuery<Key>[] {
+    if (this.#granted.size > 0) this.#resumeGranted();
+    const unblocked = this.#unblocked;
+    if (unblocked.length === 0 && !this.hasReady(applied)) return [];
+    this.#unblocked = [];
+    const deferred = this.#takeDeferred(applied);
+    const end = Math.min(this.#queue.length, this.#start + inputsPerTurnMax - deferred.length);
+    const ready = unblocked.concat(deferred, this.#queue.slice(this.#start, end));
+    this.#start = end;
+    this.#compact();
+    return ready;
+  }
+
+  #resumeGranted(): void {
+    for (const query of this.#deferred.splice(0)) {
+      const isResumed = query.kind === 'keepAlive' && this.#granted.has(query.id);
+      (isResumed ? this.#unblocked : this.#deferred).push(query);
+    }
+    for (const id of this.#granted) this.#deferredRenewals.delete(id);
+    this.#granted.clear();
+  }
+
+  #takeDeferred(applied: Index): LeaseQuery<Key>[] {
+    let count = 0;
+    for (const query of this.#deferred) {
+      if (count === inputsPerTurnMax || !isCaughtUp(query, applied)) break;
+      if (this.#deferredRenewals.get(query.id) === query) this.#deferredRenewals.delete(query.id);
+      count++;
+    }
+    return this.#deferred.splice(0, count);
+  }
+
+  /** Whether `takeReady` has left queries for its next call. */
+  hasReady(applied: Index): boolean {
+    const first = this.#deferred[0];
+    return this.#start < this.#queue.length || (first !== undefined && isCaughtUp(first, applied));
+  }
+
+  /**
+   * Holds a query until its read index is applied. Beyond the limit it is dropped, and its member resends it or lets it
+   * time out (V6).
+   */
+  defer(query: LeaseQuery<Key>): void {
+    if (this.#deferred.length >= deferredMax) return;
+    query.hasWaited = true;
+    this.#deferred.push(query);
+    if (query.kind === 'keepAlive') this.#deferredRenewals.set(query.id, query);
+  }
+
+  /** Resumes the renewals waiting for this grant, as a long command may lie between it and their read index (L19). */
+  onGranted(id: LeaseId): void {
+    if (this.hasDeferredRenewal(id)) this.#granted.add(id);
+  }
+
+  /** Whether a renewal of the lease is deferred: later ones must queue behind it. */
+  hasDeferredRenewal(id: LeaseId): boolean {
+    return this.#deferredRenewals.size > 0 && this.#deferredRenewals.has(id);
+  }
+
+  /** Whether the lease has blocked queries, behind which later ones must queue. */
+  isBlocked(slot: number): boolean {
+    return this.#blocked.size > 0 && this.#blocked.has(slot);
+  }
+
+  block(slot: number, query: LeaseQuery<Key>): void {
+    query.hasWaited = true;
+    const queue = this.#blocked.get(slot);
+    if (queue === undefined) this.#blocked.set(slot, [query]);
+    else queue.push(query);
+  }
+
+  /** Passes the lease's blocked queries to the next `takeReady`. */
+  unblock(slot: number): void {
+    const queue = this.#blocked.get(slot);
+    if (queue === undefined) return;
+    this.#blocked.delete(slot);
+    for (const query of queue) this.#unblocked.push(query);
+  }
+
+  /** Removes and returns every query that waits. */
+  takeAll(): LeaseQuery<Key>[] {
+    const all = [
+      this.#unblocked,
+      ...this.#blocked.values(),
+      this.#deferred,
+      this.#queue.slice(this.#start),
+      this.#unconfirmed,
+    ].flat();
+    this.#queue = [];
+    this.#start = 0;
+    this.#unconfirmed = [];
+    this.#deferred = [];
+    this.#deferredRenewals.clear();
+    this.#granted.clear();
+    this.#blocked.clear();
+    this.#unblocked = [];
+    return all;
+  }
+
+  /** Drops the consumed front of the queue once it is the larger half. */
+  #compact(): void {
+    if (this.#start * 2 < this.#queue.length) return;
+    this.#queue = this.#queue.slice(this.#start);
+    this.#start = 0;
+  }
+}

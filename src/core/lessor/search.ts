@@ -1,0 +1,241 @@
+/**
+ * Searches leases page by page, ordered by unsigned id. Each page is a separate scan, which yields so that leases can
+ * be granted and revoked meanwhile. A lease that is never revoked keeps its slot and id, so it is returned exactly
+ * once.
+ * Invariants: L15 (each lease is listed once).
+ */
+import { NO_SLOT } from '../../base/collections/id-table.ts';
+import { keysPerStep, PauseCounter, type Steps } from '../../base/steps.ts';
+import type { LeaseId } from '../store/commands/command.ts';
+import { containsKey, type Ranges } from '../store/mvcc/intervals.ts';
+import { covers, type Interval, type KeyIndex, type Page } from '../store/mvcc/key-index.ts';
+import type { KeyVersion } from '../store/mvcc/memory/key-version.ts';
+import type { Lessor } from './lessor.ts';
+import { listLeaseKeys } from './list.ts';
+
+export interface LeaseSearch {
+  /** Selects only leases with a key in this interval. */
+  readonly keys: Interval | undefined;
+  /** Selects only leases whose keys are all in these ranges. The others affect neither the page nor its cursor. */
+  readonly readable?: Ranges | undefined;
+  /** Selects only ids greater than this one. 0 starts at the beginning. */
+  readonly after: LeaseId;
+  readonly countMax: number;
+  /** Selects only leases that have no keys. */
+  readonly withoutKeys: boolean;
+  /** The maximum number of keys to return per lease. */
+  readonly keysMax: number;
+}
+
+export interface FoundLease {
+  readonly id: LeaseId;
+  readonly keyCount: number;
+  /** Whether the lease is key-bound. The field has the name used in the API. */
+  readonly withItsKeys: boolean;
+  /** Up to `keysMax` of the lease's keys, in ascending order. If the search has an interval, only keys in it. */
+  readonly keys: readonly KeyVersion[];
+}
+
+export interface FoundLeases {
+  readonly leases: readonly FoundLease[];
+  /** The `after` value for the next page, or 0 if this page is the last. */
+  readonly next: LeaseId;
+}
+
+/** A scan yields to other work after this many slots, which take about 0.1 ms. */
+const slotsPerStep = 8_192;
+/** Collecting one id costs about as much as skipping this many slots. */
+const slotsPerCollectedId = 32;
+/** Reading a key costs about as much as skipping this many slots. */
+const slotsPerKey = 32;
+/** A page ends early once the total size of its keys reaches this limit. */
+const keyBytesMax = 1024 * 1024;
+
+export function* searchLeases(lessor: Lessor, index: KeyIndex, search: LeaseSearch): Steps<FoundLeases> {
+  const smallest = new SmallestIds(search.after, search.countMax);
+  const ranges = search.keys === undefined ? search.readable : [search.keys];
+  if (ranges !== undefined && hasFewKeys(lessor, index, ranges, search.countMax)) {
+    if (!search.withoutKeys) yield* scanKeys(lessor, index, ranges, search, smallest);
+    if (search.keys === undefined) yield* scanLeases(lessor, { ...search, withoutKeys: true }, smallest);
+  } else {
+    yield* scanLeases(lessor, search, smallest);
+  }
+  yield* smallest.trim();
+  const { ids, next } = smallest.result();
+  const pauses = new PauseCounter(keysPerStep);
+  const leases: FoundLease[] = [];
+  let remainingBytes = keyBytesMax;
+  for (const id of ids) {
+    if (pauses.due(1 + search.keysMax)) yield;
+    // Since the scan, the lease may have been revoked, or gained or lost keys.
+    const found = yield* selectKeys(lessor, id, search);
+    const slot = lessor.slotOf(id);
+    if (found === undefined || slot === NO_SLOT) continue;
+    const keys: KeyVersion[] = [];
+    for (const version of found) {
+      if (remainingBytes <= 0) break;
+      remainingBytes -= version.keyLength;
+      keys.push(version);
+    }
+    leases.push({ id, keyCount: lessor.keyCountAt(slot), withItsKeys: lessor.isKeyBoundAt(slot), keys });
+    if (remainingBytes <= 0) return { leases, next: id };
+    if (pauses.due(lessor.keyCountAt(slot))) yield;
+  }
+  return { leases, next };
+}
+
+/**
+ * Whether to find the leases through the keys. Every page then reads all keys in the ranges, so this is chosen only if
+ * all pages together read no more than a few keys per lease.
+ */
+function hasFewKeys(lessor: Lessor, index: KeyIndex, ranges: Ranges, countMax: number): boolean {
+  const keyCount = ranges.reduce((sum, interval) => sum + index.countLive(interval), 0);
+  return keyCount * Math.ceil(keyCount / countMax) <= 4 * lessor.count;
+}
+
+function* scanLeases(lessor: Lessor, search: LeaseSearch, smallest: SmallestIds): Steps<void> {
+  const isFiltered = search.keys !== undefined || search.readable !== undefined;
+  const pauses = new PauseCounter(slotsPerStep);
+  for (let slot = 0; slot < lessor.slotCount; slot++) {
+    if (pauses.due()) yield;
+    if (!lessor.isLive(slot) || (search.withoutKeys && lessor.keyCountAt(slot) > 0)) continue;
+    if (!smallest.mayInclude(lessor.idPrefixAt(slot))) continue;
+    const [id, keyCount] = [lessor.idAt(slot), lessor.keyCountAt(slot)];
+    if (!isFiltered || (smallest.accepts(id) && (yield* isSelected(lessor, id, search)))) smallest.add(id);
+    if (smallest.isFull) yield* smallest.trim();
+    if (pauses.due(slotsPerCollectedId + (isFiltered ? keyCount * slotsPerKey : 0))) yield;
+  }
+}
+
+function* scanKeys(
+  lessor: Lessor,
+  index: KeyIndex,
+  ranges: Ranges,
+  search: LeaseSearch,
+  smallest: SmallestIds,
+): Steps<void> {
+  const pauses = new PauseCounter(keysPerStep);
+  // Checking a lease may read all its keys, so it is not repeated for each of them.
+  const checked = new Set<LeaseId>();
+  for (const interval of ranges) {
+    for (const { versions } of iteratePages(index, interval)) {
+      for (const id of versions.filter(({ hasLease }) => hasLease).map(({ lease }) => lease)) {
+        if (checked.has(id) || !smallest.accepts(id)) continue;
+        checked.add(id);
+        if (search.readable === undefined || (yield* isSelected(lessor, id, search))) smallest.add(id);
+        if (smallest.isFull) yield* smallest.trim();
+        const slot = lessor.slotOf(id);
+        if (slot !== NO_SLOT && pauses.due(lessor.keyCountAt(slot))) yield;
+      }
+      yield;
+    }
+  }
+}
+
+/** Whether the lease's keys meet the search. Its newest key often decides that. */
+function* isSelected(lessor: Lessor, id: LeaseId, search: LeaseSearch): Steps<boolean> {
+  const { keys: interval, readable } = search;
+  const [newest, second] = lessor.newestKeysOf(id, 2);
+  if (newest === undefined) return interval === undefined;
+  if (readable !== undefined && !containsKey(readable, newest.key)) return false;
+  const isInInterval = interval === undefined || covers(interval, newest.key);
+  if (second === undefined || (isInInterval && readable === undefined)) return isInInterval;
+  return (yield* selectKeys(lessor, id, search)) !== undefined;
+}
+
+/** Returns the keys to list for the lease, or undefined if its keys do not meet the search. */
+function* selectKeys(lessor: Lessor, id: LeaseId, search: LeaseSearch): Steps<readonly KeyVersion[] | undefined> {
+  const { keys: interval, readable, withoutKeys, keysMax } = search;
+  const newest = lessor.newestKeysOf(id, keysMax).sort((a, b) => (a.key < b.key ? -1 : 1));
+  if (withoutKeys && newest.length > 0) return undefined;
+  if (interval === undefined && readable === undefined) return newest;
+  const inInterval: KeyVersion[] = [];
+  const pauses = new PauseCounter(keysPerStep);
+  for (const version of newest.length < keysMax ? newest : yield* listLeaseKeys(lessor, id)) {
+    if (readable !== undefined && !containsKey(readable, version.key)) return undefined;
+    if (interval !== undefined && inInterval.length < keysMax && covers(interval, version.key)) {
+      inInterval.push(version);
+    }
+    if (pauses.due()) yield;
+  }
+  if (interval === undefined) return newest;
+  return inInterval.length === 0 ? undefined : inInterval;
+}
+
+function* iteratePages(index: KeyIndex, interval: Interval): Generator<Page> {
+  let rest: Interval | undefined = interval;
+  while (rest !== undefined) {
+    const page: Page = index.livePage(rest, keysPerStep);
+    yield page;
+    rest = page.rest;
+  }
+}
+
+/** Collects the `countMax` smallest ids greater than `after`, from ids that arrive in any order. */
+class SmallestIds {
+  readonly #after: bigint;
+  readonly #countMax: number;
+  /** Invariant: #after < id <= #last for every collected id. */
+  readonly #found: BigUint64Array<ArrayBuffer>;
+  #length = 0;
+  #last = 2n ** 64n - 1n;
+  /** Whether ids were dropped, so that another page exists. */
+  #hasMore = false;
+  /** The top 52 bits of `#after` and `#last`, as returned by `Lessor.idPrefixAt`. */
+  readonly #afterPrefix: number;
+  #lastPrefix = Number.POSITIVE_INFINITY;
+
+  constructor(after: LeaseId, countMax: number) {
+    this.#after = BigInt.asUintN(64, after);
+    this.#afterPrefix = idPrefix(this.#after);
+    this.#countMax = countMax;
+    this.#found = new BigUint64Array(2 * countMax);
+  }
+
+  /** Whether `add` may accept an id with this prefix. Checking first avoids allocating a bigint for most ids. */
+  mayInclude(prefix: number): boolean {
+    return prefix >= this.#afterPrefix && prefix <= this.#lastPrefix;
+  }
+
+  /** Whether `add` would accept the id. */
+  accepts(id: LeaseId): boolean {
+    const unsignedId = BigInt.asUintN(64, id);
+    return unsignedId > this.#after && unsignedId <= this.#last;
+  }
+
+  /** Whether `trim` must run before the next `add`. */
+  get isFull(): boolean {
+    return this.#length === this.#found.length;
+  }
+
+  /** Adds an id. Duplicates are allowed. */
+  add(id: LeaseId): void {
+    if (this.accepts(id)) this.#found[this.#length++] = BigInt.asUintN(64, id);
+  }
+
+  /** Returns the page of ids. Call it after a final `trim`. */
+  result(): { readonly ids: BigInt64Array; readonly next: LeaseId } {
+    const ids = new BigInt64Array(this.#found.buffer, 0, this.#length);
+    return { ids, next: this.#hasMore ? (ids.at(-1) ?? 0n) : 0n };
+  }
+
+  /** Sorts the ids, removes duplicates and keeps the `countMax` smallest. */
+  *trim(): Steps<void> {
+    const found = this.#found.subarray(0, this.#length).sort();
+    let length = 0;
+    const pauses = new PauseCounter(slotsPerStep / 8);
+    for (const id of found) {
+      if (length === 0 || id !== found[length - 1]) found[length++] = id;
+      if (pauses.due()) yield;
+    }
+    this.#length = Math.min(length, this.#countMax);
+    if (length <= this.#countMax) return;
+    this.#hasMore = true;
+    this.#last = found[this.#countMax - 1] as bigint;
+    this.#lastPrefix = idPrefix(this.#last);
+  }
+}
+
+function idPrefix(id: bigint): number {
+  return Number(id >> 12n);
+}

@@ -1,0 +1,275 @@
+/**
+ * Detects and repairs a state that has diverged from the other members'. Each member reports its digest to the leader,
+ * where `DigestComparison` compares them. A member that is notified of a mismatch first verifies it against its own
+ * report. If it is confirmed, or if the member finds its own memory corrupt, it stops serving and leading, invalidates
+ * its backend and waits for a snapshot. A mismatch also raises the member's CORRUPT alarm, which an operator must
+ * disarm.
+ *
+ * A member whose *history* conflicts with the leader's log stops serving too, but is not repaired: its state is valid,
+ * and may be the only copy of acknowledged writes. It raises no alarm in the log, so the other members keep serving.
+ * Invariants: D6 (diverged members stop serving), R17 (conflicting histories are kept apart), S9.
+ */
+
+import { digestCompareEveryMs, mismatchLogEveryMs } from '../../../base/limits.ts';
+import { type ActiveTime, DISTANT_PAST } from '../../lessor/primary/time.ts';
+import type { MemberId, Term } from '../../raft/entry.ts';
+import type { Raft } from '../../raft/raft.ts';
+import type { InvalidKind } from '../../raft/types.ts';
+import type { StateMachine } from '../../state/state-machine.ts';
+import { internalCaller } from '../../store/commands/caller.ts';
+import type { BackendWriter } from '../backend-writer.ts';
+import type { DigestMessage, DigestMismatch, DigestRequest } from '../peer-message.ts';
+import type { Diagnostic, Ports } from '../ports.ts';
+import type { ClientRequests } from '../requests/client-requests.ts';
+import type { ProposalResponse } from '../requests/response.ts';
+import { DigestComparison, type DigestReport, type Mismatch } from './digest-comparison.ts';
+import { type MemoryCheckOptions, MemoryCheckScheduler } from './memory-check-scheduler.ts';
+
+/**
+ * The error that clients get while service is suspended: `corrupt` if the state is wrong or the history has diverged,
+ * `noLeader` if the state was lost or freed for a snapshot.
+ */
+export type SuspendReason = 'corrupt' | 'noLeader';
+
+export class CorruptionChecker {
+  /** Called synchronously when service is suspended. It must not call back into the node. */
+  onSuspended: () => void = () => undefined;
+  readonly #raft: Raft;
+  readonly #ports: Pick<Ports, 'peers' | 'report'>;
+  readonly #clients: ClientRequests;
+  readonly #backendWriter: BackendWriter;
+  readonly #comparison: DigestComparison;
+  /** The leader's request for this member's digest, until its index is applied. */
+  #request: Omit<DigestRequest, 'type' | 'to'> | undefined;
+  #lastReport: (DigestReport & { readonly term: Term }) | undefined;
+  /** Our own digest as leader, not yet compared. */
+  #ownReport: DigestReport | undefined;
+  #suspendReason: SuspendReason | undefined;
+  readonly #memoryCheck: MemoryCheckScheduler;
+  #isMemoryCorrupt = false;
+  /** The members whose CORRUPT alarm has yet to be raised. */
+  readonly #alarms = new Map<MemberId, 'wanted' | 'inFlight'>();
+  #disputeLoggedAtMs: ActiveTime = DISTANT_PAST;
+  readonly #invalidLoggedAtMs = new Map<InvalidKind, ActiveTime>();
+
+  constructor(
+    raft: Raft,
+    ports: Pick<Ports, 'peers' | 'report'>,
+    clients: ClientRequests,
+    backendWriter: BackendWriter,
+    checkOptions?: MemoryCheckOptions,
+  ) {
+    this.#raft = raft;
+    this.#ports = ports;
+    this.#clients = clients;
+    this.#backendWriter = backendWriter;
+    this.#comparison = new DigestComparison(raft);
+    this.#memoryCheck = new MemoryCheckScheduler(checkOptions);
+  }
+
+  /** The reason why this member serves no clients, or undefined if it does. */
+  get suspendReason(): SuspendReason | undefined {
+    return this.#suspendReason;
+  }
+
+  tick(machine: StateMachine, nowMs: ActiveTime): void {
+    if (this.#ownReport !== undefined) this.#handleMismatches(this.#comparison.record(this.#raft.id, this.#ownReport));
+    this.#ownReport = undefined;
+    this.#raiseAlarms(machine, nowMs);
+    if (this.#suspendReason !== undefined) return;
+    this.#checkMemory(machine, nowMs);
+    this.#handleDispute(nowMs);
+    const index = this.#comparison.maybeBeginRound(nowMs);
+    if (index === undefined) return;
+    const { id: from, term, configuration } = this.#raft;
+    for (const to of [...configuration.voters, ...configuration.learners]) {
+      if (to !== from) this.#ports.peers.send(to, { type: 'digestRequest', from, to, term, index });
+    }
+    this.#request = { index, term, from };
+    this.#maybeReportDigest(machine);
+  }
+
+  receive(message: DigestMessage, machine: StateMachine): void {
+    const { type, from, term } = message;
+    if (term !== this.#raft.term || this.#suspendReason !== undefined) return;
+    if (type === 'digestResponse') {
+      if (this.#raft.role === 'leader') this.#handleMismatches(this.#comparison.record(from, message));
+      return;
+    }
+    if (this.#raft.leader !== from) return;
+    if (type === 'digestRequest') {
+      this.#request = message;
+      this.#maybeReportDigest(machine);
+    } else this.#verifyOwnMismatch(message);
+  }
+
+  /**
+   * Reports the messages that Raft has dropped, and halts if one proves that our history has diverged. Only an
+   * authenticated member can prove that. Call it after the inputs of a turn, before any read is confirmed or snapshot
+   * installed.
+   */
+  handleInvalidMessages(nowMs: ActiveTime): void {
+    for (let invalid = this.#raft.takeInvalid(); invalid !== undefined; invalid = this.#raft.takeInvalid()) {
+      const { kind, from, reason } = invalid;
+      if (this.#raft.isHalted) continue;
+      if (kind === 'conflict' && (this.#ports.peers.isAuthenticated?.(from) ?? true)) {
+        this.halt();
+        this.#ports.report({ type: 'historyDiverged', leader: from, reason });
+      } else if (nowMs - (this.#invalidLoggedAtMs.get(kind) ?? Number.NEGATIVE_INFINITY) >= mismatchLogEveryMs) {
+        this.#invalidLoggedAtMs.set(kind, nowMs);
+        this.#ports.report({ type: 'invalidMessage', ...invalid });
+      }
+    }
+  }
+
+  /** Stops serving and replicating for good, and keeps the state and the log. */
+  halt(): void {
+    this.#raft.halt();
+    // `noLeader` must remain, because it tells the API that the state, including its users, is missing.
+    this.#stopServing(this.#suspendReason ?? 'corrupt');
+  }
+
+  /** Whether this member's state is trusted enough to be sent as a snapshot. */
+  maySendSnapshot(nowMs: ActiveTime): boolean {
+    return this.#suspendReason === undefined && this.#comparison.maySendSnapshot(nowMs);
+  }
+
+  /** Call it when the backend fails verification, because it may have been written from corrupt memory. */
+  scheduleMemoryCheck(): void {
+    this.#memoryCheck.scheduleNow();
+  }
+
+  /** Call after every applied entry. */
+  onEntryApplied(machine: StateMachine): void {
+    this.#pruneRaisedAlarms(machine);
+    if (this.#request !== undefined) this.#maybeReportDigest(machine);
+  }
+
+  /** Discards the digests of the replaced state, and resumes service. */
+  onSnapshotInstalled(machine: StateMachine): void {
+    this.#pruneRaisedAlarms(machine);
+    this.#request = undefined;
+    this.#lastReport = undefined;
+    this.#ownReport = undefined;
+    this.#isMemoryCorrupt = false;
+    this.#memoryCheck.cancel();
+    if (this.#suspendReason === undefined || this.#raft.isHalted) return;
+    if (this.#suspendReason === 'corrupt') this.#ports.report({ type: 'repaired' });
+    this.#suspendReason = undefined;
+    this.#clients.resume();
+  }
+
+  #maybeReportDigest(machine: StateMachine): void {
+    const { appliedIndex: index, appliedTerm: entryTerm } = machine;
+    const request = this.#request;
+    if (request === undefined || index < request.index) return;
+    this.#request = undefined;
+    const { from: to, term } = request;
+    // The digest is unavailable if the request arrived after a later entry was applied.
+    if (index > request.index || term !== this.#raft.term || this.#suspendReason !== undefined) return;
+    const report = { index, entryTerm, digest: machine.digest() };
+    this.#lastReport = { ...report, term };
+    if (to === this.#raft.id) this.#ownReport = report;
+    else this.#ports.peers.send(to, { type: 'digestResponse', from: this.#raft.id, to, term, ...report });
+  }
+
+  /** Handles the leader's notice that our digest differs, if we did send a different one for that index and term. */
+  #verifyOwnMismatch({ term, index, digest: other, agreed }: DigestMismatch): void {
+    const report = this.#lastReport;
+    if (report === undefined || report.term !== term || report.index !== index || report.digest === other) return;
+    const mismatch = { member: this.#raft.id, index, digest: report.digest, majority: other };
+    if (agreed) this.#discardState({ type: 'localMismatch', ...mismatch });
+    else this.#memoryCheck.scheduleNow();
+  }
+
+  #handleMismatches(mismatches: readonly Mismatch[]): void {
+    const { id: from, term } = this.#raft;
+    for (const mismatch of mismatches) {
+      const { member: to, index, majority: digest } = mismatch;
+      if (!this.#alarms.has(to)) this.#alarms.set(to, 'wanted');
+      if (to === from) this.#discardState({ type: 'localMismatch', ...mismatch });
+      else {
+        this.#ports.report({ type: 'peerMismatch', ...mismatch });
+        this.#ports.peers.send(to, { type: 'digestMismatch', from, to, term, index, digest, agreed: true });
+      }
+    }
+  }
+
+  /**
+   * Continues the memory check. It recomputes the checksums from the data, so a failure proves a local fault without a
+   * comparison. A failure raises no alarm. The state is kept, even if corrupt, when no other member has one.
+   */
+  #checkMemory(machine: StateMachine, nowMs: ActiveTime): void {
+    if (!this.#isMemoryCorrupt) {
+      if (this.#memoryCheck.step(machine, nowMs)) return;
+      this.#isMemoryCorrupt = true;
+      if (!this.#raft.peerHasState) this.#ports.report({ type: 'memoryCorrupt', stateDiscarded: false });
+    }
+    if (this.#raft.peerHasState) this.#discardState({ type: 'memoryCorrupt', stateDiscarded: true });
+  }
+
+  #discardState(diagnostic: Diagnostic): void {
+    this.#backendWriter.invalidate();
+    this.#ports.report(diagnostic);
+    this.suspend('corrupt');
+  }
+
+  /** Stops serving, leading and applying until a snapshot is installed. */
+  suspend(reason: SuspendReason): void {
+    this.#raft.discardState();
+    this.#stopServing(reason);
+  }
+
+  #stopServing(reason: SuspendReason): void {
+    this.#suspendReason = reason;
+    this.#clients.rejectAll(reason);
+    this.onSuspended();
+  }
+
+  /**
+   * Stops retrying the alarms that are raised. This runs after every entry. Otherwise we could miss an alarm that the
+   * next entry disarms, and raise it again.
+   */
+  #pruneRaisedAlarms(machine: StateMachine): void {
+    if (this.#alarms.size === 0) return;
+    for (const member of this.#alarms.keys()) {
+      if (machine.alarms.hasForMember(member, 'corrupt')) this.#alarms.delete(member);
+    }
+  }
+
+  /** Proposes the alarms through the current leader; retries until each is raised. */
+  #raiseAlarms(machine: StateMachine, nowMs: ActiveTime): void {
+    this.#pruneRaisedAlarms(machine);
+    for (const [member, state] of this.#alarms) {
+      if (state === 'inFlight') continue;
+      this.#alarms.set(member, 'inFlight');
+      const onResponse = ({ type }: ProposalResponse): void => {
+        if (type === 'outcome') this.#alarms.delete(member);
+        else if (this.#alarms.has(member)) this.#alarms.set(member, 'wanted');
+      };
+      const alarm = { type: 'alarm', action: 'activate', member, kind: 'corrupt' } as const;
+      const caller = machine.authorizer.proposalCaller(internalCaller);
+      this.#clients.proposals.submit(alarm, digestCompareEveryMs, onResponse, nowMs, caller);
+    }
+  }
+
+  /** Handles a comparison in which the digests differ and none has a majority. */
+  #handleDispute(nowMs: ActiveTime): void {
+    const dispute = this.#comparison.takeDispute(nowMs);
+    if (dispute === undefined) return;
+    const { index, digests } = dispute;
+    if (nowMs - this.#disputeLoggedAtMs >= mismatchLogEveryMs) {
+      this.#disputeLoggedAtMs = nowMs;
+      this.#ports.report({ type: 'disputed', index, digests });
+    }
+    // Without a majority the corrupt member is unknown, so each side verifies its own memory against its checksums.
+    this.#memoryCheck.scheduleNow();
+    const { id: from, term } = this.#raft;
+    const digest = digests.get(from);
+    for (const [to, theirs] of digests) {
+      if (digest !== undefined && theirs !== digest) {
+        this.#ports.peers.send(to, { type: 'digestMismatch', from, to, term, index, digest, agreed: false });
+      }
+    }
+  }
+}

@@ -1,0 +1,236 @@
+/**
+ * Handles membership changes. Requests reach the leader as commands, each at most once. It queues them, validates each
+ * against the latest membership, and proposes one configuration entry at a time. A member added as a voter starts as a
+ * learner. The leader promotes it once it has caught up, and transfers leadership before its own removal. On every
+ * member, this also keeps the transport's peer list current.
+ * Invariants: K3 (commands apply at most once), R15 (one voter change at a time), D5 (formats are declared before use),
+ * V12 (membership changes eventually take effect).
+ *
+ * It also rejects commands that need a newer data format than some member's release supports, with the reason
+ * `oldMember`.
+ */
+import { membershipDataFormat, oldestDataFormat } from '../../../base/data-format.ts';
+import { applyConfChange, type ChangeContext, nextAutoPromotion } from '../../raft/confchange/changer.ts';
+import { applyClaim, type Claim, type ClaimRefusal } from '../../raft/confchange/claim.ts';
+import type { ChangeRejection, MemberChange } from '../../raft/confchange/member-change.ts';
+import {
+  type ChangeOrigin,
+  type Configuration,
+  dataFormatOfMembership,
+  decodeMembership,
+  encodeMembership,
+  type MemberDescriptor,
+  type Membership,
+  membershipVersion,
+} from '../../raft/confchange/membership.ts';
+import { type Entry, type MemberId, NO_MEMBER, type Term } from '../../raft/entry.ts';
+import type { Raft } from '../../raft/raft.ts';
+import type { RaftStatus } from '../../raft/status.ts';
+import type { StateMachine } from '../../state/state-machine.ts';
+import type { Caller } from '../../store/commands/caller.ts';
+import { decodeCommand, peekOrigin } from '../../store/commands/codec.ts';
+import type { Command } from '../../store/commands/command.ts';
+import { dataFormatOfCommand } from '../../store/commands/kinds.ts';
+import type { NodeOptions } from '../options.ts';
+import type { PeersPort } from '../ports.ts';
+import type { Proposal, Proposals } from '../requests/proposals.ts';
+
+/** Requests beyond this number are rejected. */
+const queuedMax = 64;
+/** A newcomer replaces a member only after this many election timeouts without a response. */
+const silentTimeoutsMin = 3;
+
+interface ChangeRequest {
+  readonly change: MemberChange;
+  readonly origin: ChangeOrigin;
+  readonly caller: Caller | undefined;
+  /** The term in which the request arrived. After that term, its sender retries with the new leader. */
+  readonly term: Term;
+  /** Whether we have tried to transfer leadership, so that another leader can remove us. */
+  transferAttempted: boolean;
+}
+
+/** A member's published name, or else the one in the member list. It is '' for an added member that has not started. */
+export function memberName({ memberAttributes }: StateMachine, { id, name }: MemberDescriptor): string {
+  return memberAttributes.list().find((published) => published.id === id)?.name ?? name;
+}
+
+export class MembershipChanges {
+  readonly #options: NodeOptions;
+  readonly #raft: Raft;
+  readonly #peers: PeersPort;
+  readonly #proposals: Proposals;
+  #queue: ChangeRequest[] = [];
+  /** A data format that every member is known to support. */
+  #commonFormat = oldestDataFormat;
+  /** Commands to reject in the next call of `advance`, because a member cannot decode them. */
+  #unsupported: Pick<ChangeRequest, 'origin' | 'term'>[] = [];
+  /** As of the last `advance`: the latest configuration in the log, and the applied membership, encoded and decoded. */
+  #latest: Configuration | undefined;
+  #appliedBytes: Uint8Array | undefined;
+  #applied: Membership | undefined;
+
+  constructor(raft: Raft, peers: PeersPort, proposals: Proposals, options: NodeOptions) {
+    this.#proposals = proposals;
+    this.#options = options;
+    this.#raft = raft;
+    this.#peers = peers;
+  }
+
+  /** Queues a request on the leader, from a local client or a follower. */
+  enqueue(change: MemberChange, encoded: Uint8Array): void {
+    const command = decodeCommand(encoded);
+    if (command instanceof Error) return;
+    const { origin, caller } = command;
+    this.#queue.push({ change, origin, caller, term: this.#raft.term, transferAttempted: false });
+  }
+
+  /** Proposes a newcomer's claim, or returns why not. It is not queued, because its evidence would become outdated. */
+  claim(claim: Claim, machine: StateMachine): ClaimRefusal | undefined {
+    const status = this.#raft.status();
+    const latest = status.membership ?? this.#applied;
+    if (!status.canChangeConfiguration || status.leadTransferee !== NO_MEMBER || latest === undefined) return 'busy';
+    const silentTicksMin = silentTimeoutsMin * this.#options.electionTicks;
+    const next = applyClaim(latest, claim, {
+      ...this.#changeContext(status, machine),
+      nameOf: (member) => memberName(machine, member),
+      isSilent: (id) =>
+        status.followers.some(({ member, silentTicks }) => member === id && silentTicks >= silentTicksMin),
+    });
+    if (typeof next === 'string') return next;
+    return this.#propose(next) ? undefined : 'busy';
+  }
+
+  /** Fails the first command of a forwarded batch if `leader` is too old to decode it, and would drop it silently. */
+  onForwarded({ command, seq, sentTerm }: Proposal, leader: MemberId): void {
+    if (this.#lacksFormat(leader, dataFormatOfCommand(command))) this.#proposals.reject([seq], sentTerm, 'oldMember');
+  }
+
+  /**
+   * Whether some member may be unable to decode the command. It must then start a batch, because only the first command
+   * is checked.
+   */
+  needsFormatCheck(command: Command): boolean {
+    return command.type === 'changeMember' || dataFormatOfCommand(command) > this.#commonFormat;
+  }
+
+  /** Whether a member cannot decode the command, which then must not enter the log. `advance` sends the rejection. */
+  rejectIfUnsupported(command: Command, encoded: Uint8Array): boolean {
+    if (!this.needsFormatCheck(command)) return false;
+    const format = dataFormatOfCommand(command);
+    const members = this.#raft.status().membership?.members ?? this.#applied?.members ?? [];
+    const origin = peekOrigin(encoded);
+    if (origin === undefined || !members.some(({ id }) => this.#lacksFormat(id, format))) return false;
+    this.#unsupported.push({ origin, term: this.#raft.term });
+    return true;
+  }
+
+  /** Proposes the next change if this member is the leader, and updates the peer list. Call it once per turn. */
+  advance(machine: StateMachine): void {
+    this.#commonFormat = Math.max(oldestDataFormat, machine.scalars.get('format'));
+    if (machine.configuration !== this.#appliedBytes) this.#applied = decodeMembership(machine.configuration);
+    for (const request of this.#unsupported.splice(0)) this.#reject(request, 'oldMember');
+    if (this.#raft.role === 'leader') this.#processQueue(machine);
+    const { configuration } = this.#raft;
+    if (configuration !== this.#latest || machine.configuration !== this.#appliedBytes) {
+      this.#updatePeers();
+      this.#latest = configuration;
+      this.#appliedBytes = machine.configuration;
+    }
+  }
+
+  /** Responds to the client that requested an applied configuration entry, if it is local. */
+  onEntryApplied({ payload }: Entry, revision: number): void {
+    const origin = decodeMembership(payload)?.change?.origin;
+    if (origin !== undefined) {
+      this.#proposals.resolve(origin, { ok: true, revision, result: { type: 'done', touched: 1 } });
+    }
+  }
+
+  #processQueue(machine: StateMachine): void {
+    const { authorizer } = machine;
+    if (this.#queue.length === 0 && !this.#applied?.change?.autoPromote.length) return;
+    const { term } = this.#raft;
+    if (this.#queue.some((request) => request.term !== term)) this.#queue = [];
+    for (const request of this.#queue.splice(queuedMax)) this.#reject(request, 'overloaded');
+    for (const request of this.#queue.filter(({ caller }) => authorizer.checkRoot(caller) !== undefined)) {
+      this.#reject(request, 'permissionDenied');
+    }
+    this.#queue = this.#queue.filter(({ caller }) => authorizer.checkRoot(caller) === undefined);
+    const status = this.#raft.status();
+    const latest = status.membership ?? this.#applied;
+    if (!status.canChangeConfiguration || status.leadTransferee !== NO_MEMBER || latest === undefined) return;
+    const context = this.#changeContext(status, machine);
+    const promotion = nextAutoPromotion(latest, context);
+    if (promotion !== undefined) {
+      this.#propose(applyConfChange(latest, promotion, context, { member: this.#raft.id, boot: 0, seq: 0 }));
+    } else {
+      this.#proposeNext(latest, context);
+    }
+  }
+
+  /** Rejects invalid requests until one is proposed or has to wait. */
+  #proposeNext(latest: Membership, context: ChangeContext): void {
+    for (let request = this.#queue[0]; request !== undefined; request = this.#queue[0]) {
+      const { change, origin } = request;
+      const changed = applyConfChange(latest, change, context, origin);
+      const format = typeof changed === 'string' ? membershipDataFormat : dataFormatOfMembership(changed);
+      const next = latest.members.some(({ id }) => this.#lacksFormat(id, format)) ? 'oldMember' : changed;
+      // A new leader does not yet know which followers are healthy.
+      if (next === 'unhealthy' && this.#raft.status().followers.some(({ isHealthUnknown }) => isHealthUnknown)) return;
+      if (typeof next === 'string') this.#reject(request, next);
+      else if (change.action === 'remove' && change.member === this.#raft.id) {
+        if (!request.transferAttempted && this.#raft.transferLeader(NO_MEMBER)) {
+          request.transferAttempted = true;
+          return;
+        }
+        this.#reject(request, 'unhealthy');
+      } else {
+        if (this.#propose(next)) this.#queue.shift();
+        return;
+      }
+      this.#queue.shift();
+    }
+  }
+
+  #propose(next: Membership | ChangeRejection): boolean {
+    if (typeof next === 'string') return false;
+    return this.#raft.propose('configuration', encodeMembership(next)).type === 'accepted';
+  }
+
+  #reject({ origin, term }: Pick<ChangeRequest, 'origin' | 'term'>, reason: ChangeRejection | 'overloaded'): void {
+    const { member: to, boot, seq } = origin;
+    const from = this.#raft.id;
+    if (to === from) this.#proposals.reject([seq], term, reason);
+    else this.#peers.send(to, { type: 'forwardRejection', from, to, term, boot, reason, seqs: [seq] });
+  }
+
+  #changeContext({ followers }: RaftStatus, machine: StateMachine): ChangeContext {
+    const byId = new Map(followers.map((follower) => [follower.member, follower]));
+    const isHealthy = (id: MemberId): boolean => byId.get(id)?.isHealthy === true;
+    return {
+      leader: this.#raft.id,
+      isHealthy,
+      isStable: (id) => isHealthy(id) && this.#peers.isSteady?.(id) !== false,
+      isInSync: (id) => byId.get(id)?.isInSync === true,
+      learnersMax: this.#options.learnersMax ?? 1,
+      nameOf: this.#options.hasClusterFile === true ? (member) => memberName(machine, member) : undefined,
+    };
+  }
+
+  #lacksFormat(member: MemberId, format: number): boolean {
+    return (this.#peers.supportedFormat?.(member) ?? format) < format;
+  }
+
+  /**
+   * Passes the union of the applied and the latest membership to the transport. An unapplied removal may still be
+   * truncated, and a quorum may need members whose addition is not applied yet. If both are unknown, the transport
+   * keeps its initial list.
+   */
+  #updatePeers(): void {
+    const members = new Map(this.#applied?.members.map((member) => [member.id, member]));
+    const latest = this.#raft.status().membership ?? this.#applied;
+    for (const member of latest?.members ?? []) members.set(member.id, member);
+    if (members.size > 0) this.#peers.configure?.([...members.values()], membershipVersion(latest));
+  }
+}

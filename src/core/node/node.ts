@@ -1,0 +1,517 @@
+/**
+ * The node is one cluster member without its I/O. It connects Raft, the state machine and the lessor, as `EtcdServer`
+ * does in etcd.
+ *
+ * It is deterministic. Requests, messages and I/O completions enter as an `Input`, disk writes and messages leave
+ * through `Ports`, and the host passes in the time. The server, the simulator and the tests therefore run the same
+ * code. A client's response goes to the callback in its input, and reads use `machine` directly.
+ *
+ * The host calls `turn` whenever the node asks for it. These calls form the *Raft loop*, which is distinct from
+ * Node.js's event loop. A *turn* is one synchronous iteration of the Raft loop:
+ *
+ * 1. Handle queued inputs: ticks, peer messages, client requests and I/O completions.
+ * 2. Request one quorum round for all new reads and lease renewals that need one.
+ * 3. Propose the waiting commands, or forward them to the leader. The leader first proposes its own, such as lease
+ *    expiry.
+ * 4. Process Raft's `Ready`: send messages and start a WAL write.
+ * 5. Apply committed entries, and respond to the clients that wait for them.
+ * 6. Flush the applied state to the backend if that is due.
+ *
+ * The work per turn is bounded. A large command is applied in steps over many turns, during which only Raft traffic and
+ * lease renewals are served (L19).
+ *
+ * Every write, such as a lease grant, passes through these methods:
+ *
+ * 1. `#admitCommand` queues it in `Proposals`, where it waits for its outcome.
+ * 2. `#submit` has `Proposer` append it to the Raft log. A follower forwards it instead, and the leader receives it in
+ *    `#handleDecoded`.
+ * 3. `#processReady` sends the entry to the followers and to the WAL.
+ * 4. `#applyEntry` runs the committed entry through the state machine, and responds to the client.
+ * 5. `#finishTurn` has `BackendWriter` store the changes.
+ *
+ * The subfolders:
+ *
+ * - `requests/`: the pending requests of this member's clients.
+ * - `leader/`: work that only the leader does, including driving the primary lessor.
+ * - `corruption/`: detection and repair of diverged state.
+ * - `health/`: detection of slow disks and partial network failures.
+ * - `space/`: the quota, and the reactions to a full disk or low memory.
+ */
+
+import { unreachable } from '../../base/assert.ts';
+import { Prng } from '../../base/prng.ts';
+import type { Steps } from '../../base/steps.ts';
+import { LessorClock } from '../lessor/primary/clock.ts';
+import type { PrimaryStats } from '../lessor/primary/primary.ts';
+import type { ActiveTime, LeaseTime } from '../lessor/primary/time.ts';
+import type { Entry, Index, Term } from '../raft/entry.ts';
+import { Raft } from '../raft/raft.ts';
+import type { RaftStatus } from '../raft/status.ts';
+import type { Ready } from '../raft/types.ts';
+import { StateMachine } from '../state/state-machine.ts';
+import { WatchHub } from '../state/watch/hub.ts';
+import type { Command } from '../store/commands/command.ts';
+import { rewrittenBytes } from '../store/quota.ts';
+import { Applier } from './applier.ts';
+import { BackendWriter } from './backend-writer.ts';
+import { CommandDecoder, type DecodedMessage } from './command-decoder.ts';
+import { CorruptionChecker } from './corruption/checker.ts';
+import { Health } from './health/health.ts';
+import type { Input } from './input.ts';
+import { InputQueue } from './input-queue.ts';
+import { LeaderTasks } from './leader/leader-tasks.ts';
+import { LeaseResponder } from './leader/lease-responder.ts';
+import { LeaseHistory } from './lease-history.ts';
+import type { NodeInitialState, NodeOptions } from './options.ts';
+import { isDigestMessage, type PeerMessage } from './peer-message.ts';
+import type { Ports } from './ports.ts';
+import { Proposer } from './proposer.ts';
+import { ClientRequests } from './requests/client-requests.ts';
+import { SnapshotInstaller } from './snapshot-installer.ts';
+import { Space } from './space/space.ts';
+
+/** For Maintenance.Status, metrics, health checks and the simulator's traces. */
+export interface NodeStatus {
+  readonly raft: RaftStatus;
+  readonly appliedIndex: Index;
+  readonly backendIndex: Index;
+  /** Whether extra log entries are retained for members that lag or are loading a snapshot. */
+  readonly retainsLog: boolean;
+  readonly revision: number;
+  readonly leases: number;
+  readonly keys: number;
+  readonly sizeBytes: number;
+  /** Requests of this member's clients that wait for an outcome. */
+  readonly waiting: number;
+  readonly isPrimary: boolean;
+  readonly primary: PrimaryStats;
+  /** The total duration of this process's stalls. */
+  readonly stalledMs: number;
+  /** The elapsed and remaining time of a freeze. Both are 0 without one. */
+  readonly frozenForMs: number;
+  readonly frozenLeftMs: number;
+}
+
+export class Node {
+  readonly options: NodeOptions;
+  readonly raft: Raft;
+  readonly watchHub: WatchHub;
+  readonly #ports: Ports;
+  readonly #clock = new LessorClock();
+  readonly #clients: ClientRequests;
+  readonly #backendWriter: BackendWriter;
+  readonly #installer: SnapshotInstaller;
+  readonly #proposer: Proposer;
+  readonly #leaseResponder: LeaseResponder;
+  readonly #decoder = new CommandDecoder(
+    (key) => this.#machine.valueBytes(key),
+    (from, reason) => this.raft.reportInvalid('malformed', from, reason),
+  );
+  readonly #applier: Applier;
+  readonly corruptionChecker: CorruptionChecker;
+  readonly health: Health;
+  readonly space: Space;
+  readonly leaseHistory = new LeaseHistory();
+  #leaderTasks: LeaderTasks;
+  #machine: StateMachine;
+  readonly queue = new InputQueue();
+  #isTurnRequested = false;
+  #ticks = 0;
+
+  constructor(options: NodeOptions, restored: NodeInitialState, ports: Ports) {
+    this.options = options;
+    this.#ports = ports;
+    const prng = new Prng(options.seed, 'raft');
+    const raft = new Raft(
+      {
+        ...options,
+        id: options.member,
+        heartbeatTicks: 1,
+        random: () => prng.unit(),
+        readsDurableIndex: (member) => ports.peers.readsDurableIndex?.(member) === true,
+      },
+      restored.raft,
+    );
+    this.raft = raft;
+    this.#applier = new Applier((entry) => this.#applyEntry(entry), options);
+    this.#machine = this.#applier.attach(restored.machine);
+    this.watchHub = new WatchHub(this.#machine.history);
+    if (options.steps !== undefined) this.watchHub.scansPerStep = options.steps.size;
+    this.#clients = new ClientRequests(options, this.electionTimeoutMs);
+    this.#backendWriter = new BackendWriter(raft, ports, this.#machine.appliedIndex, options.logTrailingEntriesMax);
+    this.#installer = new SnapshotInstaller(raft, ports, Number(BigInt.asUintN(32, options.seed)));
+    this.#leaseResponder = new LeaseResponder(options, this.#clients.leaseQueries, ports.peers);
+    this.#proposer = new Proposer(options, raft, ports, this.#clients);
+    this.corruptionChecker = new CorruptionChecker(
+      raft,
+      ports,
+      this.#clients,
+      this.#backendWriter,
+      options.memoryCheck,
+    );
+    if (restored.raft.needsSnapshot) this.corruptionChecker.suspend('noLeader');
+    if (restored.hasDiverged === true) this.corruptionChecker.halt();
+    this.health = new Health(options, raft, ports, this.#clock, () => ({
+      appliedTerm: this.#machine.appliedTerm,
+      space: this.space.status,
+    }));
+    this.space = new Space(options, raft, ports, this.health, () => this.#machine);
+    this.#leaderTasks = this.#createLeaderTasks();
+  }
+
+  /** The applied state, for reads between turns. An installed snapshot replaces it: do not keep a reference. */
+  get machine(): StateMachine {
+    return this.#machine;
+  }
+
+  get electionTimeoutMs(): number {
+    return this.options.electionTicks * this.options.ticksPerRaftTick * this.options.tickMs;
+  }
+
+  /** Queues an input and requests a turn. */
+  enqueue(input: Input): void {
+    this.queue.push(input);
+    this.#wake();
+  }
+
+  /** The number of queued inputs, which `TurnLoop` uses to detect load. */
+  get queued(): number {
+    return this.queue.length;
+  }
+
+  /** Whether a `localBarrier` input may soon lead to a newer state. That is not so during a long command. */
+  get mayApplySoon(): boolean {
+    if (this.#applier.busy) return false;
+    return this.#machine.appliedIndex < this.raft.expectedCommit || this.queue.hasMoreThanTicks;
+  }
+
+  /** Whether this member is shutting down or has no valid state. */
+  get rejectsClients(): boolean {
+    return this.#clients.rejectReason !== undefined;
+  }
+
+  /** Runs one turn. `monoMs` is the host's monotonic clock, which may stop but never goes back. */
+  turn(monoMs: number): void {
+    const { busy } = this.#applier;
+    const nowMs = this.#clock.advance(monoMs, this.#machine.scalars.get('frozenMs'));
+    this.#isTurnRequested = false;
+    this.leaseHistory.monoMs = monoMs;
+    if (this.#decoder.hasPending) this.#handleDecoded(this.#decoder.decode());
+    for (const input of busy ? this.queue.takeStateless() : this.queue.take()) this.#handleInput(input, nowMs);
+    this.corruptionChecker.handleInvalidMessages(nowMs);
+    this.#syncLeadership(nowMs);
+    this.#leaderTasks.continuePromotion();
+    this.#clients.requestRound(this.raft, this.#leaderTasks, nowMs);
+    if (busy) this.#leaderTasks.primary.findDueLeases(this.#clock.dueMs);
+    if (busy) this.#proposer.submitForRenewals(this.#leaderTasks, nowMs);
+    else this.#submit(nowMs);
+    const ready = this.raft.takeReady(!busy);
+    if (ready !== undefined) this.#processReady(ready, nowMs);
+    this.#applier.run(this.#ports);
+    this.#respondToLeaseQueries(nowMs);
+    const didApply = busy || (ready !== undefined && ready.committed.length > 0);
+    if (this.#applier.busy) this.#wake();
+    else this.#finishTurn(didApply, nowMs);
+  }
+
+  /** Queues a client's command, unless this member rejects all requests. */
+  #admitCommand({ command, caller, timeoutMs, reply }: Extract<Input, { type: 'propose' }>, nowMs: ActiveTime): void {
+    const machine = this.#machine;
+    const { proposals, rejectReason } = this.#clients;
+    if (rejectReason !== undefined) reply({ type: 'unavailable', reason: rejectReason });
+    else {
+      const identity = machine.authorizer.proposalCaller(caller);
+      proposals.submit(command, timeoutMs, reply, nowMs, identity, rewrittenBytes(command, machine.valueBytes));
+    }
+  }
+
+  /** Proposes the waiting commands, or forwards them to the leader. */
+  #submit(nowMs: ActiveTime): void {
+    const { leaderTerm, hasLatestState } = this.#leaderTasks;
+    if (leaderTerm === undefined) this.#proposer.forward(nowMs);
+    else {
+      this.#clients.proposals.checkSpace(leaderTerm, (command) => this.space.admit(command, hasLatestState));
+      this.#proposer.propose(leaderTerm, this.#leaderTasks, nowMs);
+      // The leader checks the quota, so it must not learn of a delete after the client does.
+      if (this.space.isNearQuota) this.raft.requireLeaderCommit();
+    }
+    this.#proposer.membershipChanges.advance(this.#machine);
+    // Installing a snapshot requires that no WAL write is in flight. Under steady load, that holds only here, before
+    // `takeReady`.
+    this.#installer.proceed(this.#machine, this.#backendWriter.writing);
+  }
+
+  /** Sends Raft's messages and snapshots, starts its WAL write, confirms reads and queues the committed entries. */
+  #processReady(ready: Ready, nowMs: ActiveTime): void {
+    for (const message of ready.messages) {
+      if (message.type === 'timeoutNow') this.#leaderTasks.sendTtls(message.to, this.#ports);
+      this.#ports.peers.send(message.to, message);
+    }
+    if (ready.write !== undefined) {
+      this.health.wal.writeStarted(nowMs);
+      this.#ports.wal.write(ready.write);
+    }
+    if (ready.roundsLost) this.#clients.reads.onRoundsLost(nowMs);
+    if (ready.readState !== undefined) {
+      const { upTo, index } = ready.readState;
+      this.#clients.reads.confirmRound(ready.readState);
+      if (this.#leaderTasks.leaderTerm !== undefined) this.#leaderTasks.primary.confirmRound(upTo, index);
+    }
+    if (ready.committed.length > 0) this.#applier.add(ready.committed);
+    for (const member of ready.snapshotsWanted) {
+      this.#backendWriter.sendSnapshot(member, this.corruptionChecker.maySendSnapshot(nowMs));
+    }
+  }
+
+  /** Applies one entry, possibly over several turns, then responds to its clients and wakes the watchers. */
+  *#applyEntry(entry: Entry): Steps<void> {
+    const machine = this.#machine;
+    const leaderTasks = this.#leaderTasks;
+    const { proposals } = this.#clients;
+    const termBefore = machine.appliedTerm;
+    const startMs = this.#clock.nowMs;
+    const decoded = this.#decoder.takeCached(entry);
+    const applied = yield* machine.applyInSteps(entry, leaderTasks.observer, decoded);
+    const { nowMs } = this.#clock;
+    this.options.observe?.(entry, applied);
+    this.corruptionChecker.onEntryApplied(machine);
+    if (entry.term > termBefore) proposals.onTermApplied(entry.term, nowMs);
+    for (const { origin, command, outcome } of applied) {
+      leaderTasks.onCommandApplied(command, outcome.ok && nowMs > startMs);
+      this.#proposer.onCommandApplied(origin);
+      proposals.resolve(origin, outcome);
+      if (outcome.ok) this.space.onCommandApplied(command);
+    }
+    if (entry.kind === 'configuration') this.#proposer.membershipChanges.onEntryApplied(entry, machine.revision);
+    leaderTasks.finishEntryAndMaybePromote(entry, termBefore);
+    yield* this.watchHub.advanceInSteps();
+  }
+
+  /** Ends a turn that left no entry partly applied: completes reads, flushes the backend and schedules the next. */
+  #finishTurn(didApply: boolean, nowMs: ActiveTime): void {
+    this.#clients.onApplied(this.#machine, this.#backendWriter.backendIndex);
+    this.#proposer.finishTurn(nowMs);
+    if (!this.#installer.installing) this.#backendWriter.flush(this.#machine, nowMs, this.space.local.isDiskLow);
+    if (this.#backendWriter.writing) this.health.backend.writeStarted(nowMs);
+    const hasInput = this.queue.length > 0 || this.#decoder.hasPending || this.#installer.loading;
+    if (hasInput || this.#leaderTasks.hasPendingWork || (didApply && this.#hasUnblockedWork())) this.#wake();
+    else this.#leaderTasks.scheduleWake(this.#ports);
+  }
+
+  /** Whether applying entries may have unblocked proposals, leader tasks or further entries. */
+  #hasUnblockedWork(): boolean {
+    return this.#proposer.waiting > 0 || this.#leaderTasks.needsTurn || this.raft.hasCommitted;
+  }
+
+  /** The term in which this member is the primary lessor, or undefined (L3). */
+  get primaryTerm(): Term | undefined {
+    return this.#leaderTasks.primary.term;
+  }
+
+  /** Returns the deadline of the lease in `slot` or 0 if it is unknown. Only the primary knows deadlines. */
+  deadlineMsOf(slot: number): LeaseTime {
+    return this.#leaderTasks.primary.deadlineMsOf(slot);
+  }
+
+  status(): NodeStatus {
+    const { appliedIndex, revision, lessor, keyCount, sizeBytes } = this.#machine;
+    return {
+      raft: this.raft.status(),
+      appliedIndex,
+      backendIndex: this.#backendWriter.backendIndex,
+      retainsLog: this.#backendWriter.retainsLog,
+      revision,
+      leases: lessor.count,
+      keys: keyCount,
+      sizeBytes,
+      waiting: this.#clients.proposals.count,
+      isPrimary: this.primaryTerm !== undefined,
+      primary: this.#leaderTasks.primary.stats(),
+      stalledMs: this.#clock.stalledMs,
+      frozenForMs: this.#clock.frozenForMs,
+      frozenLeftMs: this.#clock.frozenLeftMs,
+    };
+  }
+
+  #wake(): void {
+    if (this.#isTurnRequested) return;
+    this.#isTurnRequested = true;
+    this.#ports.wake();
+  }
+
+  #handleInput(input: Input, nowMs: ActiveTime): void {
+    switch (input.type) {
+      case 'tick':
+        this.#tick(nowMs);
+        break;
+      case 'message':
+        this.#handleMessage(input.message, nowMs);
+        break;
+      case 'linkLost':
+        this.raft.reportUnreachable(input.member);
+        break;
+      case 'propose':
+        this.#admitCommand(input, nowMs);
+        break;
+      case 'barrier':
+      case 'leaseQuery':
+      case 'leaseQueries':
+      case 'awaitCompaction':
+        this.#clients.submit(input, nowMs);
+        break;
+      case 'localBarrier':
+        this.#clients.reads.waitForIndex(this.raft.expectedCommit, this.raft.term, input, nowMs);
+        break;
+      case 'persisted':
+        this.raft.persisted();
+        this.health.wal.writeFinished(nowMs);
+        break;
+      case 'backendWritten':
+        this.health.backend.writeFinished(nowMs);
+        this.#backendWriter.onWritten(input.appliedIndex, this.space.local.isDiskLow);
+        break;
+      case 'snapshotSent':
+        this.#backendWriter.onSnapshotSent(input.to, input.index, input.ok);
+        if (input.damaged === true) this.corruptionChecker.scheduleMemoryCheck();
+        break;
+      case 'snapshotStaged':
+        if (input.lacksMemory === true) this.#dropStateForSnapshot(input.header.meta.index, nowMs);
+        this.#installer.beginLoad(input.header, input.records);
+        break;
+      case 'snapshotRead':
+        // This input only triggers a turn, in which the installer continues.
+        break;
+      case 'snapshotInstalled':
+        this.#finishInstall(nowMs);
+        break;
+      case 'diskSpace':
+        this.space.onSpaceReport(input, nowMs);
+        break;
+      case 'flushBackend':
+        this.#backendWriter.waitForIndex(this.#machine.appliedIndex, input.reply);
+        break;
+      case 'transfer':
+        input.reply(this.raft.transferLeader(input.target));
+        break;
+      case 'claim':
+        input.reply(this.#proposer.membershipChanges.claim(input.claim, this.#machine));
+        break;
+      case 'stop':
+        this.#clients.rejectAll('stopped');
+        break;
+      default:
+        unreachable(input);
+    }
+  }
+
+  #handleMessage(message: PeerMessage, nowMs: ActiveTime): void {
+    if (!this.health.admit(message)) return;
+    switch (message.type) {
+      case 'health':
+        this.health.receive(message, this.#applier.busy);
+        this.space.onHealthReport(message);
+        break;
+      case 'append':
+      case 'forwardCommands':
+        this.#handleDecoded(this.#decoder.decode(message));
+        break;
+      case 'forwardQueries':
+        // The sender authorizes its queries, but may have missed that authentication was enabled (A1).
+        if (this.#machine.users.enabled && this.raft.isReplicationPaused(message.from)) break;
+        this.#syncLeadership(nowMs);
+        this.#leaderTasks.receiveQueries(message, this.#ports);
+        break;
+      case 'forwardRejection':
+      case 'forwardReplies':
+        this.#clients.handleLeaderResponse(message, nowMs);
+        break;
+      case 'ttlTransfer':
+        this.#leaderTasks.receiveTtls(message);
+        break;
+      default:
+        if (isDigestMessage(message)) this.corruptionChecker.receive(message, this.#machine);
+        else this.raft.step(message);
+    }
+  }
+
+  /** Passes appends to Raft, and queues the commands that followers have forwarded. */
+  #handleDecoded(messages: readonly DecodedMessage[]): void {
+    for (const { message, commands } of messages) {
+      if (message.type === 'append') this.raft.step(message);
+      else if (!this.rejectsClients) {
+        const { leaderTerm, hasLatestState } = this.#leaderTasks;
+        const noSpace = (command: Command): boolean => !this.space.admit(command, hasLatestState);
+        for (const rejection of this.#proposer.forwards.accept(message, this.raft.id, leaderTerm, noSpace, commands)) {
+          this.#ports.peers.send(message.from, rejection);
+        }
+      }
+    }
+  }
+
+  #tick(nowMs: ActiveTime): void {
+    this.health.tick(this.#applier.busy);
+    if (++this.#ticks % this.options.ticksPerRaftTick !== 0) return;
+    this.raft.tick();
+    this.space.tick(nowMs);
+    if (this.health.isCutOff) this.#clients.failWhileCutOff(this.health.cutOffMs, nowMs);
+    if (!this.#applier.busy) this.corruptionChecker.tick(this.#machine, nowMs);
+    const blockedMs = this.#applier.tick(nowMs);
+    if (blockedMs > 0) this.#clients.extendDeadlines(blockedMs);
+    this.#clients.expire(nowMs, this.raft, this.#machine);
+  }
+
+  /** Reacts to a change of role, term or leader: demotes the primary and redirects lease queries. */
+  #syncLeadership(nowMs: ActiveTime): void {
+    this.#syncRole(nowMs);
+    if (this.#leaderTasks.leaderTerm === undefined) this.#proposer.forwards.clear();
+    if (this.#clients.syncLeader(this.raft, nowMs)) this.#proposer.forwards.clear();
+  }
+
+  /** Demotes the primary if leadership was lost, and has the queries that waited for it retried. */
+  #syncRole(nowMs: ActiveTime): void {
+    this.#leaseResponder.sendUnavailable(this.#leaderTasks.syncRole(), this.raft.term, nowMs);
+  }
+
+  /** Sends the primary's responses, checking role and term immediately before. An entry may be partly applied (L19). */
+  #respondToLeaseQueries(nowMs: ActiveTime): void {
+    this.#syncRole(nowMs);
+    this.#leaderTasks.appliedTo(this.#machine.appliedIndex);
+    this.#leaseResponder.send(this.#leaderTasks.takeResponses(), this.raft.term);
+  }
+
+  /** Switches to an installed snapshot (R11). Skipped commands have unknown outcomes. Watchers keep their revision. */
+  #finishInstall(nowMs: ActiveTime): void {
+    const machine = this.#installer.finishInstall();
+    this.#backendWriter.onSnapshotInstalled(machine.appliedIndex);
+    this.#clients.proposals.onSnapshotInstalled();
+    this.#replaceMachine(machine, nowMs);
+    this.corruptionChecker.onSnapshotInstalled(machine);
+  }
+
+  /** Frees the state because memory cannot also hold the snapshot. Clients are rejected until it is installed. */
+  #dropStateForSnapshot(index: Index, nowMs: ActiveTime): void {
+    if (this.raft.role === 'leader' || this.raft.isHalted || index <= this.raft.commit) return;
+    this.corruptionChecker.suspend('noLeader');
+    this.#replaceMachine(new StateMachine(), nowMs);
+  }
+
+  #replaceMachine(machine: StateMachine, nowMs: ActiveTime): void {
+    this.#machine = this.#applier.attach(machine);
+    this.#syncRole(nowMs);
+    this.#leaderTasks = this.#createLeaderTasks();
+    this.watchHub.replaceHistory(machine.history, this.corruptionChecker.suspendReason !== undefined);
+  }
+
+  #createLeaderTasks(): LeaderTasks {
+    const { options, raft, electionTimeoutMs, leaseHistory } = this;
+    return new LeaderTasks(
+      options,
+      raft,
+      this.#machine,
+      electionTimeoutMs,
+      this.#clock,
+      leaseHistory,
+      this.space.historyLimit,
+    );
+  }
+}

@@ -1,0 +1,191 @@
+/**
+ * Batches the waiting requests once per turn. The leader packs commands into log entries and proposes them. A follower
+ * forwards commands and lease queries to the leader.
+ * Invariants: L4 (timely expiry), L19 (unrelated entries never delay renewals).
+ */
+
+import { entryPayloadBytesMax, leaderEntryBytesMax } from '../../base/limits.ts';
+import type { ActiveTime } from '../lessor/primary/time.ts';
+import { type MemberId, NO_MEMBER, type Term } from '../raft/entry.ts';
+import { isMember } from '../raft/quorum.ts';
+import type { Raft } from '../raft/raft.ts';
+import { encodeCommand, packCommands } from '../store/commands/codec.ts';
+import type { Command, Origin } from '../store/commands/command.ts';
+import { ForwardQueue, type OutgoingCommand } from './leader/forward-queue.ts';
+import { GroupCommit } from './leader/group-commit.ts';
+import type { LeaderTasks } from './leader/leader-tasks.ts';
+import { MembershipChanges } from './leader/membership-changes.ts';
+import type { NodeOptions } from './options.ts';
+import type { Ports } from './ports.ts';
+import type { ClientRequests } from './requests/client-requests.ts';
+import type { LeaseQueries } from './requests/lease-queries.ts';
+import type { Proposal, Proposals } from './requests/proposals.ts';
+
+/** The limit per turn, separately for forwarded and local commands, because each byte is copied several times. */
+const packedBytesPerTurnMax = entryPayloadBytesMax / 2;
+/**
+ * The primary proposes no client command while more committed entries than this wait to be applied. The clients of
+ * faster followers would otherwise extend that backlog without limit, and every expiry waits for it (L4).
+ */
+const applyBacklogEntriesMax = 4;
+/**
+ * The commands that a follower may commit before the leader. The others, such as changes to alarms and permissions,
+ * affect how the leader treats the client's next request (docs/decisions/0066).
+ */
+const followerCommitTypes: ReadonlySet<Command['type']> = new Set([
+  'put',
+  'deleteRange',
+  'txn',
+  'grant',
+  'revoke',
+  'expire',
+  'checkpoint',
+  'clear',
+  'sweep',
+]);
+
+export class Proposer {
+  readonly #member: MemberId;
+  readonly #boot: number;
+  readonly #raft: Raft;
+  readonly #ports: Ports;
+  /** The last batch number. It increases within a boot, so the leader can detect duplicates. */
+  #batch = 0;
+  /** Clients' commands applied in this turn. */
+  #appliedCommands = 0;
+  readonly #groupCommit: GroupCommit;
+  readonly membershipChanges: MembershipChanges;
+  readonly #proposals: Proposals;
+  readonly #leaseQueries: LeaseQueries;
+  /** The commands that followers have forwarded to this leader. */
+  readonly forwards = new ForwardQueue((member) => isMember(this.#raft.configuration, member));
+
+  constructor(options: NodeOptions, raft: Raft, ports: Ports, { proposals, leaseQueries }: ClientRequests) {
+    this.#member = options.member;
+    this.#boot = options.boot;
+    this.#raft = raft;
+    this.#ports = ports;
+    this.#proposals = proposals;
+    this.#leaseQueries = leaseQueries;
+    this.#groupCommit = new GroupCommit(ports);
+    this.membershipChanges = new MembershipChanges(raft, ports.peers, proposals, options);
+  }
+
+  /** The number of client commands that have yet to be proposed or forwarded. */
+  get waiting(): number {
+    return this.forwards.queued().length + this.#proposals.unsent().length;
+  }
+
+  /**
+   * Proposes the leader's own commands, then the forwarded ones, then those of local clients. Clients' commands enter
+   * the log only here, so none gets ahead of an expiry that fell due during a long command, or takes the room that a
+   * refused one needs (L4).
+   */
+  propose(leaderTerm: Term, leaderTasks: LeaderTasks, nowMs: ActiveTime): void {
+    if (!this.#proposeLeaderCommands(leaderTasks.decide(this.#ports.peers), leaderTasks)) return;
+    if (leaderTasks.primary.term === leaderTerm && this.#raft.applyBacklog > applyBacklogEntriesMax) return;
+    if (leaderTasks.awaitsCompaction) return;
+    const { forwards, waiting } = this;
+    if (waiting > 0 && this.#groupCommit.shouldPropose(waiting, nowMs)) {
+      forwards.dequeue(this.#proposeAll(forwards.queued(), leaderTasks));
+      this.#proposals.markSent(this.#proposeAll(this.#proposals.unsent(), leaderTasks), leaderTerm);
+    }
+  }
+
+  /**
+   * Sends only what renewals need while an entry is applied in part: a leader's clears, or a follower's queries (L19).
+   */
+  submitForRenewals(leaderTasks: LeaderTasks, nowMs: ActiveTime): void {
+    if (leaderTasks.leaderTerm === undefined) this.#forwardQueries(nowMs);
+    else this.#proposeLeaderCommands(leaderTasks.primary.decideClears(), leaderTasks);
+  }
+
+  /** Returns whether all were proposed. */
+  #proposeLeaderCommands(commands: readonly Command[], leaderTasks: LeaderTasks): boolean {
+    const origin = { member: this.#member, boot: this.#boot, seq: 0 };
+    const items = commands.map((command) => ({
+      command,
+      encoded: encodeCommand({ origin, command, caller: leaderTasks.callerOf(command) }),
+    }));
+    const proposed = this.#proposeAll(items, leaderTasks, leaderEntryBytesMax);
+    for (const { command } of items.slice(proposed)) leaderTasks.onProposalDropped(command);
+    return proposed === items.length;
+  }
+
+  /** Counts an applied client command for `GroupCommit`. The leader's own commands have sequence number 0. */
+  onCommandApplied({ seq }: Origin): void {
+    if (seq !== 0) this.#appliedCommands++;
+  }
+
+  finishTurn(nowMs: ActiveTime): void {
+    if (this.#appliedCommands === 0) return;
+    this.#groupCommit.onResponded(this.#appliedCommands, this.waiting, nowMs);
+    this.#appliedCommands = 0;
+  }
+
+  /** Forwards a follower's requests: the turn's commands in as few messages as possible, all queries in another. */
+  forward(nowMs: ActiveTime): void {
+    const to = this.#raft.leader;
+    if (to === NO_MEMBER) return;
+    const envelope = { from: this.#member, to, term: this.#raft.term, boot: this.#boot };
+    while (this.#proposals.unsent().length > 0) {
+      const batch = this.#nextBatch(this.#proposals.unsent(), 0, entryPayloadBytesMax);
+      const commands = batch.map(({ encoded }) => encoded);
+      this.#ports.peers.send(to, { type: 'forwardCommands', ...envelope, batch: ++this.#batch, commands });
+      this.#proposals.markSent(batch.length, envelope.term);
+      this.membershipChanges.onForwarded(batch[0] as Proposal, to);
+    }
+    this.#forwardQueries(nowMs);
+  }
+
+  #forwardQueries(nowMs: ActiveTime): void {
+    const { leader: to, term } = this.#raft;
+    if (to === NO_MEMBER || this.#leaseQueries.unsentCount === 0) return;
+    const queries = this.#leaseQueries.takeUnsent(term, nowMs);
+    if (queries.length === 0) return;
+    this.#ports.peers.send(to, { type: 'forwardQueries', from: this.#member, to, term, boot: this.#boot, queries });
+  }
+
+  /** Proposes commands up to the turn's limit, in entries of at most `bytesMax`. Returns how many it consumed. */
+  #proposeAll(items: readonly OutgoingCommand[], leaderTasks: LeaderTasks, bytesMax = entryPayloadBytesMax): number {
+    let consumed = 0;
+    for (let packedBytes = 0; consumed < items.length; ) {
+      if (packedBytes >= packedBytesPerTurnMax) {
+        this.#ports.wakeIn(0);
+        break;
+      }
+      const { command: first, encoded } = items[consumed] as OutgoingCommand;
+      if (first.type === 'changeMember') this.membershipChanges.enqueue(first, encoded);
+      if (first.type === 'changeMember' || this.membershipChanges.rejectIfUnsupported(first, encoded)) {
+        consumed++;
+        continue;
+      }
+      const batch = this.#nextBatch(items, consumed, bytesMax);
+      const payload = packCommands(batch.map((item) => item.encoded));
+      if (this.#raft.propose('commands', payload).type !== 'accepted') break;
+      packedBytes += payload.length;
+      for (const { command } of batch) {
+        leaderTasks.onProposed(command);
+        if (!followerCommitTypes.has(command.type)) this.#raft.requireLeaderCommit();
+      }
+      consumed += batch.length;
+    }
+    return consumed;
+  }
+
+  /**
+   * Returns as many items as fit in one entry or message, and at least one. Stops before an item that an older release
+   * may not decode.
+   */
+  #nextBatch<T extends OutgoingCommand>(items: readonly T[], start: number, bytesMax: number): readonly T[] {
+    let bytes = 0;
+    let end = start;
+    while (end < items.length) {
+      const { command, encoded } = items[end] as T;
+      bytes += encoded.length;
+      if (end > start && (bytes > bytesMax || this.membershipChanges.needsFormatCheck(command))) break;
+      end++;
+    }
+    return items.slice(start, end);
+  }
+}

@@ -1,0 +1,185 @@
+/**
+ * Tracks the renewals and time-to-live queries of this member's clients until the leader responds. They change no
+ * replicated state, so they are safely resent after a change of leader or term, and a renewed TTL then starts when the
+ * resent query arrives.
+ * Invariants: V3 (every call ends).
+ */
+
+import { AscendingMap } from '../../../base/collections/ascending-map.ts';
+import { waitingRequestsMax } from '../../../base/limits.ts';
+import type { LeaseResponse } from '../../lessor/primary/primary.ts';
+import { type ActiveTime, addMs } from '../../lessor/primary/time.ts';
+import type { Term } from '../../raft/entry.ts';
+import type { LeaseId } from '../../store/commands/command.ts';
+import type { PeerQuery, PeerResponse } from '../peer-message.ts';
+import { ClientLeaseQuery, type LeaseQueryBatch } from './lease-query.ts';
+import type { ClientLeaseResponse, RejectReason } from './response.ts';
+
+/** Above this number of pending queries, a late response is more likely due to load than to loss. */
+const lightLoadQueriesMax = 256;
+
+export class LeaseQueries {
+  readonly #electionTimeoutMs: number;
+  readonly #pending = new AscendingMap<ClientLeaseQuery>();
+  #unsent: ClientLeaseQuery[] = [];
+  /**
+   * Queries rejected by a member that is not the leader. They are retried at the next tick or leader change, because
+   * immediate retries could loop forever.
+   */
+  #rejected: ClientLeaseQuery[] = [];
+  #seq = 0;
+
+  constructor(electionTimeoutMs: number) {
+    this.#electionTimeoutMs = electionTimeoutMs;
+  }
+
+  get count(): number {
+    return this.#pending.size;
+  }
+
+  get unsentCount(): number {
+    return this.#unsent.length;
+  }
+
+  submit(
+    kind: 'keepAlive' | 'timeToLive',
+    id: LeaseId,
+    timeoutMs: number,
+    reply: (response: ClientLeaseResponse) => void,
+    nowMs: ActiveTime,
+  ): void {
+    const query = new ClientLeaseQuery(kind, id, { onResponse: (_query, response) => reply(response) });
+    this.#add(query, addMs(nowMs, timeoutMs), nowMs);
+  }
+
+  /** Queues a batch of queries, or fails them all if `rejectReason` is set. */
+  submitBatch(batch: LeaseQueryBatch, rejectReason: RejectReason | undefined, nowMs: ActiveTime): void {
+    const deadlineMs = addMs(nowMs, batch.timeoutMs);
+    for (const query of batch.take()) {
+      if (rejectReason !== undefined) query.source.onResponse(query, { type: 'unavailable', reason: rejectReason });
+      else this.#add(query, deadlineMs, nowMs);
+    }
+  }
+
+  #add(query: ClientLeaseQuery, deadlineMs: ActiveTime, nowMs: ActiveTime): void {
+    if (this.#pending.size >= waitingRequestsMax) {
+      query.source.onResponse(query, { type: 'unavailable', reason: 'overloaded' });
+      return;
+    }
+    query.seq = ++this.#seq;
+    query.deadlineMs = deadlineMs;
+    query.sinceMs = nowMs;
+    this.#pending.add(query.seq, query);
+    this.#unsent.push(query);
+  }
+
+  /** Returns all unsent queries in arrival order, and marks them as sent to the leader of `term`. */
+  takeUnsent(term: Term, nowMs: ActiveTime): readonly PeerQuery[] {
+    const unsent = this.#unsent;
+    this.#unsent = [];
+    let anyDone = false;
+    for (const query of unsent) {
+      query.sentTerm = term;
+      query.sinceMs = nowMs;
+      anyDone ||= query.isDone;
+    }
+    return anyDone ? unsent.filter((query) => !query.isDone) : unsent;
+  }
+
+  /** Handles a leader's response. Ignores late and duplicate ones. */
+  onResponse(response: PeerResponse, nowMs: ActiveTime): void {
+    const { seq, type } = response;
+    if (type === 'unavailable') this.retryLater(seq, nowMs);
+    else if (type === 'gone') this.resolve(seq, { type });
+    else this.resolve(seq, { type, grantedMs: response.grantedMs, remainingMs: response.remainingMs });
+  }
+
+  /** Completes a query with the leader's response. */
+  resolve(seq: number, response: LeaseResponse): void {
+    const query = this.#pending.get(seq);
+    if (query !== undefined) this.#complete(query, response);
+  }
+
+  /** Schedules a retry of a query whose receiver was not the leader. */
+  retryLater(seq: number, nowMs: ActiveTime): void {
+    const query = this.#pending.get(seq);
+    if (query === undefined || query.sentTerm === 0) return;
+    query.sentTerm = 0;
+    query.sinceMs = nowMs;
+    this.#rejected.push(query);
+  }
+
+  /** Requeues the queries that were not sent in `leaderTerm`, which is undefined if no leader is known. */
+  onLeaderChanged(leaderTerm: Term | undefined, nowMs: ActiveTime): void {
+    this.#unsent.push(...this.#rejected.splice(0));
+    for (const query of this.#pending.values()) {
+      if (query.sentTerm !== 0 && query.sentTerm !== leaderTerm) this.#requeue(query, nowMs);
+    }
+    this.#unsent.sort((a, b) => a.seq - b.seq);
+  }
+
+  /**
+   * Fails queries that have timed out. Queries to a remote leader can be lost, so those without a response are resent
+   * after a quarter of an election timeout, or a whole one under load.
+   */
+  expire(nowMs: ActiveTime, hasLeader: boolean, isLeaderRemote: boolean): void {
+    const resendMs = this.#pending.size <= lightLoadQueriesMax ? this.#electionTimeoutMs / 4 : this.#electionTimeoutMs;
+    let unchanged = true;
+    for (const query of this.#pending.values()) {
+      const waitedMs = nowMs - query.sinceMs;
+      const isUnsent = query.sentTerm === 0;
+      if (isUnsent && !hasLeader && waitedMs >= this.#electionTimeoutMs) this.#fail(query, 'noLeader');
+      else if (nowMs >= query.deadlineMs) this.#fail(query, 'timedOut');
+      else if (isLeaderRemote && !isUnsent && waitedMs >= resendMs) this.#requeue(query, nowMs);
+      else continue;
+      unchanged = false;
+    }
+    // Avoid the sort in the common case, because 100,000 queries may be waiting.
+    if (unchanged && this.#rejected.length === 0) return;
+    this.#unsent.push(...this.#rejected.splice(0));
+    this.#unsent = this.#unsent.filter((query) => !query.isDone);
+    this.#unsent.sort((a, b) => a.seq - b.seq);
+  }
+
+  /**
+   * Fails the queries that get no prompt response, so that their clients try another member (V13). This member has been
+   * cut off from the cluster for `cutOffMs`. As in etcd, renewals fail with "no leader" only after three election
+   * timeouts, because that error ends the sessions of Go clients that require a leader.
+   */
+  failWhileCutOff(cutOffMs: number, nowMs: ActiveTime): void {
+    const reason = cutOffMs < 3 * this.#electionTimeoutMs ? 'timedOut' : 'noLeader';
+    for (const query of this.#pending.values()) {
+      if (nowMs - query.sinceMs >= this.#electionTimeoutMs / 10) {
+        this.#fail(query, query.kind === 'keepAlive' ? reason : 'noLeader');
+      }
+    }
+    this.#unsent = this.#unsent.filter((query) => !query.isDone);
+  }
+
+  /** Extends the timeouts. Lost queries are still resent on time. */
+  extendDeadlines(ms: number): void {
+    for (const query of this.#pending.values()) query.deadlineMs = addMs(query.deadlineMs, ms);
+  }
+
+  failAll(reason: RejectReason): void {
+    for (const query of this.#pending.values()) this.#fail(query, reason);
+    this.#unsent = [];
+    this.#rejected = [];
+  }
+
+  #requeue(query: ClientLeaseQuery, nowMs: ActiveTime): void {
+    query.sentTerm = 0;
+    query.sinceMs = nowMs;
+    this.#unsent.push(query);
+  }
+
+  #fail(query: ClientLeaseQuery, reason: RejectReason | 'timedOut'): void {
+    this.#complete(query, { type: 'unavailable', reason });
+  }
+
+  #complete(query: ClientLeaseQuery, response: ClientLeaseResponse): void {
+    query.isDone = true;
+    this.#pending.delete(query.seq);
+    query.source.onResponse(query, response);
+  }
+}

@@ -1,0 +1,250 @@
+/**
+ * Decides what a lack of space means for the cluster (docs/decisions/0062). Members exchange their `SpaceStatus` in
+ * health reports, and every decision follows from the latest ones. Nothing is replicated, so nothing outlasts its
+ * cause.
+ *
+ * While a majority has room, a member with a shortage gives up leadership and sends its clients elsewhere. The leader
+ * rejects commands that grow the state only if no majority has room, or the quota is full. Members then show a NOSPACE
+ * alarm. Deletes, revokes and expiry always pass. Invariants: S5 (growth stops before space runs out), S12 (history
+ * never stops writes).
+ */
+
+import { shortageEndMs } from '../../../base/limits.ts';
+import type { ActiveTime } from '../../lessor/primary/time.ts';
+import { type MemberId, NO_MEMBER } from '../../raft/entry.ts';
+import { hasQuorum, isVoter } from '../../raft/quorum.ts';
+import type { Raft } from '../../raft/raft.ts';
+import type { StateMachine } from '../../state/state-machine.ts';
+import type { Command } from '../../store/commands/command.ts';
+import { growthBytes, rewrittenBytes } from '../../store/quota.ts';
+import type { Health } from '../health/health.ts';
+import type { SpaceReport } from '../input.ts';
+import type { NodeOptions } from '../options.ts';
+import type { HealthReport, SpaceStatus } from '../peer-message.ts';
+import type { Ports } from '../ports.ts';
+import { type HistoryBounds, HistoryLimit } from './history-limit.ts';
+import { LocalSpace } from './local-space.ts';
+
+/** Below this share of the quota, a command that does not fit is rejected without an alarm. */
+const alarmRatioMin = 0.5;
+/** With this much of the quota left, a request of any usual size fits. */
+const ampleQuotaBytes = 16 * 1024 * 1024;
+/** The alarm clears when the rejected command would fit with this share of the quota to spare. */
+const clearMarginRatio = 0.05;
+/** After this many election timeouts without another command that does not fit, that share alone is enough. */
+const rejectionTimeouts = 60;
+/** The share of the disk reserve by which a member may exceed its capacity for replication that no majority needs. */
+const overshootRatio = 1 / 2;
+/** Report intervals in which a member with a new shortage still receives entries, so that its clients' requests end. */
+const drainIntervals = 3;
+/** Election timeouts between the starts of two leadership transfers. */
+const transferIntervalTimeouts = 3;
+
+export class Space {
+  readonly local = new LocalSpace();
+  readonly historyLimit: HistoryLimit;
+  readonly #options: NodeOptions;
+  readonly #raft: Raft;
+  readonly #health: Pick<Health, 'peers' | 'sendReports'>;
+  readonly #machine: () => StateMachine;
+  /** The largest quota that a majority has. */
+  #quotaBytes: number;
+  /** See `SpaceStatus.rejectedBytes`. */
+  #rejectedBytes = 0;
+  /** The voters with a shortage if no majority has room, and otherwise none. */
+  #blockingMembers: readonly MemberId[] = [];
+  #hasMajorityRoom = true;
+  /** The number of Raft ticks so far. */
+  #ticks = 0;
+  /** The tick of the last command that did not fit, or of this member's election if that is later. */
+  #rejectionTick = 0;
+  /** Since when this leader's alarm for the quota has had no cause. */
+  #freedSinceMs: ActiveTime | undefined;
+  /** No leadership transfer starts before this tick. */
+  #nextTransferTick = 0;
+
+  constructor(options: NodeOptions, raft: Raft, ports: Ports, health: Health, machine: () => StateMachine) {
+    this.#options = options;
+    this.#raft = raft;
+    this.#health = health;
+    this.#machine = machine;
+    this.#quotaBytes = options.quotaBytes;
+    this.historyLimit = new HistoryLimit(ports);
+  }
+
+  get status(): SpaceStatus {
+    const { shortage, capacityBytes, safeCapacityBytes, diskCapacityBytes } = this.local;
+    return {
+      shortage,
+      capacityBytes,
+      safeCapacityBytes,
+      diskCapacityBytes,
+      quotaBytes: this.#options.quotaBytes,
+      rejectedBytes: this.#rejectedBytes,
+    };
+  }
+
+  /** The size that makes the leader reject writes when it reaches the quota. */
+  get usedBytes(): number {
+    return this.#options.limitsHistory === false ? this.#machine().sizeBytes : this.#machine().liveBytes;
+  }
+
+  /** Whether a delete could decide if the next write fits. */
+  get isNearQuota(): boolean {
+    return this.usedBytes + ampleQuotaBytes > this.#quotaBytes;
+  }
+
+  /** Why commands that grow the state are rejected, apart from an operator's alarm. */
+  get alarmCause(): 'shortage' | 'quota' | undefined {
+    if (this.#blockingMembers.length > 0) return 'shortage';
+    return this.#rejectedBytes > 0 ? 'quota' : undefined;
+  }
+
+  /** The members for which a NOSPACE alarm is shown. A full quota is the leader's alarm. */
+  get alarmMembers(): readonly MemberId[] {
+    const { id, leader } = this.#raft;
+    return this.alarmCause === 'quota' ? [leader === NO_MEMBER ? id : leader] : this.#blockingMembers;
+  }
+
+  /** Whether this member has a shortage, and the others can serve its clients. */
+  get redirectsClients(): boolean {
+    return this.local.shortage !== undefined && this.#hasMajorityRoom && this.#raft.role !== 'leader';
+  }
+
+  onSpaceReport(report: SpaceReport, nowMs: ActiveTime): void {
+    const { shortage } = this.local;
+    this.local.onReport(report, this.#machine().sizeBytes, nowMs);
+    this.#updateMajority();
+    if (this.local.shortage !== shortage) this.#health.sendReports();
+  }
+
+  /** Call after `Health` has received the report. A follower adopts the leader's alarm, and keeps it if elected. */
+  onHealthReport({ from, term, space }: HealthReport): void {
+    if (from === this.#raft.leader && term === this.#raft.term) this.#rejectedBytes = space?.rejectedBytes ?? 0;
+    this.#updateMajority();
+  }
+
+  /** Any disarm of NOSPACE has the cause checked again, without margins. */
+  onCommandApplied(command: Command): void {
+    if (command.type !== 'alarm' || command.action !== 'deactivate' || command.kind !== 'noSpace') return;
+    this.local.disarm();
+    this.#updateMajority();
+    this.#setRejectedBytes(0);
+  }
+
+  tick(nowMs: ActiveTime): void {
+    this.#ticks++;
+    if (this.#raft.role !== 'leader') this.#rejectionTick = this.#ticks;
+    this.local.tick(nowMs);
+    this.#updateMajority();
+    this.#quotaBytes = majorityValue(this.#ofVoters('quotaBytes'));
+    if (this.#options.limitsHistory !== false) this.historyLimit.setBounds(this.#historyBounds(), nowMs);
+    // Followers do this too, so that a new leader does not begin by sending a snapshot.
+    this.#raft.pauseReplication([...this.#health.peers.keys()].filter((member) => this.#shouldPause(member)));
+    this.#clearQuotaAlarm(nowMs);
+    if (this.#raft.role !== 'leader') return;
+    if (this.local.shortage !== undefined && this.#hasMajorityRoom) this.#transferLeadership();
+  }
+
+  /**
+   * Returns whether there is space for the command. A follower leaves that to the leader. An operator's alarm counts
+   * only if `isLatest`, meaning that no member has newer alarms.
+   */
+  admit(command: Command, isLatest: boolean): boolean {
+    const newBytes = this.#raft.role === 'leader' ? growthBytes(command) : 0;
+    if (newBytes === 0) return true;
+    const machine = this.#machine();
+    if (this.alarmCause === 'shortage' || (isLatest && machine.alarms.checkCommand(command) === 'noSpace')) {
+      return false;
+    }
+    const bytes = newBytes + rewrittenBytes(command, machine.valueBytes);
+    if (this.usedBytes + bytes < this.#quotaBytes) return this.#rejectedBytes === 0;
+    this.#rejectionTick = this.#ticks;
+    if (this.#rejectedBytes === 0 && this.usedBytes >= alarmRatioMin * this.#quotaBytes) this.#setRejectedBytes(bytes);
+    return false;
+  }
+
+  /** The reports precede the rejection or the response, so that its client finds the alarm as it is now. */
+  #setRejectedBytes(bytes: number): void {
+    this.#rejectedBytes = bytes;
+    this.#health.sendReports();
+  }
+
+  /** The delay lets a script that compacts and then disarms find the alarm, as it does on etcd. */
+  #clearQuotaAlarm(nowMs: ActiveTime): void {
+    const isFreed = this.#raft.role === 'leader' && this.#rejectedBytes > 0 && this.#isQuotaFreed();
+    this.#freedSinceMs = isFreed ? (this.#freedSinceMs ?? nowMs) : undefined;
+    if (nowMs - (this.#freedSinceMs ?? nowMs) >= shortageEndMs) this.#setRejectedBytes(0);
+  }
+
+  #isQuotaFreed(): boolean {
+    const isRecent = this.#ticks - this.#rejectionTick < rejectionTimeouts * this.#options.electionTicks;
+    const alarmRatio = isRecent ? Math.max(alarmRatioMin, 1 - this.#rejectedBytes / this.#quotaBytes) : 1;
+    return this.usedBytes < (alarmRatio - clearMarginRatio) * this.#quotaBytes;
+  }
+
+  #updateMajority(): void {
+    const { id, configuration } = this.#raft;
+    const hasShortage = (member: MemberId): boolean =>
+      (member === id ? this.local : this.#health.peers.get(member))?.shortage !== undefined;
+    this.#hasMajorityRoom = hasQuorum(configuration, (voter) => this.#hasRoom(voter));
+    this.#blockingMembers = this.#hasMajorityRoom ? [] : configuration.voters.filter(hasShortage);
+  }
+
+  /**
+   * A member that cannot store entries for another reason has no room either. One that exchanges no reports is assumed
+   * to have it.
+   */
+  #hasRoom(member: MemberId): boolean {
+    if (member === this.#raft.id) return this.local.shortage === undefined;
+    const peer = this.#health.peers.get(member);
+    if (this.#raft.isStalled(member)) return false;
+    return peer === undefined || (peer.shortage === undefined && peer.canStore);
+  }
+
+  /**
+   * History must fit every voter's quota and disk, but only a majority's free space, which other programs can take. A
+   * compaction cannot be undone, so a voter that has not reported its free space is assumed to have enough.
+   */
+  #historyBounds(): HistoryBounds {
+    const safeCapacities = this.#ofVoters('safeCapacityBytes', Infinity);
+    // A compaction cannot free anything on a disk that another program has filled completely.
+    const majorityBytes = this.local.isDiskExhausted ? Infinity : majorityValue(safeCapacities);
+    return {
+      quotaBytes: Math.min(...this.#ofVoters('quotaBytes')),
+      capacityBytes: Math.min(majorityBytes, ...this.#ofVoters('diskCapacityBytes')),
+      isStopped: this.alarmCause === 'shortage',
+    };
+  }
+
+  /** A voter that is down keeps its last value. One that has reported none has `assumed`, or else ours. */
+  #ofVoters(field: 'quotaBytes' | 'safeCapacityBytes' | 'diskCapacityBytes', assumed?: number): number[] {
+    const { id, configuration } = this.#raft;
+    const own = this.status[field];
+    return configuration.voters.map((voter) =>
+      voter === id ? own : (this.#health.peers.get(voter)?.report?.space?.[field] ?? assumed ?? own),
+    );
+  }
+
+  /** Whether the state no longer fits on a member that the majority does not need. */
+  #shouldPause(member: MemberId): boolean {
+    const peer = this.#health.peers.get(member);
+    if (peer?.report?.space?.shortage === undefined || peer.shortageIntervals < drainIntervals) return false;
+    if (!this.#hasMajorityRoom && isVoter(this.#raft.configuration, member)) return false;
+    return this.#machine().sizeBytes > peer.report.space.capacityBytes + overshootRatio * this.local.reserveBytes;
+  }
+
+  /** No command is proposed during an attempt, so attempts are spaced out. */
+  #transferLeadership(): void {
+    if (this.#ticks < this.#nextTransferTick) return;
+    const followers = this.#raft.status().followers.toSorted((a, b) => b.match - a.match);
+    if (followers.some(({ member }) => this.#hasRoom(member) && this.#raft.transferLeader(member))) {
+      this.#nextTransferTick = this.#ticks + transferIntervalTimeouts * this.#options.electionTicks;
+    }
+  }
+}
+
+/** The highest value that a majority has or exceeds. */
+function majorityValue(values: readonly number[]): number {
+  return values.toSorted((a, b) => b - a)[Math.floor(values.length / 2)] ?? Number.POSITIVE_INFINITY;
+}

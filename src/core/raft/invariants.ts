@@ -1,0 +1,39 @@
+/**
+ * Checks the Raft state at every `takeReady`, also in production. A failure indicates a bug: the process exits and
+ * recovers from its log. Only what a single member can observe is checked.
+ * Invariants: R1, R3, R6, R7, R8, R9, R10, R11, R15, S1.
+ */
+import { assert } from '../../base/assert.ts';
+import type { Core } from './core.ts';
+import { isVoter } from './quorum.ts';
+
+export function assertInvariants(core: Core): void {
+  const { log } = core;
+  assert(core.commit <= log.lastIndex, 'R7: the commit index must be within the log');
+  assert(core.applying <= core.commit, 'R7: applied entries must be committed');
+  assert(core.applying <= log.persisted, 'S1: applied entries must be durable');
+  assert(core.needsSnapshot || core.applying >= log.base.index, 'R11: the log must hold all unapplied entries');
+  assert(log.persisted <= log.written && log.written <= log.lastIndex, 'R6: persisted <= written <= last must hold');
+  assert(log.lastTerm <= core.term, 'R3: an entry must not be of a future term');
+  assert((core.role === 'leader') === (core.leadership !== undefined), 'R1: role and leadership state must agree');
+  assert((core.role === 'leader') === (core.leader === core.id), 'R1: role and leader id must agree');
+  if (core.leadership === undefined) return;
+  assert(
+    isVoter(core.configuration, core.id) && !core.needsSnapshot,
+    'R10: the leader must be a voter with valid state',
+  );
+  assert(
+    log.term(core.leadership.termStart) === core.term || core.leadership.termStart <= log.base.index,
+    'R8: a leader must have an entry of its own term',
+  );
+  const { voters, learners } = core.configuration;
+  assert(
+    core.leadership.followers.size === voters.length + learners.length - 1,
+    'R15: the followers must be those of the latest configuration',
+  );
+  for (const progress of core.leadership.followers.values()) {
+    assert(progress.next > progress.match, 'R9: next must be above match');
+    assert(progress.match <= log.lastIndex, 'R9: match must be within the log');
+    assert(progress.next <= log.lastIndex + 1, 'R9: next must be at most one past the end of the log');
+  }
+}

@@ -1,0 +1,324 @@
+/**
+ * Delivers applied revisions to watchers. `advanceInSteps` runs after each apply and only wakes them. `pull` then reads
+ * events from the history at the reader's pace, so a slow reader neither delays apply nor causes buffering (W12).
+ * Streams, encoding and progress timers belong to the API layer.
+ *
+ * Events are ordered (W1), unique (W2), gapless (W3), atomic per revision (W4) and resumable (W5). Filters and ranges
+ * (W7) and prev_kv (W8) are honoured, and compaction is reported (W9). Only applied events at or after the start
+ * revision are delivered (W10), and only watchers whose range matches are woken (W11).
+ *
+ * Invariants: W1, W2, W3, W4, W5, W6, W7, W8, W9, W10, W11, W12.
+ */
+
+import { assert } from '../../../base/assert.ts';
+import { AscendingMap } from '../../../base/collections/ascending-map.ts';
+import { watchCachedBatchBytesMax, watchRevisionsPerPullMax } from '../../../base/limits.ts';
+import { PauseCounter, runToCompletion, type Steps } from '../../../base/steps.ts';
+import type { EventView, KvEvent, LargeRevisionEvents } from '../../store/mvcc/events.ts';
+import type { History } from '../../store/mvcc/history.ts';
+import type { KeyVersion } from '../../store/mvcc/memory/key-version.ts';
+import { readLargeRevision, scansPerStep } from './large-revision.ts';
+import { RangeIndex } from './range-index.ts';
+import { toKeyRange, Watcher, type WatchSpec } from './watcher.ts';
+
+/** Why a watch was rejected. `compacted` means that its start revision is below the compact revision (W9). */
+export type WatchRejection =
+  | { readonly type: 'compacted'; readonly compacted: number }
+  /** `key` is not below `rangeEnd`: no key can match. */
+  | { readonly type: 'emptyRange' };
+
+export type PullResult =
+  /**
+   * The events of complete revisions up to and including `revision`, in order. `events` may be empty. Pull again while
+   * the watcher is unsynced and the stream has capacity.
+   */
+  | { readonly type: 'events'; readonly revision: number; readonly events: readonly EventView[] }
+  /** A single large revision, which must be read in steps. It may contain no matching events. */
+  | { readonly type: 'large'; readonly revision: number; readonly steps: Steps<LargeRevisionEvents> }
+  /** The watcher's next revision has been compacted. The caller must cancel it. */
+  | { readonly type: 'compacted'; readonly compacted: number };
+
+/** The result of one read from the history: the events of whole revisions, and the first revision not read. */
+interface EventBatch {
+  readonly events: readonly EventView[];
+  readonly next: number;
+}
+
+/** A batch and all that it depends on. The compact revision counts because compaction may hide previous values. */
+interface CachedRead {
+  readonly watcher: Watcher;
+  readonly first: number;
+  readonly last: number;
+  readonly bytesMax: number;
+  readonly compactRevision: number;
+  readonly batch: EventBatch;
+}
+
+/** A pull starts no further revision once it has this many events, because each must be copied and encoded. */
+export const eventsPerPullMax = 512;
+
+/** All watchers of one member. */
+export class WatchHub {
+  #history: History;
+  /** Every synced watcher has received all its events up to this revision. */
+  #revision: number;
+  readonly #ranges = new RangeIndex<Watcher>();
+  readonly #watchers = new AscendingMap<Watcher>();
+  #lastId = 0;
+  /** Lets many watchers of one prefix share one scan and one event list, which the encoder recognizes by identity. */
+  #lastRead: CachedRead | undefined;
+  /** Events delivered since this hub was created. */
+  delivered = 0;
+  /** Number of watchers with events to pull. */
+  unsyncedCount = 0;
+  /** Set while unsynced watchers remain to be woken. Until then, a stream cannot assume its watchers are synced. */
+  waking = false;
+  /** Changes scanned per step. A revision with more changes is read in steps. Tests lower it. */
+  scansPerStep = scansPerStep;
+  /** The target revision while `advanceInSteps` is matching watchers. */
+  #advancingTo: number | undefined;
+
+  constructor(history: History) {
+    this.#history = history;
+    this.#revision = history.revision;
+  }
+
+  get count(): number {
+    return this.#watchers.size;
+  }
+
+  /** The last revision for which watchers were woken. The store is ahead of it while an entry is partly applied. */
+  get revision(): number {
+    return this.#revision;
+  }
+
+  /** The revision to report for a watch that is created now. Without a start, it delivers all later changes (W3). */
+  createdRevision({ startRevision }: WatchSpec): number {
+    const { revision } = this.#history;
+    return startRevision === 0 ? revision : Math.min(revision, startRevision - 1);
+  }
+
+  /**
+   * Registers a watcher. If it starts at a past revision, it is unsynced and the caller must pull without waiting for
+   * `wake`. `wake` is called while entries are applied, so it may only set a flag. It may be called again once a pull
+   * has synced the watcher.
+   */
+  watch(spec: WatchSpec, wake: (watcher: Watcher) => void): Watcher | WatchRejection {
+    const range = toKeyRange(spec);
+    if (range === undefined) return { type: 'emptyRange' };
+    const start = spec.startRevision;
+    const { compactRevision, revision } = this.#history;
+    if (start !== 0 && start < compactRevision) return { type: 'compacted', compacted: compactRevision };
+    const next = start === 0 ? revision + 1 : start;
+    const watcher = new Watcher(spec, range, wake, next, this.#advancingTo ?? this.#revision);
+    watcher.id = ++this.#lastId;
+    this.#watchers.add(watcher.id, watcher);
+    this.#ranges.add(range, watcher);
+    if (watcher.isUnsynced) this.unsyncedCount++;
+    return watcher;
+  }
+
+  /** Removes a watcher. Idempotent. */
+  cancel(watcher: Watcher): void {
+    if (!this.#watchers.delete(watcher.id)) return;
+    watcher.cancelled = true;
+    if (watcher.isUnsynced) this.unsyncedCount--;
+    this.#ranges.remove(watcher.range, watcher);
+  }
+
+  isSynced(watcher: Watcher): boolean {
+    return !watcher.isUnsynced;
+  }
+
+  /**
+   * Whether `revision` may be reported as the watcher's progress. Clients resume after their last progress, so it must
+   * be neither ahead of an undelivered event (W6) nor before the watcher's start (W10).
+   */
+  canReportProgress(watcher: Watcher): boolean {
+    return !watcher.isUnsynced && this.#revision >= watcher.startsAfter;
+  }
+
+  advance(): void {
+    runToCompletion(this.advanceInSteps());
+  }
+
+  /**
+   * Wakes the synced watchers that match the new revisions. Call it after each applied entry, because a later entry may
+   * compact those revisions. Watchers may be added, cancelled and pulled between steps.
+   */
+  *advanceInSteps(): Steps<void> {
+    const from = this.#revision + 1;
+    const to = this.#history.revision;
+    assert(to >= this.#revision, 'W2: the revision must not decrease');
+    if (this.#watchers.size === 0) {
+      this.#revision = to;
+      return;
+    }
+    if (from < this.#history.compactRevision) {
+      // One entry both wrote and compacted these revisions. Their events are gone, so watchers must be notified (W9).
+      this.#revision = to;
+      this.#markUnsynced(from);
+      return;
+    }
+    if (this.unsyncedCount === 0) this.#history.clearEventCache();
+    const matches: Watcher[] = [];
+    const pauses = new PauseCounter(this.scansPerStep);
+    this.#advancingTo = to;
+    for (let revision = from; revision <= to; revision++) {
+      const changes = this.#history.versionsAt(revision);
+      for (let at = 0; at < changes.length; at++) {
+        const { key, version } = changes.at(at) as KeyVersion;
+        const type = version > 0 ? 'put' : 'delete';
+        this.#ranges.forEach(key, (watcher) => {
+          if (revision < watcher.nextRevision || !watcher.admits(type)) return;
+          if (watcher.firstMatch === 0) {
+            watcher.firstMatch = revision;
+            watcher.matchFrom = at;
+            matches.push(watcher);
+          }
+          if (watcher.firstMatch === revision) watcher.matchTo = at + 1;
+          watcher.lastMatch = revision;
+        });
+        if (pauses.due()) yield;
+      }
+    }
+    // Do not yield here: once the revision is updated, a synced watcher counts as up to date with `to` (W6).
+    this.#advancingTo = undefined;
+    this.#revision = to;
+    const woken: Watcher[] = [];
+    for (const watcher of matches) if (watcher.commitMatches()) woken.push(watcher);
+    this.unsyncedCount += woken.length;
+    this.waking = true;
+    // Wake last, because the callbacks may cancel or add watchers.
+    for (const watcher of woken) {
+      if (!watcher.cancelled) watcher.wake(watcher);
+      if (pauses.due()) yield;
+    }
+    this.waking = false;
+  }
+
+  /**
+   * The next events, about `bytesMax` of them but at least one whole revision (W4). Reads at most
+   * `watchRevisionsPerPullMax` revisions, so that one long history does not delay other watchers.
+   */
+  pull(watcher: Watcher, bytesMax: number): PullResult {
+    assert(!watcher.cancelled, 'W10: a cancelled watcher must not be pulled');
+    if (!watcher.isUnsynced) return { type: 'events', revision: this.#revision, events: [] };
+    const { compactRevision } = this.#history;
+    if (watcher.nextRevision < compactRevision) return { type: 'compacted', compacted: compactRevision };
+    const first = watcher.nextRevision;
+    const largeRead = this.#isLarge(watcher, first) ? this.#readLarge(watcher, first) : undefined;
+    const { events, next } =
+      largeRead === undefined ? this.#read(watcher, bytesMax, compactRevision) : { events: [], next: first + 1 };
+    watcher.nextRevision = next;
+    if (watcher.nextRevision > watcher.lastRevision) {
+      // No later revision matches, so skip ahead. The watcher may be ahead of the hub if an advance is in progress.
+      watcher.nextRevision = Math.max(next, this.#revision + 1);
+      watcher.isUnsynced = false;
+      this.unsyncedCount--;
+    }
+    if (largeRead !== undefined) return { type: 'large', revision: first, steps: largeRead };
+    this.delivered += events.length;
+    return { type: 'events', revision: watcher.nextRevision - 1, events };
+  }
+
+  /** Captures the changes immediately, because compaction may remove them from the history before they are read. */
+  #readLarge(watcher: Watcher, revision: number): Steps<LargeRevisionEvents> {
+    const changes = this.#history.versionsAt(revision);
+    const span = watcher.matchSpan(revision, changes.length);
+    return this.#countDelivered(readLargeRevision(watcher, this.#history, changes, span, this.scansPerStep));
+  }
+
+  *#countDelivered(steps: Steps<LargeRevisionEvents>): Steps<LargeRevisionEvents> {
+    const events = yield* steps;
+    this.delivered += events.changes.length;
+    return events;
+  }
+
+  /** Whether a revision has more changes to scan for this watcher than fit in one step. */
+  #isLarge(watcher: Watcher, revision: number): boolean {
+    const count = this.#history.changeCount(revision);
+    if (count <= this.scansPerStep) return false;
+    const [from, to] = watcher.matchSpan(revision, count);
+    return to - from > this.scansPerStep;
+  }
+
+  /** Returns the events of a revision that may match the watcher. They must fit in one step. */
+  #eventsFor(watcher: Watcher, revision: number): readonly KvEvent[] {
+    const count = this.#history.changeCount(revision);
+    if (count <= this.scansPerStep) return this.#history.eventsAt(revision);
+    const changes = this.#history.versionsAt(revision);
+    const [from, to] = watcher.matchSpan(revision, count);
+    return Array.from({ length: to - from }, (_, at) => this.#history.toEvent(changes.at(from + at) as KeyVersion));
+  }
+
+  #read(watcher: Watcher, bytesMax: number, compactRevision: number): EventBatch {
+    const first = watcher.nextRevision;
+    const last = Math.min(watcher.lastRevision, first + watchRevisionsPerPullMax - 1);
+    const cached = this.#lastRead;
+    const hasSameBounds = cached?.first === first && cached.last === last && cached.bytesMax === bytesMax;
+    if (hasSameBounds && cached.compactRevision === compactRevision && watcher.hasSameQuery(cached.watcher)) {
+      return cached.batch;
+    }
+    const events: EventView[] = [];
+    let bytes = 0;
+    let next = first;
+    let scanned = 0;
+    for (; next <= last && bytes < bytesMax; next++) {
+      if (events.length >= eventsPerPullMax || scanned >= watchRevisionsPerPullMax) break;
+      if (next > first && this.#isLarge(watcher, next)) break;
+      const candidates = this.#eventsFor(watcher, next);
+      scanned += candidates.length;
+      for (const event of candidates) {
+        if (!watcher.admits(event.type) || !watcher.covers(event.key)) continue;
+        const view = event.view(watcher.spec.prevKv);
+        events.push(view);
+        bytes += eventBytes(view);
+      }
+    }
+    const batch = { events, next };
+    const isCacheable = bytes <= watchCachedBatchBytesMax;
+    this.#lastRead = isCacheable ? { watcher, first, last, bytesMax, compactRevision, batch } : undefined;
+    return batch;
+  }
+
+  /**
+   * Switches to the history of an installed snapshot, and wakes the watchers that may have missed events. They resume
+   * at their position, or get `compacted` on their next pull. If the old state was corrupt, the revision may decrease,
+   * and every watcher is woken because the events it received are invalid.
+   */
+  replaceHistory(history: History, wasCorrupt = false): void {
+    if (wasCorrupt) this.#revision = Math.min(this.#revision, history.revision);
+    assert(history.revision >= this.#revision, 'W2: an installed snapshot must not be older than the state');
+    const from = this.#revision + 1;
+    this.#history = history;
+    this.#lastRead = undefined;
+    this.#revision = history.revision;
+    this.#markUnsynced(from);
+    if (wasCorrupt) for (const watcher of this.#watchers.values()) if (!watcher.cancelled) watcher.wake(watcher);
+  }
+
+  /** Makes every synced watcher read from `from` on, unless it starts at a later revision. */
+  #markUnsynced(from: number): void {
+    const woken: Watcher[] = [];
+    for (const watcher of this.#watchers.values()) {
+      watcher.clearSpan();
+      if (watcher.isUnsynced) {
+        watcher.lastRevision = this.#revision;
+        continue;
+      }
+      watcher.nextRevision = Math.max(watcher.nextRevision, from);
+      watcher.isUnsynced = watcher.nextRevision <= this.#revision;
+      watcher.lastRevision = this.#revision;
+      if (watcher.isUnsynced) woken.push(watcher);
+    }
+    this.unsyncedCount += woken.length;
+    for (const watcher of woken) if (!watcher.cancelled) watcher.wake(watcher);
+  }
+}
+
+/** An event's size on the wire, with a fixed estimate for its numeric fields and tags. It only bounds a pull. */
+export function eventBytes({ kv, prevKv }: EventView): number {
+  const prevBytes = prevKv === undefined ? 0 : prevKv.key.length + prevKv.value.length + 32;
+  return kv.key.length + kv.value.length + 48 + prevBytes;
+}

@@ -1,0 +1,192 @@
+/**
+ * Builds the history, the key index and the lease attachments from loaded versions, and checks their consistency. It
+ * processes versions in key order, so it needs no lookups and fills every leaf of the index. Each step yields its cost
+ * in work units (see `base/load-steps.ts`).
+ *
+ * The versions are already in blocks. Merging their runs gives the key order, and each new key gets the next slot.
+ * Invariants: K2 (one revision per modifying command), L9 (the last put determines the lease), S2 (corrupt data is
+ * never used).
+ */
+import { assert } from '../../../base/assert.ts';
+import { NO_SLOT } from '../../../base/collections/id-table.ts';
+import { visitInSteps } from '../../../base/load-steps.ts';
+import type { LeaseAttachments } from '../leases.ts';
+import type { History } from '../mvcc/history.ts';
+import { isValidSuccessor, type KeyIndex } from '../mvcc/key-index.ts';
+import { FLAG, flagsAt, haveSameKey, headerWords, keyLengthAt, valueLengthAt } from '../mvcc/memory/block.ts';
+import { deletionBytes, type VersionAddress, wordOffset } from '../mvcc/memory/blocks.ts';
+import type { KeySlot } from '../mvcc/memory/key-version.ts';
+import { isBefore, type Position } from '../mvcc/revision.ts';
+import { versionQuotaBytes } from '../quota.ts';
+import { KeyBatch } from './key-batch.ts';
+import { KeyMerge } from './key-merge.ts';
+import type { LoadedVersions } from './loaded-versions.ts';
+import { runBytes, type VersionRun } from './version-run.ts';
+
+/** Work units per step, and the key bytes or versions that make up one unit. */
+const workPerStep = 100;
+const keyBytesPerWorkUnit = 512;
+const versionsPerWorkUnit = 2;
+/** Versions added to the history that count as one item of `visitInSteps`. Each only appends two numbers. */
+const changesPerItem = 32;
+/** Used for the first run, before V8 has compiled the code. */
+const coldChangesPerItem = 4;
+const stepBytes = workPerStep * keyBytesPerWorkUnit;
+/** Each version starts at most one key, and one key is carried over from the previous step. */
+const keysPerStepMax = workPerStep * versionsPerWorkUnit + 1;
+
+export class KeyLoader {
+  /** Quota bytes of each key's newest version so far, unless it is a tombstone, and the last key's share of them. */
+  liveBytes = 0;
+  #lastLiveBytes = 0;
+  readonly #loaded: LoadedVersions;
+  readonly #history: History;
+  readonly #index: KeyIndex;
+  readonly #lessor: LeaseAttachments;
+  /** Number of versions not yet assigned to a key. */
+  #remaining: number;
+  /** Keys that are not in the index yet. The last one may have more versions. */
+  readonly #batch = new KeyBatch(keysPerStepMax);
+  #changesPerItem = coldChangesPerItem;
+
+  constructor(loaded: LoadedVersions, history: History, index: KeyIndex, lessor: LeaseAttachments) {
+    this.#loaded = loaded;
+    this.#history = history;
+    this.#index = index;
+    this.#lessor = lessor;
+    this.#remaining = loaded.count;
+  }
+
+  /**
+   * Returns false if the versions are inconsistent or a live key refers to a missing lease. `start` is the start of the
+   * history.
+   */
+  *load(start: Position): Generator<number, boolean> {
+    const { blocks } = this.#loaded;
+    if (this.#remaining === 0) return true;
+    const runs = yield* this.#loaded.sortRuns();
+    for (const run of runs) {
+      blocks.releasedBytes += runBytes(run);
+      if (!(yield* this.#addToHistory(run, start))) return false;
+    }
+    const merge = new KeyMerge(blocks, runs);
+    while (this.#remaining > 0) {
+      const work = this.#step(merge, start.revision);
+      if (work === undefined) return false;
+      yield work;
+    }
+    yield* this.#index.finishRestore();
+    return true;
+  }
+
+  /** Adds a run to the history. Versions before `start` are skipped, because compaction has left gaps among them. */
+  *#addToHistory(run: VersionRun, start: Position): Generator<number, boolean> {
+    const { addresses, base } = run;
+    const first = this.#firstFrom(run, start);
+    if (first === addresses.length) return true;
+    const address = ((addresses[first] as VersionAddress) + base) >>> 0;
+    const change = this.#loaded.blocks.at(address);
+    if (run.contiguousFrom > first || !this.#history.isNext(change)) return false;
+    this.#history.append(change, address);
+    yield* visitInSteps(
+      first + 1,
+      addresses.length,
+      (from, to) => this.#history.restore(run, from, to),
+      this.#changesPerItem,
+    );
+    this.#changesPerItem = changesPerItem;
+    return true;
+  }
+
+  /** Index of a run's first version that is not before `start`. */
+  #firstFrom({ addresses, base }: VersionRun, start: Position): number {
+    let [low, high] = [0, addresses.length];
+    while (low < high) {
+      const middle = (low + high) >>> 1;
+      const address = ((addresses[middle] as VersionAddress) + base) >>> 0;
+      const { modRevision: revision, sub } = this.#loaded.blocks.at(address);
+      if (isBefore({ revision, sub }, start)) low = middle + 1;
+      else high = middle;
+    }
+    return low;
+  }
+
+  /** Assigns some versions to keys and indexes finished keys. Returns its cost, or undefined on an inconsistency. */
+  #step(merge: KeyMerge, firstRevision: number): number | undefined {
+    const bytes = this.#addVersions(merge, firstRevision);
+    if (bytes === undefined) return undefined;
+    const batch = this.#batch;
+    assert(batch.count <= keysPerStepMax, 'K2: the keys of a step must fit in one batch');
+    if (this.#remaining === 0) batch.endKey();
+    this.#index.restore(batch, this.#remaining === 0 ? batch.count : batch.count - 1);
+    if (!this.#attach(batch.leased)) return undefined;
+    batch.keepLast();
+    return bytes / keyBytesPerWorkUnit;
+  }
+
+  /** Assigns the next merged versions to their keys. Returns the cost in key bytes, or undefined if inconsistent. */
+  #addVersions(merge: KeyMerge, firstRevision: number): number | undefined {
+    const { keys } = this.#index;
+    const { blocks } = keys;
+    const batch = this.#batch;
+    const { first, newest } = batch;
+    let last = batch.count - 1;
+    let bytes = 0;
+    let tombstoneBytes = 0;
+    for (; this.#remaining > 0 && bytes < stepBytes; this.#remaining--) {
+      const address = merge.next();
+      const { words } = blocks.blockAt(address);
+      const word = wordOffset(address);
+      const flags = flagsAt(words, word);
+      const keyLength = keyLengthAt(words, word);
+      const previous = last >= 0 ? this.#ifSameKey((newest[last] as number) >>> 0, address) : 0;
+      // A key's first put is always valid.
+      const isFirstPut = previous === 0 && (flags & (FLAG.counters | FLAG.deletion)) === 0;
+      if (!isFirstPut && !this.#isConsistent(address, previous, firstRevision)) return undefined;
+      if (previous === 0) {
+        batch.endKey();
+        last = batch.count++;
+        tombstoneBytes += deletionBytes(keyLength);
+      } else keys.addOlder(first + last, previous);
+      const liveBytes = (flags & FLAG.deletion) === 0 ? versionQuotaBytes + keyLength + valueLengthAt(words, word) : 0;
+      this.liveBytes += previous === 0 ? liveBytes : liveBytes - this.#lastLiveBytes;
+      this.#lastLiveBytes = liveBytes;
+      words[word + headerWords.slot] = first + last;
+      newest[last] = address;
+      batch.lastFlags = flags;
+      bytes += keyBytesPerWorkUnit / versionsPerWorkUnit + keyLength;
+    }
+    keys.reserveDeletionBytes(tombstoneBytes);
+    return bytes;
+  }
+
+  /** Returns `previous` if both versions belong to the same key, and otherwise 0. */
+  #ifSameKey(previous: VersionAddress, address: VersionAddress): VersionAddress {
+    const { blocks } = this.#loaded;
+    return haveSameKey(blocks.blockAt(previous), wordOffset(previous), blocks.blockAt(address), wordOffset(address))
+      ? previous
+      : 0;
+  }
+
+  /** `previous` is the key's newest version so far, or 0. */
+  #isConsistent(address: VersionAddress, previous: VersionAddress, firstRevision: number): boolean {
+    const { blocks } = this.#loaded;
+    const version = blocks.at(address);
+    if (!isValidSuccessor(previous === 0 ? undefined : blocks.at(previous), version, this.#history.compactRevision)) {
+      return false;
+    }
+    // A key may begin with a tombstone if compaction removed its values but kept the deletion for watchers. Such a
+    // tombstone must still be within the history.
+    return previous !== 0 || version.version > 0 || version.modRevision >= firstRevision;
+  }
+
+  /** Attaches keys to their leases. Returns false if a lease does not exist. */
+  #attach(leased: readonly KeySlot[]): boolean {
+    for (const key of leased) {
+      const slot = this.#lessor.slotOf(this.#index.keys.newest(key).lease);
+      if (slot === NO_SLOT) return false;
+      this.#lessor.attach(key, slot);
+    }
+    return true;
+  }
+}

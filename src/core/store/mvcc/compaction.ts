@@ -1,0 +1,191 @@
+/**
+ * Decides which versions a compaction removes, and when. The `compact` command only advances the compacted revision.
+ * `sweep` commands then walk the history in small batches and remove obsolete versions. Because sweeps go through the
+ * log, all members have the same state after every entry, and no entry takes long (docs/decisions/0013).
+ *
+ * As in etcd, each key retains its value at the compacted revision and all later versions. The compacted revision also
+ * retains its tombstones, so a watch that starts there misses nothing.
+ * Invariants: K6 (exact reads at retained revisions), D1 (replicas have identical state), W3 (no skipped events), W9
+ * (no watches below the compacted revision).
+ *
+ * A change is one put or delete, at a position (revision, sub).
+ */
+
+import { PauseCounter, type Steps } from '../../../base/steps.ts';
+import type { RejectionReason } from '../commands/outcome.ts';
+import { quotaSize } from '../quota.ts';
+import { versionRecordBytes } from '../records/records.ts';
+import type { History } from './history.ts';
+import type { KeyTable } from './memory/key-table.ts';
+import type { KeySlot, KeyVersion } from './memory/key-version.ts';
+import { FIRST_REVISION, isBefore, type Position, type Revisions } from './revision.ts';
+
+/** Implemented by `KvStore`. */
+export interface CompactableStore {
+  readonly revisions: Revisions;
+  readonly history: History;
+  readonly changesPerStep: number;
+  /** Removes the oldest `count` versions of a key. */
+  removeOldest(slot: KeySlot, count: number): void;
+  /** Reclaims the memory of removed versions. */
+  defragment(): Steps<void>;
+}
+
+export class Compaction {
+  readonly #kv: CompactableStore;
+  #position: Position | undefined;
+
+  constructor(kv: CompactableStore) {
+    this.#kv = kv;
+  }
+
+  /** The next change that a sweep examines, at or below the compacted revision; undefined if none is left. */
+  get position(): Position | undefined {
+    return this.#position;
+  }
+
+  /** The history is complete from this position on. It always includes all changes of the compacted revision. */
+  get start(): Position {
+    const compacted = { revision: Math.max(FIRST_REVISION, this.#kv.revisions.compacted), sub: 0 };
+    return this.#position !== undefined && isBefore(this.#position, compacted) ? this.#position : compacted;
+  }
+
+  /** Whether the sweep position, if any, refers to an existing change. */
+  get isPositionValid(): boolean {
+    const { history } = this.#kv;
+    if (this.#position === undefined) return true;
+    const { revision, sub } = this.#position;
+    return sub < history.firstSubAt(revision) + history.changeCount(revision);
+  }
+
+  /** Whether all versions made obsolete by a compaction at `revision` are gone. */
+  isSwept(revision: number): boolean {
+    return this.#position === undefined || this.#position.revision > revision;
+  }
+
+  /** Advances the compacted revision. Rejects a revision that is already compacted or in the future. */
+  compact(revision: number): RejectionReason | undefined {
+    const { revisions, history } = this.#kv;
+    if (revision <= revisions.compacted) return 'compacted';
+    if (revision > revisions.current) return 'futureRevision';
+    // Start at the last compacted revision, whose deletions were kept, or at the position of an unfinished sweep.
+    const { start } = this;
+    revisions.compact(revision);
+    history.onCompacted();
+    this.#moveTo(start);
+    return undefined;
+  }
+
+  /** Sweeps up to `to` (excluded) or the end. Returns the number of versions removed. */
+  *sweep(to: Position): Steps<number> {
+    if (this.#position === undefined || !isBefore(this.#position, to)) return 0;
+    const slots = new Set<KeySlot>();
+    const position = this.#walk(this.#position, to, (slot) => slots.add(slot));
+    const pauses = new PauseCounter(this.#kv.changesPerStep);
+    let removed = 0;
+    for (const slot of slots) {
+      const count = this.#countObsolete(slot, position);
+      if (count > 0) this.#kv.removeOldest(slot, count);
+      removed += count;
+      if (pauses.due(1 + count)) yield;
+    }
+    this.#moveTo(position);
+    yield* this.#kv.defragment();
+    return removed;
+  }
+
+  /**
+   * Returns the end position for the next sweep, or undefined if none is needed. A sweep covers at least one change,
+   * and stops after `changesMax` changes or `bytesMax` of removed records.
+   */
+  next(changesMax: number, bytesMax: number): Position | undefined {
+    const from = this.#position;
+    if (from === undefined) return undefined;
+    const { history, revisions } = this.#kv;
+    let [changes, bytes] = [0, 0];
+    for (let { revision, sub } = from; revision <= revisions.compacted; revision++, sub = 0) {
+      const first = history.firstSubAt(revision);
+      const end = first + history.changeCount(revision);
+      for (let at = sub; at < end; at++) {
+        if (changes >= changesMax || bytes >= bytesMax) return { revision, sub: at };
+        changes += 1;
+        bytes += previousRecordBytes(history.keys, history.changeAt(revision, at - first));
+      }
+    }
+    return { revision: revisions.compacted + 1, sub: 0 };
+  }
+
+  /**
+   * Returns the lowest revision above the compacted one whose changes, with those before it, make `bytes` of the quota
+   * obsolete. Stops at the current revision, or after `changesMax` changes.
+   */
+  revisionThatFrees(bytes: number, changesMax: number): number {
+    const { history, revisions } = this.#kv;
+    let [changes, freedBytes] = [0, 0];
+    for (let { revision } = this.start; revision < revisions.current; revision++) {
+      for (let at = 0, count = history.changeCount(revision); at < count; at++) {
+        const change = history.changeAt(revision, at);
+        const previous = history.prevValue(change);
+        if (previous !== undefined) freedBytes += quotaSize(previous);
+        if (change.version === 0) freedBytes += quotaSize(change);
+        if (freedBytes >= bytes || ++changes >= changesMax) return Math.max(revision, revisions.compacted + 1);
+      }
+    }
+    return revisions.current;
+  }
+
+  /** Ends a sweep that has reached the revisions that a `bump` command skipped, which have no changes. */
+  skipGap(): void {
+    this.#position = undefined;
+    this.#kv.history.restart(this.start);
+  }
+
+  /** Restores the position from the backend. Returns false if it is invalid. */
+  restore(position: Position | undefined): boolean {
+    if (position !== undefined && (position.revision < FIRST_REVISION || this.#isPastEnd(position))) return false;
+    this.#position = position;
+    return true;
+  }
+
+  /** Visits the keys changed in [from, to), up to the compacted revision. Returns the first unvisited position. */
+  #walk(from: Position, to: Position, visit: (slot: KeySlot) => void): Position {
+    let { revision, sub } = from;
+    const { history, revisions } = this.#kv;
+    while (revision <= revisions.compacted && isBefore({ revision, sub }, to)) {
+      const count = history.changeCount(revision);
+      const first = history.firstSubAt(revision);
+      const end = revision < to.revision ? count : Math.min(count, to.sub - first);
+      for (let i = sub - first; i < end; i++) visit(history.changeAt(revision, i).slot);
+      if (end < count) return { revision, sub: first + end };
+      revision += 1;
+      sub = 0;
+    }
+    return { revision, sub };
+  }
+
+  /** Counts a key's oldest versions that the changes before `position` have made obsolete. */
+  #countObsolete(slot: KeySlot, position: Position): number {
+    const { history, revisions } = this.#kv;
+    const visited = history.keys.firstAfter(slot, position.revision, position.sub - 1);
+    if (visited === 0) return 0;
+    const last = history.keys.versionAt(slot, visited - 1);
+    const countBelowCompacted = history.keys.firstAfter(slot, revisions.compacted - 1);
+    // The last visited version is still the key's value at `position`, unless it is a tombstone.
+    return Math.min(last.version === 0 ? visited : visited - 1, countBelowCompacted);
+  }
+
+  #moveTo(position: Position): void {
+    this.#position = this.#isPastEnd(position) ? undefined : position;
+    this.#kv.history.dropBelow(this.start.revision);
+  }
+
+  #isPastEnd({ revision }: Position): boolean {
+    return revision > this.#kv.revisions.compacted;
+  }
+}
+
+/** Returns the record size of the key's previous version, which sweeping this version removes. */
+function previousRecordBytes(keys: KeyTable, { slot, modRevision, sub }: KeyVersion): number {
+  const before = keys.firstAfter(slot, modRevision, sub - 1);
+  return before === 0 ? 0 : versionRecordBytes(keys.versionAt(slot, before - 1));
+}

@@ -1,0 +1,192 @@
+/**
+ * Indexes changes by revision, for watchers and historical hashes. Watchers are cursors over this index, so nothing is
+ * queued per watcher. Changes below the compacted revision are hidden, but remain until a sweep removes them.
+ * Invariants: W3 (no skipped events), W9 (no watches below the compacted revision).
+ */
+import { assert } from '../../../base/assert.ts';
+import { NumberQueue } from '../../../base/collections/number-queue.ts';
+import type { Sequence } from '../../../base/collections/paged-list.ts';
+import type { VersionRun } from '../load/version-run.ts';
+import { KvEvent, prevValue } from './events.ts';
+import type { VersionAddress } from './memory/blocks.ts';
+import type { KeyTable } from './memory/key-table.ts';
+import type { Change, KeyVersion } from './memory/key-version.ts';
+import { VersionList, VersionSlice } from './memory/version-list.ts';
+import { FIRST_REVISION, isBefore, type Position, type Revisions } from './revision.ts';
+
+const EVENT_CACHE_BYTES_MAX = 4 * 1024 * 1024;
+/** Overhead charged per cached event, which limits the cache to about 2,000 events. */
+const eventWeightBytes = 2_048;
+
+/** Up to this many changes are returned as a plain array. */
+const arrayChangesMax = 64;
+
+export class History {
+  readonly keys: KeyTable;
+  readonly revisions: Revisions;
+  /** The addresses in `Blocks` of all changes, in (revision, sub) order. */
+  readonly #addresses = new NumberQueue();
+  /** For each revision from `#baseRevision` on, the index of its first change, modulo 2^32. */
+  readonly #revisionStarts = new NumberQueue();
+  #baseRevision = FIRST_REVISION;
+  /** The oldest retained revision. */
+  #firstRevision = FIRST_REVISION;
+  /** The `sub` of the first retained change of `#firstRevision`. Nonzero if the state was loaded during a sweep. */
+  #firstSub = 0;
+  /** Recently created events: many watchers read the same revisions at about the same time. */
+  #eventCache = new Map<number, readonly KvEvent[]>();
+  #eventCacheBytes = 0;
+
+  constructor(keys: KeyTable, revisions: Revisions) {
+    this.keys = keys;
+    this.revisions = revisions;
+  }
+
+  /** Sets the start of an empty history, before loading or after a `bump` command has skipped revisions. */
+  restart(start: Position): void {
+    assert(this.#revisionStarts.end === this.#revisionStarts.start, 'D3: the history must be empty when it restarts');
+    this.#baseRevision = start.revision - this.#revisionStarts.end;
+    this.#firstRevision = start.revision;
+    this.#firstSub = start.sub;
+  }
+
+  get revision(): number {
+    return this.revisions.current;
+  }
+
+  /** The oldest revision that can be watched, or -1 if the store was never compacted. */
+  get compactRevision(): number {
+    return this.revisions.compacted;
+  }
+
+  /** Whether the change directly follows the last one, without a gap. */
+  isNext({ modRevision, sub }: Change): boolean {
+    const newest = this.#lastRevision();
+    if (modRevision === newest + 1) return sub === (newest < this.#firstRevision ? this.#firstSub : 0);
+    return modRevision === newest && sub === this.firstSubAt(newest) + this.changeCount(newest);
+  }
+
+  /** Returns the newest retained revision, or `#firstRevision - 1` if the history is empty. */
+  #lastRevision(): number {
+    return this.#baseRevision + this.#revisionStarts.end - 1;
+  }
+
+  /** Whether history holds every revision up to the current one, and none above. */
+  get isComplete(): boolean {
+    return this.#lastRevision() === Math.max(this.revision, this.#firstRevision - 1);
+  }
+
+  /** Adds the next change, in order of (revision, sub). */
+  append(change: Change, address: VersionAddress): void {
+    assert(this.isNext(change), 'W1, W3: changes must be appended in order, without a gap');
+    if (change.modRevision > this.#lastRevision()) this.#revisionStarts.push(this.#addresses.end);
+    this.#addresses.push(address);
+  }
+
+  /**
+   * Appends the changes [from, to) of a run, a batch of versions loaded from the backend. They must follow the last
+   * change without a gap.
+   */
+  restore({ addresses, startsRevision, base }: VersionRun, from: number, to: number): void {
+    for (let at = from; at < to; at++) {
+      if (startsRevision[at] === 1) this.#revisionStarts.push(this.#addresses.end);
+      this.#addresses.push(((addresses[at] as VersionAddress) + base) >>> 0);
+    }
+  }
+
+  /** Called when defragmentation has moved a version to a new address. */
+  onMoved({ modRevision: revision, sub }: KeyVersion, address: VersionAddress): void {
+    if (!isBefore({ revision, sub }, { revision: this.#firstRevision, sub: this.#firstSub })) {
+      this.#addresses.set(this.#indexOf(revision) + sub - this.firstSubAt(revision), address);
+    }
+  }
+
+  /** The index in `#addresses` of a retained revision's first change, or the end index for a future revision. */
+  #indexOf(revision: number): number {
+    const { start, end } = this.#addresses;
+    return revision > this.#lastRevision()
+      ? end
+      : start + ((this.#revisionStarts.at(revision - this.#baseRevision) - start) >>> 0);
+  }
+
+  /** Returns the `sub` of a revision's first retained change. See `#firstSub`. */
+  firstSubAt(revision: number): number {
+    return revision === this.#firstRevision ? this.#firstSub : 0;
+  }
+
+  /** Number of changes of a revision: 0 for a future or swept one, and for 1 and below. */
+  changeCount(revision: number): number {
+    if (revision < this.#firstRevision || revision > this.#lastRevision()) return 0;
+    return this.#indexOf(revision + 1) - this.#indexOf(revision);
+  }
+
+  /** Counts the changes after `revision`, which must not be compacted. */
+  countAfter(revision: number): number {
+    return this.#addresses.end - this.#indexOf(revision + 1);
+  }
+
+  changeAt(revision: number, index: number): KeyVersion {
+    return this.keys.blocks.at(this.#addresses.at(this.#indexOf(revision) + index));
+  }
+
+  /** Returns the versions written in a revision, in `sub` order. They remain readable after a sweep. */
+  versionsAt(revision: number): Sequence<KeyVersion> {
+    const count = this.changeCount(revision);
+    if (count === 1) return [this.changeAt(revision, 0)];
+    if (count <= arrayChangesMax) return Array.from({ length: count }, (_, index) => this.changeAt(revision, index));
+    const from = this.#indexOf(revision);
+    return new VersionSlice(this.keys.blocks.all(), this.#addresses.slice(from, from + count));
+  }
+
+  /** Drops revisions below `revision`, which are swept. */
+  dropBelow(revision: number): void {
+    if (revision <= this.#firstRevision) return;
+    this.#addresses.dropBelow(this.#indexOf(revision));
+    this.#revisionStarts.dropBelow(revision - this.#baseRevision);
+    this.#firstRevision = revision;
+    this.#firstSub = 0;
+  }
+
+  /** Evicts cached events up to and including the compacted revision, whose previous values must now be hidden. */
+  onCompacted(): void {
+    for (const revision of this.#eventCache.keys()) {
+      if (revision <= this.compactRevision) this.#eventCache.delete(revision);
+    }
+  }
+
+  /** Called when all watchers are synced, or the cache is full. It keeps events out of V8's old generation. */
+  clearEventCache(): void {
+    if (this.#eventCache.size > 0) this.#eventCache = new Map();
+    this.#eventCacheBytes = 0;
+  }
+
+  toEvent(change: KeyVersion): KvEvent {
+    return new KvEvent(change, this);
+  }
+
+  /** The key's value before the change, if it had one that is not compacted. */
+  prevValue(change: KeyVersion): KeyVersion | undefined {
+    return prevValue(this, change);
+  }
+
+  /** Creates an empty list that stores versions compactly. */
+  newList(): VersionList<KeyVersion | undefined> {
+    return new VersionList();
+  }
+
+  /** All events of a revision, in order of sub (W4). Empty for a future, unfinished or compacted one (W9). */
+  eventsAt(revision: number): readonly KvEvent[] {
+    if (revision > this.revision || revision < this.compactRevision) return [];
+    const cached = this.#eventCache.get(revision);
+    if (cached !== undefined) return cached;
+    const changes = this.versionsAt(revision);
+    if (changes.length === 0) return [];
+    const events = [...changes].map((version) => new KvEvent(version, this));
+    for (const { keyLength, valueLength } of changes) {
+      this.#eventCacheBytes += eventWeightBytes + keyLength + valueLength;
+    }
+    if (this.#eventCacheBytes > EVENT_CACHE_BYTES_MAX) this.clearEventCache();
+    this.#eventCache.set(revision, events);
+    return events;
+  }
+}

@@ -1,0 +1,191 @@
+/**
+ * Queues the pending backend writes of one part of the state, and maintains the sum of the hashes of that part's
+ * records, which goes into the state digest (see `RecordSum`).
+ *
+ * Records are encoded into a few large buffers, because thousands of small ones would dominate garbage collection. New
+ * versions are laid out as packs, which the backend copies as they are. Each other operation gets its own object only
+ * as the batch is read, since creating all of them at once would block for 10 to 40 ms.
+ */
+
+import { BufferView, copyWords, ensureCapacity } from '../../../base/binary/buffer-view.ts';
+import type { BackendOp } from '../backend.ts';
+import type { KeyVersion } from '../mvcc/memory/key-version.ts';
+import { newVersionList } from '../mvcc/memory/version-list.ts';
+import { CRC_BYTES, type RawRecord } from './fields.ts';
+import { type OpsPart, PackedOps } from './packed-ops.ts';
+import { UnsealedRecord } from './record-checker.ts';
+import { RecordPack, SIZE_BYTES } from './record-pack.ts';
+import { RecordSum } from './record-sum.ts';
+import { hashedLength, versionRecordBytes, writeVersionRecord } from './records.ts';
+import { packVersions } from './version-pack.ts';
+import { VERSION_KEY_BYTES } from './version-record.ts';
+
+/** A larger record gets a buffer of its own. */
+const CHUNK_BYTES = 256 * 1024;
+const REUSED_CHUNKS_MAX = 16;
+/** Beyond this size, the queue stores version references, not records. A million encoded tombstones take 100 MB. */
+const ENCODED_BYTES_MAX = 8 * 1024 * 1024;
+
+/** A buffer of encoded operations. */
+class Chunk extends BufferView implements OpsPart {
+  /** A triple per span. Put: start, key length, size. Delete: start, key length, -size. Pack: start, -count, size. */
+  readonly #spans: number[] = [];
+  /** The number of operations. */
+  length = 0;
+  /** Offset of the unused space. */
+  end = 0;
+
+  hasSpace(size: number): boolean {
+    return this.end + size <= this.bytes.length;
+  }
+
+  /** Encodes a version whose record has `size` bytes, and returns the record's offset. */
+  addVersion(version: KeyVersion, size: number): number {
+    const spans = this.#spans;
+    const { end: at } = this;
+    // Start a pack, unless the last span is one. Then extend it by this record.
+    if (spans.length === 0 || (spans[spans.length - 2] as number) > 0) spans.push(at, 0, 0);
+    (spans[spans.length - 2] as number)--;
+    (spans[spans.length - 1] as number) += size;
+    this.view.setUint32(at, size);
+    writeVersionRecord(this, at + SIZE_BYTES, version);
+    this.#advance(size);
+    return at + SIZE_BYTES;
+  }
+
+  addRecord({ bytes, keyLength }: RawRecord): void {
+    this.#spans.push(this.end, keyLength, bytes.length);
+    this.#advance(bytes.copy(this.bytes, this.end));
+  }
+
+  addDeletion(record: BufferView, keyLength: number, size: number): void {
+    this.#spans.push(this.end, keyLength, -size);
+    copyWords(record.view, 0, keyLength, this.view, this.end);
+    this.#advance(keyLength);
+  }
+
+  *packed(): Generator<BackendOp | RecordPack> {
+    const spans = this.#spans;
+    for (let i = 0; i < spans.length; i += 3) {
+      const start = spans[i] as number;
+      const keyLength = spans[i + 1] as number;
+      const size = spans[i + 2] as number;
+      if (keyLength < 0) yield new RecordPack(this, start, start + size, -keyLength);
+      else if (size > 0) yield new UnsealedRecord(this, start, keyLength, start + size);
+      else yield { key: this.subarray(start, start + keyLength), value: undefined, freedBytes: -size };
+    }
+  }
+
+  #advance(size: number): void {
+    this.end += size;
+    this.length += 1;
+  }
+}
+
+/** Versions whose records are encoded only when the batch is read. */
+class DeferredVersions implements OpsPart {
+  readonly versions = newVersionList();
+
+  get length(): number {
+    return this.versions.length;
+  }
+
+  *packed(): Generator<RecordPack> {
+    for (const pack of packVersions(this.versions)) if (pack !== undefined) yield pack;
+  }
+}
+
+export class WriteQueue {
+  readonly sum = new RecordSum();
+  #parts: OpsPart[] = [];
+  /** Buffers of the last drained batch, which may still be in use, and of the batch before it, which can be reused. */
+  #inUse: Buffer[] = [];
+  #spare: Buffer[] = [];
+  #pendingBytes = 0;
+  /** Used to encode records that are only hashed. */
+  #scratch = new BufferView(Buffer.alloc(1024));
+
+  get pendingBytes(): number {
+    return this.#pendingBytes;
+  }
+
+  /** Queues a new version and adds it to the sum. */
+  putVersion(version: KeyVersion): void {
+    const size = versionRecordBytes(version);
+    this.#pendingBytes += size;
+    if (this.#pendingBytes <= ENCODED_BYTES_MAX) {
+      const chunk = this.#ensureChunk(size);
+      this.sum.add(chunk.bytes, chunk.addVersion(version, size), chunk.end, chunk.view);
+      return;
+    }
+    const { bytes, view } = this.#encodeToScratch(version, size);
+    this.sum.add(bytes, 0, size - CRC_BYTES, view);
+    this.#ensureDeferred().versions.push(version);
+  }
+
+  /** Queues the deletion of a version, and moves its hash from `sum` to `removedSum`. */
+  removeVersion(version: KeyVersion, removedSum: RecordSum): void {
+    const size = versionRecordBytes(version);
+    this.#remove(this.#encodeToScratch(version, size), VERSION_KEY_BYTES, size, removedSum);
+  }
+
+  /** Queues a complete record and adds it to the sum. `previous` is the record that it overwrites, if any. */
+  putRecord(record: RawRecord, previous?: RawRecord): void {
+    if (previous !== undefined) this.sum.subtract(previous.bytes, 0, hashedLength(previous));
+    this.#ensureChunk(record.bytes.length).addRecord(record);
+    this.#pendingBytes += record.bytes.length;
+    this.addToSum(record);
+  }
+
+  /** Queues the deletion of a complete record and subtracts it from the sum. */
+  removeRecord({ bytes, keyLength }: RawRecord): void {
+    this.#remove(new BufferView(bytes), keyLength, bytes.length, new RecordSum());
+  }
+
+  /** Adds a record to the sum without queueing a write. */
+  addToSum(record: RawRecord): void {
+    this.sum.add(record.bytes, 0, hashedLength(record));
+  }
+
+  /** Returns the queued operations and removes them. They are valid until the next call, which reuses their memory. */
+  drain(): PackedOps {
+    const drained = new PackedOps(this.#parts);
+    this.#spare = this.#inUse;
+    this.#inUse = this.#parts
+      .flatMap((part) => (part instanceof Chunk && part.bytes.length === CHUNK_BYTES ? [part.bytes] : []))
+      .slice(0, REUSED_CHUNKS_MAX);
+    this.#parts = [];
+    this.#pendingBytes = 0;
+    return drained;
+  }
+
+  #remove(record: BufferView, keyLength: number, length: number, removedSum: RecordSum): void {
+    this.sum.moveTo(removedSum, record.bytes, 0, length - CRC_BYTES, record.view);
+    this.#ensureChunk(keyLength).addDeletion(record, keyLength, length);
+    this.#pendingBytes += keyLength;
+  }
+
+  #encodeToScratch(version: KeyVersion, length: number): BufferView {
+    this.#scratch = ensureCapacity(this.#scratch, length);
+    writeVersionRecord(this.#scratch, 0, version);
+    return this.#scratch;
+  }
+
+  #ensureChunk(length: number): Chunk {
+    const last = this.#parts.at(-1);
+    if (last instanceof Chunk && last.hasSpace(length)) return last;
+    const chunk = new Chunk(
+      (length <= CHUNK_BYTES ? this.#spare.pop() : undefined) ?? Buffer.allocUnsafeSlow(Math.max(CHUNK_BYTES, length)),
+    );
+    this.#parts.push(chunk);
+    return chunk;
+  }
+
+  #ensureDeferred(): DeferredVersions {
+    const last = this.#parts.at(-1);
+    if (last instanceof DeferredVersions) return last;
+    const deferred = new DeferredVersions();
+    this.#parts.push(deferred);
+    return deferred;
+  }
+}

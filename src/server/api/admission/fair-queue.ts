@@ -1,0 +1,263 @@
+/**
+ * Bounds the work in flight and shares it fairly (docs/decisions/0050). Tasks beyond that bound (the window) wait in
+ * one FIFO queue per connection, and the queues are served by deficit round robin. A connection with little in flight
+ * bypasses the window, so it never waits for a heavy one.
+ * Invariants: V3 (every call ends), V6 (pending work is bounded).
+ */
+import { type Linked, LinkedQueue } from '../../../base/collections/linked-queue.ts';
+import type { TaskOutcome } from '../call-context.ts';
+import type { HostClock, HostTimer } from '../host-clock.ts';
+import { UnavailableError } from '../wire/errors.ts';
+import { AdaptiveWindow, type WindowSizes } from './adaptive-window.ts';
+
+/** The credit that each `Flow.owner` gets in each pass of the round robin. */
+const quantumUs = 500;
+/** Limits on work bypassing the window. Active connections share the total, and each may always run one small task. */
+const bypassTotalUs = 1_000;
+const smallTaskUs = 100;
+/** Work admitted to the window in one iteration of the event loop. */
+const iterationUsMax = 5_000;
+const stallCheckMs = 500;
+
+/** Exactly one of its methods is called, once. Neither may throw. */
+export interface Task {
+  start(ticket: Ticket, waitedMs: number): void;
+  /** Not needed in a queue without a timeout. */
+  timedOut?(): void;
+}
+
+export interface FairQueueOptions {
+  readonly clock: HostClock;
+  readonly window: WindowSizes;
+  /** A task times out after it has waited this long while no other task succeeded. */
+  readonly stallTimeoutMs: number;
+  /** Whether the member is applying a long command, which does not count as a stall. */
+  readonly isApplying: () => boolean;
+  /** The minimum size of the window meanwhile, for tasks that can overtake those that wait for the command. */
+  readonly windowWhileApplyingUs?: number;
+}
+
+/** The state of one connection in one `FairQueue`. The queue maintains these fields. */
+export class Flow implements Linked<Flow> {
+  prevInQueue: Flow | undefined;
+  nextInQueue: Flow | undefined;
+  /** The authenticated user, whose flows together get one share. Without a user, each flow has its own owner. */
+  readonly owner: object;
+  readonly waiting = new LinkedQueue<Ticket>();
+  waitingCount = 0;
+  inFlightUs = 0;
+  creditUs = 0;
+  /** The longest wait of a task, for the client metrics. `Client.resetActivity` resets it every few seconds. */
+  longestWaitMs = 0;
+
+  constructor(owner: object = {}) {
+    this.owner = owner;
+  }
+
+  get isIdle(): boolean {
+    return this.waitingCount === 0 && this.inFlightUs === 0;
+  }
+}
+
+/** Represents a task while it is queued or in flight. */
+export class Ticket implements Linked<Ticket> {
+  prevInQueue: Ticket | undefined;
+  nextInQueue: Ticket | undefined;
+  readonly flow: Flow;
+  readonly costUs: number;
+  readonly task: Task;
+  queuedAtMs = 0;
+  /** Identifies the task in the `AdaptiveWindow`; undefined if the task bypassed the window. */
+  sequence: number | undefined;
+  #onRelease: ((ticket: Ticket, outcome: TaskOutcome) => void) | undefined;
+
+  constructor(flow: Flow, costUs: number, task: Task, onRelease: (ticket: Ticket, outcome: TaskOutcome) => void) {
+    this.flow = flow;
+    this.costUs = costUs;
+    this.task = task;
+    this.#onRelease = onRelease;
+  }
+
+  /** Only the first call counts. Starts no task synchronously, so it is safe to call from the Raft loop. */
+  release(outcome: TaskOutcome): void {
+    this.#onRelease?.(this, outcome);
+    this.#onRelease = undefined;
+  }
+}
+
+export class FairQueue {
+  readonly #options: FairQueueOptions;
+  readonly #window: AdaptiveWindow;
+  /** Flows with waiting tasks, in the order in which they are served, and their number by owner. */
+  readonly #backlogged = new LinkedQueue<Flow>();
+  readonly #backloggedByOwner = new Map<object, number>();
+  /** Backlogged flows whose last task in flight has finished since the last dispatch. */
+  readonly #drained: Flow[] = [];
+  /** Flows with work in flight. */
+  #activeFlows = 0;
+  #iterationUs = 0;
+  #isScheduled = false;
+  #stallTimer: HostTimer | undefined;
+  /** How long tasks have been queued without any task succeeding. */
+  #stalledMs = 0;
+  #waitingCount = 0;
+
+  constructor(options: FairQueueOptions) {
+    this.#options = options;
+    this.#window = new AdaptiveWindow(options.clock, options.window);
+  }
+
+  get waitingCount(): number {
+    return this.#waitingCount;
+  }
+
+  /**
+   * Starts the task now or later. `costUs` is its estimated CPU time, a positive integer. Returns whether it has
+   * started.
+   */
+  submit(flow: Flow, costUs: number, task: Task): boolean {
+    const ticket = new Ticket(flow, costUs, task, this.#release);
+    if (flow.waitingCount === 0 && this.#mayBypass(ticket)) this.#start(ticket, 0);
+    else if (this.#backlogged.isEmpty && this.#hasCapacity()) this.#admit(ticket, 0);
+    else {
+      this.#enqueue(ticket);
+      return false;
+    }
+    return true;
+  }
+
+  /** Like `submit`, for work that holds its ticket until it settles. */
+  async run<T>(flow: Flow, costUs: number, work: () => Promise<T>): Promise<T> {
+    const ticket = await new Promise<Ticket>((start, reject) => {
+      this.submit(flow, costUs, { start, timedOut: () => reject(new UnavailableError('timedOut')) });
+    });
+    try {
+      const result = await work();
+      ticket.release('succeeded');
+      return result;
+    } catch (error) {
+      ticket.release('failed');
+      throw error;
+    }
+  }
+
+  #mayBypass({ flow: { inFlightUs }, costUs }: Ticket): boolean {
+    if (inFlightUs > 0) return (inFlightUs + costUs) * this.#activeFlows <= bypassTotalUs;
+    return costUs <= smallTaskUs || costUs * (this.#activeFlows + 1) <= bypassTotalUs;
+  }
+
+  #hasCapacity(): boolean {
+    const { isApplying, windowWhileApplyingUs = 0 } = this.#options;
+    if (this.#iterationUs >= iterationUsMax) return false;
+    return !this.#window.isFull || (this.#window.inFlightUs < windowWhileApplyingUs && isApplying());
+  }
+
+  #admit(ticket: Ticket, waitedMs: number): void {
+    ticket.sequence = this.#window.add(ticket.costUs);
+    this.#iterationUs += ticket.costUs;
+    this.#schedule();
+    this.#start(ticket, waitedMs);
+  }
+
+  #start(ticket: Ticket, waitedMs: number): void {
+    if (ticket.flow.inFlightUs === 0) this.#activeFlows++;
+    ticket.flow.inFlightUs += ticket.costUs;
+    ticket.task.start(ticket, waitedMs);
+  }
+
+  readonly #release = ({ flow, costUs, sequence }: Ticket, outcome: TaskOutcome): void => {
+    flow.inFlightUs -= costUs;
+    if (flow.inFlightUs === 0) this.#activeFlows--;
+    if (outcome === 'succeeded') this.#stalledMs = 0;
+    if (flow.inFlightUs === 0 && flow.waitingCount > 0) this.#drained.push(flow);
+    if (sequence !== undefined) this.#window.remove(costUs, sequence);
+    if (!this.#backlogged.isEmpty) this.#schedule();
+  };
+
+  #enqueue(ticket: Ticket): void {
+    const { flow } = ticket;
+    const { clock } = this.#options;
+    ticket.queuedAtMs = clock.nowMs();
+    flow.waiting.add(ticket);
+    this.#waitingCount++;
+    flow.waitingCount++;
+    if (flow.waitingCount > 1) return;
+    // A flow that becomes backlogged loses any saved credit but keeps its debt. Without debt, it may start one task at
+    // its first turn.
+    flow.creditUs = Math.min(flow.creditUs, 0) + 1;
+    this.#backlogged.add(flow);
+    this.#backloggedByOwner.set(flow.owner, this.#countOwnerFlows(flow) + 1);
+    this.#stallTimer ??= clock.every(stallCheckMs, () => this.#checkStall());
+  }
+
+  #dequeue(flow: Flow, nowMs: number): Ticket {
+    const ticket = flow.waiting.take() as Ticket;
+    flow.longestWaitMs = Math.max(flow.longestWaitMs, nowMs - ticket.queuedAtMs);
+    this.#waitingCount--;
+    if (--flow.waitingCount > 0) return ticket;
+    this.#backlogged.remove(flow);
+    if (this.#countOwnerFlows(flow) === 1) this.#backloggedByOwner.delete(flow.owner);
+    else this.#backloggedByOwner.set(flow.owner, this.#countOwnerFlows(flow) - 1);
+    return ticket;
+  }
+
+  /** Returns the number of backlogged flows with the same owner. */
+  #countOwnerFlows({ owner }: Flow): number {
+    return this.#backloggedByOwner.get(owner) ?? 0;
+  }
+
+  #schedule(): void {
+    if (this.#isScheduled) return;
+    this.#isScheduled = true;
+    setImmediate(() => this.#dispatch());
+  }
+
+  #dispatch(): void {
+    this.#isScheduled = false;
+    this.#iterationUs = 0;
+    const nowMs = this.#options.clock.nowMs();
+    this.#fillWindow(nowMs);
+    for (const flow of this.#drained.splice(0)) {
+      while (flow.waiting.first !== undefined && this.#mayBypass(flow.waiting.first)) {
+        const ticket = this.#dequeue(flow, nowMs);
+        this.#start(ticket, nowMs - ticket.queuedAtMs);
+      }
+    }
+  }
+
+  #fillWindow(nowMs: number): void {
+    for (let flow = this.#backlogged.first; flow !== undefined && this.#hasCapacity(); flow = this.#backlogged.first) {
+      if (flow.creditUs > 0) {
+        const ticket = this.#dequeue(flow, nowMs);
+        flow.creditUs -= ticket.costUs;
+        this.#admit(ticket, nowMs - ticket.queuedAtMs);
+      } else {
+        flow.creditUs += quantumUs / this.#countOwnerFlows(flow);
+        this.#backlogged.remove(flow);
+        this.#backlogged.add(flow);
+      }
+    }
+  }
+
+  /**
+   * Times out queued tasks when nothing succeeds (V3). Without a quorum, the tasks in the window would otherwise have
+   * to time out before the queued tasks could even start.
+   */
+  #checkStall(): void {
+    const { clock, stallTimeoutMs, isApplying } = this.#options;
+    if (this.#backlogged.isEmpty) {
+      this.#stallTimer?.cancel();
+      this.#stallTimer = undefined;
+    }
+    // A long command may have begun, which enlarges the window.
+    if (this.#hasCapacity()) this.#schedule();
+    this.#stalledMs = isApplying() ? 0 : this.#stalledMs + stallCheckMs;
+    if (this.#stalledMs < stallTimeoutMs) return;
+    const nowMs = clock.nowMs();
+    for (const flow of this.#backlogged.toArray()) {
+      while (nowMs - (flow.waiting.first?.queuedAtMs ?? nowMs) >= stallTimeoutMs) {
+        this.#dequeue(flow, nowMs).task.timedOut?.();
+      }
+    }
+  }
+}

@@ -1,0 +1,168 @@
+/**
+ * Applies admission control to every RPC (V6). A request counts against a shared limit while it is in memory, and
+ * writes wait in the fair queue before they are decoded. A read queues only if it turns out to be large
+ * (`Admission.admitLargeRead`).
+ * Invariants: V6 (pending work is bounded).
+ */
+
+import {
+  hasCallEnded,
+  type Method,
+  onCallEnd,
+  type Reply,
+  type Unary,
+  type UnaryResponse,
+} from '../../../transport/rpc/service.ts';
+import type { CallContext, TaskOutcome } from '../call-context.ts';
+import { rpcError, UnavailableError, unknownError } from '../wire/errors.ts';
+import type { Admission } from './admission.ts';
+import type { Client } from './client.ts';
+import { requestCostUs, requestWeight, transferCostUs, txnCostUs, watcherWeight } from './costs.ts';
+import type { FairQueue, Task, Ticket } from './fair-queue.ts';
+
+type Cost = (requestBytes: number) => number;
+
+const writeCosts: Readonly<Record<string, Cost>> = {
+  '/etcdserverpb.KV/Put': requestCostUs,
+  '/etcdserverpb.KV/DeleteRange': requestCostUs,
+  '/etcdserverpb.KV/Txn': txnCostUs,
+  '/leasehold.v1.KV/Txn': txnCostUs,
+  '/etcdserverpb.Lease/LeaseGrant': requestCostUs,
+  '/etcdserverpb.Lease/LeaseRevoke': requestCostUs,
+  '/leasehold.v1.Lease/Grant': requestCostUs,
+  '/v3lockpb.Lock/Unlock': requestCostUs,
+  '/v3electionpb.Election/Proclaim': requestCostUs,
+  '/v3electionpb.Election/Resign': requestCostUs,
+};
+
+/** These wait indefinitely, and are admitted by `LockQueues`. */
+const lockMethods: readonly string[] = ['/v3lockpb.Lock/Lock', '/v3electionpb.Election/Campaign'];
+/** These stay open indefinitely, and count as watchers. */
+const watchMethods: readonly string[] = ['/v3electionpb.Election/Observe', '/grpc.health.v1.Health/Watch'];
+
+/** Wraps a method in admission control. */
+export function admitMethod(method: Method, name: string, admission: Admission): Method {
+  switch (method.kind) {
+    case 'unary':
+      if (lockMethods.includes(name)) return method;
+      return { kind: 'unary', call: admitUnary(method.call, admission, writeCosts[name]) };
+    case 'serverStream':
+      return {
+        kind: 'serverStream',
+        call: (request, outgoing, ctx) => {
+          if (!hasCallEnded(ctx)) holdRequest(countStream(admission, ctx), ctx, request.length, name);
+          method.call(request, outgoing, ctx);
+        },
+      };
+    case 'bidi':
+      return {
+        kind: 'bidi',
+        call: (incoming, outgoing, ctx) => {
+          if (!hasCallEnded(ctx)) countStream(admission, ctx);
+          method.call(incoming, outgoing, ctx);
+        },
+      };
+  }
+}
+
+/** Without `writeCost` the request is counted, but not queued. */
+export function admitUnary(call: Unary, admission: Admission, writeCost?: Cost): Unary {
+  return (request, ctx, reply) => {
+    const client = admission.getClient(ctx);
+    const costUs = (writeCost ?? requestCostUs)(request.length);
+    client.recordRequest(request.length, costUs);
+    if (!client.tryReserve('request_bytes', requestWeight(request.length))) throw rpcError('tooManyRequests');
+    const pending = new PendingCall(call, request, ctx, reply, client);
+    if (writeCost === undefined) pending.run();
+    else pending.submit(admission.writes, costUs);
+  };
+}
+
+function countStream(admission: Admission, ctx: CallContext): Client {
+  const client = admission.getClient(ctx);
+  client.recordRequest(0, requestCostUs(0));
+  client.streams++;
+  onCallEnd(ctx, () => client.streams--);
+  return client;
+}
+
+/** Counts the request of a server stream until the stream ends. Throws if it exceeds the limit. */
+function holdRequest(client: Client, ctx: CallContext, bytes: number, methodName: string): void {
+  const isWatch = watchMethods.includes(methodName);
+  const resource = isWatch ? 'watchers' : 'request_bytes';
+  const weight = isWatch ? watcherWeight(bytes) : requestWeight(bytes);
+  if (!client.tryReserve(resource, weight)) {
+    throw isWatch ? unknownError(rpcError('tooManyWatchers')) : rpcError('tooManyRequests');
+  }
+  onCallEnd(ctx, () => client.release(resource, weight));
+}
+
+/** A unary RPC, counted until the method replies even if the caller has left: canceling it does not remove its work. */
+class PendingCall implements Task, Reply {
+  readonly #call: Unary;
+  readonly #request: Uint8Array;
+  readonly #ctx: CallContext;
+  readonly #reply: Reply;
+  readonly #client: Client;
+  #ticket: Ticket | undefined;
+  #wasQueued = false;
+
+  constructor(call: Unary, request: Uint8Array, ctx: CallContext, reply: Reply, client: Client) {
+    this.#call = call;
+    this.#request = request;
+    this.#ctx = ctx;
+    this.#reply = reply;
+    this.#client = client;
+  }
+
+  submit(queue: FairQueue, costUs: number): void {
+    this.#wasQueued = !queue.submit(this.#client.writes, costUs, this);
+    if (this.#wasQueued) this.#ctx.addBacklog?.(this.#request.length);
+  }
+
+  start(ticket: Ticket, waitedMs: number): void {
+    this.#ticket = ticket;
+    this.#ctx.ticket = ticket;
+    if (this.#wasQueued) this.#runAfter(waitedMs);
+    else this.run();
+  }
+
+  #runAfter(waitedMs: number): void {
+    const ctx = this.#ctx;
+    ctx.addBacklog?.(-this.#request.length);
+    if (ctx.timeoutMs !== undefined) ctx.timeoutMs -= waitedMs;
+    // Drop a write whose caller has given up. Applying it now could overwrite what that caller has written since.
+    if (ctx.timeoutMs !== undefined && ctx.timeoutMs <= 0) this.failed(rpcError('deadlineExceeded'));
+    else if (hasCallEnded(ctx)) this.failed(rpcError('canceled'));
+    else this.run();
+  }
+
+  timedOut(): void {
+    this.#ctx.addBacklog?.(-this.#request.length);
+    this.failed(new UnavailableError('timedOut'));
+  }
+
+  run(): void {
+    try {
+      this.#call(this.#request, this.#ctx, this);
+    } catch (error) {
+      this.failed(error);
+    }
+  }
+
+  done(response: UnaryResponse): void {
+    this.#client.recordWork(response.length, transferCostUs(response.length));
+    this.#release('succeeded');
+    this.#reply.done(response);
+  }
+
+  failed(error: unknown): void {
+    this.#release('failed');
+    this.#reply.failed(error);
+  }
+
+  #release(outcome: TaskOutcome): void {
+    this.#ticket?.release(outcome);
+    this.#client.release('request_bytes', requestWeight(this.#request.length));
+  }
+}

@@ -1,0 +1,184 @@
+/** Identifies callers and issues tokens; shared by all client ports of a member. */
+import { randomBytes } from 'node:crypto';
+import { emptyBytes } from '../../../base/bytes.ts';
+import { authChange } from '../../../core/store/commands/auth-change.ts';
+import { type Caller, internalCaller } from '../../../core/store/commands/caller.ts';
+import { RpcError } from '../../../transport/rpc/status.ts';
+import type { CallContext } from '../call-context.ts';
+import { fetchPeerReport } from '../cluster/look.ts';
+import type { Member } from '../member.ts';
+import { rejectionError, rpcError, UnavailableError, unavailableError } from '../wire/errors.ts';
+import { Jwt, type JwtKeys } from './jwt.ts';
+import { Passwords } from './passwords.ts';
+import { type Issuers, Tokens } from './tokens.ts';
+
+/** The values of --auth-token, --auth-token-ttl and --bcrypt-cost. */
+export interface LoginOptions {
+  readonly tokenKeys?: JwtKeys | undefined;
+  readonly tokenTtlMs: number;
+  readonly bcryptCost: number;
+  /** The clock for simple tokens, and its relation to those of the other members. */
+  readonly nowMs?: () => number;
+  readonly issuers?: Issuers;
+}
+
+const loginAddressesMax = 10_000;
+const cachedAddressesMax = 4_096;
+/** The maximum number of password checks for one login. A check is repeated if the password changes meanwhile. */
+const checksMax = 5;
+/** Election timeouts that a login without a deadline waits for a leader: by default 7 s, as in etcd. */
+const leaderWaitsMax = 7;
+
+export class Logins {
+  readonly passwords: Passwords;
+  /** How often to call `syncTokenActivity`. */
+  readonly syncIntervalMs: number;
+  readonly #member: Member;
+  readonly #tokens: Tokens;
+  /** Addresses from which a login was attempted. */
+  readonly #loginAddresses = new Set<string>();
+  /** The hosts of recent callers, by `host:port`. Otherwise each RPC would create and hash a substring. */
+  readonly #addresses = new Map<string, string>();
+  /** Undefined if this member issues simple tokens. */
+  readonly #jwt: Jwt | undefined;
+
+  constructor(
+    member: Member,
+    { tokenKeys, tokenTtlMs, bcryptCost, nowMs, issuers }: LoginOptions = { tokenTtlMs: 300_000, bcryptCost: 10 },
+  ) {
+    this.#member = member;
+    this.#tokens = new Tokens(member.header().clusterId, tokenTtlMs, nowMs, issuers);
+    this.#jwt = tokenKeys === undefined ? undefined : new Jwt(tokenKeys);
+    this.syncIntervalMs = Math.min(tokenTtlMs / 4, 60_000);
+    this.passwords = new Passwords(bcryptCost);
+  }
+
+  /** Returns the caller, an error, or undefined if the RPC has no credentials. */
+  identifyCaller(ctx: CallContext): Caller | 'badAuthToken' | 'permissionDenied' | undefined {
+    const { users } = this.#member.state;
+    const token = extractToken(ctx);
+    if (token !== undefined) return this.#verifyToken(token) ?? 'badAuthToken';
+    if (ctx.certificateName === undefined) return undefined;
+    const user = users.user(ctx.certificateName);
+    return user === undefined ? 'permissionDenied' : { user: user.name, since: user.since };
+  }
+
+  /**
+   * Returns the address of a call without credentials, for the metric of clients that authentication would lock out.
+   * Undefined if a login was attempted from that address: while authentication is disabled, logins fail, so even
+   * clients with a password send no token.
+   */
+  anonymousAddress(ctx: CallContext): string | undefined {
+    if (ctx.certificateName !== undefined || extractToken(ctx) !== undefined) return undefined;
+    const address = this.#addresses.get(ctx.peer) ?? this.#cacheAddress(ctx);
+    return this.#loginAddresses.has(address) ? undefined : address;
+  }
+
+  #cacheAddress(ctx: CallContext): string {
+    if (this.#addresses.size >= cachedAddressesMax) this.#addresses.clear();
+    const address = clientHost(ctx);
+    this.#addresses.set(ctx.peer, address);
+    return address;
+  }
+
+  /** Simple tokens stay valid beside JWTs, so that members can switch to JWTs one at a time. */
+  #verifyToken(token: string): Caller | 'permissionDenied' | undefined {
+    const { users } = this.#member.state;
+    if (this.#jwt === undefined || !isJwt(token)) return this.#tokens.read(users.settings, token);
+    return this.#jwt.read(users, token);
+  }
+
+  /**
+   * Whether the call's token is for a password that this member has not applied yet. `since` is the auth revision at
+   * which the password was set.
+   */
+  isTokenAhead(ctx: CallContext): boolean {
+    const caller = this.identifyCaller(ctx);
+    return typeof caller === 'object' && caller.since > this.#member.state.users.settings.revision;
+  }
+
+  /** Restarts the TTL of a stream's token; undefined unless the stream was authenticated by a simple token. */
+  tokenRefresher(ctx: CallContext): (() => void) | undefined {
+    const token = ctx.caller === undefined ? undefined : extractToken(ctx);
+    if (token === undefined || isJwt(token)) return undefined;
+    return () => this.#tokens.refresh(this.#member.state.users.settings, token);
+  }
+
+  /** Encodes when each simple token was last used on a stream. Other members fetch it in `syncTokenActivity`. */
+  tokenActivity(): Uint8Array {
+    return this.#tokens.activity.encode();
+  }
+
+  /** Learns which simple tokens are in use on other members. Skips those that do not respond. */
+  async syncTokenActivity(): Promise<void> {
+    const member = this.#member;
+    const { activity } = this.#tokens;
+    activity.dropExpired();
+    if (!member.state.users.enabled || this.#jwt !== undefined) return;
+    const others = member.members().filter(({ id }) => id !== member.header().memberId);
+    await Promise.all(
+      others.map(({ id }) =>
+        activity.merge(async () => (await fetchPeerReport(member, id))?.tokenActivity ?? emptyBytes),
+      ),
+    );
+  }
+
+  /** Creates the replicated secret for simple tokens. AuthEnable normally does, but a restored cluster lacks it. */
+  async #createTokenKey(ctx: CallContext): Promise<void> {
+    const command = authChange('enable', { secret: randomBytes(32) });
+    const outcome = await this.#member.propose(command, { ...ctx, caller: internalCaller });
+    if (!outcome.ok) throw rejectionError(outcome.reason);
+    await this.#member.barrier(ctx);
+  }
+
+  async authenticate(name: string, password: string, ctx: CallContext): Promise<string> {
+    const address = clientHost(ctx);
+    if (this.#loginAddresses.size < loginAddressesMax) this.#loginAddresses.add(address);
+    await (ctx.timeoutMs === undefined ? barrierThroughElection(this.#member, ctx) : this.#member.barrier(ctx));
+    if (!this.#member.state.users.enabled) throw rpcError('authNotEnabled');
+    if (this.#member.state.users.settings.tokenKey.length === 0) await this.#createTokenKey(ctx);
+    for (let attempt = 0; attempt < checksMax; attempt++) {
+      const user = this.#member.state.users.user(name);
+      const hash = user === undefined || user.withoutPassword ? emptyBytes : user.hash;
+      const matches = await this.passwords.matches(hash, password, { address, user: name });
+      const { users } = this.#member.state;
+      // The password was set during the check, possibly to the same text, so check against the new hash.
+      if (users.user(name)?.since !== user?.since) continue;
+      if (!matches || user === undefined) throw rpcError('authFailed');
+      return await (this.#jwt ?? this.#tokens).issue(users.settings, user);
+    }
+    throw rpcError('authOldRevision');
+  }
+}
+
+/**
+ * Clients log in without a deadline when they resume a watch, often during an election. jetcd abandons the watch if
+ * that login fails, and clientv3 abandons it if the error text exactly matches one of etcd's. This therefore waits for
+ * a leader. If none is elected, it appends a suffix to the error text so that it does not match.
+ */
+async function barrierThroughElection(member: Member, ctx: CallContext): Promise<void> {
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return await member.barrier(ctx);
+    } catch (error) {
+      if (!(error instanceof UnavailableError)) throw error;
+      if (error.reason === 'noLeader' && attempt < leaderWaitsMax && !ctx.signal.aborted) continue;
+      const { code, message } = unavailableError(error.reason);
+      throw code === 'Unavailable' ? new RpcError(code, `${message}; retry the login`) : error;
+    }
+  }
+}
+
+function isJwt(token: string): boolean {
+  return token.includes('.');
+}
+
+/** Reads the token from `token` (gRPC) or `Authorization` (the gateway), with or without `Bearer`. */
+function extractToken({ metadata }: CallContext): string | undefined {
+  return (metadata.get('token') ?? metadata.get('authorization'))?.replace(/^Bearer /, '');
+}
+
+/** The caller's address without its port. */
+export function clientHost({ peer }: CallContext): string {
+  return peer.slice(0, Math.max(0, peer.lastIndexOf(':')));
+}

@@ -1,0 +1,70 @@
+/**
+ * Implements etcd's --host-whitelist, which protects plaintext HTTP against DNS rebinding, and --cors, which restricts
+ * the origins that may read responses. --same-origin-only also keeps other origins from sending requests.
+ */
+import { isIP } from 'node:net';
+import { sameUrl } from '../../config/urls.ts';
+import type { HttpRequest, HttpResponse } from './exchange.ts';
+
+export interface HttpAccessRules {
+  /** The allowed hosts and origins. Undefined allows any that the following rules do not refuse. */
+  readonly hosts: ReadonlySet<string> | undefined;
+  readonly origins: ReadonlySet<string> | undefined;
+  /** Allows only IP addresses, localhost and the hosts of `clusterUrls`. */
+  readonly refusesForeignHosts?: boolean;
+  /** Allows only `origins`, the request's own host and `clusterUrls`: each member's console queries the others. */
+  readonly refusesForeignOrigins?: boolean;
+  /** The client URLs of all members. */
+  readonly clusterUrls?: () => readonly string[];
+}
+
+/** Returns whether the request may be served. If not, it has sent the rejection. */
+export function checkAccess(rules: HttpAccessRules, request: HttpRequest, response: HttpResponse): boolean {
+  const reject = (status: number, text: string): false => {
+    request.resume();
+    const body = `leasehold: ${text}\n`;
+    response.writeHead(status, {
+      'Content-Type': 'text/plain; charset=utf-8',
+      'Content-Length': Buffer.byteLength(body),
+    });
+    response.end(body);
+    return false;
+  };
+  const authority = request.headers.host ?? '';
+  const origin = request.headers.origin?.toLowerCase();
+  const isEncrypted = 'encrypted' in request.socket;
+  // DNS rebinding cannot succeed over TLS, because the client verifies the certificate.
+  if (!isEncrypted && !isHostAllowed(rules, hostOf(authority))) {
+    return reject(421, `${JSON.stringify(hostOf(authority))} is not among the names of --host-whitelist`);
+  }
+  if (rules.refusesForeignOrigins === true && origin !== undefined && rules.origins?.has(origin) !== true) {
+    const own = [`${isEncrypted ? 'https' : 'http'}://${authority}`, ...(rules.clusterUrls?.() ?? [])];
+    if (!own.some((url) => sameUrl(url, origin))) {
+      return reject(403, `requests from pages of ${JSON.stringify(origin)} are refused; allow that origin with --cors`);
+    }
+  }
+  if (rules.origins !== undefined) restrictCors(response, rules.origins.has(origin ?? ''));
+  return true;
+}
+
+function isHostAllowed({ hosts, refusesForeignHosts, clusterUrls }: HttpAccessRules, host: string): boolean {
+  if (hosts !== undefined) return hosts.has(host);
+  if (refusesForeignHosts !== true || host === '' || host === 'localhost' || isIP(host) !== 0) return true;
+  return clusterUrls?.().some((url) => hostOf(url.replace(/^\w+:\/\//, '')) === host) === true;
+}
+
+function hostOf(authority: string): string {
+  return authority
+    .replace(/:\d*$/, '')
+    .replace(/^\[|\]$/g, '')
+    .toLowerCase();
+}
+
+/** Responses allow all origins by default. This removes their CORS headers unless the origin is allowed. */
+function restrictCors(response: HttpResponse, isAllowed: boolean): void {
+  const send = response.writeHead.bind(response);
+  response.writeHead = (status, headers = {}) => {
+    const allowedHeaders = Object.entries(headers).filter(([name]) => isAllowed || !name.startsWith('Access-Control-'));
+    return send(status, { ...Object.fromEntries(allowedHeaders), Vary: 'Origin' });
+  };
+}

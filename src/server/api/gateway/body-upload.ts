@@ -1,0 +1,87 @@
+/** Applies the `UploadBudget` to the JSON values of one request body, and pauses or resumes reading it. */
+import { smallMessageBytesMax } from '../../../base/limits.ts';
+import { Upload, type UploadListener } from '../../../base/upload-budget.ts';
+import type { HttpConnections, HttpRequest } from './exchange.ts';
+
+export class BodyUpload implements UploadListener {
+  readonly #request: HttpRequest;
+  readonly #connections: HttpConnections;
+  readonly #valueBytesMax: number;
+  /** Whether the body is known to consist of one value of `#valueBytesMax` bytes. */
+  readonly #isSizeKnown: boolean;
+  readonly onEvicted: () => void;
+  /** The value that is arriving, or the only value of a call that takes one request. */
+  #upload: Upload | undefined;
+  #isPaused = false;
+  #isRunning = false;
+  #isClientWaiting = false;
+
+  constructor(
+    request: HttpRequest,
+    connections: HttpConnections,
+    options: { readonly valueBytesMax: number; readonly isStream: boolean; readonly onEvicted: () => void },
+  ) {
+    const contentLength = Number(request.headers['content-length'] ?? Number.POSITIVE_INFINITY);
+    this.#request = request;
+    this.#connections = connections;
+    this.#valueBytesMax = Math.min(contentLength, options.valueBytesMax);
+    this.#isSizeKnown = !options.isStream && Number.isFinite(contentLength);
+    this.onEvicted = options.onEvicted;
+  }
+
+  /** Reports the buffered bytes of an incomplete value. A large one of unknown size counts as the largest possible. */
+  update(bufferedBytes: number): void {
+    if (bufferedBytes === 0 || bufferedBytes === this.#upload?.bufferedBytes) return;
+    const account = this.#connections.getUploadAccount(this.#request);
+    if (account === undefined) return;
+    this.#upload ??= new Upload(account, this);
+    const mayBeLarge = this.#isSizeKnown || bufferedBytes > smallMessageBytesMax;
+    this.#upload.update(bufferedBytes, mayBeLarge ? this.#valueBytesMax : bufferedBytes);
+    this.#apply();
+  }
+
+  /** The value has arrived. Call `release` after passing it on. */
+  complete(): void {
+    this.#upload?.complete();
+  }
+
+  /** See `Upload.setQueued`. */
+  setQueued(isQueued: boolean): void {
+    this.#upload?.setQueued(isQueued);
+  }
+
+  /** Ends the upload of the current value. */
+  release(): void {
+    this.#upload?.release();
+    if (this.#upload?.state === 'released') this.#upload = undefined;
+    this.#apply();
+  }
+
+  /** Pauses or resumes reading for the method's sake. */
+  setPaused(isPaused: boolean): void {
+    this.#isPaused = isPaused;
+    this.#apply();
+  }
+
+  /** The request timeout is suspended while the method runs, as it is while an upload waits. */
+  setRunning(isRunning: boolean): void {
+    this.#isRunning = isRunning;
+    this.#apply();
+  }
+
+  onReserved(): void {
+    this.#apply();
+  }
+
+  #apply(): void {
+    const request = this.#request;
+    const isWaiting = this.#upload?.isWaiting === true;
+    if (this.#isClientWaiting !== (isWaiting || this.#isRunning)) {
+      this.#isClientWaiting = !this.#isClientWaiting;
+      this.#connections.setWaiting(request, this.#isClientWaiting);
+    }
+    request.setUpload?.(this.#upload);
+    if (this.#isPaused || (isWaiting && request.setUpload === undefined)) request.pause();
+    else request.resume();
+  }
+}

@@ -1,0 +1,173 @@
+/**
+ * Serves HTTP/1.1 with Node's HTTP server, adding connection deadlines and the send budget. A client must send a
+ * request within a time limit after it connects, and again after each response. With pipelining, several requests may
+ * be open at once.
+ */
+import { createServer, type Server, type ServerResponse } from 'node:http';
+import type { Socket } from 'node:net';
+import { httpHalfClosedMsMax, httpHeaderBytesMax, httpIdleMsMax, httpRequestMsMax } from '../../../base/limits.ts';
+import type { UploadAccount } from '../../../base/upload-budget.ts';
+import type { AcceptedConnection, ProtocolServer } from '../../../transport/grpc/listener/protocol-server.ts';
+import type { HttpConnections, HttpHandler, HttpRequest } from './exchange.ts';
+
+export interface HttpTimeouts {
+  /** How long a connection may be idle between a response and the next request. */
+  readonly idleMs?: number;
+  /** From the request headers to the response, excluding the RPC. It also applies to a client that stops reading. */
+  readonly requestMs?: number;
+  /** The timeout for responses to a client that has half-closed the connection. */
+  readonly halfClosedMs?: number;
+}
+
+interface ConnectionState {
+  readonly connection: AcceptedConnection;
+  /** The client has closed its sending side. */
+  halfClosed: boolean;
+  readonly onTimeout: () => void;
+  /** Responses not yet sent completely. */
+  readonly open: Set<ServerResponse>;
+  /** Requests whose RPC is running, or whose body waits for a reservation. */
+  readonly waiting: Set<HttpRequest>;
+  readonly endCallbacks: Map<HttpRequest, () => void>;
+  readonly closeCallbacks: Map<HttpRequest, () => void>;
+}
+
+export class Http1Server implements ProtocolServer, HttpConnections {
+  readonly #server: Server;
+  readonly #timeouts: Required<HttpTimeouts>;
+  readonly #connections = new Map<Socket, ConnectionState>();
+  #draining = false;
+
+  constructor(
+    handler: HttpHandler,
+    { idleMs = httpIdleMsMax, requestMs = httpRequestMsMax, halfClosedMs = httpHalfClosedMsMax }: HttpTimeouts = {},
+    isUnavailable: () => boolean = () => false,
+  ) {
+    this.#timeouts = { idleMs, requestMs, halfClosedMs };
+    // It never listens: `serve` passes connections to it.
+    this.#server = createServer(
+      { maxHeaderSize: httpHeaderBytesMax, keepAliveTimeout: httpIdleMsMax, requestTimeout: 0, headersTimeout: 0 },
+      (request, response) => handler(request, response, this),
+    );
+    this.#server.on('clientError', (_error, socket) => {
+      // After ALPN selects h2, valid HTTP/1.1 is tolerated for HAProxy's health checks. Anything else is an invalid
+      // connection preface.
+      const expectsHttp2 = 'alpnProtocol' in socket && socket.alpnProtocol === 'h2';
+      if (socket.writable && !expectsHttp2) socket.end('HTTP/1.1 400 Bad Request\r\nConnection: close\r\n\r\n');
+      else socket.destroy();
+    });
+    // A half-closed client may still read.
+    Object.assign(this.#server, { httpAllowHalfOpen: true });
+    // Runs before the handler, which may respond synchronously.
+    this.#server.prependListener('request', (request, response) => {
+      const state = this.#connections.get(request.socket);
+      if (state === undefined) return;
+      if (isUnavailable()) response.shouldKeepAlive = false;
+      state.open.add(response);
+      this.#updateDeadline(state);
+      response.once('close', () => {
+        state.open.delete(response);
+        state.closeCallbacks.delete(request);
+        this.#updateDeadline(state);
+        if (this.#draining && state.open.size === 0) request.socket.end();
+      });
+    });
+  }
+
+  serve(connection: AcceptedConnection): void {
+    const { socket } = connection;
+    const state: ConnectionState = {
+      connection,
+      open: new Set(),
+      waiting: new Set(),
+      endCallbacks: new Map(),
+      closeCallbacks: new Map(),
+      halfClosed: false,
+      onTimeout: () => this.#onTimeout(state),
+    };
+    this.#connections.set(socket, state);
+    socket.once('end', () => {
+      // Node's server ends the connection after the last response.
+      state.halfClosed = true;
+      for (const callback of state.endCallbacks.values()) callback();
+      connection.setTimeout(this.#timeouts.halfClosedMs);
+    });
+    socket.once('close', () => {
+      this.#connections.delete(socket);
+      for (const callback of state.closeCallbacks.values()) callback();
+    });
+    connection.trackBufferedBytes(() => {
+      let bytes = 0;
+      for (const response of state.open) bytes += response.writableLength;
+      return bytes;
+    });
+    this.#server.emit('connection', socket);
+  }
+
+  setWaiting(request: HttpRequest, isWaiting: boolean): void {
+    const state = this.#connections.get(request.socket);
+    if (state === undefined) return;
+    if (isWaiting) state.waiting.add(request);
+    else state.waiting.delete(request);
+    if (!isWaiting) state.endCallbacks.delete(request);
+    this.#updateDeadline(state);
+  }
+
+  onClientEnd(request: HttpRequest, callback: () => void): void {
+    this.#connections.get(request.socket)?.endCallbacks.set(request, callback);
+  }
+
+  onConnectionClose(request: HttpRequest, callback: () => void): void {
+    this.#connections.get(request.socket)?.closeCallbacks.set(request, callback);
+  }
+
+  beginLargeResponse({ socket }: HttpRequest): void {
+    socket.setTimeout(this.#timeouts.requestMs);
+  }
+
+  tryReserve(request: HttpRequest, bytes: number): boolean {
+    return this.#connections.get(request.socket)?.connection.tryReserve(bytes) ?? true;
+  }
+
+  getUploadAccount(request: HttpRequest): UploadAccount | undefined {
+    return this.#connections.get(request.socket)?.connection.uploads;
+  }
+
+  isFull(request: HttpRequest): boolean {
+    return this.#connections.get(request.socket)?.connection.full ?? false;
+  }
+
+  abort(request: HttpRequest): void {
+    request.socket.destroy();
+  }
+
+  /** Closes idle connections now, and the others after their last response. Node does so only if it listens. */
+  drain(): void {
+    this.#draining = true;
+    for (const [socket, { open }] of this.#connections) if (open.size === 0) socket.destroy();
+  }
+
+  /** Nothing to close, as the server never listens. */
+  close(): void {}
+
+  /** There is no deadline while an RPC runs, only before and after it. */
+  #updateDeadline({ connection, open, waiting, halfClosed, onTimeout }: ConnectionState): void {
+    if (halfClosed) return;
+    connection.onTimeout(onTimeout);
+    if (waiting.size > 0) connection.setTimeout(Number.POSITIVE_INFINITY);
+    else connection.setTimeout(open.size > 0 ? this.#timeouts.requestMs : this.#timeouts.idleMs);
+  }
+
+  /** During a response, the client times out only if it reads nothing, which the socket's own timeout detects. */
+  #onTimeout({ connection, open }: ConnectionState): void {
+    const { socket } = connection;
+    // Only the first response is being sent, so finished ones behind it are irrelevant.
+    const [first] = open;
+    if (first?.writableEnded !== true) {
+      socket.destroy();
+      return;
+    }
+    connection.setTimeout(Number.POSITIVE_INFINITY);
+    socket.setTimeout(this.#timeouts.requestMs);
+  }
+}

@@ -1,0 +1,215 @@
+/**
+ * etcd's JSON gateway. A POST to /v3/… (or /v1/… for leasehold's own methods) invokes the gRPC method that declares
+ * this path in `proto/`. The body must arrive before the HTTP request timeout, which is suspended while the method
+ * runs. Error texts match etcd's and gRPC's.
+ */
+
+import { assert } from '../../../base/assert.ts';
+import { jsonBytesPerMessageByteMax, responsePartBytes } from '../../../base/limits.ts';
+import type { Scheduler } from '../../../platform/scheduler.ts';
+import {
+  type BidiStream,
+  callUnary,
+  type Method,
+  type ServiceTable,
+  type Sink,
+} from '../../../transport/rpc/service.ts';
+import { type CodeName, RpcError } from '../../../transport/rpc/status.ts';
+import type { Api } from '../method.ts';
+import { LargeResponse } from '../wire/encode/large-response.ts';
+import { toRpcError } from '../wire/errors.ts';
+import type { HttpConnections, HttpRequest, HttpResponse } from './exchange.ts';
+import { HttpCall, type HttpCallOptions } from './http-call.ts';
+import { JsonBody, type NextValue } from './json/body.ts';
+import { JsonError, jsonToProtobuf } from './json/decode.ts';
+import { buildRoutes, type Route } from './routes.ts';
+
+export interface JsonApiOptions extends Pick<Api, 'metrics' | 'onBug'> {
+  readonly scheduler: Scheduler;
+  readonly table: ServiceTable;
+  /** Largest message passed to a service, as on gRPC. */
+  readonly messageBytesMax: number;
+  /** Unsent bytes of one stream at which `write` returns false. */
+  readonly streamBufferBytesMax: number;
+}
+
+export type RouteMatch = Route | 'notFound' | 'notAllowed';
+
+/** RPCs that may wait indefinitely for a lock, and then block others by holding it. */
+const lockingMethods = /\/(Lock|Campaign)$/;
+const tooLargeText = 'grpc: received message larger than max';
+
+export class JsonApi {
+  readonly #options: JsonApiOptions;
+  readonly #routes: ReadonlyMap<string, Route>;
+  readonly #callOptions: HttpCallOptions;
+
+  constructor(options: JsonApiOptions) {
+    this.#options = options;
+    this.#routes = buildRoutes(options.table);
+    this.#callOptions = {
+      scheduler: options.scheduler,
+      bufferBytesMax: options.streamBufferBytesMax,
+      valueBytesMax: options.messageBytesMax * jsonBytesPerMessageByteMax,
+      onUploadEvicted: (host) => options.metrics.clients.rejected('json_bytes', host),
+    };
+  }
+
+  /** Undefined if the path is not the gateway's. `path` is decoded; etcd 3.4 still serves its old name /v3beta. */
+  find(path: string, method: string | undefined): RouteMatch | undefined {
+    const current = path.startsWith('/v3beta/') ? path.replace('/v3beta/', '/v3/') : path;
+    const route = this.#routes.get(current);
+    if (route === undefined) return current.startsWith('/v3/') ? 'notFound' : undefined;
+    return method === 'POST' ? route : 'notAllowed';
+  }
+
+  serve(route: Route, request: HttpRequest, response: HttpResponse, connections: HttpConnections): void {
+    const call = new HttpCall(route, request, response, connections, this.#callOptions);
+    const body = new JsonBody(this.#callOptions.valueBytesMax);
+    call.signal.addEventListener('abort', () => {
+      body.close();
+      call.upload.release();
+      // Reads and drops what the client still sends, or its connection would stall.
+      call.upload.setPaused(false);
+      call.upload.setRunning(false);
+    });
+    if (call.hasEnded) request.resume();
+    else if (route.method?.kind === 'bidi') this.#serveBidi(route.method.call, call, body);
+    else this.#serveSingleRequest(route.method, call, body);
+  }
+
+  /** Invokes the method with the first JSON value. Anything after it is read and discarded, as in etcd. */
+  #serveSingleRequest(method: Exclude<Method, { kind: 'bidi' }> | undefined, call: HttpCall, body: JsonBody): void {
+    let isInvoked = false;
+    const tryInvoke = ({ isBodyComplete }: { isBodyComplete: boolean }): void => {
+      const next = isInvoked || call.hasEnded ? undefined : body.next(isBodyComplete);
+      if (next === undefined || next.type === 'more') return;
+      isInvoked = true;
+      body.close();
+      call.upload.complete();
+      call.upload.setRunning(true);
+      try {
+        this.#invoke(method, call, this.#toProtobuf(call.route, next, 'InvalidArgument'));
+      } catch (error) {
+        call.reject(toRpcError(error, this.#options.onBug));
+      }
+      call.upload.release();
+    };
+    call.request.on('data', (chunk: Buffer) => {
+      body.push(chunk);
+      tryInvoke({ isBodyComplete: false });
+      call.upload.update(body.partialBytes);
+    });
+    call.request.on('end', () => tryInvoke({ isBodyComplete: true }));
+  }
+
+  #invoke(method: Exclude<Method, { kind: 'bidi' }> | undefined, call: HttpCall, message: Uint8Array | RpcError): void {
+    const { messageBytesMax, onBug } = this.#options;
+    if (message instanceof RpcError) {
+      call.reject(message);
+    } else if (method === undefined) {
+      call.reject(new RpcError('Unimplemented', `The server does not implement the method ${call.route.name}`));
+    } else if (message.length > messageBytesMax) {
+      call.reject(new RpcError('ResourceExhausted', `${tooLargeText} (${message.length} vs. ${messageBytesMax})`));
+    } else if (method.kind === 'serverStream') {
+      method.call(message, call, call);
+    } else {
+      // A client that is gone must not get a lock.
+      if (lockingMethods.test(call.route.name)) call.connections.onClientEnd(call.request, () => call.abort());
+      callUnary(method.call, message, call)
+        .then(
+          (response) => {
+            if (response instanceof LargeResponse) return call.respondLarge(response);
+            assert(response instanceof Uint8Array, 'every chunked message must be a LargeResponse');
+            return response.length <= responsePartBytes
+              ? call.respond(response)
+              : call.respondLarge(new LargeResponse([response]));
+          },
+          (error: unknown) => call.reject(toRpcError(error, onBug)),
+        )
+        .catch((error: unknown) => call.fail(toRpcError(error, onBug)));
+    }
+  }
+
+  /** Reads values and writes lines concurrently. Calls the method with the first value, or after an empty body. */
+  #serveBidi(method: BidiStream, call: HttpCall, body: JsonBody): void {
+    const { request } = call;
+    let sink: Sink | undefined;
+    let paused = false;
+    let halfClosed = false;
+    let isBodyComplete = false;
+
+    const begin = (): void => {
+      call.upload.setRunning(true);
+      method({ listen: (listener) => (sink = listener), pause: () => (paused = true), resume }, call, call);
+    };
+    const close = (): void => {
+      halfClosed = true;
+      body.close();
+      sink?.end();
+    };
+    const handleValue = (next: Exclude<NextValue, { type: 'more' }>): void => {
+      // On a stream, etcd's gateway reports invalid JSON with the code Unknown.
+      const message = next.type === 'empty' ? undefined : this.#toProtobuf(call.route, next, 'Unknown');
+      if (message instanceof RpcError) {
+        // As in etcd, a bad value only ends the input of a stream that has begun.
+        if (sink === undefined) call.reject(message);
+        else if (next.type === 'tooLong') call.fail(message);
+        close();
+        return;
+      }
+      if (sink === undefined) begin();
+      if (message === undefined) close();
+      else sink?.message(message);
+    };
+    const deliverValues = (): void => {
+      if (call.hasEnded) return;
+      try {
+        while (!paused && !halfClosed && !call.hasEnded) {
+          const next = body.next(isBodyComplete);
+          if (next.type === 'more') break;
+          call.upload.release();
+          handleValue(next);
+        }
+        call.upload.update(body.partialBytes);
+        // More input is read only when no value is pending.
+        call.upload.setPaused(paused && !halfClosed && !call.hasEnded);
+      } catch (error) {
+        call.fail(toRpcError(error, this.#options.onBug));
+      }
+    };
+    const resume = (): void => {
+      if (!paused) return;
+      paused = false;
+      // Pending values are delivered asynchronously, so that the caller of `resume` is not re-entered.
+      setImmediate(deliverValues);
+    };
+    request.on('data', (chunk: Buffer) => {
+      body.push(chunk);
+      deliverValues();
+    });
+    request.on('end', () => {
+      isBodyComplete = true;
+      deliverValues();
+    });
+  }
+
+  #toProtobuf(route: Route, next: Exclude<NextValue, { type: 'more' }>, badJsonCode: CodeName): Uint8Array | RpcError {
+    switch (next.type) {
+      case 'bad':
+        return new RpcError(badJsonCode, next.reason);
+      case 'tooLong':
+        return new RpcError('ResourceExhausted', tooLargeText);
+      case 'empty':
+        return new Uint8Array(0);
+      case 'value':
+        try {
+          return jsonToProtobuf(route.request, next.json);
+        } catch (error) {
+          if (error instanceof JsonError) return new RpcError(badJsonCode, error.message);
+          if (error instanceof RpcError) return error;
+          throw error;
+        }
+    }
+  }
+}

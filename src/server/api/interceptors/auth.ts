@@ -1,0 +1,161 @@
+/**
+ * Authenticates each RPC by its token or, without one, by its client certificate, and checks the method's
+ * `AccessLevel`. Key permissions are checked where the keys are read or written. Errors have the form that etcd gives
+ * them for each service, because clients log in again only when they recognize that form.
+ * Invariants: A1 (roles limit access).
+ */
+import { assert } from '../../../base/assert.ts';
+import { deliver } from '../../../transport/rpc/framed-messages.ts';
+import {
+  type BidiStream,
+  callUnary,
+  type Incoming,
+  type Outgoing,
+  type Unary,
+} from '../../../transport/rpc/service.ts';
+import type { RpcError } from '../../../transport/rpc/status.ts';
+import { settle } from '../../../transport/rpc/waiter.ts';
+import { type AccessLevel, accessLevels } from '../access-levels.ts';
+import { admitUnary } from '../admission/interceptor.ts';
+import type { Logins } from '../auth/logins.ts';
+import type { CallContext } from '../call-context.ts';
+import type { Member } from '../member.ts';
+import type { Api, Interceptor } from '../method.ts';
+import { goErrorText, rpcError, toAuthError, unknownError } from '../wire/errors.ts';
+import { wire } from '../wire/messages.ts';
+import { withGuard } from './guards.ts';
+
+type AuthError = 'userEmpty' | 'badAuthToken' | 'permissionDenied';
+/** `noLeader` and `catchingUp` mean that the member cannot check credentials at the moment. */
+type AuthFailure = AuthError | 'noLeader' | 'catchingUp';
+
+interface MethodGuard extends Api {
+  readonly name: string;
+  readonly level: AccessLevel;
+  readonly logins: Logins;
+}
+
+const metricReasons = { userEmpty: 'no_user', badAuthToken: 'bad_token', permissionDenied: 'not_permitted' } as const;
+
+/** Adds authentication to every method that requires it. */
+export function guardAuth(api: Api, logins: Logins): Interceptor {
+  return (method, name) => {
+    const level = accessLevels.get(name);
+    assert(level !== undefined, 'A1: every method must have an access level');
+    if (level === 'none') return method;
+    const guard = { name, level, logins, ...api };
+    if (method.kind === 'unary') return { kind: 'unary', call: guardUnary(method.call, guard) };
+    if (method.kind === 'bidi') return { kind: 'bidi', call: guardBidi(method.call, guard) };
+    const check = (ctx: CallContext): RpcError | undefined => {
+      const error = authenticateCall(guard, ctx);
+      return error && rpcError(error);
+    };
+    return withGuard(method, { check });
+  };
+}
+
+function guardUnary(call: Unary, guard: MethodGuard): Unary {
+  const { name, member, logins } = guard;
+  const usesCodeUnknown = /^\/v3(lock|election)pb\./.test(name);
+  const checked: Unary = (request, ctx, reply) => {
+    const error = authenticateCall(guard, ctx);
+    if (error === undefined) call(request, ctx, reply);
+    else reply.failed(usesCodeUnknown && isAuthError(error) ? unknownError(rpcError(error)) : rpcError(error));
+  };
+  const afterBarrier = admitUnary(
+    (request, ctx, reply) =>
+      settle(
+        reply,
+        member.barrier(ctx).then(() => callUnary(checked, request, ctx)),
+      ),
+    guard.admission,
+  );
+  return (request, ctx, reply) => {
+    // Another member may have issued the token for a password that this one has not applied yet. A read barrier catches
+    // up first.
+    const mustWait = member.state.authorizer.enabled && logins.isTokenAhead(ctx);
+    if (mustWait) afterBarrier(request, ctx, reply);
+    else checked(request, ctx, reply);
+  };
+}
+
+function guardBidi(call: BidiStream, guard: MethodGuard): BidiStream {
+  const { name, logins, metrics } = guard;
+  return (incoming, outgoing, ctx) => {
+    const error = authenticateCall(guard, ctx);
+    if (error === undefined) {
+      const refresh = logins.tokenRefresher(ctx);
+      call(refresh === undefined ? incoming : beforeEachRequest(incoming, refresh), outgoing, ctx);
+    } else if (name === '/etcdserverpb.Watch/Watch' && isAuthError(error)) {
+      metrics.access.rejected(metricReasons[error]);
+      rejectWatchers(guard, error, incoming, outgoing);
+    } else outgoing.fail(rpcError(error));
+  };
+}
+
+/**
+ * Serves a watch stream without valid credentials. As in etcd, the stream stays open and each watcher is rejected in a
+ * response: jetcd logs in again after such a response, but closes its watcher permanently after an error status. The
+ * stream has no access to keys or events.
+ */
+function rejectWatchers(api: Api, error: AuthError, incoming: Incoming, outgoing: Outgoing): void {
+  const rejection = { watchId: -1, created: true, canceled: true, cancelReason: goErrorText(error) };
+  const message = (bytes: Uint8Array): void => {
+    if (wire.WatchRequest.decode(bytes).requestUnion === 'createRequest') {
+      if (api.member.state.authorizer.enabled) {
+        outgoing.write(wire.WatchResponse.encode({ header: api.headers.now(), ...rejection }));
+      } else {
+        outgoing.fail(rpcError('usersChanged'));
+      }
+    }
+    // An unauthenticated client gets one request per event loop iteration, and only while it reads its responses.
+    incoming.pause();
+    void outgoing.whenWritable().then(() => setImmediate(() => incoming.resume()));
+  };
+  incoming.listen({ message, end: () => {} });
+}
+
+function beforeEachRequest(incoming: Incoming, action: () => void): Incoming {
+  return {
+    listen: (sink) => {
+      const messageIn = (bytes: Uint8Array, from: number, to: number): void => {
+        action();
+        deliver(sink, bytes, from, to);
+      };
+      incoming.listen({ message: (bytes) => messageIn(bytes, 0, bytes.length), messageIn, end: () => sink.end() });
+    },
+    pause: () => incoming.pause(),
+    resume: () => incoming.resume(),
+  };
+}
+
+function authenticateCall(guard: MethodGuard, ctx: CallContext): AuthFailure | undefined {
+  const { name, level, member, logins, metrics } = guard;
+  // A member that still waits for a snapshot cannot know whether authentication is enabled. Status is still served: it
+  // reports that condition, and reveals no more than the metrics.
+  if (member.suspendReason === 'noLeader' && name !== '/etcdserverpb.Maintenance/Status') return 'noLeader';
+  const address = logins.anonymousAddress(ctx);
+  if (address !== undefined) metrics.access.countAnonymous(address);
+  return authenticate(member, logins, ctx, level);
+}
+
+/** Sets `ctx.caller`. Returns the name of an error if the caller is rejected. */
+export function authenticate(
+  member: Member,
+  logins: Logins,
+  ctx: CallContext,
+  level: AccessLevel,
+): AuthFailure | undefined {
+  const { authorizer } = member.state;
+  if (!authorizer.enabled) return undefined;
+  if (logins.isTokenAhead(ctx)) return 'catchingUp';
+  const caller = logins.identifyCaller(ctx);
+  if (typeof caller === 'string') return caller;
+  ctx.caller = caller;
+  const denial = level === 'root' ? authorizer.checkRoot(caller) : authorizer.checkCaller(caller);
+  return denial === undefined ? undefined : toAuthError(denial);
+}
+
+function isAuthError(error: AuthFailure): error is AuthError {
+  return error in metricReasons;
+}

@@ -1,0 +1,209 @@
+/**
+ * Keeps clients away from a member that is catching up (`CatchUp`), without costing them a request
+ * (docs/decisions/0058). New gRPC connections become ready late, so that load balancers choose other members. An RPC
+ * that arrives anyway is refused in a way that its client retries, and its connection is shut down, so that the retry
+ * goes elsewhere.
+ * Invariants: K5 (serializable reads return real past states), V6 (pending work is bounded), V14 (unused locks are
+ * granted).
+ */
+import { waitingBytesMax } from '../../../base/limits.ts';
+import { attemptMs } from '../../../transport/grpc/reconnects.ts';
+import { hasCallEnded, type Incoming, type Method, onCallEnd, type Sink } from '../../../transport/rpc/service.ts';
+import { RpcError, TryAnotherMember } from '../../../transport/rpc/status.ts';
+import { requestWeight } from '../admission/costs.ts';
+import type { CallContext } from '../call-context.ts';
+import { isReleaseRequest } from '../lock/release-request.ts';
+import type { Member } from '../member.ts';
+import type { Api, Interceptor } from '../method.ts';
+import { rpcError, toRpcError } from '../wire/errors.ts';
+import { wire } from '../wire/messages.ts';
+import { clientVersionKey, forwardsRenewals } from './guards.ts';
+
+/**
+ * Returns undefined if a new HTTP/2 connection may be accepted at once. Otherwise the promise resolves when the member
+ * serves again, or after a delay, so that operators can still query it. The delay is short at first, because the
+ * member's own holders may reach it again through one address, and their leases are about to expire.
+ */
+export function delayPreface({ catchUp, clock }: Member): Promise<void> | undefined {
+  if (!catchUp.isInProgress) return undefined;
+  return new Promise((resolve) => {
+    const finish = (): void => {
+      timer.cancel();
+      unsubscribe();
+      resolve();
+    };
+    const timer = clock.after(attemptMs(catchUp.msSinceServing), finish);
+    const unsubscribe = catchUp.onChange(() => catchUp.isInProgress || finish());
+  });
+}
+
+/** The RPCs that examine or maintain one particular member. */
+const memberMethods: ReadonlySet<string> = new Set([
+  '/etcdserverpb.Maintenance/Status',
+  '/etcdserverpb.Maintenance/Hash',
+  '/etcdserverpb.Maintenance/HashKV',
+  '/etcdserverpb.Maintenance/Defragment',
+  '/leasehold.v1.Cluster/Look',
+  '/leasehold.v1.Lease/Explain',
+  '/leasehold.v1.Lease/Soonest',
+]);
+const snapshotMethod = '/etcdserverpb.Maintenance/Snapshot';
+const txnMethod = '/etcdserverpb.KV/Txn';
+const memberListMethod = '/etcdserverpb.Cluster/MemberList';
+
+/** An RPC that has not reached its method. */
+interface HeldCall {
+  readonly ctx: CallContext;
+  readonly method: Method;
+  readonly requestBytes: number;
+  run(): void;
+  fail(error: RpcError): void;
+}
+
+/** It must run before authentication, because the users in a state that is behind are out of date too. */
+export function guardCatchUp(api: Api): Interceptor {
+  const { member } = api;
+  const held = new HeldCalls(api);
+  return (method, name) => {
+    if (memberMethods.has(name) || name.startsWith('/grpc.')) return method;
+    const isKeepAlive = name.endsWith('KeepAlive');
+    const isServed = (ctx: CallContext, request?: Uint8Array): boolean => {
+      if (!member.catchUp.isInProgress) return true;
+      // The leader responds to renewals, and they have no time to wait.
+      if (isKeepAlive) return forwardsRenewals(member) && member.suspendReason === undefined;
+      if (name === txnMethod) return forwardsRelease(member, ctx, request as Uint8Array);
+      // A state that has stopped advancing would replace good backups.
+      if (name === snapshotMethod) return member.catchUp.phase !== 'outOfSpace';
+      return name === memberListMethod && request !== undefined && !wire.MemberListRequest.decode(request).linearizable;
+    };
+    switch (method.kind) {
+      case 'unary':
+        return {
+          kind: 'unary',
+          call: (request, ctx, reply) => {
+            if (isServed(ctx, request)) return method.call(request, ctx, reply);
+            const run = (): void => method.call(request, ctx, reply);
+            held.add({ ctx, method, requestBytes: request.length, run, fail: (error) => reply.failed(error) });
+          },
+        };
+      case 'serverStream':
+        return {
+          kind: 'serverStream',
+          call: (request, outgoing, ctx) => {
+            if (isServed(ctx)) return method.call(request, outgoing, ctx);
+            const run = (): void => method.call(request, outgoing, ctx);
+            held.add({ ctx, method, requestBytes: request.length, run, fail: (error) => outgoing.fail(error) });
+          },
+        };
+      case 'bidi':
+        return {
+          kind: 'bidi',
+          call: (incoming, outgoing, ctx) => {
+            if (isServed(ctx)) return method.call(incoming, outgoing, ctx);
+            const run = pauseUntilStarted(incoming, (resumed) => method.call(resumed, outgoing, ctx));
+            held.add({ ctx, method, requestBytes: 0, run, fail: (error) => outgoing.fail(error) });
+          },
+        };
+    }
+  };
+}
+
+/**
+ * Renewals keep a lock's key alive, so its deletion must reach the leader too, even if this member does not get to
+ * apply it and respond. Like any write, it is authorized when it is applied, by the users of that time (A1). clientv3
+ * would not repeat it after a timeout, so that client is sent to another member instead.
+ */
+function forwardsRelease({ catchUp }: Member, ctx: CallContext, txn: Uint8Array): boolean {
+  return catchUp.refusal !== undefined && !isClientv3(ctx) && isReleaseRequest(txn);
+}
+
+function isClientv3(ctx: CallContext): boolean {
+  return ctx.metadata.get(clientVersionKey) !== undefined;
+}
+
+/** Holds RPCs while the phase is `checking`. The next phase decides whether they run or are refused. */
+class HeldCalls {
+  readonly #api: Api;
+  /** The arrival time of each call. */
+  readonly #calls = new Map<HeldCall, number>();
+  #bytes = 0;
+
+  constructor(api: Api) {
+    this.#api = api;
+    api.member.catchUp.onChange(() => {
+      for (const [call, arrivedMs] of [...this.#calls]) this.#release(call, arrivedMs);
+    });
+  }
+
+  add(call: HeldCall): void {
+    const { catchUp, clock } = this.#api.member;
+    const bytes = requestWeight(call.requestBytes);
+    if (catchUp.refusal !== undefined || this.#bytes + bytes > waitingBytesMax) refuse(call, catchUp);
+    else if (hasCallEnded(call.ctx)) call.fail(rpcError('canceled'));
+    else {
+      this.#bytes += bytes;
+      this.#calls.set(call, clock.nowMs());
+      onCallEnd(call.ctx, (reason) => {
+        if (this.#remove(call)) call.fail(reason instanceof RpcError ? reason : rpcError('canceled'));
+      });
+    }
+  }
+
+  #remove(call: HeldCall): boolean {
+    const wasHeld = this.#calls.delete(call);
+    if (wasHeld) this.#bytes -= requestWeight(call.requestBytes);
+    return wasHeld;
+  }
+
+  #release(call: HeldCall, arrivedMs: number): void {
+    if (!this.#remove(call)) return;
+    const { member, onBug } = this.#api;
+    const { ctx } = call;
+    if (ctx.timeoutMs !== undefined) ctx.timeoutMs -= member.clock.nowMs() - arrivedMs;
+    try {
+      // A write whose caller has given up must have no effect.
+      if (ctx.timeoutMs !== undefined && ctx.timeoutMs <= 0) call.fail(rpcError('deadlineExceeded'));
+      else if (member.catchUp.refusal !== undefined) refuse(call, member.catchUp);
+      else call.run();
+    } catch (error) {
+      call.fail(toRpcError(error, onBug));
+    }
+  }
+}
+
+/**
+ * The one error after which every version of Go's clientv3 repeats a write, up to 100 times. gRPC itself repeats a
+ * refused stream only once, and in Go only if the request is smaller than 256 KiB.
+ */
+const clientv3RetryText = 'there is no connection available';
+
+function refuse({ ctx, method, fail }: HeldCall, { refusal }: Member['catchUp']): void {
+  ctx.connection?.goAway?.();
+  const { code, message } = rpcError(refusal ?? 'behindLeader');
+  fail(
+    isClientv3(ctx) && method.kind === 'unary'
+      ? new RpcError(code, clientv3RetryText)
+      : new TryAnotherMember(code, message),
+  );
+}
+
+/** Pauses a stream. The returned function resumes it, calls `start`, and delivers requests read before the pause. */
+function pauseUntilStarted(incoming: Incoming, start: (resumed: Incoming) => void): () => void {
+  let sink: Sink | undefined;
+  const early: (() => void)[] = [];
+  incoming.listen({
+    message: (bytes) => {
+      if (sink !== undefined) return sink.message(bytes);
+      const copy = Uint8Array.from(bytes);
+      early.push(() => sink?.message(copy));
+    },
+    end: () => (sink === undefined ? void early.push(() => sink?.end()) : sink.end()),
+  });
+  incoming.pause();
+  return () => {
+    // Transports resume asynchronously, so the early requests are delivered first.
+    incoming.resume();
+    start({ listen: (listener) => (sink = listener), pause: () => incoming.pause(), resume: () => incoming.resume() });
+    for (const deliver of early.splice(0)) deliver();
+  };
+}

@@ -1,0 +1,77 @@
+/**
+ * The read path. A read waits for a read barrier, or a local one if serializable, and for its share of the scheduler.
+ * It then runs in steps, so that a range of a million keys does not block other requests. It sees the revision at which
+ * it began.
+ */
+import type { Range } from '../../../core/store/commands/command.ts';
+import type { RangeResult, TxnOpResult } from '../../../core/store/commands/outcome.ts';
+import type { Rejection } from '../../../core/store/mvcc/kv-store.ts';
+import type { OpenRead } from '../../../core/store/mvcc/open-read.ts';
+import type { MaybePromise } from '../../../transport/rpc/waiter.ts';
+import type { CallContext } from '../call-context.ts';
+import type { Member, MemberState } from '../member.ts';
+import type { Api, ResultAtRevision } from '../method.ts';
+import { rejectionError, rpcError, throwIfDenied } from '../wire/errors.ts';
+
+/** A read that takes more steps counts as large. `Admission` limits how many large reads run at once. */
+const smallReadStepsMax = 4;
+
+/** Calls `read` after the barrier, when the scheduler has time for it. */
+export async function whenReadable<T>(
+  member: Member,
+  ctx: CallContext,
+  serializable: boolean,
+  read: () => MaybePromise<T>,
+): Promise<T> {
+  await (serializable ? member.localBarrier() : member.barrier(ctx));
+  const checkAndRead = (): MaybePromise<T> => {
+    if (ctx.isBacklogged) throw rpcError('tooManyRequests');
+    // The member may have stopped serving its state while this caller waited.
+    if (member.suspendReason !== undefined) throw rpcError(member.suspendReason);
+    return read();
+  };
+  return member.scheduler.run('request', checkAndRead, ctx.peer);
+}
+
+/** Checks the caller's permission and reads a range, both against the same state. */
+export function readRange(api: Api, ctx: CallContext, range: Range): Promise<ResultAtRevision<RangeResult>> {
+  return readInSteps<RangeResult>(api, ctx, (state) => {
+    throwIfDenied(state.authorizer.checkRead(ctx.caller, range));
+    return state.openRange(range);
+  });
+}
+
+/** Runs a read to completion, or throws its rejection. The first step runs synchronously, on the awaited state. */
+export async function readInSteps<T extends TxnOpResult>(
+  { member, admission }: Api,
+  ctx: CallContext,
+  open: (state: MemberState) => OpenRead<T | Rejection>,
+): Promise<ResultAtRevision<T>> {
+  for (let steps = 0; ; ) {
+    let queued: Promise<void> | undefined;
+    const { state } = member;
+    const { revision } = state;
+    const read = open(state);
+    const step = (): void => {
+      if (ctx.signal.aborted) throw rpcError('canceled');
+      if (member.suspendReason !== undefined) throw rpcError(member.suspendReason);
+      do read.step();
+      while (steps >= smallReadStepsMax && read.result === undefined && !member.scheduler.isSpent());
+    };
+    try {
+      // Installing a snapshot replaces the state, which restarts the read.
+      while (state === member.state) {
+        const result = read.result?.value;
+        if (result?.type === 'rejected') throw rejectionError(result.reason);
+        if (result !== undefined) return { result, revision };
+        if (++steps === smallReadStepsMax) queued = admission.admitLargeRead(ctx);
+        // A read that must wait for admission also restarts, because an open read delays compaction.
+        if (queued !== undefined) break;
+        await member.scheduler.run(steps < smallReadStepsMax ? 'request' : 'bulk', step, ctx.peer);
+      }
+    } finally {
+      read.close();
+    }
+    if (queued !== undefined) await queued;
+  }
+}

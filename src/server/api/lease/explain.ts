@@ -1,0 +1,167 @@
+/**
+ * leasehold.v1.Lease/Explain: reports what this member knows about a lease, to diagnose why it expired or which client
+ * renews it. The members' clocks differ, so an event's time (`agoMs`) is the number of milliseconds from the event to
+ * the response. proto/leasehold/v1/lease.proto documents the fields.
+ */
+import { toBytes } from '../../../base/bytes.ts';
+import type { Incident, RevocationRecord } from '../../../core/node/lease-history.ts';
+import type { LeaseId } from '../../../core/store/commands/command.ts';
+import { containsKey } from '../../../core/store/mvcc/intervals.ts';
+import { IncidentKind, LeaseEndCause, LeaseRenewalsClient } from '../../../proto/generated/enums.ts';
+import type { ServiceMethods } from '../access-levels.ts';
+import type { CallContext } from '../call-context.ts';
+import type { Member } from '../member.ts';
+import { type Api, unary } from '../method.ts';
+import type { Sparse } from '../wire/codec.ts';
+import { throwIfDenied } from '../wire/errors.ts';
+import { toBigInt, toInt64 } from '../wire/int64.ts';
+import type { Message } from '../wire/messages.ts';
+import type { LeaseCaller } from './callers.ts';
+import { type ClientState, revocationTimeMs } from './lost-leases.ts';
+
+const keyBytesMax = 256;
+/** Bounds the search for a key that the caller may read. */
+const searchedKeysMax = 1_000;
+const incidentsMax = 100;
+/** Timeout of the TTL query. The rest of the report is still useful if the leader does not respond. */
+const leaderTimeoutMs = 1_000;
+
+const causes: Readonly<Record<RevocationRecord['cause'], number>> = {
+  expired: LeaseEndCause.EXPIRED,
+  revoked: LeaseEndCause.REVOKED,
+  emptied: LeaseEndCause.EMPTIED,
+};
+const clientStates: Readonly<Record<ClientState, number>> = {
+  unknown: LeaseRenewalsClient.UNKNOWN,
+  responsive: LeaseRenewalsClient.THERE,
+  closed: LeaseRenewalsClient.CLOSED,
+  paused: LeaseRenewalsClient.STOPPED,
+  unreachable: LeaseRenewalsClient.CUT,
+  silent: LeaseRenewalsClient.SILENT,
+};
+const incidentKinds: Readonly<Record<Incident['type'], number>> = {
+  leader: IncidentKind.LEADER,
+  stalled: IncidentKind.STALLED,
+  installed: IncidentKind.INSTALLED,
+  frozen: IncidentKind.FROZEN,
+  thawed: IncidentKind.THAWED,
+};
+
+export function explainService({ member, headers }: Api): ServiceMethods {
+  return {
+    '/leasehold.v1.Lease/Explain': unary('Explain', async (request, ctx) => {
+      const id = toBigInt(request.id);
+      const life = await describeLiveLease(member, id, ctx);
+      member.lostLeases.poll();
+      const lost = member.lostLeases.get(id);
+      if (lost !== undefined) await member.lostLeases.waitForProbe(lost);
+      const { leaseHistory } = member;
+      const revocation = life === undefined ? leaseHistory.findRevocation(id) : undefined;
+      return {
+        header: headers.now(),
+        // The history is kept in memory, so it reaches back as far as this member's uptime.
+        remembersMs: Math.floor(leaseHistory.hostMs),
+        life,
+        end: revocation && describeRevocation(member, revocation, ctx),
+        renewals: describeRenewals(member, id, revocation, ctx),
+        incidents: leaseHistory.incidents.slice(-incidentsMax).map((incident) => ({
+          kind: incidentKinds[incident.type],
+          agoMs: Math.floor(leaseHistory.hostMs - incident.atMs),
+          member: incident.type === 'leader' ? toInt64(incident.member) : undefined,
+          lastedMs: 'ms' in incident ? Math.round(incident.ms) : undefined,
+        })),
+      };
+    }),
+  };
+}
+
+/** Returns the lease's granted and remaining TTL and its last attached key, or undefined if it does not exist. */
+async function describeLiveLease(
+  member: Member,
+  id: LeaseId,
+  { caller, signal, timeoutMs = leaderTimeoutMs, peer }: CallContext,
+): Promise<Sparse<Message<'LeaseLife'>> | undefined> {
+  const ttl = await member.timeToLive(id, { caller, signal, timeoutMs: Math.min(timeoutMs, leaderTimeoutMs) });
+  await member.whenFullyApplied();
+  const { lessor, authorizer } = member.state;
+  const slot = lessor.slotOf(id);
+  if (ttl.type === 'gone' || slot < 0) return undefined;
+  if (authorizer.enabled) {
+    throwIfDenied(await member.scheduler.runSteps('bulk', authorizer.checkLease(caller, id, 'read'), peer));
+  }
+  const [newest] = lessor.newestKeysOf(id, 1);
+  return {
+    ...(ttl.type === 'alive' ? { grantedMs: ttl.grantedMs, leftMs: Math.max(1, Math.floor(ttl.remainingMs)) } : {}),
+    keyCount: lessor.keyCountAt(slot),
+    key: newest && toBytes(newest.key.slice(0, keyBytesMax)),
+  };
+}
+
+/** Describes how a lease ended. `lateMs` is the delay from its deadline to its expiry. */
+function describeRevocation(
+  member: Member,
+  revocation: RevocationRecord,
+  ctx: CallContext,
+): Sparse<Message<'LeaseEnd'>> {
+  const { revision, keyCount, cause, grantedMs } = revocation;
+  const revoker = cause === 'revoked' ? member.leaseCallers.getRevoker(revocation.id) : undefined;
+  return {
+    cause: causes[cause],
+    agoMs: Math.floor(member.leaseHistory.hostMs - revocation.atMs),
+    grantedMs,
+    lateMs: Math.round(revocation.lateMs),
+    revision,
+    keyCount,
+    key: findReadableKey(member, revision, ctx),
+    revokedBy: revoker !== undefined && isRoot(member, ctx) ? formatCaller(revoker) : undefined,
+  };
+}
+
+/** Returns the first key that changed at the revision and that the caller may read. Other keys do not affect it. */
+function findReadableKey({ state }: Member, revision: number, { caller }: CallContext): Uint8Array | undefined {
+  const { history, authorizer, compactRevision } = state;
+  const readable = authorizer.readableRanges(caller);
+  const changeCount = revision < compactRevision ? 0 : history.changeCount(revision);
+  if (readable !== undefined && changeCount > searchedKeysMax) return undefined;
+  for (let sub = 0; sub < changeCount; sub++) {
+    const { key } = history.changeAt(revision, sub);
+    if (readable === undefined || containsKey(readable, key)) return toBytes(key.slice(0, keyBytesMax));
+  }
+  return undefined;
+}
+
+/** Describes the last renewal through this member, the ping of its client at expiry, and the client's recovery. */
+function describeRenewals(
+  member: Member,
+  id: LeaseId,
+  revocation: RevocationRecord | undefined,
+  ctx: CallContext,
+): Sparse<Message<'LeaseRenewals'>> | undefined {
+  const nowMs = member.clock.nowMs();
+  const ago = (ms: number): number => Math.max(1, Math.floor(nowMs - ms));
+  const revokedMs = revocation ? revocationTimeMs(member.leaseHistory, revocation, nowMs) : Number.POSITIVE_INFINITY;
+  const lastAttempt = member.leaseCallers.getLastRenewal(id);
+  const lost = revocation === undefined ? undefined : member.lostLeases.get(id);
+  const renewal =
+    lost?.renewal ?? (lastAttempt !== undefined && lastAttempt.atMs <= revokedMs ? lastAttempt : undefined);
+  // The client counts as recovered once it responds to a ping or tries to renew the lease.
+  const recoveredMs = Math.min(
+    ...[lost?.probe.recoveredMs ?? 0, lastAttempt?.atMs ?? 0].filter((ms) => ms > Math.max(0, revokedMs)),
+  );
+  if (renewal === undefined && !Number.isFinite(recoveredMs)) return undefined;
+  const { address = '', user = '' } = isRoot(member, ctx) ? (renewal?.caller ?? {}) : {};
+  return {
+    ...(renewal && { lastAgoMs: ago(renewal.atMs), onlyGranted: renewal.caller.isGrant, address, user }),
+    client: clientStates[lost?.probe.state ?? 'unknown'],
+    backAgoMs: Number.isFinite(recoveredMs) ? ago(recoveredMs) : undefined,
+  };
+}
+
+/** Only root may see the addresses and names of other clients. */
+function isRoot(member: Member, { caller }: CallContext): boolean {
+  return member.state.authorizer.checkRoot(caller) === undefined;
+}
+
+function formatCaller({ address, user }: LeaseCaller): string {
+  return user === '' ? address : `${address}, user ${user}`;
+}

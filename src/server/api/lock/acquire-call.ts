@@ -1,0 +1,225 @@
+/**
+ * Takes one Lock or Campaign RPC through its wait queue: as in etcd, the keys under the lock's prefix, ordered by
+ * create revision. A call joins by creating its key, and holds the lock when that key is first. It uses callbacks
+ * because thousands may wait, and a suspended async function costs a kilobyte. After a wait, success is reported only
+ * when the key is found to be first after a linearizable read barrier.
+ *
+ * Calls with the same lease share a key, on any member. Two rules keep the cleanup of one from releasing the lock of
+ * another (docs/decisions/0016): a call succeeds only if the latest write of the key is its own, and the key of a
+ * failed call is deleted only if the latest write is that call's.
+ * Invariants: A1 (roles limit access), F3 (one owner per lock), F10 (cleanup releases no lock), V14
+ * (unused locks are granted).
+ */
+
+import {
+  type Candidate,
+  isFirstAfter,
+  joinCommand,
+  leaveCommand,
+  modRevisionOf,
+  oldestKeyRange,
+  parseJoinResult,
+  type QueuePosition,
+  QueueWaiter,
+  queuePrefix,
+  rewriteCommand,
+} from '../../../core/state/lock/queue.ts';
+import type { LeaseId, Txn } from '../../../core/store/commands/command.ts';
+import { hasCallEnded, onCallEnd } from '../../../transport/rpc/service.ts';
+import type { Waiter } from '../../../transport/rpc/waiter.ts';
+import type { CallContext } from '../call-context.ts';
+import type { Member } from '../member.ts';
+import { type WriteResult, write } from '../method.ts';
+import { isNoLeaderOrTimeout, rpcError, throwIfDenied } from '../wire/errors.ts';
+import type { LagMonitor } from './lag-monitor.ts';
+
+export interface AcquireRequest {
+  readonly name: Uint8Array;
+  /** With NO_LEASE, the server grants a lease. */
+  readonly lease: LeaseId;
+  /** The value of a Campaign. A Lock has none, and keeps the value of a key that is already in the queue. */
+  readonly value: Uint8Array | undefined;
+  readonly requestBytes: number;
+}
+
+/** Describes a key that has reached the front of its queue. */
+interface Acquisition {
+  readonly key: Uint8Array;
+  /** The fencing token: the create revision of the key. */
+  readonly token: number;
+  readonly lease: LeaseId;
+  /** Revision of the store when the key entered the queue, or was found in it. */
+  readonly joinRevision: number;
+  /** Revision of the store at which the key was found to be first. */
+  readonly acquireRevision: number;
+}
+
+/** 'gone' means that the key was deleted while it waited. */
+export type AcquireResult = Acquisition | 'gone';
+
+export class AcquireCall {
+  readonly #member: Member;
+  readonly #lagMonitor: LagMonitor;
+  readonly #request: AcquireRequest;
+  readonly #ctx: CallContext;
+  readonly #result: Waiter<AcquireResult>;
+  #candidate: Candidate | undefined;
+  #joinRevision = 0;
+  #writeRevision = 0;
+  #queueWaiter: QueueWaiter | undefined;
+  #unsubscribe: (() => void) | undefined;
+  #memberLags = false;
+  /** Whether the RPC is idle until the next call of `#wake`. */
+  #isIdle = false;
+
+  constructor(
+    member: Member,
+    lagMonitor: LagMonitor,
+    request: AcquireRequest,
+    ctx: CallContext,
+    result: Waiter<AcquireResult>,
+  ) {
+    this.#member = member;
+    this.#lagMonitor = lagMonitor;
+    this.#request = request;
+    this.#ctx = ctx;
+    this.#result = result;
+  }
+
+  /** The revision at which this call last wrote its key, or 0 if no write is known to have been applied. */
+  get writeRevision(): number {
+    return this.#writeRevision;
+  }
+
+  /** Enters the queue. If that fails, the returned promise rejects and `result` is not notified. */
+  async start(): Promise<void> {
+    const { name, lease, value } = this.#request;
+    const prefix = queuePrefix(name);
+    // Only a write with a known outcome can be undone, so the member waits for it beyond the client's deadline.
+    this.#ctx.timeoutMs = undefined;
+    // The cleanup of an earlier call may delete an existing key before this call has rewritten it. The call then joins
+    // again.
+    for (;;) {
+      const { result, revision } = await this.#write(joinCommand(prefix, lease, value));
+      const { candidate, created, first } = parseJoinResult(prefix, lease, result, revision);
+      this.#candidate = candidate;
+      this.#joinRevision = revision;
+      if (created) {
+        this.#writeRevision = revision;
+        if (hasCallEnded(this.#ctx)) throw rpcError('canceled');
+        return first ? this.#onAcquired(revision) : this.#wait();
+      }
+      const position = await this.#rewrite(value);
+      if (position === 'first') return this.#onAcquired(first ? revision : this.#writeRevision);
+      if (position === 'waiting') return this.#wait();
+    }
+  }
+
+  async #write(command: Txn): Promise<WriteResult<'txn'>> {
+    if (hasCallEnded(this.#ctx)) throw rpcError('canceled');
+    return await write(this.#member, command, 'txn', this.#ctx, this.#request.requestBytes);
+  }
+
+  /**
+   * Writes a key that another call wrote last, and returns its position. If the key is first, this call must succeed
+   * even if its client has gone: the other call may hold the lock, so the key must not be deleted.
+   */
+  async #rewrite(value: Uint8Array | undefined): Promise<QueuePosition> {
+    const candidate = this.#candidate as Candidate;
+    const { result, revision } = await this.#write(rewriteCommand(candidate, this.#request.lease, value));
+    if (!result.succeeded) return 'gone';
+    this.#writeRevision = revision;
+    return isFirstAfter(result, candidate.createRevision) ? 'first' : 'waiting';
+  }
+
+  #wait(): void {
+    this.#queueWaiter = new QueueWaiter(this.#member.hub, this.#candidate as Candidate, this.#wake);
+    onCallEnd(this.#ctx, this.#wake);
+    this.#unsubscribe = this.#lagMonitor.onLag(() => {
+      this.#memberLags = true;
+      this.#wake();
+    });
+    this.#scheduleCheck();
+  }
+
+  /** Called while the node applies entries, so the check is deferred. */
+  readonly #wake = (): void => {
+    if (!this.#isIdle) return;
+    this.#isIdle = false;
+    this.#scheduleCheck();
+  };
+
+  /**
+   * Checks the position through the scheduler, because one log entry may wake thousands of waiters. `confirmed` means
+   * that a barrier was passed since the key was found to be first.
+   */
+  #scheduleCheck(confirmed = false): void {
+    this.#member.scheduler.runSoon('request', () => this.#checkPosition(confirmed), this.#ctx.peer).catch(this.#fail);
+  }
+
+  #checkPosition(confirmed: boolean): void {
+    if (hasCallEnded(this.#ctx)) throw rpcError('canceled');
+    const { state, catchUp } = this.#member;
+    if (catchUp.phase === 'outOfSpace') throw rpcError('memberLacksSpace');
+    if (this.#memberLags) throw rpcError('memberLags');
+    if (state.authorizer.enabled) this.#checkPermissions();
+    this.#isIdle = true;
+    const position = (this.#queueWaiter as QueueWaiter).check(state);
+    if (position === 'waiting') return;
+    this.#isIdle = false;
+    if (position === 'gone') {
+      this.#end('gone');
+    } else if (modRevisionOf(state, this.#candidate as Candidate) !== this.#writeRevision) {
+      // The other call may have won already and proclaimed a new value, which must stay.
+      this.#rewrite(undefined).then(
+        (after) => (after === 'first' ? this.#onAcquired(this.#writeRevision) : this.#scheduleCheck()),
+        this.#fail,
+      );
+    } else if (confirmed) {
+      this.#onAcquired(state.revision);
+    } else {
+      this.#tryBarrier().then((passed) => this.#scheduleCheck(passed), this.#fail);
+    }
+  }
+
+  /**
+   * The caller may have lost a permission while it waited. It must still be allowed to read the queue and to write its
+   * key (A1).
+   */
+  #checkPermissions(): void {
+    const { prefix, key, createRevision } = this.#candidate as Candidate;
+    const { authorizer } = this.#member.state;
+    throwIfDenied(authorizer.checkRead(this.#ctx.caller, oldestKeyRange(prefix)));
+    throwIfDenied(authorizer.checkTxn(this.#ctx.caller, leaveCommand(key, createRevision)));
+  }
+
+  /** Waits for a read barrier. Returns false without a leader or on a timeout, and the caller retries. */
+  async #tryBarrier(): Promise<boolean> {
+    try {
+      await this.#member.barrier({ timeoutMs: undefined, signal: this.#ctx.signal });
+      return true;
+    } catch (error) {
+      if (!isNoLeaderOrTimeout(error)) throw error;
+      // The barrier has already waited before failing, so one event loop iteration is enough backoff.
+      await new Promise((resolve) => setImmediate(resolve));
+      return false;
+    }
+  }
+
+  #onAcquired(acquireRevision: number): void {
+    const { key, createRevision: token } = this.#candidate as Candidate;
+    this.#end({ key, token, lease: this.#request.lease, joinRevision: this.#joinRevision, acquireRevision });
+  }
+
+  #end(result: AcquireResult): void {
+    this.#queueWaiter?.close();
+    this.#unsubscribe?.();
+    this.#result.done(result);
+  }
+
+  readonly #fail = (error: unknown): void => {
+    this.#queueWaiter?.close();
+    this.#unsubscribe?.();
+    this.#result.failed(error);
+  };
+}

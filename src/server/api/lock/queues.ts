@@ -1,0 +1,154 @@
+/**
+ * Manages the Lock and Campaign RPCs waiting on this member: admission, server-granted leases and cleanup. An RPC that
+ * ends before it acquires the lock deletes its key, unless another call has written it since, and revokes any lease
+ * that was granted for it. A member that shuts down deletes no keys, so that clients can retry on another member and
+ * keep their position.
+ * Invariants: F10 (cleanup releases no lock).
+ */
+
+import { byteString } from '../../../base/bytes.ts';
+import { queueLeaveAttemptsMax } from '../../../base/limits.ts';
+import { abandonCommand, candidateKey, queuePrefix } from '../../../core/state/lock/queue.ts';
+import { internalCaller } from '../../../core/store/commands/caller.ts';
+import { type Command, type LeaseId, NO_LEASE } from '../../../core/store/commands/command.ts';
+import { toPromise } from '../../../transport/rpc/waiter.ts';
+import type { Client } from '../admission/client.ts';
+import { lockCostUs, lockWaiterWeight } from '../admission/costs.ts';
+import type { CallContext } from '../call-context.ts';
+import type { RequestContext } from '../member.ts';
+import { type Api, write } from '../method.ts';
+import { rpcError, toRpcError, UnavailableError } from '../wire/errors.ts';
+import { AcquireCall, type AcquireRequest, type AcquireResult } from './acquire-call.ts';
+import { LagMonitor } from './lag-monitor.ts';
+
+/** TTL of the lease that the server grants to a caller without one, as in etcd. The server never renews it. */
+const sessionTtlSeconds = 60;
+
+const internalContext: RequestContext = {
+  caller: internalCaller,
+  timeoutMs: undefined,
+  signal: new AbortController().signal,
+};
+
+/** A Lock or Campaign RPC that is within the limit on lock waiters. */
+interface AdmittedRpc {
+  readonly request: AcquireRequest;
+  readonly ctx: CallContext;
+  readonly client: Client;
+  /** The admission cost of each of its writes. */
+  readonly costUs: number;
+  /** Set if its key is to be deleted. Resolves when the deletion has ended. */
+  cleanup?: Promise<void>;
+  call?: AcquireCall;
+}
+
+/** The RPCs on this member that share one key. The last to end cleans up, so a failure ends no other's wait. */
+interface KeyUsage {
+  calls: number;
+  /** The last write of a call that failed; 0 if there is none, or a call that wrote later has succeeded. */
+  abandonedRevision: number;
+}
+
+export class LockQueues {
+  readonly #api: Api;
+  readonly #lagMonitor: LagMonitor;
+  readonly #keyUsage = new Map<string, KeyUsage>();
+
+  constructor(api: Api) {
+    this.#api = api;
+    this.#lagMonitor = new LagMonitor(api.member);
+  }
+
+  /** Joins the queue. Resolves when the key is first, or with 'gone' if it is deleted before that. */
+  acquire(request: AcquireRequest, ctx: CallContext): Promise<AcquireResult> {
+    const client = this.#api.admission.getClient(ctx);
+    const weight = lockWaiterWeight(request.requestBytes);
+    const costUs = lockCostUs(request.requestBytes);
+    client.recordRequest(request.requestBytes, costUs);
+    if (!client.tryReserve('lock_waiters', weight)) return Promise.reject(rpcError('tooManyRequests'));
+    const rpc: AdmittedRpc = { request, ctx, client, costUs };
+    const result = request.lease === NO_LEASE ? this.#joinWithNewLease(rpc) : this.#joinWithGivenLease(rpc);
+    // An RPC counts against the limit on lock waiters until its key is deleted, which limits pending cleanups too.
+    const release = (): void => client.release('lock_waiters', weight);
+    const onEnd = (): void => (rpc.cleanup === undefined ? release() : void rpc.cleanup.then(release, release));
+    result.then(onEnd, onEnd);
+    return result;
+  }
+
+  /** Grants a lease for a caller without one. */
+  async grant(ctx: CallContext): Promise<LeaseId> {
+    const { options } = this.#api.member;
+    const ttlSeconds = Math.max(sessionTtlSeconds, options.minTtlSeconds);
+    const command: Command = { type: 'grant', id: options.newLeaseId(), ttlMs: ttlSeconds * 1_000 };
+    const { result } = await write(this.#api.member, command, 'grant', ctx, /* requestBytes */ 0);
+    this.#api.metrics.leaseGranted(ttlSeconds);
+    return result.id;
+  }
+
+  #join(rpc: AdmittedRpc, lease: LeaseId): Promise<AcquireResult> {
+    const { request, ctx, client, costUs } = rpc;
+    const { member, admission } = this.#api;
+    return toPromise((waiter) => {
+      const call = new AcquireCall(member, this.#lagMonitor, { ...request, lease }, ctx, waiter);
+      rpc.call = call;
+      admission.writes.run(client.writes, costUs, () => call.start()).catch((error: unknown) => waiter.failed(error));
+    });
+  }
+
+  #joinWithGivenLease(rpc: AdmittedRpc): Promise<AcquireResult> {
+    const { name, lease } = rpc.request;
+    const id = `${lease} ${byteString(name)}`;
+    const usage = this.#keyUsage.get(id) ?? { calls: 0, abandonedRevision: 0 };
+    this.#keyUsage.set(id, usage);
+    usage.calls++;
+    const onEnd = (hasFailed: boolean): void => {
+      const { writeRevision } = rpc.call as AcquireCall;
+      if (writeRevision > usage.abandonedRevision) usage.abandonedRevision = hasFailed ? writeRevision : 0;
+      if (--usage.calls > 0) return;
+      this.#keyUsage.delete(id);
+      if (usage.abandonedRevision > 0) {
+        this.#cleanUp(rpc, abandonCommand(candidateKey(queuePrefix(name), lease), usage.abandonedRevision));
+      }
+    };
+    const result = this.#join(rpc, lease);
+    result.then(
+      () => onEnd(false),
+      () => onEnd(true),
+    );
+    return result;
+  }
+
+  /** The new lease is not shared, so cleanup revokes it. That deletes the key even if the join's outcome is unknown. */
+  async #joinWithNewLease(rpc: AdmittedRpc): Promise<AcquireResult> {
+    const lease = await this.#api.admission.writes.run(rpc.client.writes, rpc.costUs, () => this.grant(rpc.ctx));
+    let result: AcquireResult = 'gone';
+    try {
+      result = await this.#join(rpc, lease);
+      return result;
+    } finally {
+      if (result === 'gone') this.#cleanUp(rpc, { type: 'revoke', id: lease });
+    }
+  }
+
+  /** Deletes the key of an RPC in the background. No client receives an error from this, so only a bug is reported. */
+  #cleanUp(rpc: AdmittedRpc, command: Command): void {
+    rpc.cleanup = this.#proposeWithRetries(rpc, command).catch(
+      (error: unknown) => void toRpcError(error, this.#api.onBug),
+    );
+  }
+
+  /** If all attempts fail, the key is deleted when its lease expires. */
+  async #proposeWithRetries({ client, costUs }: AdmittedRpc, command: Command): Promise<void> {
+    const { member, admission } = this.#api;
+    for (let attempt = 1; ; attempt++) {
+      try {
+        await admission.writes.run(client.lockCleanups, costUs, () => member.propose(command, internalContext));
+        return;
+      } catch (error) {
+        if (!(error instanceof UnavailableError)) throw error;
+        if (error.reason === 'stopped' || attempt === queueLeaveAttemptsMax) return;
+        await new Promise<void>((resolve) => member.clock.after(member.options.electionTimeoutMs, resolve));
+      }
+    }
+  }
+}

@@ -1,0 +1,321 @@
+/**
+ * The format of a WAL write group, the data of one synced write: a header, entry records, and a second copy of a
+ * changed vote.
+ * Invariants: R6 (term and vote are one record, stored twice), S2 (corrupt data is never used).
+ *
+ * A group starts at a sector boundary, so its header lies within one sector. The header records the end of the log
+ * before the group (the base) and the hard state after it, so any group can start a segment. CRCs are chained: each
+ * record's CRC is seeded with the previous one, and the header holds the chain's value before and after the group. If
+ * the term or vote changed, a separate sector after the records holds the *vote copy*, which preserves the vote if the
+ * rest of the last group is damaged.
+ *
+ * *Fillers* are empty groups that pad a write to the end of its last page. Each records where its write begins, so a
+ * filler after an invalid group shows whether that group was torn or was followed by later writes.
+ */
+
+import { assert } from '../../base/assert.ts';
+import { crc32Range } from '../../base/binary/crc.ts';
+import { write64LE } from '../../base/binary/int64.ts';
+import { defineLayout } from '../../base/binary/layout.ts';
+import type { ScratchBuffer } from '../../base/binary/scratch-buffer.ts';
+import { asBuffer } from '../../base/bytes.ts';
+import type { Entry, HardState, LogBase, MemberId, Term } from '../../core/raft/entry.ts';
+import { readUint53, roundUpToPage, roundUpToSector, SECTOR_BYTES, writeUint53 } from './wal-segment.ts';
+
+const GROUP_MAGIC = 0x70_75_72_47;
+const VOTE_MAGIC = 0x65_74_6f_56;
+
+/** Little-endian. `crc` covers the rest of the header, and the chain covers [`crcStart`, `chainEnd`). */
+const groupHeader = defineLayout({
+  magic: 4,
+  crc: 4,
+  crcStart: 0,
+  recordBytes: 4,
+  flags: 4,
+  number: 8,
+  segment: 4,
+  firstSegment: 4,
+  entryCount: 4,
+  chainBefore: 4,
+  term: 8,
+  vote: 8,
+  commit: 8,
+  baseIndex: 8,
+  baseTerm: 8,
+  chainEnd: 0,
+  chainAfter: 4,
+  offset: 4,
+});
+/** The entry's payload follows, and `crc` covers it too. */
+const recordHeader = defineLayout({ crc: 4, crcStart: 0, payloadBytes: 4, index: 8, term: 8, kind: 4 });
+const voteRecord = defineLayout({
+  magic: 4,
+  crc: 4,
+  crcStart: 0,
+  number: 8,
+  chainBefore: 4,
+  padding: 4,
+  term: 8,
+  vote: 8,
+  reserved: 8,
+});
+
+const FLAG_SEAL = 1;
+const FLAG_VOTE_COPY = 2;
+const FLAG_FILLED = 4;
+/** The bits above the flags hold a filler's distance in sectors from the start of its write, and otherwise 0. */
+const FILLER_DISTANCE_SHIFT = 8;
+/** A record stores its entry's kind as the position in this list, from 1. Only append to it. */
+const ENTRY_KINDS = ['empty', 'commands', 'configuration'] as const;
+
+/** The fields of a group's header, apart from sizes and checksums. */
+export interface GroupFields {
+  /** The segment's `segmentKey`. */
+  readonly key: number;
+  readonly segment: number;
+  /** The offset in the segment. It detects misdirected writes. */
+  readonly offset: number;
+  /** The oldest segment needed when the group was written: if one from there on is missing, the log is damaged. */
+  readonly firstSegment: number;
+  /** Groups have consecutive numbers across all segments. */
+  readonly number: number;
+  /** The running CRC at the end of the previous group. It seeds the CRCs of this group's records. */
+  readonly chainBefore: number;
+  /** The log's last entry before this group. */
+  readonly base: LogBase;
+  /** In force once this group is on disk; `commit` is at most the log's last index after it. */
+  readonly hardState: HardState;
+  /** The segment ends here: the next segment exists and continues the log. */
+  readonly seal: boolean;
+  /** Term or vote changed: write them a second time. */
+  readonly voteCopy: boolean;
+  /** Fillers follow, up to the end of the page. */
+  readonly filled: boolean;
+}
+
+/** A group header as found on disk. */
+export interface GroupHeader extends GroupFields {
+  /** Start of the write that contains the group: before the group itself if that is a filler. */
+  readonly writeOffset: number;
+  /** The running CRC after this group's last record, and so the next group's `chainBefore`. */
+  readonly chainAfter: number;
+  readonly entryCount: number;
+  readonly recordBytes: number;
+  /** The whole group in full sectors, the vote copy included. */
+  readonly sizeBytes: number;
+}
+
+/** `number` and `chainBefore` repeat the fields of the group that this copy belongs to. */
+export interface VoteCopy {
+  readonly number: number;
+  readonly chainBefore: number;
+  readonly term: Term;
+  readonly vote: MemberId;
+}
+
+/** Bytes that a group of these entries takes in a segment. */
+export function groupSizeBytes(entries: readonly Entry[], voteCopy: boolean): number {
+  let size = groupHeader.size;
+  for (const entry of entries) size += recordHeader.size + entry.payload.length;
+  return roundUpToSector(size) + (voteCopy ? SECTOR_BYTES : 0);
+}
+
+/** Bytes of one write, and the values that the next group continues from. */
+export interface EncodedWrite {
+  readonly bytes: Buffer;
+  readonly chainAfter: number;
+  /** The group's own number plus one, plus one for each filler. */
+  readonly nextNumber: number;
+}
+
+/** Encodes a group, zero-padded to whole sectors. With `fields.filled`, fillers follow up to the end of the page. */
+export function encodeGroup(fields: GroupFields, entries: readonly Entry[], buffer?: ScratchBuffer): EncodedWrite {
+  const sizeBytes = groupSizeBytes(entries, fields.voteCopy);
+  assert(sizeBytes < 0x1_0000_0000, 'a group must be below 4 GiB');
+  const writeBytes = fields.filled ? roundUpToPage(fields.offset + sizeBytes) - fields.offset : sizeBytes;
+  const bytes = buffer?.take(writeBytes) ?? Buffer.allocUnsafe(writeBytes);
+  encodeHeader(bytes, 0, fields);
+  bytes.writeUInt32LE(entries.length, groupHeader.entryCount);
+
+  let end = groupHeader.size;
+  for (const entry of entries) {
+    bytes.writeUInt32LE(entry.payload.length, end + recordHeader.payloadBytes);
+    writeUint53(bytes, entry.index, end + recordHeader.index);
+    writeUint53(bytes, entry.term, end + recordHeader.term);
+    bytes.writeUInt32LE(ENTRY_KINDS.indexOf(entry.kind) + 1, end + recordHeader.kind);
+    bytes.set(entry.payload, end + recordHeader.size);
+    end += recordHeader.size + entry.payload.length;
+  }
+  bytes.fill(0, end);
+  bytes.writeUInt32LE(end - groupHeader.size, groupHeader.recordBytes);
+
+  let chain = crc32Range(bytes, groupHeader.crcStart, groupHeader.chainEnd, fields.chainBefore);
+  let start = groupHeader.size;
+  for (const entry of entries) {
+    const next = start + recordHeader.size + entry.payload.length;
+    chain = crc32Range(bytes, start + recordHeader.crcStart, next, chain);
+    bytes.writeUInt32LE(chain, start + recordHeader.crc);
+    start = next;
+  }
+  writeHeaderChecksums(bytes, 0, chain, fields.key);
+  if (fields.voteCopy) encodeVoteCopy(bytes, sizeBytes - SECTOR_BYTES, fields);
+  const base = entries.at(-1) ?? fields.base;
+  const fillerFields = { ...fields, number: fields.number + 1, chainBefore: chain, base };
+  return encodeFillers(bytes, sizeBytes, fillerFields, fields.offset);
+}
+
+/**
+ * Writes fillers into the zeroed part of `bytes` that begins at `start`. `fields` describes the first filler, except
+ * for its offset. `offset` is the position of `bytes` in the segment. Where possible a filler takes two sectors, like a
+ * group with a vote copy, so that fewer are needed.
+ */
+export function encodeFillers(bytes: Buffer, start: number, fields: GroupFields, offset: number): EncodedWrite {
+  let { number, chainBefore: chain } = fields;
+  for (let next = start; start < bytes.length; start = next) {
+    next = Math.min(start + 2 * SECTOR_BYTES, bytes.length);
+    if (number === fields.number) encodeHeader(bytes, start, fields);
+    else bytes.copyWithin(start, start - 2 * SECTOR_BYTES, start - 2 * SECTOR_BYTES + groupHeader.size);
+    const voteCopy = next - start > SECTOR_BYTES ? FLAG_VOTE_COPY : 0;
+    bytes.writeUInt32LE(voteCopy + (start / SECTOR_BYTES) * 2 ** FILLER_DISTANCE_SHIFT, start + groupHeader.flags);
+    writeUint53(bytes, number, start + groupHeader.number);
+    bytes.writeUInt32LE(chain, start + groupHeader.chainBefore);
+    bytes.writeUInt32LE(offset + start, start + groupHeader.offset);
+    chain = crc32Range(bytes, start + groupHeader.crcStart, start + groupHeader.chainEnd, chain);
+    writeHeaderChecksums(bytes, start, chain, fields.key);
+    number += 1;
+  }
+  return { bytes, chainAfter: chain, nextNumber: number };
+}
+
+/** Writes the header of a group without records, except for its checksums. */
+function encodeHeader(bytes: Buffer, start: number, fields: GroupFields): void {
+  const { seal, voteCopy, filled, hardState, base } = fields;
+  bytes.writeUInt32LE(GROUP_MAGIC, start + groupHeader.magic);
+  bytes.writeUInt32LE(0, start + groupHeader.recordBytes);
+  const flags = (seal ? FLAG_SEAL : 0) | (voteCopy ? FLAG_VOTE_COPY : 0) | (filled ? FLAG_FILLED : 0);
+  bytes.writeUInt32LE(flags, start + groupHeader.flags);
+  writeUint53(bytes, fields.number, start + groupHeader.number);
+  bytes.writeUInt32LE(fields.segment, start + groupHeader.segment);
+  bytes.writeUInt32LE(fields.firstSegment, start + groupHeader.firstSegment);
+  bytes.writeUInt32LE(0, start + groupHeader.entryCount);
+  bytes.writeUInt32LE(fields.chainBefore, start + groupHeader.chainBefore);
+  writeUint53(bytes, hardState.term, start + groupHeader.term);
+  write64LE(bytes, hardState.vote, start + groupHeader.vote);
+  writeUint53(bytes, hardState.commit, start + groupHeader.commit);
+  writeUint53(bytes, base.index, start + groupHeader.baseIndex);
+  writeUint53(bytes, base.term, start + groupHeader.baseTerm);
+  bytes.writeUInt32LE(fields.offset, start + groupHeader.offset);
+}
+
+/** Writes the two checksums of a header, after the rest of the group. */
+function writeHeaderChecksums(bytes: Buffer, start: number, chainAfter: number, key: number): void {
+  bytes.writeUInt32LE(chainAfter, start + groupHeader.chainAfter);
+  bytes.writeUInt32LE(
+    crc32Range(bytes, start + groupHeader.crcStart, start + groupHeader.size, key),
+    start + groupHeader.crc,
+  );
+}
+
+/** Decodes the group header at `start`, if its magic and CRC are valid for this segment and the group fits. */
+export function decodeGroupHeader(file: Uint8Array, start: number, key: number): GroupHeader | undefined {
+  const bytes = asBuffer(file);
+  if (start + SECTOR_BYTES > bytes.length || bytes.readUInt32LE(start + groupHeader.magic) !== GROUP_MAGIC) {
+    return undefined;
+  }
+  if (
+    bytes.readUInt32LE(start + groupHeader.crc) !==
+    crc32Range(bytes, start + groupHeader.crcStart, start + groupHeader.size, key)
+  ) {
+    return undefined;
+  }
+  const recordBytes = bytes.readUInt32LE(start + groupHeader.recordBytes);
+  const flags = bytes.readUInt32LE(start + groupHeader.flags);
+  const voteCopy = (flags & FLAG_VOTE_COPY) !== 0;
+  const sizeBytes = roundUpToSector(groupHeader.size + recordBytes) + (voteCopy ? SECTOR_BYTES : 0);
+  if (start + sizeBytes > bytes.length) return undefined;
+  const offset = bytes.readUInt32LE(start + groupHeader.offset);
+  return {
+    key,
+    segment: bytes.readUInt32LE(start + groupHeader.segment),
+    offset,
+    writeOffset: offset - (flags >>> FILLER_DISTANCE_SHIFT) * SECTOR_BYTES,
+    firstSegment: bytes.readUInt32LE(start + groupHeader.firstSegment),
+    number: readUint53(bytes, start + groupHeader.number),
+    chainBefore: bytes.readUInt32LE(start + groupHeader.chainBefore),
+    base: {
+      index: readUint53(bytes, start + groupHeader.baseIndex),
+      term: readUint53(bytes, start + groupHeader.baseTerm),
+    },
+    hardState: {
+      term: readUint53(bytes, start + groupHeader.term),
+      vote: bytes.readBigUInt64LE(start + groupHeader.vote),
+      commit: readUint53(bytes, start + groupHeader.commit),
+    },
+    seal: (flags & FLAG_SEAL) !== 0,
+    voteCopy,
+    filled: (flags & FLAG_FILLED) !== 0,
+    chainAfter: bytes.readUInt32LE(start + groupHeader.chainAfter),
+    entryCount: bytes.readUInt32LE(start + groupHeader.entryCount),
+    recordBytes,
+    sizeBytes,
+  };
+}
+
+/** Returns the entries of the group at `start`, or undefined if a record is damaged. Payloads are views of `file`. */
+export function decodeEntries(file: Uint8Array, start: number, header: GroupHeader): Entry[] | undefined {
+  const bytes = asBuffer(file);
+  let chain = crc32Range(bytes, start + groupHeader.crcStart, start + groupHeader.chainEnd, header.chainBefore);
+  const records = bytes.subarray(start + groupHeader.size, start + groupHeader.size + header.recordBytes);
+  const entries: Entry[] = [];
+  let recordStart = 0;
+  while (recordStart < records.length) {
+    if (recordStart + recordHeader.size > records.length) return undefined;
+    const end = recordStart + recordHeader.size + records.readUInt32LE(recordStart + recordHeader.payloadBytes);
+    if (end > records.length) return undefined;
+    chain = crc32Range(records, recordStart + recordHeader.crcStart, end, chain);
+    if (records.readUInt32LE(recordStart + recordHeader.crc) !== chain) return undefined;
+    const kind = ENTRY_KINDS[records.readUInt32LE(recordStart + recordHeader.kind) - 1];
+    if (kind === undefined) return undefined;
+    entries.push({
+      index: readUint53(records, recordStart + recordHeader.index),
+      term: readUint53(records, recordStart + recordHeader.term),
+      kind,
+      payload: records.subarray(recordStart + recordHeader.size, end),
+    });
+    recordStart = end;
+  }
+  return chain === header.chainAfter && entries.length === header.entryCount ? entries : undefined;
+}
+
+/** Decodes the vote copy in the sector at `start`, if its magic and CRC are valid for this segment. */
+export function decodeVoteCopy(file: Uint8Array, start: number, key: number): VoteCopy | undefined {
+  const bytes = asBuffer(file);
+  if (start + SECTOR_BYTES > bytes.length || bytes.readUInt32LE(start + voteRecord.magic) !== VOTE_MAGIC) {
+    return undefined;
+  }
+  if (
+    bytes.readUInt32LE(start + voteRecord.crc) !==
+    crc32Range(bytes, start + voteRecord.crcStart, start + voteRecord.size, key)
+  ) {
+    return undefined;
+  }
+  return {
+    number: readUint53(bytes, start + voteRecord.number),
+    chainBefore: bytes.readUInt32LE(start + voteRecord.chainBefore),
+    term: readUint53(bytes, start + voteRecord.term),
+    vote: bytes.readBigUInt64LE(start + voteRecord.vote),
+  };
+}
+
+/** Writes the vote copy of a group into the otherwise empty sector at `start`. */
+export function encodeVoteCopy(bytes: Buffer, start: number, fields: GroupFields): void {
+  bytes.writeUInt32LE(VOTE_MAGIC, start + voteRecord.magic);
+  writeUint53(bytes, fields.number, start + voteRecord.number);
+  bytes.writeUInt32LE(fields.chainBefore, start + voteRecord.chainBefore);
+  writeUint53(bytes, fields.hardState.term, start + voteRecord.term);
+  bytes.writeBigUInt64LE(fields.hardState.vote, start + voteRecord.vote);
+  bytes.writeUInt32LE(
+    crc32Range(bytes, start + voteRecord.crcStart, start + voteRecord.size, fields.key),
+    start + voteRecord.crc,
+  );
+}

@@ -1,0 +1,318 @@
+/**
+ * Recovers a log from the contents of its segment files. It distinguishes a torn last write from damage, and finds
+ * where writing continues. The caller does all I/O.
+ * Invariants: S1, S2, S6, R6, R13.
+ *
+ * A group is written to its own pages, and only after the previous group is synced, so only the last group can be torn.
+ * An invalid group that is followed by a valid one or by a used segment is damage, as is any inconsistency. An invalid
+ * last group is dropped as torn. A flipped bit there is indistinguishable from a torn write, which is the format's one
+ * ambiguity. So that this cannot lose a vote, the dropped group's term and vote, which are stored twice, are kept if
+ * either copy is valid. Its commit index may cover dropped entries, and is not kept.
+ */
+import { assert } from '../../base/assert.ts';
+import { asBuffer } from '../../base/bytes.ts';
+import { PauseCounter, runToCompletion, valueCost } from '../../base/steps.ts';
+import type { Entry, HardState, Index, LogBase } from '../../core/raft/entry.ts';
+import type { LoadedLog } from '../../core/raft/wal.ts';
+import { decodeEntries, decodeGroupHeader, type GroupHeader } from './wal-group.ts';
+import { type LastWrite, lacksFillersOnly, planRepairs, type RepairStep } from './wal-repair.ts';
+import { isInUse, restoreHeader, scanTrailingData, type TrailingData } from './wal-scan.ts';
+import {
+  damageAt,
+  decodeSegmentFormat,
+  decodeSegmentHeader,
+  findDataEnd,
+  findSegmentMismatch,
+  parseSegmentName,
+  SECTOR_BYTES,
+  segmentKey,
+  segmentName,
+  type WalDamage,
+  type WalIdentity,
+} from './wal-segment.ts';
+import { type SegmentInfo, WalTail } from './wal-tail.ts';
+
+/** The payloads that `copyIfSparse` copies between yields. A large payload counts as several. */
+const smallCopiesPerStep = 64;
+
+/** Requirements on the log; any mismatch is damage. */
+export interface WalExpectation {
+  readonly identity: WalIdentity;
+  /** The log must reach at least this index: the backend's applied index, or a commit known to be synced. */
+  readonly lastAtLeast?: Index;
+  readonly segmentBytes: number;
+}
+
+/** A complete log, except perhaps for its torn last group. */
+export interface RecoveredLog {
+  readonly type: 'log';
+  readonly loaded: LoadedLog;
+  /** The append position, usable once `repairs` are synced. */
+  readonly tail: WalTail;
+  /** The last group was invalid, so its entries are not in `loaded`. Its term and vote may be. */
+  readonly droppedTornGroup: boolean;
+  /** Repairs to complete and sync before any other write; see `wal-repair.ts`. */
+  readonly repairs: readonly RepairStep[];
+  /** The spare segment, if one exists and is blank. */
+  readonly spare: { readonly segment: number; readonly sizeBytes: number } | undefined;
+}
+
+/** Recovers from files in any order; see `WalRecovery`. */
+export function recoverWal(
+  files: Iterable<{ readonly name: string; readonly bytes: Uint8Array }>,
+  expected: WalExpectation,
+): RecoveredLog | WalDamage {
+  const recovery = new WalRecovery(expected);
+  for (const file of [...files].sort((a, b) => (a.name < b.name ? -1 : 1))) {
+    const damage = runToCompletion(recovery.feed(file.name, file.bytes));
+    if (damage !== undefined) return damage;
+  }
+  return recovery.finish();
+}
+
+/** Consumes segment files one at a time. Only segments that are at least half filled with entries stay in memory. */
+export class WalRecovery {
+  readonly #expected: WalExpectation;
+  /** Selects what to keep of an accepted entry: all of it, unless the log is read only for display. */
+  readonly #retain: (entry: Entry) => Entry;
+  readonly #segments: SegmentInfo[] = [];
+  readonly #entries: Entry[] = [];
+  #base: LogBase | undefined;
+  #last: LogBase = { index: 0, term: 0 };
+  #hardState: HardState = { term: 0, vote: 0n, commit: 0 };
+  /** See `SegmentHeader.salt`. */
+  #salt: bigint | undefined;
+  /** The current segment's `segmentKey`. */
+  #key = 0;
+  #lastSegment = 0;
+  #sealed = false;
+  #nextGroup = 0;
+  /** The running CRC after the last accepted group. The next group must store it as `chainBefore`. */
+  #chain = 0;
+  /** The oldest segment needed, as recorded in the last accepted group. */
+  #firstSegment = 0;
+  /**
+   * The last segment with entries at or below the log's base. That is valid only in a segment that an interrupted trim
+   * left behind.
+   */
+  #lastLeftoverSegment = 0;
+  #lastWrite: LastWrite | undefined;
+  #header: Buffer = Buffer.alloc(0);
+  /** Set once the log's end is found; later segments are spares. */
+  #end: (TrailingData & { readonly position: number }) | undefined;
+  #spare: { segment: number; sizeBytes: number } | undefined;
+
+  constructor(expected: WalExpectation, retain: (entry: Entry) => Entry = (entry) => entry) {
+    this.#expected = expected;
+    this.#retain = retain;
+  }
+
+  /**
+   * Consumes the next segment file in name order, in steps. Entries may refer to `bytes`, so it must not change. Stop
+   * after any damage.
+   */
+  *feed(name: string, bytes: Uint8Array): Generator<undefined, WalDamage | undefined> {
+    const number = parseSegmentName(name);
+    assert(number !== undefined && number > this.#lastSegment, 'segments must be fed in order');
+    if (this.#lastSegment > 0 && number !== this.#lastSegment + 1) {
+      return damageAt(segmentName(this.#lastSegment + 1), 0, `the segment is missing (${name} is there)`);
+    }
+    this.#lastSegment = number;
+    const file = this.#repairHeader(asBuffer(bytes), number);
+    const header = decodeSegmentHeader(file);
+    if (typeof header === 'string') return damageAt(name, 0, header);
+    const mismatch = findSegmentMismatch(header, this.#expected.identity, number, bytes.length, this.#salt);
+    if (mismatch !== undefined) return damageAt(name, 0, mismatch);
+    this.#salt = header.salt;
+
+    const key = segmentKey(file);
+    if (this.#end !== undefined) return this.#checkSpare(name, number, file, key);
+    this.#sealed = false;
+    this.#key = key;
+    this.#header = file.subarray(0, SECTOR_BYTES);
+    const info: SegmentInfo = { number, sizeBytes: file.length, base: this.#last, lowestIndex: Infinity };
+    this.#segments.push(info);
+    const damage = yield* this.#replay(name, info, file);
+    const firstInSegment = info.lowestIndex - (this.#base?.index ?? 0) - 1;
+    yield* copyIfSparse(this.#entries, firstInSegment, file);
+    return damage;
+  }
+
+  /** Call after the last file. */
+  finish(): RecoveredLog | WalDamage {
+    const { identity, lastAtLeast, segmentBytes } = this.#expected;
+    const [current, lastWrite] = [this.#segments.at(-1), this.#lastWrite];
+    if (current === undefined || this.#base === undefined || this.#salt === undefined || lastWrite === undefined) {
+      return damageAt(segmentName(1), 0, 'the log has no segment');
+    }
+    const oldest = this.#segments[0] ?? current;
+    if (this.#sealed || this.#end === undefined) {
+      return damageAt(segmentName(current.number + 1), 0, 'the segment is missing (the one before it is sealed)');
+    }
+    if (oldest.number > this.#firstSegment) {
+      return damageAt(segmentName(this.#firstSegment), 0, 'the segment is missing (the log begins with it)');
+    }
+    const start = this.#segments.find((info) => info.number === this.#firstSegment);
+    if (start === undefined || this.#lastLeftoverSegment >= start.number) {
+      return damageAt(segmentName(this.#lastLeftoverSegment), 0, 'entries overwrite what came before the log');
+    }
+    // The previous process exited while it was deleting older segments.
+    if (start !== oldest) {
+      this.#entries.splice(0, start.base.index - this.#base.index);
+      this.#base = start.base;
+    }
+    const { position, dirtyEnd, vote } = this.#end;
+    const file = segmentName(current.number);
+    if (lastAtLeast !== undefined && this.#last.index < lastAtLeast) {
+      return damageAt(file, position, `the log ends at index ${this.#last.index}, yet it once reached ${lastAtLeast}`);
+    }
+    const tail = new WalTail({
+      identity,
+      salt: this.#salt,
+      segmentBytes,
+      segments: this.#segments,
+      key: this.#key,
+      position,
+      nextGroup: this.#nextGroup,
+      chain: this.#chain,
+      last: this.#last,
+      hardState: this.#hardState,
+      firstSegment: this.#firstSegment,
+    });
+    const recoveredHardState = vote === undefined ? this.#hardState : { ...vote, commit: this.#hardState.commit };
+    const end = { lastWrite, header: this.#header, hardState: this.#hardState, vote, dirtyEnd };
+    return {
+      type: 'log',
+      loaded: { hardState: recoveredHardState, base: this.#base, entries: this.#entries },
+      tail,
+      droppedTornGroup: dirtyEnd > position && !lacksFillersOnly(lastWrite, current.number, position),
+      repairs: planRepairs(tail, end),
+      spare: this.#spare?.segment === tail.segment + 1 ? this.#spare : undefined,
+    };
+  }
+
+  /** Returns the file, with its header recomputed if a torn first write damaged it. */
+  #repairHeader(file: Buffer, number: number): Buffer {
+    if (!this.#sealed || this.#salt === undefined || decodeSegmentFormat(file) !== undefined) return file;
+    const header = { ...this.#expected.identity, salt: this.#salt, number, sizeBytes: file.length };
+    return restoreHeader(file, header, this.#nextGroup, this.#chain);
+  }
+
+  *#replay(name: string, info: SegmentInfo, file: Buffer): Generator<undefined, WalDamage | undefined> {
+    for (let position = SECTOR_BYTES; ; ) {
+      yield;
+      const header = decodeGroupHeader(file, position, this.#key);
+      if (header === undefined) return this.#endLogAt(name, file, position, undefined);
+      if (this.#base === undefined) this.#setLogStart(header, info);
+      if (
+        header.segment !== info.number ||
+        header.offset !== position ||
+        header.number !== this.#nextGroup ||
+        header.chainBefore !== this.#chain ||
+        header.base.index !== this.#last.index ||
+        header.base.term !== this.#last.term
+      ) {
+        return damageAt(name, position, `group ${header.number} does not follow group ${this.#nextGroup - 1}`);
+      }
+      const entries = decodeEntries(file, position, header);
+      if (entries === undefined) return this.#endLogAt(name, file, position, header);
+      const problem = this.#accept(header, entries, info);
+      if (problem !== undefined) return damageAt(name, position, problem);
+      position += header.sizeBytes;
+      // A filler extends the last write. Any other group begins a new one.
+      this.#lastWrite =
+        header.writeOffset < header.offset && this.#lastWrite !== undefined
+          ? { ...this.#lastWrite, end: position }
+          : { group: header, file, end: position };
+      if (!header.seal) continue;
+      // Bytes after a seal are ignored: the seal is chained to the next segment's first group.
+      this.#sealed = true;
+      return undefined;
+    }
+  }
+
+  /** Takes the start of the log from the oldest segment's first group. */
+  #setLogStart(header: GroupHeader, info: SegmentInfo): void {
+    this.#base = header.base;
+    this.#last = header.base;
+    this.#nextGroup = header.number;
+    this.#chain = header.chainBefore;
+    info.base = header.base;
+  }
+
+  #accept(header: GroupHeader, entries: readonly Entry[], info: SegmentInfo): string | undefined {
+    assert(this.#base !== undefined, 'the base of the log must be known');
+    const first = entries[0];
+    if (first !== undefined) {
+      if (first.index > this.#last.index + 1) {
+        return `group ${header.number} begins at index ${first.index}, the log ends at ${this.#last.index}`;
+      }
+      // Entries below the base are valid only in a segment that an interrupted trim left behind. `finish` checks that.
+      if (first.index <= this.#base.index) {
+        // The term is unknown, and never used: `finish` replaces this base or reports damage.
+        this.#base = { index: first.index - 1, term: Number.NaN };
+        this.#lastLeftoverSegment = info.number;
+      }
+      this.#entries.length = first.index - this.#base.index - 1;
+      for (const entry of entries) {
+        if (entry.index !== this.#base.index + 1 + this.#entries.length) return `group ${header.number} has a gap`;
+        this.#entries.push(this.#retain(entry));
+        this.#last = { index: entry.index, term: entry.term };
+      }
+      info.lowestIndex = Math.min(info.lowestIndex, first.index);
+    }
+    if (header.hardState.commit > this.#last.index) {
+      return `commit ${header.hardState.commit} was synced, yet the log ends at index ${this.#last.index}`;
+    }
+    this.#hardState = header.hardState;
+    this.#chain = header.chainAfter;
+    this.#nextGroup = header.number + 1;
+    this.#firstSegment = header.firstSegment;
+    return undefined;
+  }
+
+  /**
+   * Handles the lack of a valid group at `position`: the log ends here unless a later write follows. `badGroup` is the
+   * group's header, if that is valid.
+   */
+  #endLogAt(name: string, file: Buffer, position: number, badGroup: GroupHeader | undefined): WalDamage | undefined {
+    if (this.#base === undefined || (badGroup !== undefined && this.#lastWrite === undefined)) {
+      return damageAt(name, position, 'the first group of the log is damaged');
+    }
+    const last = this.#lastWrite?.group;
+    const lastWriteOffset = last?.segment === this.#lastSegment ? last.offset : undefined;
+    const logEnd = { position, key: this.#key, nextGroup: this.#nextGroup, chain: this.#chain };
+    const trailing = scanTrailingData(file, { ...logEnd, badGroup, lastWriteOffset });
+    if (trailing.laterGroup !== undefined) {
+      const later = `bytes of group ${trailing.laterGroup} come after it`;
+      return damageAt(name, position, `group ${this.#nextGroup} is damaged, yet ${later}`);
+    }
+    this.#end = { position, ...trailing };
+    return undefined;
+  }
+
+  /** A segment after the log's end must be unused: a segment is opened only after the previous seal is synced. */
+  #checkSpare(name: string, number: number, file: Buffer, key: number): WalDamage | undefined {
+    const current = this.#segments.at(-1)?.number ?? 0;
+    const isBlank = findDataEnd(file, SECTOR_BYTES) === SECTOR_BYTES;
+    if (!isBlank && isInUse(file, key)) {
+      return damageAt(segmentName(current), this.#end?.position ?? 0, `the log ends here, yet ${name} is in use`);
+    }
+    if (isBlank && number === current + 1) this.#spare = { segment: number, sizeBytes: file.length };
+    return undefined;
+  }
+}
+
+/**
+ * Payloads are views that keep their whole segment in memory. This copies those from position `from` onward if they
+ * fill less than half of `file`.
+ */
+export function* copyIfSparse(entries: Entry[], from: number, file: Uint8Array): Generator<undefined, void> {
+  const segmentEntries = entries.slice(from);
+  if (2 * segmentEntries.reduce((sum, { payload }) => sum + payload.length, 0) >= file.length) return;
+  const pauses = new PauseCounter(smallCopiesPerStep);
+  for (const [i, entry] of segmentEntries.entries()) {
+    if (pauses.due(valueCost(entry.payload.length))) yield;
+    if (entry.payload.buffer === file.buffer) entries[from + i] = { ...entry, payload: Buffer.from(entry.payload) };
+  }
+}

@@ -1,0 +1,139 @@
+/**
+ * Plans the writes that repair the end of a log after recovery. A *repair journal* makes them atomic: it is a file with
+ * every byte that they write to pages of synced groups. If a power failure interrupts the repair, the next start
+ * replays the journal.
+ * Invariants: S1 (acknowledged writes survive power loss), S4 (the last write is repeated, because data read after a
+ * failed sync may exist only in the page cache), R6 (persist before sending).
+ *
+ * The journal is named like a segment that no log ever reaches. A release that does not know about journals therefore
+ * reports a missing segment, instead of mistaking an interrupted repair for a torn write.
+ */
+
+import { crc32 } from '../../base/binary/crc.ts';
+import { defineLayout } from '../../base/binary/layout.ts';
+import type { HardState } from '../../core/raft/entry.ts';
+import { encodeVoteCopy, type GroupHeader } from './wal-group.ts';
+import type { Vote } from './wal-scan.ts';
+import {
+  damageAt,
+  PAGE_BYTES,
+  pageStart,
+  readUint53,
+  roundUpToPage,
+  SECTOR_BYTES,
+  segmentName,
+  type WalDamage,
+  type WalStep,
+  type WriteStep,
+  writeUint53,
+} from './wal-segment.ts';
+import type { WalTail } from './wal-tail.ts';
+
+/** One file operation of a repair. Steps run in order, each synced before the next begins. */
+export type RepairStep = WalStep | { readonly type: 'remove'; readonly segment: number };
+
+/** The last write with a valid group. */
+export interface LastWrite {
+  readonly group: GroupHeader;
+  /** The segment's bytes as read. */
+  readonly file: Buffer;
+  /** Offset after its last valid group. */
+  readonly end: number;
+}
+
+/** The end of a log as recovery found it, before any repair. */
+export interface RecoveredEnd {
+  readonly lastWrite: LastWrite;
+  /** Header of the last segment. */
+  readonly header: Buffer;
+  readonly hardState: HardState;
+  /** A vote found in a torn group, to be kept. */
+  readonly vote: Vote | undefined;
+  /** Offset after the last non-zero byte in the last segment. */
+  readonly dirtyEnd: number;
+}
+
+const JOURNAL_SEGMENT = 999_999_999_999;
+const JOURNAL_MAGIC = Buffer.from('leaseFIX', 'latin1');
+/** Little-endian. `crc` covers the rest of the file, which holds a `writeHeader` and the bytes of each write. */
+const journalHeader = defineLayout({ magic: 8, crc: 4, crcStart: 0, reserved: 4 });
+const writeHeader = defineLayout({ segment: 8, offset: 8, length: 8 });
+
+export const repairJournalName = segmentName(JOURNAL_SEGMENT);
+const removeJournal: RepairStep = { type: 'remove', segment: JOURNAL_SEGMENT };
+
+/** Moves `tail` to where writing continues, and returns the steps that bring the files to that state. */
+export function planRepairs(tail: WalTail, end: RecoveredEnd): RepairStep[] {
+  const { vote, hardState, dirtyEnd } = end;
+  const { segment } = tail;
+  const lastWrite = planRewrite(end.lastWrite);
+  const steps: WalStep[] = [lastWrite];
+  const pageOffset = tail.position % PAGE_BYTES;
+  if (tail.position === SECTOR_BYTES) steps.push({ type: 'write', segment, offset: 0, bytes: end.header });
+  else if (pageOffset > 0) steps.push(...tail.planRestOfPage(lastWrite.bytes.subarray(-pageOffset)));
+  if (vote !== undefined && (vote.term !== hardState.term || vote.vote !== hardState.vote)) {
+    steps.push(...tail.plan({ hardState: { ...vote, commit: hardState.commit }, entries: [] }));
+  }
+  const writes = steps.filter((step) => step.type === 'write');
+  const repairs: RepairStep[] = [...steps.filter((step) => step.type === 'create'), planJournal(writes), ...writes];
+  // Zero the remains of a torn write, unless the segment was just sealed. Their pages hold no valid data, so they need
+  // no journal.
+  if (tail.segment === segment && dirtyEnd > tail.position) {
+    const bytes = Buffer.alloc(dirtyEnd - tail.position);
+    repairs.push({ type: 'write', segment, offset: tail.position, bytes });
+  }
+  return [...repairs, removeJournal];
+}
+
+/** Whether a log that ends at `position` has the last write's group, but lacks some of the padding after it. */
+export function lacksFillersOnly({ group }: LastWrite, segment: number, position: number): boolean {
+  return group.filled && group.segment === segment && position < roundUpToPage(group.offset + group.sizeBytes);
+}
+
+/** Decodes a journal's repairs, to apply before recovery. An incomplete journal means that no repair had begun. */
+export function decodeRepairJournal(file: Buffer): RepairStep[] {
+  if (file.length < journalHeader.size || !file.subarray(0, JOURNAL_MAGIC.length).equals(JOURNAL_MAGIC)) {
+    return [removeJournal];
+  }
+  if (file.readUInt32LE(journalHeader.crc) !== crc32(file.subarray(journalHeader.crcStart))) return [removeJournal];
+  const repairs: RepairStep[] = [];
+  for (let position = journalHeader.size; position < file.length; ) {
+    const segment = readUint53(file, position + writeHeader.segment);
+    const offset = readUint53(file, position + writeHeader.offset);
+    const dataStart = position + writeHeader.size;
+    position = dataStart + readUint53(file, position + writeHeader.length);
+    repairs.push({ type: 'write', segment, offset, bytes: file.subarray(dataStart, position) });
+  }
+  return [...repairs, removeJournal];
+}
+
+/** Reports damage if the repairs refer to a missing segment. The journal stays until that file is restored. */
+export function findMissingSegment(repairs: readonly RepairStep[], names: readonly string[]): WalDamage | undefined {
+  for (const { type, segment } of repairs) {
+    const file = segmentName(segment);
+    if (type === 'write' && !names.includes(file)) return damageAt(file, 0, 'the segment is missing');
+  }
+  return undefined;
+}
+
+/** Returns a step that repeats the write from the start of its first page, with both copies of its vote. */
+function planRewrite({ group, file, end }: LastWrite): WriteStep {
+  const offset = pageStart(group.offset);
+  const bytes = Buffer.from(file.subarray(offset, end));
+  if (group.voteCopy) encodeVoteCopy(bytes, group.offset - offset + group.sizeBytes - SECTOR_BYTES, group);
+  return { type: 'write', segment: group.segment, offset, bytes };
+}
+
+function planJournal(writes: readonly WriteStep[]): WalStep {
+  const parts: Buffer[] = [JOURNAL_MAGIC, Buffer.alloc(journalHeader.size - JOURNAL_MAGIC.length)];
+  for (const { segment, offset, bytes } of writes) {
+    const header = Buffer.alloc(writeHeader.size);
+    writeUint53(header, segment, writeHeader.segment);
+    writeUint53(header, offset, writeHeader.offset);
+    writeUint53(header, bytes.length, writeHeader.length);
+    parts.push(header, bytes);
+  }
+  const file = Buffer.concat(parts);
+  file.writeUInt32LE(crc32(file.subarray(journalHeader.crcStart)), journalHeader.crc);
+  return { type: 'create', segment: JOURNAL_SEGMENT, sizeBytes: file.length, header: file };
+}

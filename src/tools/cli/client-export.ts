@@ -1,0 +1,46 @@
+/** `leasectl cert --cluster-file`: writes a client's credentials in the forms that other programs and browsers read. */
+import { join } from 'node:path';
+import type { ClusterFile } from '../../credentials/cluster-file.ts';
+import { browserFile, browserPassword } from '../../transport/tls/certificate-folder.ts';
+import { ClusterAuthority } from '../../transport/tls/cluster-authority.ts';
+import { formatClientFile, toMemberFile } from '../../transport/tls/member-file.ts';
+import { encodePkcs12 } from '../../transport/tls/pkcs12.ts';
+import { StagedFiles } from '../../transport/tls/staged-files.ts';
+import type { Context } from './context.ts';
+import { badArgs } from './exit.ts';
+
+/** Without --client, it exports the file's own certificate. An earlier export is replaced. */
+export function exportClients({ values, sink }: Context, file: ClusterFile): void {
+  const names = values
+    .text('client')
+    .split(',')
+    .map((name) => name.trim())
+    .filter((name) => name !== '');
+  const invalid = names.find((name) => !/^\w[\w.@-]{0,63}$/.test(name));
+  if (invalid !== undefined) throw badArgs(`${JSON.stringify(invalid)} cannot name a folder`);
+  const authority = names.length === 0 ? undefined : ClusterAuthority.forClients(toMemberFile(file).member.secrets);
+  const files = new StagedFiles();
+  const folders = (names.length === 0 ? ['client'] : [...new Set(names)]).map((name) => {
+    const client = authority?.issueClient(name) ?? file.client;
+    const folder = join(values.text('out'), name);
+    if (files.has(join(folder, 'client.key')) && !files.has(join(folder, 'client.json'))) {
+      throw badArgs(`${folder} has a certificate that is not from a cluster file; use another --out`);
+    }
+    files.stage(join(folder, 'ca.crt'), client.ca);
+    files.stage(join(folder, 'client.crt'), client.cert);
+    files.stage(join(folder, 'client.key'), client.key);
+    files.stage(join(folder, browserFile), encodePkcs12(client, `leasehold ${name}`, browserPassword));
+    files.stage(join(folder, 'client.json'), formatClientFile(file.members, client));
+    return folder;
+  });
+  files.write();
+  const [folder] = folders as [string];
+  const endpoints = file.members.map(({ clientUrl }) => clientUrl).join();
+  const lines = [
+    `Wrote ${folders.join(', ')}. To connect:`,
+    `  leasectl --cluster-file=${join(folder, 'client.json')} member list`,
+    `  etcdctl --endpoints=${endpoints} --cacert=${folder}/ca.crt --cert=${folder}/client.crt --key=${folder}/client.key member list`,
+    `A browser imports ${join(folder, browserFile)}, with the password ${browserPassword}.`,
+  ];
+  sink.out(lines.map((line) => `${line}\n`).join(''));
+}

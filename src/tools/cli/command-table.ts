@@ -1,0 +1,87 @@
+/** Lists all commands in the order of the help page, and resolves a command line to one of them. */
+import { nearestName } from '../../base/argv.ts';
+import { authCommands } from './commands/auth.ts';
+import { bench } from './commands/bench.ts';
+import { cert } from './commands/cert.ts';
+import { checkCommands } from './commands/check.ts';
+import { doctor } from './commands/doctor.ts';
+import { endpointCommands } from './commands/endpoint.ts';
+import { keyCommands } from './commands/kv.ts';
+import { leaseCommands } from './commands/lease.ts';
+import { lockCommands } from './commands/lock.ts';
+import { locks } from './commands/locks.ts';
+import { log } from './commands/log.ts';
+import { maintenanceCommands } from './commands/maintenance.ts';
+import { memberCommands } from './commands/member.ts';
+import { makeMirror } from './commands/mirror.ts';
+import { jobs, once } from './commands/once.ts';
+import { roleCommands } from './commands/role.ts';
+import { snapshotCommands } from './commands/snapshot.ts';
+import { toolCommands } from './commands/tool.ts';
+import { top } from './commands/top.ts';
+import { txn } from './commands/txn.ts';
+import { unlock } from './commands/unlock.ts';
+import { watch } from './commands/watch.ts';
+import { why } from './commands/why.ts';
+import type { Command, CommandGroup } from './context.ts';
+import { type Exit, generalError } from './exit.ts';
+
+export const groups: readonly CommandGroup[] = [
+  { title: 'Keys', commands: [...keyCommands, txn, watch] },
+  { title: 'Leases', commands: [...leaseCommands, why] },
+  { title: 'Locks, elections and jobs', commands: [...lockCommands, locks, unlock, once, jobs] },
+  {
+    title: 'The cluster',
+    commands: [
+      top,
+      doctor,
+      bench,
+      ...endpointCommands,
+      ...memberCommands,
+      ...maintenanceCommands,
+      ...snapshotCommands,
+      log,
+    ],
+  },
+  { title: 'Users and roles', commands: [...authCommands, ...roleCommands] },
+  { title: 'More', commands: [cert, ...checkCommands, makeMirror, ...toolCommands] },
+];
+
+export const allCommands: readonly Command[] = groups.flatMap(({ commands }) => commands);
+
+/** A command and the number of words in its name, or a family of commands with the same first word. */
+export type CommandMatch = { readonly command: Command; readonly wordCount: number } | { readonly family: string };
+
+/** Finds a command by its words or by unambiguous prefixes of them. Throws an `Exit` if there is no match. */
+export function resolveCommand([first = '', second]: readonly string[]): CommandMatch {
+  const firstWords = [...new Set(allCommands.map(({ name }) => name.split(' ')[0] ?? ''))];
+  const exactOnly = allCommands.flatMap(({ name, noAbbreviation }) => (noAbbreviation ? [name] : []));
+  const abbreviable = firstWords.filter((each) => !exactOnly.includes(each));
+  const word = exactOnly.includes(first) ? first : matchPrefix(first, abbreviable);
+  const family = allCommands.filter(({ name }) => name.split(' ')[0] === word);
+  const [firstOfFamily] = family;
+  if (word === undefined || firstOfFamily === undefined) throw unknownCommandError(first, firstWords);
+  if (!firstOfFamily.name.includes(' ')) return { command: firstOfFamily, wordCount: 1 };
+  if (second === undefined || second === 'help') return { family: word };
+  const secondWords = family.map(({ name }) => name.split(' ')[1] ?? '');
+  const found = matchPrefix(second, secondWords);
+  const command = family.find(({ name }) => name === `${word} ${found}`);
+  if (command === undefined) throw unknownCommandError(second, secondWords, `${word} `);
+  return { command, wordCount: 2 };
+}
+
+/** Returns the exact match, or else the only word with this prefix. */
+function matchPrefix(typed: string, words: readonly string[]): string | undefined {
+  if (words.includes(typed)) return typed;
+  const matches = words.filter((word) => word.startsWith(typed));
+  return typed !== '' && matches.length === 1 ? matches[0] : undefined;
+}
+
+/** `before` is the part of the command's name that precedes the unknown `word`. */
+function unknownCommandError(word: string, words: readonly string[], before = ''): Exit {
+  const matches = words.filter((each) => each.startsWith(word));
+  const nearest = nearestName(word, words);
+  const suggestion = nearest === undefined ? '' : ` (did you mean "${before}${nearest}"?)`;
+  const hint = matches.length > 1 ? ` (${matches.join(' or ')}?)` : suggestion;
+  return generalError(`unknown command "${before}${word}" for "leasectl"${hint}\nRun 'leasectl --help' for usage.`);
+}

@@ -1,0 +1,238 @@
+/**
+ * `leasectl lock` and `leasectl elect`, with the arguments, output and exit codes of etcdctl. The client library does
+ * the queueing and keeps the session alive. Closing the session releases the lock or leadership.
+ */
+import { onAbort } from '../../../client/abort.ts';
+import type { Client, Held, Session } from '../../../client/client.ts';
+import { LeaseError } from '../../../client/errors.ts';
+import { isRefusal } from '../../../client/refusals.ts';
+import { retry } from '../../../client/retry.ts';
+import type { RangeResponse } from '../../../proto/generated/messages.ts';
+import type { Command, Context } from '../context.ts';
+import { badArgs, Exit, exitCodes, generalError } from '../exit.ts';
+import { parseSeconds, switchFlag, valueFlag } from '../flags.ts';
+import { acquire, type LockRequest, parseLockRequest } from '../lock/acquire.ts';
+import { commandFlags, parseMaxHoldMs, runJob } from '../lock/job.ts';
+import { type Holder, lossReason, maxHoldReason } from '../lock/loss.ts';
+import { rangeView } from '../output/kv.ts';
+
+/** Time allowed for connecting, however short `--wait` is. */
+const connectMsMin = 2_000;
+/**
+ * Minimum timeout for closing a session. The timeout is otherwise capped at the remaining TTL, after which the lease
+ * expires anyway.
+ */
+const closeMsMin = 500;
+/** If closing the session takes longer than this, its key is deleted as well. */
+const slowRevokeMs = 250;
+/** Replaces a TTL that is not positive, as in etcd's client. */
+const defaultTtlSeconds = 60n;
+
+const lock: Command = {
+  name: 'lock',
+  usage: '<name> [--] [command args...]',
+  summary: 'Take a lock, and hold it for a command or until interrupted',
+  about: `If the lock is lost or leasectl is told to stop, the command and all its descendants get SIGTERM, and SIGKILL after
+--grace. The lock is released after they have exited. The command's environment contains ETCD_LOCK_KEY,
+ETCD_LOCK_REV and the fencing token LEASEHOLD_LOCK_TOKEN. The exit code is the command's, never 0 if the lock was
+lost, and ${exitCodes.lockBusy} if --no-wait or --wait gave up. See docs/develop/lock-command.md.`,
+  examples: [
+    'lock backup -- ./backup.sh  # one at a time, on any host',
+    'lock --no-wait report -- ./report.sh  # skip it if it is running',
+    'lock --limit=3 encode -- ./encode.sh  # at most three at a time',
+    'lock deploy  # until Ctrl-C',
+  ],
+  flags: [
+    switchFlag('no-wait', `Exit with ${exitCodes.lockBusy} if the lock is busy`),
+    valueFlag('wait', '0', `Exit with ${exitCodes.lockBusy} if the lock is not acquired within this time`, 'duration'),
+    switchFlag('shared', 'Take a read lock, which other readers can hold at the same time'),
+    valueFlag('limit', '0', 'Take a semaphore with at most N holders', 'number'),
+    ...commandFlags,
+  ],
+  handlesInterrupt: true,
+  async run(context) {
+    const [name, ...argv] = context.args;
+    if (name === undefined) throw badArgs('lock takes a lock name argument and an optional command to execute');
+    if (['list', 'ls'].includes(name) && argv.length === 0) {
+      context.sink.err(`taking the lock named "${name}"; to list locks, run "leasectl locks"\n`);
+    }
+    await withLock(context, parseLockRequest(name, context.values), async (holder) => {
+      const { held } = holder;
+      const ownKey = await readKey(context, held.key);
+      // The fencing token is the revision that created the lock's key.
+      if (ownKey.kvs[0]?.createRevision !== held.token) throw generalError('lock lost on init');
+      const maxHoldMs = parseMaxHoldMs(context.values);
+      if (argv.length > 0) {
+        const failure = await runJob(context, holder, { argv, env: context.env, maxHoldMs });
+        if (failure === undefined) return;
+        throw new Exit(failure.code, failure.text);
+      }
+      // As with etcdctl, scripts expect an empty value instead of the holder's identity.
+      context.output.show(rangeView({ ...ownKey, kvs: ownKey.kvs.map((kv) => ({ ...kv, value: new Uint8Array() })) }));
+      if (maxHoldMs !== undefined) held.startMaxHold(maxHoldMs);
+      if ((await waitUntilInterruptedOrLost(context, held)) === 'interrupted') return;
+      if (maxHoldMs !== undefined && held.hasExceededMaxHold) {
+        throw generalError(`lock lost: ${maxHoldReason(maxHoldMs)}`);
+      }
+      context.sink.err(`lock lost: ${await lossReason(holder)}\n`);
+      throw generalError('session expired');
+    });
+  },
+};
+
+/** Runs `body` once under the lock. Until `--wait` elapses, a waiter that loses its place requeues with a new lease. */
+async function withLock(
+  context: Context,
+  request: LockRequest,
+  body: (holder: Holder) => Promise<void>,
+): Promise<void> {
+  const endMs = performance.now() + (request.waitMs ?? 0);
+  const remainingMs = (): number => Math.max(0, Math.ceil(endMs - performance.now()));
+  const label = context.values.text('label') || undefined;
+  let held: Held | undefined;
+  while (held === undefined) {
+    await withSession(context, { waitMs: remainingMs() }, async (client, session, onAcquired) => {
+      try {
+        const acquisition = acquire(client, request, { session, label, signal: context.interrupted }, remainingMs());
+        held = await awaitAcquisition(session, acquisition);
+      } catch (error) {
+        const { lost } = session.lease;
+        // The client closes the session of a waiter that cannot read its queue.
+        if ((lost === 'unreachable' || lost === 'expired' || lost === 'closed') && remainingMs() > 0) return;
+        throw error;
+      }
+      onAcquired(held);
+      await body({ client, session, held }).finally(() => held?.recordLoss({ timeout: closeMsMin }));
+    });
+  }
+}
+
+const elect: Command = {
+  name: 'elect',
+  usage: '<name> [proposal]',
+  summary: 'Campaign in an election and lead until interrupted, or observe it',
+  examples: ['elect scheduler host-7  # prints its key once elected', 'elect -l scheduler'],
+  flags: [
+    switchFlag('listen', 'Observe the election and print each leader', 'l'),
+    valueFlag('ttl', '60', 'How long leadership outlives a failed leader: seconds, or a duration', 'seconds'),
+  ],
+  handlesInterrupt: true,
+  async run(context) {
+    const [name = '', proposal] = context.args;
+    if (context.args.length < 1 || context.args.length > 2) {
+      throw badArgs('elect takes one election name argument and an optional proposal argument');
+    }
+    const isListening = context.values.isOn('listen');
+    if (proposal === undefined && !isListening) throw badArgs('no proposal argument but -l not set');
+    if (proposal !== undefined && isListening) throw badArgs('proposal given but -l is set');
+    if (proposal === undefined) await observe(context, name);
+    else await campaign(context, name, proposal);
+  },
+};
+
+async function campaign(context: Context, name: string, proposal: string): Promise<void> {
+  await withSession(context, { isCampaign: true }, async (client, session, onAcquired) => {
+    const leaderships = client.election(name, { session }).campaign(proposal, { signal: context.interrupted });
+    const { value: leadership } = await awaitAcquisition(session, leaderships.next());
+    if (leadership === undefined) throw generalError('context canceled');
+    onAcquired(leadership);
+    const ownKey = await readLeaderKey(context, leadership.key, leadership.signal);
+    if (ownKey !== undefined) context.output.show(rangeView(ownKey));
+    if ((await waitUntilInterruptedOrLost(context, leadership)) === 'lost') {
+      throw generalError('elect: session expired');
+    }
+  });
+}
+
+/** Prints every value of every leader. */
+async function observe(context: Context, name: string): Promise<void> {
+  const client = await context.client();
+  for await (const leader of client.election(name).observe({ signal: context.interrupted })) {
+    if (leader === undefined) continue;
+    const { key, value, token: createRevision } = leader;
+    const response = await readLeaderKey(context, key, context.interrupted);
+    if (response === undefined) return;
+    const { header, kvs } = response;
+    // Shows the leader even if its key is gone or has another value by now.
+    const current = kvs.find((kv) => kv.createRevision === createRevision);
+    const kv = { ...(current ?? { modRevision: 0n, version: 0n, lease: 0n }), key, value, createRevision };
+    context.output.show(rangeView({ header, kvs: [kv], more: false, count: 0n }));
+  }
+}
+
+function readKey(context: Context, key: Uint8Array): Promise<RangeResponse> {
+  return context.call('range', { key }, 'read');
+}
+
+/** Retries through outages and alarms. Returns undefined if `signal` aborts first. */
+async function readLeaderKey(
+  context: Context,
+  key: Uint8Array,
+  signal: AbortSignal,
+): Promise<RangeResponse | undefined> {
+  const { core } = await context.client();
+  try {
+    return await retry(core, { subject: 'the election', signal }, () =>
+      context.call('range', { key }, 'read', { signal }),
+    );
+  } catch (error) {
+    if (signal.aborted) return undefined;
+    throw error;
+  }
+}
+
+/**
+ * Runs `body` with a session, and closes it afterwards. A positive `waitMs` replaces the command timeout for creating
+ * the session. A campaign waits while the cluster refuses to create it.
+ */
+async function withSession(
+  context: Context,
+  { waitMs = 0, isCampaign = false }: { readonly waitMs?: number; readonly isCampaign?: boolean },
+  body: (client: Client, session: Session, onAcquired: (held: Held) => void) => Promise<void>,
+): Promise<void> {
+  const { values, interrupted } = context;
+  const client = await context.client();
+  context.trapStopSignals();
+  const seconds = parseSeconds(values.text('ttl'));
+  const timeout = waitMs > 0 ? Math.max(connectMsMin, waitMs) : undefined;
+  const ttl = `${seconds > 0n ? seconds : defaultTtlSeconds}s`;
+  const open = (): Promise<Session> => client.session({ ttl, signal: interrupted, timeout });
+  const retrying = { subject: 'the election', signal: interrupted, shouldRetry: isRefusal };
+  const session = await (isCampaign ? retry(client.core, retrying, open) : open());
+  // Name the key as etcd does, because scripts parse the lease ID from it.
+  session.nameAsEtcd();
+  let acquired: Held | undefined;
+  try {
+    await body(client, session, (held) => {
+      acquired = held;
+    });
+  } finally {
+    // A member that refuses the revoke still passes on the deletion of the key.
+    const fallback = setTimeout(() => void acquired?.[Symbol.asyncDispose](), slowRevokeMs);
+    const closeTimeoutMs = Math.min(values.ms('command-timeout'), session.lease.remaining);
+    await session.close({ timeout: Math.max(closeMsMin, Math.ceil(closeTimeoutMs)) });
+    clearTimeout(fallback);
+  }
+}
+
+/** Waits for a lock or for leadership, and translates failures into etcdctl's messages. */
+async function awaitAcquisition<T>(session: Session, acquisition: Promise<T>): Promise<T> {
+  try {
+    return await acquisition;
+  } catch (error) {
+    if (!(error instanceof LeaseError)) throw error;
+    if (error.code === 'cancelled') throw generalError('context canceled');
+    if (!session.held()) throw generalError('session expired');
+    throw error;
+  }
+}
+
+/** Waits until the user interrupts, or the lock or leadership is lost. */
+function waitUntilInterruptedOrLost({ interrupted }: Context, held: Held): Promise<'interrupted' | 'lost'> {
+  return new Promise((resolve) => {
+    onAbort(interrupted, () => resolve('interrupted'));
+    onAbort(held.signal, () => resolve(interrupted.aborted ? 'interrupted' : 'lost'));
+  });
+}
+
+export const lockCommands: readonly Command[] = [lock, elect];

@@ -1,0 +1,52 @@
+/** `leasectl unlock` releases a lock that another process holds. */
+import { escapeControls } from '../../../client/listing/escape.ts';
+import { formatParticipant } from '../../../client/listing/format.ts';
+import { type Command, requireOneArgument } from '../context.ts';
+import { badArgs, generalError } from '../exit.ts';
+import { valueFlag } from '../flags.ts';
+import { formatTable } from '../output/table.ts';
+
+export const unlock: Command = {
+  name: 'unlock',
+  usage: '<name>',
+  summary: "Release another process's lock",
+  about: `Deletes the key of each holder of a lock, semaphore or election, and prints who that was. The next waiter acquires it at
+once, possibly before the old holder has stopped. Exits with 1 if it released nothing. See docs/develop/locks.md.`,
+  examples: ['unlock invoice/42', 'unlock invoice/42 --token=731  # only the acquisition that "leasectl locks" showed'],
+  flags: [valueFlag('token', '', 'Release only the acquisition with this fencing token')],
+  prints: 'rows',
+  noAbbreviation: true,
+  async run(context) {
+    const { values, output, sink } = context;
+    const name = requireOneArgument(context, 'unlock needs the name of a lock, as in: leasectl unlock invoice/42');
+    const token = values.isGiven('token') ? values.text('token') : undefined;
+    if (token !== undefined && !/^[1-9]\d*$/.test(token)) {
+      throw badArgs('--token must be a number from the column TOKEN of "leasectl locks", as in --token=731');
+    }
+    const client = await context.client();
+    const released = await client.unlock(name, token === undefined ? {} : { token });
+    const quoted = escapeControls(JSON.stringify(name));
+    if (released.length === 0) {
+      const problem = token === undefined ? 'has no holder' : `is not held with the token ${token}`;
+      const hint = /once:.*\//.test(name) ? "; in a job's lock, a slash is written %2F" : '';
+      throw generalError(`lock ${quoted} ${problem}; "leasectl locks" lists the holders${hint}`);
+    }
+    const rows = released.map((holder) => [name, String(holder.token), formatParticipant(holder)] as const);
+    output.rows({
+      simple: () => rows.map(([, held, holder]) => `released ${quoted}, held by ${holder} with the token ${held}\n`),
+      table: () => formatTable(['NAME', 'TOKEN', 'HOLDER'], rows),
+      json: () => ({ name, released: released.map(({ remaining: _, ...holder }) => holder) }),
+      fields: (lines) => {
+        for (const { key, token: held, lease, host = '', pid = 0, label = '' } of released) {
+          lines.quoted('Holder', key).plain('Token', held).plain('Lease', lease);
+          lines.quoted('Host', host).plain('Pid', pid).quoted('Label', label);
+        }
+      },
+    });
+    for (const { host, label, lease } of released) {
+      if (host !== undefined || label !== undefined) continue;
+      const revoke = `leasectl lease revoke ${lease.toString(16)}`;
+      sink.err(`etcd's clients do not watch their lock's key; to make that holder notice, run "${revoke}"\n`);
+    }
+  },
+};

@@ -1,0 +1,347 @@
+/** Diagnoses a cluster from the status, metrics and health reports of its members. Performs no I/O. */
+
+import type { Messages } from '../../../client/wire/codec.ts';
+import { describeClients, describeProblems } from '../../diagnosis/health.ts';
+import { escapeGo, formatDuration } from '../output/go-format.ts';
+import type { ParsedMetrics } from './metrics.ts';
+
+export interface MemberStatus {
+  readonly name: string;
+  /** The etcd version that the member reports. */
+  readonly version: string;
+  /** Its leasehold release. etcd and release 0.1.0 report none. */
+  readonly release?: string | undefined;
+  readonly isLeader: boolean;
+  /** The alarms that the member reports, such as `NOSPACE of n2`. */
+  readonly alarms: readonly string[];
+  readonly metrics: ParsedMetrics;
+  /** The member's clock minus the local clock, if known. */
+  readonly clockAheadMs: number | undefined;
+}
+
+export interface UnreachableMember {
+  readonly name: string;
+  readonly error: string;
+  /** Its metrics, which need no login, if only its status is unavailable. */
+  readonly metrics?: ParsedMetrics | undefined;
+}
+
+/** The error of a member that has published no client URL. */
+export const notStarted = 'it has not started yet';
+
+export type Finding = {
+  readonly check: string;
+  readonly ok: boolean;
+  /** What the check found. This name is also its key in JSON output. */
+  readonly says: string;
+  /** The remedy, or an empty string if the check passed. */
+  readonly fix: string;
+};
+
+/** The tolerance is coarse because HTTP dates have a resolution of one second. */
+const clockSkewMsMax = 2_000;
+/** Half of the default heartbeat interval. Longer delays make heartbeats late. */
+const delaySecondsMax = 0.05;
+const usageMax = 0.8;
+const certificateDaysMin = 14;
+const secondsPerDay = 86_400;
+const guide = 'docs/operate/troubleshooting.md';
+
+/** Returns one finding for each check that the members supplied data for. */
+export function diagnose(
+  members: readonly MemberStatus[],
+  unreachable: readonly UnreachableMember[],
+  nowSeconds: number,
+): readonly Finding[] {
+  const findings = [
+    checkMembers(members, unreachable),
+    checkHistory([...members, ...unreachable]),
+    checkSnapshots(members),
+    checkCatchUp([...members, ...unreachable]),
+    checkDiskDamage(members),
+    checkRewrites(members),
+    ...(members.length === 0 ? [] : [checkAlarms(members), checkVersions(members)]),
+    checkClocks(members),
+    ...metricChecks.map((check) => checkMetric(members, check)),
+    checkCertificates(members, nowSeconds),
+  ];
+  return findings.filter((found) => found !== undefined);
+}
+
+/** Fails if the endpoints belong to several clusters. Otherwise there is no finding. */
+export function clusterFindings(endpointsById: ReadonlyMap<bigint, readonly string[]>): readonly Finding[] {
+  if (endpointsById.size < 2) return [];
+  const clusters = [...endpointsById].map(([id, endpoints]) => `${id.toString(16)} at ${endpoints.join(', ')}`);
+  const fix = 'each grants its own locks: stop the members of all but one, or correct the endpoints';
+  return [finding('clusters', false, `the endpoints belong to different clusters: ${clusters.sort().join('; ')}`, fix)];
+}
+
+function finding(check: string, ok: boolean, says: string, fix: string): Finding {
+  return { check, ok, says, fix: ok ? '' : fix };
+}
+
+interface MetricCheck {
+  readonly check: string;
+  readonly measure: (metrics: ParsedMetrics) => number | undefined;
+  readonly max: number;
+  readonly format: (value: number, metrics: ParsedMetrics) => string;
+  readonly fix: string;
+}
+
+const formatP99 = (seconds: number): string =>
+  Number.isFinite(seconds)
+    ? `p99 within ${formatDuration(Math.ceil(seconds * 1_000))}`
+    : 'p99 above the largest bucket';
+const formatPercent = (ratio: number): string => `${Math.round(ratio * 100)} %`;
+const formatUsage = (ratio: number): string => `${formatPercent(ratio)} used`;
+const measureUsage = (used: string, limit: string) => (metrics: ParsedMetrics) => {
+  const [usedValue, limitValue] = [metrics.value(used), metrics.value(limit)];
+  return usedValue === undefined || limitValue === undefined || !(limitValue > 0) ? undefined : usedValue / limitValue;
+};
+const sizeMetric = 'etcd_mvcc_db_total_size_in_bytes';
+const quotaUsage = (used: string, metrics: ParsedMetrics): number | undefined =>
+  measureUsage(used, 'etcd_server_quota_backend_bytes')(metrics);
+
+const metricChecks: readonly MetricCheck[] = [
+  {
+    check: 'disk sync',
+    measure: (metrics) => metrics.p99('etcd_disk_wal_fsync_duration_seconds'),
+    max: delaySecondsMax,
+    format: formatP99,
+    fix: 'put the data directory on a faster disk, or on one that nothing else writes to',
+  },
+  {
+    check: 'event loop',
+    measure: (metrics) => metrics.value('nodejs_eventloop_lag_p99_seconds'),
+    max: delaySecondsMax,
+    format: formatP99,
+    fix: 'give the member a CPU of its own; look for clients that list or delete very many keys',
+  },
+  {
+    check: 'round trips',
+    measure: (metrics) => metrics.p99('etcd_network_peer_round_trip_time_seconds'),
+    max: delaySecondsMax,
+    format: formatP99,
+    fix: 'members far apart need a longer --heartbeat-interval, and ten times that as --election-timeout, on all of them',
+  },
+  {
+    check: 'lease expiry',
+    measure: (metrics) => metrics.p99('lease_expiry_lag_seconds'),
+    max: 1,
+    format: formatP99,
+    fix: 'leases expire late: see disk sync, event loop and round trips',
+  },
+  {
+    check: 'open files',
+    measure: measureUsage('process_open_fds', 'process_max_fds'),
+    max: usageMax,
+    format: formatUsage,
+    fix: 'raise the limit: LimitNOFILE in the unit, or ulimit -n',
+  },
+  {
+    check: 'heap',
+    measure: measureUsage('space_heap_used_bytes', 'space_heap_limit_bytes'),
+    max: usageMax,
+    format: formatUsage,
+    fix: 'reduce watches and connections, or raise the heap limit: NODE_OPTIONS=--max-old-space-size=MEGABYTES',
+  },
+  {
+    check: 'space',
+    measure: (metrics) => quotaUsage('leasehold_quota_used_bytes', metrics) ?? quotaUsage(sizeMetric, metrics),
+    max: usageMax,
+    format: (ratio, metrics) => {
+      const [total = 0, live] = [quotaUsage(sizeMetric, metrics), quotaUsage('leasehold_live_data_bytes', metrics)];
+      if (live === undefined) return formatUsage(ratio);
+      return `${formatUsage(total)}: ${formatPercent(live)} live data, ${formatPercent(total - live)} history`;
+    },
+    fix: 'compact (leasectl compaction REVISION), delete keys, or raise --quota-backend-bytes on all members',
+  },
+];
+
+function checkMembers(members: readonly MemberStatus[], unreachable: readonly UnreachableMember[]): Finding {
+  const leader = members.find(({ isLeader }) => isLeader);
+  const failures = unreachable.map((member) =>
+    isCatchingUp(member)
+      ? `${member.name} accepts no login until it has caught up`
+      : `${member.name} is not responding (${member.error})`,
+  );
+  const leaderText = leader === undefined ? 'no leader among them' : `${leader.name} is the leader`;
+  const noLeader = 'a majority must run and reach one another: start members, check ports and --peer-* flags';
+  const says = [`${members.length} responding`, leaderText, ...failures].join('; ');
+  if (unreachable.length > 0) return finding('members', false, says, suggestRemedy(unreachable, leader === undefined));
+  return finding('members', leader !== undefined, says, noLeader);
+}
+
+/** A member that seems unreachable may only be rejecting the credentials. */
+function suggestRemedy(unreachable: readonly UnreachableMember[], isLeaderless: boolean): string {
+  const hasError = (text: string): boolean => unreachable.some(({ error }) => error.includes(text));
+  if (hasError('user name is empty')) return 'authenticate with --user=NAME';
+  if (hasError('permission denied')) {
+    return 'authenticate with --user=NAME, or with the certificate of an existing user';
+  }
+  if (hasError('authentication failed')) {
+    return 'root can reset the password; for a lost root password, see docs/operate/authentication.md#recovering-a-lost-password';
+  }
+  if (unreachable.every(isCatchingUp)) return 'wait; to examine the other members, list one of them in --endpoints';
+  // Members that had ever formed a majority would have published their URLs.
+  if (isLeaderless && unreachable.every(({ error }) => error === notStarted)) {
+    return 'start the other members; if they run, this one has never reached them: see its log, and pass each of them alone in --endpoints';
+  }
+  const start = 'start the members that are down, or check their advertised addresses';
+  const noLeader =
+    'a member that reports "no leader" is running, but needs a leader or a snapshot: check its log and its peers';
+  const lostQuorum = 'if a majority is permanently lost, see docs/BACKUPS.md#when-a-majority-is-lost';
+  return [...(hasError('no leader') ? [noLeader] : []), start, ...(isLeaderless ? [lostQuorum] : [])].join('; ');
+}
+
+function hasDiverged({ metrics }: MemberStatus | UnreachableMember): boolean {
+  return metrics?.value('leasehold_history_diverged') === 1;
+}
+
+function checkHistory(members: readonly (MemberStatus | UnreachableMember)[]): Finding | undefined {
+  const diverged = members.filter(hasDiverged);
+  if (diverged.length === 0) return undefined;
+  return {
+    check: 'history',
+    ok: false,
+    says: diverged
+      .map(({ name }) => `the history of ${name} has diverged: it has writes that the leader lacks`)
+      .join('; '),
+    fix: `save its data (leasectl snapshot save, or stop it and copy its directory), then replace the member: ${guide}#diverged-history`,
+  };
+}
+
+/** A member that waits for a snapshot may respond and know the leader, so no other check detects it. */
+function checkSnapshots(members: readonly MemberStatus[]): Finding | undefined {
+  const waiting = members.filter(({ metrics }) => metrics.value('etcd_server_snapshot_apply_in_progress_total') === 1);
+  if (waiting.length === 0) return undefined;
+  return {
+    check: 'state',
+    ok: false,
+    says: waiting.map(({ name }) => `${name} is waiting for a snapshot`).join('; '),
+    fix: 'the leader sends it automatically; if this persists, see the logs of both, and check that each reaches the other',
+  };
+}
+
+function isCatchingUp({ metrics }: MemberStatus | UnreachableMember): boolean {
+  return metrics?.value('leasehold_catching_up') === 1;
+}
+
+function checkCatchUp(members: readonly (MemberStatus | UnreachableMember)[]): Finding | undefined {
+  const behind = members.filter(isCatchingUp);
+  if (behind.length === 0) return undefined;
+  return {
+    check: 'catching up',
+    ok: false,
+    says: behind.map(({ name }) => `${name} is catching up and sends its clients to other members`).join('; '),
+    fix: 'wait, and stop no other member meanwhile; if this persists, see docs/operate/availability.md#catching-up',
+  };
+}
+
+function checkDiskDamage(members: readonly MemberStatus[]): Finding | undefined {
+  const damaged = members.filter(({ metrics }) => metrics.value('leasehold_disk_damaged') === 1);
+  if (damaged.length === 0) return undefined;
+  return {
+    check: 'disk damage',
+    ok: false,
+    says: damaged.map(({ name }) => `the data directory of ${name} is damaged`).join('; '),
+    fix: 'do not restart it while it repairs itself; if this lasts, save a snapshot and see leasectl endpoint status for the cause',
+  };
+}
+
+function checkRewrites(members: readonly MemberStatus[]): Finding | undefined {
+  const pending = members.filter(({ metrics }) => metrics.value('leasehold_disk_rewrite_pending') === 1);
+  if (pending.length === 0) return undefined;
+  const says = pending.map(({ name }) => `the WAL of ${name} keeps growing after a full disk`).join('; ');
+  return finding('full disk', false, says, 'free the amount that its log names, or free some space and restart it');
+}
+
+function checkAlarms(members: readonly MemberStatus[]): Finding {
+  // The alarms of a diverged member are not those of the cluster, and cannot be disarmed.
+  const raised = [...new Set(members.flatMap((member) => (hasDiverged(member) ? [] : member.alarms)))];
+  const isOutOfSpace = raised.some((alarm) => alarm.startsWith('NOSPACE'));
+  const page = isOutOfSpace ? 'docs/OPERATING.md#space' : guide;
+  const fix = `see that member's log and ${page}; if the alarm outlasts its cause, run leasectl alarm disarm`;
+  return finding('alarms', raised.length === 0, raised.join('; ') || 'none', fix);
+}
+
+/**
+ * Fails only if the etcd versions differ. Leasehold releases are listed for information, because they differ during a
+ * rolling upgrade.
+ */
+function checkVersions(members: readonly MemberStatus[]): Finding {
+  const versions = [...new Set(members.map(({ version }) => version))].sort();
+  const releases = [...new Set(members.map(({ release }) => release))].sort();
+  const ok = versions.length === 1;
+  const says = (ok && releases.every(Boolean) ? releases : versions).join(', ');
+  return finding('versions', ok, says, 'finish the upgrade: give all members the same release');
+}
+
+function checkClocks(members: readonly MemberStatus[]): Finding | undefined {
+  const offsetsMs = members.flatMap(({ clockAheadMs }) => (clockAheadMs === undefined ? [] : [clockAheadMs]));
+  if (offsetsMs.length < 2) return undefined;
+  const skewMs = Math.max(...offsetsMs) - Math.min(...offsetsMs);
+  const ok = skewMs <= clockSkewMsMax;
+  const says = ok ? 'agree' : `${formatDuration(Math.round(skewMs / 1_000) * 1_000)} apart`;
+  return finding('clocks', ok, says, 'run chrony or ntpd on every host: certificates and tokens depend on it');
+}
+
+function checkCertificates(members: readonly MemberStatus[], nowSeconds: number): Finding | undefined {
+  const expiries = members.flatMap(({ metrics }) => metrics.min('tls_certificate_end_timestamp_seconds') ?? []);
+  if (expiries.length === 0) return undefined;
+  const days = Math.floor((Math.min(...expiries) - nowSeconds) / secondsPerDay);
+  const ok = days >= certificateDaysMin;
+  const says = days < 0 ? 'one has expired' : `the first expires in ${days} days`;
+  return finding('certificates', ok, says, 'replace the files: members reload them automatically');
+}
+
+/** Compares the highest value among the members with `max`. */
+function checkMetric(
+  members: readonly MemberStatus[],
+  { check, measure, max, format, fix }: MetricCheck,
+): Finding | undefined {
+  const values = members.flatMap(({ name, metrics }) => {
+    const value = measure(metrics);
+    return value === undefined || Number.isNaN(value) ? [] : [{ name, value, metrics }];
+  });
+  const [worst] = values.sort((a, b) => b.value - a.value);
+  if (worst === undefined) return undefined;
+  const says = `${format(worst.value, worst.metrics)}${members.length > 1 ? ` (${worst.name})` : ''}`;
+  return finding(check, worst.value <= max, says, fix);
+}
+
+/** A member with its health report, which only leasehold provides. */
+type Member = Pick<Messages['MemberLook'], 'id' | 'name' | 'report'>;
+
+const remedies = {
+  disks: `check that member's volume and what else writes to it: ${guide}#slow-or-hung-disk`,
+  'peer links': `check firewalls and routes between the peer ports in both directions, and the members' CPU: ${guide}#broken-peer-link`,
+  'free space': 'free disk space or memory on that member, which then recovers by itself: docs/OPERATING.md#space',
+  pauses: `look for CPU limits, swapping, and snapshots or migrations of the virtual machine: ${guide}#long-pauses`,
+};
+const clientsShown = 3;
+
+/**
+ * Reports only topics with problems. etcd and earlier releases send no health data, so the absence of problems does not
+ * prove health.
+ */
+export function healthFindings(members: readonly Member[]): readonly Finding[] {
+  const problems = describeProblems(members);
+  const found = Object.entries(remedies).flatMap(([check, fix]) => {
+    const texts = problems.filter(({ topic }) => topic === check).map(({ text }) => text);
+    return texts.length === 0 ? [] : [{ check, ok: false, says: escapeGo(texts.join('; ')), fix }];
+  });
+  return [...found, ...clientFindings(members)];
+}
+
+function clientFindings(members: readonly Member[]): readonly Finding[] {
+  const all = describeClients(members);
+  if (all.length === 0) return [];
+  const throttled = all.filter(({ isThrottled }) => isThrottled);
+  const ok = throttled.length === 0;
+  const texts = (ok ? all : throttled)
+    .slice(0, clientsShown)
+    .map(({ client, member, load }) => `${client} at ${member} (${load})`);
+  const fix = `reduce that client's concurrency, or look for leaked watchers and streams: ${guide}#overload`;
+  return [finding('clients', ok, escapeGo(`${ok ? 'heaviest' : 'throttled'}: ${texts.join('; ')}`), fix)];
+}

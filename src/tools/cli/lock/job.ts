@@ -1,0 +1,203 @@
+/**
+ * Runs a command under a lock. A separate process, the supervisor, stops the command and its descendants before the
+ * lease can expire, even if leasectl is killed. This file sends it the lease's deadline and any reason to stop early.
+ */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { onAbort } from '../../../client/abort.ts';
+import { systemClock } from '../../../client/clock.ts';
+import { hasControllingTerminal, needsSession, treeEnvironment } from '../../../platform/process-tree.ts';
+import type { ChildFailure } from '../child.ts';
+import type { Context } from '../context.ts';
+import { Exit, exitCodes, generalError } from '../exit.ts';
+import { type Flag, switchFlag, valueFlag } from '../flags.ts';
+import type { FlagValues } from '../global-flags.ts';
+import { type Deadline, deadlineIn, expiryGraceMs, killMarginMs, msUntil } from './deadline.ts';
+import { directLauncher, type Launcher, startSessionLauncher } from './launcher.ts';
+import { type Holder, lossReason, maxHoldReason, notRenewedReason } from './loss.ts';
+import { startProcess } from './subprocess.ts';
+import type { JobEvent, JobState } from './supervision.ts';
+import { SupervisorHandle } from './supervisor.ts';
+
+/** How often the supervisor receives the current deadline. */
+const updateIntervalMs = 100;
+const shownPidsMax = 10;
+/** Processes that outlast SIGKILL by this much no longer delay the release after `--max-hold`. */
+const unkillableMs = 2_000;
+
+/** The flags that `lock` and `once` share. */
+export const commandFlags: readonly Flag[] = [
+  valueFlag('ttl', '10', 'How long the lock outlives a failed holder: seconds, or a duration', 'seconds'),
+  valueFlag('max-hold', '0', 'Stop the command and release the lock after this time; 0 is unlimited', 'duration'),
+  valueFlag('label', '', 'Text that lists show beside the host and process ID'),
+  valueFlag('grace', '5s', 'Time between SIGTERM and SIGKILL', 'duration'),
+  switchFlag('leave-background', 'Release when the command exits, even if its background processes still run'),
+];
+
+/** Undefined if it is unlimited. */
+export function parseMaxHoldMs(values: FlagValues): number | undefined {
+  return values.ms('max-hold') || undefined;
+}
+
+export interface JobSpec {
+  readonly argv: readonly string[];
+  /** The lock's variables are added. */
+  readonly env: NodeJS.ProcessEnv;
+  readonly maxHoldMs: number | undefined;
+}
+
+/** Resolves to the command's failure, if any, when its processes have exited. Throws an `Exit` if the lock was lost. */
+export async function runJob(context: Context, holder: Holder, spec: JobSpec): Promise<ChildFailure | undefined> {
+  const supervisor = new SupervisorHandle(await startProcess('supervisor'));
+  let launcher = directLauncher;
+  try {
+    // This is a POSIX session, not the lease session of the lock.
+    if (needsSession()) launcher = await startSessionLauncher();
+    return await new Job(context, holder, supervisor).run(spec, launcher);
+  } finally {
+    launcher.close();
+    supervisor.close();
+  }
+}
+
+class Job {
+  readonly #context: Context;
+  readonly #holder: Holder;
+  readonly #supervisor: SupervisorHandle;
+  #state: JobState;
+  /** Set when the lock is lost; resolves when the reason has been printed. */
+  #loss: Promise<void> | undefined;
+
+  constructor(context: Context, holder: Holder, supervisor: SupervisorHandle) {
+    this.#context = context;
+    this.#holder = holder;
+    this.#supervisor = supervisor;
+    const graceMs = context.values.ms('grace');
+    this.#state = {
+      tree: { name: crypto.randomUUID(), owner: process.pid },
+      deadline: this.#deadline(),
+      graceMs,
+      expiryGraceMs: expiryGraceMs(holder.session.ttl, graceMs),
+      leaveBackground: context.values.isOn('leave-background'),
+    };
+  }
+
+  async run({ argv, env: ownEnv, maxHoldMs }: JobSpec, launcher: Launcher): Promise<ChildFailure | undefined> {
+    const tree = { ...this.#state.tree, leader: launcher.leader };
+    const env = treeEnvironment(tree.name, { ...ownEnv, ...this.#environment() });
+    await this.#waitUntilSafeToStart();
+    // The command inherits the tree's random name in its environment. The supervisor finds it by that name if leasectl
+    // is killed before it can send the PID. Windows has no such lookup.
+    this.#update({ tree });
+    const startedMs = Date.now();
+    const { pid, ended } = await launcher.start({ argv, env });
+    this.#update({ tree: { ...tree, root: pid, startedMs } });
+    const finishMaxHold = maxHoldMs === undefined ? undefined : this.#startMaxHold(maxHoldMs);
+    const failure = await this.#supervise(ended);
+    finishMaxHold?.();
+    if (this.#loss !== undefined) {
+      await this.#loss;
+      throw new Exit(failure?.code ?? exitCodes.error, `lock lost (${failure?.text ?? 'exit status 0'})`);
+    }
+    return failure;
+  }
+
+  /**
+   * Stops the command after `ms`. Returns a function to call when its processes have exited: the lock passes on only
+   * then, unless they cannot be killed.
+   */
+  #startMaxHold(ms: number): () => void {
+    const exceed = (): void => this.#holder.held.exceedMaxHold(ms);
+    let isExceeded = false;
+    let timer = systemClock.after(ms, () => {
+      isExceeded = true;
+      this.#update({ stop: 'lost' });
+      this.#reportLoss(async () => maxHoldReason(ms));
+      timer = systemClock.after(this.#state.graceMs + unkillableMs, exceed);
+    });
+    return () => {
+      timer.cancel();
+      if (isExceeded) exceed();
+    };
+  }
+
+  #environment(): NodeJS.ProcessEnv {
+    const { key, revision, token } = this.#holder.held;
+    return {
+      ETCD_LOCK_KEY: Buffer.from(key).toString(),
+      ETCD_LOCK_REV: String(revision),
+      LEASEHOLD_LOCK_TOKEN: String(token),
+    };
+  }
+
+  /**
+   * Waits for a renewal if little TTL remains, as after an outage. Otherwise the supervisor would stop the command as
+   * soon as it starts.
+   */
+  async #waitUntilSafeToStart(): Promise<void> {
+    while (this.#holder.held.held()) {
+      if (this.#context.interrupted.aborted) throw generalError('context canceled');
+      if (msUntil(this.#deadline()) > this.#state.expiryGraceMs + updateIntervalMs) return;
+      await sleep(updateIntervalMs);
+    }
+    throw generalError(`lock lost: ${await lossReason(this.#holder)}; the command was not run`);
+  }
+
+  async #supervise(ended: Promise<ChildFailure | undefined>): Promise<ChildFailure | undefined> {
+    const { interrupted } = this.#context;
+    const sharesTerminal = hasControllingTerminal();
+    const stop = (): void => this.#update({ stop: 'interrupted' });
+    let delayedStop: NodeJS.Timeout | undefined;
+    const treeExited = this.#supervisor.watch((event) => this.#onEvent(event));
+    const timer = setInterval(() => this.#update({}), updateIntervalMs);
+    const subscriptions = [
+      onAbort(interrupted, () => {
+        // The terminal sends Ctrl-C to the command too. An immediate SIGTERM would cut the command's cleanup short.
+        const commandGotCtrlC = sharesTerminal && interrupted.reason === 'SIGINT' && !this.#state.exited;
+        if (commandGotCtrlC) delayedStop = setTimeout(stop, this.#state.graceMs / 2);
+        else stop();
+      }),
+      onAbort(this.#holder.held.signal, () => {
+        this.#update({ stop: 'lost' });
+        this.#reportLoss(() => lossReason(this.#holder));
+      }),
+    ];
+    const failure = await ended;
+    clearTimeout(delayedStop);
+    if (interrupted.aborted) stop();
+    this.#update({ exited: true });
+    await treeExited;
+    clearInterval(timer);
+    for (const unsubscribe of subscriptions) unsubscribe();
+    return failure;
+  }
+
+  /** Sends the changed state to the supervisor, with a new deadline unless the lock is lost. */
+  #update(change: Partial<JobState>): void {
+    const renewed = this.#holder.held.held() ? { deadline: this.#deadline() } : {};
+    this.#state = { ...this.#state, ...renewed, ...change };
+    this.#supervisor.update(this.#state);
+  }
+
+  #deadline(): Deadline {
+    const { lease } = this.#holder.session;
+    return deadlineIn(() => lease.remaining - killMarginMs(lease.ttl));
+  }
+
+  #onEvent({ type, pids }: JobEvent): void {
+    const list = `PID ${pids.slice(0, shownPidsMax).join(', ')}${pids.length > shownPidsMax ? ', ...' : ''}`;
+    if (type === 'expiring') this.#reportLoss(async () => notRenewedReason);
+    if (type === 'killed') this.#print(`killing the command's remaining processes (${list})`);
+    if (type === 'unkillable') this.#print(`waiting for processes that could not be killed (${list})`);
+    if (type === 'background') {
+      this.#print(`holding the lock until the command's background processes exit (${list}); see --leave-background`);
+    }
+  }
+
+  #reportLoss(reason: () => Promise<string>): void {
+    this.#loss ??= reason().then((text) => this.#print(`lock lost: ${text}; stopping the command`));
+  }
+
+  #print(text: string): void {
+    this.#context.sink.err(`${text}\n`);
+  }
+}

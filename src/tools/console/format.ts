@@ -1,0 +1,70 @@
+/** Formats numbers, durations, IDs and keys for display. */
+import { escapeControls } from '../../client/listing/escape.ts';
+
+/** Formats a duration in at most two units: `0.4 s`, `12 s`, `3 min 20 s`, `2 h 5 min`, `4 d 3 h`. */
+export function formatDuration(ms: number): string {
+  if (ms < 0) return '0 s';
+  // From 9.95 s, one decimal would round to `10.0 s`. The 0.05 below makes those values `10 s` instead of `9 s`.
+  if (ms < 9_950) return `${(ms / 1000).toFixed(1)} s`;
+  const seconds = Math.floor(ms / 1000 + 0.05);
+  if (seconds < 60) return `${seconds} s`;
+  const [unit, name, smaller, smallerName] =
+    seconds < 3_600 ? [60, 'min', 1, 's'] : seconds < 86_400 ? [3_600, 'h', 60, 'min'] : [86_400, 'd', 3_600, 'h'];
+  const rest = Math.floor((seconds % unit) / smaller);
+  return `${Math.floor(seconds / unit)} ${name}${rest === 0 ? '' : ` ${rest} ${smallerName}`}`;
+}
+
+/** Like `formatDuration`, but with millisecond precision below one second. */
+export function formatDelay(ms: number): string {
+  return ms < 1_000 ? `${Math.round(ms)} ms` : formatDuration(ms);
+}
+
+/** Like `formatDuration`, but without a decimal for whole seconds. */
+export function formatTtl(ms: number): string {
+  return formatDuration(ms).replace('.0', '');
+}
+
+/** Formats Unix milliseconds as the local time of day. */
+export function formatTime(atMs: number): string {
+  return new Date(atMs).toLocaleTimeString('en-GB');
+}
+
+/** Sorts names and joins them: `n1, n2 and n3`. */
+export function formatList(names: readonly string[], conjunction = 'and'): string {
+  const sorted = names.toSorted((a, b) => a.localeCompare(b, 'en', { numeric: true }));
+  return [sorted.slice(0, -1).join(', '), sorted.at(-1)].filter(Boolean).join(` ${conjunction} `);
+}
+
+/** Formats an integer with narrow spaces as thousands separators. */
+export function formatCount(value: number): string {
+  return String(value).replace(/\B(?=(\d{3})+$)/g, '\u202f');
+}
+
+export function formatBytes(value: number): string {
+  const units = ['B', 'KiB', 'MiB', 'GiB'];
+  let [size, unit] = [value, 0];
+  for (; size >= 1024 && unit < units.length - 1; unit++) size /= 1024;
+  return `${unit === 0 || size >= 100 ? Math.round(size) : size.toFixed(1)} ${units[unit]}`;
+}
+
+/** An id as etcd's tools print it. */
+export function formatId(id: string): string {
+  return BigInt.asUintN(64, BigInt(id)).toString(16);
+}
+
+/** Returns the member's name, or its ID if it has no name yet. */
+export function memberName({ id, name = '' }: { readonly id: string; readonly name?: string }): string {
+  return name === '' ? formatId(id) : name;
+}
+
+export function formatError(error: unknown): string {
+  return error instanceof Error ? error.message : String(error);
+}
+
+export function decodeBase64(base64 = ''): Uint8Array {
+  return Uint8Array.from(atob(base64), (letter) => letter.charCodeAt(0));
+}
+
+export function formatKey(base64: string): string {
+  return escapeControls(decodeBase64(base64));
+}

@@ -1,0 +1,46 @@
+/** Reads keys through the JSON API. */
+import type { StoredKey } from '../../client/listing/queues.ts';
+import { callUnary } from './api.ts';
+import { decodeBase64 } from './format.ts';
+
+export type JsonKey = Readonly<Partial<Record<'key' | 'value' | 'lease' | 'create_revision' | 'mod_revision', string>>>;
+
+export function encodeBase64(key: string | Uint8Array): string {
+  const bytes = typeof key === 'string' ? new TextEncoder().encode(key) : key;
+  return btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join(''));
+}
+
+export function parseKeyValue(json: JsonKey): StoredKey & { readonly modRevision: bigint } {
+  return {
+    key: decodeBase64(json.key),
+    value: decodeBase64(json.value),
+    lease: BigInt(json.lease ?? 0),
+    createRevision: BigInt(json.create_revision ?? 0),
+    modRevision: BigInt(json.mod_revision ?? 0),
+  };
+}
+
+interface JsonRange {
+  readonly header: { readonly revision: string };
+  readonly kvs?: readonly JsonKey[];
+  readonly more?: boolean;
+}
+
+export function readRange(
+  from: Uint8Array,
+  to: Uint8Array,
+  revision: bigint,
+  options: object = {},
+): Promise<JsonRange> {
+  return callUnary('/v3/kv/range', {
+    key: encodeBase64(from),
+    range_end: encodeBase64(to),
+    revision: String(revision),
+    ...options,
+  });
+}
+
+/** The end of the range of a prefix that is not empty. UTF-8 has no byte 0xff, so its last byte can be incremented. */
+export function prefixEnd(prefix: Uint8Array): Uint8Array {
+  return prefix.with(-1, (prefix.at(-1) as number) + 1);
+}

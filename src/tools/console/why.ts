@@ -1,0 +1,167 @@
+/** Runs the queries of `leasectl why` through the JSON API. Reports the members that the browser cannot reach. */
+
+import { IncidentKind, LeaseEndCause, LeaseRenewalsClient } from '../../proto/generated/enums.ts';
+import type { ResponseHeader, WatchResponse } from '../../proto/generated/messages.ts';
+import { explain } from '../diagnosis/explain.ts';
+import type { ExplainResponse } from '../diagnosis/explain-response.ts';
+import { type HolderHistory, HolderTracker } from '../diagnosis/holders.ts';
+import type { Row } from '../diagnosis/rows.ts';
+import type { MemberReport } from '../diagnosis/timeline.ts';
+import { ApiError, type ClusterStatus, callStream, callUnary, type MemberStatus } from './api.ts';
+import type { Cause } from './events.ts';
+import { currentOrigin } from './failover.ts';
+import { decodeBase64, memberName } from './format.ts';
+import { encodeBase64, type JsonKey, parseKeyValue } from './keys.ts';
+
+type SnakeCase<Name> = Name extends `${infer First}${infer Rest}`
+  ? `${First extends Lowercase<First> ? First : `_${Lowercase<First>}`}${SnakeCase<Rest>}`
+  : '';
+
+/** The JSON API encodes integers, bytes and enums as strings, and omits fields that are 0 or empty. */
+type Json<T> = T extends bigint | number | string | Uint8Array
+  ? string
+  : T extends boolean
+    ? boolean
+    : T extends readonly (infer Item)[]
+      ? readonly Json<Item>[]
+      : { readonly [Field in keyof T as SnakeCase<Field>]?: Json<NonNullable<T[Field]>> };
+
+type JsonExplainResponse = Json<ExplainResponse> & { readonly header: Json<ResponseHeader> };
+
+interface JsonWatchResponse
+  extends Json<Pick<WatchResponse, 'created' | 'canceled' | 'compactRevision' | 'cancelReason'>> {
+  readonly events?: readonly { readonly type?: string; readonly kv: JsonKey }[];
+  readonly causes?: readonly string[];
+}
+
+/** These three lists are indexed by wire value. */
+const endCauses = Object.keys(LeaseEndCause);
+const clientStates = Object.keys(LeaseRenewalsClient);
+const incidentKinds = Object.keys(IncidentKind);
+/** Covers the causes of both key deletions and lease ends. */
+const causes: Readonly<Record<string, Cause>> = {
+  EXPIRED: 'expired',
+  REVOKED: 'revoked',
+  DELETED: 'deleted',
+  EMPTIED: 'deleted',
+};
+
+const toBigInt = (text = '0'): bigint => BigInt(text);
+
+/** Returns the rows that explain a lease, key or lock. With `isLock`, the name is never read as a lease ID. */
+export async function fetchExplanation(
+  name: string,
+  { header, members }: ClusterStatus,
+  isLock: boolean,
+): Promise<readonly Row[]> {
+  const fetchReports = (lease: bigint) =>
+    Promise.all(members.map((member) => fetchReport(member, member.id === header.member_id, lease)));
+  return (await explain(name, { fetchReports, readHolderHistory }, { isLock })).rows;
+}
+
+/**
+ * Returns why and when a lease ended, or undefined if the member does not report it. This can take seconds, because the
+ * member first pings the client of an expired lease.
+ */
+export async function fetchEnd(
+  id: string,
+): Promise<{ readonly cause: Cause | undefined; readonly agoMs: number; readonly revision: bigint } | undefined> {
+  const { end } = (await callExplain(id, currentOrigin()).catch(() => undefined)) ?? {};
+  return end && { cause: causes[end.cause ?? ''], agoMs: Number(end.ago_ms ?? 0), revision: toBigInt(end.revision) };
+}
+
+function callExplain(id: string, origin: string): Promise<JsonExplainResponse> {
+  return callUnary('/v1/lease/explain', { id }, origin);
+}
+
+async function fetchReport(member: MemberStatus, isQueriedMember: boolean, lease: bigint): Promise<MemberReport> {
+  const identity = { id: BigInt(member.id), name: memberName(member) };
+  const unreachable = {
+    ...identity,
+    failure: member.report === undefined ? 'is not responding' : 'is unreachable from this browser',
+  };
+  const url = member.client_urls?.find((each) => /^https?:/.test(each));
+  const origin = isQueriedMember ? currentOrigin() : url && new URL(url).origin;
+  if (origin === undefined) return unreachable;
+  try {
+    const response = await callExplain(String(BigInt.asIntN(64, lease)), origin);
+    // From the browser's network, the advertised address may lead to a different member.
+    return response.header.member_id === member.id
+      ? { ...identity, response: parseExplainResponse(response), receivedAtMs: Date.now() }
+      : unreachable;
+  } catch (error) {
+    if (!(error instanceof ApiError) || error.needsSignIn || error.status === 403) throw error;
+    return error.status === 404 ? { ...identity, failure: 'does not support this query' } : unreachable;
+  }
+}
+
+function parseExplainResponse(json: JsonExplainResponse): ExplainResponse {
+  const { remembers_ms, life = null, end = null, renewals = null, incidents = [] } = json;
+  return {
+    remembersMs: toBigInt(remembers_ms),
+    life: life && {
+      grantedMs: toBigInt(life.granted_ms),
+      leftMs: toBigInt(life.left_ms),
+      keyCount: toBigInt(life.key_count),
+      key: decodeBase64(life.key),
+    },
+    end: end && {
+      cause: endCauses.indexOf(end.cause ?? 'UNKNOWN'),
+      agoMs: toBigInt(end.ago_ms),
+      grantedMs: toBigInt(end.granted_ms),
+      lateMs: toBigInt(end.late_ms),
+      revision: toBigInt(end.revision),
+      keyCount: toBigInt(end.key_count),
+      key: decodeBase64(end.key),
+      revokedBy: end.revoked_by ?? '',
+    },
+    renewals: renewals && {
+      lastAgoMs: toBigInt(renewals.last_ago_ms),
+      address: renewals.address ?? '',
+      user: renewals.user ?? '',
+      client: clientStates.indexOf(renewals.client ?? 'UNKNOWN'),
+      backAgoMs: toBigInt(renewals.back_ago_ms),
+      onlyGranted: renewals.only_granted === true,
+    },
+    incidents: incidents.map(({ kind = 'LEADER', ago_ms, member, lasted_ms }) => ({
+      kind: incidentKinds.indexOf(kind),
+      agoMs: toBigInt(ago_ms),
+      member: toBigInt(member),
+      lastedMs: toBigInt(lasted_ms),
+    })),
+  };
+}
+
+async function readHolderHistory(name: string, pastMax: number): Promise<HolderHistory> {
+  // The range covers the key itself and its lock queue, because `0` is the character after `/`.
+  const range = { key: encodeBase64(name), range_end: encodeBase64(`${name}0`) };
+  const tracker = new HolderTracker(name, pastMax);
+  for (let compactRevision = 0n; ; ) {
+    compactRevision = await replay({ ...range, start_revision: String(compactRevision + 1n) }, tracker);
+    if (compactRevision === 0n) return tracker.history;
+    // Earlier events were compacted, so start from the keys that existed at the compaction revision.
+    const request = { ...range, revision: String(compactRevision), sort_target: 'CREATE', sort_order: 'ASCEND' };
+    const { kvs = [] } = await callUnary<{ readonly kvs?: readonly JsonKey[] }>('/v3/kv/range', request);
+    for (const kv of kvs) tracker.addExisting(parseKeyValue(kv));
+  }
+}
+
+/** Replays history up to the present and returns 0. If the start was compacted, returns the compaction revision. */
+async function replay(create_request: object, tracker: HolderTracker): Promise<bigint> {
+  const requests = [{ create_request }, { progress_request: {} }];
+  for await (const response of callStream<JsonWatchResponse>('/v1/watch', requests)) {
+    if (response.compact_revision !== undefined) return toBigInt(response.compact_revision);
+    if (response.canceled === true) throw new Error(response.cancel_reason);
+    if (response.created === true) continue;
+    // This is the progress response. A member sends it only after all pending events, so the history is complete.
+    if (response.events === undefined) return 0n;
+    for (const [at, { type, kv }] of response.events.entries()) {
+      tracker.apply({
+        type: Number(type === 'DELETE'),
+        kv: parseKeyValue(kv),
+        cause: causes[response.causes?.[at] ?? ''],
+      });
+    }
+  }
+  throw new Error('the member closed the stream; try again');
+}

@@ -1,0 +1,387 @@
+/** Manages the streams of a connection: their ids and states (RFC 9113 §5.1, §8.1), and flow control (§5.2). */
+import { AscendingMap } from '../../base/collections/ascending-map.ts';
+import {
+  connectionBacklogBytesMax,
+  connectionWindowBytes,
+  reservedStreamWindowBytes,
+  smallMessageBytesMax,
+  streamHeaderBytes,
+  streamWindowBytes,
+  throttledStreamWindowBytes,
+} from '../../base/limits.ts';
+import type { Account } from '../../base/shared-limit.ts';
+import type { ControlFrames } from './control-frames.ts';
+import type { FloodGuard } from './flood-guard.ts';
+import {
+  ConnectionError,
+  errorCodes,
+  flags,
+  int31Max,
+  protocolError,
+  settingIds,
+  windowBytesDefault,
+} from './protocol.ts';
+import type { RequestHeaders } from './request-headers.ts';
+import { SendQueue } from './send-queue.ts';
+import { Stream, type StreamOwner } from './stream.ts';
+
+/** Owns the socket and serves the requests. `GrpcConnection` implements it. */
+export interface ConnectionHost {
+  /** A request has arrived. The host must set the stream's handler or respond. */
+  onRequest(stream: Stream, headers: RequestHeaders): void;
+  /** There is something to send. */
+  scheduleSend(): void;
+  /** A response has ended before its request. The host must call `resetLingering` shortly afterwards. */
+  onLingering(): void;
+  /** The last stream has ended. */
+  onIdle(): void;
+}
+
+export class Streams implements StreamOwner {
+  readonly #host: ConnectionHost;
+  readonly #streamsMax: number;
+  /** The client's share of the server-wide stream limit. */
+  readonly #account: Account;
+  readonly #control: ControlFrames;
+  readonly #floodGuard: FloodGuard;
+  readonly #open = new AscendingMap<Stream>();
+  readonly queue = new SendQueue();
+  /** The connection has stopped reading. Only its queue of control frames is still sent. */
+  ended = false;
+  /** Streams whose response has ended while the client is still sending. */
+  readonly #lingering: Stream[] = [];
+  /** The highest id that the client has used, and the highest that the server has processed. */
+  #lastUsedId = 0;
+  lastProcessedId = 0;
+  /** Highest id reset by the server. Frames on closed streams up to it may be in flight and are discarded (§5.1). */
+  #highestResetId = 0;
+  /** Streams with higher ids are refused, as announced in GOAWAY. */
+  acceptedIdMax = int31Max;
+  /** The initial send window of a stream, and the send window of the connection. */
+  #initialWindowSize = windowBytesDefault;
+  sendWindow = windowBytesDefault;
+  #receiveWindow = connectionWindowBytes;
+  #isThrottled = false;
+  /** Received bytes that paused streams have not processed. */
+  unconsumedBytes = 0;
+  /** Bytes of complete requests that wait for admission. */
+  #backlogBytes = 0;
+  /** Response bytes not yet written into frames. */
+  bufferedBytes = 0;
+
+  constructor(host: ConnectionHost, max: number, account: Account, control: ControlFrames, floodGuard: FloodGuard) {
+    this.#host = host;
+    this.#streamsMax = max;
+    this.#account = account;
+    this.#control = control;
+    this.#floodGuard = floodGuard;
+  }
+
+  get count(): number {
+    return this.#open.size;
+  }
+
+  // Frames from the client
+
+  onHeaders(headers: RequestHeaders, id: number, endStream: boolean): void {
+    const stream = this.#open.get(id);
+    if (stream !== undefined) {
+      this.#onTrailers(stream, headers, endStream);
+    } else if (id > this.#lastUsedId) {
+      this.#onRequest(headers, id, endStream);
+    } else if (!endStream || headers.hasPseudoFields) {
+      throw protocolError('a stream id is used again');
+    } else if (id > this.#highestResetId) {
+      throw new ConnectionError(errorCodes.streamClosed, 'HEADERS on a closed stream');
+    }
+    // These are the trailers of a stream that the server has reset.
+    else {
+      this.#floodGuard.countIdleFrame();
+    }
+  }
+
+  onData(frameFlags: number, id: number, chunk: Uint8Array, from: number, to: number): void {
+    const length = to - from;
+    const padded = (frameFlags & flags.padded) !== 0;
+    const padding = padded ? 1 + (from < to ? (chunk[from] as number) : length) : 0;
+    if (padding > length) throw protocolError('padding is longer than its frame');
+    this.#receiveWindow -= length;
+    if (this.#receiveWindow < 0) throw new ConnectionError(errorCodes.flowControl, 'connection window exceeded');
+    this.#refillWindow();
+    const endStream = (frameFlags & flags.endStream) !== 0;
+    const body = length - padding;
+    if (body === 0 && !endStream) this.#floodGuard.countIdleFrame();
+    const stream = this.#open.get(id);
+    if (stream === undefined) {
+      this.#checkNotIdle(id);
+      if (id > this.#highestResetId) this.#reject(id, errorCodes.streamClosed);
+      else this.#floodGuard.countIdleFrame();
+      return;
+    }
+    stream.receiveWindow -= length;
+    stream.unconsumedBytes += length;
+    this.unconsumedBytes += length;
+    if (stream.remainingBodyBytes !== undefined) stream.remainingBodyBytes -= body;
+    const errorCode = validateData(stream, endStream);
+    if (errorCode !== errorCodes.noError) {
+      this.#onStreamError(stream, errorCode);
+      return;
+    }
+    if (padding > 0) stream.consume(padding);
+    if (body > 0) {
+      this.#floodGuard.recordProgress();
+      const start = padded ? from + 1 : from;
+      if (stream.handler === undefined || stream.localEnded) stream.consume(body);
+      else stream.handler.onData(chunk, start, start + body);
+    }
+    if (endStream) this.#endRemote(stream);
+  }
+
+  onReset(id: number): void {
+    this.#checkNotIdle(id);
+    const stream = this.#open.get(id);
+    if (stream === undefined) {
+      this.#floodGuard.countIdleFrame();
+      return;
+    }
+    if (!stream.headersSent) this.#floodGuard.countRapidReset();
+    this.#remove(stream, 'aborted');
+  }
+
+  onWindowUpdate(id: number, increment: number): void {
+    this.#checkNotIdle(id);
+    const stream = this.#open.get(id);
+    if (stream === undefined) return;
+    if (increment === 0) this.#onStreamError(stream, errorCodes.protocol);
+    else if (stream.sendWindow + increment > int31Max) this.#onStreamError(stream, errorCodes.flowControl);
+    else {
+      stream.sendWindow += increment;
+      this.schedule(stream);
+    }
+  }
+
+  /** Applies a connection-level WINDOW_UPDATE. */
+  increaseSendWindow(increment: number): void {
+    if (this.sendWindow + increment > int31Max) throw new ConnectionError(errorCodes.flowControl, 'window overflow');
+    this.sendWindow += increment;
+    if (this.queue.unblock()) this.#host.scheduleSend();
+  }
+
+  /** Applies INITIAL_WINDOW_SIZE. Open streams' windows change by the difference. */
+  setInitialWindowSize(bytes: number): void {
+    const increment = bytes - this.#initialWindowSize;
+    if (increment === 0) return;
+    this.#initialWindowSize = bytes;
+    for (const stream of this.#open.values()) {
+      if (stream.sendWindow + increment > int31Max) {
+        throw new ConnectionError(errorCodes.flowControl, 'window overflow');
+      }
+      stream.sendWindow += increment;
+      this.schedule(stream);
+    }
+  }
+
+  /**
+   * Lowers or restores the initial window of streams. Otherwise each new stream could send a full window of a message
+   * that has to wait. Closing the connection window instead would also stop the uploads that must finish first, and all
+   * other requests. The client acknowledges each call.
+   */
+  setThrottled(isThrottled: boolean): void {
+    if (this.ended) return;
+    this.#isThrottled = isThrottled;
+    const initialBytes = isThrottled ? throttledStreamWindowBytes : streamWindowBytes;
+    this.#control.queueSettings([[settingIds.initialWindowSize, initialBytes]]);
+    this.#host.scheduleSend();
+    // The change also applies to open streams (§6.9.2). One that it leaves without a window would never trigger a
+    // refill.
+    for (const stream of this.#open.values()) if (this.#announcedWindow(stream) <= 0) this.#refillStreamWindow(stream);
+  }
+
+  /** Refuses all later streams. The connection ends as soon as none is open. */
+  stopAccepting(): void {
+    this.acceptedIdMax = this.lastProcessedId;
+    if (this.#open.size === 0) this.ended = true;
+  }
+
+  resetLingering(): void {
+    if (!this.ended) for (const stream of this.#lingering.splice(0)) stream.reset(errorCodes.noError);
+  }
+
+  /** Ends the connection and closes at most `countMax` streams. Returns whether any are left. */
+  abort(countMax = Number.POSITIVE_INFINITY): boolean {
+    this.ended = true;
+    let left = countMax;
+    for (const stream of this.#open.values()) {
+      if (--left < 0) return true;
+      this.#remove(stream, 'aborted');
+    }
+    return false;
+  }
+
+  // StreamOwner
+
+  schedule(stream: Stream): void {
+    if (stream.queued || !stream.sendable) return;
+    this.queue.add(stream);
+    this.#host.scheduleSend();
+  }
+
+  trySend(stream: Stream, view: DataView, bytes: number): boolean {
+    // Queued messages go first. Those of this stream must stay in order, and those of other streams may be waiting for
+    // the window.
+    if (this.bufferedBytes > 0 || bytes > this.sendWindow || !this.#control.tryQueueData(stream.id, view, bytes)) {
+      return false;
+    }
+    this.sendWindow -= bytes;
+    this.#host.scheduleSend();
+    return true;
+  }
+
+  addBuffered(bytes: number): void {
+    this.bufferedBytes += bytes;
+  }
+
+  consume(stream: Stream, bytes: number): void {
+    stream.unconsumedBytes -= bytes;
+    this.unconsumedBytes -= bytes;
+    this.#refillWindow();
+    this.#refillStreamWindow(stream);
+  }
+
+  onResponseEnd(stream: Stream): void {
+    if (stream.remoteEnded) this.#remove(stream, 'completed');
+    else if (this.#lingering.push(stream) === 1) this.#host.onLingering();
+  }
+
+  /** A reset that the server initiates. `FloodGuard` must not count it: only `Connection.read` catches its errors. */
+  reset(stream: Stream, code: number): void {
+    this.#remove(stream, 'aborted');
+    this.#sendReset(stream.id, code);
+  }
+
+  #onStreamError(stream: Stream, code: number): void {
+    this.#remove(stream, 'aborted');
+    this.#reject(stream.id, code);
+  }
+
+  #onRequest(headers: RequestHeaders, id: number, endStream: boolean): void {
+    this.#lastUsedId = id;
+    if (id > this.acceptedIdMax) {
+      this.#reject(id, errorCodes.refusedStream);
+      return;
+    }
+    this.lastProcessedId = id;
+    const weight = Math.ceil(headers.listBytes / streamHeaderBytes);
+    if (headers.tooLarge) {
+      this.#reject(id, errorCodes.enhanceYourCalm);
+    } else if (!headers.wellFormed || (endStream && (headers.contentLength ?? 0) > 0)) {
+      this.#reject(id, errorCodes.protocol);
+    } else if (this.#open.size >= this.#streamsMax || !this.#account.acquire(weight)) {
+      this.#reject(id, errorCodes.refusedStream);
+    } else {
+      const stream = new Stream(id, this, weight, this.#initialWindowSize);
+      stream.remainingBodyBytes = headers.contentLength;
+      this.#open.add(id, stream);
+      this.#host.onRequest(stream, headers);
+      if (endStream) this.#endRemote(stream);
+    }
+  }
+
+  /** Responds to a frame of the client with a reset. Throws a `ConnectionError` if the client causes too many. */
+  #reject(id: number, code: number): void {
+    this.#floodGuard.countIdleFrame();
+    this.#sendReset(id, code);
+  }
+
+  #sendReset(id: number, code: number): void {
+    this.#highestResetId = Math.max(this.#highestResetId, id);
+    this.#control.queueReset(id, code);
+    this.#host.scheduleSend();
+  }
+
+  #onTrailers(stream: Stream, headers: RequestHeaders, endStream: boolean): void {
+    if (stream.remoteEnded) {
+      this.#onStreamError(stream, errorCodes.streamClosed);
+    } else if (!endStream || headers.hasPseudoFields || headers.malformed || (stream.remainingBodyBytes ?? 0) > 0) {
+      this.#onStreamError(stream, errorCodes.protocol);
+    } else {
+      this.#endRemote(stream);
+    }
+  }
+
+  #endRemote(stream: Stream): void {
+    stream.remoteEnded = true;
+    if (stream.localEnded) this.#remove(stream, 'completed');
+    else stream.handler?.onHalfClose();
+  }
+
+  /** Adjusts the number of request bytes that wait for admission. `bytes` may be negative. */
+  addBacklog(bytes: number): void {
+    if (this.ended) return;
+    this.#backlogBytes += bytes;
+    this.#refillWindow();
+  }
+
+  /**
+   * Bytes are credited on arrival, so that paused streams do not stall others, unless too many bytes are still
+   * unprocessed. Incomplete messages do not count as such, because they need the window to finish.
+   */
+  #refillWindow(): void {
+    if (this.#receiveWindow > connectionWindowBytes / 2) return;
+    if (this.unconsumedBytes + this.#backlogBytes >= connectionBacklogBytesMax) return;
+    this.#control.queueWindowUpdate(0, connectionWindowBytes - this.#receiveWindow);
+    this.#host.scheduleSend();
+    this.#receiveWindow = connectionWindowBytes;
+  }
+
+  /** The window of a stream once the client has processed all frames queued so far. It may be negative. */
+  #announcedWindow(stream: Stream): number {
+    return stream.receiveWindow - (this.#isThrottled ? streamWindowBytes - throttledStreamWindowBytes : 0);
+  }
+
+  /** Refills the window when half of it has been consumed, unless the stream's upload has to wait. */
+  #refillStreamWindow(stream: Stream): void {
+    const { upload } = stream;
+    if (this.ended || stream.remoteEnded || stream.localEnded || upload?.isWaiting === true) return;
+    const fullBytes = Math.max(
+      this.#isThrottled ? smallMessageBytesMax : streamWindowBytes,
+      Math.min(upload?.expectedBytes ?? 0, reservedStreamWindowBytes),
+    );
+    const increment = fullBytes - this.#announcedWindow(stream) - stream.unconsumedBytes;
+    if (increment < fullBytes / 2) return;
+    this.#control.queueWindowUpdate(stream.id, increment);
+    this.#host.scheduleSend();
+    stream.receiveWindow += increment;
+  }
+
+  /** Throws if the stream is idle: only HEADERS may start one. */
+  #checkNotIdle(id: number): void {
+    if (id > this.#lastUsedId || id % 2 === 0) throw protocolError('frame on an idle stream');
+  }
+
+  #remove(stream: Stream, outcome: 'completed' | 'aborted'): void {
+    if (!this.#open.delete(stream.id)) return;
+    this.#account.release(stream.weight);
+    this.unconsumedBytes -= stream.unconsumedBytes;
+    this.#refillWindow();
+    stream.drop();
+    if (outcome === 'aborted' && stream.queued) this.queue.onStreamClosed();
+    if (outcome === 'aborted') stream.handler?.onAbort();
+    if (this.#open.size === 0) this.#onIdle();
+  }
+
+  /** After the final GOAWAY, the connection ends with its last stream, whose response may still be in the writer. */
+  #onIdle(): void {
+    this.#host.onIdle();
+    if (this.ended || this.acceptedIdMax === int31Max) return;
+    this.ended = true;
+    this.#host.scheduleSend();
+  }
+}
+
+/** Checks an open stream after a DATA frame has been charged to it. Returns an error code, or `noError`. */
+function validateData({ remoteEnded, receiveWindow, remainingBodyBytes = 0 }: Stream, endStream: boolean): number {
+  if (remoteEnded) return errorCodes.streamClosed;
+  if (receiveWindow < 0) return errorCodes.flowControl;
+  return remainingBodyBytes < 0 || (endStream && remainingBodyBytes > 0) ? errorCodes.protocol : errorCodes.noError;
+}

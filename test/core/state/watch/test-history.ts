@@ -1,0 +1,76 @@
+/** A `History` that the watch tests write to directly. */
+
+import type { WatchSpec } from '../../../../src/core/state/watch/watcher.ts';
+import { NO_LEASE } from '../../../../src/core/store/commands/command.ts';
+import { History } from '../../../../src/core/store/mvcc/history.ts';
+import { KeyTable } from '../../../../src/core/store/mvcc/memory/key-table.ts';
+import { Revisions } from '../../../../src/core/store/mvcc/revision.ts';
+
+const latin1 = (text: string): Uint8Array => Buffer.from(text, 'latin1');
+
+export interface Change {
+  readonly type: 'put' | 'delete';
+  readonly key: string;
+  readonly value?: string;
+}
+
+/** Revision 1 is empty, as in etcd. */
+export class TestHistory extends History {
+  readonly #slots = new Map<string, number>();
+  readonly #written: Change[][] = [];
+
+  constructor() {
+    super(new KeyTable(), new Revisions());
+    this.compact(0);
+  }
+
+  /** Appends one revision that holds all `changes`. */
+  write(...changes: Change[]): void {
+    const modRevision = this.revisions.pending;
+    for (const { type, key, value } of changes) {
+      const slot = this.#slots.get(key) ?? this.keys.newSlot();
+      this.#slots.set(key, slot);
+      const before = this.keys.isFree(slot) ? undefined : this.keys.valueAt(slot, modRevision);
+      const content = {
+        key: latin1(key),
+        createRevision: type === 'put' ? (before?.createRevision ?? modRevision) : 0,
+        modRevision,
+        sub: this.revisions.allocateSub(),
+        version: type === 'put' ? (before?.version ?? 0) + 1 : 0,
+        value: latin1(value ?? ''),
+        lease: NO_LEASE,
+      };
+      this.append(content, this.keys.add(slot, content));
+    }
+    this.revisions.commit();
+    this.#written.push(changes);
+  }
+
+  compact(revision: number): void {
+    if (revision === this.compactRevision) return;
+    this.revisions.compact(revision);
+    this.onCompacted();
+    this.dropBelow(revision);
+  }
+
+  /** The same changes in another object, as after a snapshot. */
+  copy(): TestHistory {
+    const copy = new TestHistory();
+    for (const changes of this.#written) copy.write(...changes);
+    copy.compact(this.compactRevision);
+    return copy;
+  }
+}
+
+/** Builds a spec from strings, with all options off by default. */
+export function spec(key: string, rangeEnd = '', rest: Partial<WatchSpec> = {}): WatchSpec {
+  return {
+    key: latin1(key),
+    rangeEnd: latin1(rangeEnd),
+    startRevision: 0,
+    noPut: false,
+    noDelete: false,
+    prevKv: false,
+    ...rest,
+  };
+}

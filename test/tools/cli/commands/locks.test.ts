@@ -1,0 +1,141 @@
+/**
+ * `leasectl locks` and `leasectl why` show who holds a lock, with real members and stock clients.
+ * @module-tag slow
+ */
+import { once } from 'node:events';
+import { hostname } from 'node:os';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { Etcd3 } from 'etcd3';
+import { expect, onTestFinished, test } from 'vitest';
+import { Client } from '../../../../src/client/client.ts';
+import { startMember } from '../../../../src/embed/embed.ts';
+import { RunningCommand } from '../../../real-clients/run-etcdctl.ts';
+import { startEtcd } from '../../../support/etcd-cluster.ts';
+import { tempDir } from '../../../support/temp.ts';
+import { useCluster } from '../lock/harness.ts';
+import { runLeasectl } from '../run-leasectl.ts';
+
+const host = useCluster();
+const leasectl = (line, { endpoints } = host.cluster) => runLeasectl([...line.split(' '), `--endpoints=${endpoints}`]);
+const cells = ({ out }) =>
+  out
+    .trim()
+    .split('\n')
+    .map((line) => line.split(/ {2,}/));
+const self = `${hostname()} pid ${process.pid}`;
+const log = () => {};
+
+test.for(['leasehold', 'etcd'])(
+  'lists the locks and elections of stock clients on %s',
+  { tags: ['etcd'] },
+  async (kind) => {
+    const cluster = kind === 'etcd' ? await startEtcd([], 1) : host.cluster;
+    if (kind === 'etcd') onTestFinished(() => cluster.stop());
+    for (const args of [
+      ['lock', 'stock/go'],
+      ['elect', 'stock/leader', 'host-7'],
+    ]) {
+      const command = new RunningCommand(cluster.endpoints[0], args);
+      onTestFinished(() => void command.child.kill('SIGKILL'));
+      await command.waitForOutput(args[1]);
+    }
+    const etcd3 = new Etcd3({ hosts: cluster.endpoints });
+    const campaign = etcd3.namespace('stock/').election('npm').campaign('host-8');
+    onTestFinished(() => campaign.resign().then(() => etcd3.close()));
+    await campaign.wait();
+    const waiter = host.lock(['stock/go', '--label=backup'], cluster.endpoints);
+    const [token, ttl] = [expect.stringMatching(/^\d+$/), expect.stringMatching(/^[1-9]\d* s$/)];
+    await expect
+      .poll(async () => cells(await leasectl('locks stock/', cluster)))
+      .toEqual([
+        ['NAME', 'KIND', 'TOKEN', 'EXPIRES', 'WAITERS', 'HOLDER'],
+        ['stock/election/npm', 'election', token, ttl, '0', 'host-8'],
+        ['stock/go', 'lock', token, ttl, '1', expect.stringMatching(/^lease [0-9a-f]+$/)],
+        ['stock/leader', 'election', token, ttl, '0', 'host-7'],
+      ]);
+    expect(JSON.parse((await leasectl('locks stock/ --limit=2 -w json', cluster)).out)).toMatchObject({
+      locks: [{}, { waiters: [{ host: hostname(), pid: waiter.child.pid, label: 'backup' }] }],
+      more: true,
+    });
+  },
+);
+
+test('a label cannot control the terminal in any format', async () => {
+  await using held = await host.client.lock('text', { label: '\x1b[2J\nnext' });
+  for (const line of ['locks text', 'locks text -w table', 'locks text -w fields', 'locks text -w json', 'why text']) {
+    const { out } = await leasectl(line);
+    expect([line, out.includes('[2J'), out.includes('\x1b'), out.includes('\nnext')]).toEqual([
+      line,
+      true,
+      false,
+      false,
+    ]);
+  }
+  expect(cells(await leasectl('why text'))).toContainEqual(['', 'token', String(held.token)]);
+});
+
+test('a user sees only the locks that they may read', async () => {
+  await using member = await startMember({ log });
+  const session = await member.client().session({ ttl: '5m' });
+  for (const name of ['app/job', 'secret']) await member.client().lock(name, { session });
+  const setup = ['user add root:pw', 'user add ann:pw', 'role add app', 'role grant-permission app read app/ --prefix'];
+  for (const line of [...setup, 'user grant-role ann app', 'auth enable']) {
+    expect((await leasectl(line, member)).code).toBe(0);
+  }
+  expect(await leasectl('locks --user=ann:pw', member)).toMatchObject({
+    code: 1,
+    out: '',
+    err: expect.stringContaining('give a prefix'),
+  });
+  expect(cells(await leasectl('locks app/ --user=ann:pw', member)).slice(1)).toEqual([
+    ['app/job', 'lock', '2', expect.stringMatching(/^2\d\d s$/), '0', self],
+  ]);
+  expect((await leasectl('why app/job --user=ann:pw', member)).err).toMatch(/permission denied.*leasectl locks/);
+});
+
+test('why does not take the holders of longer names for holders or waiters', async () => {
+  const shards = await Promise.all([0, 1, 2].map((shard) => host.client.lock(`shard/${shard}`)));
+  const read = async (name) => JSON.parse((await leasectl(`why ${name} -w json`)).out);
+  expect(await read('shard')).toEqual({ key: 'shard', holders: [], waiting: [] });
+  expect((await leasectl('why shard/')).out).toContain('leasectl locks shard/');
+  const all = host.client.lock('shard');
+  await expect.poll(() => read('shard')).toMatchObject({ holders: [], waiting: [expect.any(String)] });
+  for (const shard of shards) await shard.release();
+  await using held = await all;
+  expect(await read('shard')).toMatchObject({
+    holders: [{ token: Number(held.token), pid: process.pid }],
+    waiting: [],
+  });
+});
+
+test('why tells a lock that was lost in an outage from a released one', async () => {
+  const dataDir = tempDir('leasehold-why-');
+  await using first = await startMember({ dataDir, log });
+  await using client = new Client({ endpoints: first.endpoints });
+  await client.lock('released', () => {});
+  const held = await client.lock('interrupted', { ttl: '3s' });
+  // The freeze keeps the lease from expiring before the client has reconnected.
+  expect((await leasectl('lease freeze 5m', first)).code).toBe(0);
+  await Promise.all([once(held.signal, 'abort'), first.close()]);
+  await expect(held.release()).rejects.toMatchObject({ code: 'lease_lost' });
+  await using second = await startMember({ dataDir, port: Number(new URL(first.endpoints[0]).port), log });
+  await expect
+    .poll(async () => (await leasectl('why interrupted', second)).out)
+    .toContain('had lost it before: an outage');
+  expect((await leasectl('why released', second)).out).toContain('when it was released');
+  expect(await host.lock(['command', 'true']).closed).toBe(0);
+  expect((await leasectl('why command')).out).toContain('the holder released it');
+});
+
+test('why shows that a suspended leasectl lost its lock, although its lease still existed', {
+  tags: ['posix'],
+}, async () => {
+  const run = host.lock(['suspended', '--ttl=3']);
+  await expect.poll(() => run.out).toContain('suspended/');
+  expect((await leasectl('lease freeze 1m')).code).toBe(0);
+  run.child.kill('SIGSTOP');
+  await sleep(3_500);
+  run.child.kill('SIGCONT');
+  expect(await run.closed).toBe(1);
+  expect((await leasectl('why suspended')).out).toContain('had lost it before');
+});

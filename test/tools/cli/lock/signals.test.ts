@@ -1,0 +1,267 @@
+/**
+ * `leasectl lock` with shell scripts on Linux: signals, partitions, terminals, and the cron example.
+ * @module-tag slow
+ * @module-tag linux
+ */
+import { execFile, execFileSync, spawnSync } from 'node:child_process';
+import { writeFileSync } from 'node:fs';
+import { fileURLToPath } from 'node:url';
+import { promisify } from 'node:util';
+import { beforeEach, describe, expect, onTestFinished, test } from 'vitest';
+import { leasectlPath, until, useCluster } from './harness.ts';
+
+const host = useCluster();
+let env = {};
+
+beforeEach(() => {
+  writeFileSync(host.path('worker'), `trap 'echo TERM >> $1' TERM; while echo $2 >> $1; do sleep 0.05; done`);
+  writeFileSync(host.path('leasectl'), `#!/bin/sh\nexec '${process.execPath}' '${leasectlPath}' "$@"`, { mode: 0o755 });
+  env = { PATH: `${host.path('')}:${process.env.PATH}`, LEASECTL_ENDPOINTS: host.cluster.endpoints[0] };
+});
+
+/**
+ * Holds the lock with workers that survive SIGTERM: a daemon, an orphan with an empty environment, and one in another
+ * process group.
+ */
+async function hold(name, ttl = 600, endpoints = undefined) {
+  const script = `(setsid sh worker $0 a &); (env -i sh worker $0 b &); timeout 100 sh worker $0 c; echo finished`;
+  const run = host.lock([name, `--ttl=${ttl}`, '--grace=500ms', '--', 'sh', '-c', script, name], endpoints);
+  await until(() => ['a', 'b', 'c'].every((worker) => host.read(name).includes(worker)));
+  return run;
+}
+
+/** Takes the lock next, and checks that no worker writes between then and `finish`. */
+async function expectNoOverlap(name, finish) {
+  const log = await host.client.lock(name, () => host.read(name));
+  await finish();
+  expect(host.read(name)).toBe(log);
+  expect(log).toContain('TERM');
+}
+
+const pause = () => new Promise((resolve) => setTimeout(resolve, 300));
+
+test.each(['SIGTERM', 'SIGINT', 'SIGHUP', 'SIGQUIT'])(
+  '%s, also repeated, stops the tree before the release',
+  async (signal) => {
+    const run = await hold(signal);
+    run.child.kill(signal);
+    await until(() => host.read(signal).includes('TERM'));
+    run.child.kill(signal);
+    await expectNoOverlap(signal, () => run.closed);
+    expect([await run.closed, run.out]).toEqual([255, '']);
+    expect(run.err).not.toContain('lock lost');
+  },
+);
+
+test('a revoked lease is a failure even if the command exits with 0', async () => {
+  const run = host.lock([
+    'revoked',
+    '--',
+    'sh',
+    '-c',
+    'trap "exit 0" TERM; echo $ETCD_LOCK_KEY; while sleep 0.1; do :; done',
+  ]);
+  await until(() => run.out);
+  await host.client.revoke(BigInt(`0x${run.out.split('/')[1]}`));
+  expect(await run.closed).toBe(1);
+  expect(run.err).toContain('lock lost: its lease was revoked');
+});
+
+test('a holder that is cut off stops the tree before its lease expires', async () => {
+  const { proxies, endpoints } = await host.proxies();
+  const run = await hold('cut', 4, endpoints);
+  proxies[0].stall();
+  await expectNoOverlap('cut', () => run.closed);
+  expect(run.err).toContain('lock lost: its lease was not renewed in time');
+});
+
+test('an unreachable cluster is not reported as a busy lock', async () => {
+  const { proxies, endpoints } = await host.proxies();
+  proxies[0].cut();
+  const runs = ['--no-wait', '--wait=1s'].map((flag) =>
+    host.lock(['down', flag, '--command-timeout=1s', 'true'], endpoints),
+  );
+  expect(await Promise.all(runs.map(({ closed }) => closed))).toEqual([1, 1]);
+});
+
+test('--wait outlasts an outage in which the lease of the waiter expires', async () => {
+  const held = await host.client.lock('patient', { ttl: '10m' });
+  const { proxies, endpoints } = await host.proxies();
+  const run = host.lock(['patient', '--wait=5m', '--ttl=4', 'echo', 'ran'], endpoints);
+  const queued = (count) => until(async () => (await host.client.count({ prefix: 'patient/' })) === count);
+  await queued(2);
+  proxies[0].cut();
+  await queued(1);
+  proxies[0].heal();
+  await held.release();
+  expect([await run.closed, run.out, run.err]).toEqual([0, 'ran\n', '']);
+});
+
+test('leasectl takes over if the supervisor is killed', async () => {
+  const run = await hold('alone');
+  process.kill(Number(execFileSync('pgrep', ['-P', String(run.child.pid), '-f', 'lock-supervisor.cjs$'])), 'SIGKILL');
+  run.child.kill('SIGTERM');
+  await expectNoOverlap('alone', () => run.closed);
+});
+
+test('a command that calls setsid holds the lock, and so do its background processes', async () => {
+  const run = host.lock(['setsid', '--grace=500ms', '--', 'setsid', 'sh', '-c', 'env -i sh worker setsid a & exit 7']);
+  await until(() => run.err.includes('background processes') && host.read('setsid'));
+  run.child.kill('SIGTERM');
+  await expectNoOverlap('setsid', () => run.closed);
+  expect(await run.closed).toBe(7);
+});
+
+test('the lock is held while the command outlives its session leader', async () => {
+  const run = host.lock([
+    'leader',
+    '--leave-background',
+    '--grace=500ms',
+    '--',
+    'sh',
+    '-c',
+    'sleep 1; echo $PPID; exec sh worker leader a',
+  ]);
+  await until(() => run.out && host.read('leader'));
+  process.kill(Number(run.out), 'SIGKILL');
+  await until(() => run.err.includes('holding the lock'));
+  run.child.kill('SIGTERM');
+  await expectNoOverlap('leader', () => run.closed);
+});
+
+/** An interactive shell in a terminal of its own tmux server. */
+function terminal(ctx) {
+  if (spawnSync('tmux', ['-V']).status !== 0) ctx.skip('tmux is not installed');
+  const socket = host.path(`tmux${ctx.task.id}`);
+  const tmux = (...args) =>
+    execFileSync('tmux', ['-S', socket, '-f', '/dev/null', ...args], { env, cwd: host.path(''), encoding: 'utf8' });
+  tmux('new-session', '-d', '-x', '200', '-y', '50', 'env', 'HISTFILE=', 'bash', '--norc');
+  ctx.onTestFinished(() => void spawnSync('tmux', ['-S', socket, 'kill-server']));
+  return {
+    type: (...keys) => tmux('send-keys', ...keys),
+    shows: (text) => expect.poll(() => tmux('capture-pane', '-p'), { timeout: 30_000 }).toContain(text),
+    close: () => tmux('kill-server'),
+  };
+}
+
+test('in a terminal, the command reads /dev/tty, and Ctrl-C stops its tree', async (ctx) => {
+  const { type, shows } = terminal(ctx);
+  const script = 'echo ask$((1+1)); read word </dev/tty; (sh worker tty $word &); sleep 100';
+  type(`leasectl lock --grace=500ms tty -- sh -c '${script}' </dev/null; echo code=$?`, 'Enter');
+  await shows('ask2');
+  type('typed', 'Enter');
+  await until(() => host.read('tty').includes('typed'));
+  type('C-c');
+  await expectNoOverlap('tty', () => shows('code=255').then(pause));
+});
+
+test("in a terminal, Ctrl-C lets the command's own handler finish", async (ctx) => {
+  const { type, shows } = terminal(ctx);
+  const script = 'trap "sleep 0.3 && exit 5" INT; echo ready$((1+1)); while sleep 0.1; do :; done';
+  type(`leasectl lock --grace=1m handler -- sh -c '${script}'; echo code=$?`, 'Enter');
+  await shows('ready2');
+  type('C-c');
+  await shows('code=5');
+});
+
+test('in a terminal, a job that stays suspended is stopped before its lease expires', async (ctx) => {
+  const { type, shows } = terminal(ctx);
+  type('leasectl lock --ttl=4 suspended -- sh worker suspended a 2>&1 | sed s/^/piped:/', 'Enter');
+  await until(() => host.read('suspended'));
+  type('C-z');
+  await expectNoOverlap('suspended', async () => {
+    type('fg', 'Enter');
+    await shows('piped:Error: lock lost');
+  });
+});
+
+test('closing the terminal stops the tree and releases the lock', async (ctx) => {
+  const { type, close } = terminal(ctx);
+  type('leasectl lock --ttl=600 --grace=500ms hangup -- nohup sh worker hangup a', 'Enter');
+  await until(() => host.read('hangup'));
+  close();
+  await expectNoOverlap('hangup', pause);
+});
+
+describe('examples/cron-once.sh', () => {
+  const script = fileURLToPath(new URL('../../../../examples/cron-once.sh', import.meta.url));
+  const run = (PERIOD, ...args) => promisify(execFile)(script, args, { env: { ...env, PERIOD }, cwd: host.path('') });
+  const fileOf = (name) => `${name.replace('/', '-')}.runs`;
+  /** The job appends its period to the file `$0`, and then runs `more`. */
+  const cron = (name, period, more = '') => run(period, name, 'sh', '-c', `echo $PERIOD >> $0; ${more}`, fileOf(name));
+  const runsOf = (name) => host.read(fileOf(name));
+  const silence = { stdout: '', stderr: '' };
+
+  /** Starts a job, and returns a function that lets it finish. */
+  async function start(name, period) {
+    const running = cron(name, period, 'until [ -e $0.end ]; do sleep 0.05; done');
+    const finish = () => {
+      writeFileSync(host.path(`${fileOf(name)}.end`), '');
+      return running;
+    };
+    onTestFinished(finish);
+    await until(() => runsOf(name));
+    return finish;
+  }
+
+  const hasWaiter = async (name) => (await host.client.list({ prefix: `cron/${name}/` })).items.length > 1;
+
+  test('runs a job once per period, and again after a failure', async () => {
+    await Promise.all([cron('report', 'monday'), cron('report', 'monday'), cron('report', 'monday')]);
+    await cron('report', 'monday');
+    await expect(run('tuesday', 'report', 'sh', '-c', 'exit 3')).rejects.toMatchObject({ code: 3 });
+    await cron('report', 'tuesday');
+    expect(runsOf('report')).toBe('monday\ntuesday\n');
+  });
+
+  test('needs a name and a command, and exports the UTC date as the default period', async () => {
+    await expect(run('', 'dated')).rejects.toMatchObject({ code: 2, stderr: expect.stringMatching(/^usage: /) });
+    const today = () => `${new Date().toISOString().slice(0, 10)}\n`;
+    const before = today();
+    await cron('dated', undefined);
+    expect([before, today()]).toContain(runsOf('dated'));
+  });
+
+  test('a host that is one period behind repeats nothing', async () => {
+    for (const period of ['monday', 'tuesday', 'monday', 'tuesday']) await cron('behind', period);
+    expect(runsOf('behind')).toBe('monday\ntuesday\n');
+  });
+
+  test('a job that exits with 75 fails with 75', async () => {
+    await expect(cron('tempfail', 'monday', 'exit 75')).rejects.toMatchObject({ code: 75 });
+  });
+
+  test('a job is not skipped while one with a nested name runs', async () => {
+    const finish = await start('backup/db', 'monday');
+    let hasExited = false;
+    const outer = cron('backup', 'monday').finally(() => (hasExited = true));
+    await until(async () => hasExited || (await hasWaiter('backup')));
+    await Promise.all([finish(), outer]);
+    expect(runsOf('backup')).toBe('monday\n');
+  });
+
+  test('a host prints nothing and exits with 0 while another runs the job, and afterwards', async () => {
+    const finish = await start('quiet', 'monday');
+    expect(await cron('quiet', 'monday')).toEqual(silence);
+    await finish();
+    expect(await cron('quiet', 'monday')).toEqual(silence);
+    expect(runsOf('quiet')).toBe('monday\n');
+  });
+
+  test('does not repeat the run of a host that uses only cron/NAME and cron-done/NAME', async () => {
+    const held = await host.client.lock('cron/mixed/a');
+    const waiting = cron('mixed/a', 'monday');
+    await until(() => hasWaiter('mixed/a'));
+    await host.client.put('cron-done/mixed/a', 'monday');
+    await held.release();
+    expect(await waiting).toEqual(silence);
+    expect(runsOf('mixed/a')).toBe('');
+  });
+
+  test('holds cron/NAME and sets cron-done/NAME for such a host', async () => {
+    const finish = await start('mixed/b', 'monday');
+    expect(await host.client.tryLock('cron/mixed/b', () => 'free')).toBeUndefined();
+    await finish();
+    expect((await host.client.get('cron-done/mixed/b')).text).toBe('monday');
+  });
+});

@@ -1,0 +1,188 @@
+/** Tests how the console derives events and rates from the members' logs and counters. */
+import { expect, test } from 'vitest';
+import type { ClusterStatus, Report } from '../../../src/tools/console/api.ts';
+import { mergeEvents } from '../../../src/tools/console/events.ts';
+import { LeaseEnds } from '../../../src/tools/console/lease-ends.ts';
+import { RateHistory } from '../../../src/tools/console/rates.ts';
+
+const status = (reports: Readonly<Record<string, Report | undefined>>): ClusterStatus => ({
+  header: { member_id: '1' },
+  members: Object.entries(reports).map(([id, report]) => ({ id, name: `n${id}`, ...(report && { report }) })),
+});
+const line = (time: number, text: string, fields: object, level = 'info') => ({
+  time_ms: String(time),
+  level,
+  text,
+  fields: JSON.stringify(fields),
+});
+
+test('merges an event that several members logged, with its cause and their names', () => {
+  const lost = { leader: '1', term: 3, why: 'the connection to it was lost' };
+  const events = mergeEvents(
+    status({
+      1: undefined,
+      2: {
+        lines: [
+          line(900, 'serving', {}),
+          line(1_000, 'lost leader', lost, 'warn'),
+          line(1_100, 'elected leader', { leader: '3', term: 3 }),
+          line(1_200, 'elected leader', { leader: '2', term: 4, after: '3', why: 'it handed over' }),
+        ],
+      },
+      3: {
+        lines: [
+          line(1_010, 'lost leader', lost, 'warn'),
+          line(1_190, 'elected leader', { leader: '2', term: 4 }),
+          line(8_000, 'elected leader', { leader: '3', term: 3 }),
+          line(9_000, 'added a member', { member: '4', urls: 'http://h4:1' }),
+        ],
+      },
+    }),
+    [{ atMs: 1_050, level: 'info', text: 'seen here', details: '' }],
+  );
+  expect(events.map(({ atMs, level, text }) => [atMs, level, text])).toEqual([
+    [9_000, 'info', 'Member 4 was added to the cluster.'],
+    [1_190, 'info', 'n2 took over as the leader: n3 handed over.'],
+    [1_100, 'info', 'n3 became the leader.'],
+    [1_050, 'info', 'seen here'],
+    [1_000, 'warn', 'n2 and n3 lost the leader n1: the connection to it was lost.'],
+  ]);
+});
+
+test('a problem is one event when it begins and one when it ends, however often members log it', () => {
+  const fields = { problem: 'unreachable', name: 'n1', member: '1' };
+  const lines = (offsetMs: number) => [
+    line(offsetMs, 'a member is not connected', fields),
+    line(offsetMs + 60_000, 'no messages arrive from a member; check that it runs', fields, 'warn'),
+    line(offsetMs + 3_000_000, 'no messages arrive from a member; check that it runs', fields, 'warn'),
+    line(offsetMs + 3_100_000, 'a problem with a member is resolved', fields),
+  ];
+  const again = line(3_200_000, 'a member is not connected', fields);
+  const reports = { 1: undefined, 2: { lines: [...lines(1), again] }, 3: { lines: lines(900) } };
+  expect(mergeEvents(status(reports), []).map(({ level, text, details }) => [level, text, details])).toEqual([
+    ['warn', 'n1 is unreachable from n2.', ''],
+    ['info', 'n1 is reachable again from n2 and n3.', ''],
+    ['warn', 'n1 is unreachable from n2 and n3.', 'Check that it runs.'],
+  ]);
+});
+
+test('any other message names its source, its member and its cause, and no other field', () => {
+  const lines = [line(1, 'failed to send a snapshot', { to: '2', index: 77, error: 'EPIPE' }, 'warn')];
+  expect(mergeEvents(status({ 1: { lines }, 2: undefined }), [])).toMatchObject([
+    { text: 'n1 reports: failed to send a snapshot.', details: 'It concerns n2. Cause: EPIPE.' },
+  ]);
+});
+
+test('classifies the messages of release 0.2.0', () => {
+  const lines = [
+    line(1, 'empty data directory: asking the other members first', {}),
+    line(2, 'first formation: 3 of 3 are new', {}),
+    line(3, 'no member of the cluster knows this one with data', {}),
+    line(4, 'a member votes from now on', { member: '4' }),
+    line(5, 'a member votes from now on', { member: '5' }),
+  ];
+  const events = mergeEvents(status({ 1: { lines } }), []);
+  expect(events.map(({ text }) => text)).toEqual([
+    'Member 5 became a voting member.',
+    'Member 4 became a voting member.',
+  ]);
+});
+
+test('merges repeated warnings', () => {
+  const slow = (time: number, spent: string) =>
+    line(time, 'request stats', { 'response type': '/etcdserverpb.KV/Put', 'time spent': spent, slowCalls: 1 }, 'warn');
+  const late = line(500, 'apply request took too long', { tookMs: 124, expectedMs: 100, times: 2 }, 'warn');
+  const reports = {
+    1: { lines: [late, slow(1_000, '400ms'), slow(60_000, '350ms')] },
+    2: { lines: [slow(2_000_000, '500ms')] },
+  };
+  expect(mergeEvents(status(reports), [])).toEqual([
+    { atMs: 2_000_000, level: 'warn', text: 'n2 took 500ms for a Put request.', details: '' },
+    { atMs: 60_000, level: 'warn', text: 'n1 took 350ms for a Put request.', details: 'Logged 2 times.' },
+    { atMs: 500, level: 'warn', text: 'n1 took 124 ms to apply requests.', details: '' },
+  ]);
+});
+
+test('computes rates from counters, without a spike for a new or restarted member', () => {
+  const history = new RateHistory();
+  history.add(status({ 1: { up_ms: '5000', renewals: '100', expiries: '3', expiry_lag_ms: '90' }, 2: undefined }), 0);
+  expect(history.rates).toEqual([]);
+  const grown = { up_ms: '7000', renewals: '300', expiries: '5', expiry_lag_ms: '190' };
+  history.add(status({ 1: grown, 2: { up_ms: '9000', renewals: '7000' } }), 2_000);
+  history.add(status({ 1: { up_ms: '500', renewals: '10' }, 2: { up_ms: '10000', renewals: '7010' } }), 3_000);
+  expect(history.rates).toEqual([
+    { atMs: 2_000, renewals: 100, expired: 2, lagMs: 50 },
+    { atMs: 3_000, renewals: 30, expired: 0, lagMs: 0 },
+  ]);
+  history.add(status({}), 400_000);
+  expect(history.rates).toEqual([]);
+});
+
+test('backfills rates from the samples taken before the page was opened', () => {
+  const sample = (upMs: number, renewals: number, expiries = 0) => ({
+    up_ms: String(upMs),
+    renewals: String(renewals),
+    expiries: String(expiries),
+    expiry_lag_ms: String(expiries * 20),
+  });
+  const history = new RateHistory();
+  history.add(
+    status({
+      1: {
+        ...sample(21_000, 999),
+        history: [sample(5_000, 0), sample(10_000, 50), sample(15_000, 50, 2), sample(20_000, 100, 2)],
+      },
+      2: { ...sample(9_000, 999), history: [sample(2_600, 0), sample(7_600, 100)] },
+    }),
+    100_000,
+  );
+  expect(history.rates).toEqual([
+    { atMs: 90_000, renewals: 10, expired: 0, lagMs: 0 },
+    { atMs: 95_000, renewals: 0, expired: 2, lagMs: 20 },
+    { atMs: 100_000, renewals: 30, expired: 0, lagMs: 0 },
+  ]);
+});
+
+const expiry = (id: number, key: string, atMs = 0) =>
+  ({ id: String(id), cause: 'expired', atMs, ttlMs: 5_000, keys: [key], keyCount: 1 }) as const;
+
+test('an expiry that the log, the lease table and a counter all report is one event', () => {
+  const fields = { lease: '255', ttlMs: 5_000, key: 'pay/ff', keys: 1, renewedBy: 'h:1', client: 'paused' };
+  const logged = status({ 1: { lines: [line(90_000, 'a previously renewed lease expired', fields)] } });
+  const ends = new LeaseEnds();
+  ends.addCounted(1, 0);
+  ends.add(expiry(255, 'pay/ff'), 1_000);
+  for (const nowMs of [2_000, 9_000]) {
+    ends.addLogged(logged, nowMs);
+    ends.addCounted(0, nowMs);
+  }
+  expect(mergeEvents(logged, ends.events)).toMatchObject([
+    {
+      level: 'warn',
+      text: 'A holder or waiter of the lock pay lost its lease.',
+      details: 'The lease ff was not renewed for 5 s. The client at h:1 was paused.',
+    },
+  ]);
+});
+
+test('expiries that the page cannot name are summed in one event, which is no warning', () => {
+  const ends = new LeaseEnds();
+  for (const [second, count] of [1, 2, 0, 0, 0, 0, 0].entries()) ends.addCounted(count, second * 1_000);
+  expect(ends.events).toMatchObject([{ level: 'info', text: expect.stringMatching(/^3 other leases expired since /) }]);
+});
+
+test('planned expiries neither repeat nor displace a lost lock', () => {
+  const ends = new LeaseEnds();
+  ends.add(expiry(255, 'pay/ff'), 0);
+  for (let id = 1; id < 100; id++) ends.add(expiry(id, 'cache', id), id);
+  expect(ends.events).toMatchObject([
+    { level: 'warn', text: expect.stringContaining('the lock pay') },
+    { level: 'info', text: 'The key cache expired after its TTL of 5 s.' },
+  ]);
+});
+
+test('each replacement of a member is an event, although its name stays', () => {
+  const lines = ['4', '5'].map((member, index) => line(60_000 * index, 'added a member', { member }));
+  const members = [{ id: '1', name: 'n1', report: { lines } }, ...['4', '5'].map((id) => ({ id, name: 'n3' }))];
+  expect(mergeEvents({ header: { member_id: '1' }, members }, [])).toHaveLength(2);
+});

@@ -1,0 +1,210 @@
+/**
+ * The console in Chromium during an incident: a three-member cluster loses holders, then members, and recovers. The
+ * tests run in order. The `expiries` screenshots at width 1280 are the source of `docs/console-*.png`.
+ * @module-tag slow
+ */
+import { type Browser, chromium, type Page } from 'playwright-core';
+import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
+import { ProcessCluster } from '../../../cluster/launcher/cluster.ts';
+import type { MemberProcess } from '../../../cluster/launcher/member-process.ts';
+import { Client } from '../../../src/client/client.ts';
+import { findChromium } from './browser.ts';
+import { checkLayouts, expectPageText } from './page-checks.ts';
+
+const program = findChromium();
+
+describe('the console during an incident', () => {
+  let cluster: ProcessCluster;
+  let browser: Browser;
+  let page: Page;
+  /** `own` serves the page. */
+  let [leader, own, survivor]: MemberProcess[] = [];
+  const uncaught: string[] = [];
+
+  const post = async (path: string, body: object) => {
+    const response = await fetch(`http://${own.endpoint}${path}`, { method: 'POST', body: JSON.stringify(body) });
+    expect(response.status, await response.text()).toBe(200);
+  };
+  /** Joins the queue of a lock as the library does. A `value` that is a string makes it an election. */
+  const enqueue = async (name: string, ID: number, TTL: number, value: string | object) => {
+    await post('/v3/lease/grant', { ID, TTL });
+    const text = typeof value === 'string' ? value : JSON.stringify({ client: 'leasehold', pid: 4711, ...value });
+    await post('/v3/kv/put', { key: btoa(`${name}/${ID.toString(16)}`), value: btoa(text), lease: ID });
+  };
+  const expectText = (selector: string, text: string) => expectPageText(page, selector, text);
+  const events = (selector = 'li') => page.locator(`#events ${selector} p`).allInnerTexts();
+  const eventsWith = async (text: string, selector = 'li') =>
+    (await events(selector)).filter((each) => each.includes(text));
+  const isOnScreen = async (selector: string) => {
+    const box = await page.locator(selector).first().boundingBox();
+    return box !== null && box.y >= 0 && box.y + box.height <= page.viewportSize().height + 1;
+  };
+
+  beforeAll(async () => {
+    if (program === undefined) return;
+    browser = await chromium.launch({ executablePath: program });
+    cluster = await ProcessCluster.start();
+    await cluster.ready(60_000);
+    leader = await cluster.leader();
+    [own, survivor] = cluster.members.filter((member) => member !== leader);
+    await enqueue('invoice/42', 0x617a900d237b, 900, { host: 'web-1', label: 'billing' });
+    await enqueue('invoice/42', 0x229e557376b1, 900, { host: 'web-2', label: 'billing' });
+    await enqueue('scheduler', 0x1528eccb8a43, 600, 'worker-7');
+    await using client = new Client({ endpoints: cluster.endpoints });
+    await client.once('reports/daily', { every: '1d' }, () => {});
+    page = await browser.newPage({ viewport: { width: 1280, height: 844 }, locale: 'en' });
+    page.setDefaultTimeout(10_000);
+    page.on('pageerror', (error) => uncaught.push(error.message));
+    await page.goto(`http://${own.endpoint}/console`);
+  });
+  beforeEach((context) => {
+    if (program === undefined) context.skip('there is no chromium on the PATH, nor in CHROMIUM');
+  });
+  afterAll(async () => {
+    await browser?.close();
+    await cluster?.stop();
+  });
+
+  test('a healthy cluster shows its locks first, and no notice', async () => {
+    await expectText('#locks', 'web-1 pid 4711 (billing)');
+    await expectText('#jobs', 'succeeded');
+    expect(await page.locator('h2:visible').first().textContent()).toContain('Locks and elections');
+    expect(await page.locator('#availability, .stale-mark').locator('visible=true').count()).toBe(0);
+    await checkLayouts(page, 'healthy');
+  });
+
+  test("a click on a lock's row brings its explanation into view", async () => {
+    await page.setViewportSize({ width: 390, height: 500 });
+    await page.locator('#locks td', { hasText: 'web-1' }).click();
+    await expectText('#why', 'invoice/42/617a900d237b');
+    expect(await page.locator('#why-name').inputValue()).toBe('invoice/42');
+    expect(await isOnScreen('#why dd')).toBe(true);
+  });
+
+  test("the keyboard explains a job's lock, and the focus survives a refresh that adds a row", async () => {
+    await page.locator('#jobs button').focus();
+    await using client = new Client({ endpoints: cluster.endpoints });
+    await client.once('backup', { every: '1d' }, () => {});
+    await expectText('#jobs', 'backup');
+    await page.keyboard.press('Enter');
+    await expectText('#why', 'once:reports%2Fdaily/');
+    expect(await page.evaluate('document.activeElement.id')).toBe('search');
+    expect(await isOnScreen('#why dd')).toBe(true);
+  });
+
+  test('a planned expiry is no warning', async () => {
+    await using client = new Client({ endpoints: cluster.endpoints });
+    await client.put('cache/42', '', { ttl: '4s' });
+    await expectText('#events', 'The key cache/42 expired after its TTL of 4 s.');
+    expect(await eventsWith('cache/42', 'li.level-warn')).toEqual([]);
+  });
+
+  test('an expiry warns once, and names the lock or election and who lost it', async () => {
+    await enqueue('payouts', 0xb1, 5, { host: 'web-3' });
+    await post('/v3/lease/keepalive', { ID: 0xb1 });
+    await enqueue('mailer', 0xb2, 5, 'worker-2');
+    await enqueue('invoice/42', 0xb3, 5, { host: 'web-4' });
+    await expectText('#events', 'web-3 pid 4711 lost the lock payouts.');
+    await expectText('#events', 'worker-2 lost the leadership of mailer.');
+    await expectText('#events', 'web-4 pid 4711 lost its place in the queue of invoice/42.');
+    await expectText('#events', 'The client at 127.0.0.1:');
+    expect(await eventsWith('payouts')).toHaveLength(1);
+    expect(await eventsWith('payouts', 'li.level-warn')).toHaveLength(1);
+    await page.locator('#locks button', { hasText: 'scheduler' }).click();
+    await expectText('#why', 'worker-7');
+    await checkLayouts(page, 'expiries');
+  });
+
+  test('a page that is opened later also names the lost lock', async () => {
+    const later = await browser.newPage();
+    await later.goto(`http://${survivor.endpoint}/console/`);
+    await expectPageText(later, '#events', 'web-3 pid 4711 lost the lock payouts.');
+    await later.close();
+  });
+
+  test.each([' padded ', '1528eccb8a43'])('a click explains exactly the lock "%s"', async (name) => {
+    await using client = new Client({ endpoints: cluster.endpoints });
+    await using held = await client.lock(name);
+    await page.locator('#locks button', { hasText: name.trim() }).click();
+    await expectText('#why', Buffer.from(held.key).toString().trim());
+  });
+
+  test('a member that is cut off does not make the page report a lost quorum', async () => {
+    cluster.cutPeers(own.name, false);
+    try {
+      await expectText('#error-banner', `${own.name} has no quorum. Showing data from n`);
+      await expectText('#availability', `${own.name} is not responding`);
+      await expectText('#events', `${own.name} is unreachable from`);
+    } finally {
+      cluster.heal();
+    }
+    await page.locator('#error-banner').waitFor({ state: 'hidden', timeout: 30_000 });
+    await expectText('#events', `${own.name} is reachable again`);
+  });
+
+  test('with one member down, a notice names it, and the events are sentences without repeats', async () => {
+    await leader.stop('SIGKILL');
+    await expectText('#availability', `${leader.name} is not responding`);
+    await expectText('#availability', 'One more failure');
+    await expectText('#events', `${leader.name} is unreachable from ${own.name} and ${survivor.name}.`);
+    expect(await page.locator('.stale-mark:visible').count()).toBe(0);
+    expect(await eventsWith(`${leader.name} is unreachable from ${own.name} and`)).toHaveLength(1);
+    expect((await events()).join('\n')).not.toMatch(/logged by|problem unreachable|member n\d|No renewal|\d{15}/);
+    await checkLayouts(page, 'member-down');
+  });
+
+  test('an election is a mild notice, and becomes an alert if it lasts', async () => {
+    await page.route('**/v1/cluster/look', async (route) => {
+      const json = await (await route.fetch()).json();
+      for (const { report } of json.members) delete report?.leader;
+      await route.fulfill({ json });
+    });
+    try {
+      await expectText('#availability.warning', 'Electing a leader');
+      await expectText('#availability.outage', 'No leader');
+    } finally {
+      await page.unrouteAll({ behavior: 'wait' });
+    }
+    await expectText('#availability', 'One more failure');
+  });
+
+  test('without a quorum, the top says so, with the consequences and the remedy', async () => {
+    await own.stop('SIGKILL');
+    await expectText('#availability.outage', 'No quorum');
+    await expectText('#availability', 'Holders give up their locks');
+    await expectText('#availability', `Start ${[leader.name, own.name].sort().join(' or ')}`);
+    await page.evaluate('scrollTo(0, 0)');
+    expect(await isOnScreen('#availability h2')).toBe(true);
+    expect(await page.title()).toContain('No quorum');
+    await expectText('#events', `${survivor.name} is cut off`);
+    expect(await page.locator('body').textContent()).not.toMatch(/clients (are sent )?to other members/);
+  });
+
+  test('a page that is opened without a quorum shows the last known locks as not current, and explains them', async () => {
+    await page.goto(`http://${survivor.endpoint}/console`);
+    await expectText('#locks', 'web-1 pid 4711 (billing)');
+    await expectText('#lock-list .stale-mark:visible', 'Not current');
+    expect(await page.locator('#locks td[data-title=Remaining]').allInnerTexts()).toEqual(['-', '-']);
+    await checkLayouts(page, 'no-quorum');
+    await page.locator('#locks button', { hasText: 'scheduler' }).click();
+    await expectText('#why', 'scheduler/1528eccb8a43');
+    await checkLayouts(page, 'no-quorum-explained');
+  });
+
+  test('if no member can be reached, the page says that, and not that the quorum is lost', async () => {
+    await survivor.stop('SIGKILL');
+    await expectText('#availability.outage', 'This page cannot reach any member');
+    expect(await page.locator('#availability').textContent()).not.toContain('No quorum');
+    await expectText('#lock-list .stale-mark:visible', 'Not current');
+    await checkLayouts(page, 'disconnected');
+  });
+
+  test('after the recovery, the notice disappears and the locks are current', async () => {
+    for (const member of cluster.members) if (!member.running) member.start();
+    await cluster.ready(60_000);
+    await page.locator('#availability').waitFor({ state: 'hidden', timeout: 30_000 });
+    await expectText('#locks td[data-title=Remaining]', 'min');
+    expect(await page.locator('.stale-mark:visible').count()).toBe(0);
+    expect([await page.title(), uncaught]).toEqual(['leasehold', []]);
+  });
+});

@@ -1,0 +1,30 @@
+/** Assertions on the console's page in Chromium. */
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import type { Page } from 'playwright-core';
+import { expect } from 'vitest';
+
+const screenshots = fileURLToPath(new URL('../../../.cache/console/', import.meta.url));
+
+/** Waits until the first match of `selector` contains the text. */
+export function expectPageText(page: Page, selector: string, text: string): Promise<void> {
+  return expect
+    .poll(async () => (await page.locator(selector).allInnerTexts())[0], { timeout: 20_000 })
+    .toContain(text);
+}
+
+/** Checks for overflow and saves a screenshot in `.cache/console`, in both themes and widths. */
+export async function checkLayouts(page: Page, name: string): Promise<void> {
+  for (const colorScheme of ['light', 'dark'] as const) {
+    for (const width of [1280, 390]) {
+      await page.emulateMedia({ colorScheme });
+      await page.setViewportSize({ width, height: 844 });
+      expect(await page.evaluate('document.documentElement.scrollWidth')).toBeLessThanOrEqual(width);
+      await page.screenshot({
+        path: join(screenshots, `${name}-${colorScheme}-${width}.png`),
+        fullPage: true,
+        caret: 'initial',
+      });
+    }
+  }
+}
