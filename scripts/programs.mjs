@@ -69,7 +69,6 @@ await Promise.all([
     ...programOptions,
     entryPoints: {
       leasehold: 'src/bin/main/leasehold.ts',
-      'load-worker': 'src/storage/backend/load-worker.ts',
       'lock-supervisor': 'src/tools/cli/lock/supervisor-process.ts',
     },
     plugins: [...programOptions.plugins, clientFromLibrary()],

@@ -31,7 +31,7 @@ import {
   type RestartingMember,
   restartingMember,
 } from './bootstrap/membership.ts';
-import { checkFitsInMemory, loaderThreadCount } from './bootstrap/memory-estimate.ts';
+import { checkFitsInMemory } from './bootstrap/memory-estimate.ts';
 import type { ClusterFileConfig } from './config/cluster-file.ts';
 import type { MemberConfig } from './config/config.ts';
 import { isUnusableData, prepareDataDir, recordServing } from './enrollment/data-dir.ts';
@@ -190,7 +190,6 @@ async function loadMember(
     scheduler: options.scheduler,
     walProvider,
     checkMemory: checkFitsInMemory,
-    workerCount: loaderThreadCount,
     notice,
   });
   loadTypes();

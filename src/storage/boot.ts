@@ -15,7 +15,6 @@ import { BACKEND_FORMAT } from '../core/store/records/meta-record.ts';
 import { Scheduler } from '../platform/scheduler.ts';
 import { activateBackend, chooseBackend } from './backend/choose.ts';
 import { peekMeta } from './backend/leveldb/peek-meta.ts';
-import { LoadThreads, type WorkerCountPolicy } from './backend/load-threads.ts';
 import { type CapacityCheck, readBackend } from './backend/open.ts';
 import { checkOwnerFormat } from './backend/owner-file.ts';
 import { BackendQuarantine } from './backend/quarantine.ts';
@@ -54,8 +53,6 @@ export interface BootOptions {
    * Checks that the backend fits in memory before it is loaded. If it throws, startup fails without changing anything.
    */
   readonly checkMemory?: CapacityCheck | undefined;
-  /** Chooses the number of worker threads that load the backend. The default is none. */
-  readonly workerCount?: WorkerCountPolicy | undefined;
   /** Logs messages about damage and its repair. `urgent` means that the machine needs an operator's attention. */
   readonly notice?: (message: string, urgent?: boolean) => void;
   /** Receives the named steps of a snapshot install, so that tests can stop there. */
@@ -124,8 +121,7 @@ async function openMember(paths: DataPaths, options: BootOptions, opened: OpenRe
   await checkFormats(generation, scheduler);
 
   // 2. Load the backend, if it is intact. Its applied index proves how far the log reached.
-  const threads = new LoadThreads(scheduler, options.workerCount);
-  const found = await readBackend(generation.backend, previous, threads, options.checkMemory);
+  const found = await readBackend(generation.backend, previous, scheduler, options.checkMemory);
   if (found.type === 'intact') opened.push(found.backend);
 
   // 3. Open the WAL, which must reach at least that far.

@@ -40,7 +40,7 @@ test('the server embeds no package, and each package in the tools has its licenc
     [...read(`programs/${name}.cjs`).matchAll(/^\/\/ \S*node_modules\/((?:@[^/]+\/)?[^/]+)/gm)].map(
       (match) => match[1],
     );
-  expect(['leasehold', 'load-worker', 'lock-supervisor'].flatMap(embedded)).toEqual([]);
+  expect(['leasehold', 'lock-supervisor'].flatMap(embedded)).toEqual([]);
   expect(embedded('leasectl')).toContain('protobufjs');
   const licenses = read('THIRD-PARTY-LICENSES.txt');
   for (const name of new Set(['leasectl', 'cluster'].flatMap(embedded))) expect(licenses).toContain(`===== ${name} `);

@@ -269,7 +269,7 @@ test('the package contains each file that its code requires or locates', () => {
       ...[...text.matchAll(/\bpackageUrl\("([^"]+)"\)/g)].map(([, path]) => join(folder, path)),
     ];
   });
-  expect(needed).toContain(join(folder, 'dist/programs/load-worker.cjs'));
+  expect(needed).toContain(join(folder, 'dist/programs/lock-supervisor.cjs'));
   expect(needed).toContain(join(folder, 'dist/library/client.js'));
   expect(needed.filter((path) => !existsSync(path))).toEqual([]);
 });

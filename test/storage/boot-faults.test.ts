@@ -9,7 +9,6 @@ import { beforeAll, describe, expect, test, vi } from 'vitest';
 import { Prng } from '../../src/base/prng.ts';
 import { StateLoader } from '../../src/core/state/state-loader.ts';
 import { Scheduler } from '../../src/platform/scheduler.ts';
-import { LoadThreads } from '../../src/storage/backend/load-threads.ts';
 import { readBackend } from '../../src/storage/backend/open.ts';
 import { formatChecksummed } from '../../src/storage/datadir/checksummed-text.ts';
 import { readIdentity, writeIdentity } from '../../src/storage/datadir/identity.ts';
@@ -229,7 +228,7 @@ describe('the backend', () => {
       if (length === 0) continue;
       const offset = prng.below(length);
       await flip(join(copy, name), offset, prng.below(8));
-      const found = await readBackend(copy, identity, new LoadThreads(new Scheduler()));
+      const found = await readBackend(copy, identity, new Scheduler());
       const description = `seed ${seed}, byte ${offset} of ${name}`;
       if (found.type === 'lost') {
         lost++;

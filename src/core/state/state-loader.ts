@@ -9,10 +9,8 @@ import { assert } from '../../base/assert.ts';
 import { runToCompletion } from '../../base/steps.ts';
 import type { BackendRecord, RecordOrPack, RecordStream } from '../store/backend.ts';
 import { LoadedVersions } from '../store/load/loaded-versions.ts';
-import type { VersionPart } from '../store/load/version-part.ts';
 import { countRecords, recordsByteLength } from '../store/records/contiguous-record.ts';
 import { RecordPack } from '../store/records/record-pack.ts';
-import { RecordSum } from '../store/records/record-sum.ts';
 import { BackendCorruption, BackendVerifier } from '../store/records/verifier.ts';
 import { StateMachine } from './state-machine.ts';
 
@@ -66,12 +64,6 @@ export class StateLoader {
     else if (decoded.type === 'auth') this.#machine.users.restore(decoded);
     else if (decoded.type === 'scalar') this.#machine.scalars.restore(decoded);
     return undefined;
-  }
-
-  /** Adds the next versions from a `VersionPartLoader`, and takes ownership of their memory. */
-  addPart({ versions, sum }: VersionPart): void {
-    this.#versions.adopt(versions);
-    this.#verifier.sums.version.addSum(RecordSum.fromHex(sum));
   }
 
   /** Completes the load after the last record. Yields work units. */

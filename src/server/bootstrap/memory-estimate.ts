@@ -1,11 +1,9 @@
 /**
  * Estimates from the backend's records how much memory the state will need. If the state does not fit, startup fails
- * with an error before the system kills the process for lack of memory. Also chooses the number of threads that load
- * the backend. Changes nothing on disk.
+ * with an error before the system kills the process for lack of memory. Changes nothing on disk.
  */
 
 import { readdir } from 'node:fs/promises';
-import { availableParallelism } from 'node:os';
 import type { BackendRecord, RecordOrPack } from '../../core/store/backend.ts';
 import { versionQuotaBytes } from '../../core/store/quota.ts';
 import { RecordChecker } from '../../core/store/records/record-checker.ts';
@@ -14,18 +12,12 @@ import { readVersion } from '../../core/store/records/version-record.ts';
 import { availableMemory } from '../../platform/memory.ts';
 import type { DiskBackend } from '../../storage/backend/backend.ts';
 import { visitRecords } from '../../storage/backend/load.ts';
-import { workersOnlyBytesMin } from '../../storage/backend/load-threads.ts';
 import { totalFileBytes } from '../../storage/fs/file-sizes.ts';
 import { fitsInMemory } from '../process/memory.ts';
 import { StartupError } from '../startup-error.ts';
 
 /** Upper bound on memory per byte on disk. A backend with only short, new keys reaches it. */
 const memoryPerDiskByteMax = 2;
-/** A loader thread costs startup time and memory, so each needs this much data to be worthwhile. */
-const backendBytesPerThread = 64 * 1024 * 1024;
-/** The memory that a thread needs. */
-const threadBytes = 64 * 1024 * 1024;
-const threadsMax = 3;
 
 type ScannableBackend = Pick<DiskBackend, 'directory' | 'scan' | 'scheduler'> & {
   readonly level: Pick<DiskBackend['level'], 'readTables'>;
@@ -65,17 +57,4 @@ export async function checkFitsInMemory(backend: ScannableBackend, availableByte
   throw new StartupError(
     `${backend.directory}: the state needs ${neededMb} MB of memory, but only ${availableMb} MB are available; ${remedy}`,
   );
-}
-
-/** Number of worker threads for loading the backend: about one per spare core, as far as memory allows. */
-export function loaderThreadCount(
-  backendBytes: number,
-  cores = availableParallelism(),
-  availableBytes = availableMemory(),
-): number {
-  let count = Math.min(cores - 1, threadsMax, Math.floor(backendBytes / backendBytesPerThread));
-  // From this size the main thread only coordinates, which frees its core for another worker.
-  if (count > 0 && backendBytes >= workersOnlyBytesMin) count++;
-  while (count > 0 && !fitsInMemory(backendBytes + count * threadBytes, availableBytes)) count--;
-  return count;
 }

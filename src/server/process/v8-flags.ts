@@ -1,6 +1,6 @@
 /**
- * Sets V8's memory flags. Call it only after the state is loaded: the code cache of Node's built-in modules requires
- * the default flags, so the worker threads that load the state would have to recompile those modules.
+ * Sets V8's memory flags. Call it late in the startup, because the code cache of Node's built-in modules requires the
+ * default flags.
  */
 import { setFlagsFromString } from 'node:v8';
 

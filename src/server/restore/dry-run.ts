@@ -2,7 +2,7 @@
 
 import { availableMemory } from '../../platform/memory.ts';
 import { bootMember } from '../../storage/boot.ts';
-import { checkFitsInMemory, loaderThreadCount } from '../bootstrap/memory-estimate.ts';
+import { checkFitsInMemory } from '../bootstrap/memory-estimate.ts';
 import { effectiveQuota, memoryReserve } from '../process/memory.ts';
 import { RestoreError } from './error.ts';
 import { describeContents, type RestoreResult } from './summary.ts';
@@ -23,7 +23,6 @@ export async function reportDryRun(restored: RestoreResult): Promise<string> {
   const { machine, needsSnapshot, storage } = await bootMember(paths, {
     notice: (line) => void notices.push(line),
     checkMemory: checkFitsInMemory,
-    workerCount: loaderThreadCount,
   });
   const startMs = performance.now() - convertMs + processStartMs + 2 * config.electionMs;
   await storage.close();

@@ -14,7 +14,6 @@ import type { WalIdentity } from '../format/wal-segment.ts';
 import { pathExists } from '../fs/durable.ts';
 import { DiskBackend } from './backend.ts';
 import type { LoadedState } from './load.ts';
-import { LoadThreads } from './load-threads.ts';
 import { type BackendReadResult, type CapacityCheck, createBackend, readBackend } from './open.ts';
 import type { BackendQuarantine } from './quarantine.ts';
 
@@ -43,8 +42,7 @@ export async function chooseBackend(
   if (reason === undefined) return found;
   if (log.base.index > 0) {
     for (const directory of quarantine.directories) {
-      const threads = new LoadThreads(scheduler);
-      const other = await readBackend(directory, identity, threads, checkMemory).catch((error: unknown) => {
+      const other = await readBackend(directory, identity, scheduler, checkMemory).catch((error: unknown) => {
         if (error instanceof DataDirError && (error.kind === 'format' || error.kind === 'fileSystem')) return;
         throw error;
       });

@@ -16,7 +16,6 @@ import { hasErrorCode } from '../fs/errors.ts';
 import { DiskBackend } from './backend.ts';
 import { classifyBackendError } from './errors.ts';
 import { checkTables, type LoadedState, loadFiles } from './load.ts';
-import type { LoadThreads } from './load-threads.ts';
 import { findOwnerMismatch, writeOwner } from './owner-file.ts';
 
 export interface IntactBackend extends LoadedState {
@@ -57,39 +56,37 @@ export async function createBackend(
 
 /**
  * Loads the whole backend, verifying every record and the stored digest (S2). Throws only if the data may be intact:
- * for environment errors (permissions, a lock), an unknown format, or an error from `checkMemory`. Closes `threads`.
+ * for environment errors (permissions, a lock), an unknown format, or an error from `checkMemory`.
  */
 export async function readBackend(
   directory: string,
   identity: WalIdentity,
-  threads: LoadThreads,
+  scheduler: Scheduler,
   checkMemory?: CapacityCheck,
 ): Promise<BackendReadResult> {
   try {
     if (!(await pathExists(directory))) return lost('its directory is missing');
-    const reason = (await findOwnerMismatch(directory, identity)) ?? (await checkTables(directory, threads));
-    return reason === undefined ? await openBackend(directory, checkMemory, threads) : lost(reason);
+    const reason = (await findOwnerMismatch(directory, identity)) ?? (await checkTables(directory, scheduler));
+    return reason === undefined ? await openBackend(directory, checkMemory, scheduler) : lost(reason);
   } catch (error) {
     if (hasErrorCode(error, 'EIO')) return lost(error.message, { isDiskFailure: true });
     throw error;
-  } finally {
-    await threads.close();
   }
 }
 
 async function openBackend(
   directory: string,
   checkMemory: CapacityCheck | undefined,
-  threads: LoadThreads,
+  scheduler: Scheduler,
 ): Promise<BackendReadResult> {
   let backend: DiskBackend | undefined;
   try {
-    backend = await DiskBackend.open(directory, threads.scheduler);
+    backend = await DiskBackend.open(directory, scheduler);
     await checkMemory?.(backend);
-    const fromFiles = await backend.level.readTables((all) => loadFiles(all, threads));
+    const fromFiles = await backend.level.readTables((all) => loadFiles(all, scheduler));
     // Parsing the files directly can also fail on intact data, so retry through LevelDB before declaring damage. Free
     // the first attempt, since two states may not fit in memory.
-    if (fromFiles === undefined) await threads.close().then(requestGc);
+    if (fromFiles === undefined) requestGc();
     const loaded = fromFiles ?? (await loadThroughLevel(backend));
     if (!(loaded instanceof BackendCorruption)) return { type: 'intact', backend, ...loaded };
     await backend.close();

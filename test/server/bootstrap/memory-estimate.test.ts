@@ -8,7 +8,7 @@ import { expect, test, vi } from 'vitest';
 import { StateMachine } from '../../../src/core/state/state-machine.ts';
 import type { BackendRecord } from '../../../src/core/store/backend.ts';
 import { Scheduler } from '../../../src/platform/scheduler.ts';
-import { checkFitsInMemory, estimateMemory, loaderThreadCount } from '../../../src/server/bootstrap/memory-estimate.ts';
+import { checkFitsInMemory, estimateMemory } from '../../../src/server/bootstrap/memory-estimate.ts';
 import { memoryReserve } from '../../../src/server/process/memory.ts';
 import { DiskBackend } from '../../../src/storage/backend/backend.ts';
 import { commandEntry } from '../../core/node/harness.ts';
@@ -75,14 +75,4 @@ test('an oversized backend is rejected with its size, and a small one is not sca
   const failure = await checkFitsInMemory(backend, 50 * mebibyte).catch((error: unknown) => error);
   expect(failure).toMatchObject({ name: 'StartupError', message: expect.stringContaining(directory) });
   expect((failure as Error).message).toContain('needs 58 MB of memory');
-});
-
-test('a large backend gets loader threads if cores and memory allow', () => {
-  const [large, plenty] = [1_000 * mebibyte, 2 ** 40];
-  expect([1, 2, 4, 64].map((cores) => loaderThreadCount(large, cores, plenty))).toEqual([0, 1, 3, 3]);
-  expect([1, 2, 4, 64].map((cores) => loaderThreadCount(2_048 * mebibyte, cores, plenty))).toEqual([0, 2, 4, 4]);
-  expect([0, 63, 64, 128].map((size) => loaderThreadCount(size * mebibyte, 4, plenty))).toEqual([0, 0, 1, 2]);
-  expect(
-    [-1, 63, 64, 128].map((left) => loaderThreadCount(large, 4, large + memoryReserve() + left * mebibyte)),
-  ).toEqual([0, 0, 1, 2]);
 });

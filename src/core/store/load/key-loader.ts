@@ -69,7 +69,10 @@ export class KeyLoader {
       blocks.releasedBytes += runBytes(run);
       if (!(yield* this.#addToHistory(run, start))) return false;
     }
-    const merge = new KeyMerge(blocks, runs);
+    const merge = new KeyMerge(
+      blocks,
+      runs.map(({ sorted }) => sorted),
+    );
     while (this.#remaining > 0) {
       const work = this.#step(merge, start.revision);
       if (work === undefined) return false;
@@ -81,10 +84,10 @@ export class KeyLoader {
 
   /** Adds a run to the history. Versions before `start` are skipped, because compaction has left gaps among them. */
   *#addToHistory(run: VersionRun, start: Position): Generator<number, boolean> {
-    const { addresses, base } = run;
+    const { addresses } = run;
     const first = this.#firstFrom(run, start);
     if (first === addresses.length) return true;
-    const address = ((addresses[first] as VersionAddress) + base) >>> 0;
+    const address = addresses[first] as VersionAddress;
     const change = this.#loaded.blocks.at(address);
     if (run.contiguousFrom > first || !this.#history.isNext(change)) return false;
     this.#history.append(change, address);
@@ -99,12 +102,11 @@ export class KeyLoader {
   }
 
   /** Index of a run's first version that is not before `start`. */
-  #firstFrom({ addresses, base }: VersionRun, start: Position): number {
+  #firstFrom({ addresses }: VersionRun, start: Position): number {
     let [low, high] = [0, addresses.length];
     while (low < high) {
       const middle = (low + high) >>> 1;
-      const address = ((addresses[middle] as VersionAddress) + base) >>> 0;
-      const { modRevision: revision, sub } = this.#loaded.blocks.at(address);
+      const { modRevision: revision, sub } = this.#loaded.blocks.at(addresses[middle] as VersionAddress);
       if (isBefore({ revision, sub }, start)) low = middle + 1;
       else high = middle;
     }

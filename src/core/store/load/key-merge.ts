@@ -2,13 +2,8 @@
 import { compareKeysAt } from '../mvcc/memory/block.ts';
 import { type Blocks, type VersionAddress, wordOffset } from '../mvcc/memory/blocks.ts';
 
-export interface SortedAddresses {
+interface Cursor {
   readonly sorted: Uint32Array;
-  /** Added to each address. A worker thread numbers its blocks from 0, and the main thread renumbers them. */
-  readonly base: VersionAddress;
-}
-
-interface Cursor extends SortedAddresses {
   readonly listIndex: number;
   at: number;
 }
@@ -19,9 +14,9 @@ export class KeyMerge {
   readonly #heap: Cursor[];
 
   /** The lists must be non-empty and in revision order, which breaks ties between equal keys. */
-  constructor(blocks: Blocks, lists: readonly SortedAddresses[]) {
+  constructor(blocks: Blocks, lists: readonly Uint32Array[]) {
     this.#blocks = blocks;
-    this.#heap = lists.map(({ sorted, base }, listIndex) => ({ sorted, base, listIndex, at: 0 }));
+    this.#heap = lists.map((sorted, listIndex) => ({ sorted, listIndex, at: 0 }));
     this.#heap.sort((a, b) => this.#compare(a, b));
   }
 
@@ -55,6 +50,6 @@ export class KeyMerge {
   }
 }
 
-function addressOf({ sorted, base, at }: Cursor): VersionAddress {
-  return ((sorted[at] as VersionAddress) + base) >>> 0;
+function addressOf({ sorted, at }: Cursor): VersionAddress {
+  return sorted[at] as VersionAddress;
 }

@@ -1,18 +1,18 @@
 /**
- * A run is a sequence of consecutive loaded versions, listed both in revision order and in key order. The thread that
- * reads a run also sorts it. `KeyMerge` then merges the runs.
+ * A run is a sequence of consecutive loaded versions, listed both in revision order and in key order. `KeyMerge`
+ * merges the runs.
  */
 import { visitInSteps } from '../../../base/load-steps.ts';
 import { allocBlockMemory } from '../mvcc/memory/block.ts';
 import type { Blocks, VersionAddress } from '../mvcc/memory/blocks.ts';
 import type { Change } from '../mvcc/memory/key-version.ts';
-import type { SortedAddresses } from './key-merge.ts';
 import { KeySort } from './key-sort.ts';
 
-/** Plain data in shared memory, so passing it to another thread does not copy it. */
-export interface VersionRun extends SortedAddresses {
-  /** The versions' addresses in `Blocks`, in revision order. `base` must be added to each. */
+export interface VersionRun {
+  /** The versions' addresses in `Blocks`, in revision order. */
   readonly addresses: Uint32Array;
+  /** The same addresses in key order. */
+  readonly sorted: Uint32Array;
   /** Parallel to `addresses`: 1 if the version is the first change of its revision, else 0. */
   readonly startsRevision: Uint8Array;
   /** From this index on, the changes have consecutive positions. Compaction leaves gaps among older ones. */
@@ -53,7 +53,7 @@ export class RunBuilder {
     const sorted = new Uint32Array(allocBlockMemory(4 * count), 0, count);
     yield* visitInSteps(0, count, (from, to) => sorted.set(addresses.subarray(from, to), from));
     yield* new KeySort(blocks, sorted, scratch).sort();
-    return createRun({ addresses, startsRevision, contiguousFrom: this.#contiguousFrom, sorted }, 0);
+    return { addresses, startsRevision, contiguousFrom: this.#contiguousFrom, sorted };
   }
 
   #grow(): void {
@@ -66,17 +66,6 @@ export class RunBuilder {
     this.#addresses = addresses;
     this.#startsRevision = startsRevision;
   }
-}
-
-/**
- * All runs are created here so that they share one V8 hidden class. `base` is made an int32, because a larger number
- * would be stored as a double and change that class.
- */
-export function createRun(
-  { addresses, startsRevision, contiguousFrom, sorted }: Omit<VersionRun, 'base'>,
-  base: VersionAddress,
-): VersionRun {
-  return { addresses, startsRevision, contiguousFrom, sorted, base: base | 0 };
 }
 
 export function runBytes({ addresses, startsRevision, sorted }: VersionRun): number {

@@ -87,10 +87,10 @@ export class History {
    * Appends the changes [from, to) of a run, a batch of versions loaded from the backend. They must follow the last
    * change without a gap.
    */
-  restore({ addresses, startsRevision, base }: VersionRun, from: number, to: number): void {
+  restore({ addresses, startsRevision }: VersionRun, from: number, to: number): void {
     for (let at = from; at < to; at++) {
       if (startsRevision[at] === 1) this.#revisionStarts.push(this.#addresses.end);
-      this.#addresses.push(((addresses[at] as VersionAddress) + base) >>> 0);
+      this.#addresses.push(addresses[at] as VersionAddress);
     }
   }
 

@@ -40,7 +40,7 @@ export interface VersionFile {
   sweptListCount: number;
 }
 
-/** A file and its lists of swept versions, as plain data that can be sent to a worker. */
+/** A file and its lists of swept versions. */
 export interface CatalogEntry {
   readonly file: VersionFile;
   readonly swept: readonly Uint8Array[];

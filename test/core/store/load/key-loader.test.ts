@@ -12,7 +12,6 @@ import { loadStateInSteps } from '../../../../src/core/state/state-loader.ts';
 import { StateMachine } from '../../../../src/core/state/state-machine.ts';
 import type { BackendRecord } from '../../../../src/core/store/backend.ts';
 import { allocSortScratch, KeySort } from '../../../../src/core/store/load/key-sort.ts';
-import { VersionPartLoader } from '../../../../src/core/store/load/version-part.ts';
 import { KeyIndex } from '../../../../src/core/store/mvcc/key-index.ts';
 import { writeUint64, writeWord } from '../../../../src/core/store/records/fields.ts';
 import { type MetaRecord, metaRecord } from '../../../../src/core/store/records/meta-record.ts';
@@ -170,17 +169,6 @@ describe('a loaded state', () => {
     );
     fc.assert(trial, { numRuns: 300 });
   });
-});
-
-it('VersionPartLoader rejects duplicate and out-of-order versions', () => {
-  const driver = new MachineDriver(new StateMachine());
-  driver.entry(txn([], [put('a', ''), put('b', '')]), put('c', ''));
-  const [, ...versions] = takeRecords(driver.machine);
-  const accepts = (...order: number[]): boolean => {
-    const part = new VersionPartLoader();
-    return order.every((at) => part.add(versions[at] as BackendRecord));
-  };
-  expect([accepts(0, 1, 2), accepts(0, 0), accepts(1, 0), accepts(2, 1)]).toEqual([true, false, false, false]);
 });
 
 describe('versions with a valid digest', () => {

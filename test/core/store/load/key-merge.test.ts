@@ -19,7 +19,7 @@ test('the merge is stable and in byte order', { tags: ['slow'] }, () => {
     let end = 0;
     const runs = lists.map(({ length }) => {
       end += length;
-      return { sorted: addresses.slice(end - length, end).map((address) => address - length), base: length };
+      return addresses.slice(end - length, end);
     });
     const merge = new KeyMerge(blocks, runs);
     const order = Array.from(addresses, () => blocks.at(merge.next()).slot);

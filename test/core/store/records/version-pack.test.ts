@@ -6,7 +6,6 @@ import { runToCompletion } from '../../../../src/base/steps.ts';
 import { loadStateInSteps } from '../../../../src/core/state/state-loader.ts';
 import { StateMachine } from '../../../../src/core/state/state-machine.ts';
 import type { BackendRecord, RecordOrPack } from '../../../../src/core/store/backend.ts';
-import { VersionPartLoader } from '../../../../src/core/store/load/version-part.ts';
 import { RecordPack } from '../../../../src/core/store/records/record-pack.ts';
 import { RecordSum } from '../../../../src/core/store/records/record-sum.ts';
 import { addPackToSum, unpackRecords } from '../../../../src/core/store/records/version-pack.ts';
@@ -71,13 +70,9 @@ test('S2: out-of-order versions are detected within packs, between packs and nex
   const { meta, versions, digest } = recordsWithValues([1, 1, 1]);
   const [a, b, c] = versions as [BackendRecord, BackendRecord, BackendRecord];
   const pack = (...some: BackendRecord[]): RecordPack => parsePacks(encodePack(some))[0]!;
-  const partLoaderAccepts = (items: RecordOrPack[]): boolean => {
-    const part = new VersionPartLoader();
-    return items.every((item) => part.add(item));
-  };
-  expect([load(meta, a, pack(b), c), partLoaderAccepts([a, pack(b), c])]).toEqual([digest, true]);
+  expect(load(meta, a, pack(b), c)).toBe(digest);
   for (const items of [[pack(a, c, b)], [pack(a, c), pack(b)], [b, pack(a, c)], [pack(a, c), b], [pack(a, a)]]) {
-    expect([load(meta, ...items), partLoaderAccepts(items)]).toEqual([expect.stringMatching(/out of order/), false]);
+    expect(load(meta, ...items)).toMatch(/out of order/);
   }
 });
 

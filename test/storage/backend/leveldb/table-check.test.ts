@@ -8,7 +8,6 @@ import { DiskBackend } from '../../../../src/storage/backend/backend.ts';
 import { crc32c } from '../../../../src/storage/backend/leveldb/crc32c.ts';
 import { checkTableInSteps } from '../../../../src/storage/backend/leveldb/table-check.ts';
 import { checkTables } from '../../../../src/storage/backend/load.ts';
-import { LoadThreads } from '../../../../src/storage/backend/load-threads.ts';
 import { scratchDirectory } from '../../scratch.ts';
 
 const checkTable = (file: Buffer): string | undefined => runToCompletion(checkTableInSteps(file));
@@ -38,7 +37,7 @@ async function createTable(valueBytes = 40): Promise<Buffer> {
   await (await DiskBackend.open(directory, new Scheduler())).close();
   const names = (await readdir(directory)).filter((name) => /\.(ldb|sst)$/.test(name));
   expect(names).toHaveLength(1);
-  expect(await checkTables(directory, new LoadThreads(new Scheduler()))).toBeUndefined();
+  expect(await checkTables(directory, new Scheduler())).toBeUndefined();
   return readFile(join(directory, names[0] ?? ''));
 }
 

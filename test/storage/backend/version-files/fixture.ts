@@ -10,7 +10,6 @@ import { unpackRecords } from '../../../../src/core/store/records/version-pack.t
 import { Scheduler } from '../../../../src/platform/scheduler.ts';
 import { DiskBackend } from '../../../../src/storage/backend/backend.ts';
 import { LevelStore } from '../../../../src/storage/backend/leveldb/store.ts';
-import { LoadThreads } from '../../../../src/storage/backend/load-threads.ts';
 import { createBackend, readBackend } from '../../../../src/storage/backend/open.ts';
 import { del, MachineDriver, put, txn } from '../../../core/state/support/commands.ts';
 import { scratchDirectory } from '../../scratch.ts';
@@ -106,7 +105,7 @@ export class BackendFixture {
 
 /** Loads the backend as startup does. Returns its digest, or the reason why it is lost. */
 export async function loadDigest(directory: string): Promise<string> {
-  const found = await readBackend(directory, owner, new LoadThreads(new Scheduler()));
+  const found = await readBackend(directory, owner, new Scheduler());
   if (found.type === 'lost') return found.reason;
   await found.backend.close();
   return found.machine.digest();

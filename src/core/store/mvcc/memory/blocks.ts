@@ -54,16 +54,10 @@ export class Blocks {
   #openNumber = -1;
   #allocatedBytes = 0;
   readonly #scratch = new BufferView(Buffer.alloc(wordCopyBytesMax));
-  readonly #firstBlockBytes: number;
   /** Total bytes of blocks and large values released so far. V8 frees them once no reader holds them. */
   releasedBytes = 0;
   /** A block is sparse once its freed bytes exceed its used bytes by more than this. Tests lower it. */
   slackBytes = blockBytesMin / 2;
-
-  /** New blocks grow with the store, from `firstBlockBytes` to `blockBytesMax`. */
-  constructor(firstBlockBytes = blockBytesMin) {
-    this.#firstBlockBytes = firstBlockBytes;
-  }
 
   /** Memory of all blocks, without large values. */
   get allocatedBytes(): number {
@@ -109,8 +103,8 @@ export class Blocks {
     return makeAddress(blockNumber, writeRecord(this.#blocks[blockNumber] as Block, UNKNOWN_SLOT, record));
   }
 
-  /** Registers a block, which may already contain versions, and returns its number. */
-  adopt(block: Block): number {
+  /** Returns the block's number. */
+  #register(block: Block): number {
     const blockNumber = this.#freeNumbers.pop() ?? this.#blocks.length;
     assert(blockNumber < blocksMax, 'S5: a member must hold at most 32 GiB of keys and small values');
     this.#blocks[blockNumber] = block;
@@ -195,11 +189,11 @@ export class Blocks {
     const open = this.#openNumber < 0 ? undefined : this.#blocks[this.#openNumber];
     if (open !== undefined && open.end + words <= open.words.length) return this.#openNumber;
     const powerOfTwo = 2 ** Math.floor(Math.log2(this.#allocatedBytes + 1));
-    const blockBytes = Math.min(blockBytesMax, Math.max(this.#firstBlockBytes, powerOfTwo));
+    const blockBytes = Math.min(blockBytesMax, Math.max(blockBytesMin, powerOfTwo));
     // A large version gets its own block, so that the open block is not closed while mostly empty.
     const isDedicated = words * 4 > blockBytes / 4;
     const block = new Block(allocBlockMemory(isDedicated ? (FIRST_WORD + words) * 4 : blockBytes));
-    const blockNumber = this.adopt(block);
+    const blockNumber = this.#register(block);
     if (!isDedicated) this.#openNumber = blockNumber;
     return blockNumber;
   }
