@@ -9,8 +9,11 @@ import { goPrograms } from '../compat/go-module.ts';
 import type { Sample } from './compare/figures.ts';
 
 export interface TimedLoad {
-  readonly kind: 'handOff' | 'sessions';
+  readonly kind: 'handOff' | 'sessions' | 'renewals';
   readonly clients: number;
+  /** Only `renewals` takes these. The leases are divided among the clients. */
+  readonly leases?: number;
+  readonly ttlSeconds?: number;
   readonly warmSeconds: number;
   readonly seconds: number;
   /** The processes whose CPU time is counted. */

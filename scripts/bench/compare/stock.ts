@@ -41,11 +41,14 @@ const workloads: Readonly<Record<string, Workload>> = {
   'put, 1 client, first 300': { ...toolWorkload(singlePut, 300), rounds: 1 },
   'put, 1 client, next 4,000': { ...toolWorkload(singlePut, 4_000), rounds: 1 },
   'put, 1 client, warm': toolWorkload(singlePut, 2_000),
+  'put, 10 clients': toolWorkload(`${put} --conns=10 --clients=10`, 8_000),
   'put, 1,000 clients': toolWorkload(`${put} --conns=100 --clients=1000`, 30_000),
   'linearizable read, 1 client': toolWorkload(`${read} --conns=1 --clients=1`, 3_000),
   'linearizable read, 1,000 clients': toolWorkload(`${read} --conns=100 --clients=1000`, 40_000),
   'contended lock, 20 clients': toolWorkload('stm --stm-locker=lock-client --keys=100 --conns=10 --clients=20', 600),
   'lock hand-off': { measure: measureHandOff, compareBy: 'latency' },
+  'renewal, 500 clients': renewalWorkload(500, 1),
+  'renewal, 16 clients of 64 leases': renewalWorkload(16, 64),
   '3,000 sessions': { measure: measureSessions, compareBy: 'cpu', rounds: 1 },
   'put of 64 KiB, 20 clients': toolWorkload(
     'put --key-size=8 --key-space-size=100 --val-size=65536 --conns=10 --clients=20',
@@ -76,6 +79,11 @@ async function measureSessions(cluster: Cluster): Promise<Sample> {
   // Expiring these leases must not disturb the measurement of the other server.
   await sleep(sessionExpiryMs);
   return sample;
+}
+
+function renewalWorkload(clients: number, leasesEach: number): Workload {
+  const load = { clients, leases: clients * leasesEach, ttlSeconds: 60, warmSeconds: 0.5, seconds: 2 };
+  return { measure: (cluster) => runGoClient(cluster, { kind: 'renewals', ...load }) };
 }
 
 async function runGoClient(cluster: Cluster, load: Omit<TimedLoad, 'pids'>): Promise<Sample> {

@@ -31,7 +31,7 @@ func connect(spec loadSpec, m *meter) connections {
 		must(err)
 		shared.TLS, shared.Username, shared.Password = tls, c.User, c.Password
 	}
-	if spec.Kind == "sessions" {
+	if spec.Kind == "sessions" || spec.Kind == "renewals" {
 		shared.DialOptions = []grpc.DialOption{grpc.WithChainStreamInterceptor(m.timeStream)}
 	}
 	all := make(connections, spec.Connections)

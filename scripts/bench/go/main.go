@@ -33,6 +33,9 @@ func main() {
 	case "sessions":
 		holdSessions(spec, m, all)
 		result = m.result()
+	case "renewals":
+		renewRepeatedly(spec, m, all)
+		result = m.result()
 	case "handOff":
 		handOffLock(spec, m, all)
 		result = m.result()
