@@ -192,26 +192,47 @@ export class Node {
 
   /** Runs one turn. `monoMs` is the host's monotonic clock, which may stop but never goes back. */
   turn(monoMs: number): void {
-    const { busy } = this.#applier;
     const nowMs = this.#clock.advance(monoMs, this.#machine.scalars.get('frozenMs'));
     this.#isTurnRequested = false;
     this.leaseHistory.monoMs = monoMs;
     if (this.#decoder.hasPending) this.#handleDecoded(this.#decoder.decode());
-    for (const input of busy ? this.queue.takeStateless() : this.queue.take()) this.#handleInput(input, nowMs);
+    if (this.#applier.busy) this.#turnDuringLongCommand(nowMs);
+    else this.#turnBetweenEntries(nowMs);
+  }
+
+  /** A turn that begins with no entry partly applied, and therefore serves every request. */
+  #turnBetweenEntries(nowMs: ActiveTime): void {
+    this.#handleInputs(this.queue.take(), nowMs);
+    this.#submit(nowMs);
+    const ready = this.raft.takeReady();
+    if (ready !== undefined) this.#processReady(ready, nowMs);
+    this.#applier.run(this.#ports);
+    this.#respondToLeaseQueries(nowMs);
+    this.#finishTurn(ready !== undefined && ready.committed.length > 0, nowMs);
+  }
+
+  /**
+   * A turn that continues a partly applied entry. It serves Raft and lease queries, and proposes only the clears that
+   * renewals wait for. Requests that need the state stay queued, and Raft keeps further committed entries (L19).
+   */
+  #turnDuringLongCommand(nowMs: ActiveTime): void {
+    this.#handleInputs(this.queue.takeStateless(), nowMs);
+    this.#leaderTasks.primary.findDueLeases(this.#clock.dueMs);
+    this.#proposer.submitForRenewals(this.#leaderTasks, nowMs);
+    const ready = this.raft.takeReady(false);
+    if (ready !== undefined) this.#processReady(ready, nowMs);
+    this.#applier.run(this.#ports);
+    this.#respondToLeaseQueries(nowMs);
+    this.#finishTurn(true, nowMs);
+  }
+
+  /** Handles the inputs and any change of leader, and requests one round for the new reads and lease queries. */
+  #handleInputs(inputs: readonly Input[], nowMs: ActiveTime): void {
+    for (const input of inputs) this.#handleInput(input, nowMs);
     this.corruptionChecker.handleInvalidMessages(nowMs);
     this.#syncLeadership(nowMs);
     this.#leaderTasks.continuePromotion();
     this.#clients.requestRound(this.raft, this.#leaderTasks, nowMs);
-    if (busy) this.#leaderTasks.primary.findDueLeases(this.#clock.dueMs);
-    if (busy) this.#proposer.submitForRenewals(this.#leaderTasks, nowMs);
-    else this.#submit(nowMs);
-    const ready = this.raft.takeReady(!busy);
-    if (ready !== undefined) this.#processReady(ready, nowMs);
-    this.#applier.run(this.#ports);
-    this.#respondToLeaseQueries(nowMs);
-    const didApply = busy || (ready !== undefined && ready.committed.length > 0);
-    if (this.#applier.busy) this.#wake();
-    else this.#finishTurn(didApply, nowMs);
   }
 
   /** Queues a client's command, unless this member rejects all requests. */
@@ -287,8 +308,12 @@ export class Node {
     yield* this.watchHub.advanceInSteps();
   }
 
-  /** Ends a turn that left no entry partly applied: completes reads, flushes the backend and schedules the next. */
+  /** Schedules the next turn. Unless an entry is left partly applied, first completes reads and flushes the backend. */
   #finishTurn(didApply: boolean, nowMs: ActiveTime): void {
+    if (this.#applier.busy) {
+      this.#wake();
+      return;
+    }
     this.#clients.onApplied(this.#machine, this.#backendWriter.backendIndex);
     this.#proposer.finishTurn(nowMs);
     if (!this.#installer.installing) this.#backendWriter.flush(this.#machine, nowMs, this.space.local.isDiskLow);

@@ -20,8 +20,8 @@ const heldClock = [
   ),
   edit(
     'src/core/node/node.ts',
-    '    const { busy } = this.#applier;\n',
-    '    const { busy } = this.#applier;\n    this.#clock.isHeld = busy;\n',
+    '    const nowMs = this.#clock.advance(',
+    '    this.#clock.isHeld = this.#applier.busy;\n    const nowMs = this.#clock.advance(',
   ),
 ];
 
