@@ -97,7 +97,7 @@ test.each([1, 5])('a repair keeps data format %i, and removes the damaged genera
 test('corrupt memory is neither written nor saved, and the old files stay', async () => {
   const member = await openMember();
   await member.damage();
-  const [{ bytes }] = member.machine.lessor.keys.blocks.all();
+  const [{ bytes }] = member.machine.keyTable.blocks.all();
   bytes[bytes.indexOf('value')] ^= 1;
   await expect(member.repair.run()).rejects.toThrow(/^memory: .*digest/);
   await expect(member.repair.openSnapshotFile()).rejects.toThrow(/^memory: .*digest/);

@@ -38,7 +38,7 @@ import { runToCompletion, type Steps } from '../../base/steps.ts';
 import type { BackendOp } from '../store/backend.ts';
 import type { LeaseId } from '../store/commands/command.ts';
 import type { LeaseAttachments } from '../store/leases.ts';
-import { KeyTable } from '../store/mvcc/memory/key-table.ts';
+import type { KeyTable } from '../store/mvcc/memory/key-table.ts';
 import type { KeySlot, KeyVersion } from '../store/mvcc/memory/key-version.ts';
 import { leaseQuotaBytes } from '../store/quota.ts';
 import { readUint64 } from '../store/records/fields.ts';
@@ -63,7 +63,6 @@ export class Lessor implements LeaseAttachments {
   readonly #grantedMs = new Float64Column();
   /** The remaining TTL at the last checkpoint, or 0 without one. */
   readonly #remainingMs = new Float64Column();
-  readonly keys: KeyTable;
   readonly #attached: AttachedKeys;
   /** Incremented whenever a lease is granted or revoked, or a key is attached or detached. */
   changeCount = 0;
@@ -77,12 +76,11 @@ export class Lessor implements LeaseAttachments {
   readonly #scratch = Buffer.alloc(leaseLayout.size);
 
   /**
-   * `seed` randomizes the id hash table and may differ between members. It must be secret from clients, which could
-   * otherwise choose colliding ids.
+   * `keys` holds the keys that can be attached. `seed` randomizes the id hash table and may differ between members. It
+   * must be secret from clients, which could otherwise choose colliding ids.
    */
-  constructor(seed?: number, keys = new KeyTable()) {
+  constructor(keys: KeyTable, seed?: number) {
     this.#ids = new IdTable(seed);
-    this.keys = keys;
     this.#attached = new AttachedKeys(keys);
   }
 

@@ -29,7 +29,7 @@ export class StateLoader {
   /** `seed` is passed to `StateMachine`, and `runSize` to `LoadedVersions`. */
   constructor(seed?: number, runSize?: number) {
     this.#machine = new StateMachine(seed);
-    this.#versions = new LoadedVersions(this.#machine.lessor.keys.blocks, runSize);
+    this.#versions = new LoadedVersions(this.#machine.keyTable.blocks, runSize);
   }
 
   /** Valid once the first record has been added. */

@@ -33,6 +33,7 @@ import type { Compaction } from '../store/mvcc/compaction.ts';
 import { hashKv, type KvHash } from '../store/mvcc/hash-kv.ts';
 import type { History } from '../store/mvcc/history.ts';
 import { KvStore, type Rejection } from '../store/mvcc/kv-store.ts';
+import { KeyTable } from '../store/mvcc/memory/key-table.ts';
 import type { KeyVersion } from '../store/mvcc/memory/key-version.ts';
 import { MemoryCheck } from '../store/mvcc/memory-check.ts';
 import { OpenRead } from '../store/mvcc/open-read.ts';
@@ -59,6 +60,8 @@ export type { LeaseObserver } from '../lessor/apply.ts';
 const metaRecordBytes = 64;
 
 export class StateMachine {
+  /** The memory of all keys and their versions, which the key store and the lessor share. */
+  readonly keyTable = new KeyTable();
   readonly lessor: Lessor;
   readonly alarms = new Alarms();
   readonly users = new AuthStore();
@@ -82,8 +85,8 @@ export class StateMachine {
 
   /** Creates an empty state. `seed` is a secret uint32 for the hash tables, and is not replicated. */
   constructor(seed?: number) {
-    this.lessor = new Lessor(seed);
-    this.#kv = new KvStore(this.#revisions, this.lessor, this.scalars, seed);
+    this.lessor = new Lessor(this.keyTable, seed);
+    this.#kv = new KvStore(this.keyTable, this.#revisions, this.lessor, this.scalars, seed);
     this.authorizer = new Authorizer(this.users, this.lessor);
     const { lessor, memberAttributes: members, alarms, users, authorizer, scalars } = this;
     this.#parts = { lessor, kv: this.#kv, members, alarms, users, authorizer, scalars, openReads: this.#openReads };
@@ -201,7 +204,7 @@ export class StateMachine {
   set stepSize(size: number) {
     this.#kv.keysPerStep = size;
     this.#kv.changesPerStep = size;
-    this.lessor.keys.blocks.slackBytes = size;
+    this.keyTable.blocks.slackBytes = size;
   }
 
   /** The newest version of each live key, in key order. Used by snapshot restore. */
@@ -261,7 +264,7 @@ export class StateMachine {
   snapshot(): StateSnapshot {
     assert(this.isBetweenEntries, 'D3: a snapshot must hold whole entries');
     const others = this.#smallStores.flatMap((store) => store.allRecords()).map(sealRecord);
-    return new StateSnapshot(this.#metaRecord(), this.lessor.snapshot(), this.lessor.keys.blocks, others);
+    return new StateSnapshot(this.#metaRecord(), this.lessor.snapshot(), this.keyTable.blocks, others);
   }
 
   #metaRecord(): BackendRecord {

@@ -1,12 +1,9 @@
 /** What the key store needs from the lease table, which `lessor/` implements on top of it. */
 import type { LeaseId } from './commands/command.ts';
 import type { RejectionReason } from './commands/outcome.ts';
-import type { KeyTable } from './mvcc/memory/key-table.ts';
 import type { KeySlot } from './mvcc/memory/key-version.ts';
 
 export interface LeaseAttachments {
-  /** The keys that `attach` and `detach` refer to. */
-  readonly keys: KeyTable;
   /** Returns `NO_SLOT` if there is no such lease. */
   slotOf(id: LeaseId): number;
   attach(key: KeySlot, leaseSlot: number): void;

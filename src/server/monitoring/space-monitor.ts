@@ -53,7 +53,7 @@ export class SpaceMonitor {
       // The WAL and the backend together write a request up to four times, so the space kept free must fit four of the
       // largest.
       const space = { freeBytes, totalBytes, reserveBytes: Math.max(reserveBytes, 4 * config.requestBytesMax) };
-      const memoryLow = this.#memory.check(this.#clock(), node.machine.lessor.keys);
+      const memoryLow = this.#memory.check(this.#clock(), node.machine.keyTable);
       const memorySpareBytes = this.#memory.availableBytes - this.#memory.reserveBytes;
       node.enqueue({ type: 'diskSpace', ...space, memoryLow, memorySpareBytes });
       this.#report(freeBytes);

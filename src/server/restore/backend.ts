@@ -9,6 +9,7 @@
 import { Lessor } from '../../core/lessor/lessor.ts';
 import type { BackendOps } from '../../core/store/backend.ts';
 import { createBumpMarker, markerPrefix } from '../../core/store/mvcc/bump.ts';
+import { KeyTable } from '../../core/store/mvcc/memory/key-table.ts';
 import type { KeyVersion } from '../../core/store/mvcc/memory/key-version.ts';
 import { createDetachedVersion } from '../../core/store/mvcc/memory/version-writer.ts';
 import { FIRST_REVISION } from '../../core/store/mvcc/revision.ts';
@@ -57,7 +58,7 @@ export async function buildRestoredBackend(
   write: BatchWriter,
   onProgress: (keys: number) => void,
 ): Promise<RestoredState> {
-  const lessor = new Lessor();
+  const lessor = new Lessor(new KeyTable());
   const records = new WriteQueue();
   const markerKeys = new Set<string>();
   let [keys, sizeBytes] = [0, 0];

@@ -33,7 +33,7 @@ test('a snapshot is unaffected by writes, compactions and moved versions while i
     expect(hex(read)).toEqual(expected);
     expect(hex(recordsOf(snapshot))).toEqual(expected);
     snapshot.close();
-    releasedBytes += machine.lessor.keys.blocks.releasedBytes;
+    releasedBytes += machine.keyTable.blocks.releasedBytes;
     if (round % 7 === 0) machine = loadState(backend.records());
   }
   expect(releasedBytes).toBeGreaterThan(0);
@@ -49,14 +49,14 @@ test('versions from many blocks are merged in revision order', () => {
     driver.do({ type: 'compact', revision: machine.revision - 50 });
     driver.do({ type: 'sweep', revision: machine.revision, sub: 0 });
   }
-  expect(machine.lessor.keys.blocks.releasedBytes).toBeGreaterThan(500_000);
+  expect(machine.keyTable.blocks.releasedBytes).toBeGreaterThan(500_000);
   expect(loadState(recordsOf(machine.snapshot())).digest()).toBe(machine.digest());
 });
 
 test('a flipped bit in memory fails verification', () => {
   const machine = new StateMachine();
   new MachineDriver(machine).do(put('key', 'value'));
-  const [{ bytes }] = machine.lessor.keys.blocks.all();
+  const [{ bytes }] = machine.keyTable.blocks.all();
   bytes[bytes.indexOf('value')] ^= 1;
   expect(verifyRecords(recordsOf(machine.snapshot()))).toBeInstanceOf(BackendCorruption);
 });

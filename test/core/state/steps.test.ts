@@ -230,7 +230,7 @@ test('each join or leave costs one binary search, even if thousands join in one 
     sortTarget: 'create',
   };
   machine.range(first);
-  const compare = vi.spyOn(machine.lessor.keys, 'compare');
+  const compare = vi.spyOn(machine.keyTable, 'compare');
   const count = 4_000;
   store.apply({ type: 'txn', compares: [], success: puts(100, count), failure: [] });
   for (let at = count; at > 0; at--) {

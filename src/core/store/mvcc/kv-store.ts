@@ -35,6 +35,7 @@ import { type DeleteCause, deleteCauses } from './delete-cause.ts';
 import { History } from './history.ts';
 import { type Interval, KeyIndex, type Page, requestInterval } from './key-index.ts';
 import { wordsAt } from './memory/block.ts';
+import type { KeyTable } from './memory/key-table.ts';
 import type { KeySlot, KeyVersion, VersionContent } from './memory/key-version.ts';
 import { newVersionList } from './memory/version-list.ts';
 import type { MemoryCheck } from './memory-check.ts';
@@ -76,10 +77,10 @@ export class KvStore {
   #versionCount = 0;
   #liveBytes = 0;
 
-  constructor(revisions: Revisions, lessor: LeaseAttachments, scalars: Scalars, seed?: number) {
+  constructor(keys: KeyTable, revisions: Revisions, lessor: LeaseAttachments, scalars: Scalars, seed?: number) {
     this.revisions = revisions;
-    this.index = new KeyIndex(lessor.keys, seed);
-    this.history = new History(lessor.keys, revisions);
+    this.index = new KeyIndex(keys, seed);
+    this.history = new History(keys, revisions);
     this.compaction = new Compaction(this);
     this.#lessor = lessor;
     this.#scalars = scalars;

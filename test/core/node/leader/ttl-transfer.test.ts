@@ -3,6 +3,7 @@ import { expect, test } from 'vitest';
 import { emptyBytes } from '../../../../src/base/bytes.ts';
 import { Lessor } from '../../../../src/core/lessor/lessor.ts';
 import { decodeTtls, encodeTtls } from '../../../../src/core/node/leader/ttl-transfer.ts';
+import { KeyTable } from '../../../../src/core/store/mvcc/memory/key-table.ts';
 import { grant as grantLease, renewal, startWithLeader } from '../../../sim/scenarios/steps.ts';
 import { commandEntry, NodeHarness } from '../harness.ts';
 
@@ -80,7 +81,7 @@ test.each([
   [50_000, [1_000_000]],
   [50_001, [1_000_000, 20]],
 ])('the TTLs of %i leases are encoded in chunks of at most 1 MB, and decoded unchanged', (count, sizes) => {
-  const lessor = new Lessor();
+  const lessor = new Lessor(new KeyTable());
   const ttls = Array.from({ length: count }, (_, i) => {
     const slot = lessor.grant(BigInt(i + 1), 60_000);
     return { slot, stamp: lessor.stampAt(slot), remainingMs: i + 1 };

@@ -65,7 +65,7 @@ describe('a loaded state', () => {
   const observe = (machine: StateMachine): unknown[] => [
     [machine.digest(), machine.sizeBytes, machine.keyCount],
     // The space reserved for tombstones.
-    machine.lessor.keys.blocks.availableBytes - machine.lessor.keys.availableBytes,
+    machine.keyTable.blocks.availableBytes - machine.keyTable.availableBytes,
     [...machine.liveVersions()].map(({ key, modRevision, lease }) => `${key} ${modRevision} ${lease}`).join(),
     Array.from({ length: 12_000 }, (_, n) => machine.valueBytes(bytes(keyOf(n)))).join(),
     [5n, -6n].map((id) => Buffer.concat(machine.lessor.keysOf(id)).toString()),
@@ -123,7 +123,7 @@ describe('a loaded state', () => {
   it('needs less than 13 bytes of temporary memory per version', () => {
     const driver = new MachineDriver(new StateMachine());
     for (let i = 0; i < 20_000; i++) driver.do(put(i.toString(36), ''));
-    expect(loadInShortSteps(driver.machine, 1_024).lessor.keys.blocks.releasedBytes).toBeLessThan(13 * 20_000);
+    expect(loadInShortSteps(driver.machine, 1_024).keyTable.blocks.releasedBytes).toBeLessThan(13 * 20_000);
   });
 
   it.each([2 ** 20, 700])('equals the original, also after further writes, with runs of %s', (run) => {

@@ -18,7 +18,7 @@ function populate(rounds: number, size: (round: number, key: number) => number) 
       apply({ type: 'sweep', ...to });
     }
   };
-  const { blocks } = machine.lessor.keys;
+  const { blocks } = machine.keyTable;
   let max = 0;
   for (let round = 0; round < rounds; round++) {
     for (let key = 0; key < keys; key++) apply(put(`k${key}`, String(round % 10).repeat(size(round, key))));
@@ -56,8 +56,8 @@ test('large values move with their versions and stay valid for readers', () => {
 
 test('a small version between huge keys does not keep a huge block alive', () => {
   const machine = new StateMachine();
-  const { blocks } = machine.lessor.keys;
-  const slot = (): number => machine.lessor.keys.newSlot();
+  const { blocks } = machine.keyTable;
+  const slot = (): number => machine.keyTable.newSlot();
   const content = { modRevision: 2, sub: 0, createRevision: 2, version: 1, value: new Uint8Array(0), lease: 0n };
   const addresses = Array.from({ length: 40 }, (_, i) =>
     blocks.add(slot(), { ...content, key: new Uint8Array(i % 2 === 0 ? 10 : 1_040_000) }),
@@ -77,7 +77,7 @@ test.each([
   { tags: ['slow'] },
   (_, count, length) => {
     const { machine, blocks, apply, compact } = populate(1, () => 20_000);
-    const reservedBytes = (): number => blocks.availableBytes - machine.lessor.keys.availableBytes;
+    const reservedBytes = (): number => blocks.availableBytes - machine.keyTable.availableBytes;
     const before = reservedBytes();
     for (let at = 0; at < count; at++) apply(put(`p/${at}`.padEnd(length), ''));
     const [reserved, available] = [reservedBytes() - before, blocks.availableBytes];
