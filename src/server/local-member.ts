@@ -6,7 +6,6 @@ import { findNextToExpire } from '../core/lessor/primary/next-to-expire.ts';
 import type { Problem } from '../core/node/health/health.ts';
 import type { LeaseHistory } from '../core/node/lease-history.ts';
 import type { Node } from '../core/node/node.ts';
-import { LeaseQueryBatch } from '../core/node/requests/lease-query.ts';
 import type {
   BarrierResponse,
   ClientLeaseResponse,
@@ -226,10 +225,8 @@ export class LocalMember implements Member {
     }
   }
 
-  leaseQueries(context: RequestContext): LeaseQueryBatch {
-    const leaseQueries = new LeaseQueryBatch(this.#timeoutMs(context));
-    this.#node.enqueue(leaseQueries);
-    return leaseQueries;
+  renew(id: LeaseId, context: RequestContext, reply: (response: ClientLeaseResponse) => void): void {
+    this.#node.enqueue({ type: 'leaseQuery', kind: 'keepAlive', id, timeoutMs: this.#timeoutMs(context), reply });
   }
 
   timeToLive(id: LeaseId, context: RequestContext): Promise<ClientLeaseResponse> {

@@ -8,34 +8,6 @@
 
 import type { Input } from '../core/node/input.ts';
 import { Node } from '../core/node/node.ts';
-import { ClientLeaseQuery, LeaseQueryBatch } from '../core/node/requests/lease-query.ts';
-import type { ClientLeaseResponse } from '../core/node/requests/response.ts';
-
-/** Wraps a batch of lease queries, such as renewals, to report each response. */
-class ObservedQueries extends LeaseQueryBatch {
-  readonly #inner: LeaseQueryBatch;
-  readonly #onResponse: () => void;
-
-  constructor(inner: LeaseQueryBatch, onResponse: () => void) {
-    super(inner.timeoutMs);
-    this.#inner = inner;
-    this.#onResponse = onResponse;
-  }
-
-  override get count(): number {
-    return this.#inner.count;
-  }
-
-  override take(): readonly ClientLeaseQuery[] {
-    return this.#inner.take().map((query) => {
-      const forward = (_wrapper: ClientLeaseQuery, response: ClientLeaseResponse): void => {
-        this.#onResponse();
-        query.source.onResponse(query, response);
-      };
-      return new ClientLeaseQuery(query.kind, query.id, { onResponse: forward });
-    });
-  }
-}
 
 export class ObservedNode extends Node {
   readonly #onResponse: () => void;
@@ -46,8 +18,7 @@ export class ObservedNode extends Node {
   }
 
   override enqueue(input: Input): void {
-    if (input.type === 'leaseQueries') super.enqueue(new ObservedQueries(input, this.#onResponse));
-    else super.enqueue('reply' in input ? this.#wrapReply(input) : input);
+    super.enqueue('reply' in input ? this.#wrapReply(input) : input);
   }
 
   #wrapReply(input: Input & { readonly reply: unknown }): Input {

@@ -48,7 +48,7 @@ const workloads: Readonly<Record<string, Workload>> = {
   'contended lock, 20 clients': toolWorkload('stm --stm-locker=lock-client --keys=100 --conns=10 --clients=20', 600),
   'lock hand-off': { measure: measureHandOff, compareBy: 'latency' },
   'renewal, 500 clients': renewalWorkload(500, 1),
-  'renewal, 16 clients of 64 leases': renewalWorkload(16, 64),
+  'renewal, 12 clients of 2,000 leases': renewalWorkload(12, 2_000),
   '3,000 sessions': { measure: measureSessions, compareBy: 'cpu', rounds: 1 },
   'put of 64 KiB, 20 clients': toolWorkload(
     'put --key-size=8 --key-space-size=100 --val-size=65536 --conns=10 --clients=20',

@@ -44,7 +44,7 @@ export class InputQueue {
     this.#largeBytes += largeWriteBytes(input);
   }
 
-  /** Takes the inputs for one turn: at least one, and more up to the work limit. Each query in a batch counts. */
+  /** Takes the inputs for one turn: at least one, and more up to the work limit. */
   take(): readonly Input[] {
     // Draining the backlog of a long command can take seconds, during which heartbeats must continue.
     return this.#scanned > 0
@@ -99,7 +99,6 @@ function largeWriteBytes(input: Input): number {
  * queue, which has no size limit. `LargeWriteThrottle` holds them back before they are queued.
  */
 function estimateWork(input: Input): number {
-  if (input.type === 'leaseQueries') return input.count;
   if (input.type === 'barrier' || input.type === 'localBarrier') return commandWork;
   if (input.type === 'message' && input.message.type === 'forwardCommands') {
     return commandWork * input.message.commands.length;
@@ -113,7 +112,7 @@ function estimateWork(input: Input): number {
 
 function isLeaseInput(input: Input): boolean {
   const { type } = input.type === 'message' ? input.message : input;
-  return type === 'leaseQueries' || type === 'leaseQuery' || type === 'forwardQueries' || type === 'forwardReplies';
+  return type === 'leaseQuery' || type === 'forwardQueries' || type === 'forwardReplies';
 }
 
 /** Whether the input can be handled without touching the state machine. */

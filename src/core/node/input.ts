@@ -7,7 +7,6 @@ import type { RecordStream } from '../store/backend.ts';
 import type { Caller } from '../store/commands/caller.ts';
 import type { Command, LeaseId } from '../store/commands/command.ts';
 import type { PeerMessage } from './peer-message.ts';
-import type { LeaseQueryBatch } from './requests/lease-query.ts';
 import type { BarrierResponse, ClientLeaseResponse, ProposalResponse } from './requests/response.ts';
 
 export type Input =
@@ -35,6 +34,7 @@ export type Input =
       readonly timeoutMs: number;
       readonly reply: (response: BarrierResponse) => void;
     }
+  /** A renewal or a time-to-live query. */
   | {
       readonly type: 'leaseQuery';
       readonly kind: 'keepAlive' | 'timeToLive';
@@ -42,7 +42,6 @@ export type Input =
       readonly timeoutMs: number;
       readonly reply: (response: ClientLeaseResponse) => void;
     }
-  | LeaseQueryBatch
   /** The outstanding WAL write has been synced. */
   | { readonly type: 'persisted' }
   | { readonly type: 'backendWritten'; readonly appliedIndex: Index }

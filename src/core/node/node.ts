@@ -380,7 +380,6 @@ export class Node {
         break;
       case 'barrier':
       case 'leaseQuery':
-      case 'leaseQueries':
       case 'awaitCompaction':
         this.#clients.submit(input, nowMs);
         break;

@@ -30,7 +30,7 @@ export interface ForwardRejection extends Envelope {
 }
 
 /** A query that only the leader can answer: renew a lease, or return its remaining time. */
-export interface PeerQuery {
+export interface LeaseQuery {
   /** A sequence number, unique within one boot of the sender. */
   readonly seq: number;
   readonly kind: 'keepAlive' | 'timeToLive';
@@ -39,10 +39,10 @@ export interface PeerQuery {
 export interface ForwardQueries extends Envelope {
   readonly type: 'forwardQueries';
   readonly boot: number;
-  readonly queries: readonly PeerQuery[];
+  readonly queries: readonly LeaseQuery[];
 }
 
-/** The response to a `PeerQuery`. `unavailable` means that its receiver does not lead in that term, so retry it. */
+/** The response to a `LeaseQuery`. `unavailable` means that its receiver does not lead in that term, so retry it. */
 export type PeerResponse = { readonly seq: number } & (LeaseResponse | { readonly type: 'unavailable' });
 export interface ForwardReplies extends Envelope {
   readonly type: 'forwardReplies';

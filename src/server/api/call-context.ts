@@ -7,7 +7,7 @@ export type TaskOutcome = 'succeeded' | 'failed' | 'unused';
 
 export interface CallContext extends RpcContext {
   /** The place of a write or large read in its `FairQueue`. The method may release it early. */
-  ticket?: { release(outcome: TaskOutcome): void };
+  permit?: { release(outcome: TaskOutcome): void };
   /** The authenticated user, set by `guardAuth` when authentication is enabled. */
   caller?: Caller | undefined;
 }

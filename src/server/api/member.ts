@@ -8,7 +8,6 @@
 import type { Steps } from '../../base/steps.ts';
 import type { Problem } from '../../core/node/health/health.ts';
 import type { LeaseHistory } from '../../core/node/lease-history.ts';
-import type { LeaseQueryBatch } from '../../core/node/requests/lease-query.ts';
 import type { ClientLeaseResponse } from '../../core/node/requests/response.ts';
 import type { MemberId } from '../../core/raft/entry.ts';
 import type { StateMachine } from '../../core/state/state-machine.ts';
@@ -130,8 +129,8 @@ export interface Member {
    * `UnavailableError`, in which case the compaction has still taken effect.
    */
   waitForSweep(revision: number, ctx: RequestContext): Promise<void>;
-  /** Starts a batch of lease queries, whose replies arrive asynchronously. Start another once the node has taken it. */
-  leaseQueries(ctx: RequestContext): LeaseQueryBatch;
+  /** Renews a lease. `reply` is called once, inside the Raft loop, and may only store the response. */
+  renew(id: LeaseId, ctx: RequestContext, reply: (response: ClientLeaseResponse) => void): void;
   /** Queries the leader for a lease's TTL. Never rejects: a failure is an `unavailable` reply. */
   timeToLive(id: LeaseId, ctx: RequestContext): Promise<ClientLeaseResponse>;
   /**

@@ -2,15 +2,14 @@ import { expect, test } from 'vitest';
 import { inputsPerTurnMax } from '../../../src/base/limits.ts';
 import type { Input } from '../../../src/core/node/input.ts';
 import { InputQueue } from '../../../src/core/node/input-queue.ts';
-import { ClientLeaseQuery, LeaseQueryBatch } from '../../../src/core/node/requests/lease-query.ts';
 import { put } from '../state/support/commands.ts';
 
 const tick: Input = { type: 'tick' };
 
-function leaseQueries(count: number): LeaseQueryBatch {
-  const batch = new LeaseQueryBatch(1_000);
-  for (let id = 0; id < count; id++) batch.add(new ClientLeaseQuery('keepAlive', BigInt(id), { onResponse: () => {} }));
-  return batch;
+function renewals(count: number): Input[] {
+  return Array.from({ length: count }, (_, id) => {
+    return { type: 'leaseQuery', kind: 'keepAlive', id: BigInt(id), timeoutMs: 1_000, reply: () => {} };
+  });
 }
 
 test('a turn takes inputs in order, up to its limit', () => {
@@ -24,14 +23,14 @@ test('a turn takes inputs in order, up to its limit', () => {
   expect(queue.length).toBe(0);
 });
 
-test('each query in a batch counts towards the limit, and an oversized batch fills a turn', () => {
+test('lease queries have their own limit in a turn', () => {
   const queue = new InputQueue(10);
-  const batches = [leaseQueries(9), leaseQueries(4), leaseQueries(30), leaseQueries(1)];
-  for (const batch of batches) queue.push(batch);
-  expect(queue.take()).toEqual(batches.slice(0, 2));
-  expect(queue.take()).toEqual([batches[2]]);
+  const inputs = renewals(21);
+  for (const input of inputs) queue.push(input);
+  expect(queue.take()).toEqual(inputs.slice(0, 10));
   queue.push(tick);
-  expect(queue.take()).toEqual([batches[3], tick]);
+  expect(queue.take()).toEqual([...inputs.slice(10, 20), tick]);
+  expect(queue.take()).toEqual(inputs.slice(20));
 });
 
 test('ticks overtake the requests that a long command has left, and no others', () => {
@@ -66,16 +65,16 @@ test('L19: renewals overtake queued writes, also during a long command', () => {
   for (let n = 0; n < 50; n++) {
     queue.push({ type: 'propose', command: put('a', 'v'), timeoutMs: 1_000, reply: () => {} });
   }
-  const batches = [leaseQueries(10), leaseQueries(11)];
-  for (const batch of batches) queue.push(batch);
-  expect(queue.takeStateless().map((input) => input === batches[0])).toEqual([true]);
-  expect(queue.take()).toContain(batches[1]);
+  const inputs = renewals(20);
+  for (const input of inputs) queue.push(input);
+  expect(queue.takeStateless()).toEqual(inputs.slice(0, 10));
+  expect(queue.take().slice(0, 10)).toEqual(inputs.slice(10));
 });
 
 test('V6: large puts of many connections leave no backlog before a renewal', () => {
   const queue = new InputQueue();
   const command = put('a', 'v'.repeat(60_000));
   for (let n = 0; n < 200; n++) queue.push({ type: 'propose', command, timeoutMs: 1_000, reply: () => {} });
-  queue.push(leaseQueries(1));
+  queue.push(renewals(1)[0]);
   expect(queue.take()).toHaveLength(201);
 });

@@ -56,7 +56,7 @@ export const promotedLate = [
   edit(
     leaderTasks,
     '  syncRole(): readonly QueryKey[] {\n',
-    '  syncRole(): readonly QueryKey[] {\n    if (this.leaderTerm !== undefined) this.#wonTerm = this.leaderTerm;\n    else if (this.#demotedTerm >= this.#wonTerm) return this.#inbox.splice(0).map((query) => query.key);\n    else this.#demotedTerm = this.#wonTerm;\n',
+    '  syncRole(): readonly QueryKey[] {\n    if (this.leaderTerm !== undefined) this.#wonTerm = this.leaderTerm;\n    else if (this.#demotedTerm >= this.#wonTerm) return this.#unticketed.splice(0).map((query) => query.key);\n    else this.#demotedTerm = this.#wonTerm;\n',
   ),
   edit(
     leaderTasks,

@@ -183,7 +183,7 @@ export const etcdMutants: readonly Mutant[] = [
       edit(
         'src/core/lessor/primary/query-queue.ts',
         '  /** Removes and returns every query that waits. */\n',
-        "  blockedRenewals(): LeaseQuery<Key>[] {\n    return [...this.#blocked.values()].flat().filter(({ kind }) => kind === 'keepAlive');\n  }\n\n  /** Removes and returns every query that waits. */\n",
+        "  blockedRenewals(): ReceivedQuery<Key>[] {\n    return [...this.#blocked.values()].flat().filter(({ kind }) => kind === 'keepAlive');\n  }\n\n  /** Removes and returns every query that waits. */\n",
       ),
     ],
     caughtBy: ['L1', 'L6', 'L2', 'R12'],

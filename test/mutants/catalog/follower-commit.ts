@@ -94,9 +94,7 @@ export const followerCommitMutants: readonly Mutant[] = [
   {
     id: 'FC12',
     what: 'a forwarded renewal ignores what followers may have committed',
-    edits: [
-      edit(leaderTasks, 'received.readIndex = readIndex;', 'received.readIndex = readIndex && this.#raft.commit;'),
-    ],
+    edits: [edit(leaderTasks, 'boot, query, readIndex)', 'boot, query, readIndex && this.#raft.commit)')],
     caughtBy: ['L2-mirror'],
     searches: ['scenario:leader-learns-last'],
   },

@@ -35,8 +35,8 @@ const noRecheckAfterClear = [
   ),
   edit(
     primary,
-    '  #mayRenew(leaderState: LeaderState, slot: number, { id, arrival = 0 }: LeaseQuery<Key>): boolean {\n',
-    '  #mayRenew(leaderState: LeaderState, slot: number, { id, arrival = 0 }: LeaseQuery<Key>): boolean {\n    if (this.#permitted.delete(slot)) return true;\n',
+    '  #mayRenew(leaderState: LeaderState, slot: number, { id, arrival = 0 }: ReceivedQuery<Key>): boolean {\n',
+    '  #mayRenew(leaderState: LeaderState, slot: number, { id, arrival = 0 }: ReceivedQuery<Key>): boolean {\n    if (this.#permitted.delete(slot)) return true;\n',
   ),
 ];
 

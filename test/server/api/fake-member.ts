@@ -6,7 +6,6 @@
 import type { Steps } from '../../../src/base/steps.ts';
 import { findNextToExpire } from '../../../src/core/lessor/primary/next-to-expire.ts';
 import { LeaseHistory } from '../../../src/core/node/lease-history.ts';
-import { LeaseQueryBatch } from '../../../src/core/node/requests/lease-query.ts';
 import type { ClientLeaseResponse, UnavailableReason } from '../../../src/core/node/requests/response.ts';
 import type { Entry } from '../../../src/core/raft/entry.ts';
 import { type LeaseObserver, StateMachine } from '../../../src/core/state/state-machine.ts';
@@ -162,14 +161,8 @@ export class FakeMember implements Member {
     this.apply({ type: 'sweep', revision: this.state.revision + 1, sub: 0 });
   }
 
-  leaseQueries(): LeaseQueryBatch {
-    const leaseQueries = new LeaseQueryBatch(5_000);
-    queueMicrotask(() => {
-      for (const query of leaseQueries.take()) {
-        this[query.kind](query.id).then((response) => query.source.onResponse(query, response));
-      }
-    });
-    return leaseQueries;
+  renew(id: LeaseId, _ctx: unknown, reply: (response: ClientLeaseResponse) => void): void {
+    queueMicrotask(() => this.keepAlive(id).then(reply));
   }
 
   async keepAlive(id: LeaseId): Promise<ClientLeaseResponse> {

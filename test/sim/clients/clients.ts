@@ -5,7 +5,6 @@
  */
 
 import type { Node } from '../../../src/core/node/node.ts';
-import { ClientLeaseQuery, LeaseQueryBatch } from '../../../src/core/node/requests/lease-query.ts';
 import type { ClientLeaseResponse, UnavailableReason } from '../../../src/core/node/requests/response.ts';
 import { isDenial } from '../../core/state/auth/auth-model.ts';
 import type { SimMember } from '../cluster/member.ts';
@@ -146,15 +145,7 @@ export class Clients {
           open,
           response.type === 'unavailable' ? response : { type: 'lease', revision, response },
         );
-      if (call.type === 'timeToLive') {
-        node.enqueue({ type: 'leaseQuery', kind: call.type, id: call.id, timeoutMs, reply: respond });
-      } else {
-        const leaseQueries = new LeaseQueryBatch(timeoutMs);
-        leaseQueries.add(
-          new ClientLeaseQuery(call.type, call.id, { onResponse: (_query, response) => respond(response) }),
-        );
-        node.enqueue(leaseQueries);
-      }
+      node.enqueue({ type: 'leaseQuery', kind: call.type, id: call.id, timeoutMs, reply: respond });
     }
   }
 

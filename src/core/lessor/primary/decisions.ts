@@ -79,7 +79,7 @@ export class PendingDecisions {
  * (L2). Expiry ignores them.
  */
 export class PendingRevokes {
-  /** For each revoke, oldest first: the `LeaseQuery.arrival` of the last query before it. */
+  /** For each revoke, oldest first: the `ReceivedQuery.arrival` of the last query before it. */
   readonly #arrivals = new Map<LeaseId, number[]>();
   #term: Term | undefined;
 

@@ -23,7 +23,7 @@ import { Expiry } from './expiry.ts';
 import type { LeaseTable } from './lease-table.ts';
 import { defaultPrimaryLimits, type PrimaryLimits } from './limits.ts';
 import { PendingWrites } from './pending-writes.ts';
-import { isCaughtUp, type LeaseQuery, QueryQueue } from './query-queue.ts';
+import { isCaughtUp, QueryQueue, type ReceivedQuery } from './query-queue.ts';
 import { type LogEnd, type RemainingTtl, RemainingTtls } from './remaining-ttls.ts';
 import { addMs, type DueTime, type LeaseTime, TIME_ZERO } from './time.ts';
 
@@ -294,7 +294,7 @@ export class Primary<Key> {
   // ── renewals and time-to-live queries ──
 
   /** Queues a time-to-live query. `takeResponses` returns the response once a quorum has confirmed the leader. */
-  timeToLive(query: LeaseQuery<Key>): void {
+  timeToLive(query: ReceivedQuery<Key>): void {
     this.#queries.push(query);
   }
 
@@ -302,7 +302,7 @@ export class Primary<Key> {
    * Queues a renewal. `takeResponses` acknowledges it once a quorum has confirmed the leader. The deadline is extended
    * immediately, which is always safe, so that the lease does not expire while the renewal waits.
    */
-  renew(query: LeaseQuery<Key>): void {
+  renew(query: ReceivedQuery<Key>): void {
     this.#queries.push(query);
     const leaderState = this.#leaderState;
     if (leaderState === undefined) return;
@@ -340,7 +340,7 @@ export class Primary<Key> {
    * (docs/internals/lease-protocol.md). A quorum has already confirmed the leader after the query was sent. Returns
    * undefined if the query must wait, in which case all conditions are checked again later.
    */
-  #tryRespond(leaderState: LeaderState, query: LeaseQuery<Key>, leaseMs: LeaseTime): LeaseResponse | undefined {
+  #tryRespond(leaderState: LeaderState, query: ReceivedQuery<Key>, leaseMs: LeaseTime): LeaseResponse | undefined {
     const { id, kind, receiptMs } = query;
     const slot = this.#table.slotOf(id);
     if (!isCaughtUp(query, this.#applied) && this.#needsReadIndex(query, slot)) {
@@ -375,7 +375,7 @@ export class Primary<Key> {
   }
 
   /** Whether the response may depend on unapplied entries other than those that `#mayRenew` waits for. */
-  #needsReadIndex({ kind, id }: LeaseQuery<Key>, slot: number): boolean {
+  #needsReadIndex({ kind, id }: ReceivedQuery<Key>, slot: number): boolean {
     if (kind === 'timeToLive' || slot === NO_SLOT || this.#queries.hasDeferredRenewal(id)) return true;
     if (!this.#table.isKeyBoundAt(slot)) return false;
     return this.#table.newestKeysOf(id, keysExaminedMax).every(({ key }) => this.#writes.mayWrite(key));
@@ -385,7 +385,7 @@ export class Primary<Key> {
    * Whether no pending command revokes or shortens the lease and no checkpoint is in force. Requests a clear if a
    * checkpoint is the obstacle.
    */
-  #mayRenew(leaderState: LeaderState, slot: number, { id, arrival = 0 }: LeaseQuery<Key>): boolean {
+  #mayRenew(leaderState: LeaderState, slot: number, { id, arrival = 0 }: ReceivedQuery<Key>): boolean {
     if (this.#revokes.precedes(id, arrival)) return false;
     if (leaderState.decisions.hasCommittedClear(slot)) return true;
     if (!leaderState.decisions.mayClearOrExpire(slot)) return false;

@@ -12,15 +12,16 @@ import type { Index } from '../../raft/entry.ts';
 import type { LeaseId } from '../../store/commands/command.ts';
 import type { LeaseTime } from './time.ts';
 
-export interface LeaseQuery<Key> {
+/** A query that has reached the leader. */
+export interface ReceivedQuery<Key> {
   /** Identifies the caller; opaque here. */
   readonly key: Key;
   readonly kind: 'keepAlive' | 'timeToLive';
   readonly id: LeaseId;
   /** Issued after the query arrived. It is never lower than that of an earlier query. */
-  readonly ticket: number;
-  /** The arrival time. */
-  readonly receiptMs: LeaseTime;
+  ticket: number;
+  /** When it reached the primary. A renewed TTL counts from this time. */
+  receiptMs: LeaseTime;
   /** The read index of its round, set by the queue. A query that arrives with one needs no round or ticket. */
   readIndex?: Index | undefined;
   /** Its position in the order of arrival, from 1, which the queue sets. */
@@ -30,7 +31,7 @@ export interface LeaseQuery<Key> {
 }
 
 /** Whether everything that was committed before the query was sent is applied. */
-export function isCaughtUp({ readIndex }: LeaseQuery<unknown>, applied: Index): boolean {
+export function isCaughtUp({ readIndex }: ReceivedQuery<unknown>, applied: Index): boolean {
   return readIndex !== undefined && readIndex <= applied;
 }
 
@@ -43,20 +44,20 @@ const deferredMax = 4 * waitingRequestsMax;
 /** The queries of one member while it leads. */
 export class QueryQueue<Key> {
   /** The queries that wait for a round, in ticket order. */
-  #unconfirmed: LeaseQuery<Key>[] = [];
+  #unconfirmed: ReceivedQuery<Key>[] = [];
   /** The confirmed queries, in order of confirmation. Those before `#start` have been taken. */
-  #queue: LeaseQuery<Key>[] = [];
+  #queue: ReceivedQuery<Key>[] = [];
   #start = 0;
-  #deferred: LeaseQuery<Key>[] = [];
+  #deferred: ReceivedQuery<Key>[] = [];
   /** The last renewal of each lease in `#deferred`. */
-  readonly #deferredRenewals = new Map<LeaseId, LeaseQuery<Key>>();
+  readonly #deferredRenewals = new Map<LeaseId, ReceivedQuery<Key>>();
   /** The leases with deferred renewals that were granted since the last `takeReady`. */
   readonly #granted = new Set<LeaseId>();
   #arrivals = 0;
   /** Blocked queries in order, by the lease's slot. */
-  readonly #blocked = new Map<number, LeaseQuery<Key>[]>();
+  readonly #blocked = new Map<number, ReceivedQuery<Key>[]>();
   /** Queries that were unblocked and must be examined again. */
-  #unblocked: LeaseQuery<Key>[] = [];
+  #unblocked: ReceivedQuery<Key>[] = [];
 
   /** The number of queries that wait for a round or for their read index. */
   get waiting(): number {
@@ -72,7 +73,7 @@ export class QueryQueue<Key> {
     return this.#blocked.size;
   }
 
-  push(query: LeaseQuery<Key>): void {
+  push(query: ReceivedQuery<Key>): void {
     query.arrival = ++this.#arrivals;
     if (query.readIndex !== undefined) this.#queue.push(query);
     else {
@@ -94,7 +95,7 @@ export class QueryQueue<Key> {
   }
 
   /** Takes the queries to examine: all unblocked ones, then a bounded number of deferred and newly confirmed ones. */
-  takeReady(applied: Index): LeaseQuery<Key>[] {
+  takeReady(applied: Index): ReceivedQuery<Key>[] {
     if (this.#granted.size > 0) this.#resumeGranted();
     const unblocked = this.#unblocked;
     if (unblocked.length === 0 && !this.hasReady(applied)) return [];
@@ -116,7 +117,7 @@ export class QueryQueue<Key> {
     this.#granted.clear();
   }
 
-  #takeDeferred(applied: Index): LeaseQuery<Key>[] {
+  #takeDeferred(applied: Index): ReceivedQuery<Key>[] {
     let count = 0;
     for (const query of this.#deferred) {
       if (count === inputsPerTurnMax || !isCaughtUp(query, applied)) break;
@@ -136,7 +137,7 @@ export class QueryQueue<Key> {
    * Holds a query until its read index is applied. Beyond the limit it is dropped, and its member resends it or lets it
    * time out (V6).
    */
-  defer(query: LeaseQuery<Key>): void {
+  defer(query: ReceivedQuery<Key>): void {
     if (this.#deferred.length >= deferredMax) return;
     query.hasWaited = true;
     this.#deferred.push(query);
@@ -158,7 +159,7 @@ export class QueryQueue<Key> {
     return this.#blocked.size > 0 && this.#blocked.has(slot);
   }
 
-  block(slot: number, query: LeaseQuery<Key>): void {
+  block(slot: number, query: ReceivedQuery<Key>): void {
     query.hasWaited = true;
     const queue = this.#blocked.get(slot);
     if (queue === undefined) this.#blocked.set(slot, [query]);
@@ -174,7 +175,7 @@ export class QueryQueue<Key> {
   }
 
   /** Removes and returns every query that waits. */
-  takeAll(): LeaseQuery<Key>[] {
+  takeAll(): ReceivedQuery<Key>[] {
     const all = [
       this.#unblocked,
       ...this.#blocked.values(),

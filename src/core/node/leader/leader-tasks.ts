@@ -14,15 +14,8 @@ import { isFrozen } from '../../lessor/freeze.ts';
 import type { LessorClock } from '../../lessor/primary/clock.ts';
 import { defaultPrimaryLimits, type PrimaryLimits } from '../../lessor/primary/limits.ts';
 import { type AddressedResponse, isPrimaryCommand, Primary } from '../../lessor/primary/primary.ts';
-import type { LeaseQuery } from '../../lessor/primary/query-queue.ts';
-import {
-  type ActiveTime,
-  addMs,
-  DISTANT_PAST,
-  type DueTime,
-  type LeaseTime,
-  TIME_ZERO,
-} from '../../lessor/primary/time.ts';
+import type { ReceivedQuery } from '../../lessor/primary/query-queue.ts';
+import { type ActiveTime, addMs, DISTANT_PAST, type DueTime, TIME_ZERO } from '../../lessor/primary/time.ts';
 import { decodeMembership } from '../../raft/confchange/membership.ts';
 import type { Entry, Index, MemberId, Term } from '../../raft/entry.ts';
 import type { Raft } from '../../raft/raft.ts';
@@ -31,7 +24,7 @@ import { type Caller, internalCaller } from '../../store/commands/caller.ts';
 import type { Command, LeaseId, Origin } from '../../store/commands/command.ts';
 import type { LeaseHistory } from '../lease-history.ts';
 import type { NodeOptions } from '../options.ts';
-import type { ForwardQueries, PeerQuery, PeerResponse, TtlTransfer } from '../peer-message.ts';
+import type { ForwardQueries, LeaseQuery, PeerResponse, TtlTransfer } from '../peer-message.ts';
 import type { Ports } from '../ports.ts';
 import type { HistoryLimit } from '../space/history-limit.ts';
 import { CommitDelay } from './commit-delay.ts';
@@ -40,33 +33,6 @@ import { decodeTtls, encodeTtls } from './ttl-transfer.ts';
 
 /** Identifies a query by its sender, which may be this member. */
 export type QueryKey = Origin;
-
-/** A received query; it is its own key, so that a renewal costs only one object. */
-class ReceivedQuery implements QueryKey, LeaseQuery<QueryKey> {
-  readonly member: MemberId;
-  readonly boot: number;
-  readonly seq: number;
-  readonly kind: 'keepAlive' | 'timeToLive';
-  readonly id: LeaseId;
-  /** When the query reached the primary. A renewed TTL counts from this time. */
-  receiptMs: LeaseTime;
-  ticket = 0;
-  readIndex: Index | undefined = undefined;
-  arrival = 0;
-
-  constructor(member: MemberId, boot: number, { seq, kind, id }: PeerQuery, receiptMs: LeaseTime) {
-    this.member = member;
-    this.boot = boot;
-    this.seq = seq;
-    this.kind = kind;
-    this.id = id;
-    this.receiptMs = receiptMs;
-  }
-
-  get key(): QueryKey {
-    return this;
-  }
-}
 
 type LeaseClock = Omit<LessorClock, 'advance'>;
 
@@ -95,8 +61,8 @@ export class LeaderTasks {
   readonly #commitDelay = new CommitDelay();
   #nextFormatCheckMs: ActiveTime = DISTANT_PAST;
   #nextFreezeCheckMs = Number.NEGATIVE_INFINITY;
-  /** Queries that have no round yet, because they arrived before promotion or since the last turn. */
-  #inbox: ReceivedQuery[] = [];
+  /** Queries that have no ticket yet, because they arrived before promotion or since the last turn. */
+  #unticketed: ReceivedQuery<QueryKey>[] = [];
   readonly #clock: LeaseClock;
   readonly #leaseHistory: LeaseHistory;
   /** The last index when TTLs were sent to a successor. No renewal is acknowledged until a later entry commits (L7). */
@@ -182,7 +148,7 @@ export class LeaderTasks {
    */
   syncRole(): readonly QueryKey[] {
     this.#leaseHistory.observe(this.#raft.leader, this.#clock);
-    const unticketed = this.leaderTerm === undefined ? this.#inbox.splice(0) : [];
+    const unticketed = this.leaderTerm === undefined ? this.#unticketed.splice(0).map(({ key }) => key) : [];
     if (this.primary.term === undefined || this.#isPrimary()) return unticketed;
     const waiting = this.primary.demote();
     this.#historyLimit.reset();
@@ -201,7 +167,7 @@ export class LeaderTasks {
     this.primary.promote(entry.term, { index: entry.index - 1, term: termBefore }, leaseMs, dueMs);
     this.#isPromoting = true;
     // Applying the entries of earlier terms may have taken longer than the TTL of a renewal that arrived in time (L12).
-    for (const query of this.#inbox) query.receiptMs = leaseMs;
+    for (const query of this.#unticketed) query.receiptMs = leaseMs;
     // A restarted follower has forgotten when it applied each lease checkpoint, and cannot deduct the elapsed time.
     // Repeat them all once.
     this.#rejoinCount = undefined;
@@ -237,8 +203,13 @@ export class LeaderTasks {
   }
 
   /** Receives a query for the primary, from our own clients. */
-  submitQuery(member: MemberId, boot: number, query: PeerQuery): void {
-    this.#inbox.push(new ReceivedQuery(member, boot, query, this.#clock.leaseMs));
+  submitQuery(member: MemberId, boot: number, query: LeaseQuery): void {
+    this.#unticketed.push(this.#receive(member, boot, query));
+  }
+
+  #receive(member: MemberId, boot: number, { seq, kind, id }: LeaseQuery, readIndex?: Index): ReceivedQuery<QueryKey> {
+    const receiptMs = this.#clock.leaseMs;
+    return { key: { member, boot, seq }, kind, id, receiptMs, ticket: 0, readIndex, arrival: 0, hasWaited: false };
   }
 
   /**
@@ -249,9 +220,8 @@ export class LeaderTasks {
     if (this.leaderTerm === term) {
       const readIndex = this.#isPrimary() ? this.#raft.readIndexWithoutRound(from) : undefined;
       for (const query of queries) {
-        const received = new ReceivedQuery(from, boot, query, this.#clock.leaseMs);
-        received.readIndex = readIndex;
-        if (readIndex === undefined) this.#inbox.push(received);
+        const received = this.#receive(from, boot, query, readIndex);
+        if (readIndex === undefined) this.#unticketed.push(received);
         else this.#passToPrimary(received);
       }
       return;
@@ -267,18 +237,18 @@ export class LeaderTasks {
 
   /** Whether this member is the primary and has queries without a round. */
   get needsTicket(): boolean {
-    return this.#inbox.length > 0 && this.#isPrimary();
+    return this.#unticketed.length > 0 && this.#isPrimary();
   }
 
   assignTicket(ticket: number): void {
-    for (const query of this.#inbox) {
+    for (const query of this.#unticketed) {
       query.ticket = ticket;
       this.#passToPrimary(query);
     }
-    this.#inbox = [];
+    this.#unticketed = [];
   }
 
-  #passToPrimary(query: ReceivedQuery): void {
+  #passToPrimary(query: ReceivedQuery<QueryKey>): void {
     if (query.kind === 'keepAlive') this.primary.renew(query);
     else this.primary.timeToLive(query);
   }

@@ -19,7 +19,7 @@ import { Proposals } from './proposals.ts';
 import { ReadBarriers } from './read-barriers.ts';
 import type { RejectReason } from './response.ts';
 
-type NonCommandInput = Extract<Input, { readonly type: 'barrier' | 'leaseQuery' | 'leaseQueries' | 'awaitCompaction' }>;
+type NonCommandInput = Extract<Input, { readonly type: 'barrier' | 'leaseQuery' | 'awaitCompaction' }>;
 
 export class ClientRequests {
   readonly proposals: Proposals;
@@ -46,9 +46,7 @@ export class ClientRequests {
 
   /** Queues or rejects a request other than a command. */
   submit(input: NonCommandInput, nowMs: ActiveTime): void {
-    if (input.type === 'leaseQueries') {
-      this.leaseQueries.submitBatch(input, this.#rejectReason, nowMs);
-    } else if (this.#rejectReason !== undefined) {
+    if (this.#rejectReason !== undefined) {
       input.reply({ type: 'unavailable', reason: this.#rejectReason });
     } else if (input.type === 'barrier') {
       this.reads.submit(input.timeoutMs, input.reply, nowMs);

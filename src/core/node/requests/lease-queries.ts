@@ -11,22 +11,33 @@ import type { LeaseResponse } from '../../lessor/primary/primary.ts';
 import { type ActiveTime, addMs } from '../../lessor/primary/time.ts';
 import type { Term } from '../../raft/entry.ts';
 import type { LeaseId } from '../../store/commands/command.ts';
-import type { PeerQuery, PeerResponse } from '../peer-message.ts';
-import { ClientLeaseQuery, type LeaseQueryBatch } from './lease-query.ts';
+import type { LeaseQuery, PeerResponse } from '../peer-message.ts';
 import type { ClientLeaseResponse, RejectReason } from './response.ts';
 
 /** Above this number of pending queries, a late response is more likely due to load than to loss. */
 const lightLoadQueriesMax = 256;
 
+/** A query on the member that its client called. */
+interface PendingQuery extends LeaseQuery {
+  readonly reply: (response: ClientLeaseResponse) => void;
+  /** When the request times out. This is not the lease's deadline. */
+  deadlineMs: ActiveTime;
+  /** The term of the leader that the query was sent to, or 0 if it is unsent. */
+  sentTerm: Term;
+  /** When the query was last queued or sent. The waits for a leader and for a response count from this time. */
+  sinceMs: ActiveTime;
+  isDone: boolean;
+}
+
 export class LeaseQueries {
   readonly #electionTimeoutMs: number;
-  readonly #pending = new AscendingMap<ClientLeaseQuery>();
-  #unsent: ClientLeaseQuery[] = [];
+  readonly #pending = new AscendingMap<PendingQuery>();
+  #unsent: PendingQuery[] = [];
   /**
    * Queries rejected by a member that is not the leader. They are retried at the next tick or leader change, because
    * immediate retries could loop forever.
    */
-  #rejected: ClientLeaseQuery[] = [];
+  #rejected: PendingQuery[] = [];
   #seq = 0;
 
   constructor(electionTimeoutMs: number) {
@@ -48,33 +59,18 @@ export class LeaseQueries {
     reply: (response: ClientLeaseResponse) => void,
     nowMs: ActiveTime,
   ): void {
-    const query = new ClientLeaseQuery(kind, id, { onResponse: (_query, response) => reply(response) });
-    this.#add(query, addMs(nowMs, timeoutMs), nowMs);
-  }
-
-  /** Queues a batch of queries, or fails them all if `rejectReason` is set. */
-  submitBatch(batch: LeaseQueryBatch, rejectReason: RejectReason | undefined, nowMs: ActiveTime): void {
-    const deadlineMs = addMs(nowMs, batch.timeoutMs);
-    for (const query of batch.take()) {
-      if (rejectReason !== undefined) query.source.onResponse(query, { type: 'unavailable', reason: rejectReason });
-      else this.#add(query, deadlineMs, nowMs);
-    }
-  }
-
-  #add(query: ClientLeaseQuery, deadlineMs: ActiveTime, nowMs: ActiveTime): void {
     if (this.#pending.size >= waitingRequestsMax) {
-      query.source.onResponse(query, { type: 'unavailable', reason: 'overloaded' });
+      reply({ type: 'unavailable', reason: 'overloaded' });
       return;
     }
-    query.seq = ++this.#seq;
-    query.deadlineMs = deadlineMs;
-    query.sinceMs = nowMs;
+    const deadlineMs = addMs(nowMs, timeoutMs);
+    const query = { seq: ++this.#seq, kind, id, reply, deadlineMs, sentTerm: 0, sinceMs: nowMs, isDone: false };
     this.#pending.add(query.seq, query);
     this.#unsent.push(query);
   }
 
   /** Returns all unsent queries in arrival order, and marks them as sent to the leader of `term`. */
-  takeUnsent(term: Term, nowMs: ActiveTime): readonly PeerQuery[] {
+  takeUnsent(term: Term, nowMs: ActiveTime): readonly LeaseQuery[] {
     const unsent = this.#unsent;
     this.#unsent = [];
     let anyDone = false;
@@ -167,19 +163,19 @@ export class LeaseQueries {
     this.#rejected = [];
   }
 
-  #requeue(query: ClientLeaseQuery, nowMs: ActiveTime): void {
+  #requeue(query: PendingQuery, nowMs: ActiveTime): void {
     query.sentTerm = 0;
     query.sinceMs = nowMs;
     this.#unsent.push(query);
   }
 
-  #fail(query: ClientLeaseQuery, reason: RejectReason | 'timedOut'): void {
+  #fail(query: PendingQuery, reason: RejectReason | 'timedOut'): void {
     this.#complete(query, { type: 'unavailable', reason });
   }
 
-  #complete(query: ClientLeaseQuery, response: ClientLeaseResponse): void {
+  #complete(query: PendingQuery, response: ClientLeaseResponse): void {
     query.isDone = true;
     this.#pending.delete(query.seq);
-    query.source.onResponse(query, response);
+    query.reply(response);
   }
 }

@@ -12,7 +12,7 @@ import type { Member } from '../member.ts';
 import { rpcError } from '../wire/errors.ts';
 import { Client, type Resource } from './client.ts';
 import { renewalCostUs } from './costs.ts';
-import { FairQueue, type Ticket } from './fair-queue.ts';
+import { FairQueue, type Permit } from './fair-queue.ts';
 import { heaviestClients } from './heaviest-clients.ts';
 
 const sampleIntervalMs = 5_000;
@@ -89,17 +89,17 @@ export class Admission {
   }
 
   /**
-   * Admits a read, which keeps its ticket until the RPC ends because the result stays in memory while it is sent.
+   * Admits a read, which keeps its permit until the RPC ends because the result stays in memory while it is sent.
    * Returns undefined if the read need not wait. The promise rejects if the RPC has ended or the member has stopped
    * serving its state (`Member.suspendReason`).
    */
   admitLargeRead(ctx: CallContext): Promise<void> | undefined {
     if (hasCallEnded(ctx)) return Promise.reject(rpcError('canceled'));
     let wake = (): void => undefined;
-    const start = (ticket: Ticket): void => {
-      if (hasCallEnded(ctx)) ticket.release('unused');
-      else onCallEnd(ctx, () => ticket.release('succeeded'));
-      ctx.ticket = ticket;
+    const start = (permit: Permit): void => {
+      if (hasCallEnded(ctx)) permit.release('unused');
+      else onCallEnd(ctx, () => permit.release('succeeded'));
+      ctx.permit = permit;
       wake();
     };
     if (this.#largeReads.submit(this.getClient(ctx).largeReads, largeReadNominalUs, { start })) return undefined;

@@ -21,7 +21,7 @@ const stallCheckMs = 500;
 
 /** Exactly one of its methods is called, once. Neither may throw. */
 export interface Task {
-  start(ticket: Ticket, waitedMs: number): void;
+  start(permit: Permit, waitedMs: number): void;
   /** Not needed in a queue without a timeout. */
   timedOut?(): void;
 }
@@ -43,7 +43,7 @@ export class Flow implements Linked<Flow> {
   nextInQueue: Flow | undefined;
   /** The authenticated user, whose flows together get one share. Without a user, each flow has its own owner. */
   readonly owner: object;
-  readonly waiting = new LinkedQueue<Ticket>();
+  readonly waiting = new LinkedQueue<Permit>();
   waitingCount = 0;
   inFlightUs = 0;
   creditUs = 0;
@@ -60,18 +60,18 @@ export class Flow implements Linked<Flow> {
 }
 
 /** Represents a task while it is queued or in flight. */
-export class Ticket implements Linked<Ticket> {
-  prevInQueue: Ticket | undefined;
-  nextInQueue: Ticket | undefined;
+export class Permit implements Linked<Permit> {
+  prevInQueue: Permit | undefined;
+  nextInQueue: Permit | undefined;
   readonly flow: Flow;
   readonly costUs: number;
   readonly task: Task;
   queuedAtMs = 0;
   /** Identifies the task in the `AdaptiveWindow`; undefined if the task bypassed the window. */
   sequence: number | undefined;
-  #onRelease: ((ticket: Ticket, outcome: TaskOutcome) => void) | undefined;
+  #onRelease: ((permit: Permit, outcome: TaskOutcome) => void) | undefined;
 
-  constructor(flow: Flow, costUs: number, task: Task, onRelease: (ticket: Ticket, outcome: TaskOutcome) => void) {
+  constructor(flow: Flow, costUs: number, task: Task, onRelease: (permit: Permit, outcome: TaskOutcome) => void) {
     this.flow = flow;
     this.costUs = costUs;
     this.task = task;
@@ -116,32 +116,32 @@ export class FairQueue {
    * started.
    */
   submit(flow: Flow, costUs: number, task: Task): boolean {
-    const ticket = new Ticket(flow, costUs, task, this.#release);
-    if (flow.waitingCount === 0 && this.#mayBypass(ticket)) this.#start(ticket, 0);
-    else if (this.#backlogged.isEmpty && this.#hasCapacity()) this.#admit(ticket, 0);
+    const permit = new Permit(flow, costUs, task, this.#release);
+    if (flow.waitingCount === 0 && this.#mayBypass(permit)) this.#start(permit, 0);
+    else if (this.#backlogged.isEmpty && this.#hasCapacity()) this.#admit(permit, 0);
     else {
-      this.#enqueue(ticket);
+      this.#enqueue(permit);
       return false;
     }
     return true;
   }
 
-  /** Like `submit`, for work that holds its ticket until it settles. */
+  /** Like `submit`, for work that holds its permit until it settles. */
   async run<T>(flow: Flow, costUs: number, work: () => Promise<T>): Promise<T> {
-    const ticket = await new Promise<Ticket>((start, reject) => {
+    const permit = await new Promise<Permit>((start, reject) => {
       this.submit(flow, costUs, { start, timedOut: () => reject(new UnavailableError('timedOut')) });
     });
     try {
       const result = await work();
-      ticket.release('succeeded');
+      permit.release('succeeded');
       return result;
     } catch (error) {
-      ticket.release('failed');
+      permit.release('failed');
       throw error;
     }
   }
 
-  #mayBypass({ flow: { inFlightUs }, costUs }: Ticket): boolean {
+  #mayBypass({ flow: { inFlightUs }, costUs }: Permit): boolean {
     if (inFlightUs > 0) return (inFlightUs + costUs) * this.#activeFlows <= bypassTotalUs;
     return costUs <= smallTaskUs || costUs * (this.#activeFlows + 1) <= bypassTotalUs;
   }
@@ -152,20 +152,20 @@ export class FairQueue {
     return !this.#window.isFull || (this.#window.inFlightUs < windowWhileApplyingUs && isApplying());
   }
 
-  #admit(ticket: Ticket, waitedMs: number): void {
-    ticket.sequence = this.#window.add(ticket.costUs);
-    this.#iterationUs += ticket.costUs;
+  #admit(permit: Permit, waitedMs: number): void {
+    permit.sequence = this.#window.add(permit.costUs);
+    this.#iterationUs += permit.costUs;
     this.#schedule();
-    this.#start(ticket, waitedMs);
+    this.#start(permit, waitedMs);
   }
 
-  #start(ticket: Ticket, waitedMs: number): void {
-    if (ticket.flow.inFlightUs === 0) this.#activeFlows++;
-    ticket.flow.inFlightUs += ticket.costUs;
-    ticket.task.start(ticket, waitedMs);
+  #start(permit: Permit, waitedMs: number): void {
+    if (permit.flow.inFlightUs === 0) this.#activeFlows++;
+    permit.flow.inFlightUs += permit.costUs;
+    permit.task.start(permit, waitedMs);
   }
 
-  readonly #release = ({ flow, costUs, sequence }: Ticket, outcome: TaskOutcome): void => {
+  readonly #release = ({ flow, costUs, sequence }: Permit, outcome: TaskOutcome): void => {
     flow.inFlightUs -= costUs;
     if (flow.inFlightUs === 0) this.#activeFlows--;
     if (outcome === 'succeeded') this.#stalledMs = 0;
@@ -174,11 +174,11 @@ export class FairQueue {
     if (!this.#backlogged.isEmpty) this.#schedule();
   };
 
-  #enqueue(ticket: Ticket): void {
-    const { flow } = ticket;
+  #enqueue(permit: Permit): void {
+    const { flow } = permit;
     const { clock } = this.#options;
-    ticket.queuedAtMs = clock.nowMs();
-    flow.waiting.add(ticket);
+    permit.queuedAtMs = clock.nowMs();
+    flow.waiting.add(permit);
     this.#waitingCount++;
     flow.waitingCount++;
     if (flow.waitingCount > 1) return;
@@ -190,15 +190,15 @@ export class FairQueue {
     this.#stallTimer ??= clock.every(stallCheckMs, () => this.#checkStall());
   }
 
-  #dequeue(flow: Flow, nowMs: number): Ticket {
-    const ticket = flow.waiting.take() as Ticket;
-    flow.longestWaitMs = Math.max(flow.longestWaitMs, nowMs - ticket.queuedAtMs);
+  #dequeue(flow: Flow, nowMs: number): Permit {
+    const permit = flow.waiting.take() as Permit;
+    flow.longestWaitMs = Math.max(flow.longestWaitMs, nowMs - permit.queuedAtMs);
     this.#waitingCount--;
-    if (--flow.waitingCount > 0) return ticket;
+    if (--flow.waitingCount > 0) return permit;
     this.#backlogged.remove(flow);
     if (this.#countOwnerFlows(flow) === 1) this.#backloggedByOwner.delete(flow.owner);
     else this.#backloggedByOwner.set(flow.owner, this.#countOwnerFlows(flow) - 1);
-    return ticket;
+    return permit;
   }
 
   /** Returns the number of backlogged flows with the same owner. */
@@ -219,8 +219,8 @@ export class FairQueue {
     this.#fillWindow(nowMs);
     for (const flow of this.#drained.splice(0)) {
       while (flow.waiting.first !== undefined && this.#mayBypass(flow.waiting.first)) {
-        const ticket = this.#dequeue(flow, nowMs);
-        this.#start(ticket, nowMs - ticket.queuedAtMs);
+        const permit = this.#dequeue(flow, nowMs);
+        this.#start(permit, nowMs - permit.queuedAtMs);
       }
     }
   }
@@ -228,9 +228,9 @@ export class FairQueue {
   #fillWindow(nowMs: number): void {
     for (let flow = this.#backlogged.first; flow !== undefined && this.#hasCapacity(); flow = this.#backlogged.first) {
       if (flow.creditUs > 0) {
-        const ticket = this.#dequeue(flow, nowMs);
-        flow.creditUs -= ticket.costUs;
-        this.#admit(ticket, nowMs - ticket.queuedAtMs);
+        const permit = this.#dequeue(flow, nowMs);
+        flow.creditUs -= permit.costUs;
+        this.#admit(permit, nowMs - permit.queuedAtMs);
       } else {
         flow.creditUs += quantumUs / this.#countOwnerFlows(flow);
         this.#backlogged.remove(flow);

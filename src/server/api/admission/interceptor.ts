@@ -18,7 +18,7 @@ import { rpcError, UnavailableError, unknownError } from '../wire/errors.ts';
 import type { Admission } from './admission.ts';
 import type { Client } from './client.ts';
 import { requestCostUs, requestWeight, transferCostUs, txnCostUs, watcherWeight } from './costs.ts';
-import type { FairQueue, Task, Ticket } from './fair-queue.ts';
+import type { FairQueue, Permit, Task } from './fair-queue.ts';
 
 type Cost = (requestBytes: number) => number;
 
@@ -104,7 +104,7 @@ class PendingCall implements Task, Reply {
   readonly #ctx: CallContext;
   readonly #reply: Reply;
   readonly #client: Client;
-  #ticket: Ticket | undefined;
+  #permit: Permit | undefined;
   #wasQueued = false;
 
   constructor(call: Unary, request: Uint8Array, ctx: CallContext, reply: Reply, client: Client) {
@@ -120,9 +120,9 @@ class PendingCall implements Task, Reply {
     if (this.#wasQueued) this.#ctx.addBacklog?.(this.#request.length);
   }
 
-  start(ticket: Ticket, waitedMs: number): void {
-    this.#ticket = ticket;
-    this.#ctx.ticket = ticket;
+  start(permit: Permit, waitedMs: number): void {
+    this.#permit = permit;
+    this.#ctx.permit = permit;
     if (this.#wasQueued) this.#runAfter(waitedMs);
     else this.run();
   }
@@ -162,7 +162,7 @@ class PendingCall implements Task, Reply {
   }
 
   #release(outcome: TaskOutcome): void {
-    this.#ticket?.release(outcome);
+    this.#permit?.release(outcome);
     this.#client.release('request_bytes', requestWeight(this.#request.length));
   }
 }

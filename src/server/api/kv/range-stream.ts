@@ -40,7 +40,7 @@ export async function streamRange(
   const { result, revision } = await whenReadable(member, ctx, message.serializable, () => readRange(api, ctx, range));
   // Stop counting as a large read before sending. The client may wait for its other reads before it consumes this
   // stream, and those would deadlock if they were queued behind the stream.
-  ctx.ticket?.release('succeeded');
+  ctx.permit?.release('succeeded');
   const header = headers.field(revision).bytes;
   const versions = getVersions(result);
   const targetBytes = member.options.maxRequestBytes;

@@ -107,7 +107,7 @@ export function kvService(api: Api): ServiceMethods {
     if (readOnly) {
       // Admission control counted the txn as a write, because it was not decoded yet. Free its place in the write
       // queue.
-      ctx.ticket?.release('unused');
+      ctx.permit?.release('unused');
       const read = await whenReadable(member, ctx, serializable, () =>
         readInSteps<TxnResult>(api, ctx, (state) => {
           throwIfDenied(state.authorizer.checkTxn(ctx.caller, txn));

@@ -1,22 +1,21 @@
 /**
- * Serves a keep-alive stream in either `KeepAliveFormat`. `RenewalBatcher` passes the renewals of all streams to the
- * node in batches. A renewal may have to wait: for the leader, for a log entry that clears the lease's checkpointed
- * remaining TTL, or for a proposed expiry. Such a wait does not delay other leases. Responses for one lease keep their
- * order, and the responses of one turn are sent together. An unknown or expired lease gets TTL 0, and the stream stays
- * open.
+ * Serves a keep-alive stream in either `KeepAliveFormat`. A renewal passes admission, authorization and, if it is
+ * periodic, `RenewalDelay`, and then goes to the node. docs/internals/architecture.md lists every place where it can
+ * wait. Such a wait does not delay other leases. Responses for one lease keep their order, and the responses of one
+ * turn are sent together. An unknown or expired lease gets TTL 0, and the stream stays open.
  * Invariants: L2 (ended leases stay ended), L3 (only confirmed leaders expire leases).
  */
 import { int64From } from '../../../base/binary/int64.ts';
 import { keepAlivesPerStreamMax } from '../../../base/limits.ts';
-import { ClientLeaseQuery, type QuerySource } from '../../../core/node/requests/lease-query.ts';
 import type { ClientLeaseResponse, UnavailableReason } from '../../../core/node/requests/response.ts';
 import type { Denial } from '../../../core/store/commands/caller.ts';
+import type { LeaseId } from '../../../core/store/commands/command.ts';
 import { type Incoming, type Method, type Outgoing, onCallEnd, type Sink } from '../../../transport/rpc/service.ts';
 import { RpcError } from '../../../transport/rpc/status.ts';
 import type { Client } from '../admission/client.ts';
 import { renewalCostUs } from '../admission/costs.ts';
-import type { Task, Ticket } from '../admission/fair-queue.ts';
-import { RenewalPermit } from '../admission/renewal-permit.ts';
+import type { Permit, Task } from '../admission/fair-queue.ts';
+import { SharedPermit } from '../admission/shared-permit.ts';
 import type { CallContext } from '../call-context.ts';
 import type { HeaderField } from '../header.ts';
 import { cutOffError } from '../interceptors/guards.ts';
@@ -24,25 +23,25 @@ import type { Api } from '../method.ts';
 import { rpcError, toAuthError, unavailableError } from '../wire/errors.ts';
 import type { LeaseIdSink } from '../wire/keep-alive-codec.ts';
 import { type LeaseCaller, toLeaseCaller } from './callers.ts';
-import { type Flushable, RenewalBatcher } from './renewal-batcher.ts';
 import { isPeriodic, type PreviousRenewal, RenewalDelay } from './renewal-delay.ts';
 
 /** A request to renew one lease, and its result. */
-export class Renewal extends ClientLeaseQuery {
+export class Renewal {
+  readonly id: LeaseId;
   /** The high and low 32 bits of the id. */
   readonly hi: number;
   readonly lo: number;
   /** Captured before the renewal, so a successful response never has a revision after the lease's revocation. */
   readonly header: HeaderField;
-  readonly permit: RenewalPermit;
+  readonly permit: SharedPermit;
   isComplete = false;
   /** The TTL as it is sent (see `KeepAliveFormat.toWireTtl`); 0 if the lease does not exist. */
   wireTtl = 0;
   grantedMs = 0;
   receivedMs = 0;
 
-  constructor(hi: number, lo: number, header: HeaderField, source: QuerySource, permit: RenewalPermit) {
-    super('keepAlive', int64From(hi, lo), source);
+  constructor(hi: number, lo: number, header: HeaderField, permit: SharedPermit) {
+    this.id = int64From(hi, lo);
     this.hi = hi;
     this.lo = lo;
     this.header = header;
@@ -64,10 +63,9 @@ export interface KeepAliveFormat {
 
 /** Creates a keep-alive method. A stream stops reading while it has `pendingMax` renewals pending. */
 export function keepAliveMethod(api: Api, format: KeepAliveFormat, pendingMax = keepAlivesPerStreamMax): Method {
-  const batcher = new RenewalBatcher(api.member);
   const delay = new RenewalDelay(api.member.clock);
   const request = { header: undefined, isAuthEnabled: false, receivedMs: 0 };
-  const shared = { format, pendingMax, batcher, delay, request, ...api };
+  const shared = { format, pendingMax, delay, request, ...api };
   return { kind: 'bidi', call: (incoming, outgoing, ctx) => new KeepAliveStream(shared, incoming, outgoing, ctx) };
 }
 
@@ -75,7 +73,6 @@ export function keepAliveMethod(api: Api, format: KeepAliveFormat, pendingMax = 
 interface SharedState extends Api {
   readonly format: KeepAliveFormat;
   readonly pendingMax: number;
-  readonly batcher: RenewalBatcher;
   readonly delay: RenewalDelay;
   /** Scratch state of the request being read. With a thousand streams, per-stream fields would miss the CPU cache. */
   readonly request: { header: HeaderField | undefined; isAuthEnabled: boolean; receivedMs: number };
@@ -83,8 +80,10 @@ interface SharedState extends Api {
 
 /** A shared empty array, which must not be modified. */
 const noRenewals: Renewal[] = [];
+/** Schedules a microtask at less cost than `queueMicrotask`. */
+const resolved = Promise.resolve();
 
-class KeepAliveStream implements QuerySource, Sink, LeaseIdSink, Flushable, Task {
+class KeepAliveStream implements Sink, LeaseIdSink, Task {
   readonly #shared: SharedState;
   readonly #incoming: Incoming;
   readonly #outgoing: Outgoing;
@@ -93,8 +92,8 @@ class KeepAliveStream implements QuerySource, Sink, LeaseIdSink, Flushable, Task
   /** Copied from `#caller`, because every request reads it. */
   readonly #liveness: LeaseCaller['liveness'];
   readonly #client: Client;
-  #permit: RenewalPermit | undefined;
-  /** Requests waiting for a `RenewalPermit`, oldest first. Reading pauses meanwhile, so more than one is rare. */
+  #permit: SharedPermit | undefined;
+  /** Requests waiting for admission, oldest first. Reading pauses meanwhile, so more than one is rare. */
   #queued: Uint8Array[] | undefined;
   /** Renewals whose response has not been sent, oldest first. */
   #pending = noRenewals;
@@ -141,10 +140,10 @@ class KeepAliveStream implements QuerySource, Sink, LeaseIdSink, Flushable, Task
   }
 
   /** Called when the oldest queued request is admitted. */
-  start(ticket: Ticket): void {
+  start(permit: Permit): void {
     const request = this.#queued?.shift();
     if (this.#queued?.length === 0) this.#queued = undefined;
-    this.#permit = new RenewalPermit(ticket);
+    this.#permit = new SharedPermit(permit);
     try {
       if (request !== undefined) this.#read(request, 0, request.length);
     } catch (error) {
@@ -176,7 +175,7 @@ class KeepAliveStream implements QuerySource, Sink, LeaseIdSink, Flushable, Task
 
   onLeaseId(hi: number, lo: number): void {
     const { request } = this.#shared;
-    const renewal = new Renewal(hi, lo, request.header as HeaderField, this, (this.#permit as RenewalPermit).use());
+    const renewal = new Renewal(hi, lo, request.header as HeaderField, (this.#permit as SharedPermit).use());
     renewal.receivedMs = request.receivedMs;
     // There is usually only one, and pushing onto an empty array would allocate 17 slots.
     if (this.#pending.length === 0) this.#pending = [renewal];
@@ -193,12 +192,16 @@ class KeepAliveStream implements QuerySource, Sink, LeaseIdSink, Flushable, Task
     if (this.#pending.length === 1 && isPeriodic(this.#previous, renewal.id, this.#shared.member.clock.nowMs())) {
       this.#delayed = renewal;
       this.#shared.delay.add(() => this.#submitDelayed());
-    } else this.#shared.batcher.submit(renewal, this.#ctx);
+    } else this.#passToNode(renewal);
   }
 
   #submitDelayed(): void {
-    if (this.#delayed !== undefined) this.#shared.batcher.submit(this.#delayed, this.#ctx);
+    if (this.#delayed !== undefined) this.#passToNode(this.#delayed);
     this.#delayed = undefined;
+  }
+
+  #passToNode(renewal: Renewal): void {
+    this.#shared.member.renew(renewal.id, this.#ctx, (reply) => this.#onResponse(renewal, reply));
   }
 
   /** A user may renew a lease only if it may write all attached keys. The check yields only for thousands of keys. */
@@ -216,8 +219,7 @@ class KeepAliveStream implements QuerySource, Sink, LeaseIdSink, Flushable, Task
   }
 
   /** Receives a result during a turn of the node. The responses are sent together after the turn. */
-  onResponse(renewal: ClientLeaseQuery, reply: ClientLeaseResponse): void {
-    if (!(renewal instanceof Renewal)) return;
+  #onResponse(renewal: Renewal, reply: ClientLeaseResponse): void {
     renewal.permit.finish(reply.type === 'unavailable' ? 'failed' : 'succeeded');
     if (this.#closed) return;
     if (reply.type === 'unavailable') this.#unavailableReason ??= reply.reason;
@@ -232,10 +234,10 @@ class KeepAliveStream implements QuerySource, Sink, LeaseIdSink, Flushable, Task
     }
     if (this.#flushScheduled) return;
     this.#flushScheduled = true;
-    this.#shared.batcher.flushSoon(this);
+    void resolved.then(() => this.#flush());
   }
 
-  flush(): void {
+  #flush(): void {
     this.#flushScheduled = false;
     if (this.#closed) return;
     const renewals = this.#takeCompleted();

@@ -5,13 +5,10 @@
 import { byteString } from '../../../base/bytes.ts';
 import { keysPerStep, PauseCounter, type Steps } from '../../../base/steps.ts';
 import type { FoundLease } from '../../../core/lessor/search.ts';
-import { ClientLeaseQuery } from '../../../core/node/requests/lease-query.ts';
-import type { ClientLeaseResponse } from '../../../core/node/requests/response.ts';
 import type { Authorizer } from '../../../core/state/auth/authorizer.ts';
 import { toInterval } from '../../../core/store/mvcc/key-index.ts';
 import type { ServiceMethods } from '../access-levels.ts';
 import type { CallContext } from '../call-context.ts';
-import type { Member } from '../member.ts';
 import { type Api, encodedUnary } from '../method.ts';
 import { encodeListResponse, type ListedLease } from '../wire/encode/lease-lists.ts';
 import { throwIfDenied, unavailableError } from '../wire/errors.ts';
@@ -82,7 +79,9 @@ async function addTtls(
   const listed: ListedLease[] = [];
   for (let from = 0; from < leases.length; from += keysPerStep) {
     const batch = leases.slice(from, from + keysPerStep);
-    const replies = await admission.admitLeaseQueries(ctx, batch.length, () => queryTtls(member, batch, ctx));
+    const replies = await admission.admitLeaseQueries(ctx, batch.length, () =>
+      Promise.all(batch.map(({ id }) => member.timeToLive(id, ctx))),
+    );
     for (const [index, { id, keyCount, keys, withItsKeys }] of batch.entries()) {
       const reply = replies[index];
       if (reply?.type === 'unavailable') throw unavailableError(reply.reason);
@@ -92,14 +91,4 @@ async function addTtls(
     }
   }
   return listed;
-}
-
-/** Queries the TTLs of all leases in one batch. The replies are in the same order. */
-function queryTtls(member: Member, leases: readonly FoundLease[], ctx: CallContext): Promise<ClientLeaseResponse[]> {
-  const batch = member.leaseQueries(ctx);
-  const query = ({ id }: FoundLease): Promise<ClientLeaseResponse> =>
-    new Promise((resolve) => {
-      batch.add(new ClientLeaseQuery('timeToLive', id, { onResponse: (_query, reply) => resolve(reply) }));
-    });
-  return Promise.all(leases.map(query));
 }

@@ -37,8 +37,8 @@ export function timeToLiveMethod({ member, headers, admission }: Api): Method {
     if (!state.isBetweenEntries) return member.whenFullyApplied().then(() => respondWithKeys(id, ttl, ctx));
     const keys = state.lessor.newestKeysOf(id, 2);
     const isLarge = keys.length > 1 && state.lessor.keyCountAt(state.lessor.slotOf(id)) > keysPerStep;
-    // The RPC has a ticket if it has already waited for admission.
-    const queued = isLarge && ctx.ticket === undefined ? admission.admitLargeRead(ctx) : undefined;
+    // The RPC has a permit if it has already waited for admission.
+    const queued = isLarge && ctx.permit === undefined ? admission.admitLargeRead(ctx) : undefined;
     // The lease may expire or be revoked during the wait, so the leader is queried again.
     if (queued !== undefined) {
       return queued.then(async () => respondWithKeys(id, unwrapTtl(await member.timeToLive(id, ctx)), ctx));

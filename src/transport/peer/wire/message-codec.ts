@@ -12,8 +12,8 @@ import type {
   ForwardRejection,
   ForwardReplies,
   HealthReport,
+  LeaseQuery,
   PeerMessage,
-  PeerQuery,
   PeerResponse,
   SpaceStatus,
   TtlTransfer,
@@ -136,7 +136,7 @@ function writeEntry(writer: ByteWriter, entry: Entry): void {
   writer.bytes(entry.payload);
 }
 
-function writeQuery(writer: ByteWriter, query: PeerQuery): void {
+function writeQuery(writer: ByteWriter, query: LeaseQuery): void {
   writer.varint(query.seq);
   writer.bool(query.kind === 'timeToLive');
   writer.i64(query.id);
@@ -247,7 +247,7 @@ function readEntry(reader: ByteReader): Entry {
   return { index: reader.varint(), term: reader.varint(), kind: reader.oneOf(entryKinds), payload: reader.bytes() };
 }
 
-function readQuery(reader: ByteReader): PeerQuery {
+function readQuery(reader: ByteReader): LeaseQuery {
   return { seq: reader.varint(), kind: reader.bool() ? 'timeToLive' : 'keepAlive', id: reader.i64() };
 }
 

@@ -24,7 +24,7 @@ const declarations = `
   import { addMs, laterOf } from './time.ts';
   declare const clock: import('./clock.ts').LessorClock;
   declare const primary: import('./primary.ts').Primary<number>;
-  declare const query: import('./query-queue.ts').LeaseQuery<number>;
+  declare const query: import('./query-queue.ts').ReceivedQuery<number>;
   declare const expiry: import('./expiry.ts').Expiry;
   declare const reads: import('../../node/requests/read-barriers.ts').ReadBarriers;`;
 

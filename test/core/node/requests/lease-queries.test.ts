@@ -1,7 +1,6 @@
 import { expect, test } from 'vitest';
 import { waitingRequestsMax } from '../../../../src/base/limits.ts';
 import { LeaseQueries } from '../../../../src/core/node/requests/lease-queries.ts';
-import { ClientLeaseQuery, LeaseQueryBatch } from '../../../../src/core/node/requests/lease-query.ts';
 import type { ClientLeaseResponse } from '../../../../src/core/node/requests/response.ts';
 
 const electionTimeoutMs = 1_000;
@@ -103,32 +102,13 @@ test('V3: rejected queries also fail at their deadline and at shutdown', () => {
   expect(stopped.unsentCount).toBe(0);
 });
 
-test('the queries of a batch are queued in order and complete individually', () => {
-  const responses: [bigint, ClientLeaseResponse][] = [];
-  const source = {
-    onResponse: ({ id }: ClientLeaseQuery, response: ClientLeaseResponse) => void responses.push([id, response]),
-  };
-  const createBatch = (ids: readonly bigint[]): LeaseQueryBatch => {
-    const batch = new LeaseQueryBatch(5_000);
-    for (const id of ids) batch.add(new ClientLeaseQuery('keepAlive', id, source));
-    return batch;
-  };
+test('queries are queued in order and complete individually, once', () => {
   const queries = new LeaseQueries(electionTimeoutMs);
-  const batch = createBatch([5n, 6n, 7n]);
-  expect(batch.taken).toBe(false);
-  queries.submitBatch(batch, undefined, 0);
-  expect(batch.taken).toBe(true);
+  const responses = [5n, 6n, 7n].map((id) => submit(queries, id));
   expect(takeUnsentIds(queries, 4)).toEqual([5n, 6n, 7n]);
   queries.resolve(2, { type: 'gone' });
   queries.resolve(2, { type: 'gone' });
   queries.expire(5_000, true, false);
   const late: ClientLeaseResponse = { type: 'unavailable', reason: 'timedOut' };
-  expect(responses.splice(0)).toEqual([
-    [6n, { type: 'gone' }],
-    [5n, late],
-    [7n, late],
-  ]);
-  queries.submitBatch(createBatch([8n]), 'stopped', 5_000);
-  expect(responses).toEqual([[8n, { type: 'unavailable', reason: 'stopped' }]]);
-  expect(queries.unsentCount).toBe(0);
+  expect(responses).toEqual([[late], [{ type: 'gone' }], [late]]);
 });

@@ -27,7 +27,7 @@ class Server {
   submit(name, count, costUs, flow = new Flow()) {
     for (let index = 0; index < count; index++) {
       this.queue.submit(flow, costUs, {
-        start: (ticket) => this.inFlight.push({ name, index, ticket }),
+        start: (permit) => this.inFlight.push({ name, index, permit }),
         timedOut: () => this.timedOut++,
       });
     }
@@ -41,7 +41,7 @@ class Server {
       const batch = this.inFlight.splice(0);
       this.busyMs += batch.length * taskMs;
       this.nowMs += batch.length * taskMs + diskMs;
-      for (const { ticket } of batch) ticket.release('succeeded');
+      for (const { permit } of batch) permit.release('succeeded');
       batches.push(batch);
     }
     return batches;
@@ -55,7 +55,7 @@ class Server {
 }
 
 const costOf = (batches, name) =>
-  batches.flat().reduce((sum, task) => sum + (task.name === name ? task.ticket.costUs : 0), 0);
+  batches.flat().reduce((sum, task) => sum + (task.name === name ? task.permit.costUs : 0), 0);
 
 test.each([0.2, 1, 5])('tasks that take %d ms converge to about 50 ms of work in flight', async (taskMs) => {
   const server = new Server();

@@ -1,7 +1,6 @@
 /** Tests which renewals a keep-alive stream delays, on a fake clock. */
 import { setImmediate as nextIteration } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import type { LeaseQueryBatch } from '../../../../src/core/node/requests/lease-query.ts';
 import type { Admission } from '../../../../src/server/api/admission/admission.ts';
 import { hostClock } from '../../../../src/server/api/host-clock.ts';
 import { renewalDelayMs } from '../../../../src/server/api/lease/renewal-delay.ts';
@@ -14,12 +13,18 @@ import { FakeMember } from '../fake-member.ts';
 
 class RecordingMember extends FakeMember {
   override readonly clock = { ...hostClock, nowMs: () => Date.now() };
-  readonly batches: LeaseQueryBatch[] = [];
+  /** The IDs of the renewals that arrived together, without a microtask between them. */
+  readonly batches: number[][] = [];
+  #batch: number[] | undefined;
 
-  override leaseQueries(): LeaseQueryBatch {
-    const batch = super.leaseQueries();
-    this.batches.push(batch);
-    return batch;
+  override renew(id, ctx, reply): void {
+    if (this.#batch === undefined) {
+      this.#batch = [];
+      this.batches.push(this.#batch);
+      queueMicrotask(() => (this.#batch = undefined));
+    }
+    this.#batch.push(Number(id));
+    super.renew(id, ctx, reply);
   }
 }
 
@@ -72,7 +77,7 @@ function openStream(id: number, ttlMs = 9_000) {
 async function advance(ms: number): Promise<number[][]> {
   vi.advanceTimersByTime(ms);
   await nextIteration();
-  return member.batches.splice(0).map((batch) => batch.take().map(({ id }) => Number(id)));
+  return member.batches.splice(0);
 }
 
 /** Renews on each stream. After `elapsedMs`, a periodic renewal of another lease starts a delay interval. */
