@@ -27,12 +27,6 @@ export const leaderEntryBytesMax = 16 * 1024;
 /** Payload bytes of decoded entries that a follower keeps until they are committed; others are decoded again. */
 export const decodedBytesMax = 8 * 1024 * 1024;
 /**
- * To batch input, a turn is delayed while each event loop iteration brings more, for at most this many iterations and
- * this long.
- */
-export const turnPollsMax = 4;
-export const turnGatherMsMax = 1;
-/**
  * Group commit: clients that get responses together tend to send their next commands together, so the leader waits up
  * to this long to propose those commands in one entry.
  */

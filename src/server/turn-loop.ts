@@ -1,25 +1,14 @@
 /**
  * Drives the member's Raft loop from Node.js's event loop. An exception in a turn is fatal.
  *
- * libuv's poll phase collects input, and the turn runs in the following check phase. Clients that get responses in the
- * same turn send their next requests microseconds apart. While each poll brings more input, the turn therefore waits
- * for another poll, for up to a millisecond, so that those requests share one WAL write (docs/decisions/0026).
+ * libuv's poll phase collects input, and the turn runs in the following check phase.
  *
  * There is one timer for ticks and one for the next deadline, never one per lease.
  */
 
-import { turnGatherMsMax, turnPollsMax } from '../base/limits.ts';
 import { stepsMsMax } from '../base/steps.ts';
 import type { Node } from '../core/node/node.ts';
 import type { Scheduler } from '../platform/scheduler.ts';
-
-/**
- * With only one client, an extra poll only adds latency. After this many turns without a useful one, a single input no
- * longer waits.
- */
-export const emptyPollTurnsMax = 16;
-/** From then on, one turn in this many still waits for an extra poll, to detect new clients. */
-export const probePeriodTurns = 16;
 
 export class TurnLoop {
   readonly #tickMs: number;
@@ -30,12 +19,6 @@ export class TurnLoop {
   #ticks = 0;
   readonly #periodicTasks: { readonly periodTicks: number; readonly task: () => void }[] = [];
   #isScheduled = false;
-  /** Polls that have brought input for the upcoming turn. */
-  #polls = 0;
-  #firstPollMs = 0;
-  #queuedAtLastPoll = 0;
-  /** Turns since an extra poll (any but a turn's first) last brought input. */
-  #emptyPollTurns = 0;
   #turnStartMs = 0;
   #ticker: NodeJS.Timeout | undefined;
   #timer: NodeJS.Timeout | undefined;
@@ -113,13 +96,6 @@ export class TurnLoop {
 
   readonly #turn = (): void => {
     const nowMs = performance.now();
-    if (this.#recordPoll(nowMs) === 'pollAgain') {
-      setImmediate(this.#turn);
-      return;
-    }
-    this.#polls = 0;
-    this.#queuedAtLastPoll = 0;
-    this.#emptyPollTurns++;
     this.#isScheduled = false;
     const node = this.#node;
     if (node === undefined) return;
@@ -134,18 +110,4 @@ export class TurnLoop {
       this.#fatal(error);
     }
   };
-
-  /** Records a finished poll. The turn waits for another if this one brought input and the limits allow it. */
-  #recordPoll(nowMs: number): 'pollAgain' | 'runTurn' {
-    const queued = this.#node?.queued ?? 0;
-    if (queued <= this.#queuedAtLastPoll) return 'runTurn';
-    if (this.#polls === 0) {
-      const hasOneClient = queued === 1 && this.#emptyPollTurns > emptyPollTurnsMax;
-      if (hasOneClient && this.#emptyPollTurns % probePeriodTurns !== 0) return 'runTurn';
-      this.#firstPollMs = nowMs;
-    } else this.#emptyPollTurns = 0;
-    this.#queuedAtLastPoll = queued;
-    this.#polls++;
-    return this.#polls < turnPollsMax && nowMs - this.#firstPollMs < turnGatherMsMax ? 'pollAgain' : 'runTurn';
-  }
 }

@@ -1,9 +1,8 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import { turnGatherMsMax, turnPollsMax } from '../../src/base/limits.ts';
 import { stepsMsMax } from '../../src/base/steps.ts';
 import type { Node } from '../../src/core/node/node.ts';
 import { Scheduler } from '../../src/platform/scheduler.ts';
-import { emptyPollTurnsMax, probePeriodTurns, TurnLoop } from '../../src/server/turn-loop.ts';
+import { TurnLoop } from '../../src/server/turn-loop.ts';
 
 const tickMs = 20;
 /** The delay that fake timers add between a wake-up and its turn. */
@@ -25,7 +24,7 @@ function startLoop(
   const turn = (): void => {
     if (turns.push(performance.now() - startMs) === 1) inTurn(loop);
   };
-  const node = { turn, enqueue: () => loop.wake(), queued: 0 };
+  const node = { turn, enqueue: () => loop.wake() };
   loop.start(node as unknown as Node);
   return { loop, turns };
 }
@@ -86,80 +85,6 @@ test('a delay counts from the start of its turn, however long that takes', async
   await vi.advanceTimersByTimeAsync(tickMs - 5);
   // After the clock is advanced inside a turn, fake timers add no delay.
   expect(turns).toEqual([0, 10]);
-  loop.stop();
-});
-
-/** Poll number i takes `pollMs` and brings `inputsPerPoll[i]` inputs. Returns the counts at the time of the turn. */
-async function turnAt(
-  inputsPerPoll: readonly number[],
-  pollMs = 0,
-): Promise<{ readonly polls: number; readonly inputs: number }> {
-  let polls = 0;
-  let queued = 0;
-  let nowMs = 0;
-  const clock = vi.spyOn(performance, 'now').mockImplementation(() => nowMs);
-  const turns: { readonly polls: number; readonly inputs: number }[] = [];
-  const loop = new TurnLoop(tickMs, new Scheduler(), (error) => {
-    throw error;
-  });
-  const node = {
-    enqueue: () => {},
-    get queued(): number {
-      queued += inputsPerPoll[polls++] ?? 0;
-      nowMs += pollMs;
-      return queued;
-    },
-    turn: () => turns.push({ polls, inputs: queued }),
-  };
-  loop.start(node as unknown as Node);
-  loop.wake();
-  await vi.advanceTimersByTimeAsync(tickMs / 2);
-  loop.stop();
-  clock.mockRestore();
-  expect(turns).toHaveLength(1);
-  return turns[0] as (typeof turns)[number];
-}
-
-test('a turn is delayed as long as polls bring input', async () => {
-  expect(await turnAt([1])).toEqual({ polls: 2, inputs: 1 });
-  expect(await turnAt([1, 2, 0, 5])).toEqual({ polls: 3, inputs: 3 });
-  expect(await turnAt([0, 7])).toEqual({ polls: 1, inputs: 0 });
-});
-
-test('the delay is limited in polls and in time', async () => {
-  const steady = Array.from({ length: 2 * turnPollsMax }, () => 1);
-  expect(await turnAt(steady)).toEqual({ polls: turnPollsMax, inputs: turnPollsMax });
-  expect(await turnAt(steady, turnGatherMsMax)).toEqual({ polls: 2, inputs: 2 });
-});
-
-test('a single input rarely waits for a second poll while those are empty, and always once one brings input', async () => {
-  const loop = new TurnLoop(60_000, new Scheduler(), (error) => {
-    throw error;
-  });
-  let [polls, second] = [0, 0];
-  const node = {
-    get queued(): number {
-      return ++polls === 1 ? 1 : 1 + second;
-    },
-    turn: () => {},
-  };
-  loop.start(node as unknown as Node);
-  /** Counts how many of `turns` turns poll a second time. */
-  const countSecondPolls = async (turns: number): Promise<number> => {
-    let count = 0;
-    for (let turn = 0; turn < turns; turn++) {
-      polls = 0;
-      loop.wake();
-      await vi.advanceTimersByTimeAsync(5 * checkMs);
-      if (polls > 1) count++;
-    }
-    return count;
-  };
-  expect(await countSecondPolls(emptyPollTurnsMax + 1)).toBe(emptyPollTurnsMax + 1);
-  expect(await countSecondPolls(3 * probePeriodTurns)).toBe(3);
-  second = 1;
-  await countSecondPolls(probePeriodTurns);
-  expect(await countSecondPolls(probePeriodTurns)).toBe(probePeriodTurns);
   loop.stop();
 });
 

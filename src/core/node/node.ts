@@ -174,11 +174,6 @@ export class Node {
     this.#wake();
   }
 
-  /** The number of queued inputs, which `TurnLoop` uses to detect load. */
-  get queued(): number {
-    return this.queue.length;
-  }
-
   /** Whether a `localBarrier` input may soon lead to a newer state. That is not so during a long command. */
   get mayApplySoon(): boolean {
     if (this.#applier.busy) return false;

@@ -169,7 +169,7 @@ test('L12: renewals and heartbeats overtake the backlog that a long command leav
   // The renewal waits for longer than the TTL, because the entry that clears its checkpoint is not acknowledged.
   for (let turns = 0; turns < 1_000 && node.machine.appliedIndex < deletion; turns++) turnAfter(harness, 20, deletion);
   let turns = 0;
-  for (; turns < 1_000 && node.queued > 1_000; turns++) {
+  for (; turns < 1_000 && node.queue.length > 1_000; turns++) {
     harness.sent.length = 0;
     turnAfter(harness, 5, node.raft.lastIndex);
     expect(harness.last('heartbeat')).toBeDefined();
