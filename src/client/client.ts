@@ -126,6 +126,7 @@ const closeMsMax = 1_000;
 const lockStreamsMax = 32;
 const startingRegistrationsMax = 128;
 
+// `checkMethods`, at the end of this file, wraps the public methods with checks of their arguments.
 /** A client for one cluster, configured with `ClientOptions`. Close it after use, or create it with `await using`. */
 export class Client extends LeaseClient implements AsyncDisposable {
   /** Reports when the cluster becomes unavailable to this client, and when it is available again. */

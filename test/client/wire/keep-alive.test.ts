@@ -1,4 +1,4 @@
-/** Compares the hand-written keep-alive codec with protobufjs. */
+/** Tests the messages of both renewal protocols. */
 import fc from 'fast-check';
 import protobuf from 'protobufjs';
 import { expect, test } from 'vitest';
@@ -55,7 +55,6 @@ test('decodes batch responses', () => {
 test('encodes and decodes the messages of etcd', () => {
   fc.assert(
     fc.property(header, id, fc.nat(), (responseHeader, ID, ttl) => {
-      // proto3 omits a zero. This codec sends it, which decodes to the same value.
       expect(decode('LeaseKeepAliveRequest', etcdProtocol.encode([ID])[0] as Uint8Array)).toEqual({ ID });
       const response = encode('LeaseKeepAliveResponse', { header: responseHeader, ID, TTL: BigInt(ttl) });
       expect(read(etcdProtocol, response)).toEqual([[ID, ttl * 1_000]]);
@@ -80,5 +79,5 @@ test('throws only CallFailure on arbitrary bytes', () => {
     { numRuns: 2_000 },
   );
   expect(() => read(batchProtocol, Uint8Array.of(0x12, 1, 5))).toThrow(/1 ids with 0 TTLs/);
-  expect(() => read(batchProtocol, Uint8Array.of(0x12, 9, 5))).toThrow(/beyond/);
+  expect(() => read(batchProtocol, Uint8Array.of(0x12, 9, 5))).toThrow(/not a valid KeepAliveResponse/);
 });
