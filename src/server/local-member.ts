@@ -4,6 +4,7 @@ import { randomBytes } from 'node:crypto';
 import type { Steps } from '../base/steps.ts';
 import { findNextToExpire } from '../core/lessor/primary/next-to-expire.ts';
 import type { Problem } from '../core/node/health/health.ts';
+import type { LeaseQueryInput } from '../core/node/input.ts';
 import type { LeaseHistory } from '../core/node/lease-history.ts';
 import type { Node } from '../core/node/node.ts';
 import type {
@@ -164,10 +165,10 @@ export class LocalMember implements Member {
   }
 
   async propose(command: Command, context: RequestContext): Promise<Outcome> {
-    const waiting = this.#largeWrites.wait(command, this.#timeoutMs(context), context);
+    const waiting = this.#largeWrites.wait(command, this.requestTimeoutMs(context), context);
     const waitedMs = waiting === undefined ? 0 : await waiting;
     if (waitedMs === 'timedOut') throw this.#recordFailedProposal(waitedMs);
-    const timeoutMs = this.#timeoutMs(context, waitedMs);
+    const timeoutMs = this.requestTimeoutMs(context, waitedMs);
     const response = await new Promise<ProposalResponse>((reply) => {
       this.#node.enqueue({ type: 'propose', command, caller: context.caller, timeoutMs, reply });
     });
@@ -182,7 +183,7 @@ export class LocalMember implements Member {
 
   async barrier(context: RequestContext): Promise<void> {
     const response = await new Promise<BarrierResponse>((reply) => {
-      this.#node.enqueue({ type: 'barrier', timeoutMs: this.#timeoutMs(context), reply });
+      this.#node.enqueue({ type: 'barrier', timeoutMs: this.requestTimeoutMs(context), reply });
     });
     if (response.type !== 'reached') throw new UnavailableError(response.reason);
   }
@@ -225,13 +226,19 @@ export class LocalMember implements Member {
     }
   }
 
-  renew(id: LeaseId, context: RequestContext, reply: (response: ClientLeaseResponse) => void): void {
-    this.#node.enqueue({ type: 'leaseQuery', kind: 'keepAlive', id, timeoutMs: this.#timeoutMs(context), reply });
+  renew(renewal: LeaseQueryInput): void {
+    this.#node.enqueue(renewal);
   }
 
   timeToLive(id: LeaseId, context: RequestContext): Promise<ClientLeaseResponse> {
     return new Promise((reply) => {
-      this.#node.enqueue({ type: 'leaseQuery', kind: 'timeToLive', id, timeoutMs: this.#timeoutMs(context), reply });
+      this.#node.enqueue({
+        type: 'leaseQuery',
+        kind: 'timeToLive',
+        id,
+        timeoutMs: this.requestTimeoutMs(context),
+        reply,
+      });
     });
   }
 
@@ -287,7 +294,8 @@ export class LocalMember implements Member {
     });
     if (!hasStarted) return false;
     const { raft } = this.#node;
-    const deadlineMs = this.clock.nowMs() + Math.min(this.#timeoutMs(context), 2 * this.options.electionTimeoutMs);
+    const deadlineMs =
+      this.clock.nowMs() + Math.min(this.requestTimeoutMs(context), 2 * this.options.electionTimeoutMs);
     while (this.clock.nowMs() < deadlineMs && !context.signal.aborted) {
       if (raft.leader !== NO_MEMBER && raft.leader !== raft.id) return target === NO_MEMBER || raft.leader === target;
       await new Promise<void>((resolve) => this.clock.after(5, resolve));
@@ -296,17 +304,17 @@ export class LocalMember implements Member {
   }
 
   defragment(context: RequestContext): Promise<void> {
-    return this.#config.maintenance.defragment(this.#timeoutMs(context));
+    return this.#config.maintenance.defragment(this.requestTimeoutMs(context));
   }
 
   async snapshot(context: RequestContext): Promise<MemberSnapshot> {
     // A member whose history has diverged is suspended too, but its state is valid and must be saved.
     if (this.#node.raft.needsSnapshot) throw new UnavailableError(this.suspendReason ?? 'noLeader');
-    return this.#config.maintenance.snapshot(this.#timeoutMs(context));
+    return this.#config.maintenance.snapshot(this.requestTimeoutMs(context));
   }
 
   /** `waitedMs` in `LargeWriteThrottle` counts against the caller's deadline but not the server's timeout. */
-  #timeoutMs(context: RequestContext, waitedMs = 0): number {
+  requestTimeoutMs(context: RequestContext, waitedMs = 0): number {
     return Math.min((context.timeoutMs ?? Number.POSITIVE_INFINITY) - waitedMs, this.#config.requestTimeoutMs);
   }
 }

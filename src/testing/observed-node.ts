@@ -25,7 +25,7 @@ export class ObservedNode extends Node {
     const reply = input.reply as (response: unknown) => void;
     const wrappedReply = (response?: unknown): void => {
       this.#onResponse();
-      reply(response);
+      reply.call(input, response);
     };
     return { ...input, reply: wrappedReply } as Input;
   }

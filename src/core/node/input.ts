@@ -9,6 +9,15 @@ import type { Command, LeaseId } from '../store/commands/command.ts';
 import type { PeerMessage } from './peer-message.ts';
 import type { BarrierResponse, ClientLeaseResponse, ProposalResponse } from './requests/response.ts';
 
+/** A renewal or a time-to-live query of this member's client. */
+export interface LeaseQueryInput {
+  readonly type: 'leaseQuery';
+  readonly kind: 'keepAlive' | 'timeToLive';
+  readonly id: LeaseId;
+  readonly timeoutMs: number;
+  reply(response: ClientLeaseResponse): void;
+}
+
 export type Input =
   /** `NodeOptions.tickMs` has passed. Ticks missed during a stall are not delivered. */
   | { readonly type: 'tick' }
@@ -34,14 +43,7 @@ export type Input =
       readonly timeoutMs: number;
       readonly reply: (response: BarrierResponse) => void;
     }
-  /** A renewal or a time-to-live query. */
-  | {
-      readonly type: 'leaseQuery';
-      readonly kind: 'keepAlive' | 'timeToLive';
-      readonly id: LeaseId;
-      readonly timeoutMs: number;
-      readonly reply: (response: ClientLeaseResponse) => void;
-    }
+  | LeaseQueryInput
   /** The outstanding WAL write has been synced. */
   | { readonly type: 'persisted' }
   | { readonly type: 'backendWritten'; readonly appliedIndex: Index }

@@ -7,6 +7,7 @@
 
 import type { Steps } from '../../base/steps.ts';
 import type { Problem } from '../../core/node/health/health.ts';
+import type { LeaseQueryInput } from '../../core/node/input.ts';
 import type { LeaseHistory } from '../../core/node/lease-history.ts';
 import type { ClientLeaseResponse } from '../../core/node/requests/response.ts';
 import type { MemberId } from '../../core/raft/entry.ts';
@@ -129,8 +130,10 @@ export interface Member {
    * `UnavailableError`, in which case the compaction has still taken effect.
    */
   waitForSweep(revision: number, ctx: RequestContext): Promise<void>;
-  /** Renews a lease. `reply` is called once, inside the Raft loop, and may only store the response. */
-  renew(id: LeaseId, ctx: RequestContext, reply: (response: ClientLeaseResponse) => void): void;
+  /** The time that a request may take: the client's timeout or this member's, whichever is shorter. */
+  requestTimeoutMs(ctx: RequestContext): number;
+  /** Queues a renewal. Its `reply` is called once, inside the Raft loop, and may only store the response. */
+  renew(renewal: LeaseQueryInput): void;
   /** Queries the leader for a lease's TTL. Never rejects: a failure is an `unavailable` reply. */
   timeToLive(id: LeaseId, ctx: RequestContext): Promise<ClientLeaseResponse>;
   /**

@@ -5,6 +5,7 @@
 
 import type { Steps } from '../../../src/base/steps.ts';
 import { findNextToExpire } from '../../../src/core/lessor/primary/next-to-expire.ts';
+import type { LeaseQueryInput } from '../../../src/core/node/input.ts';
 import { LeaseHistory } from '../../../src/core/node/lease-history.ts';
 import type { ClientLeaseResponse, UnavailableReason } from '../../../src/core/node/requests/response.ts';
 import type { Entry } from '../../../src/core/raft/entry.ts';
@@ -161,8 +162,12 @@ export class FakeMember implements Member {
     this.apply({ type: 'sweep', revision: this.state.revision + 1, sub: 0 });
   }
 
-  renew(id: LeaseId, _ctx: unknown, reply: (response: ClientLeaseResponse) => void): void {
-    queueMicrotask(() => this.keepAlive(id).then(reply));
+  requestTimeoutMs(): number {
+    return 5_000;
+  }
+
+  renew(renewal: LeaseQueryInput): void {
+    queueMicrotask(() => this.keepAlive(renewal.id).then((response) => renewal.reply(response)));
   }
 
   async keepAlive(id: LeaseId): Promise<ClientLeaseResponse> {

@@ -51,7 +51,7 @@ export class ClientRequests {
     } else if (input.type === 'barrier') {
       this.reads.submit(input.timeoutMs, input.reply, nowMs);
     } else if (input.type === 'leaseQuery') {
-      this.leaseQueries.submit(input.kind, input.id, input.timeoutMs, input.reply, nowMs);
+      this.leaseQueries.submit(input, nowMs);
     } else {
       this.compactionWaits.submit(input.revision, input.timeoutMs, input.reply, nowMs);
     }

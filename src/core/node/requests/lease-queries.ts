@@ -10,7 +10,7 @@ import { waitingRequestsMax } from '../../../base/limits.ts';
 import type { LeaseResponse } from '../../lessor/primary/primary.ts';
 import { type ActiveTime, addMs } from '../../lessor/primary/time.ts';
 import type { Term } from '../../raft/entry.ts';
-import type { LeaseId } from '../../store/commands/command.ts';
+import type { LeaseQueryInput } from '../input.ts';
 import type { LeaseQuery, PeerResponse } from '../peer-message.ts';
 import type { ClientLeaseResponse, RejectReason } from './response.ts';
 
@@ -19,7 +19,7 @@ const lightLoadQueriesMax = 256;
 
 /** A query on the member that its client called. */
 interface PendingQuery extends LeaseQuery {
-  readonly reply: (response: ClientLeaseResponse) => void;
+  readonly input: LeaseQueryInput;
   /** When the request times out. This is not the lease's deadline. */
   deadlineMs: ActiveTime;
   /** The term of the leader that the query was sent to, or 0 if it is unsent. */
@@ -52,19 +52,14 @@ export class LeaseQueries {
     return this.#unsent.length;
   }
 
-  submit(
-    kind: 'keepAlive' | 'timeToLive',
-    id: LeaseId,
-    timeoutMs: number,
-    reply: (response: ClientLeaseResponse) => void,
-    nowMs: ActiveTime,
-  ): void {
+  submit(input: LeaseQueryInput, nowMs: ActiveTime): void {
+    const { kind, id, timeoutMs } = input;
     if (this.#pending.size >= waitingRequestsMax) {
-      reply({ type: 'unavailable', reason: 'overloaded' });
+      input.reply({ type: 'unavailable', reason: 'overloaded' });
       return;
     }
     const deadlineMs = addMs(nowMs, timeoutMs);
-    const query = { seq: ++this.#seq, kind, id, reply, deadlineMs, sentTerm: 0, sinceMs: nowMs, isDone: false };
+    const query = { seq: ++this.#seq, kind, id, input, deadlineMs, sentTerm: 0, sinceMs: nowMs, isDone: false };
     this.#pending.add(query.seq, query);
     this.#unsent.push(query);
   }
@@ -176,6 +171,6 @@ export class LeaseQueries {
   #complete(query: PendingQuery, response: ClientLeaseResponse): void {
     query.isDone = true;
     this.#pending.delete(query.seq);
-    query.reply(response);
+    query.input.reply(response);
   }
 }

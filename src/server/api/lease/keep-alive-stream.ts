@@ -7,6 +7,7 @@
  */
 import { int64From } from '../../../base/binary/int64.ts';
 import { keepAlivesPerStreamMax } from '../../../base/limits.ts';
+import type { LeaseQueryInput } from '../../../core/node/input.ts';
 import type { ClientLeaseResponse, UnavailableReason } from '../../../core/node/requests/response.ts';
 import type { Denial } from '../../../core/store/commands/caller.ts';
 import type { LeaseId } from '../../../core/store/commands/command.ts';
@@ -25,27 +26,37 @@ import type { LeaseIdSink } from '../wire/keep-alive-codec.ts';
 import { type LeaseCaller, toLeaseCaller } from './callers.ts';
 import { isPeriodic, type PreviousRenewal, RenewalDelay } from './renewal-delay.ts';
 
-/** A request to renew one lease, and its result. */
-export class Renewal {
+/** A request to renew one lease, and its result. It is also the node's input, which saves CPU time on busy streams. */
+export class Renewal implements LeaseQueryInput {
+  readonly type = 'leaseQuery';
+  readonly kind = 'keepAlive';
   readonly id: LeaseId;
+  readonly timeoutMs: number;
   /** The high and low 32 bits of the id. */
   readonly hi: number;
   readonly lo: number;
   /** Captured before the renewal, so a successful response never has a revision after the lease's revocation. */
   readonly header: HeaderField;
   readonly permit: SharedPermit;
+  readonly #stream: KeepAliveStream;
   isComplete = false;
   /** The TTL as it is sent (see `KeepAliveFormat.toWireTtl`); 0 if the lease does not exist. */
   wireTtl = 0;
   grantedMs = 0;
   receivedMs = 0;
 
-  constructor(hi: number, lo: number, header: HeaderField, permit: SharedPermit) {
+  constructor(hi: number, lo: number, header: HeaderField, stream: KeepAliveStream, permit: SharedPermit) {
     this.id = int64From(hi, lo);
     this.hi = hi;
     this.lo = lo;
     this.header = header;
     this.permit = permit;
+    this.timeoutMs = stream.timeoutMs;
+    this.#stream = stream;
+  }
+
+  reply(response: ClientLeaseResponse): void {
+    this.#stream.onResponse(this, response);
   }
 }
 
@@ -84,6 +95,8 @@ const noRenewals: Renewal[] = [];
 const resolved = Promise.resolve();
 
 class KeepAliveStream implements Sink, LeaseIdSink, Task {
+  /** The timeout of each renewal. */
+  readonly timeoutMs: number;
   readonly #shared: SharedState;
   readonly #incoming: Incoming;
   readonly #outgoing: Outgoing;
@@ -111,6 +124,7 @@ class KeepAliveStream implements Sink, LeaseIdSink, Task {
   #paused = false;
 
   constructor(shared: SharedState, incoming: Incoming, outgoing: Outgoing, ctx: CallContext) {
+    this.timeoutMs = shared.member.requestTimeoutMs(ctx);
     this.#shared = shared;
     this.#caller = toLeaseCaller(ctx, 'renewal');
     this.#client = shared.admission.getClient(ctx);
@@ -175,7 +189,7 @@ class KeepAliveStream implements Sink, LeaseIdSink, Task {
 
   onLeaseId(hi: number, lo: number): void {
     const { request } = this.#shared;
-    const renewal = new Renewal(hi, lo, request.header as HeaderField, (this.#permit as SharedPermit).use());
+    const renewal = new Renewal(hi, lo, request.header as HeaderField, this, (this.#permit as SharedPermit).use());
     renewal.receivedMs = request.receivedMs;
     // There is usually only one, and pushing onto an empty array would allocate 17 slots.
     if (this.#pending.length === 0) this.#pending = [renewal];
@@ -192,16 +206,12 @@ class KeepAliveStream implements Sink, LeaseIdSink, Task {
     if (this.#pending.length === 1 && isPeriodic(this.#previous, renewal.id, this.#shared.member.clock.nowMs())) {
       this.#delayed = renewal;
       this.#shared.delay.add(() => this.#submitDelayed());
-    } else this.#passToNode(renewal);
+    } else this.#shared.member.renew(renewal);
   }
 
   #submitDelayed(): void {
-    if (this.#delayed !== undefined) this.#passToNode(this.#delayed);
+    if (this.#delayed !== undefined) this.#shared.member.renew(this.#delayed);
     this.#delayed = undefined;
-  }
-
-  #passToNode(renewal: Renewal): void {
-    this.#shared.member.renew(renewal.id, this.#ctx, (reply) => this.#onResponse(renewal, reply));
   }
 
   /** A user may renew a lease only if it may write all attached keys. The check yields only for thousands of keys. */
@@ -219,7 +229,7 @@ class KeepAliveStream implements Sink, LeaseIdSink, Task {
   }
 
   /** Receives a result during a turn of the node. The responses are sent together after the turn. */
-  #onResponse(renewal: Renewal, reply: ClientLeaseResponse): void {
+  onResponse(renewal: Renewal, reply: ClientLeaseResponse): void {
     renewal.permit.finish(reply.type === 'unavailable' ? 'failed' : 'succeeded');
     if (this.#closed) return;
     if (reply.type === 'unavailable') this.#unavailableReason ??= reply.reason;

@@ -7,7 +7,10 @@ const electionTimeoutMs = 1_000;
 
 function submit(queries: LeaseQueries, id: bigint, timeoutMs = 5_000, nowMs = 0): ClientLeaseResponse[] {
   const responses: ClientLeaseResponse[] = [];
-  queries.submit('keepAlive', id, timeoutMs, (response) => responses.push(response), nowMs);
+  queries.submit(
+    { type: 'leaseQuery', kind: 'keepAlive', id, timeoutMs, reply: (each) => responses.push(each) },
+    nowMs,
+  );
   return responses;
 }
 const takeUnsentIds = (queries: LeaseQueries, term: number, nowMs = 0): bigint[] =>

@@ -17,14 +17,14 @@ class RecordingMember extends FakeMember {
   readonly batches: number[][] = [];
   #batch: number[] | undefined;
 
-  override renew(id, ctx, reply): void {
+  override renew(renewal): void {
     if (this.#batch === undefined) {
       this.#batch = [];
       this.batches.push(this.#batch);
       queueMicrotask(() => (this.#batch = undefined));
     }
-    this.#batch.push(Number(id));
-    super.renew(id, ctx, reply);
+    this.#batch.push(Number(renewal.id));
+    super.renew(renewal);
   }
 }
 
