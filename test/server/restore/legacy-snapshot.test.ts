@@ -1,52 +1,20 @@
 /** Snapshot files of release 0.1.0 are restored, and damaged ones rejected in one line. */
-import { createHash } from 'node:crypto';
-import { writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { Prng } from '../../../src/base/prng.ts';
-import { formatSnapshotHeader, snapshotBodyBytes } from '../../../src/base/snapshot-header.ts';
-import { StateMachine } from '../../../src/core/state/state-machine.ts';
+import type { StateMachine } from '../../../src/core/state/state-machine.ts';
 import { RestoreError } from '../../../src/server/restore/error.ts';
 import { readSnapshotFile } from '../../../src/server/restore/member-source.ts';
 import { openFile } from '../../../src/storage/snapshot/open-file.ts';
-import { randomLog } from '../../core/state/support/commands.ts';
-import { FakeBackend } from '../../core/state/support/fake-backend.ts';
 import { scratchDirectory } from '../../storage/scratch.ts';
 
-/** Encodes the state as release 0.1.0 did. */
-function encodeLegacySnapshot(machine: StateMachine): Buffer {
-  const backend = new FakeBackend();
-  const batch = machine.takeBackendBatch();
-  if (batch !== undefined) backend.write(batch);
-  const records = backend.records().map(({ key, value }) => {
-    const lengths = Buffer.alloc(8);
-    lengths.writeUInt32BE(key.length, 0);
-    lengths.writeUInt32BE(value.length, 4);
-    return Buffer.concat([lengths, key, value]);
-  });
-  const bytes = records.reduce((sum, { length }) => sum + length, 0);
-  const { appliedIndex: index, appliedTerm: term, revision } = machine;
-  const ids = { cluster: '00000000000000aa', member: 'fedcba9876543210' };
-  const header = {
-    ...ids,
-    index,
-    term,
-    revision,
-    digest: machine.digest(),
-    versions: 0,
-    records: records.length,
-    bytes,
-  };
-  const body = Buffer.alloc(snapshotBodyBytes(bytes));
-  body.write(formatSnapshotHeader(header), 'latin1');
-  Buffer.concat(records).copy(body, 512);
-  return Buffer.concat([body, createHash('sha256').update(body).digest()]);
-}
+/**
+ * Saved by `leasectl snapshot save` of 0.1.0 from a new member of that release, after these requests: grant lease 7 for
+ * an hour, put a=1, put a=2, put b=3 with lease 7, put c=4, delete c.
+ */
+const intact = readFileSync(new URL('snapshot-0.1.0.bin', import.meta.url));
 
 test('restores a snapshot file of 0.1.0, and rejects damage anywhere in it', async () => {
-  const machine = new StateMachine();
-  Array.from(randomLog(new Prng(3), machine, 60));
-  const intact = encodeLegacySnapshot(machine);
   const path = join(await scratchDirectory(), 's.db');
   const read = (bytes: Buffer): StateMachine => {
     writeFileSync(path, bytes);
@@ -57,8 +25,17 @@ test('restores a snapshot file of 0.1.0, and rejects damage anywhere in it', asy
       file.close();
     }
   };
-  expect(read(intact).digest()).toBe(machine.digest());
-  for (let offset = 10; offset < intact.length; offset += 97) {
+  const machine = read(intact);
+  const keys = [...machine.liveVersions()].map(({ key, valueBytes, version, modRevision, lease }) => {
+    return [key, Buffer.from(valueBytes).toString(), version, modRevision, lease];
+  });
+  expect(keys).toEqual([
+    ['a', '2', 2, 3, 0n],
+    ['b', '3', 1, 4, 7n],
+  ]);
+  expect(machine.revision).toBe(6);
+  expect(machine.lessor.grantedMsAt(machine.lessor.slotOf(7n))).toBe(3_600_000);
+  for (let offset = 10; offset < intact.length; offset += 7) {
     const changed = Buffer.from(intact);
     changed[offset] = (changed[offset] as number) ^ 1;
     expect(() => read(changed)).toThrow(RestoreError);
