@@ -1,4 +1,4 @@
-/** `npm run ok`: the checks before a commit. With `--quick`, only the static checks; otherwise like `npm test`. */
+/** `npm run ok`: another name for `npm test`, and with `--quick` for `npm test -- --static`. */
 
 import { CommandLine } from '../cluster/command-line.ts';
 import { runStaticSteps } from './steps.ts';

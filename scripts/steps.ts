@@ -1,4 +1,4 @@
-/** The static checks, shared by `npm run ok` and `npm test`. None of them modifies the tree. */
+/** The static checks, which `npm test` runs. None of them modifies the tree. */
 import { spawn } from 'node:child_process';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -13,10 +13,11 @@ export interface Step {
 }
 
 const bin = (path: string): string => join(root, 'node_modules', path);
+export const biome: string = bin('@biomejs/biome/bin/biome');
 
 /** All static steps, cheapest first. Each runs as `node <args>` in the root. */
 export const staticSteps: readonly Step[] = [
-  { name: 'format and lint', args: [bin('@biomejs/biome/bin/biome'), 'check', '--error-on-warnings', '.'] },
+  { name: 'format and lint', args: [biome, 'check', '--error-on-warnings', '.'] },
   { name: 'tidy', args: ['--import', 'tsx', join(root, 'scripts/tidy.ts')] },
   { name: 'types', args: [bin('typescript/bin/tsc'), '-p', join(root, 'tsconfig.json')] },
   // The console uses DOM types instead of Node's.

@@ -5,7 +5,7 @@
 import { existsSync } from 'node:fs';
 import { builtEtcdPath, cacheDir } from './etcd/program.ts';
 
-/** `npm test` runs the quick suite; `npm run test:full` adds the slow one, and `npm run verify` the extended one. */
+/** `npm test` runs the quick suite; `npm test -- --full` adds the slow one, and `npm run verify` the extended one. */
 export type Suite = 'quick' | 'slow' | 'extended';
 
 interface TestTag {
@@ -22,7 +22,7 @@ function requirement(name: string, isMet: boolean, description: string): TestTag
 export const testTags: readonly TestTag[] = [
   { name: 'slow', description: 'takes long, or needs more than Node' },
   { name: 'extended', description: 'takes too long for CI; only for whole files' },
-  requirement('etcd', existsSync(builtEtcdPath(cacheDir)), 'needs etcd 3.7, which `npm run test:full` builds with Go'),
+  requirement('etcd', existsSync(builtEtcdPath(cacheDir)), 'needs etcd 3.7, which `npm test -- --full` builds with Go'),
   requirement('linux', process.platform === 'linux', 'needs Linux (/proc, /dev/full, systemd or all of 127.0.0.0/8)'),
   requirement('posix', process.platform !== 'win32', 'needs POSIX signals, file semantics, Unix sockets or sh'),
 ];

@@ -1,5 +1,6 @@
-/** `npm test` and `npm run test:full`. Each static check counts as one test in the last line, `N passed, N failed`. */
+/** `npm test`. Each static check counts as one test in the last line, `N passed, N failed`. */
 import { CommandLine } from '../cluster/command-line.ts';
+import { runStaticSteps, staticSteps } from './steps.ts';
 import {
   type Counts,
   runExtendedSuite,
@@ -11,8 +12,9 @@ import {
 } from './vitest-run.ts';
 
 const help = `npm test                  static checks and the quick suite; needs only Node
+npm test -- --static      only the static checks: format, lint, project rules, types and dead code
 npm test -- --slow        the slow suite, which also uses Go, etcd, Python, Chromium, root and old releases
-npm run test:full         both
+npm test -- --full        both
 npm test -- --extended    the tests that only \`npm run verify\` runs
 npm test -- FILTER…       all tests in the files whose path contains a FILTER
 `;
@@ -20,7 +22,7 @@ npm test -- FILTER…       all tests in the files whose path contains a FILTER
 const { flags, args: filters } = new CommandLine({
   name: 'test',
   help,
-  switches: ['slow', 'full', 'extended'],
+  switches: ['static', 'slow', 'full', 'extended'],
   takesArguments: true,
 });
 const counts = await run();
@@ -29,6 +31,10 @@ process.exitCode = counts.failed === 0 ? 0 : 1;
 
 async function run(): Promise<Counts> {
   if (filters.length > 0) return runFiles(filters);
+  if (flags.has('static')) {
+    const failed = (await runStaticSteps()).length;
+    return { passed: staticSteps.length - failed, failed, skipped: 0 };
+  }
   if (flags.has('extended')) return runExtendedSuite();
   if (flags.has('full')) return sum([await runQuickSuite(), await runSlowSuite()]);
   return flags.has('slow') ? runSlowSuite() : runQuickSuite();

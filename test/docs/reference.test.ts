@@ -9,7 +9,7 @@ import { ProcessCluster } from '../../cluster/launcher/cluster.ts';
 import { clientApiFolder, generateClientApi, generatePages } from '../../scripts/docs/reference.ts';
 import { tempDir } from '../support/temp.ts';
 
-const remedy = 'is out of date; run `npm run docs`';
+const remedy = 'is out of date; run `npm run fix`';
 
 test('the generated sections are up to date', { timeout: 180_000 }, async () => {
   for (const [path, text] of await generatePages()) {
