@@ -1,6 +1,7 @@
 /**
- * Bounds the work that a client has in flight. The excess waits in order of arrival, where it costs no CPU time.
- * Without a bound, the calls of a burst would be sent at once, delay each other and the renewals, and all time out.
+ * Bounds the work that a client has in flight. Work that has no permit yet waits in order of arrival, where it costs no
+ * CPU time. Without a bound, the calls of a burst would be sent at once, delay each other and the renewals, and all
+ * time out.
  */
 import { onAbort } from './abort.ts';
 import type { Clock, Timer } from './clock.ts';
@@ -14,7 +15,7 @@ export interface QueueLimit {
 
 interface Waiter {
   readonly weight: number;
-  finish(isAdmitted: boolean): void;
+  finish(hasPermit: boolean): void;
 }
 
 export class Limiter {
@@ -27,18 +28,18 @@ export class Limiter {
   #used = 0;
   #progressMs = Number.NEGATIVE_INFINITY;
 
-  /** Work is admitted while less than `capacity` is in use, so work of any weight gets its turn. */
+  /** Permits are issued while less than `capacity` is in use, so work of any weight gets one. */
   constructor(clock: Clock, capacity: number) {
     this.#clock = clock;
     this.capacity = capacity;
   }
 
-  /** When the cluster last responded to admitted work, in monotonic ms. */
+  /** When the cluster last responded to work with a permit, in monotonic ms. */
   get progressMs(): number {
     return this.#progressMs;
   }
 
-  /** Admits the work if it need not wait. */
+  /** Takes a permit if that needs no wait. */
   tryAcquire(weight: number): boolean {
     if (this.#used >= this.capacity || this.#waiters.size > 0) return false;
     this.#used += weight;
@@ -50,12 +51,12 @@ export class Limiter {
     return new Promise((resolve) => {
       let timer: Timer | undefined;
       let unsubscribe: (() => void) | undefined;
-      const finish = (isAdmitted: boolean): void => {
+      const finish = (hasPermit: boolean): void => {
         timer?.cancel();
         unsubscribe?.();
         this.#waiters.delete(waiter);
         if (this.#waiters.size === 0) this.#oldest = undefined;
-        resolve(isAdmitted);
+        resolve(hasPermit);
       };
       const checkDeadline = (): void => {
         const remainingMs = limit.deadlineMs() - this.#clock.monotonicMs();
@@ -69,7 +70,7 @@ export class Limiter {
     });
   }
 
-  /** Call once for each admission. */
+  /** Call once for each permit. */
   release(weight: number, hasResponse: boolean): void {
     this.#used -= weight;
     if (hasResponse) this.#progressMs = this.#clock.monotonicMs();

@@ -212,13 +212,13 @@ export class Locks {
     }
   }
 
-  /** Repeats `attempt` as the wait allows, once it is the request's turn to enter a queue. */
+  /** Repeats `attempt` as the wait allows, once the request has a permit to enter a queue. */
   async #runWithinWait<T>(timeoutMs: number | undefined, request: LockRequest, attempt: Attempt<T>): Promise<T> {
     const { signal, session } = request.options;
     const failsIfUnreached = signal === undefined && request.timeoutMs === undefined;
     const options = { signal, timeoutMs, failsIfUnreached, subject: request.subject, waitedMs: request.waitedMs };
     const entering = this.#entering;
-    const waitedMs = request.waitedMs + (entering.tryAcquire(1) ? 0 : await this.#waitForTurn(options));
+    const waitedMs = request.waitedMs + (entering.tryAcquire(1) ? 0 : await this.#waitForPermit(options));
     let isEntering = true;
     const finishEntering = (hasResponse = true): void => {
       if (isEntering) entering.release(1, hasResponse);
@@ -241,7 +241,7 @@ export class Locks {
   }
 
   /** Resolves with the time that it took. */
-  async #waitForTurn(options: WaitOptions): Promise<number> {
+  async #waitForPermit(options: WaitOptions): Promise<number> {
     const { core } = this.#context;
     const { signal, timeoutMs = Number.POSITIVE_INFINITY, waitedMs = 0 } = options;
     const queuedMs = core.clock.monotonicMs();

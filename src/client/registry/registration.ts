@@ -74,7 +74,7 @@ export class Registration<T> extends EventTarget implements AsyncDisposable {
     const { core, starting } = context;
     const desired = new DesiredValue(spec.encode(spec.value), core.clock);
     const budget = createBudget(core, settings);
-    if (!starting.tryAcquire(1)) await core.calls.waitForTurn(starting, 1, budget());
+    if (!starting.tryAcquire(1)) await core.calls.waitForPermit(starting, 1, budget());
     let hasResponse = true;
     try {
       const leaseSource = createLeaseSource(context, session ?? ttl ?? defaultSessionTtl);

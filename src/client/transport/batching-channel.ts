@@ -1,7 +1,7 @@
 /**
- * Sends the small calls that are made in one turn of the event loop in a single message of `leasehold.v1.Batch/Call`
- * (docs/decisions/0071). An occasional lone call is sent as an RPC of its own, and so are all calls to a server without
- * that service. Each call keeps its own result, timeout and signal.
+ * Sends the small calls that are made in one iteration of the event loop in a single message of
+ * `leasehold.v1.Batch/Call` (docs/decisions/0071). An occasional lone call is sent as an RPC of its own, and so are all
+ * calls to a server without that service. Each call keeps its own result, timeout and signal.
  */
 import { batchBytesMax, batchCallsMax, batchStreamMs } from '../../proto/batch-limits.ts';
 import type { Clock } from '../clock.ts';

@@ -146,7 +146,7 @@ export class Calls {
     const limiter = this.#limiterFor(plan);
     const weight = 1 + Math.floor(body.length / bytesPerCall);
     let deadlineMs = this.#clock.monotonicMs() + durationMs(timeout, 'timeout');
-    if (!limiter.tryAcquire(weight)) deadlineMs += await this.waitForTurn(limiter, weight, settings);
+    if (!limiter.tryAcquire(weight)) deadlineMs += await this.waitForPermit(limiter, weight, settings);
     // Large responses would share one stream's part of the bandwidth, and the last would be late.
     const expectsLarge = limiter === this.#readLimiter && this.#readBytes > bytesPerCall;
     const isSmall = !expectsLarge && isSmallCall(name, request);
@@ -162,24 +162,24 @@ export class Calls {
   }
 
   /**
-   * Waits until the limiter admits a call, or an operation of several. Resolves with the part of the wait that does not
-   * count against its timeout.
+   * Waits for the limiter's permit for a call, or an operation of several. Resolves with the part of the wait that does
+   * not count against its timeout.
    */
-  async waitForTurn(limiter: Limiter, weight: number, settings: CallSettings): Promise<number> {
+  async waitForPermit(limiter: Limiter, weight: number, settings: CallSettings): Promise<number> {
     const { signal, timeout, onQueued } = settings;
     const queuedMs = this.#clock.monotonicMs();
     const deadlineMs = queuedMs + durationMs(timeout ?? this.#timeoutMs, 'timeout');
     const isStrict = timeout !== undefined && onQueued === undefined;
     const extensionMs = (): number => (isStrict ? 0 : Math.max(0, limiter.progressMs - queuedMs));
-    const isAdmitted = await limiter.wait(weight, { signal, deadlineMs: () => deadlineMs + extensionMs() });
+    const hasPermit = await limiter.wait(weight, { signal, deadlineMs: () => deadlineMs + extensionMs() });
     const extendedMs = extensionMs();
     // A call that is sent with almost no time left would only get an unknown outcome.
     const neededMs = Math.min(attemptMsMin, (deadlineMs - queuedMs) / 2);
-    if (isAdmitted && !this.#closed.aborted && this.#clock.monotonicMs() + neededMs <= deadlineMs + extendedMs) {
+    if (hasPermit && !this.#closed.aborted && this.#clock.monotonicMs() + neededMs <= deadlineMs + extendedMs) {
       onQueued?.(extendedMs);
       return extendedMs;
     }
-    if (isAdmitted) limiter.release(weight, false);
+    if (hasPermit) limiter.release(weight, false);
     if (this.#closed.aborted) throw closedError('the client');
     if (signal?.aborted === true) throw cancelledError(signal);
     const message = 'the call was not sent, because earlier calls of this client did not finish in time';

@@ -29,7 +29,7 @@ function setUp(quotaBytes: number, effective = quotaBytes, requestBytesMax = 1) 
     options: { member: 1n, quotaBytes: effective },
     machine: {
       alarms: machine.alarms,
-      lessor: machine.lessor,
+      keyTable: machine.keyTable,
       revision: 7,
     },
     space: {
