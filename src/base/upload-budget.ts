@@ -1,5 +1,6 @@
 /**
- * Bounds the memory of partly received request messages, and decides which of them may continue (docs/decisions/0059).
+ * Bounds the memory of partly received request messages, and decides which of them may continue
+ * (docs/internals/uploads.md).
  *
  * A large message continues only with a reservation for its whole size, so it can always be completed. The others wait,
  * in one FIFO queue per connection, and the connections are served round-robin. What a client sends without a

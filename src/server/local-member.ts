@@ -58,7 +58,7 @@ export interface LocalMemberOptions extends Omit<MemberOptions, 'newLeaseId' | '
   onUnavailable(): void;
 }
 
-/** The longest wait of a serializable read for this member's disk (docs/decisions/0067). */
+/** The longest wait of a serializable read for this member's disk (docs/internals/follower-commit.md). */
 const localBarrierMsMax = 5;
 
 export class LocalMember implements Member {

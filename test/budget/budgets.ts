@@ -4,7 +4,7 @@
  * reason here when raising one.
  *
  * A write takes three messages per follower: the append, its response, and the leader's durable index
- * (docs/decisions/0066).
+ * (docs/internals/follower-commit.md).
  */
 import type { Clients } from './count.ts';
 import type { Counter, Counters } from './counters.ts';

@@ -88,3 +88,10 @@ test('the README lists every page of the manual', () => {
   const listed = linksOf('README.md');
   expect(manual.filter((page) => !listed.includes(page))).toEqual([]);
 });
+
+test('the index of the decisions lists every record', () => {
+  const index = 'docs/decisions/README.md';
+  const records = pages.filter((page) => page.startsWith('docs/decisions/') && page !== index);
+  const listed = linksOf(index);
+  expect(records.filter((page) => !listed.includes(page))).toEqual([]);
+});

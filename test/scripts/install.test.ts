@@ -147,6 +147,15 @@ describe.skipIf(gitMissing !== undefined)('the quick start', () => {
     expect(output.trimEnd().replace(/token \d+/, 'token 3')).toBe(expected);
   });
 
+  test('the job', { timeout }, async () => {
+    const file = join(clone, 'job.mjs');
+    const job = block('const result = await client.once');
+    writeFileSync(file, block('import { Client }').replace(/await client\.lock.*?^}\);\n/ms, job));
+    const result = await runShell('node job.mjs', clone);
+    rmSync(file);
+    expect(result).toEqual({ code: 0, output: 'sending the report\n' });
+  });
+
   test('npm pack produces a complete package and leaves the clone clean', {
     timeout,
   }, async () => {

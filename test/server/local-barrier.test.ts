@@ -1,4 +1,4 @@
-/** Tests the brief wait of serializable reads (docs/decisions/0067). */
+/** Tests the brief wait of serializable reads (docs/internals/follower-commit.md). */
 
 import { setImmediate } from 'node:timers/promises';
 import { expect, test } from 'vitest';

@@ -30,7 +30,7 @@ const packedBytesPerTurnMax = entryPayloadBytesMax / 2;
 const applyBacklogEntriesMax = 4;
 /**
  * The commands that a follower may commit before the leader. The others, such as changes to alarms and permissions,
- * affect how the leader treats the client's next request (docs/decisions/0066).
+ * affect how the leader treats the client's next request (docs/internals/follower-commit.md).
  */
 const followerCommitTypes: ReadonlySet<Command['type']> = new Set([
   'put',

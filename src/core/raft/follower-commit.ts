@@ -1,7 +1,7 @@
 /**
  * Lets a follower commit without waiting for the leader's commit index, if the two are a quorum. The leader announces
- * how much of its log is durable, and the follower commits what is on both disks. docs/decisions/0066 has the safety
- * argument.
+ * how much of its log is durable, and the follower commits what is on both disks. docs/internals/follower-commit.md has
+ * the safety argument.
  * Invariants: R7 (committed entries are durable), R8 (only entries of the current term are counted), R12.
  */
 import { announcedBytesMax } from '../../base/limits.ts';

@@ -1,4 +1,7 @@
-/** Bugs in the conditions under which a follower commits by itself, or confirms the leader (docs/decisions/0066). */
+/**
+ * Bugs in the conditions under which a follower commits by itself, or confirms the leader
+ * (docs/internals/follower-commit.md).
+ */
 import { edit, type Mutant } from '../mutant.ts';
 
 const followerCommit = 'src/core/raft/follower-commit.ts';

@@ -1,6 +1,6 @@
 /**
  * Scenarios in which a follower commits before its leader, or confirms it by forwarding a renewal
- * (docs/decisions/0066).
+ * (docs/internals/follower-commit.md).
  */
 import type { Command } from '../../../src/core/store/commands/command.ts';
 import type { SimMember } from '../cluster/member.ts';

@@ -1,6 +1,7 @@
 /**
  * Runs concurrent uploads through HTTP/2, `Call` and `UploadBudget` in random but reproducible orders (V6,
- * docs/decisions/0059). Memory is measured from the frames that the server has read, not from the budget's counters.
+ * docs/internals/uploads.md). Memory is measured from the frames that the server has read, not from the budget's
+ * counters.
  */
 
 import { expect, test } from 'vitest';

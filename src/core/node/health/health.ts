@@ -1,7 +1,7 @@
 /**
  * Detects partial failures, which Raft alone tolerates without serving every client: one-way links, slow links, and
  * slow or hung disks. All members exchange health reports, followers too, so each can tell whether a fault is its own
- * or the leader's (docs/decisions/0049).
+ * or the leader's (docs/internals/health.md).
  *
  * The reports lead to three actions, so that clients keep their leases while a majority is healthy. A member that is
  * cut off fails requests, so that its clients try another. A slow or lagging leader gives up leadership. Followers

@@ -1,5 +1,5 @@
 /**
- * Decides what a lack of space means for the cluster (docs/decisions/0062). Members exchange their `SpaceStatus` in
+ * Decides what a lack of space means for the cluster (docs/internals/space.md). Members exchange their `SpaceStatus` in
  * health reports, and every decision follows from the latest ones. Nothing is replicated, so nothing outlasts its
  * cause.
  *
