@@ -14,9 +14,21 @@ import { hasTestsOf, type Suite } from './test-tags.ts';
  */
 export type Lane = 'deterministic' | 'shared' | 'isolated';
 
-const deterministic =
-  /^test\/(base|lessor|model|node|raft|sim|state|storage\/format|testing)\/|^test\/mutants\/names\./;
-const shared = /^test\/(api|budget|cli|client|compat|conformance|ops|server|storage|transport(?!\/socket))\//;
+/** Prefixes of paths in test/. A file that matches none is isolated. */
+export const lanePrefixes = {
+  deterministic: [
+    'base/',
+    'core/lessor/',
+    'core/node/',
+    'core/raft/',
+    'core/state/',
+    'model/',
+    'mutants/names.',
+    'sim/',
+    'testing/',
+  ],
+  shared: ['budget/', 'client/', 'compat/', 'conformance/', 'server/', 'storage/', 'tools/cli/', 'transport/'],
+} as const;
 /** Signs that a test mocks modules, or modifies or measures its process. */
 const isolationPatterns = [
   /vi\.(mock|doMock|spyOn|stub|useFakeTimers)/,
@@ -25,8 +37,10 @@ const isolationPatterns = [
 ];
 
 export function laneOf(path: string, text: string): Lane {
-  if (deterministic.test(path)) return 'deterministic';
-  return shared.test(path) && !isolationPatterns.some((pattern) => pattern.test(text)) ? 'shared' : 'isolated';
+  const matches = (prefix: string): boolean => path.startsWith(`test/${prefix}`);
+  if (lanePrefixes.deterministic.some(matches)) return 'deterministic';
+  const canShare = lanePrefixes.shared.some(matches) && !isolationPatterns.some((pattern) => pattern.test(text));
+  return canShare ? 'shared' : 'isolated';
 }
 
 /** The suite's files in one lane, as paths from the root. */

@@ -46,7 +46,7 @@ export class Host implements Clock {
   #cancelledCount = 0;
   /** The callback on the timeline that will run the earliest timer. */
   #nextStep: Step | undefined;
-  #unticketed: (() => void)[] = [];
+  #inbox: (() => void)[] = [];
 
   /** `rate`: milliseconds on its clocks per millisecond of virtual time. */
   constructor(name: string, timeline: Timeline, prng: Prng, rate: number, startMs: number) {
@@ -126,7 +126,7 @@ export class Host implements Clock {
   /** Delivers a message, or queues it while the process is paused. Drops it if the process is stopped. */
   receive(callback: () => void): void {
     if (this.#stopped) return;
-    if (this.#paused) this.#unticketed.push(callback);
+    if (this.#paused) this.#inbox.push(callback);
     else callback();
   }
 
@@ -147,7 +147,7 @@ export class Host implements Clock {
     if (!this.#paused) return;
     if (this.#suspended) this.#setSuspended(false);
     this.#paused = false;
-    const inbox = this.#unticketed.splice(0);
+    const inbox = this.#inbox.splice(0);
     const nowMs = this.monotonicMs();
     const due = first === 'timers' ? this.#timers.filter(({ dueMs }) => dueMs <= nowMs) : [];
     this.#timers = this.#timers.slice(due.length);
@@ -162,7 +162,7 @@ export class Host implements Clock {
     this.#stopped = true;
     this.#paused = false;
     this.#timers = [];
-    this.#unticketed = [];
+    this.#inbox = [];
     this.timeline.cancel(this.#nextStep);
   }
 

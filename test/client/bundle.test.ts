@@ -31,7 +31,7 @@ async function listBundleInputs(
 test('the client imports no server code and only two direct dependencies', async () => {
   const { own, packages } = await listBundleInputs('src/client/client.ts');
   expect(own).toContain('src/client/client.ts');
-  expect(own.filter((path) => !/^src\/(client|listing|schema)\//.test(path))).toEqual([]);
+  expect(own.filter((path) => !/^src\/(client|credentials|proto)\//.test(path))).toEqual([]);
   const needed = ['@grpc/grpc-js', 'protobufjs'];
   expect(needed.filter((name) => !packages.has(name))).toEqual([]);
   const transitive = ['@grpc/proto-loader', 'lodash.camelcase', 'long', 'yargs'];

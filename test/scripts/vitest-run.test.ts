@@ -4,7 +4,7 @@
  */
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
-import { filesInLane, laneOf } from '../../scripts/lanes.ts';
+import { filesInLane, laneOf, lanePrefixes } from '../../scripts/lanes.ts';
 import { runStep, stepLine } from '../../scripts/steps.ts';
 import { hasTestsOf } from '../../scripts/test-tags.ts';
 import { finalCounts, sum, summaryLine } from '../../scripts/vitest-run.ts';
@@ -55,6 +55,11 @@ describe('lanes', () => {
     }
     expect(laneOf('test/cluster/a.test.ts', '')).toBe('isolated');
     expect(laneOf('test/sim/a.test.ts', "process.env['SEED']")).toBe('deterministic');
+  });
+
+  it.each(Object.entries(lanePrefixes))('has a test file for every prefix of the %s lane', (lane, prefixes) => {
+    const files = ['quick', 'slow', 'extended'].flatMap((suite) => filesInLane(suite, lane));
+    expect(prefixes.filter((prefix) => !files.some((file) => file.startsWith(`test/${prefix}`)))).toEqual([]);
   });
 
   it('assigns every test file to exactly one lane and filter', async () => {
