@@ -5,7 +5,6 @@
  */
 
 import type { Account } from '../../base/shared-limit.ts';
-import { BdpPings } from './bdp-pings.ts';
 import { ControlFrames } from './control-frames.ts';
 import { FloodGuard } from './flood-guard.ts';
 import { FrameReader, type FrameSink, hasPayload, readUint31, readUint32 } from './frame-reader.ts';
@@ -35,7 +34,6 @@ export class Connection implements FrameSink {
   readonly #reader = new FrameReader(this);
   readonly #blocks: HeaderBlocks;
   readonly #control = new ControlFrames();
-  readonly #bdpPings = new BdpPings(this.#control);
   readonly #floodGuard = new FloodGuard();
   readonly streams: Streams;
   #settingsReceived = false;
@@ -83,7 +81,7 @@ export class Connection implements FrameSink {
     const before = out.length;
     const more = this.streams.queue.write(out);
     if (out.length > before) this.#floodGuard.recordProgress();
-    return this.#bdpPings.recordSent(out.length) || more;
+    return more;
   }
 
   ping(): void {
@@ -204,7 +202,6 @@ export class Connection implements FrameSink {
     if (to - from !== 8) throw frameSizeError();
     this.#floodGuard.countIdleFrame();
     if ((frameFlags & flags.ack) === 0) {
-      if (this.#bdpPings.tryDefer(bytes, from)) return;
       this.#control.queuePing(flags.ack, bytes, from);
       this.#host.scheduleSend();
     } else if (!hasPayload(bytes, from, shutdownPayload)) this.isPingOutstanding = false;
