@@ -90,7 +90,7 @@ export class GrpcServer implements ProtocolServer, GrpcHost {
     // TLS may deliver the last bytes and EOF in one read. Pending output must be sent before the listener closes the
     // socket.
     accepted.socket.prependOnceListener('end', () => connection.send(this.#writer));
-    const delay = this.options.delayPreface?.();
+    const delay = this.options.delayPreface?.() ?? this.#reconnects?.delayPreface();
     if (delay !== undefined) connection.delayPreface(delay);
     connection.listen();
   }

@@ -14,6 +14,7 @@ import { metricsConnectionLimit } from '../../../transport/socket/open-files.ts'
 import type { Logger } from '../../log/logger.ts';
 import { Logins } from '../auth/logins.ts';
 import { delayPreface } from '../interceptors/catch-up.ts';
+import { forwardsRenewals } from '../interceptors/guards.ts';
 import type { Member } from '../member.ts';
 import { createServices, type ServicesOptions } from '../services.ts';
 import { transportErrors } from '../wire/errors.ts';
@@ -94,6 +95,7 @@ export function createProtocolServers(options: ClientPortOptions): ListenerOptio
 
 /** Whether a client is better served by another member. `guardCatchUp` adds the requests that it refuses. */
 function isUnavailable(member: Member): boolean {
+  if (member.catchUp.phase === 'outOfSpace' && !forwardsRenewals(member)) return true;
   return member.isCutOff || member.suspendReason !== undefined || member.isLearner;
 }
 

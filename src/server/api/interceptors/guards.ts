@@ -187,8 +187,8 @@ function lostLeaderRecently({ leaseHistory, options }: Member): boolean {
 }
 
 /**
- * Makes gRPC retry on another member at once. After an ordinary error, Go's client waits half a second and may pick
- * this member again, until its leases have expired (V13).
+ * Lets gRPC retry on another member at once (V13). Go's clientv3 does not, because it commits to a keep-alive stream as
+ * soon as it has opened it. `Reconnects` keeps that client from picking this member.
  */
 function redirect({ code, message }: RpcError): RpcError {
   return new TryAnotherMember(code, message);

@@ -1,5 +1,7 @@
 /** Tests what the client port serves while the member catches up with the leader, and while it has no state (K5). */
+import { once } from 'node:events';
 import { connect as connectHttp2 } from 'node:http2';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { toNumber } from '../../../../src/server/api/wire/int64.ts';
 import { wire } from '../../../../src/server/api/wire/messages.ts';
@@ -317,5 +319,27 @@ describe('the preface of a member that catches up', () => {
     fixture.member.isCutOff = true;
     pass(100);
     await expectDelay(50);
+  });
+});
+
+describe('a member that is out of space', () => {
+  /** Whether a connection without requests gets a GOAWAY. */
+  async function isSentAway(): Promise<boolean> {
+    const session = connectHttp2(url(''));
+    await once(session, 'remoteSettings');
+    fixture.member.lacksSpace = true;
+    pass(0);
+    const isSent = await Promise.race([once(session, 'goaway').then(() => true), sleep(500, false)]);
+    session.destroy();
+    return isSent;
+  }
+
+  test('keeps idle connections while it forwards renewals', async () => {
+    expect(await isSentAway()).toBe(false);
+  });
+
+  test('V13: shuts idle connections down if it refuses renewals, so that holders do not pick them', async () => {
+    for (const change of setUp()) fixture.member.apply(change);
+    expect(await isSentAway()).toBe(true);
   });
 });
