@@ -1,5 +1,5 @@
 /** Scrubbing and repair of an open data directory, on real files. S7, S10, S11. */
-import { cpSync, mkdirSync, readdirSync, rmSync } from 'node:fs';
+import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { fileFaults, listFiles } from '../../cluster/chaos/damage/file-faults.ts';
@@ -170,6 +170,18 @@ describe('a running member', { tags: ['slow', 'posix'] }, () => {
       true,
     ]);
     expect(await stateAfterBoot(again)).toEqual({ index: 11, digest: machineAt(11).digest() });
+  });
+
+  test('S11: damage to a table that LevelDB no longer uses, but has not deleted yet, affects no start', async () => {
+    const member = await openMember();
+    const { backend } = memberGeneration(member.paths);
+    const table = join(backend, readdirSync(backend).find((name) => name.endsWith('.ldb')) as string);
+    const bytes = readFileSync(table);
+    await member.storage.compactBackend();
+    writeFileSync(table, bytes.fill(0, 0, 16), { flag: 'wx' });
+    await member.scrub();
+    expect(member.repair.damage).toBeUndefined();
+    await member.expectIntactAfterRestart();
   });
 
   test('finds no damage while segments roll over and are dropped, and files are merged', async () => {

@@ -13,14 +13,20 @@ import type { StateMachine } from '../../core/state/state-machine.ts';
 import type { RecordOrPack } from '../../core/store/backend.ts';
 import { BackendCorruption } from '../../core/store/records/verifier.ts';
 import type { Scheduler } from '../../platform/scheduler.ts';
+import { tablesInUse } from './leveldb/manifest.ts';
 import { findTableDamage } from './leveldb/table-check.ts';
 import { mergeTables, type RecordVisitor, type TableRange } from './leveldb/table-merge.ts';
 import { type CatalogEntry, CatalogReader, catalogRange } from './version-files/catalog.ts';
 import { visitVersions } from './version-files/read.ts';
 
-/** Checks every table. Returns the first damage, in one line. */
+/**
+ * Checks the tables in use, or all if the manifest is unreadable. A table that was compacted during a scan stays on
+ * disk until the next compaction, and neither LevelDB nor a scrub reads it. Returns the first damage, in one line.
+ */
 export async function checkTables(directory: string, scheduler: Scheduler): Promise<string | undefined> {
-  const names = (await readdir(directory)).filter((name) => /\.(ldb|sst)$/.test(name)).sort();
+  const inUse = await tablesInUse(directory, scheduler).catch(() => undefined);
+  const isNeeded = (name: string): boolean => inUse?.has(name.replace('.sst', '.ldb')) ?? true;
+  const names = (await readdir(directory)).filter((name) => /\.(ldb|sst)$/.test(name) && isNeeded(name)).sort();
   return findTableDamage({ directory, names }, scheduler);
 }
 
