@@ -188,7 +188,7 @@ function lostLeaderRecently({ leaseHistory, options }: Member): boolean {
 
 /**
  * Lets gRPC retry on another member at once (V13). Go's clientv3 does not, because it commits to a keep-alive stream as
- * soon as it has opened it. `Reconnects` keeps that client from picking this member.
+ * soon as it has opened it. `Reconnects` makes that client unlikely to pick this member.
  */
 function redirect({ code, message }: RpcError): RpcError {
   return new TryAnotherMember(code, message);
