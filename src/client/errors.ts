@@ -108,6 +108,8 @@ interface ErrorMapping {
 
 /** etcd's text for a call that lacks a required token. */
 const emptyUserMessage = 'user name is empty';
+/** etcd's text for a call that only a voting member serves. */
+export const learnerText = 'rpc not supported for learner';
 
 /** Maps substrings of server messages to codes; the first match wins. */
 const errorMappings: readonly (ErrorMapping & { readonly text: string })[] = [
@@ -134,7 +136,7 @@ const errorMappings: readonly (ErrorMapping & { readonly text: string })[] = [
   { text: 'etcdserver: not leader', code: 'not_leader', retryable: true },
   // The member's own Raft dropped the proposal; etcd has no code for that.
   { text: 'raft proposal dropped', code: 'unavailable', retryable: true },
-  { text: 'rpc not supported for learner', code: 'unavailable', retryable: true },
+  { text: learnerText, code: 'unavailable', retryable: true },
   { text: 'is catching up with the leader', code: 'unavailable', retryable: true },
   { text: 'is short of disk space or memory', code: 'unavailable', retryable: true },
   { text: 'authentication is not enabled', code: 'auth_not_enabled' },

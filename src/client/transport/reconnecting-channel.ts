@@ -4,7 +4,7 @@
  * connection is given up only once the new one works, and stays open until its calls have ended.
  */
 import { elapsedMs, type Instant, readClocks, systemClock } from '../clock.ts';
-import { CallFailure, grpcCodes } from '../errors.ts';
+import { CallFailure, grpcCodes, learnerText } from '../errors.ts';
 import type { Channel, Metadata, StreamCall, StreamSink, UnaryOptions } from './channel.ts';
 
 /** One connection, which is made again if it closes. `connect` and `probe` reject like `Channel.ready`. */
@@ -50,6 +50,8 @@ export class ReconnectingChannel implements Channel {
   /** When the last request that got a response was sent. */
   #verified: Instant | undefined;
   #verifying: Promise<void> | undefined;
+  /** The connection on which a learner has rejected a call since the last `ready`. Probes do not reveal one. */
+  #learner: MemberConnection | undefined;
 
   constructor(endpoint: string, dialer: Dialer) {
     this.endpoint = endpoint;
@@ -60,10 +62,12 @@ export class ReconnectingChannel implements Channel {
   async ready(timeoutMs: number, signal?: AbortSignal): Promise<void> {
     const start = readClocks(systemClock);
     const isNew = this.#isNew;
+    const isLearner = this.#learner === this.#current;
     this.#isNew = false;
+    this.#learner = undefined;
     const probe = isNew
       ? this.#current.connect(timeoutMs, signal).then(() => true)
-      : this.#current.probe(timeoutMs, signal);
+      : this.#current.probe(timeoutMs, signal).then((isServing) => isServing && !isLearner);
     const isServing = await resultWithin(probe, isNew ? slowFirstConnectMs : slowAttemptMs);
     if (isServing !== true) await this.#replace(probe, start.monotonicMs + timeoutMs, signal);
     this.#verified = start;
@@ -80,9 +84,15 @@ export class ReconnectingChannel implements Channel {
   async unary(path: string, request: Uint8Array, options: UnaryOptions): Promise<Uint8Array> {
     const sent = readClocks(systemClock);
     this.#isNew = false;
-    const response = await this.#current.unary(path, request, options);
-    this.#recordResponse(sent);
-    return response;
+    const connection = this.#current;
+    try {
+      const response = await connection.unary(path, request, options);
+      this.#recordResponse(sent);
+      return response;
+    } catch (error) {
+      this.#recordFailure(connection, error);
+      throw error;
+    }
   }
 
   stream(path: string, metadata: Metadata, sink: StreamSink): StreamCall {
@@ -92,7 +102,12 @@ export class ReconnectingChannel implements Channel {
       this.#recordResponse(sent);
       sink.message(bytes);
     };
-    return this.#current.stream(path, metadata, { message, end: (failure) => sink.end(failure) });
+    const connection = this.#current;
+    const end: StreamSink['end'] = (failure) => {
+      this.#recordFailure(connection, failure);
+      sink.end(failure);
+    };
+    return connection.stream(path, metadata, { message, end });
   }
 
   close(): void {
@@ -103,6 +118,10 @@ export class ReconnectingChannel implements Channel {
 
   #recordResponse(sent: Instant): void {
     if (sent.monotonicMs > (this.#verified?.monotonicMs ?? 0)) this.#verified = sent;
+  }
+
+  #recordFailure(connection: MemberConnection, failure: unknown): void {
+    if (failure instanceof CallFailure && failure.message.includes(learnerText)) this.#learner = connection;
   }
 
   async #probeBeforeWrite(): Promise<void> {

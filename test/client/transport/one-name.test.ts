@@ -3,11 +3,12 @@
  * @module-tag linux
  */
 import { lookup } from 'node:dns/promises';
-import { expect, onTestFinished, test, vi } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { until } from '../../../cluster/launcher/poll.ts';
 import { Client } from '../../../src/client/client.ts';
 import { NO_MEMBER } from '../../../src/core/raft/entry.ts';
 import { TcpProxy } from '../../../src/platform/tcp-proxy.ts';
+import { Reconnects } from '../../../src/transport/grpc/reconnects.ts';
 import { Fixture } from '../../server/api/wire-client.ts';
 
 vi.mock('node:dns/promises', () => ({ lookup: vi.fn() }));
@@ -25,7 +26,7 @@ async function connect(count: number, timeout = '20s') {
       const status = fixture.member.status();
       fixture.member.status = () => ({ ...status, leader: NO_MEMBER });
     };
-    members.push({ address, proxy, loseLeader, id: String(index) });
+    members.push({ address, proxy, loseLeader, member: fixture.member, id: String(index) });
     const direct = new Client({ endpoints: [`127.0.0.1:${fixture.port}`] });
     await direct.put('member', String(index)).finally(() => direct.close());
   }
@@ -102,4 +103,35 @@ test('many callers of a single member without a leader make few connections, and
   // The time between two connections starts at 50 ms and doubles.
   expect(proxy.accepted).toBeLessThanOrEqual(3 + Math.log2((performance.now() - startMs) / 50));
   await expect.poll(() => proxy.open).toBe(1);
+});
+
+describe("a learner at the name's first address", () => {
+  async function connectToLearner(count: number) {
+    // A member delays new connections only at first, and the delay alone would make the client try another address.
+    const delay = vi.spyOn(Reconnects.prototype, 'delayPreface').mockReturnValue(undefined);
+    onTestFinished(() => delay.mockRestore());
+    const connected = await connect(count, '5s');
+    connected.members[0].member.isLearner = true;
+    return connected;
+  }
+
+  test.each([
+    ['a read', (client) => client.get('member')],
+    ['a write', (client) => client.put('a', 'b')],
+    ['many calls', (client) => Promise.all(Array.from({ length: 50 }, () => client.put('a', 'b')))],
+    ['a watch', (client) => client.watch('a').started()],
+  ])('is left for %s', async (_, call) => {
+    const { client, whichMember } = await connectToLearner(2);
+    await call(client);
+    expect(await whichMember({ serializable: true })).toBe('1');
+  });
+
+  test('serves serializable reads if it is the only one, and everything once it is promoted', async () => {
+    const { members, whichMember } = await connectToLearner(1);
+    await expect(whichMember({ timeout: 500 })).rejects.toThrow('rpc not supported for learner');
+    const reads = Array.from({ length: 50 }, () => whichMember({ serializable: true }));
+    expect(new Set(await Promise.all(reads))).toEqual(new Set(['0']));
+    members[0].member.isLearner = false;
+    expect(await whichMember()).toBe('0');
+  });
 });
