@@ -2,18 +2,14 @@
  * Clients reach real members through one TCP balancer without health checks, and their member is cut off.
  * @module-tag slow
  */
-import { once } from 'node:events';
-import { Agent, request } from 'node:http';
-import { type AddressInfo, connect, createServer } from 'node:net';
+import { Agent } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
-import * as grpc from '@grpc/grpc-js';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { ProcessCluster } from '../../../cluster/launcher/cluster.ts';
 import type { MemberProcess } from '../../../cluster/launcher/member-process.ts';
 import { retry, until } from '../../../cluster/launcher/poll.ts';
 import { Client } from '../../../src/client/client.ts';
-import { WireClient } from '../../server/api/wire-client.ts';
-import { TestClient } from '../support/helpers.ts';
+import { plainClient, readAsJson, startBalancer } from '../support/one-address.ts';
 
 let cluster: ProcessCluster;
 beforeAll(async () => {
@@ -21,37 +17,6 @@ beforeAll(async () => {
   await cluster.ready(60_000);
 }, 90_000);
 afterAll(() => cluster.stop());
-
-/** Gives each new connection to the next of `members`. */
-async function startBalancer(members: readonly MemberProcess[]) {
-  let connections = 0;
-  const server = createServer({ noDelay: true }, (near) => {
-    const far = connect({ port: members[connections++ % members.length].clientPort, host: '127.0.0.1', noDelay: true });
-    near.on('error', () => far.destroy()).pipe(far);
-    far.on('error', () => near.destroy()).pipe(near);
-    onTestFinished(() => void near.destroy());
-  });
-  await once(server.listen(0, '127.0.0.1'), 'listening');
-  onTestFinished(() => void server.close());
-  return { endpoint: `127.0.0.1:${(server.address() as AddressInfo).port}`, connections: () => connections };
-}
-
-/** A gRPC client that changes its connection only when the server says so, like those of etcd. */
-function plainClient(endpoint: string): TestClient {
-  const channel = new grpc.Client(endpoint, grpc.credentials.createInsecure(), { 'grpc.use_local_subchannel_pool': 1 });
-  onTestFinished(() => channel.close());
-  return new TestClient(new WireClient(channel));
-}
-
-function readAsJson(endpoint: string, agent: Agent): Promise<number | undefined> {
-  return new Promise((resolve, reject) => {
-    request(`http://${endpoint}/v3/kv/range`, { method: 'POST', agent }, (response) => {
-      response.resume().on('end', () => resolve(response.statusCode));
-    })
-      .on('error', reject)
-      .end('{"key":"YQ=="}');
-  });
-}
 
 test('clients of every kind move to the majority, and one that has only this member reconnects slowly', async () => {
   const leader = await cluster.leader();
