@@ -261,6 +261,8 @@ describe('a member that is behind', () => {
 });
 
 test('A1: a member without a state cannot authenticate, so it serves only its status', async () => {
+  // This member sends GOAWAY, so gRPC must be allowed to repeat a call that crosses one.
+  client = fixture.client();
   fixture.member.suspendReason = 'noLeader';
   for (const method of ['Cluster/MemberList', 'Maintenance/HashKV', 'Maintenance/Defragment', 'KV/Range']) {
     expect(await client.raw(`/etcdserverpb.${method}`, bytes(''))).toEqual({ code: 14, text: 'etcdserver: no leader' });
