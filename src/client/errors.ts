@@ -218,3 +218,8 @@ export function withFlags(error: LeaseError, flags: Omit<LeaseErrorOptions, 'cau
   if (retryable === error.retryable && mayHaveApplied === error.mayHaveApplied) return error;
   return new LeaseError(error.code, error.message, { retryable, mayHaveApplied, cause: error.cause });
 }
+
+/** Formats a duration for a message. */
+export function formatSeconds(ms: number): string {
+  return `${Number((ms / 1_000).toFixed(1))} s`;
+}

@@ -1,6 +1,6 @@
 /** Builds the result of `lease.explain()`: when the lease was last renewed, and whether this process was paused. */
-import type { LeaseError } from '../errors.ts';
-import { formatPause, formatSeconds, type LeaseLoss, type LostReason } from './tracked-lease.ts';
+import { formatSeconds, type LeaseError } from '../errors.ts';
+import { formatPause, type LeaseLoss, type LostReason } from './tracked-lease.ts';
 
 /** The result of `lease.explain()`. Times are in milliseconds, measured up to now or up to the loss of the lease. */
 export interface LeaseExplanation {

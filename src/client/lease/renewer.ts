@@ -17,6 +17,7 @@ import {
   type LeaseListener,
   type LeaseLoss,
   type LostReason,
+  pauseFractionMin,
   type RenewalBatch,
   TrackedLease,
 } from './tracked-lease.ts';
@@ -326,8 +327,6 @@ export class Renewer {
 const clockCheckIntervalMs = 1_000;
 /** The wall clock jumped if it gained more than this on the monotonic clock. */
 const clockJumpThresholdMs = 20;
-/** A pause of at least this fraction of the TTL is reported as the cause of a loss. */
-const pauseFractionMin = 0.5;
 /** The time allowed for reading responses that arrived during a pause. */
 const graceMs = 20;
 /**

@@ -5,7 +5,7 @@
  * does the scheduling.
  */
 import { type Clock, elapsedMs, type Instant } from '../clock.ts';
-import { LeaseError } from '../errors.ts';
+import { formatSeconds, LeaseError } from '../errors.ts';
 import { marginMs } from './timing.ts';
 
 /** Renewals that are sent together. Batches are numbered so that a late response to an earlier one is recognized. */
@@ -125,12 +125,11 @@ export function leaseLostError(name: string, { reason, cause, pause }: LeaseLoss
   return new LeaseError('lease_lost', `${name} is lost: ${text}`, cause === undefined ? {} : { cause });
 }
 
+/** A pause of at least this fraction of the TTL is reported as the cause of a loss. */
+export const pauseFractionMin = 0.5;
+
 export function formatPause(pausedMs: number, ttlMs: number): string {
   return `this process was paused for ${formatSeconds(pausedMs)}; the TTL is ${formatSeconds(ttlMs)}`;
-}
-
-export function formatSeconds(ms: number): string {
-  return `${Number((ms / 1_000).toFixed(1))} s`;
 }
 
 export function formatLeaseName(id: bigint, label?: string): string {

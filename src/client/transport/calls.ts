@@ -10,6 +10,7 @@ import {
   CallFailure,
   cancelledError,
   closedError,
+  formatSeconds,
   LeaseError,
   needsNewToken,
   toLeaseError,
@@ -77,6 +78,8 @@ const attemptMsMax = 3_000;
 const attemptMsMin = 50;
 /** A member is considered failed after this long without a response, over one or several attempts. */
 const unresponsiveMsMin = 1_000;
+/** A call that fails this long after its deadline was held up by a pause of the process. */
+const lateMsMax = 1_000;
 const backoffMsMin = 20;
 const backoffMsMax = 500;
 /** For urgent calls, for reads and for writes. A call counts once more for each `bytesPerCall` of its request. */
@@ -223,7 +226,9 @@ export class Calls {
         mayHaveApplied = error.mayHaveApplied;
         const delayMs = backoffMs(this.#clock, attempt, backoffMsMin, backoffMsMax);
         const shouldRetry = this.#isRetryable(error) && (plan.kind !== 'once' || !mayHaveApplied);
-        if (!shouldRetry || this.#clock.monotonicMs() + delayMs + attemptMsMin >= deadlineMs) throw error;
+        if (!shouldRetry || this.#clock.monotonicMs() + delayMs + attemptMsMin >= deadlineMs) {
+          throw withPause(error, this.#clock.monotonicMs() - deadlineMs);
+        }
         await withAnySignal([signal, this.#closed], (either) => sleep(this.#clock, delayMs, either));
         if (signal?.aborted === true) throw cancelledError(signal, { mayHaveApplied });
       }
@@ -298,6 +303,14 @@ export class Calls {
     if (signal?.aborted === true) return cancelledError(signal, { mayHaveApplied });
     return withFlags(this.classify(error), { mayHaveApplied });
   }
+}
+
+/** Keeps the error of a call that ran out of time during a pause from blaming only the member. */
+function withPause(error: LeaseError, lateMs: number): LeaseError {
+  const { code, message, retryable, mayHaveApplied, cause } = error;
+  if (lateMs < lateMsMax || (code !== 'timeout' && code !== 'unavailable')) return error;
+  const text = `${message}; this process was paused for at least ${formatSeconds(lateMs)}`;
+  return new LeaseError(code, text, { retryable, mayHaveApplied, cause });
 }
 
 function isSmallCall(name: CallName, request: object): boolean {
