@@ -72,7 +72,21 @@ test('a holder that is cut off stops the tree before its lease expires', async (
   const run = await hold('cut', 4, endpoints);
   proxies[0].stall();
   await expectNoOverlap('cut', () => run.closed);
-  expect(run.err).toContain('lock lost: its lease was not renewed in time');
+  expect(run.err).toContain('lock lost: its lease was not renewed in time (the cluster is unreachable');
+});
+
+test.each([
+  ['with a command', ['--', 'sh', '-c', 'echo held; sleep 100']],
+  ['without a command', []],
+])('a holder %s that was stopped past its TTL names the pause', async (_, command) => {
+  const name = `stopped-${command.length}`;
+  const run = host.lock([name, '--ttl=4', ...command]);
+  await until(() => run.out);
+  run.child.kill('SIGSTOP');
+  await host.client.lock(name, () => {});
+  run.child.kill('SIGCONT');
+  expect(await run.closed).not.toBe(0);
+  expect(run.err).toMatch(/not renewed in time \(this process was paused for [\d.]+ s; the TTL is 4 s\)/);
 });
 
 test('an unreachable cluster is not reported as a busy lock', async () => {
