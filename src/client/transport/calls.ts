@@ -218,17 +218,21 @@ export class Calls {
   async #send<N extends CallName>(wire: WireCall<N>, body: Uint8Array, first: Attempt): Promise<ResponseOf<N>> {
     const { plan, deadlineMs, signal } = first;
     let mayHaveApplied = false;
+    let previous: LeaseError | undefined;
     for (let attempt = 0; ; attempt++) {
       try {
         return wire.decode(await this.#attempt(wire.path, body, mayHaveApplied ? { ...first, inDoubt: true } : first));
       } catch (cause) {
         const error = this.#toCallerError(cause, plan.kind, signal, mayHaveApplied);
+        const nowMs = this.#clock.monotonicMs();
+        // A member without a leader may delay new connections, so the time can run out before a retry is sent.
+        const isTooLate = nowMs + attemptMsMin >= deadlineMs && !(cause instanceof CallFailure && cause.sent);
+        if (isTooLate && previous?.code === 'no_leader' && isOutOfTime(error)) throw previous;
+        previous = error;
         mayHaveApplied = error.mayHaveApplied;
         const delayMs = backoffMs(this.#clock, attempt, backoffMsMin, backoffMsMax);
         const shouldRetry = this.#isRetryable(error) && (plan.kind !== 'once' || !mayHaveApplied);
-        if (!shouldRetry || this.#clock.monotonicMs() + delayMs + attemptMsMin >= deadlineMs) {
-          throw withPause(error, this.#clock.monotonicMs() - deadlineMs);
-        }
+        if (!shouldRetry || nowMs + delayMs + attemptMsMin >= deadlineMs) throw withPause(error, nowMs - deadlineMs);
         await withAnySignal([signal, this.#closed], (either) => sleep(this.#clock, delayMs, either));
         if (signal?.aborted === true) throw cancelledError(signal, { mayHaveApplied });
       }
@@ -305,10 +309,15 @@ export class Calls {
   }
 }
 
+/** Whether the error has a code with which waits for a connection or a response end. */
+function isOutOfTime({ code }: LeaseError): boolean {
+  return code === 'timeout' || code === 'unavailable';
+}
+
 /** Keeps the error of a call that ran out of time during a pause from blaming only the member. */
 function withPause(error: LeaseError, lateMs: number): LeaseError {
   const { code, message, retryable, mayHaveApplied, cause } = error;
-  if (lateMs < lateMsMax || (code !== 'timeout' && code !== 'unavailable')) return error;
+  if (lateMs < lateMsMax || !isOutOfTime(error)) return error;
   const text = `${message}; this process was paused for at least ${formatSeconds(lateMs)}`;
   return new LeaseError(code, text, { retryable, mayHaveApplied, cause });
 }

@@ -128,8 +128,9 @@ test('without a leader, calls fail with no_leader and are not applied', async ()
     const endMs = performance.now() + 20_000;
     do last = await client.grant('10s').catch((error: unknown) => error);
     while ((last as { code?: string }).code !== 'no_leader' && performance.now() < endMs);
-    // That call's first attempt may have been sent while there was a leader, but not the next call's.
-    last = await client.grant('10s').catch((error: unknown) => error);
+    // That call's first attempt may have been sent while there was a leader, but not the next call's. For 4 s, the
+    // member delays new connections, so a retry could be in flight at an earlier deadline.
+    last = await client.grant('10s', { timeout: '6s' }).catch((error: unknown) => error);
     expect(last).toMatchObject({ code: 'no_leader', retryable: true, mayHaveApplied: false });
     // A member can list the cluster without a leader.
     expect(await client.members({ timeout: '10s' })).toHaveLength(3);

@@ -135,3 +135,16 @@ describe("a learner at the name's first address", () => {
     expect(await whichMember()).toBe('0');
   });
 });
+
+test('a call that was told of no leader reports that if its next connection is too late', async () => {
+  const { client, members, whichMember } = await connect(1);
+  expect(await whichMember()).toBe('0');
+  const [{ proxy, loseLeader }] = members;
+  loseLeader();
+  // A member that is cut off delays new connections. Here, nothing arrives after its first response.
+  const refused = new Promise((resolve) => client.connection.addEventListener('disconnected', resolve));
+  const call = client.put('a', 'b', { timeout: '2s' });
+  await refused;
+  proxy.stall();
+  await expect(call).rejects.toMatchObject({ code: 'no_leader', retryable: true, mayHaveApplied: false });
+});
