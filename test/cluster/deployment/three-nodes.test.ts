@@ -89,13 +89,15 @@ test('the documented commands create a cluster, replace a disk and restore a bac
       systemd-analyze --version >/dev/null || exit 0
       systemd-analyze verify leasehold.service leasehold-backup.service leasehold-backup.timer
       systemd-analyze security --offline=true --threshold=20 --no-pager leasehold.service >/dev/null && echo well confined'`;
-  // The second renewal was certainly sent after the leader died.
+  // The leader dies once renewals have begun. The second one after that was certainly sent to another.
   const leaderLost = String.raw`
     echo ---
     leasectl() { timeout 30 node dist/bin/leasectl.js "$@"; }
     lease=$(leasectl lease grant 9 | cut -d' ' -f2)
+    date +'granted before %T.%3N' >&2
+    exec 3< <(leasectl lease keep-alive $lease | while read said; do date +"%T.%3N $said" >&2; echo $said; done)
+    read -t 20 -u 3
     leasectl put worker/7 alive --lease=$lease
-    exec 3< <(leasectl lease keep-alive $lease)
     power-off $(leasectl endpoint status | sed -n 's/^https:..10.0.0.\(.\):.* true, false, .*/\1/p')
     while read -t 0 -u 3; do read -u 3; done
     for renewal in 1 2; do read -t 20 -u 3 said; done
