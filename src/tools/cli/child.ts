@@ -1,7 +1,8 @@
 /** Runs a user's program with leasectl's standard streams, for `lock` and `watch`. */
 import { spawn } from 'node:child_process';
+import { existsSync } from 'node:fs';
 import { constants } from 'node:os';
-import { basename } from 'node:path';
+import { basename, delimiter, join } from 'node:path';
 import { onAbort } from '../../client/abort.ts';
 
 /**
@@ -48,14 +49,14 @@ export function startChild(
     const child = spawn(executable, args, { env, stdio: 'inherit' });
     const ended = new Promise<ChildFailure | undefined>((resolve) => {
       // Node also emits `error` if it cannot signal a program, which then keeps running.
-      child.on('error', (error) => child.pid === undefined && resolve(startFailure(executable, error)));
+      child.on('error', (error) => child.pid === undefined && resolve(startFailure(executable, env, error)));
       child.on('exit', (code, signal) => resolve(exitFailure(code, signal)));
     });
     const unsubscribe = onAbort(stop, () => child.kill('SIGTERM'));
     return { pid: child.pid, ended: ended.finally(unsubscribe) };
   } catch (error) {
     // Node throws some errors instead of emitting them, such as ENOTDIR.
-    return { pid: undefined, ended: Promise.resolve(startFailure(executable, error as Error)) };
+    return { pid: undefined, ended: Promise.resolve(startFailure(executable, env, error as Error)) };
   }
 }
 
@@ -66,15 +67,18 @@ const startErrors: Readonly<Record<string, string>> = {
   EINVAL: 'not an executable file; run a batch file with "cmd /c"',
 };
 
-function startFailure(executable: string, { code = '', message }: NodeJS.ErrnoException): ChildFailure {
+function startFailure(executable: string, env: NodeJS.ProcessEnv, error: NodeJS.ErrnoException): ChildFailure {
+  const { code = '', message } = error;
   // Only a name without a directory is looked up in $PATH. That search ends with EACCES if any directory in $PATH is
   // unreadable.
   const isNotInPath = ['ENOENT', 'EACCES'].includes(code) && basename(executable) === executable;
   const reason = isNotInPath ? 'executable file not found in $PATH' : (startErrors[code] ?? message);
+  const directories = env['PATH']?.split(delimiter) ?? [];
+  const isMissing = code === 'ENOENT' || (isNotInPath && !directories.some((dir) => existsSync(join(dir, executable))));
   return {
     text: `exec: ${JSON.stringify(executable)}: ${reason}`,
     code: 1,
-    shellCode: code === 'ENOENT' ? 127 : 126,
+    shellCode: isMissing ? 127 : 126,
     hasStarted: false,
   };
 }
