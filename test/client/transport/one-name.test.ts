@@ -128,7 +128,9 @@ describe("a learner at the name's first address", () => {
 
   test('serves serializable reads if it is the only one, and everything once it is promoted', async () => {
     const { members, whichMember } = await connectToLearner(1);
-    await expect(whichMember({ timeout: 500 })).rejects.toThrow('rpc not supported for learner');
+    // A call ends with a timeout instead if its last attempt is still on its way.
+    const failure = () => whichMember({ timeout: 500 }).catch((error) => error.message);
+    await expect.poll(failure, { timeout: 10_000 }).toContain('rpc not supported for learner');
     const reads = Array.from({ length: 50 }, () => whichMember({ serializable: true }));
     expect(new Set(await Promise.all(reads))).toEqual(new Set(['0']));
     members[0].member.isLearner = false;
