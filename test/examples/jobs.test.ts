@@ -117,15 +117,23 @@ test('crontab: three hosts run the report once per period, and repeat the backup
   script('backup.sh', 'echo "$LEASEHOLD_OCCURRENCE"; [ "$LEASEHOLD_ATTEMPT" -gt 1 ] || exit 3');
   const [report, backup] = parseCrontab(read('crontab'));
 
-  const calls = [];
-  for (let period = 0; period < 3; period++) {
-    await sleep(periodMs - (Date.now() % periodMs) + 10);
-    calls.push(report(), report(), report());
+  // A call belongs to the period in which its process is ready, which can be a later one on a busy machine.
+  const runs = [];
+  for (let round = 0; round < 3; round++) {
+    // A call at the very end of a period counts for the next one, which this round must not use.
+    const startMs = Math.ceil(Date.now() / periodMs + 1 / 4) * periodMs;
+    await sleep(startMs - Date.now() + 10);
+    const outputs = (await Promise.all([report(), report(), report()])).map(({ stdout, stderr }) => stdout + stderr);
+    // cron mails any output, so a call that does not run the job prints nothing.
+    for (const output of outputs) expect(output).toMatch(/^(ran \S+Z\n)?$/);
+    const periods = periodsIn(outputs.join(''), 'ran');
+    expect(periods).not.toEqual([]);
+    expect(Math.min(...periods)).toBeGreaterThanOrEqual(startMs);
+    expect(Math.max(...periods)).toBeLessThan(Date.now() + periodMs / 4);
+    runs.push(...periods);
   }
-  const reports = await Promise.all(calls);
-  expectOneRunPerPeriod(periodsIn(reports.map(({ stdout }) => stdout).join(''), 'ran'));
-  // cron mails any output.
-  expect(reports.filter(({ stdout, stderr }) => stdout + stderr === '')).toHaveLength(6);
+  expect(runs).toEqual([...new Set(runs)]);
+  expect(runs.filter((run) => run % periodMs !== 0)).toEqual([]);
 
   const backups = await Promise.all([1, 2, 3].map(() => backup().catch((error) => error)));
   expect(backups.map(({ code = 0, stdout, stderr }) => `${code} ${stdout}${stderr}`.trim()).sort()).toEqual([
