@@ -81,6 +81,8 @@ export interface AcceptorEvents {
   onUnconfirmed(hello: Hello): void;
   /** Called repeatedly while that does not succeed, with one line for the operator. */
   onStillUnconfirmed(address: string, member: MemberId, text: string): void;
+  /** A member has dialed this one over TLS, but meant another, and is rejected. It advertises a valid URL. */
+  onWrongTarget(hello: Hello): void;
   /** A connection was rejected. `member` is undefined if the dialer did not identify itself. */
   onRejected(address: string, member: MemberId | undefined, rejection: Rejection): void;
 }
@@ -221,9 +223,11 @@ export class Acceptor {
     if ('reason' in hello) return this.#reject(channel, undefined, hello);
     if (hello.purpose === 'join') return this.#serveJoin(channel);
     if (hello.purpose === 'inquiry') return this.#serveInquiry(channel, socket);
-    if (socket instanceof TLSSocket && isPeerUrl(hello.url)) this.#options.onDialed?.(hello.url);
+    const mayDialBack = socket instanceof TLSSocket && isPeerUrl(hello.url);
+    if (mayDialBack) this.#options.onDialed?.(hello.url);
     const rejection =
       checkDialer(hello, this.#context.local) ?? this.#checkCertificate(socket, hello) ?? this.#checkProbe(hello);
+    if (rejection?.reason === 'wrongTarget' && mayDialBack) this.#events.onWrongTarget(hello);
     if (rejection?.reason === 'busy') return this.#reject(channel, hello, this.#checkCopy(hello) ?? rejection);
     if (rejection !== undefined) return this.#reject(channel, hello, rejection);
     // A dialer with secrets sends them only after our hello has authenticated us. Other dialers get our hello after all

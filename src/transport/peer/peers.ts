@@ -20,7 +20,7 @@ import type { TlsAcceptor } from '../tls/acceptor.ts';
 import { Acceptor, type AcceptorOptions, type IncomingCounters, type MessageEvents } from './acceptor.ts';
 import { isPeerUrl, listUrls, type PeerAddress, parsePeerUrl } from './address.ts';
 import { probeUntilDecided, type StartDecision } from './bootstrap-probe.ts';
-import { dial, type KnownBoots, type PeerContext } from './dial.ts';
+import { type DialRejection, dial, type KnownBoots, type PeerContext } from './dial.ts';
 import { type DnsLookup, PeerEndpoints, type Resolver, systemLookup } from './endpoints.ts';
 import { type Hello, localPeerInfo } from './handshake/hello.ts';
 import type { RejectionEvent } from './handshake/rejection.ts';
@@ -157,6 +157,7 @@ export class Peers implements PeersPort {
       onStillUnconfirmed: (address, peer, text) => {
         if (this.#logThrottle.tryAcquire(`unconfirmed ${hex(peer)}`)) events.onUnconfirmedBoot?.(address, peer, text);
       },
+      onWrongTarget: (hello) => void this.#askIfRemoved(hello),
       onRejected: (address, peer, rejection) =>
         this.#notifyRejected({ ...rejection, who: 'them', member: peer, address, fatal: false }),
     });
@@ -258,6 +259,19 @@ export class Peers implements PeersPort {
     this.setPeers(this.#listed);
   }
 
+  /**
+   * A dialer with a newer member list may be looking for this member's successor. A removed member learns of its removal
+   * only by dialing, and all addresses that it knows may be outdated (V15). A probe records nothing about either side.
+   */
+  async #askIfRemoved({ member, url, membershipVersion }: Hello): Promise<void> {
+    const { hasClusterFile, boot, info } = this.#context.local;
+    if (hasClusterFile !== true || boot === 0 || membershipVersion <= info.membershipVersion) return;
+    const dialer = new PeerEndpoints({ member, url, fixed: true }, this.#resolver);
+    const result = await dial(this.#context, dialer, 'ask', this.#stop.signal);
+    if (result.type === 'open') result.channel.destroy('not removed');
+    else if (result.type === 'rejected' && result.rejection.reason === 'removed') this.#onDialRejected(member, result);
+  }
+
   /** Fetches another member's status. Returns undefined if it does not respond in time. */
   async fetchStatus(member: MemberId): Promise<Uint8Array | undefined> {
     const link = this.#links.get(member);
@@ -323,18 +337,20 @@ export class Peers implements PeersPort {
     const { member } = endpoints;
     return new Link(endpoints, this.#context, {
       onOpen: () => this.#acceptor.resumeConfirmed(),
-      onRejected: ({ url, by, isAuthenticated, rejection }) => {
-        const isFinal = by === 'peer' && isFatal(rejection.reason, this.#context.local.boot);
-        const ignoredNote = `; ignored, because the sender did not authenticate as member ${hex(member)}`;
-        const text = isFinal && !isAuthenticated ? rejection.text + ignoredNote : rejection.text;
-        const who = by === 'peer' ? 'us' : 'them';
-        this.#notifyRejected({ ...rejection, text, who, member, address: url, fatal: isFinal && isAuthenticated });
-      },
+      onRejected: (rejected) => this.#onDialRejected(member, rejected),
       onRoundTrip: (ms) => {
         // A link that is closing may still receive a pong.
         if (this.#endpoints.has(member)) this.onRoundTrip?.(member, ms);
       },
     });
+  }
+
+  #onDialRejected(member: MemberId, { url, by, isAuthenticated, rejection }: DialRejection): void {
+    const isFinal = by === 'peer' && isFatal(rejection.reason, this.#context.local.boot);
+    const ignoredNote = `; ignored, because the sender did not authenticate as member ${hex(member)}`;
+    const text = isFinal && !isAuthenticated ? rejection.text + ignoredNote : rejection.text;
+    const who = by === 'peer' ? 'us' : 'them';
+    this.#notifyRejected({ ...rejection, text, who, member, address: url, fatal: isFinal && isAuthenticated });
   }
 
   /** Rate-limits the reports. The key omits ports and unknown ids, which an unauthenticated peer can vary. */

@@ -139,6 +139,24 @@ test('V15: members keep their IDs when one moves, two swap addresses, and all mo
   expect((await client.get('key')).text).toBe('value');
 });
 
+test('V15: a replaced member rejoins although all others have moved, and its file has their old addresses', async () => {
+  const cluster = await startCluster();
+  const { c: replacedId } = await cluster.complete();
+  const [dir, copy] = [cluster.dataDir('c'), cluster.dataDir('copy')];
+  await cluster.kill('c');
+  renameSync(dir, copy);
+  cluster.start('c');
+  await cluster.complete();
+
+  await cluster.kill('a', 'b');
+  await cluster.wipe('c');
+  renameSync(copy, dir);
+  cluster.start('c');
+  await cluster.assign('a', 'b');
+  for (const name of ['a', 'b']) cluster.start(name);
+  expect((await cluster.complete()).c).not.toBe(replacedId);
+});
+
 test("a directory starts only with its own name and its own cluster's file", async () => {
   const [cluster, other] = [await startCluster(), await createCluster()];
   await cluster.kill('a', 'b');

@@ -126,10 +126,10 @@ export class World {
 
   // ── members ────────────────────────────────────────────────────────────────────────────────────────────────────────
 
-  /** Whether two running members are connected. It is enough that one can dial the other, which then dials back. */
+  /** Whether two running members are connected. */
   isLinked(a: Machine, b: Machine | undefined): boolean {
     if (b === undefined || a === b || !this.#canMeet(a, b) || a.host.paused || b.host.paused) return false;
-    return (knowsAddress(a, b) || knowsAddress(b, a)) && !hasRemoved(a, b) && !hasRemoved(b, a);
+    return canDial(a, b) && !hasRemoved(a, b) && !hasRemoved(b, a);
   }
 
   #canMeet(a: Machine, b: Machine): boolean {
@@ -177,7 +177,7 @@ export class World {
     }
   }
 
-  /** Newcomers notice who dials them. A member that dials one that knows of its removal becomes a newcomer. */
+  /** Newcomers notice who dials them. A member that can dial one that knows of its removal becomes a newcomer. */
   #redial(): void {
     this.timeline.after(redialMs, () => {
       for (const from of this.machines) {
@@ -187,7 +187,7 @@ export class World {
           }
         }
         const isRejected = (to: Machine) =>
-          this.#canMeet(from, to) && !to.host.paused && knowsAddress(from, to) && hasRemoved(to, from);
+          this.#canMeet(from, to) && !to.host.paused && canDial(from, to) && hasRemoved(to, from);
         if (from.host.paused || !this.machines.some(isRejected)) continue;
         this.trace?.(`${from.label} learns of its removal`);
         from.isUnusable = true;
@@ -196,6 +196,11 @@ export class World {
       this.#redial();
     });
   }
+}
+
+/** It is enough that one knows the address of the other, which then dials back. */
+function canDial(a: Machine, b: Machine): boolean {
+  return knowsAddress(a, b) || knowsAddress(b, a);
 }
 
 function knowsAddress(from: Machine, to: Machine): boolean {
