@@ -90,7 +90,8 @@ test('a client keeps its connection if no other can be made', async () => {
   expect(await whichMember()).toBe('0');
   members[0].proxy.retarget({ host: '127.0.0.9', port: members[0].proxy.port });
   members[0].loseLeader();
-  await expect(whichMember({ timeout: 500 })).rejects.toMatchObject({ code: 'no_leader' });
+  // A call whose last attempt is on its way at the deadline fails with `timeout`.
+  await expect.poll(() => whichMember({ timeout: 500 }).catch((error) => error.code)).toBe('no_leader');
   expect((await client.get('member', { serializable: true }))?.text).toBe('0');
 });
 
