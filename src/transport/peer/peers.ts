@@ -260,8 +260,8 @@ export class Peers implements PeersPort {
   }
 
   /**
-   * A dialer with a newer member list may be looking for this member's successor. A removed member learns of its removal
-   * only by dialing, and all addresses that it knows may be outdated (V15). A probe records nothing about either side.
+   * A dialer with a newer member list may be looking for this member's successor. A member learns of its removal only
+   * by dialing, and all addresses that it knows may be outdated (V15). A probe records nothing about either side.
    */
   async #askIfRemoved({ member, url, membershipVersion }: Hello): Promise<void> {
     const { hasClusterFile, boot, info } = this.#context.local;
