@@ -89,6 +89,8 @@ export class Peers implements PeersPort {
   readonly #context: PeerContext;
   readonly #acceptor: Acceptor;
   readonly #links = new Map<MemberId, Link>();
+  /** The members to which `#askIfRemoved` has a probe in flight. */
+  readonly #probing = new Set<MemberId>();
   readonly #stop = new AbortController();
   readonly #logThrottle: LogThrottle;
   readonly #resolver: Resolver;
@@ -266,8 +268,11 @@ export class Peers implements PeersPort {
   async #askIfRemoved({ member, url, membershipVersion }: Hello): Promise<void> {
     const { hasClusterFile, boot, info } = this.#context.local;
     if (hasClusterFile !== true || boot === 0 || membershipVersion <= info.membershipVersion) return;
+    if (this.#probing.has(member)) return;
+    this.#probing.add(member);
     const dialer = new PeerEndpoints({ member, url, fixed: true }, this.#resolver);
     const result = await dial(this.#context, dialer, 'ask', this.#stop.signal);
+    this.#probing.delete(member);
     if (result.type === 'open') result.channel.destroy('not removed');
     else if (result.type === 'rejected' && result.rejection.reason === 'removed') this.#onDialRejected(member, result);
   }

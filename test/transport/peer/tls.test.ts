@@ -2,11 +2,12 @@
 
 import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
-import { connect } from 'node:net';
+import { connect, createServer } from 'node:net';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { freePorts } from '../../../src/platform/free-ports.ts';
 import { Scheduler } from '../../../src/platform/scheduler.ts';
+import type { TcpProxy } from '../../../src/platform/tcp-proxy.ts';
 import type { PeerAddress } from '../../../src/transport/peer/address.ts';
 import { connectTo } from '../../../src/transport/peer/connect.ts';
 import { TlsAcceptor } from '../../../src/transport/tls/acceptor.ts';
@@ -196,4 +197,59 @@ test('a listener for both schemes accepts TLS and plaintext', async () => {
       return first.receivedNumbers().includes(10);
     });
   }
+});
+
+/**
+ * With a cluster file, member 2 looks for member 9 at the address of member 3, whose list is older and has no working
+ * address. `route` maps the port of member 2 to the one that it advertises.
+ */
+async function dialWrongTarget(isStillListed: boolean, route = async (port: number) => port) {
+  const at = (member: bigint, port: number): PeerAddress => ({ member, url: `https://127.0.0.1:${port}` });
+  const start = async (id: bigint, peers: PeerAddress[], port: number, overrides = {}) => {
+    const tls = await openAcceptor(`m${id}`, hostCertificate('127.0.0.1'));
+    const member = new TestMember(id, peers, {
+      timings: { handshakeMs: 60_000, connectMs: 60_000 },
+      overrides: { tls, answerInquiry: async () => undefined, ...overrides },
+    });
+    onTestFinished(() => member.peers.close());
+    member.port = await member.peers.listen('127.0.0.1', port, { plain: false, secure: true });
+    member.peers.start(1);
+    return member;
+  };
+  const dialed = await start(3n, [at(2n, 1)], 0);
+  const proxy = await proxyTo(dialed);
+  const [port] = await freePorts(1);
+  const peers = [at(9n, proxy.port), ...(isStillListed ? [at(3n, 1)] : [])];
+  const dialer = await start(2n, peers, port, { membershipVersion: () => 2, url: at(2n, await route(port)).url });
+  return { dialed, dialer, proxy };
+}
+
+test('V15: a removed member learns of its removal from a member that looks for its successor', async () => {
+  const { dialed } = await dialWrongTarget(false);
+  await expect
+    .poll(() => dialed.rejections)
+    .toContainEqual(expect.objectContaining({ reason: 'removed', fatal: true }));
+});
+
+test('a listed member that is dialed in place of another stays, and neither records a boot', async () => {
+  let probes: TcpProxy;
+  const { dialed, dialer } = await dialWrongTarget(true, async (port) => {
+    probes = await proxyTo({ port });
+    return probes.port;
+  });
+  await expect.poll(() => probes.accepted).toBeGreaterThan(3);
+  expect(dialed.rejections.filter(({ fatal }) => fatal)).toEqual([]);
+  expect([dialed.boots.recorded, dialer.boots.recorded]).toEqual([[], []]);
+});
+
+test('a dialer whose address stays silent gets one probe at a time', async () => {
+  const sockets = [];
+  const silent = createServer((socket) => sockets.push(socket.resume())).listen(0, '127.0.0.1');
+  onTestFinished(() => void silent.close());
+  await once(silent, 'listening');
+  const { proxy } = await dialWrongTarget(false, async () => silent.address().port);
+  await expect.poll(() => proxy.accepted).toBeGreaterThan(5);
+  expect(sockets).toHaveLength(1);
+  sockets[0].destroy();
+  await expect.poll(() => sockets).toHaveLength(2);
 });
