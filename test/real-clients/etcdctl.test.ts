@@ -356,7 +356,7 @@ test('members and endpoints: lists, health, status, hashes', async () => {
     const formats = await Promise.all(
       ['table', 'json', 'fields'].map(async (format) =>
         (await runner.run(`member list -w ${format}`)).out
-          .replace(/\b\d{4,}\b|\b[0-9a-f]{14,16}\b/g, '#')
+          .replace(/\b\d{4,}\b|\b[0-9a-f]{9,16}\b/g, '#')
           .replace(/"raft_term":\d+|"RaftTerm" : \d+/g, 'raft term')
           .replace(/ +|-+/g, ' ')
           .replace(/n[123]/g, 'n'),

@@ -68,6 +68,9 @@ export class RunningCommand {
   }
 }
 
+/** Member IDs are printed without leading zeros. A short one must have a letter, to tell it from other numbers. */
+const hexId = /\b(?:[0-9a-f]{14,16}|(?=\d*[a-f])[0-9a-f]{9,13})\b/g;
+
 /**
  * Numbers IDs and addresses in order of first appearance, and replaces durations and sizes with placeholders. Two
  * clusters in the same state then produce the same text.
@@ -85,7 +88,7 @@ export class Mask {
       .replace(/"raft_term":\d+|"RaftTerm" : \d+/g, 'raft term')
       .replace(/"member_id":\d+|"MemberID" : \d+/g, 'member')
       .replace(/127\.0\.0\.1:(\d+)/g, (match) => this.#name('address', match))
-      .replace(/\b[0-9a-f]{14,16}\b/g, (match) => this.#name('id', BigInt(`0x${match}`).toString()))
+      .replace(hexId, (match) => this.#name('id', BigInt(`0x${match}`).toString()))
       .replace(/\b\d{15,20}\b/g, (match) => this.#name('id', match))
       .replace(/\b\d+(\.\d+)?(ms|µs|s)\b/g, '<time>')
       .replace(/\b\d+(\.\d+)? (MB|kB|B)\b/g, '<size>');
