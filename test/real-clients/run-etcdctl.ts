@@ -88,15 +88,17 @@ export class Mask {
       .replace(/"raft_term":\d+|"RaftTerm" : \d+/g, 'raft term')
       .replace(/"member_id":\d+|"MemberID" : \d+/g, 'member')
       .replace(/127\.0\.0\.1:(\d+)/g, (match) => this.#name('address', match))
-      .replace(hexId, (match) => this.#name('id', BigInt(`0x${match}`).toString()))
+      .replace(hexId, (match) => this.#name('id', BigInt(`0x${match}`).toString(), match))
       .replace(/\b\d{15,20}\b/g, (match) => this.#name('id', match))
       .replace(/\b\d+(\.\d+)?(ms|µs|s)\b/g, '<time>')
       .replace(/\b\d+(\.\d+)? (MB|kB|B)\b/g, '<size>');
   }
 
-  #name(kind: string, text: string): string {
-    const name = this.#seen.get(text) ?? `<${kind} ${this.#seen.size}>`;
-    this.#seen.set(text, name);
+  /** An ID of up to 16 decimal digits has two possible `values`, because it may be in either base. */
+  #name(kind: string, ...values: readonly string[]): string {
+    const known = values.map((value) => this.#seen.get(value)).find((name) => name !== undefined);
+    const name = known ?? `<${kind} ${new Set(this.#seen.values()).size}>`;
+    for (const value of values) this.#seen.set(value, name);
     return name;
   }
 }
