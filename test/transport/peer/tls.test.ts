@@ -1,4 +1,7 @@
-/** Tests peer TLS: certificate checks, and listeners that accept both TLS and plaintext. */
+/**
+ * Tests peer TLS: certificate checks, listeners that accept both TLS and plaintext, and the probe with which a member
+ * that has a cluster file responds to a dialer that meant another.
+ */
 
 import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
