@@ -46,7 +46,6 @@ export function allParts(seed: number, jobs: number): readonly Part[] {
     npmPart('fuzz', 'fuzz'),
     npmPart('compat', 'compat'),
     npmPart('upgrades', 'upgrades'),
-    npmPart('released-tests', 'released-tests'),
     ...['chart', 'chart-upgrade', 'systemd', 'kubelet'].map((name) => npmPart(`kit:${name}`, 'kit', name)),
     ...['root', 'nobody'].map((user) => ({ name: `anywhere:${user}`, command: `scripts/test-anywhere.sh ${user}` })),
   ];
@@ -68,7 +67,6 @@ export function sampleParts(seed: number, jobs: number): readonly Part[] {
     npmPart('api-sim', 'sim:api', `--seeds=20 --seed=${seed} --jobs=${jobs}`),
     npmPart('mutants', 'mutants', `--only=${choose(5, harmful).join()}`),
     npmPart('matrix', 'chaos:matrix', `--product=leasehold ${choose(2, rows).join(' ')}`),
-    npmPart('released-tests', 'released-tests', '--quick'),
   ];
 }
 

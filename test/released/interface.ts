@@ -1,6 +1,6 @@
 /** Lists what a built checkout offers to programs, one fact per line, by running it. */
 import { execFileSync } from 'node:child_process';
-import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import protobuf from 'protobufjs';
@@ -51,18 +51,15 @@ function flagsIn(help: string, command: string) {
 function describeFlags(checkout: string) {
   const { bin } = manifestOf(checkout);
   const helpOf = (program: string, ...args: string[]) => runNode(checkout, [bin[program], ...args, '--help']);
-  const help = helpOf('leasehold');
   return [
-    ...flagsIn(help, 'leasehold'),
-    ...(help.includes('leasehold restore') ? flagsIn(helpOf('leasehold', 'restore'), 'leasehold restore') : []),
-    ...('leasehold-cluster' in bin ? flagsIn(helpOf('leasehold-cluster'), 'leasehold-cluster') : []),
+    ...flagsIn(helpOf('leasehold'), 'leasehold'),
+    ...['init', 'restore'].flatMap((command) => flagsIn(helpOf('leasehold', command), `leasehold ${command}`)),
+    ...flagsIn(helpOf('leasehold-cluster'), 'leasehold-cluster'),
   ];
 }
 
 async function describeLeasectl(checkout: string) {
-  // Up to 0.4.0, the folder is `dist/cli`.
-  const folder = existsSync(join(checkout, 'src/tools')) ? 'dist/tools/cli' : 'dist/cli';
-  const load = (name: string) => import(pathToFileURL(join(checkout, folder, `${name}.js`)).href);
+  const load = (name: string) => import(pathToFileURL(join(checkout, 'dist/tools/cli', `${name}.js`)).href);
   const [{ allCommands: commands }, { allGlobalFlags: globalFlags }] = await Promise.all([
     load('command-table'),
     load('global-flags'),

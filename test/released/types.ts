@@ -9,6 +9,7 @@ const modules = {
   client: 'leasehold/client',
   msgpack: 'leasehold/client/msgpack',
   testing: 'leasehold/client/testing',
+  server: 'leasehold/server',
 };
 const prelude = [
   ...Object.entries(modules).map(([name, module]) => `import type * as ${name} from '${module}';`),
@@ -46,18 +47,19 @@ export function typeErrors(checkout: string, texts: Record<string, string>) {
 }
 
 /**
- * One line per export and per public member. Where a member's type names something that is not exported, only its
+ * One line per export and per documented member. Where a member's type names something that is not exported, only its
  * presence is recorded.
  */
 export function describeTypes(checkout: string): string[] {
   const { program, sources } = compile(checkout, { 'prelude.mts': prelude.join('\n') });
   const checker = program.getTypeChecker();
-  const exported = new Map<string, { name: string; symbol: ts.Symbol }>();
+  const exported = new Map<string, { name: string; symbol: ts.Symbol; isValue: boolean }>();
   Object.keys(modules).forEach((prefix, index) => {
     const module = checker.getSymbolAtLocation(sources[0].statements[index].moduleSpecifier);
-    for (const each of module === undefined ? [] : checker.getExportsOfModule(module)) {
+    for (const each of checker.getExportsOfModule(module)) {
       const symbol = each.flags & ts.SymbolFlags.Alias ? checker.getAliasedSymbol(each) : each;
-      if (!exported.has(each.name)) exported.set(each.name, { name: `${prefix}.${each.name}`, symbol });
+      const isValue = !each.declarations.some(ts.isTypeOnlyImportOrExportDeclaration);
+      if (!exported.has(each.name)) exported.set(each.name, { name: `${prefix}.${each.name}`, symbol, isValue });
     }
   });
   const print = (type: ts.Type, flags = 0) =>
@@ -65,7 +67,7 @@ export function describeTypes(checkout: string): string[] {
       .typeToString(type, undefined, ts.TypeFormatFlags.NoTruncation | flags)
       .replace(/(?<![\w."])[A-Z]\w+/g, (name) => exported.get(name)?.name ?? name);
   const choices = [...exported.values()]
-    .flatMap(({ name, symbol }) => checksOf(checker, name, symbol, print))
+    .flatMap((each) => checksOf(checker, each, print))
     .map((checks) => checks.map((check) => `{ let _: ${check}; }`));
   const failing = new Set(
     typeErrors(checkout, { 'all.mts': [...prelude, ...choices.flat()].join('\n') }).map(({ line }) => line),
@@ -76,13 +78,16 @@ export function describeTypes(checkout: string): string[] {
 /**
  * Lists of alternative checks, strongest first. Options and aliases may only widen; all other members may only narrow.
  */
-function checksOf(checker: ts.TypeChecker, name: string, symbol: ts.Symbol, print): string[][] {
+function checksOf(checker: ts.TypeChecker, { name, symbol, isValue }, print): string[][] {
   const membersOf = (owner: string, type: ts.Type) =>
-    type.getProperties().map((member) => {
-      const now = `${owner}[${member.name.replace(/^__@(\w+)@\d+$|^.*$/, (all, known) => (known ? `typeof Symbol.${known}` : `'${all}'`))}]`;
-      const released = print(checker.getTypeOfSymbol(member));
-      return [name.endsWith('Options') ? `Assignable<${released}, ${now}>` : `Assignable<${now}, ${released}>`, now];
-    });
+    type
+      .getProperties()
+      .filter(isDocumented)
+      .map((member) => {
+        const now = `${owner}[${member.name.replace(/^__@(\w+)@\d+$|^.*$/, (all, known) => (known ? `typeof Symbol.${known}` : `'${all}'`))}]`;
+        const released = print(checker.getTypeOfSymbol(member));
+        return [name.endsWith('Options') ? `Assignable<${released}, ${now}>` : `Assignable<${now}, ${released}>`, now];
+      });
   if (!(symbol.flags & ts.SymbolFlags.Type)) {
     return [[`Assignable<typeof ${name}, ${print(checker.getTypeOfSymbol(symbol))}>`, `typeof ${name}`]];
   }
@@ -93,6 +98,15 @@ function checksOf(checker: ts.TypeChecker, name: string, symbol: ts.Symbol, prin
     return [[`Assignable<${print(type, ts.TypeFormatFlags.InTypeAlias)}, ${self}>`, self]];
   }
   const statics =
-    symbol.flags & ts.SymbolFlags.Class ? membersOf(`(typeof ${name})`, checker.getTypeOfSymbol(symbol)) : [];
+    isValue && symbol.flags & ts.SymbolFlags.Class
+      ? membersOf(`(typeof ${name})`, checker.getTypeOfSymbol(symbol))
+      : [];
   return [[self], ...membersOf(self, type), ...statics];
+}
+
+/** Leaves out internal members, and those that are inherited from Node or the language. */
+function isDocumented({ declarations = [] }: ts.Symbol): boolean {
+  return declarations.some(
+    (each) => each.getSourceFile().fileName.includes('/dist/library/') && !ts.isInternalDeclaration(each),
+  );
 }

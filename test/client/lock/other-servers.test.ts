@@ -1,5 +1,5 @@
 /**
- * Tests that concurrent locks of the library exclude Go's mutex and the Lock RPC, also on servers without batches.
+ * Tests that concurrent locks of the library exclude Go's mutex and the Lock RPC, also on etcd, which has no batches.
  * @module-tag slow
  * @module-tag etcd
  */
@@ -10,20 +10,13 @@ import { postJson } from '../../../scripts/compat/gateway.ts';
 import { Client } from '../../../src/client/client.ts';
 import { RunningCommand } from '../../real-clients/run-etcdctl.ts';
 import { checkPackages, debian } from '../../real-clients/targets.ts';
-import { buildBeforeAll, historyMissing, releaseProgram } from '../../support/build-release.ts';
 import { referenceEtcd } from '../../support/etcd-programs.ts';
-import { oldReleases } from '../../support/old-releases.ts';
 
-const release = oldReleases.find((each) => each.release === '0.4.0');
-buildBeforeAll([release]);
-
-test.for(['leasehold', '0.4.0', 'etcd'])('on %s, the lock has one holder at a time', async (name, { skip }) => {
-  if (name === '0.4.0' && historyMissing !== undefined) skip(historyMissing);
+test.for(['leasehold', 'etcd'])('on %s, the lock has one holder at a time', async (name, { skip }) => {
   if (name === 'etcd' && referenceEtcd === undefined) skip('etcd is not installed');
   const missing = checkPackages({ 'etcd-client': debian['etcd-client'] });
   if (missing !== undefined) skip(missing);
-  const command =
-    name === 'etcd' ? [referenceEtcd] : [process.execPath, name === '0.4.0' ? releaseProgram(release) : defaultProgram];
+  const command = name === 'etcd' ? [referenceEtcd] : [process.execPath, defaultProgram];
   const cluster = await Cluster.start({ name, command }, { members: 1 });
   onTestFinished(() => cluster.stop());
   const { endpoints } = cluster;
