@@ -2,10 +2,8 @@
  * Groups test files into lanes by the isolation that they need. A new process spends a second of CPU time loading a
  * test's imports.
  */
-import { readdirSync, readFileSync } from 'node:fs';
-import { join, sep } from 'node:path';
-import { root } from './steps.ts';
-import { hasTestsOf, type Suite } from './test-tags.ts';
+import { filesOfSuite } from './test-areas.ts';
+import type { Suite } from './test-tags.ts';
 
 /**
  * - `deterministic`: no real clocks or sockets, so delays cannot change the result.
@@ -44,12 +42,6 @@ export function laneOf(path: string, text: string): Lane {
 }
 
 /** The suite's files in one lane, as paths from the root. */
-export function filesInLane(suite: Suite, lane: Lane): string[] {
-  return readdirSync(join(root, 'test'), { recursive: true, encoding: 'utf8' })
-    .filter((name) => name.endsWith('.test.ts'))
-    .map((name) => `test/${name.replaceAll(sep, '/')}`)
-    .filter((path) => {
-      const text = readFileSync(join(root, path), 'utf8');
-      return laneOf(path, text) === lane && hasTestsOf(suite, text);
-    });
+export function filesInLane(suite: Suite, lane: Lane, area?: string): string[] {
+  return filesOfSuite(suite, area).flatMap(({ path, text }) => (laneOf(path, text) === lane ? [path] : []));
 }

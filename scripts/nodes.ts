@@ -22,9 +22,11 @@ function installNode(release: string): string {
   process.exit(1);
 }
 
-const help =
-  'npm run nodes -- [--slow] NODE…\n  npm test, or the slow suite, on each: a release such as 22, or a path to a program\n';
-const commandLine: CommandLine = new CommandLine({ name: 'nodes', help, switches: ['slow'], takesArguments: true });
+const help = `npm run nodes -- [--suite=NAME] [--area=NAME] NODE…
+  npm test with these flags on each NODE: a release such as 22, or a path to a program
+`;
+const values = ['suite', 'area'];
+const commandLine: CommandLine = new CommandLine({ name: 'nodes', help, values, takesArguments: true });
 if (commandLine.args.length === 0) commandLine.fail('name a Node release, such as 22');
 for (const each of commandLine.args) {
   const node = /^[\d.]+$/.test(each) ? installNode(each) : resolve(each);
@@ -33,6 +35,6 @@ for (const each of commandLine.args) {
   const env = { ...process.env, PATH };
   const version = spawnSync(node, ['--version'], { encoding: 'utf8' }).stdout?.trim();
   process.stdout.write(`Node ${version}\n`);
-  const args = commandLine.flags.has('slow') ? ['test', '--', '--slow'] : ['test'];
+  const args = ['test', '--', ...[...commandLine.flags].map(([name, value]) => `--${name}=${value}`)];
   if (spawnSync('npm', args, { cwd: root, env, stdio: 'inherit' }).status !== 0) process.exitCode = 1;
 }

@@ -3,13 +3,16 @@
  * Writes its counts to a file for `scripts/test.ts`, which prints the last line. Under plain `vitest --reporter` it
  * only prints.
  */
-import { writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { relative } from 'node:path';
 import type { Reporter, SerializedError, TestCase, TestModule } from 'vitest/node';
 import { failsOnSkip, isPermittedSkip } from './skips.ts';
 import { root } from './steps.ts';
-import { suiteOf, testTags } from './test-tags.ts';
+import { suiteOf, suitesOfFile, testTags } from './test-tags.ts';
 import { countsVariable, suiteVariable } from './vitest-run.ts';
+
+const unlistedTagMessage =
+  "its suite does not load this file; write `tags: ['slow']` in the file itself, and `extended` as a module tag";
 
 // biome-ignore lint/style/noDefaultExport: vitest loads a reporter by its default export.
 export default class LineReporter implements Reporter {
@@ -26,8 +29,13 @@ export default class LineReporter implements Reporter {
     for (const suite of module.children.allSuites()) {
       for (const error of suite.errors()) failures.push(`${path} > ${suite.fullName}\n${errorText(error)}`);
     }
+    const loadingSuites = suitesOfFile(path, readFileSync(module.moduleId, 'utf8'));
     for (const test of module.children.allTests()) {
-      if (!isInRunningSuite(test)) continue;
+      if (!loadingSuites.includes(suiteOf(path, test.tags))) {
+        failures.push(`${path} > ${test.fullName}\n       ${unlistedTagMessage}`);
+        continue;
+      }
+      if (!isInRunningSuite(path, test)) continue;
       const result = test.result();
       if (result.state === 'passed') {
         passed++;
@@ -60,9 +68,9 @@ export default class LineReporter implements Reporter {
   }
 }
 
-function isInRunningSuite({ tags }: TestCase): boolean {
+function isInRunningSuite(path: string, { tags }: TestCase): boolean {
   const running = process.env[suiteVariable];
-  return running === undefined || running === suiteOf(tags);
+  return running === undefined || running === suiteOf(path, tags);
 }
 
 function skipReason(test: TestCase): string {

@@ -5,9 +5,11 @@
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { unreachable } from '../src/base/assert.ts';
 import { filesInLane, type Lane } from './lanes.ts';
 import { root, runStaticSteps, runStep, staticSteps } from './steps.ts';
-import { tagsFilterOf } from './test-tags.ts';
+import { filesOfSuite } from './test-areas.ts';
+import { type Suite, tagsFilterOf } from './test-tags.ts';
 
 /** Number of tests by result. */
 export interface Counts {
@@ -35,7 +37,7 @@ const sharedProcessFlags = ['--no-isolate', noRunner, '--experimental.nodeLoader
 const laneFlags: Readonly<Record<Lane, readonly string[]>> = {
   isolated: [],
   shared: sharedProcessFlags,
-  deterministic: [...sharedProcessFlags, ...longTimeouts],
+  deterministic: sharedProcessFlags,
 };
 
 /** Runs all tests in the files whose path contains one of `filters`. */
@@ -43,41 +45,50 @@ export function runFiles(filters: readonly string[]): Promise<Counts> {
   return runVitest(filters);
 }
 
-/** Tests with real clocks mostly wait, so the static checks and the deterministic tests run in parallel with them. */
-export async function runQuickSuite(): Promise<Counts> {
-  const cpuBound = async (): Promise<Counts> => {
-    const failed = (await runStaticSteps()).length;
-    return sum([{ passed: staticSteps.length - failed, failed, skipped: 0 }, await runLane('quick', 'deterministic')]);
-  };
-  const withClocks = async (): Promise<Counts> =>
-    sum([await runLane('quick', 'isolated'), await runLane('quick', 'shared')]);
-  return sum(await Promise.all([withClocks(), cpuBound()]));
+/** Runs a suite's tests, in one area or in all. The quick suite includes the static checks. */
+export async function runSuite(suite: Suite, area?: string): Promise<Counts> {
+  const run = (lane: Lane, workers: number): Promise<Counts> => runLane(suite, lane, workers, area);
+  const otherLanes = async (): Promise<Counts> => sum([await run('isolated', 2), await run('shared', 2)]);
+  switch (suite) {
+    case 'quick': {
+      // Tests with real clocks mostly wait, so the static checks and the deterministic tests run beside them.
+      const cpuBound = async (): Promise<Counts> => sum([await runStaticChecks(), await run('deterministic', 2)]);
+      return sum(await Promise.all([otherLanes(), cpuBound()]));
+    }
+    case 'replayable':
+      return finalCounts(sum(await Promise.all([otherLanes(), run('deterministic', 2)])), true);
+    case 'real-time': {
+      const hasEtcd = await buildEtcd();
+      return finalCounts(sum([await otherLanes(), await run('deterministic', 2)]), hasEtcd);
+    }
+    case 'extended': {
+      const hasEtcd = await buildEtcd();
+      // Each file gets its own process, whatever its lane.
+      const files = filesOfSuite(suite, area).map(({ path }) => path);
+      return finalCounts(files.length === 0 ? undefined : await runVitest([...longTimeouts, ...files]), hasEtcd);
+    }
+    default:
+      return unreachable(suite);
+  }
 }
 
-/**
- * Runs three files at a time, because cluster tests often wait and two would leave the cores idle. The deterministic
- * tests come first, because they do not need the etcd that is being built.
- */
-export async function runSlowSuite(): Promise<Counts> {
-  const etcd = runStep({ name: 'etcd', args: ['--import=tsx', join(root, 'scripts/etcd/build.ts')] }, true);
-  const afterEtcd = async (lane: Lane, workers: number): Promise<Counts> => {
-    const { ok } = await etcd;
-    return finalCounts(await runLane('slow', lane, workers), ok);
-  };
-  const third = async (): Promise<Counts> =>
-    sum([await runLane('slow', 'deterministic', 1), await afterEtcd('shared', 1)]);
-  return sum(await Promise.all([afterEtcd('isolated', 2), third()]));
+/** Each static check counts as one test. */
+export async function runStaticChecks(): Promise<Counts> {
+  const failed = (await runStaticSteps()).length;
+  return { passed: staticSteps.length - failed, failed, skipped: 0 };
 }
 
-/** Each file gets its own process, whatever its lane. */
-export function runExtendedSuite(): Promise<Counts> {
-  const files = (Object.keys(laneFlags) as Lane[]).flatMap((lane) => filesInLane('extended', lane));
-  return runVitest([...longTimeouts, ...files]);
+async function buildEtcd(): Promise<boolean> {
+  return (await runStep({ name: 'etcd', args: ['--import=tsx', join(root, 'scripts/etcd/build.ts')] }, true)).ok;
 }
 
-function runLane(suite: 'quick' | 'slow', lane: Lane, workers = 2): Promise<Counts> {
-  const flags = [...laneFlags[lane], `--maxWorkers=${workers}`, `--tagsFilter=${tagsFilterOf(suite)}`];
-  return runVitest([...flags, ...filesInLane(suite, lane)], { [suiteVariable]: suite });
+async function runLane(suite: Suite, lane: Lane, workers: number, area: string | undefined): Promise<Counts> {
+  const files = filesInLane(suite, lane, area);
+  // Without a filter, vitest would load every file.
+  if (files.length === 0) return sum([]);
+  const timeouts = suite === 'replayable' || lane === 'deterministic' ? longTimeouts : [];
+  const flags = [...laneFlags[lane], ...timeouts, `--maxWorkers=${workers}`, `--tagsFilter=${tagsFilterOf(suite)}`];
+  return runVitest([...flags, ...files], { [suiteVariable]: suite });
 }
 
 /** The counts of several runs together. */

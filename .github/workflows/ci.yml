@@ -20,12 +20,15 @@ jobs:
         with:
           node-version: ${{ matrix.node }}
       - run: npm test
-  full:
+  ci:
     runs-on: ubuntu-latest
-    timeout-minutes: 120
+    timeout-minutes: 30
     steps:
       - uses: actions/checkout@v4
+      - uses: actions/setup-node@v4
         with:
-          fetch-depth: 0 # the tests of upgrades build older releases
-      - uses: ./.github/actions/tools
+          node-version: 26
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
       - run: sudo -E env "PATH=$PATH" .ci/run

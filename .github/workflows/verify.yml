@@ -12,10 +12,11 @@ jobs:
       fail-fast: false
       matrix:
         parts:
-          - model sim api-sim enrollment-sim once-sim holders
+          - sim api-sim enrollment-sim once-sim holders replayable model
           - mutants fuzz
+          - tests
+          - extended anywhere
           - matrix chaos soak members damage
-          - tests upgrades released-tests anywhere
           - compat
           - kit
     runs-on: ubuntu-latest
@@ -23,8 +24,21 @@ jobs:
     steps:
       - uses: actions/checkout@v4
         with:
-          fetch-depth: 0 # the tests of upgrades build older releases
-      - uses: ./.github/actions/tools
+          fetch-depth: 0 # the rolling upgrade builds the previous release
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 26
+      - uses: actions/setup-go@v5
+        with:
+          go-version: stable
+          cache: false
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      - uses: actions/cache@v4
+        with:
+          path: .cache/etcd-*
+          key: etcd-${{ hashFiles('scripts/etcd/program.ts') }}-${{ strategy.job-index }}
       - run: sudo -E env "PATH=$PATH" sh -c '.ci/install --verify && npm run verify -- ${{ matrix.parts }}'
       - if: failure()
         uses: actions/upload-artifact@v4

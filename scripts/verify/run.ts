@@ -1,83 +1,49 @@
-/** Runs the parts of `npm run verify`, records their results so that a later run can resume, and formats them. */
+/** Runs the parts of `npm run verify`, and records each result with a digest of the part's inputs. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { createWriteStream, existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { copyFileSync, createWriteStream, mkdirSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import { root } from '../steps.ts';
+import type { SourceTree } from './inputs.ts';
 import type { Part } from './parts.ts';
+import { pathOf, readResult, writeResult } from './results.ts';
 
-export interface PartResult {
-  readonly command: string;
-  readonly passed: boolean;
-  readonly seconds: number;
-}
+type Print = (text: string | Uint8Array) => void;
 
-/** The results for one version of the source. */
-export interface Report {
-  /** Identifies the commit and any uncommitted changes. */
-  readonly source: string;
-  readonly seed: number;
-  readonly results: Record<string, PartResult>;
-}
-
-const reportPath = (folder: string): string => join(folder, 'report.json');
-const logPath = (folder: string, { name }: Part): string => join(folder, `${name.replace(':', '-')}.log`);
-
-/** Returns undefined unless the folder has a report on this source. */
-export function readReport(folder: string, source: string): Report | undefined {
-  if (!existsSync(reportPath(folder))) return undefined;
-  const report = JSON.parse(readFileSync(reportPath(folder), 'utf8')) as Report;
-  return report.source === source ? report : undefined;
-}
-
-/** Runs all parts, even after a failure, and saves the report after each. `print` receives their output. */
+/** Runs all parts, even after a failure, and returns whether all passed. `print` receives their output. */
 export async function runParts(
   parts: readonly Part[],
-  report: Report,
   folder: string,
-  print: (text: string | Uint8Array) => void,
-): Promise<void> {
+  readTree: () => SourceTree,
+  print: Print,
+): Promise<boolean> {
   mkdirSync(folder, { recursive: true });
+  let allPassed = true;
   for (const [index, part] of parts.entries()) {
-    print(`\n[${index + 1}/${parts.length}] ${part.name}: ${part.command}\n`);
-    report.results[part.name] = await runPart(part, logPath(folder, part), print);
-    writeFileSync(`${reportPath(folder)}.new`, JSON.stringify(report));
-    renameSync(`${reportPath(folder)}.new`, reportPath(folder));
+    const { name, command } = part;
+    print(`\n[${index + 1}/${parts.length}] ${name}: ${command}\n`);
+    const digestBefore = readTree().digestOf(part);
+    const startMs = performance.now();
+    const passed = await runCommand(command, pathOf(folder, part, 'log'), print);
+    const seconds = Math.round((performance.now() - startMs) / 1_000);
+    const digest = readTree().digestOf(part) === digestBefore ? digestBefore : null;
+    const earlier = readResult(folder, part);
+    const failures = (earlier?.digest === digestBefore ? earlier.failures : 0) + (passed ? 0 : 1);
+    if (!passed) copyFileSync(pathOf(folder, part, 'log'), pathOf(folder, part, 'failed.log'));
+    writeResult(folder, part, { command, passed, seconds, digest, failures });
+    allPassed &&= passed;
   }
+  return allPassed;
 }
 
-async function runPart({ command }: Part, path: string, print: (text: Uint8Array) => void): Promise<PartResult> {
-  const startMs = performance.now();
-  const log = createWriteStream(path);
+async function runCommand(command: string, logPath: string, print: Print): Promise<boolean> {
+  const log = createWriteStream(logPath);
   // `.ci/install` puts Helm and Kubernetes there.
-  const PATH = `${join(root, '.cache/kubernetes/bin')}${delimiter}${process.env['PATH']}`;
-  const env = { ...process.env, PATH, FAIL_ON_SKIP: '1' };
+  const folders = ['kubernetes', 'helm'].map((name) => join(root, '.cache', name, 'bin'));
+  const env = { ...process.env, PATH: [...folders, process.env['PATH']].join(delimiter), FAIL_ON_SKIP: '1' };
   const child = spawn(command, { shell: true, cwd: root, env, stdio: ['ignore', 'pipe', 'pipe'] });
   for (const output of [child.stdout, child.stderr]) output.on('data', print).pipe(log, { end: false });
   const [code] = await once(child, 'close');
   await once(log.end(), 'finish');
-  return { command, passed: code === 0, seconds: Math.round((performance.now() - startMs) / 1_000) };
-}
-
-/** A row for each part, and then how to repeat each failure. */
-export function formatReport(parts: readonly Part[], { source, results }: Report, folder: string): string {
-  const rows = parts.map(({ name, command }) => {
-    const result = results[name];
-    if (result === undefined) return [name, 'not run', '', command];
-    const time = `${Math.floor(result.seconds / 60)}:${String(result.seconds % 60).padStart(2, '0')}`;
-    return [name, result.passed ? 'passed' : 'FAILED', time, result.command];
-  });
-  const failures = parts.flatMap((part) => {
-    const result = results[part.name];
-    if (result === undefined || result.passed) return [];
-    return [`${part.name} failed. Its output is in ${logPath(folder, part)}. To repeat it: ${result.command}\n`];
-  });
-  const passedCount = rows.filter(([, result]) => result === 'passed').length;
-  const table = [['part', 'result', 'time', 'command'], ...rows]
-    .map(
-      ([name = '', result = '', time = '', command]) =>
-        `${name.padEnd(24)}${result.padEnd(8)}${time.padStart(6)}  ${command}\n`,
-    )
-    .join('');
-  return `${table}${failures.join('')}${passedCount} of ${parts.length} parts have passed on ${source}\n`;
+  return code === 0;
 }

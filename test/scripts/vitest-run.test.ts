@@ -2,12 +2,14 @@
  * Tests that did not run must never count as passed.
  * @module-tag slow
  */
-import { readFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { filesInLane, laneOf, lanePrefixes } from '../../scripts/lanes.ts';
-import { runStep, stepLine } from '../../scripts/steps.ts';
-import { hasTestsOf } from '../../scripts/test-tags.ts';
-import { finalCounts, sum, summaryLine } from '../../scripts/vitest-run.ts';
+import { root, runStep, stepLine } from '../../scripts/steps.ts';
+import { suites } from '../../scripts/test-tags.ts';
+import { countsVariable, finalCounts, sum, summaryLine } from '../../scripts/vitest-run.ts';
+import { tempDir } from '../support/temp.ts';
 
 it('a run without counts is one failure', () => {
   expect(finalCounts(undefined, true)).toEqual({ passed: 0, failed: 1, skipped: 0 });
@@ -37,16 +39,6 @@ it('ends with the line CI reads', () => {
   expect(stepLine(true, 'types', 1.25)).toMatch(/^ok {3}types +1\.[23] s$/);
 });
 
-it.each([
-  ["test('a', () => {})", ['quick']],
-  ["test('a', { tags: ['linux'] }, () => {})", ['quick']],
-  ["test('a', { timeout: 1, tags: ['linux', 'slow'] }, () => {})", ['quick', 'slow']],
-  [`/** @${'module-tag'} etcd */`, ['slow']],
-  [`/** @${'module-tag'} extended */`, ['extended']],
-])('a file with %s is loaded by the suites %j', (text, suites) => {
-  expect(['quick', 'slow', 'extended'].filter((suite) => hasTestsOf(suite, text))).toEqual(suites);
-});
-
 describe('lanes', () => {
   it('isolates files that mock or measure their process, or start clusters', () => {
     expect(laneOf('test/storage/a.test.ts', 'await vi.waitFor(done);')).toBe('shared');
@@ -58,7 +50,7 @@ describe('lanes', () => {
   });
 
   it.each(Object.entries(lanePrefixes))('has a test file for every prefix of the %s lane', (lane, prefixes) => {
-    const files = ['quick', 'slow', 'extended'].flatMap((suite) => filesInLane(suite, lane));
+    const files = suites.flatMap((suite) => filesInLane(suite, lane));
     expect(prefixes.filter((prefix) => !files.some((file) => file.startsWith(`test/${prefix}`)))).toEqual([]);
   });
 
@@ -66,16 +58,24 @@ describe('lanes', () => {
     const args = ['node_modules/vitest/vitest.mjs', 'list', '--filesOnly'];
     const known = (await runStep({ name: 'list', args })).output.trim().split('\n');
     const filters = ['isolated', 'shared', 'deterministic'].flatMap((lane) => [
-      ...new Set(['quick', 'slow', 'extended'].flatMap((suite) => filesInLane(suite, lane))),
+      ...new Set(suites.flatMap((suite) => filesInLane(suite, lane))),
     ]);
     expect(known.length).toBeGreaterThan(400);
     expect(known.filter((file) => filters.filter((filter) => file.includes(filter)).length !== 1)).toEqual([]);
   });
 });
 
-it('each filter of `npm run upgrades` selects a test file', () => {
-  const script = readFileSync(new URL('../../scripts/upgrades.ts', import.meta.url), 'utf8');
-  const files = filesInLane('slow', 'isolated');
-  const filters = script.match(/(?<=')test\/[^']+/g);
-  expect(filters.filter((filter) => !files.some((file) => file.includes(filter)))).toEqual([]);
+it.each([
+  ["{ tags: ['slow'] }", { passed: 1, failed: 0, skipped: 0 }],
+  ["{ tags: ['sl' + 'ow'] }", { passed: 0, failed: 1, skipped: 0 }],
+  ["{ tags: ['extended'] }", { passed: 0, failed: 1, skipped: 0 }],
+])('a test with %s fails only if its suite would not load its file', async (options, counts) => {
+  const folder = tempDir();
+  const config = { test: { globals: true, tags: [{ name: 'slow' }, { name: 'extended' }] } };
+  writeFileSync(join(folder, 'vitest.config.mjs'), `export default ${JSON.stringify(config)};`);
+  writeFileSync(join(folder, 'a.test.ts'), `test('a', ${options}, () => {});`);
+  const reporter = `--reporter=${join(root, 'scripts/reporter.ts')}`;
+  const args = ['node_modules/vitest/vitest.mjs', 'run', `--root=${folder}`, reporter];
+  await runStep({ name: 'tests', args }, false, { [countsVariable]: join(folder, 'counts') });
+  expect(JSON.parse(readFileSync(join(folder, 'counts'), 'utf8'))).toEqual(counts);
 });

@@ -4,6 +4,12 @@ import { removeTempDirs } from './temp.ts';
 
 afterAll(removeTempDirs);
 
+// CI fixes the seed of the property tests, so that a commit does not fail for an older fault.
+if (process.env.PROPERTY_SEED) {
+  const { configureGlobal } = await import('fast-check');
+  configureGlobal({ seed: Number(process.env.PROPERTY_SEED) });
+}
+
 // The user's settings must not reach the programs under test. Only npm keeps its proxy: gRPC clients would use it for
 // loopback too.
 for (const [name, value] of Object.entries(process.env)) {
