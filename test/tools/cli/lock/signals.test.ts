@@ -218,8 +218,6 @@ describe('examples/cron-once.sh', () => {
     return finish;
   }
 
-  const hasWaiter = async (name) => (await host.client.list({ prefix: `cron/${name}/` })).items.length > 1;
-
   test('runs a job once per period, and again after a failure', async () => {
     await Promise.all([cron('report', 'monday'), cron('report', 'monday'), cron('report', 'monday')]);
     await cron('report', 'monday');
@@ -247,10 +245,8 @@ describe('examples/cron-once.sh', () => {
 
   test('a job is not skipped while one with a nested name runs', async () => {
     const finish = await start('backup/db', 'monday');
-    let hasExited = false;
-    const outer = cron('backup', 'monday').finally(() => (hasExited = true));
-    await until(async () => hasExited || (await hasWaiter('backup')));
-    await Promise.all([finish(), outer]);
+    await cron('backup', 'monday');
+    await finish();
     expect(runsOf('backup')).toBe('monday\n');
   });
 
@@ -262,20 +258,13 @@ describe('examples/cron-once.sh', () => {
     expect(runsOf('quiet')).toBe('monday\n');
   });
 
-  test('does not repeat the run of a host that uses only cron/NAME and cron-done/NAME', async () => {
-    const held = await host.client.lock('cron/mixed/a');
-    const waiting = cron('mixed/a', 'monday');
-    await until(() => hasWaiter('mixed/a'));
-    await host.client.put('cron-done/mixed/a', 'monday');
-    await held.release();
-    expect(await waiting).toEqual(silence);
-    expect(runsOf('mixed/a')).toBe('');
-  });
-
-  test('holds cron/NAME and sets cron-done/NAME for such a host', async () => {
-    const finish = await start('mixed/b', 'monday');
-    expect(await host.client.tryLock('cron/mixed/b', () => 'free')).toBeUndefined();
-    await finish();
-    expect((await host.client.get('cron-done/mixed/b')).text).toBe('monday');
+  test('shares its runs with other callers of once that name the same occurrence', async () => {
+    await host.client.once('shared', { occurrence: 'monday', retry: true }, async () => {
+      expect(await cron('shared', 'monday')).toEqual(silence);
+    });
+    await cron('shared', 'monday');
+    await cron('shared', 'tuesday');
+    expect(runsOf('shared')).toBe('tuesday\n');
+    expect(await host.client.once('shared', { occurrence: 'tuesday' }, () => {})).toMatchObject({ ran: false });
   });
 });
