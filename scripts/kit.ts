@@ -10,7 +10,7 @@ import { root } from './steps.ts';
 const help = `Usage: npm run kit -- TEST
 
   chart          the Helm chart's procedures with a cluster file under a real control plane, while etcdctl holds a lock
-  chart-upgrade  the procedures without a cluster file, the conversion to one, and upgrades from release 0.3.0
+  chart-upgrade  the procedures without a cluster file, the conversion to one, and the upgrade from the previous release
   systemd        install.sh and the units in an emulated machine, with a conversion and ten power cuts
   kubelet        the image under a real kubelet in an emulated machine
 

@@ -13,11 +13,6 @@ mkdir $home.new
 cd $home.new
 tar -xzf "$package" --strip-components=1 --no-same-owner
 chmod -R a+rX .
-if [ ! -f dist/lockfile.json ]; then
-  # Releases before 0.4.0 have no lockfile.
-  cd / && rm -r $home.new
-  exec npm install --global --prefix=/opt/leasehold "$package"
-fi
 cp dist/lockfile.json package-lock.json
 # `npm ci` would refuse a lockfile that lacks the optional packages of other platforms. This takes the same versions from it.
 npm install --omit=dev --ignore-scripts --no-save --no-audit --no-fund

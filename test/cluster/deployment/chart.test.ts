@@ -143,7 +143,7 @@ test('false, 0 and -1 keep their meaning, also as strings', () => {
   expect(backup.spec.containers[0].command).toContain('--keep=1000000000');
 });
 
-test('values that an earlier release did not store have their defaults', () => {
+test('values that `--reuse-values` leaves out have their defaults', () => {
   const oldest = ['image', 'members', 'existing', 'certificates', 'quotaBytes', 'memory', 'cpu', 'disk'];
   const removed = Object.keys(defaults).flatMap((name) => (oldest.includes(name) ? [] : [[name, null]]));
   const backups = { backupSchedule: '0 * * * *' };

@@ -45,7 +45,7 @@ Resolves `separateNodes`. The chart may not list nodes, so an installation begin
 An upgrade decides by where the members run. Members that have shared a node may have no other, or volumes that cannot move.
 */}}
 {{- define "leasehold.separateNodes" -}}
-{{- $mode := "" }}
+{{- $mode := "undecided" }}
 {{- if .Release.IsUpgrade }}
   {{- $nodes := list }}
   {{- range $i := until (int .Values.members) }}
@@ -55,7 +55,7 @@ An upgrade decides by where the members run. Members that have shared a node may
   {{- end }}
   {{- $set := lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name }}
   {{- $mode = dig "spec" "template" "metadata" "labels" "leasehold/separate-nodes" $mode $set }}
-  {{- /* Deciding restarts the members, so it waits for an upgrade that does that anyway: one from 0.3.0, or to `existing`. */}}
+  {{- /* Deciding restarts the members, so it waits for the upgrade to `existing`, which does that anyway. */}}
   {{- if or (ne $mode "undecided") (include "leasehold.isOn" .Values.existing) }}
     {{- if lt (len (uniq $nodes)) (len $nodes) }}
       {{- $mode = "preferred" }}
@@ -64,7 +64,7 @@ An upgrade decides by where the members run. Members that have shared a node may
     {{- end }}
   {{- end }}
 {{- end }}
-{{- .Values.separateNodes | default $mode | default "undecided" }}
+{{- .Values.separateNodes | default $mode }}
 {{- end }}
 
 {{/* Adds the rule that separates the members to the user's affinity. */}}

@@ -1,6 +1,6 @@
 /**
  * `npm run kit -- chart-upgrade`: installations without a cluster file. It covers their procedures, their conversion,
- * and upgrades that change the placement rule, from this chart and from that of release 0.3.0.
+ * upgrades that change the placement rule, and the upgrade from the previous release.
  */
 import assert from 'node:assert/strict';
 import { definitions, documented, exportCertificate, holdLock, startKubernetes } from './kubernetes.ts';
@@ -20,19 +20,6 @@ const applySecrets = () =>
     applySecret('server', 'members/server', 'members/clients-ca'),
     applySecret('peer', 'members/peer', 'members/members-ca'),
   ]);
-
-async function upgradeOldRelease(installFlags, upgradeFlags, notes) {
-  await sh(`helm install leasehold ../old/cluster/helm/leasehold ${installFlags}`);
-  await rollout();
-  assert.match(await releaseOf(0), /0\.3\.0/);
-  await leasectl('put kept yes');
-  const release = await holdLock(leasectl);
-  assert.match(await sh(`helm upgrade leasehold cluster/helm/leasehold --set existing=true ${upgradeFlags}`), notes);
-  await rollout();
-  for (const n of [0, 1, 2]) assert.ok((await releaseOf(n)).includes(version));
-  assert.equal(await leasectl('get kept'), 'kept\nyes\n');
-  await release();
-}
 
 log('the defaults install on one node');
 await addNode('a');
@@ -102,16 +89,17 @@ await upgrade('separateNodes=preferred,skipHealthCheckAtRevision=2');
 await rollout();
 await uninstall();
 
-log('release 0.3.0 on one node, with its values');
-await upgradeOldRelease(
-  '--set dnsDelaySeconds=6,leftOver=true',
-  `--reuse-values --set image=leasehold:${version}`,
-  /may share a node/,
-);
-await uninstall();
-
-log('release 0.3.0 on three nodes, with the default delay and DNS cache');
+log('the previous release on three nodes, with the default delay and DNS cache');
 dns.cacheSeconds = 30;
 for (const name of ['b', 'c']) await addNode(name);
-await upgradeOldRelease('', '', /needs a node of its own/);
+await sh('helm install leasehold ../previous/cluster/helm/leasehold --set image=leasehold:previous');
+await rollout();
+assert.ok((await releaseOf(0)).includes(JSON.parse(await sh('cat ../previous/package.json')).version));
+await leasectl('put kept yes');
+const releaseLastLock = await holdLock(leasectl);
+assert.match(await upgrade(`existing=true,image=leasehold:${version}`), /needs a node of its own/);
+await rollout();
+for (const n of [0, 1, 2]) assert.ok((await releaseOf(n)).includes(version));
+assert.equal(await leasectl('get kept'), 'kept\nyes\n');
+await releaseLastLock();
 process.exit();

@@ -2,7 +2,7 @@
 # prepare.sh TEST: builds what a test of `npm run kit` needs in $KIT. Run it in the repository's root, in a mount namespace of its own.
 #
 #   image          the root file system of the container image
-#   opt/VERSION    /opt/leasehold of each release
+#   opt/TAG        /opt/leasehold of each image tag
 #   guest          the root file system of the emulated machine
 set -euo pipefail
 unset TMPDIR
@@ -31,7 +31,7 @@ debian() {
   cp -a "$node/bin" "$node/lib" "$1/usr/local"
 }
 
-# first_stage CLONE VERSION: runs the first RUN line of a clone's Dockerfile.
+# first_stage CLONE TAG: runs the first RUN line of a clone's Dockerfile.
 first_stage() {
   echo "packing and installing leasehold $2"
   mkdir -p "$KIT/opt/$2" "$KIT/mount/leasehold"
@@ -51,9 +51,9 @@ if [ "$1" != systemd ]; then
 fi
 
 if [ "$1" = chart-upgrade ]; then
-  mkdir "$KIT/old"
-  git archive e20942307a9fe61d3af32086ff9f86a1e63d036f | tar -x -C "$KIT/old"
-  first_stage "$KIT/old" 0.3.0
+  mkdir "$KIT/previous"
+  git archive 9470ffd3735fd0bccfb7077c7d7744b3ec49a7b6 | tar -x -C "$KIT/previous"
+  first_stage "$KIT/previous" previous
 fi
 
 if [ "$1" = systemd ] || [ "$1" = kubelet ]; then
