@@ -14,7 +14,7 @@ export function ensureCertificates(path: string, names: readonly string[]): Clie
   const folder = new CertificateFolder(path);
   for (const name of names) if (!folder.has(name)) folder.addMember(name, [], join(path, name));
   if (!folder.has('client')) folder.addClient('client');
-  // Older releases did not create the browser file.
+  // A stored folder may lack the browser file.
   else if (!folder.has(join('client', browserFile))) folder.addBrowserFile('client');
   folder.write();
   const file = (name: string): string => join(path, 'client', name);

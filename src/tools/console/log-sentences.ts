@@ -1,7 +1,4 @@
-/**
- * Words a member's log line as a sentence about named members. The patterns must also match the messages of earlier
- * releases, whose members appear during a rolling upgrade.
- */
+/** Words a member's log line as a sentence about named members. */
 import { formatDelay, formatDuration, formatList } from './format.ts';
 
 export type Fields = Readonly<Record<string, unknown>>;
@@ -50,7 +47,7 @@ const problemTexts: ReadonlyMap<unknown, readonly [begun: string, ended: string,
 const membershipTexts: readonly (readonly [RegExp, string])[] = [
   [/^added a member/, 'was added to the cluster'],
   [/^removed a member/, 'was removed from the cluster'],
-  [/^a member (was promoted|votes from now on)/, 'became a voting member'],
+  [/^a member was promoted/, 'became a voting member'],
   [/^a member has new peer URLs/, 'has new peer URLs'],
 ];
 

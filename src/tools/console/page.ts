@@ -131,12 +131,8 @@ async function refreshLeases(): Promise<void> {
     markStale('lease-list', false);
   } catch (error) {
     if (signal.aborted) return;
-    // Members before 0.5.0 refuse the whole list.
-    const isDenied = error instanceof ApiError && error.status === 403;
-    if (isDenied) showLeases({});
-    markStale('lease-list', !isDenied);
-    const denial = 'You may not read the keys of these leases: sign in as root, or as a user who may.';
-    setText(byId('leases-note'), isDenied ? denial : formatError(error));
+    markStale('lease-list', true);
+    setText(byId('leases-note'), formatError(error));
   } finally {
     isLoadingLeases = false;
   }

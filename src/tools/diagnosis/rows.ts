@@ -96,7 +96,7 @@ function holdPeriodRows(
     const verb = cause === 'expired' ? 'expired' : 'was revoked';
     return [[key, `${held}, when its lease ${verb}; the members have restarted since and have no details`]];
   }
-  // An election's leader, or an older client, deletes its key without recording that it was lost.
+  // An election's leader, or a client of etcd, deletes its key without recording that it was lost.
   if (timeline?.end?.cause === 'expired') {
     return [[key, `${held}, when a client deleted or replaced it; its lease expired later`], ...indented];
   }

@@ -1,5 +1,5 @@
 /**
- * A second `npm start` finds its data on any ports, including data of release 0.1.0, which has no member list. It
+ * A second `npm start` finds its data on any ports, including data without a member list. It
  * rejects a different number of members.
  * @module-tag slow
  */

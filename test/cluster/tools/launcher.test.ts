@@ -125,7 +125,7 @@ describe('layout', () => {
     expect(flagOf(moved, 'listen-peer-urls')).toBe('http://127.0.0.1:6001');
     expect(flagOf(moved, 'initial-cluster')).toBe(flagOf(again, 'initial-cluster'));
     expect(flagOf(moved, 'peer-dial')).toBe('n2=http://127.0.0.1:6011,n3=http://127.0.0.1:6021');
-    // Release 0.1.0 stored no member list, so --peer-dial is always passed.
+    // Without a stored member list, --peer-dial is always passed.
     const unlisted = layout({ members: 3, basePort: 6000, dataDir: 'd', existing: { peerPorts: undefined } });
     expect(flagOf(unlisted, 'peer-dial')).toBe('n2=http://127.0.0.1:6011,n3=http://127.0.0.1:6021');
   });

@@ -73,13 +73,13 @@ test('any other message names its source, its member and its cause, and no other
   ]);
 });
 
-test('classifies the messages of release 0.2.0', () => {
+test('omits the messages of a bootstrap, and names an unlisted member by its ID', () => {
   const lines = [
-    line(1, 'empty data directory: asking the other members first', {}),
+    line(1, 'empty data directory: looking for the other members', {}),
     line(2, 'first formation: 3 of 3 are new', {}),
     line(3, 'no member of the cluster knows this one with data', {}),
-    line(4, 'a member votes from now on', { member: '4' }),
-    line(5, 'a member votes from now on', { member: '5' }),
+    line(4, 'a member was promoted to voter', { member: '4' }),
+    line(5, 'a member was promoted to voter', { member: '5' }),
   ];
   const events = mergeEvents(status({ 1: { lines } }), []);
   expect(events.map(({ text }) => text)).toEqual([

@@ -165,7 +165,7 @@ async function sendFreeze(context: Context, request: { readonly forMs: bigint; r
     return await context.call('freeze', request, 'once');
   } catch (error) {
     if (!(error instanceof LeaseError) || error.code !== 'unimplemented') throw error;
-    throw generalError('freezing leases requires leasehold 0.2.0 on all members; etcd does not support it');
+    throw generalError('freezing leases requires leasehold; etcd does not support it');
   }
 }
 

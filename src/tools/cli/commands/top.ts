@@ -101,9 +101,7 @@ async function pollCluster(context: Context): Promise<ClusterSample> {
     return { atMs: performance.now(), members, soonest };
   } catch (error) {
     if (!(error instanceof LeaseError) || error.code !== 'unimplemented') throw error;
-    throw generalError(
-      'top requires leasehold 0.2.0 or later; with other servers, use leasectl endpoint status --cluster',
-    );
+    throw generalError('top requires leasehold; with other servers, use leasectl endpoint status --cluster');
   }
 }
 

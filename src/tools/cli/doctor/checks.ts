@@ -9,7 +9,7 @@ export interface MemberStatus {
   readonly name: string;
   /** The etcd version that the member reports. */
   readonly version: string;
-  /** Its leasehold release. etcd and release 0.1.0 report none. */
+  /** Its leasehold release. etcd reports none. */
   readonly release?: string | undefined;
   readonly isLeader: boolean;
   /** The alarms that the member reports, such as `NOSPACE of n2`. */
@@ -322,7 +322,7 @@ const remedies = {
 const clientsShown = 3;
 
 /**
- * Reports only topics with problems. etcd and earlier releases send no health data, so the absence of problems does not
+ * Reports only topics with problems. etcd sends no health data, so the absence of problems does not
  * prove health.
  */
 export function healthFindings(members: readonly Member[]): readonly Finding[] {

@@ -1,7 +1,7 @@
 /**
  * Output in the user's format. `simple`, `json`, `fields`, `table` and `protobuf` equal etcdctl 3.7's byte for byte,
  * with one exception: for `endpoint status` and `endpoint hashkv`, **`simple` and `table` keep the columns and frames
- * of leasectl 0.1 (etcdctl 3.4's)**. Later etcdctl versions insert columns and draw other frames, which breaks scripts
+ * of etcdctl 3.4**. Later etcdctl versions insert columns and draw other frames, which breaks scripts
  * that count columns. `json` and `fields` have the new values by name.
  */
 

@@ -1,6 +1,6 @@
 /**
  * Verifies and summarizes a snapshot file. A file in etcd's format is counted and hashed as `etcdutl snapshot status`
- * does it. A file from release 0.1.0 (docs/internals/formats.md) has the summary in its header.
+ * does it. A file in the legacy format (docs/internals/formats.md) has the summary in its header.
  */
 import { randomInt } from 'node:crypto';
 import { emptyBytes } from '../../../base/bytes.ts';
@@ -20,7 +20,7 @@ import { Exit, exitCodes, generalError } from '../exit.ts';
 export interface SnapshotContents {
   readonly hash: number;
   readonly revision: number;
-  /** The number of live keys, or of key versions in the 0.1.0 format. */
+  /** The number of live keys, or of key versions in the legacy format. */
   readonly totalKey: number;
   readonly totalSize: number;
 }

@@ -67,9 +67,7 @@ function detailRows({ header, members }: ClusterStatus, id: string, report: Repo
   }).map(([label, value]) => element('div', '', element('dt', '', label), element('dd', '', value)));
 }
 
-/** Earlier releases do not report these. */
 function quotaRows({ size_bytes = '0', live_bytes = '0', quota_bytes }: Report): Record<string, string> {
-  if (quota_bytes === undefined) return {};
   const [sizeBytes, liveBytes, quotaBytes] = [Number(size_bytes), Number(live_bytes), Number(quota_bytes)];
   const format = (bytes: number): string =>
     quotaBytes > 0 ? `${Math.round((100 * bytes) / quotaBytes)} % of quota` : formatBytes(bytes);

@@ -123,11 +123,11 @@ test('reports a member that is waiting for a snapshot', () => {
 });
 
 test.each([
-  ['0.3.0', { ok: true, says: '0.3.0' }],
-  ['0.2.0', { ok: true, says: '0.2.0, 0.3.0', fix: '' }],
+  ['1.1.0', { ok: true, says: '1.1.0' }],
+  ['1.0.0', { ok: true, says: '1.0.0, 1.1.0', fix: '' }],
   [undefined, { ok: true, says: '3.7.4' }],
-])('accepts release 0.3.0 together with release %s', (release, expected) => {
-  const members = [member('n1', '', { release: '0.3.0' }), member('n2', '', { release })];
+])('accepts release 1.1.0 together with release %s', (release, expected) => {
+  const members = [member('n1', '', { release: '1.1.0' }), member('n2', '', { release })];
   expect(diagnose(members, [], nowSeconds).find(({ check }) => check === 'versions')).toMatchObject(expected);
 });
 
