@@ -3,10 +3,11 @@
  * runner and bundler loads. The ES module entry points re-export it, so `require` and `import` return the same classes
  * and the same types.
  */
-import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { dirname, join, posix, relative, sep } from 'node:path';
+import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
+import { dirname, join, relative, sep } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
+import { publicDeclarations } from './declarations.mjs';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
 const dist = join(root, 'dist');
@@ -55,6 +56,8 @@ export async function buildLibrary(common) {
   rmSync(library, { recursive: true, force: true });
   write('package.json', '{ "type": "commonjs" }\n');
   write('load.js', loader);
+  // TypeScript reads these as CommonJS.
+  for (const [module, text] of publicDeclarations(dist, Object.values(entries))) write(`${module}.d.ts`, text);
   await Promise.all([
     buildClient(common),
     buildTestCluster(common),
@@ -127,23 +130,12 @@ async function writeEntry(name, module) {
   );
   write(`${name}.mjs`, `export { ${names.join(', ')} } from './${name}.js';\n`);
   for (const extension of ['d.ts', 'd.mts']) write(`${name}.${extension}`, `export * from './${module}.js';\n`);
-  copyDeclarations(module);
 }
 
 async function exportsOf(module) {
   const entryPoints = [join(dist, `${module}.js`)];
   const { metafile } = await build({ entryPoints, format: 'esm', write: false, metafile: true });
   return Object.values(metafile.outputs)[0].exports;
-}
-
-/** Copies a module's type declarations and those that they import. TypeScript reads the copies as CommonJS. */
-function copyDeclarations(module) {
-  const file = `${module}.d.ts`;
-  if (existsSync(join(library, file))) return;
-  const specifiers = /(?<=(?:from |import\()['"])(\.[^'"]+)\.ts(?=['"])/g;
-  const text = readFileSync(join(dist, file), 'utf8');
-  write(file, text.replace(specifiers, '$1.js'));
-  for (const [, imported] of text.matchAll(specifiers)) copyDeclarations(posix.join(posix.dirname(module), imported));
 }
 
 function write(file, text) {

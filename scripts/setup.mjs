@@ -123,6 +123,7 @@ function sourceFiles() {
     'tsconfig.build.json',
     join('scripts', 'programs.mjs'),
     join('scripts', 'library.mjs'),
+    join('scripts', 'declarations.mjs'),
     join('scripts', 'licenses.mjs'),
   ];
   for (const folder of ['src', 'cluster']) {

@@ -78,7 +78,7 @@ export type {
   TxnResult,
 } from './kv/txn.ts';
 export type { ClaimOptions } from './lease/claim.ts';
-export type { LeaseExplanation, LeaseStory } from './lease/explain.ts';
+export type { LeaseExplanation } from './lease/explain.ts';
 export type { Lease, LeaseLostEvent, LeaseOptions } from './lease/lease.ts';
 export type { Granted, GrantOptions, TimeToLive } from './lease/lease-calls.ts';
 export type { LeaseInfo, ScanLeasesOptions } from './lease/scan.ts';
@@ -250,12 +250,12 @@ export class Client extends LeaseClient implements AsyncDisposable {
    * }
    */
   watch<T = Uint8Array>(range: KeyRange, options: WatchOptions<T> = {}): Watch<T> {
-    return new Watch(this.lanes, range, options);
+    return new Watch(this.watchPool, range, options);
   }
 
   /** Creates a local map that mirrors a range until it is closed. Resolves once the map holds all current keys. */
   view<T = Uint8Array>(range: KeyRange, codec?: Codec<T>, settings: CallSettings = {}): Promise<View<T>> {
-    return View.open(this.lanes, range, codec, settings);
+    return View.open(this.watchPool, range, codec, settings);
   }
 
   /** Lists the members of the cluster. */
@@ -304,8 +304,6 @@ export class Client extends LeaseClient implements AsyncDisposable {
     names: Names,
     options?: LockOptions,
   ): Promise<HeldFor<Names>>;
-  /** @hidden Repeated, because `Parameters` and `ReturnType` use the last overload. */
-  lock(name: KeyLike, options?: LockOptions): Promise<Held>;
   lock(name: KeyLike | readonly string[], ...args: readonly unknown[]): Promise<unknown> {
     return this.#locks.acquire('lock', name, args);
   }
@@ -328,8 +326,6 @@ export class Client extends LeaseClient implements AsyncDisposable {
     names: Names,
     options?: LockOptions,
   ): Promise<HeldFor<Names> | undefined>;
-  /** @hidden Repeated, because `Parameters` and `ReturnType` use the last overload. */
-  tryLock(name: KeyLike, options?: LockOptions): Promise<Held | undefined>;
   tryLock(name: KeyLike | readonly string[], ...args: readonly unknown[]): Promise<unknown> {
     return this.#locks.tryAcquire('lock', name, args);
   }
@@ -461,7 +457,7 @@ export class Client extends LeaseClient implements AsyncDisposable {
   }
 
   #registrationContext(): RegistrationContext {
-    return { ...this.leaseParts, watchPool: this.lanes, starting: this.#startingRegistrations };
+    return { ...this.leaseParts, watchPool: this.watchPool, starting: this.#startingRegistrations };
   }
 }
 

@@ -68,13 +68,12 @@ export function resolveOptions(given: ClusterFileOptions | undefined) {
   const variable = process.env[clusterFileVariable];
   const options = variable ? (given ?? {}) : (given as ClusterFileOptions);
   checkCall('new Client({ endpoints, clusterFile, tls, auth })', [options]);
-  const { prefer = 'any' } = options;
-  const auth = options.auth || undefined;
+  const { auth, prefer = 'any' } = options;
   const source = options.clusterFile || (options.endpoints ? undefined : variable);
   const file = source ? new ClusterFileSource(source) : undefined;
   const currentTls = file && ((): TlsOptions => ({ ...file.tls, ...options.tls }));
   const tls = currentTls?.() ?? options.tls;
-  const endpoints = Array.from(options.endpoints ?? file?.endpoints ?? [], String);
+  const endpoints = options.endpoints ?? file?.endpoints ?? [];
   const pingMs = durationMs(options.ping ?? pingMsDefault, 'ping');
   const pingTimeoutMs = options.pingTimeout === undefined ? undefined : durationMs(options.pingTimeout, 'pingTimeout');
   if (endpoints.length === 0) {

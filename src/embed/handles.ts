@@ -13,6 +13,7 @@ export class MemberFailedEvent extends Event {
   /** Has the exit status and the last lines of the member's log. */
   readonly error: LeaseError;
 
+  /** @internal */
   constructor(memberName: string, error: LeaseError) {
     super('failed');
     this.memberName = memberName;
@@ -78,6 +79,7 @@ export abstract class Server extends EventTarget implements AsyncDisposable {
     super.removeEventListener(type, listener as (event: Event) => void, options);
   }
 
+  /** @internal */
   protected abstract stop(): Promise<void>;
 }
 
@@ -103,6 +105,7 @@ export class Member extends Server {
     runner.onFailed = (error) => this.dispatchEvent(new MemberFailedEvent(name, error));
   }
 
+  /** @internal */
   protected stop(): Promise<void> {
     return this.#runner.stop();
   }
@@ -177,6 +180,7 @@ export class Cluster extends Server {
     this.#faults.heal();
   }
 
+  /** @internal */
   protected async stop(): Promise<void> {
     await Promise.all(this.members.map((member) => member.close()));
     await this.#faults.close();

@@ -46,9 +46,13 @@ const mistakes = [
   [(c) => c.put('a', { n: 1 }), /unless there is a codec/],
   [(c) => c.put('a', 'v', 7n), /client\.put\(key, value, \{ codec, lease/],
   [(c) => c.list('a', { sort: { by: 'key', order: 'desc' } }), /'descending'/],
+  [(c) => c.list('a', { sort: { by: 'key', order: 'asc' } }), /'ascending'.*client\.list\(/],
+  [(c) => c.get('a', { codec: false }), /codec must be.*it is a boolean/],
+  [(c) => c.get('a', { timeout: null }), /timeout must be.*it is null/],
+  [(c) => Promise.all(['a', 'b'].map(c.count, c)), /argument 2 is a number.*client\.count\(/],
   [(c) => c.view('a', { codec: json() }), /client\.view\(range, codec\?/],
   [(c) => c.watch('a', work), /for await \(const event of client\.watch/],
-  [(c) => c.watch('a', { only: 'PUT' }), /'put' or 'delete'/],
+  ...['PUT', 'del', ''].map((only) => [(c) => c.watch('a', { only }), /'put' or 'delete'/]),
   [(c) => c.scanLocks('a/'), /scanLocks\(\{ prefix/],
   [(c) => c.election('a').campaign('me', work), /for await \(const term of/],
   [(c) => c.registry().register('svc', 'host:80'), /\{ addr: 'host:80' \}/],
@@ -56,6 +60,9 @@ const mistakes = [
     (c) => c.registry({ format }).register('svc', { address: 'host:80' }),
     /\{ addr: 'host:80' \}/,
   ]),
+  [(c) => c.registry({ format: 'kratos' }).register('svc', { endpoints: ['grpc://a:1'] }), /\{ addr: 'host:80' \}/],
+  [(c) => c.registry().instances(7), /service must be a string/],
+  [(c) => c.registry().watch('svc', { troubled: work }), /troubled is now onError.*registry\.watch\(/],
   [(c) => c.put('a', 'v', { lease: false }), /a lease or its ID/],
   [
     (c) =>
@@ -74,6 +81,8 @@ const mistakes = [
   [() => new Client('127.0.0.1:1'), /new Client\(\{ endpoints/],
   [() => new Client({ endpoints: '127.0.0.1:1' }), /must be an array of strings/],
   [() => new Client({ endpoints: ['127.0.0.1:1'], auth: 'root:secret' }), /^(?!.*secret).*\{ user, password \}/],
+  [() => new Client({ endpoints: [new URL('http://127.0.0.1:1')] }), /must be an array of strings/],
+  [() => new Client({ endpoints: ['127.0.0.1:1'], auth: '' }), /auth must be \{ user, password \}/],
   [(c) => registerGrpcResolver(c, 'scheme'), /registerGrpcResolver\(client, \{ scheme/],
   [() => TestCluster.start(5), /\{ members/],
 ];
@@ -104,52 +113,26 @@ test('unusual calls that the types allow keep working', () =>
     await client.put('a', null, { codec: json(), lease });
     await lease.put('b', 1, json(), controller);
     const request = { signal: controller.signal, session: { user: 'ann' }, id: 7, ttl: {} };
-    for (const options of [undefined, controller, lease, request]) {
+    for (const options of [undefined, controller, lease, request, { timeout: '1s', decode() {} }]) {
       expect((await client.get('a', options)).text).toBe('null');
     }
     expect(await client.lock('job', null, work)).toBe('ran');
     const view = await client.view({ all: true }, undefined, {});
     expect(['a', 'c'].map(view.has, view)).toEqual([true, false]);
-    expect(await Promise.all(['a', 'c'].map(client.count, client))).toEqual([1, 0]);
     await (await client.lock('job')).release('SIGTERM', 15);
     await (await client.session()).close('SIGTERM', 15);
   }));
 
-test('a falsy value counts as omitted', () =>
+test('a falsy value for an optional parameter counts as omitted', () =>
   simulated(async ({ client }) => {
     for (const falsy of [false, '', 0]) {
-      await new Client({ endpoints: ['127.0.0.1:1'], auth: falsy }).close();
-      const { revision } = await client.put('a', 'v', falsy);
-      expect((await client.get('a', { codec: falsy })).value).toEqual(Buffer.from('v'));
+      await client.put('a', 'v', falsy);
+      expect((await client.get('a', falsy)).value).toEqual(Buffer.from('v'));
       expect(await client.lock('job', falsy, work)).toBe('ran');
       expect(await client.lock('job', work, falsy)).toBe('ran');
       await (await client.lock('job', {}, falsy)).release();
       await (await client.session(falsy)).close();
-      for await (const event of client.watch('a', { from: revision, only: falsy })) {
-        expect(event.type).toBe('put');
-        break;
-      }
     }
-  }));
-
-test('arguments beyond the types keep working if they gave the intended result in 0.3.0', () =>
-  simulated(async ({ client }) => {
-    await new Client({ endpoints: [new URL('http://127.0.0.1:1')] }).close();
-    const { revision } = await client.put('b', '1');
-    await client.put('a', '2');
-    const { items } = await client.list({ all: true }, { sort: { by: 'value', order: 'asc' } });
-    expect(items.map(({ keyText }) => keyText)).toEqual(['b', 'a']);
-    expect((await client.get('a', { timeout: '1s', encode() {}, decode() {} })).text).toBe('2');
-    new Set(['b']).forEach(client.delete, client);
-    for await (const event of client.watch('b', { from: revision, only: 'DELETE' })) {
-      expect(event.type).toBe('delete');
-      break;
-    }
-    const kratos = client.registry({ format: 'kratos' });
-    for (const port of [1, 2]) await kratos.register('s', { endpoints: [`grpc://a:${port}`] });
-    expect((await kratos.instances('s')).map(({ addr }) => addr)).toEqual(['a:1', 'a:2']);
-    await client.registry().register(7, { addr: 'a:1', id: 3 });
-    expect((await client.registry().instances(7)).map(({ key }) => key)).toEqual(['7/3']);
   }));
 
 test('a likely mistake that the types allow causes one warning', () =>

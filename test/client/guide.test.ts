@@ -46,41 +46,24 @@ declare global {
 }
 `;
 
-/** Programs that compiled with a release. */
-const releasedPrograms = `import { Client, type ClientOptions, type Credentials } from 'leasehold/client';
-import type { Held, KeyLike, LockCallback, LockOptions } from 'leasehold/client';
-// 0.1.0
-const userOf = (c: Credentials): string => c.user.trim();
-const userIn = (options: ClientOptions): string | undefined => options.auth?.user;
-interface Mine extends Credentials { readonly team: string }
-const mine: Mine = { user: 'u', password: 'p', team: 't' };
-new Client({ endpoints: [], auth: mine });
-// 0.2.0
-const auth: Credentials = { token: 't' };
-const secretOf = (c: Credentials): string => ('token' in c ? c.token : c.password);
-new Client({ endpoints: [], auth });
+/** Uses of the types that no example shows. */
+const otherUses = `import type { Credentials, Held, KeyLike } from 'leasehold/client';
+const fromVariables: Credentials[] = [{ user: process.env['U'], password: process.env['P'] }, { token: process.env['T'] }];
 // @ts-expect-error
-const misspelled: Credentials = { username: 'u', password: 'p' };
-// 0.4.0
+const numeric: Credentials = { user: 'u', password: 42 };
+// @ts-expect-error
+const both: Credentials = { user: 'u', password: 'p', token: 't' };
 declare const body: any;
 const held: Held | undefined = (await client.tryLock(body.id)) ?? (await client.lock(body.id));
 await client.lock(body.id, ({ token }) => token.toString());
 const lockAny = <K extends KeyLike>(name: K) => client.lock(name, ({ token }) => token);
-const last = async (...args: Parameters<Client['lock']>): Promise<KeyLike> => (await client.lock(...args)).key;
-class Traced extends Client {
-  override lock<T>(name: KeyLike, callback: LockCallback<T>): Promise<T>;
-  override lock<T>(name: KeyLike, options: LockOptions, callback: LockCallback<T>): Promise<T>;
-  override lock(name: KeyLike, options?: LockOptions): Promise<Held>;
-  override lock(name: KeyLike, ...args: any[]): Promise<unknown> { return super.lock(name, ...(args as [])); }
-}
-// 0.5.0
 const lockAll = <K extends string>(names: K[], name: K) => client.lock(names, ({ tokens }): bigint => tokens[name]);
 `;
 
-test('every example compiles, and so do programs for earlier releases', () => {
+test('every example compiles, and so do other uses of the types', () => {
   const { config } = ts.readConfigFile(`${root}tsconfig.json`, ts.sys.readFile);
   const { options } = ts.parseJsonConfigFileContent({ ...config, include: [], files: ['a.ts'] }, ts.sys, root);
-  const all = [...examples, { code: releasedPrograms }];
+  const all = [...examples, { code: otherUses }];
   const sources = new Map(all.map(({ code }, i) => [`${root}example-${i}.ts`, `${code}\nexport {};\n`]));
   sources.set(`${root}globals.ts`, globals);
   const strict = { ...options, incremental: false, noUnusedLocals: false };

@@ -224,13 +224,38 @@ test('strict TypeScript knows the results of once, unlock and several names', { 
   expect(node('calls.mjs')).toBe('1,succeeded,1\n');
 });
 
+test('strict TypeScript knows the results of a transaction, and no internal member', { timeout: 180_000 }, () => {
+  write(
+    'internal.mts',
+    `${imports}\n${embedImports}
+    declare const client: Client;
+    const result = await client.txn().then((t) => [t.count('a'), t.get('a')]).commit();
+    const results: readonly [number, { text: string } | undefined] | false = result.succeeded && result.responses;
+    // @ts-expect-error
+    const swapped: readonly [unknown, number] | false = result.succeeded && result.responses;
+    // @ts-expect-error
+    client.txn().then(async (t) => t.get('a'));
+    // @ts-expect-error
+    client.core;
+    // @ts-expect-error
+    (await client.session()).nextSerial();`,
+  );
+  tsc('--module', 'node16', '--noEmit', 'internal.mts');
+});
+
+test('the package declares no types of the server', () => {
+  const files = readdirSync(join(app, 'node_modules/leasehold/dist/library'), { recursive: true });
+  const folders = files.flatMap((file) => /^(\w+)[/\\].*\.d\.ts$/.exec(file)?.[1] ?? []);
+  expect(new Set(folders)).toEqual(new Set(['client', 'embed', 'proto', 'testing']));
+});
+
 test('CommonJS and ES modules share its types under module node16', { timeout: 180_000 }, () => {
   write('make.cts', `${imports}\nexport const required = Client;`);
   write(
     'use.mts',
     `${imports}\nimport { required } from './make.cjs';\nconst same: typeof Client = required;\nconsole.log(same === Client);`,
   );
-  tsc('--module', 'node16', '--skipLibCheck', 'use.mts');
+  tsc('--module', 'node16', 'use.mts');
   expect(node('use.mjs')).toBe('true\n');
 });
 

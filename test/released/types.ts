@@ -104,9 +104,12 @@ function checksOf(checker: ts.TypeChecker, { name, symbol, isValue }, print): st
   return [[self], ...membersOf(self, type), ...statics];
 }
 
-/** Leaves out internal members, and those that are inherited from Node or the language. */
+/** Leaves out internal and protected members, and those that are inherited from Node or the language. */
 function isDocumented({ declarations = [] }: ts.Symbol): boolean {
   return declarations.some(
-    (each) => each.getSourceFile().fileName.includes('/dist/library/') && !ts.isInternalDeclaration(each),
+    (each) =>
+      each.getSourceFile().fileName.includes('/dist/library/') &&
+      !ts.isInternalDeclaration(each) &&
+      !(ts.getCombinedModifierFlags(each) & ts.ModifierFlags.NonPublicAccessibilityModifier),
   );
 }

@@ -5,7 +5,7 @@
  * as TypeScript ignores them in a variable. A falsy value for an optional parameter counts as omitted.
  */
 import { invalidArgument, type LeaseError } from '../errors.ts';
-import { conditionalOptions, describe, type Kind, kinds, objectKind } from './kinds.ts';
+import { describe, type Kind, kinds, objectKind } from './kinds.ts';
 
 interface Parameter {
   readonly name: string;
@@ -37,14 +37,10 @@ export function checkMethods(owner: object, usages: readonly string[]): void {
     const [parameters, alternatives] = [parseParameters(usage), others.map(parseParameters)];
     const method = methods[name] as (...args: unknown[]) => unknown;
     function checked(this: unknown, ...args: unknown[]): unknown {
-      // `keys.map(method)` also passes the index and the array, and a set's `forEach` the key again and the set.
-      if (typeof args[1] === 'number' ? Array.isArray(args[2]) : args[2] instanceof Set && args[0] === args[1]) {
-        args.length = 1;
-      }
       const mistake = findMistake(parameters, args);
       if (mistake === undefined || alternatives.some((each) => findMistake(each, args) === undefined)) {
         for (const [index, each] of args.entries()) if (parameters[index]?.isOptional) warnIfMisread(each, usage);
-        const given = args.map((each, index) => normalize(each, parameters[index]));
+        const given = args.map((each, index) => (parameters[index]?.isOptional ? each || undefined : each));
         return method.apply(this, given);
       }
       if (usage.startsWith('await ')) return Promise.reject(usageError(mistake, usage));
@@ -75,11 +71,10 @@ function findMistake(parameters: readonly Parameter[], args: readonly unknown[])
     if (!kind.accepts(value, args) && !hasAnyOption(value, options)) {
       return `argument ${index + 1} is ${describe(value)}, but ${name} must be ${kind.expected}`;
     }
+    if (options.includes('onError') && 'troubled' in (value as object)) return 'the option troubled is now onError';
     for (const option of options) {
       const given = (value as Readonly<Record<string, unknown>>)[option];
-      if (!given && conditionalOptions.includes(option)) continue;
-      const isGiven = given === null ? ['signal', 'session'].includes(option) : given !== undefined;
-      if (isGiven && kinds[option]?.accepts(given, args) === false) {
+      if (given !== undefined && kinds[option]?.accepts(given, args) === false) {
         return `the option ${option} must be ${kinds[option].expected}; it is ${describe(given)}`;
       }
     }
@@ -95,17 +90,6 @@ function findMistake(parameters: readonly Parameter[], args: readonly unknown[])
 /** An object with one of the options is meant as the options, even if its methods are those of a codec or promise. */
 function hasAnyOption(value: unknown, options: readonly string[]): boolean {
   return typeof value === 'object' && value !== null && !Array.isArray(value) && options.some((name) => name in value);
-}
-
-/** Replaces each value that counts as omitted with undefined. */
-function normalize(value: unknown, parameter: Parameter | undefined): unknown {
-  if (parameter === undefined) return value;
-  if (!value) return parameter.isOptional ? undefined : value;
-  const options = value as Readonly<Record<string, unknown>>;
-  const omitted = parameter.options.filter(
-    (name) => conditionalOptions.includes(name) && !options[name] && options[name] !== undefined,
-  );
-  return omitted.length === 0 ? value : { ...options, ...Object.fromEntries(omitted.map((name) => [name, undefined])) };
 }
 
 /** The types allow these options, so they cannot be refused. */

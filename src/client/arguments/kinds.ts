@@ -14,8 +14,7 @@ function property(value: unknown, name: string): unknown {
 const hasMethod = (value: unknown, name: string): boolean => typeof property(value, name) === 'function';
 const isText = (value: unknown): boolean => typeof value === 'string' || value instanceof Uint8Array;
 const isCodec = (value: unknown): boolean => hasMethod(value, 'encode') || hasMethod(value, 'decode');
-/** Any order but `descending` sorts in ascending order, so other spellings of that are accepted. */
-const isOrder = (value: unknown): boolean => !value || value === 'descending' || /^(asc|1$)/i.test(String(value));
+const orders: readonly unknown[] = [undefined, 'ascending', 'descending'];
 const isSignal = (value: unknown): boolean =>
   hasMethod(value, 'addEventListener') && property(value, 'aborted') !== undefined;
 
@@ -36,17 +35,6 @@ const ofType = (expected: string, ...types: readonly string[]): Kind => ({
   expected,
   accepts: (value) => types.includes(typeof value),
 });
-
-/** These options may be written as `condition && value`, so any falsy value counts as omitted. */
-export const conditionalOptions: readonly string[] = [
-  'auth',
-  'clusterFile',
-  'codec',
-  'gone',
-  'onError',
-  'only',
-  'troubled',
-];
 
 export const objectKind: Kind = { expected: 'an object', accepts: isObject };
 const text: Kind = { expected: 'a string or bytes', accepts: isText };
@@ -74,10 +62,7 @@ export const kinds: Readonly<Record<string, Kind>> = {
   },
   id: ofType('a bigint or a string, such as lease.id', 'bigint', 'string'),
   revision: ofType('a bigint, such as 7n', 'bigint'),
-  service: {
-    expected: 'a string',
-    accepts: (value) => ['string', 'number', 'bigint'].includes(typeof value) || Buffer.isBuffer(value),
-  },
+  service: ofType('a string', 'string'),
   // The layout checks the fields.
   instance: {
     expected: "an object such as { addr: 'host:80' }",
@@ -88,7 +73,6 @@ export const kinds: Readonly<Record<string, Kind>> = {
   callback,
   gone: callback,
   onError: callback,
-  troubled: callback,
   work: ofType('a promise or an async function', 'object', 'function'),
   duration,
   ttl: duration,
@@ -104,14 +88,14 @@ export const kinds: Readonly<Record<string, Kind>> = {
     expected: 'a lease or its ID',
     accepts: (value) => ['bigint', 'string'].includes(typeof (property(value, 'id') ?? value)),
   },
-  only: { expected: "'put' or 'delete'", accepts: (value) => value === 'put' || /^del/i.test(String(value)) },
+  only: { expected: "'put' or 'delete'", accepts: (value) => value === 'put' || value === 'delete' },
   sort: {
     expected: "{ by, order }, with 'ascending' or 'descending' as the order",
-    accepts: (value) => isObject(value) && isOrder(property(value, 'order')),
+    accepts: (value) => isObject(value) && orders.includes(property(value, 'order')),
   },
   endpoints: {
     expected: "an array of strings, such as ['127.0.0.1:2379']",
-    accepts: (value) => Array.isArray(value) && value.every((each) => typeof each === 'string' || each instanceof URL),
+    accepts: (value) => Array.isArray(value) && value.every((each) => typeof each === 'string'),
   },
   clusterFile: ofType('the path of client.json', 'string'),
   auth: { expected: '{ user, password } or { token }', accepts: isObject },

@@ -49,6 +49,7 @@ type Parser<V> = (value: V, name: string) => bigint | Uint8Array;
 export class Compares {
   readonly #namespace: Uint8Array;
 
+  /** @internal */
   constructor(namespace: Uint8Array) {
     this.#namespace = namespace;
   }

@@ -40,6 +40,7 @@ export class KeyValue<T = Uint8Array> {
   readonly #codec: Codec<T>;
   #value: { readonly decoded: T } | undefined;
 
+  /** @internal */
   constructor(kv: WireKeyValue, { namespace, codec }: DecodeOptions<T>) {
     this.key = withoutNamespace(kv.key, namespace);
     this.bytes = kv.value;

@@ -25,6 +25,8 @@ import type { Deleted, KeyValue, Listing, Written } from './results.ts';
 
 /** A transaction operation with a result of type `R`. Created by `TxnOperations`. */
 export interface TxnOperation<R> {
+  /** Carries the type of the result for the compiler, and is never set. */
+  readonly resultType?: R;
   /** @internal */
   readonly request: Sparse<RequestOp>;
   /** @internal */
@@ -88,6 +90,7 @@ export class Txn<S extends AnyOperations = readonly [], F extends AnyOperations 
   readonly #clauses: Clauses;
   #committed = false;
 
+  /** @internal */
   constructor(core: Core, clauses: Clauses = { compare: [], success: undefined, failure: undefined }) {
     this.#core = core;
     this.#clauses = clauses;
@@ -182,6 +185,7 @@ export class TxnOperations {
   readonly #operations: Operations;
   readonly #createNested: () => Txn;
 
+  /** @internal */
   constructor(operations: Operations, inner: () => Txn) {
     this.#operations = operations;
     this.#createNested = inner;

@@ -10,16 +10,11 @@ export interface LeaseExplanation {
   readonly renewedAgo: number;
   /** How long this process was paused since the last successful renewal, or was too busy to renew; 0 if it was not. */
   readonly pausedFor: number;
-  /** The earlier name of `pausedFor`. */
-  readonly stoodStill: number;
   /** Why renewals failed, if they did. */
   readonly cause: LeaseError | undefined;
   /** A one-sentence summary. */
   readonly text: string;
 }
-
-/** The earlier name of `LeaseExplanation`, with its original fields. */
-export type LeaseStory = Omit<LeaseExplanation, 'pausedFor'>;
 
 export interface RenewalTiming {
   readonly renewedAgo: number;
@@ -32,7 +27,7 @@ export function explainLease(
   { renewedAgo, pausedFor }: RenewalTiming,
 ): LeaseExplanation {
   const cause = loss?.cause;
-  return { lost: loss?.reason, renewedAgo, pausedFor, stoodStill: pausedFor, cause, text: `${name} ${describe()}` };
+  return { lost: loss?.reason, renewedAgo, pausedFor, cause, text: `${name} ${describe()}` };
 
   function describe(): string {
     if (loss === undefined) return `is held; it was renewed ${formatSeconds(renewedAgo)} ago`;

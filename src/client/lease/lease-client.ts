@@ -22,8 +22,7 @@ export class LeaseClient {
   readonly #leaseCalls: LeaseCalls;
   readonly #renewer: Renewer;
   /** @internal */ readonly leasedTxns: LeasedTxns;
-  /** @internal The pool of watch streams. The name `lanes` is part of the released type declarations. */
-  readonly lanes: WatchStreamPool;
+  /** @internal */ readonly watchPool: WatchStreamPool;
 
   /** @internal */
   constructor(core: Core) {
@@ -31,7 +30,7 @@ export class LeaseClient {
     this.#leaseCalls = new LeaseCalls(core);
     this.#renewer = new Renewer(core);
     this.leasedTxns = new LeasedTxns(core, this.#leaseCalls);
-    this.lanes = new WatchStreamPool(core);
+    this.watchPool = new WatchStreamPool(core);
   }
 
   /** @internal The dependencies of a `Lease`. */
@@ -53,7 +52,7 @@ export class LeaseClient {
    * if (job !== undefined) await work({ signal: job.signal });
    */
   claim(key: KeyLike, value: ValueLike, options: ClaimOptions): Promise<Lease | undefined> {
-    return claimKey({ ...this.leaseParts, watchPool: this.lanes }, this.leasedTxns, key, value, options);
+    return claimKey({ ...this.leaseParts, watchPool: this.watchPool }, this.leasedTxns, key, value, options);
   }
 
   /** Grants a lease without keeping it alive; `lease` does both. */

@@ -52,6 +52,7 @@ export interface LeaseOptions extends CallSettings {
 export class LeaseLostEvent extends Event {
   readonly reason: LostReason;
 
+  /** @internal */
   constructor(reason: LostReason) {
     super('lost');
     this.reason = reason;
@@ -98,7 +99,7 @@ export class Lease extends EventTarget implements AsyncDisposable {
   #timingAtLoss: RenewalTiming | undefined;
   #abort: AbortController | undefined;
 
-  /** Use `client.lease`. */
+  /** @internal Use `client.lease`. */
   constructor(context: LeaseContext, { id, ttlMs, sent }: Granted, label?: string) {
     super();
     this.id = id;

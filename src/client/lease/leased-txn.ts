@@ -1,6 +1,6 @@
 /**
  * Runs transactions that put keys under a new lease. leasehold creates a key-bound lease in the same request. On etcd,
- * or while members run an older release, the lease is granted first and revoked if nothing was put.
+ * the lease is granted first and revoked if nothing was put.
  */
 
 import type { TxnRequest, TxnResponse } from '../../proto/generated/messages.ts';

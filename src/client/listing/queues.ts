@@ -12,7 +12,7 @@ export interface LockParticipant {
   /** Its fencing token. */
   readonly token: bigint;
   readonly lease: bigint;
-  /** The host name and process ID. Undefined for elections, for etcd's clients, and before release 0.4.0. */
+  /** The host name and process ID. Undefined for elections and for etcd's clients. */
   readonly host: string | undefined;
   readonly pid: number | undefined;
   /** The lock's `label`, or the start of an election candidate's value. */

@@ -42,6 +42,7 @@ export class Election {
   readonly #subject: string;
   readonly #options: ElectionOptions;
 
+  /** @internal */
   constructor(context: QueueContext, sessions: ImplicitSessions, name: KeyLike, options: ElectionOptions) {
     this.#context = context;
     this.#sessions = sessions;

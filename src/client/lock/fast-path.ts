@@ -3,8 +3,7 @@
  * the key's lease. That lease is key-bound, so it is never shared with another lock.
  *
  * The request's `shortcut` flag tells members that the client can use LeaseGrant instead. They then return
- * `unimplemented` if the TTL is below LeaseGrant's minimum, or if such a lease would make the cluster's data unreadable
- * for an older release.
+ * `unimplemented` if its result would differ, as for a TTL below its minimum.
  */
 import { type Clock, type Instant, readClocks } from '../clock.ts';
 import { hasCode, LeaseError } from '../errors.ts';

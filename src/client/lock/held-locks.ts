@@ -19,7 +19,7 @@ export class HeldLocks<Name extends string = string> implements AsyncDisposable 
   readonly #locks: readonly Held[];
   readonly #lost = new AbortController();
 
-  /** Use `client.lock`. */
+  /** @internal Use `client.lock`. */
   constructor(locks: ReadonlyMap<Name, Held>) {
     this.#locks = [...locks.values()];
     this.tokens = Object.fromEntries([...locks].map(([name, { token }]) => [name, token])) as Record<Name, bigint>;

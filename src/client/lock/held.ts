@@ -47,10 +47,10 @@ export class Held implements AsyncDisposable {
    * it has seen.
    */
   readonly token: bigint;
-  /** @internal The state shared by a client's locks. This name and `place` are in the released type declarations. */
-  protected readonly parts: QueueContext;
+  /** @internal The state shared by a client's locks. */
+  protected readonly context: QueueContext;
   /** @internal The lock's key in its queue. */
-  protected readonly place: AcquiredKey;
+  readonly acquired: AcquiredKey;
   readonly #lost = new AbortController();
   /** Stops listening to the session's signal. */
   readonly #unsubscribe: () => void = () => {};
@@ -69,18 +69,18 @@ export class Held implements AsyncDisposable {
   #releaseFailed = false;
   #deletionCause: DeletionCause | undefined;
 
-  /** Use `client.lock`. */
-  constructor(parts: QueueContext, place: AcquiredKey, { watchDelayMs, identity, lock }: HoldOptions = {}) {
-    this.parts = parts;
-    this.place = place;
-    this.key = withoutNamespace(place.key, parts.core.namespace);
-    this.token = place.token;
+  /** @internal Use `client.lock`. */
+  constructor(context: QueueContext, acquired: AcquiredKey, { watchDelayMs, identity, lock }: HoldOptions = {}) {
+    this.context = context;
+    this.acquired = acquired;
+    this.key = withoutNamespace(acquired.key, context.core.namespace);
+    this.token = acquired.token;
     this.#identity = identity;
     this.#lock = lock;
-    if (channels.hold.hasSubscribers) this.#acquiredAt = readClocks(parts.core.clock);
+    if (channels.hold.hasSubscribers) this.#acquiredAt = readClocks(context.core.clock);
     if (watchDelayMs === undefined) void this.#watchKey();
-    else this.#watchTimer = parts.core.clock.after(watchDelayMs, () => void this.#watchKey());
-    const { session } = place.handle;
+    else this.#watchTimer = context.core.clock.after(watchDelayMs, () => void this.#watchKey());
+    const { session } = acquired.handle;
     this.#unsubscribe = onAbort(session.signal, () => this.#lose('lease', lostError(session.signal)));
   }
 
@@ -95,12 +95,7 @@ export class Held implements AsyncDisposable {
 
   /** @internal The revision at which it was acquired. */
   get revision(): bigint {
-    return this.place.revision;
-  }
-
-  /** @internal */
-  get acquired(): AcquiredKey {
-    return this.place;
+    return this.acquired.revision;
   }
 
   /** @internal */
@@ -115,7 +110,7 @@ export class Held implements AsyncDisposable {
 
   /** Whether the lock is still held. Checks whether the lease has timed out and sends no request. */
   held(): boolean {
-    return !this.lost().aborted && this.place.handle.session.held();
+    return !this.lost().aborted && this.acquired.handle.session.held();
   }
 
   /**
@@ -124,13 +119,13 @@ export class Held implements AsyncDisposable {
    * `not_held`.
    */
   get guard(): Guard {
-    const { place } = this;
+    const { key, token, handle } = this.acquired;
     const check = (): void => this.check();
     check();
     return {
       get compare(): Guard['compare'] {
         check();
-        return heldCompares(place.key, place.token, place.handle.session.id);
+        return heldCompares(key, token, handle.session.id);
       },
     };
   }
@@ -180,7 +175,7 @@ export class Held implements AsyncDisposable {
 
   /** @internal Makes the lock pass on after `ms` from now. */
   startMaxHold(ms: number): void {
-    const { clock } = this.parts.core;
+    const { clock } = this.context.core;
     const timer = clock.after(ms, () => this.exceedMaxHold(ms), 'background');
     this.#maxHold = { ms, start: readClocks(clock), timer };
     this.#exceeded = new AbortController();
@@ -219,36 +214,36 @@ export class Held implements AsyncDisposable {
     if (this.hasExceededMaxHold) return await this[Symbol.asyncDispose]();
     const lastValue = this.#lostValue();
     if (lastValue !== undefined) {
-      await this.parts.cleanup.delete({ ...this.place, lastValue }, settings).catch(() => {});
+      await this.context.cleanup.delete({ ...this.acquired, lastValue }, settings).catch(() => {});
     }
   }
 
-  /** Throws if the lock is no longer held. */
+  /** @internal Throws if the lock is no longer held. */
   protected check(): void {
     if (!this.held()) throw lostError(this.lost());
   }
 
-  /** Returns the signal that aborts when the lock is no longer held. */
+  /** @internal Returns the signal that aborts when the lock is no longer held. */
   protected lost(): AbortSignal {
     // Reading the session's signal checks the lease's deadline, and may abort that signal. A listener then aborts
     // `#lost`, but may not have run yet, so the signal is also checked here.
-    const { signal } = this.place.handle.session;
+    const { signal } = this.acquired.handle.session;
     if (signal.aborted && !this.#lost.signal.aborted) this.#lose('lease', lostError(signal));
     const maxHold = this.#maxHold;
-    if (maxHold !== undefined && elapsedMs(this.parts.core.clock, maxHold.start) >= maxHold.ms) {
+    if (maxHold !== undefined && elapsedMs(this.context.core.clock, maxHold.start) >= maxHold.ms) {
       this.exceedMaxHold(maxHold.ms);
     }
     return this.#lost.signal;
   }
 
-  /** Marks the lock as no longer held. */
+  /** @internal Marks the lock as no longer held. */
   protected end(reason: LeaseError): void {
     this.#unsubscribe();
     this.#watchTimer?.cancel();
     if (this.#lost.signal.aborted) return;
     this.#lost.abort(reason);
     if (this.#lock === undefined || this.#acquiredAt === undefined) return;
-    const duration = elapsedMs(this.parts.core.clock, this.#acquiredAt);
+    const duration = elapsedMs(this.context.core.clock, this.#acquiredAt);
     channels.hold.publish({ ...this.#lock, token: this.token, duration });
   }
 
@@ -266,23 +261,23 @@ export class Held implements AsyncDisposable {
   /** The key can outlast an abandoned lease. This value tells `leasectl why` that its deletion was not a release. */
   #lostValue(): Uint8Array | undefined {
     if (this.#exceededValue !== undefined) return this.#exceededValue;
-    const isGivenUp = this.place.handle.session.lease.lost === 'unreachable';
+    const isGivenUp = this.acquired.handle.session.lease.lost === 'unreachable';
     return isGivenUp && this.#identity !== undefined ? encodeIdentity({ ...this.#identity, lost: true }) : undefined;
   }
 
   async #release(settings: CallSettings): Promise<void> {
     const lost = this.held() ? undefined : lostError(this.lost());
-    const { core, cleanup } = this.parts;
+    const { core, cleanup } = this.context;
     const start = readClocks(core.clock);
-    const { remaining } = this.place.handle.session.lease;
+    const { remaining } = this.acquired.handle.session.lease;
     this.end(new LeaseError('not_held', 'the lock was released'));
     if (lost !== undefined) {
-      const removal = cleanup.remove({ ...this.place, lastValue: this.#lostValue() }).catch(() => {});
+      const removal = cleanup.remove({ ...this.acquired, lastValue: this.#lostValue() }).catch(() => {});
       // After any other loss, the key is gone or the cluster is out of reach.
       if (this.hasExceededMaxHold) await withinMs(core.clock, exceededRemovalMsMax, removal);
       throw lost;
     }
-    const found = await cleanup.remove(this.place, settings).catch((error) => this.#failRelease(error));
+    const found = await cleanup.remove(this.acquired, settings).catch((error) => this.#failRelease(error));
     // The key was already gone. If the lease cannot have expired yet, another client deleted it. Otherwise it may have
     // expired during a slow release, after the work had finished, which is not an error.
     if (found || elapsedMs(core.clock, start) >= remaining) return;
@@ -293,7 +288,7 @@ export class Held implements AsyncDisposable {
 
   async #retryRelease(settings: CallSettings): Promise<void> {
     this.#releaseFailed = false;
-    await this.parts.cleanup.delete(this.place, settings).catch((error) => this.#failRelease(error));
+    await this.context.cleanup.delete(this.acquired, settings).catch((error) => this.#failRelease(error));
   }
 
   #failRelease(error: unknown): never {
@@ -303,9 +298,9 @@ export class Held implements AsyncDisposable {
 
   /** Notices when the key is deleted by an operator or another client, including before this call. */
   async #watchKey(): Promise<void> {
-    const options = { from: this.place.revision + 1n, only: 'delete', signal: this.#lost.signal } as const;
+    const options = { from: this.acquired.revision + 1n, only: 'delete', signal: this.#lost.signal } as const;
     try {
-      for await (const event of new Watch(this.parts.watchPool, this.key, options)) {
+      for await (const event of new Watch(this.context.watchPool, this.key, options)) {
         if (event.type === 'delete') this.#deletionCause = event.cause;
         const stillExists =
           event.type === 'resync' && event.items.some(({ createRevision }) => createRevision === this.token);

@@ -33,7 +33,7 @@ export class Session implements AsyncDisposable {
   #lastSerial: bigint;
   #isSingleKey = false;
 
-  /** Use `client.session()`. */
+  /** @internal Use `client.session()`. */
   constructor(lease: Lease, lastSerial = 0n) {
     this.lease = lease;
     this.#lastSerial = lastSerial;
@@ -98,7 +98,7 @@ export class Session implements AsyncDisposable {
     return this.#lastSerial;
   }
 
-  /** Internal: a number that distinguishes the session's keys; never repeats. */
+  /** @internal Returns a number that distinguishes the session's keys; never repeats. */
   nextSerial(): bigint {
     return ++this.#lastSerial;
   }

@@ -25,7 +25,7 @@ export class Term extends Held {
   /** Proclamations run in order, so that the last one requested is the last one visible. */
   #lastProclaim: Promise<void> = Promise.resolve();
 
-  /** Use `Election.campaign`. `stop` aborts when the campaign ends, and aborts the term's `signal` too. */
+  /** @internal Use `Election.campaign`. `stop` aborts when the campaign ends, and aborts the term's `signal` too. */
   constructor(context: QueueContext, acquired: AcquiredKey, stop: AbortSignal) {
     super(context, acquired);
     this.#modRevision = acquired.modRevision;
@@ -62,7 +62,7 @@ export class Term extends Held {
   }
 
   async #proclaimAfter(earlier: Promise<void>, value: Uint8Array, settings: CallSettings): Promise<void> {
-    const { core } = this.parts;
+    const { core } = this.context;
     const budget = createBudget(core, settings);
     const limit = { timeoutMs: budget().timeout, signal: settings.signal };
     await waitWithLimit(core.clock, earlier, limit, () => 'an earlier call of proclaim has not completed');
@@ -74,7 +74,7 @@ export class Term extends Held {
    * whose response was lost is recognized by its value.
    */
   async #proclaim(value: Uint8Array, budget: Budget): Promise<void> {
-    const { key, token, handle } = this.place;
+    const { key, token, handle } = this.acquired;
     const put = { key, value, lease: handle.session.id };
     let mayHaveApplied = false;
     const onAttempt = (inDoubt: boolean): void => {
@@ -87,7 +87,7 @@ export class Term extends Held {
         success: [{ requestPut: put }],
         failure: [{ requestRange: { key } }],
       };
-      const response = await this.parts.core.calls.call('txn', request, { kind: 'repeatable', onAttempt }, budget());
+      const response = await this.context.core.calls.call('txn', request, { kind: 'repeatable', onAttempt }, budget());
       const found = firstKv(response, 0);
       if (response.succeeded) this.#modRevision = getHeader(response).revision;
       else if (found?.createRevision === token) this.#modRevision = found.modRevision;

@@ -13,6 +13,7 @@ export class RegisteredEvent extends Event {
   /** The revision of the put. */
   readonly revision: bigint;
 
+  /** @internal */
   constructor(revision: bigint) {
     super('registered');
     this.revision = revision;
@@ -22,6 +23,7 @@ export class RegisteredEvent extends Event {
 export class RegistrationLostEvent extends Event {
   readonly reason: RegistrationLostReason;
 
+  /** @internal */
   constructor(reason: RegistrationLostReason) {
     super('lost');
     this.reason = reason;

@@ -120,9 +120,9 @@ const goZero: Layout = {
  */
 const kratos: Layout = {
   prefix: '/microservices/',
-  idOf: ({ id, addr, endpoints }) => id ?? addr ?? parseEndpoints(endpoints).addr,
+  idOf: ({ id, addr }) => id ?? addr,
   encode: (service, id, { addr, metadata = null, version = '', endpoints: given }) => {
-    if (parseEndpoints(given).addr === undefined) checkAddress(addr);
+    checkAddress(addr);
     const endpoints = given === undefined ? [`grpc://${addr}`] : given;
     if (!isStringMap(metadata)) throw invalidArgument('Kratos metadata must be an object whose values are strings');
     return JSON.stringify({ id, name: service, version, metadata, endpoints });

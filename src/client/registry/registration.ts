@@ -62,7 +62,7 @@ export class Registration<T> extends EventTarget implements AsyncDisposable {
     });
   }
 
-  /** Use `client.register`. Rejects, and leaves no key behind, if the first put fails. */
+  /** @internal Use `client.register`. Rejects, and leaves no key behind, if the first put fails. */
   static async open<T>(
     context: RegistrationContext,
     spec: RegistrationSpec<T>,

@@ -36,8 +36,6 @@ export interface FollowOptions {
   readonly signal?: AbortSignal | undefined;
   /** Called with the error of each failed attempt to read the first list of instances. It is retried automatically. */
   readonly onError?: ((error: LeaseError) => void) | undefined;
-  /** The earlier name of `onError`, which takes precedence. */
-  readonly troubled?: ((error: LeaseError) => void) | undefined;
   /**
    * Called for each removed instance. The reason is `lost` if its lease expired, as after a crash or partition. It is
    * `left` if the key was deleted or the lease revoked, whether by the instance itself or by an operator. It is
@@ -53,6 +51,7 @@ export class Registry {
   readonly #prefix: string;
   readonly #ttl: Duration | undefined;
 
+  /** @internal */
   constructor(context: RegistrationContext, { format = 'grpc-naming', prefix, ttl }: RegistryOptions) {
     this.#context = context;
     this.#layout = resolveLayout(format);
@@ -105,7 +104,7 @@ export class Registry {
    */
   async *watch(
     service: string,
-    { signal, troubled, onError = troubled, gone: onRemoved }: FollowOptions = {},
+    { signal, onError, gone: onRemoved }: FollowOptions = {},
   ): AsyncGenerator<readonly Instance[], void, undefined> {
     const { closed } = this.#context.core;
     const stop = new AbortController();
@@ -206,5 +205,5 @@ export class Registry {
 checkMethods(Registry.prototype, [
   'await registry.register(service, instance, { session, ttl, timeout, signal }?)',
   'await registry.instances(service, { timeout, signal }?)',
-  'for await (const instances of registry.watch(service, { gone, onError, troubled, signal }?))',
+  'for await (const instances of registry.watch(service, { gone, onError, signal }?))',
 ]);

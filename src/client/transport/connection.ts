@@ -6,6 +6,7 @@ import type { ListenOptions } from '../listen-options.ts';
 export class ConnectedEvent extends Event {
   readonly endpoint: string;
 
+  /** @internal */
   constructor(endpoint: string) {
     super('connected');
     this.endpoint = endpoint;
@@ -17,6 +18,7 @@ export class DisconnectedEvent extends Event {
   /** Names the last failure of each endpoint. */
   readonly error: LeaseError;
 
+  /** @internal */
   constructor(error: LeaseError) {
     super('disconnected');
     this.error = error;

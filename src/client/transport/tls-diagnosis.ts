@@ -118,7 +118,7 @@ export class TlsDiagnosis {
       : `the server rejected the client certificate (${optionNames.cert}): ${reason}`;
   }
 
-  /** Members of release 0.2.0 give no reason, and neither does etcd for a revoked certificate. */
+  /** etcd gives no reason for a revoked certificate. */
   #describeCloseAfterHandshake(): string {
     const { identity, optionNames } = this.#loadTls();
     const guess = identity === undefined ? 'require a' : 'have rejected the';

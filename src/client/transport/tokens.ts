@@ -9,18 +9,12 @@ import type { Balancer } from './balancer.ts';
 import { type WaitLimit, waitWithLimit } from './wait-limit.ts';
 
 /**
- * Either `user` and `password`, or a `token` (JWT) from another source. All are strings, which `new Client` checks.
- *
- * The fields are loosely typed for compatibility: programs for 0.1.0 extend this interface and use `user` as a string,
- * while programs for 0.2.0 omit `user`. No stricter type accepts both.
+ * Either `user` and `password`, or a `token` (JWT) from another source. They may be undefined, as environment variables
+ * are where authentication is off.
  */
-// biome-ignore-start lint/suspicious/noExplicitAny: see above
-export interface Credentials {
-  readonly user?: any;
-  readonly password?: any;
-  readonly token?: any;
-}
-// biome-ignore-end lint/suspicious/noExplicitAny: see above
+export type Credentials =
+  | { readonly user: string | undefined; readonly password: string | undefined; readonly token?: undefined }
+  | { readonly token: string | undefined; readonly user?: undefined; readonly password?: undefined };
 
 /** Maximum time for one attempt to get a token. Members hash passwords slowly on purpose. */
 const fetchMsMax = 5_000;

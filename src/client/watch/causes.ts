@@ -1,6 +1,6 @@
 /**
  * Decodes why keys were deleted. `leasehold.v1.Watch` reports this in extra fields. Causes are not available from etcd,
- * from older leasehold releases, or for history that those releases wrote.
+ * or for history that was stored without them.
  */
 import { Cause } from '../../proto/generated/enums.ts';
 import type { WatchResponse, Event as WireEvent } from '../../proto/generated/messages.ts';

@@ -14,6 +14,7 @@ export class PutEvent<T = Uint8Array> {
   /** The previous key and value, if requested with `prevKv` and not compacted. */
   readonly prev: KeyValue<T> | undefined;
 
+  /** @internal */
   constructor(kv: KeyValue<T>, prev: KeyValue<T> | undefined) {
     this.kv = kv;
     this.prev = prev;
@@ -54,6 +55,7 @@ export class DeleteEvent<T = Uint8Array> {
   /** The lease whose expiry or revocation deleted the key, if any. */
   readonly endedLease: bigint | undefined;
 
+  /** @internal */
   constructor(
     key: Uint8Array,
     prev: KeyValue<T> | undefined,

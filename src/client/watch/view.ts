@@ -39,7 +39,7 @@ export class View<T = Uint8Array> implements AsyncDisposable {
     void this.#follow();
   }
 
-  /** Resolves once the view holds all current keys. Rejects with a `LeaseError` if they cannot be read in time. */
+  /** @internal Resolves once the view holds all current keys. Rejects if they cannot be read in time. */
   static async open<T>(
     pool: WatchStreamPool,
     range: KeyRange,

@@ -17,7 +17,6 @@ import type { Sparse } from '../wire/codec.ts';
 import { EventBuffer } from './event-buffer.ts';
 import { estimateBytes, toWatchEvent, type WatchEvent } from './events.ts';
 import { Position } from './position.ts';
-import type { Subscriber } from './stream.ts';
 import { isPermanentError, retryBackoffMs, type WatchStreamPool } from './stream-pool.ts';
 
 /** Options of `client.watch`. */
@@ -37,7 +36,7 @@ export interface WatchOptions<T = Uint8Array> {
 }
 
 /** An event stream for `for await`. It ends normally only on `break`, `close` or the signal; any other end throws. */
-export class Watch<T = Uint8Array> implements AsyncIterable<WatchEvent<T>>, AsyncDisposable, Subscriber {
+export class Watch<T = Uint8Array> implements AsyncIterable<WatchEvent<T>>, AsyncDisposable {
   readonly #pool: WatchStreamPool;
   readonly #range: KeyRange;
   readonly #wireRange: WireRange;
@@ -56,7 +55,7 @@ export class Watch<T = Uint8Array> implements AsyncIterable<WatchEvent<T>>, Asyn
   /** True if the watch was rejected and has been retried with a new token. */
   #reauthenticated = false;
 
-  /** Starts at once. Throws `invalid_argument`. */
+  /** @internal Starts at once. Throws `invalid_argument`. */
   constructor(pool: WatchStreamPool, range: KeyRange, options: WatchOptions<T>) {
     const { from = 0n, codec, signal } = options;
     const { namespace } = pool.core;
@@ -158,7 +157,7 @@ export class Watch<T = Uint8Array> implements AsyncIterable<WatchEvent<T>>, Asyn
   /** @internal Called when the member rejects the watch (`onCreate`) or cancels it later. */
   cancelled(cause: LeaseError, onCreate: boolean): void {
     const error = this.#pool.core.calls.classify(cause);
-    // Older servers return "permission denied" for an expired auth token.
+    // Older versions of etcd return "permission denied" for an expired auth token.
     const mayBeStaleToken = needsNewToken(error) || (error.code === 'permission_denied' && onCreate);
     if (mayBeStaleToken && !this.#reauthenticated) {
       this.#reauthenticated = true;

@@ -16,7 +16,7 @@ export const calls = {
   memberList: '/etcdserverpb.Cluster/MemberList',
   status: '/etcdserverpb.Maintenance/Status',
   authenticate: '/etcdserverpb.Auth/Authenticate',
-  /** New in etcd 3.7; older servers return `unimplemented`. */
+  /** New in etcd 3.7; its older versions return `unimplemented`. */
   rangeStream: '/etcdserverpb.KV/RangeStream',
   alarm: '/etcdserverpb.Maintenance/Alarm',
   defragment: '/etcdserverpb.Maintenance/Defragment',

@@ -11,7 +11,7 @@ async function setUp() {
   const client = new Client({ endpoints: members.endpoints, clock: time, connect: members.connect });
   const lease = await client.lease({ ttl: '10s', id: 5n, label: 'job' });
   await time.advance(12_000);
-  expect(lease.explain()).toMatchObject({ lost: undefined, stoodStill: 0 });
+  expect(lease.explain()).toMatchObject({ lost: undefined, pausedFor: 0 });
   expect(lease.explain().text).toMatch(/^lease job 0x5 is held; it was renewed \d(\.\d)? s ago$/);
   return { time, members, client, lease };
 }
@@ -22,7 +22,6 @@ test('reports the length of a pause, and keeps reporting it later', async () => 
   const explanation = lease.explain();
   expect(explanation).toMatchObject({ lost: 'unreachable', cause: undefined });
   expect(explanation.pausedFor).toBeGreaterThan(10_000);
-  expect(explanation.stoodStill).toBe(explanation.pausedFor);
   expect(explanation.text).toMatch(
     /^lease job 0x5 was lost: this process was paused for 1[12](\.\d)? s; the TTL is 10 s$/,
   );
@@ -35,7 +34,7 @@ test('reports how long members were unresponsive', async () => {
   const { time, members, client, lease } = await setUp();
   for (const member of members.members) member.silent = true;
   await time.advance(12_000);
-  expect(lease.explain()).toMatchObject({ lost: 'unreachable', stoodStill: 0 });
+  expect(lease.explain()).toMatchObject({ lost: 'unreachable', pausedFor: 0 });
   expect(lease.explain().text).toMatch(
     /^lease job 0x5 was lost: no member responded to a renewal for 9\.\d+ s, though this/,
   );

@@ -4,10 +4,10 @@ import type { Client, Instance, LeaseError } from '../../../src/client/client.ts
 import { TestCluster } from '../../../src/testing/test-cluster.ts';
 
 /** Watches a service and records its latest instance list. */
-function watchService(client: Client, signal?: AbortSignal, errorOption = 'onError') {
+function watchService(client: Client, signal?: AbortSignal) {
   const seen = { lists: 0, addrs: undefined as readonly string[] | undefined, errors: [] as LeaseError[] };
   const onError = (error: LeaseError): void => void seen.errors.push(error);
-  const lists = client.registry().watch('users', { signal, [errorOption]: onError });
+  const lists = client.registry().watch('users', { signal, onError });
   const read = async (): Promise<void> => {
     for await (const instances of lists) {
       seen.lists++;
@@ -63,13 +63,13 @@ test('keeps the last list during faults and catches up afterwards', {
   );
 });
 
-test.each(['onError', 'troubled'])('reports errors to %s and retries if started during an outage', async (option) => {
+test('reports errors to onError and retries if started during an outage', async () => {
   await using cluster = await TestCluster.start({ members: 1 });
   await cluster.until(async () => {
     await cluster.client().put('users/a', '{"Addr":"h:1"}');
     cluster.kill(0);
     const client = cluster.process().client();
-    const seen = watchService(client, undefined, option);
+    const seen = watchService(client);
     await cluster.advance('30s');
     expect(seen.lists).toBe(0);
     expect(seen.errors.length).toBeGreaterThan(1);

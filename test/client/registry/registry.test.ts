@@ -93,7 +93,7 @@ test.each(['grpc-naming', 'kratos'] as const)('%s: an id or address may contain 
   expect(await registry.instances('users/h:2')).toEqual([]);
 });
 
-test('an instance from Go or an earlier release stays listed if its id contains a slash', async () => {
+test('an instance from Go stays listed if its id contains a slash', async () => {
   for (const id of ['eu/1', 'eu/h:1', 'unix:///run/h']) {
     await client.put(`users/${id}`, '{"Op":0,"Addr":"h:1","Metadata":null}');
   }
