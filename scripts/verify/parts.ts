@@ -76,13 +76,14 @@ export function allParts(seed: number, jobs: number): readonly Part[] {
 /** A failure of these repeats with its seed. */
 function deterministicParts(seed: number, jobs: number): readonly Part[] {
   const seedFlags = `--seed=${seed} --jobs=${jobs}`;
+  const replayable = imageNodePart('replayable', 'replayable');
   return [
     ...simParts(Object.keys(profiles), 20, seed, jobs),
     npmPart('api-sim', 'sim:api', `--seeds=1000 ${seedFlags}`),
     npmPart('once-sim', 'sim:api', `--once --seeds=8 ${seedFlags}`),
     npmPart('enrollment-sim', 'sim:api', `--enrollment --seeds=2000 ${seedFlags}`),
     npmPart('holders:simulated', 'holders', `--rounds=2000 ${seedFlags}`),
-    { ...imageNodePart('replayable', 'replayable'), ignoresPages: true },
+    { ...replayable, command: `PROPERTY_SEED=${seed % 2 ** 31} ${replayable.command}`, ignoresPages: true },
     npmPart('model', 'model'),
     { ...npmPart('mutants', 'mutants', '--minutes=10'), ignoresPages: true },
   ];

@@ -48,7 +48,7 @@ export function selectUnfinished(
     const result = resultOf(part);
     if (result === undefined) return due('has not run');
     if (result.passed) return result.digest === tree.digestOf(part) ? [] : due('passed on other inputs');
-    const seedFlag = /--seed=\d+/;
+    const seedFlag = /(--seed|PROPERTY_SEED)=\d+/;
     const failedSeed = seedFlag.exec(result.command)?.[0];
     return due('failed', failedSeed === undefined ? part.command : part.command.replace(seedFlag, failedSeed));
   });

@@ -41,12 +41,13 @@ test('a pass is valid with any seed, until an input changes', async () => {
   expect(formatResults(folder, parts, tree)).toMatch(/^a +passed .*--seed=1\nb +outdated /m);
 });
 
-test('a part that failed resumes with its seed, also after a fix', async () => {
+test.each([
+  ['false --seeds=5 --seed=1', 'true --seeds=9 --seed=2', 'true --seeds=9 --seed=1'],
+  ['PROPERTY_SEED=1 false', 'PROPERTY_SEED=2 true', 'PROPERTY_SEED=1 true'],
+])('a part that failed as `%s` resumes with its seed, also after a fix', async (failed, next, command) => {
   const folder = tempDir();
-  await run(folder, [part('a', 'false --seeds=5 --seed=1')], treeOf({ a: '1' }));
-  expect(unfinished(folder, [part('a', 'true --seeds=9 --seed=2')], treeOf({ a: '2' }))).toMatchObject([
-    { command: 'true --seeds=9 --seed=1', reasons: ['failed'] },
-  ]);
+  await run(folder, [part('a', failed)], treeOf({ a: '1' }));
+  expect(unfinished(folder, [part('a', next)], treeOf({ a: '2' }))).toMatchObject([{ command, reasons: ['failed'] }]);
 });
 
 test('a pass after a failure on the same inputs is noted', async () => {
