@@ -16,11 +16,6 @@ export const permittedSkips: readonly PermittedSkip[] = [
     reason: 'root may write everywhere',
     coveredBy: 'test/server/config/preflight.test.ts, which drops its privileges',
   },
-  {
-    file: 'test/cluster/upgrade/client.test.ts',
-    reason: 'runs only in `npm run upgrades`',
-    coveredBy: 'npm run verify -- upgrades',
-  },
 ];
 
 export function isPermittedSkip(file: string, reason: string): boolean {

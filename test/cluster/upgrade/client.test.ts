@@ -1,20 +1,16 @@
 /**
- * Client features that etcd's API lacks, against this release, earlier releases and etcd 3.7. They wait for leases to
- * expire, so they run only in `npm run upgrades`. `test/client` covers the same features in memory.
+ * Client features that etcd's API lacks, across this release, the previous one and etcd 3.7. They wait for leases to
+ * expire. `test/client` covers the same features in memory.
  * @module-tag slow
  */
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { ProcessCluster } from '../../../cluster/launcher/cluster.ts';
-import { defaultProgram, type MemberProcess } from '../../../cluster/launcher/member-process.ts';
-import { Client } from '../../../src/client/client.ts';
-import { buildBeforeAll, historyMissing, releaseProgram, thorough } from '../../support/build-release.ts';
+import { defaultProgram } from '../../../cluster/launcher/member-process.ts';
+import { Client as OurClient } from '../../../src/client/client.ts';
+import { buildTimeoutMs } from '../../support/build-release.ts';
 import { startEtcd } from '../../support/etcd-cluster.ts';
-import { referenceEtcd } from '../../support/etcd-programs.ts';
-import { oldReleases } from '../../support/old-releases.ts';
-import { restartWithProgram } from './rolling-upgrade.ts';
+import { historyMissing, previousClient, previousProgram } from './previous-release.ts';
 
-const compatible =
-  historyMissing === undefined ? oldReleases.filter(({ supportsRollingUpgrade }) => supportsRollingUpgrade) : [];
 const soon = { timeout: 10_000 };
 
 async function startCluster(program: string): Promise<ProcessCluster> {
@@ -23,7 +19,7 @@ async function startCluster(program: string): Promise<ProcessCluster> {
   return cluster;
 }
 
-async function checkTryLock(endpoints: readonly string[]): Promise<void> {
+async function checkTryLock(Client: typeof OurClient, endpoints: readonly string[]): Promise<void> {
   await using one = new Client({ endpoints });
   await using two = new Client({ endpoints });
   const held = await one.tryLock('lock', { ttl: '9500ms' });
@@ -39,32 +35,38 @@ async function checkTryLock(endpoints: readonly string[]): Promise<void> {
   expect(await observer.leases()).toEqual([]);
 }
 
-const servers = [
-  { name: 'ours', reportsCause: true, start: () => startCluster(defaultProgram) },
-  ...compatible.map((old) => ({
-    name: old.release,
-    reportsCause: old.data >= 4,
-    start: () => startCluster(releaseProgram(old)),
-  })),
-  ...(referenceEtcd === undefined ? [] : [{ name: 'etcd 3.7', reportsCause: false, start: () => startEtcd([], 1) }]),
+const ours = { library: () => OurClient, start: () => startCluster(defaultProgram), reportsCause: true };
+const pairs = [
+  { ...ours, name: 'this library on this release' },
+  {
+    ...ours,
+    name: 'this library on the previous release',
+    start: () => startCluster(previousProgram()),
+    missing: historyMissing,
+  },
+  { ...ours, name: 'the previous library on this release', library: previousClient, missing: historyMissing },
+  { ...ours, name: 'this library on etcd 3.7', start: () => startEtcd([], 1), reportsCause: false, tags: ['etcd'] },
 ];
 
-if (thorough) buildBeforeAll(compatible);
-else test('the client with other servers', ({ skip }) => skip('runs only in `npm run upgrades`'));
+for (const pair of pairs) describe(pair.name, { tags: pair.tags ?? [] }, () => defineTests(pair));
 
-describe.each(thorough ? servers : [])('the library on $name', ({ reportsCause, start }) => {
+function defineTests({ library, start, reportsCause, missing }: (typeof pairs)[number]): void {
   let cluster: Awaited<ReturnType<typeof start>>;
-  let client: Client;
+  let Client: typeof OurClient;
+  let client: OurClient;
   beforeAll(async () => {
+    if (missing !== undefined) return;
+    Client = library();
     cluster = await start();
     client = new Client({ endpoints: cluster.endpoints });
-  }, 300_000);
+  }, buildTimeoutMs);
+  beforeEach(({ skip }) => skip(missing !== undefined, missing));
   afterAll(async () => {
     await client?.close();
     await cluster?.stop();
   });
 
-  test('tryLock leaves no lease behind', () => checkTryLock(cluster.endpoints));
+  test('tryLock leaves no lease behind', () => checkTryLock(Client, cluster.endpoints));
 
   test('a key with a TTL expires, and delete events have a cause if the server supports it', async () => {
     const { revision } = await client.put('cause/expired', '', { ttl: '2s' });
@@ -97,7 +99,7 @@ describe.each(thorough ? servers : [])('the library on $name', ({ reportsCause, 
   test('leases are listed with TTLs and keys', async () => {
     await using withoutKeys = await client.lease({ ttl: '60s' });
     await using job = await client.claim('workers/7', '', { ttl: '20s' });
-    const scan = async (options: Parameters<Client['scanLeases']>[0]) => {
+    const scan = async (options: Parameters<OurClient['scanLeases']>[0]) => {
       const found = [];
       for await (const { id, ttl, keys } of client.scanLeases(options)) {
         found.push([id, ttl, Buffer.concat(keys).toString()]);
@@ -108,23 +110,4 @@ describe.each(thorough ? servers : [])('the library on $name', ({ reportsCause, 
     expect(await scan({ leftBelow: '30s' })).toEqual([[job?.id, 20_000, 'workers/7']]);
     expect(await scan({ withoutKeys: true })).toEqual([[withoutKeys.id, 60_000, '']]);
   });
-});
-
-test.each(thorough ? compatible : [])(
-  '`tryLock` during and after an upgrade does not prevent a downgrade to $release',
-  { timeout: 300_000 },
-  async (old) => {
-    const cluster = await startCluster(releaseProgram(old));
-    try {
-      for (const member of cluster.members) {
-        await restartWithProgram(cluster, member, defaultProgram);
-        await checkTryLock([member.endpoint]);
-      }
-      const downgraded = cluster.members[0] as MemberProcess;
-      await restartWithProgram(cluster, downgraded, releaseProgram(old));
-      await checkTryLock([downgraded.endpoint]);
-    } finally {
-      await cluster.stop();
-    }
-  },
-);
+}

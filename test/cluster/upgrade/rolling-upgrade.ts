@@ -1,6 +1,6 @@
 /**
- * Runs a rolling upgrade under load. Checks linearizability, acknowledged puts, renewed and abandoned leases and watch
- * events, and measures how long writes pause.
+ * Runs a rolling upgrade under load. Checks locks, linearizability, acknowledged puts, renewed and abandoned leases and
+ * watch events, and measures how long writes pause.
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { nowMs } from '../../../cluster/chaos/now.ts';
@@ -15,11 +15,14 @@ import { ProcessCluster } from '../../../cluster/launcher/cluster.ts';
 import type { MemberProcess } from '../../../cluster/launcher/member-process.ts';
 import { Client } from '../../../src/client/client.ts';
 import { settledDigests } from '../support/helpers.ts';
+import { LockChecker } from './locks.ts';
 import { RegisterChecker } from './register.ts';
 
 export interface RollingUpgradeOptions {
   /** The `leasehold.js` of each stage. All members start with the first, and switch to each later one in turn. */
   readonly programs: readonly string[];
+  /** The client libraries that hold and contend for locks. */
+  readonly libraries: readonly (typeof Client)[];
   readonly renewedLeases: number;
   readonly abandonedLeases: number;
 }
@@ -29,6 +32,8 @@ export interface RollingUpgradeReport {
   readonly releases: readonly string[];
   /** For each restart, the longest interval without an acknowledged put. */
   readonly pausesMs: readonly number[];
+  /** For each restart, how often the contended lock was acquired meanwhile. */
+  readonly acquisitions: readonly number[];
   readonly putsAcknowledged: number;
   readonly linearizableReads: number;
   readonly renewals: number;
@@ -41,10 +46,12 @@ export async function rollingUpgrade(options: RollingUpgradeOptions): Promise<Ro
   const violations: string[] = [];
   const releases: string[] = [];
   const pausesMs: number[] = [];
+  const acquisitions: number[] = [];
   const cluster = await ProcessCluster.start({ program: first, proxied: false });
   const load = createEtcd3Client(cluster.endpoints);
   const watcher = new Client({ endpoints: cluster.endpoints });
   const register = new RegisterChecker(cluster.endpoints, violations);
+  const locks = new LockChecker(cluster.endpoints, options.libraries, violations);
   try {
     await cluster.ready();
     releases.push(await reportedRelease(cluster));
@@ -65,14 +72,18 @@ export async function rollingUpgrade(options: RollingUpgradeOptions): Promise<Ro
         if (early > 0) violations.push(`${lease.key} ended ${early.toFixed(0)} ms early`);
       }
     });
+    await locks.start();
     const puts = new PutStream();
     puts.start(load, 4);
     for (const program of later) {
       for (const member of cluster.members) {
+        const before = locks.acquisitions;
         pausesMs.push(await puts.longestPause(() => restartWithProgram(cluster, member, program)));
+        acquisitions.push(locks.acquisitions - before);
       }
       releases.push(await reportedRelease(cluster));
     }
+    await locks.finish();
     await abandoned.stop();
     await puts.stop();
     await reads.stop();
@@ -88,6 +99,7 @@ export async function rollingUpgrade(options: RollingUpgradeOptions): Promise<Ro
     return {
       releases,
       pausesMs,
+      acquisitions,
       putsAcknowledged: puts.acknowledged.length,
       linearizableReads: register.reads,
       renewals: renewed.renewals,
@@ -99,6 +111,7 @@ export async function rollingUpgrade(options: RollingUpgradeOptions): Promise<Ro
     throw new Error(`${error}\n${tails.join('\n')}`, { cause: error });
   } finally {
     await register.stop();
+    await locks.close();
     await watcher.close();
     load.close();
     await cluster.stop();
@@ -106,11 +119,7 @@ export async function rollingUpgrade(options: RollingUpgradeOptions): Promise<Ro
 }
 
 /** Stops one member, as `systemctl restart` does, and starts it again on its data with another program. */
-export async function restartWithProgram(
-  cluster: ProcessCluster,
-  member: MemberProcess,
-  program: string,
-): Promise<void> {
+async function restartWithProgram(cluster: ProcessCluster, member: MemberProcess, program: string): Promise<void> {
   await member.stop('SIGTERM');
   member.program = program;
   member.start();
