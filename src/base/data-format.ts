@@ -4,7 +4,7 @@
  * is written. A release that does not support the format rejects the directory without modifying it.
  */
 
-export const release = '0.5.0';
+import { release } from './release.ts';
 
 /** A data format: what it adds, and the first release that reads and writes it. */
 export interface DataFormat {
@@ -15,7 +15,7 @@ export interface DataFormat {
 
 /** Consecutive and ascending. Append new formats at the end. */
 export const dataFormats: readonly DataFormat[] = [
-  { number: 1, release: '0.1.0', allows: 'log format 1, backend format 3, peer protocol 1' },
+  { number: 1, release: '0.1.0', allows: 'log format 1, backend format 3' },
   {
     number: 2,
     release: '0.2.0',
@@ -28,13 +28,10 @@ export const dataFormats: readonly DataFormat[] = [
   { number: 7, release: '0.5.0', allows: 'removed names in the member list' },
 ];
 
-/** Required once the backend is migrated from an older backend format. Releases before 0.1.0 would delete it. */
-export const migratedBackendDataFormat = 2;
-
-/** Required for membership changes. Release 0.1.0 rejects a message with one, and stops if its log has one. */
+/** Required for membership changes. */
 export const membershipDataFormat = 2;
 
-/** Required for users and roles. A member that cannot read them would not enforce authentication. */
+/** Required for users and roles. */
 export const usersDataFormat = 3;
 
 /**
@@ -43,8 +40,8 @@ export const usersDataFormat = 3;
  */
 export const extrasDataFormat = 4;
 
-/** Required for a backend with version files. It affects only the local disk (docs/decisions/0041). */
-export const versionFilesDataFormat = 5;
+/** Every directory has at least this format once a member has started in it, because the backend writes version files. */
+export const baseDataFormat = 5;
 
 /**
  * Required for the `bump` command and for a restored backend that awaits one. Only clusters that took a revision from
@@ -54,19 +51,6 @@ export const bumpDataFormat = 6;
 
 /** Required once an operator has removed a member of a cluster that runs from a cluster file (docs/decisions/0073). */
 export const removedNamesDataFormat = 7;
-
-/**
- * Whether version files may be written. Writing them raises the directory to format 5. Formats 4 and 5 came in the same
- * release, so from format 4 on, every release that can open the directory also reads version files.
- */
-export function allowsVersionFiles(format: number): boolean {
-  return format >= extrasDataFormat;
-}
-
-/** The format that peers must support if the local directory has `format`. Version files do not affect peers. */
-export function sharedDataFormat(format: number): number {
-  return format === versionFilesDataFormat ? extrasDataFormat : format;
-}
 
 /** The first byte of a log entry that holds commands. It names the newest feature that the entry uses. */
 export const entryFormats = { plain: 1, withUsers: 2, withExtras: 3, withBump: 4 } as const;

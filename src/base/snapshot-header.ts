@@ -1,5 +1,5 @@
 /**
- * The header of a snapshot file in the format of release 0.1.0. The file has this layout:
+ * The header of a snapshot file of data format 1, which is only read. The file has this layout:
  *
  *     header    512 bytes   text: "leasehold snapshot format 1", then one line per field
  *     records               backend records in key order: key length u32, value length u32, key, value (big-endian)

@@ -155,9 +155,9 @@ export function createSnapshotReceiver(
     return storage.stage;
   };
   return {
-    begin: async (header, dataFormat) => {
+    begin: async (header) => {
       if (hasDiverged()) throw new SnapshotRejectedError('the history of the receiver has diverged; see its log');
-      await stage().begin(header, dataFormat);
+      await stage().begin(header);
       log.info('receiving a snapshot', { from: header.from, index: header.meta.index });
       onData();
     },

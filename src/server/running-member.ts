@@ -204,8 +204,9 @@ export class RunningMember {
       isConnected: peers.isConnected.bind(peers),
       ask: peers.inquire.bind(peers),
     };
+    const isFounding = booted.identity.boot === 1 && booted.membership.change === undefined;
     return {
-      fresh: () => this.#node.options.isNew === true && this.#node.raft.commit <= 1,
+      fresh: () => isFounding && this.#node.raft.commit <= 1,
       membersForJoiner: () => new Promise((resolve) => readMembership(this.#node, config.electionMs, resolve)),
       membershipVersion: () =>
         Math.max(
@@ -407,15 +408,10 @@ async function transferLeadership({ raft }: Node, member: LocalMember, log: Logg
   log.info(transferred ? 'transferred leadership' : 'leadership transfer failed');
 }
 
-function buildNodeOptions(
-  config: MemberConfig,
-  { identity, membership }: BootResources,
-  metrics: Metrics,
-): NodeOptions {
+function buildNodeOptions(config: MemberConfig, { identity }: BootResources, metrics: Metrics): NodeOptions {
   return {
     member: identity.memberId,
     boot: identity.boot,
-    isNew: identity.boot === 1 && membership.change === undefined,
     ...tickOptions(config.heartbeatMs),
     electionTicks: Math.round(config.electionMs / config.heartbeatMs),
     learnersMax: config.learnersMax,

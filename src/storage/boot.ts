@@ -11,7 +11,6 @@ import { decodeMembership, type Membership, membershipVersion } from '../core/ra
 import type { Entry } from '../core/raft/entry.ts';
 import type { LoadedLog } from '../core/raft/wal.ts';
 import { StateMachine } from '../core/state/state-machine.ts';
-import { BACKEND_FORMAT } from '../core/store/records/meta-record.ts';
 import { Scheduler } from '../platform/scheduler.ts';
 import { activateBackend, chooseBackend } from './backend/choose.ts';
 import { peekMeta } from './backend/leveldb/peek-meta.ts';
@@ -153,7 +152,7 @@ async function openMember(paths: DataPaths, options: BootOptions, opened: OpenRe
   }
   await PeerSecretsFile.open(files.secrets, previous.memberId);
 
-  // 5. Record the new boot. It is durable before anything else changes, and before any message is sent.
+  // 5. Record the new boot and data format. They are durable before anything else changes, and before any message is sent.
   const identity = nextBoot(previous);
   await writeIdentity(files.identity, identity, { guard: () => assertUnchanged(paths, previous) });
   const ownership = new Ownership(files.identity, identity, paths.root);
@@ -196,8 +195,7 @@ async function openMember(paths: DataPaths, options: BootOptions, opened: OpenRe
     }
   }
   const machine = applied ?? new StateMachine(randomInt(2 ** 32));
-  const backendFormat = 'format' in choice ? choice.format : BACKEND_FORMAT;
-  const current = { wal: log.wal, suffix: new LogSuffix(log.loaded, machine.appliedIndex), backend, backendFormat };
+  const current = { wal: log.wal, suffix: new LogSuffix(log.loaded, machine.appliedIndex), backend };
   const storage = new MemberStorage(
     { paths, identity, ownership, membership, quarantine, scheduler, walProvider, notice, hook },
     current,

@@ -6,8 +6,8 @@
  * As in etcd, there are two parts:
  * - The write-ahead log (`wal/`) holds Raft's entries and hard state. A write is synced before it is acknowledged (S1).
  * - The backend (`backend/`) holds the applied state as of some log index. Leases, users and metadata are in LevelDB.
- *   Key versions are in append-only files next to it, or in LevelDB if an older release wrote them. The node writes the
- *   backend in atomic batches (D3), and then trims the WAL.
+ *   Key versions are in append-only files next to it, or in LevelDB if a restore or a data format below 5 put them
+ *   there. The node writes the backend in atomic batches (D3), and then trims the WAL.
  *
  * At startup, `bootMember` loads the whole backend into memory, and the node replays the rest of the WAL. Everything is
  * checksummed (S2). A damaged backend is rebuilt from a complete WAL or from a peer. A damaged WAL stops the member
@@ -34,12 +34,7 @@ import { readFile } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { assert } from '../base/assert.ts';
-import {
-  allowsVersionFiles,
-  migratedBackendDataFormat,
-  oldestDataFormat,
-  versionFilesDataFormat,
-} from '../base/data-format.ts';
+import { oldestDataFormat } from '../base/data-format.ts';
 import { logWaitingBytesMax } from '../base/limits.ts';
 import {
   dataFormatOfEntries,
@@ -52,7 +47,6 @@ import type { Entry, Index, LogBase, WriteGroup } from '../core/raft/entry.ts';
 import type { SnapshotHeader } from '../core/raft/message.ts';
 import type { WriteCallback } from '../core/raft/wal.ts';
 import type { BackendBatch } from '../core/store/backend.ts';
-import { BACKEND_FORMAT } from '../core/store/records/meta-record.ts';
 import { syncDirectory } from '../platform/files.ts';
 import type { Scheduler } from '../platform/scheduler.ts';
 import type { DiskBackend } from './backend/backend.ts';
@@ -79,7 +73,6 @@ interface Generation {
   /** The synced entries that the backend does not cover yet, kept in memory for a repair. */
   readonly suffix: LogSuffix;
   readonly backend: DiskBackend;
-  backendFormat: number;
   /** The first damage found in this generation. It is never cleared: a repair creates a new generation. */
   damage?: string;
   /**
@@ -229,7 +222,6 @@ export class MemberStorage {
     const onWritten: WriteCallback = (error) => {
       this.backendWrites.finish();
       if (error === undefined) {
-        this.#current.backendFormat = BACKEND_FORMAT;
         this.#quarantine?.onBackendWritten(batch.appliedIndex);
       } else if (this.#tolerateAsDamage(error)) {
         this.#current.isBackendAbandoned = true;
@@ -238,12 +230,8 @@ export class MemberStorage {
       done();
     };
     this.backendWrites.start(() => {
-      const { backend, backendFormat, suffix } = this.#current;
-      const usesFiles = allowsVersionFiles(this.#identity.dataFormat);
-      this.#withDataFormat(usesFiles ? versionFilesDataFormat : dataFormatOfBackend(backendFormat), onWritten, () => {
-        backend.mayUseVersionFiles = usesFiles;
-        backend.write(batch, onWritten);
-      });
+      const { backend, suffix } = this.#current;
+      this.#ownership.ifOwned(() => backend.write(batch, onWritten), onWritten);
       suffix.dropUpTo(batch.appliedIndex);
       this.onBackendWrite?.();
     });
@@ -348,7 +336,7 @@ export class MemberStorage {
     await this.#writeIdentity(identity);
     // 3. Clean up. After a crash, the next start does this.
     const suffix = new LogSuffix({ base, hardState: log.hardState, entries: log.entries }, base.index);
-    const removeOld = this.#switchTo(identity, { wal, suffix, backend: staged.backend, backendFormat: staged.format });
+    const removeOld = this.#switchTo(identity, { wal, suffix, backend: staged.backend });
     this.#isInstalling = false;
     await this.#refreshMembers(staged.membership);
     await removeOld();
@@ -376,10 +364,10 @@ export class MemberStorage {
       await this.#logWrites.close();
       await copyLog(suffix, wal);
       check();
-      const { backend, format } = stage.staged;
+      const { backend } = stage.staged;
       const identity = this.#nextIdentityFor(stage.staged, []);
       await this.#commitRepair(identity, () => stage.takeStaged(header));
-      const removeOld = this.#switchTo(identity, { wal, suffix, backend, backendFormat: format });
+      const removeOld = this.#switchTo(identity, { wal, suffix, backend });
       this.#removals = Promise.allSettled([this.#removals, this.#waitForReaders(old.backend).then(removeOld)]);
     } catch (error) {
       await wal.close();
@@ -424,7 +412,6 @@ export class MemberStorage {
     const dataFormat = Math.max(
       this.#identity.dataFormat,
       staged.dataFormat,
-      dataFormatOfBackend(staged.format),
       dataFormatOfMembership(staged.membership),
       dataFormatOfEntries(entries),
     );
@@ -544,9 +531,4 @@ async function copyLog(suffix: LogSuffix, wal: FsWal): Promise<void> {
     isCopied = suffix.isCopied;
     await promisify(wal.write).call(wal, group);
   }
-}
-
-/** Returns the data format that IDENTITY must record before a backend in `backendFormat` is written to. */
-function dataFormatOfBackend(backendFormat: number): number {
-  return backendFormat < BACKEND_FORMAT ? migratedBackendDataFormat : oldestDataFormat;
 }

@@ -131,7 +131,6 @@ export class TestMember implements Acceptor {
       tickMs,
       ticksPerRaftTick,
       electionTicks: electionMs / heartbeatMs,
-      isNew: boot === 1 && restored.raft.hardState.term > 0,
       seed: nodePrng.uint64(),
       quotaBytes,
       logTrailingEntriesMax,
@@ -307,8 +306,6 @@ function createMemberPorts(member: TestMember, { peers }: MemberEnvironment): Po
     },
     peers: {
       send: (to, message) => peers.send(member, to, message),
-      reportsHealth: () => true,
-      readsDurableIndex: () => true,
     },
     snapshots: {
       send: (to, term) => peers.sendSnapshot(member, to, term),

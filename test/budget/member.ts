@@ -79,7 +79,7 @@ export class CountedMember {
             this.#storage.backend.write(batch, () => this.node.enqueue({ type: 'backendWritten', appliedIndex }));
           },
         },
-        peers: { send: (to, message) => this.#send(to, message), readsDurableIndex: () => true },
+        peers: { send: (to, message) => this.#send(to, message) },
         snapshots: { send: unexpected, install: unexpected, discard: unexpected },
         report: unexpected,
       },

@@ -71,18 +71,6 @@ test('every page that a message or an alert names exists', () => {
   expectTargetsToExist(files, (file) => read(file).match(/docs\/[\w/-]+\.md(#[\w-]+)?/g));
 });
 
-test.each([
-  'docs/BACKUPS.md#when-a-majority-is-lost',
-  'docs/OPERATING.md#a-lost-password',
-  'docs/OPERATING.md#changing-members',
-  'docs/OPERATING.md#no-image-left',
-  'docs/OPERATING.md#space',
-  'docs/OPERATING.md#what-it-says-and-what-to-do',
-  'docs/UPGRADING.md',
-])('%s, which release 0.2.0 names, still exists', (target) => {
-  expect(exists(target)).toBe(true);
-});
-
 test('the README lists every page of the manual', () => {
   const manual = pages.filter((page) => /^docs\/(?!decisions|reference\/client)/.test(page));
   const listed = linksOf('README.md');

@@ -33,9 +33,9 @@ import { joinRecords, splitRecords } from './records.ts';
 import { failOnUncaught } from './uncaught.ts';
 
 const self = 2n;
-const info = localPeerInfo(2, 'http://127.0.0.1:2380');
+const info = localPeerInfo('http://127.0.0.1:2380');
 const identity = { clusterId: 7n, boot: 2, token: 5n };
-const hello = { protocol: 2, member: 1n, target: self, purpose: 'messages', ...identity, ...info };
+const hello = { member: 1n, target: self, purpose: 'messages', ...identity, ...info };
 const local = {
   ...identity,
   self,
@@ -113,7 +113,6 @@ export function seeds(): Buffer[] {
   return [
     ...seedMessages().map((message) => record('message', writePeerMessage, message)),
     record('hello', writeHello, hello),
-    record('hello', writeHello, { ...hello, protocol: 1 }),
     record('refusal', writeRejection, newRejection('notReady', 'starting')),
     record('askAnswer', writeProbeResponse, { knownBoot: 1, fresh: false }),
     record('snapshotHead', snapshot.writeSnapshotHeader, { ...envelope, meta: { index: 9, term: 1, configuration } }),

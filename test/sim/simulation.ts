@@ -3,13 +3,13 @@
  * and the network between them. A schedule drives it, or a test does so directly. It also simulates the boot checks of
  * `transport/peer/handshake/validate.ts`.
  */
-import { oldestDataFormat } from '../../src/base/data-format.ts';
+import { newestDataFormat } from '../../src/base/data-format.ts';
 import { Prng } from '../../src/base/prng.ts';
 import type { PeerMessage } from '../../src/core/node/peer-message.ts';
 import { initialLog, initialMembership } from '../../src/core/raft/confchange/bootstrap.ts';
 import type { Entry, MemberId } from '../../src/core/raft/entry.ts';
 import type { AppliedCommand } from '../../src/core/store/commands/outcome.ts';
-import { type Hello, localPeerInfo, newestPeerProtocol } from '../../src/transport/peer/handshake/hello.ts';
+import { type Hello, localPeerInfo } from '../../src/transport/peer/handshake/hello.ts';
 import { checkDialer, isFatal } from '../../src/transport/peer/handshake/validate.ts';
 import { Clients } from './clients/clients.ts';
 import { FencedResource } from './clients/fenced-resource.ts';
@@ -17,7 +17,6 @@ import type { LockWait } from './clients/lock-wait.ts';
 import { SimMember } from './cluster/member.ts';
 import { SimMembership } from './cluster/membership.ts';
 import { type Link, Network } from './cluster/network.ts';
-import { supportedDataFormat } from './cluster/ports.ts';
 import { Timeline } from './cluster/timeline.ts';
 import { Logins } from './faults/auth.ts';
 import { FaultInjector } from './faults/injector.ts';
@@ -162,7 +161,7 @@ export class Simulation {
   handshake(link: Link, boot: number): boolean {
     const from = this.members[link.from] as SimMember;
     const to = this.members[link.to] as SimMember;
-    if (link.bootFrom === boot && link.bootTo === to.boot && !from.isOldRelease && !to.isOldRelease) return true;
+    if (link.bootFrom === boot && link.bootTo === to.boot) return true;
     // This message was still in flight on an earlier connection.
     if (boot < link.bootFrom) return link.bootTo === to.boot;
     if (this.#rejects(to, from, boot) || this.#rejects(from, to, to.boot)) return false;
@@ -234,13 +233,11 @@ export class Simulation {
 
   /** Whether `acceptor` rejects the handshake of `member` in this boot. Some rejections stop the member. */
   #rejects(acceptor: SimMember, member: SimMember, boot: number): boolean {
-    const { dataFormat, seenBoots, seenTokens } = acceptor.disks;
+    const { seenBoots, seenTokens } = acceptor.disks;
     const seen = seenBoots[member.index] as number;
     const number = member.bootNumbers[boot] as number;
     const hello: Hello = {
-      ...localPeerInfo(oldestDataFormat, ''),
-      newestFormat: supportedDataFormat(member),
-      protocol: newestPeerProtocol,
+      ...localPeerInfo(),
       purpose: 'messages',
       clusterId: 1n,
       member: member.id,
@@ -254,7 +251,7 @@ export class Simulation {
       self: acceptor.id,
       boot: 1,
       token: 0n,
-      dataFormat,
+      dataFormat: newestDataFormat,
       info: hello,
       isMember: () => true,
       highestBoot: () => seen,

@@ -37,9 +37,8 @@ async function countCalls(spy: { mock: { calls: unknown[] } }, work: () => Promi
 /** Writes about 3 MB. */
 async function createFilledFixture(text: string, isInFiles = true): Promise<BackendFixture> {
   const fixture = await BackendFixture.create(2 ** 22);
-  fixture.backend.mayUseVersionFiles = isInFiles;
   for (let n = 0; n < 10_000; n++) fixture.driver.do(put(`k${n % 5_000}`, text.repeat(250)));
-  await fixture.write();
+  await fixture.write({ isInFiles });
   return fixture;
 }
 

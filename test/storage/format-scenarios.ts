@@ -5,17 +5,15 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { newestDataFormat } from '../../src/base/data-format.ts';
 import type { BackendRecord } from '../../src/core/store/backend.ts';
 import { sealRecord } from '../../src/core/store/records/records.ts';
-import { Scheduler } from '../../src/platform/scheduler.ts';
-import { peekMeta } from '../../src/storage/backend/leveldb/peek-meta.ts';
 import { DataDirError } from '../../src/storage/datadir/error.ts';
-import { readIdentity } from '../../src/storage/datadir/identity.ts';
 import { createMember } from '../../src/storage/datadir/member.ts';
-import { type DataPaths, dataPaths, memberPaths } from '../../src/storage/datadir/paths.ts';
+import { type DataPaths, dataPaths } from '../../src/storage/datadir/paths.ts';
 import { hashFiles } from './hash-files.ts';
-import { downgradeBackend, readMetaRecord, writeInto } from './legacy-backend.ts';
-import { boot, createOptions, entryAt, memberGeneration, run, writeBackend } from './test-member.ts';
+import { readMetaRecord, writeInto } from './legacy-backend.ts';
+import { boot, createOptions, entryAt, memberGeneration, run } from './test-member.ts';
 
 /** The last index of both the WAL and the backend. */
 const lastIndex = 40;
@@ -47,24 +45,21 @@ export async function newerBackendIsPreserved(): Promise<void> {
   });
 }
 
-/** D5: if power fails while IDENTITY's format is being raised, the backend must still be in the old format. */
+/** D5: if power fails while IDENTITY's format is being raised, the log must have no entry of the new format. */
 export async function formatIsRaisedFirst(): Promise<void> {
   await withMember(async (paths) => {
-    const { backend } = memberGeneration(paths);
-    await downgradeBackend(backend);
-    const { storage, machine } = await boot(paths, {
+    const { storage } = await boot(paths, {
       hook: (step) => {
         if (step === 'rename') throw new Error('power fails');
       },
     });
-    machine.apply(entryAt(lastIndex + 1));
-    const batch = machine.takeBackendBatch();
-    if (batch !== undefined) await writeBackend(storage, batch).catch(() => undefined);
+    const group = { hardState: undefined, entries: [entryAt(lastIndex + 1)] };
+    await new Promise((resolve) => storage.writeLog(group, resolve, newestDataFormat));
     await storage.close();
-    const { dataFormat } = await readIdentity(memberPaths(paths.member).identity);
-    const meta = await peekMeta(backend, new Scheduler());
-    if (dataFormat === 1 && !(meta?.type === 'meta' && meta.format === 2)) {
-      throw new Error('D5: the backend was written in a format that IDENTITY does not name yet');
+    const after = await boot(paths);
+    await after.storage.close();
+    if (after.identity.dataFormat < newestDataFormat && after.entries.at(-1)?.index !== lastIndex) {
+      throw new Error('D5: an entry was written in a format that IDENTITY does not name yet');
     }
   });
 }

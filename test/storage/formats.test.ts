@@ -7,13 +7,13 @@ import { readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { crc32 } from '../../src/base/binary/crc.ts';
-import { release } from '../../src/base/data-format.ts';
+import { release } from '../../src/base/release.ts';
 import type { SnapshotHeader } from '../../src/core/raft/message.ts';
 import { sealRecord } from '../../src/core/store/records/records.ts';
 import { Scheduler } from '../../src/platform/scheduler.ts';
 import { peekMeta } from '../../src/storage/backend/leveldb/peek-meta.ts';
 import { formatChecksummed } from '../../src/storage/datadir/checksummed-text.ts';
-import { formatIdentity, readIdentity } from '../../src/storage/datadir/identity.ts';
+import { readIdentity } from '../../src/storage/datadir/identity.ts';
 import { type DataPaths, memberPaths } from '../../src/storage/datadir/paths.ts';
 import { SnapshotRejectedError } from '../../src/storage/snapshot/stage.ts';
 import { toLegacyRecords } from '../core/state/support/legacy-backend.ts';
@@ -120,17 +120,15 @@ describe('a format from a newer release', () => {
 describe('IDENTITY', () => {
   const identityPath = (paths: DataPaths) => memberPaths(paths.member).identity;
 
-  test('matches release 0.1.0 in format 1, and names the release in later formats', async () => {
+  test('names the data format and the release', async () => {
     const paths = await freshMember();
     await run(paths, { upTo: 60, backendEvery: 10, dropLog: true });
     const { clusterId, boot: start, bootToken } = await readIdentity(identityPath(paths));
     const hex = (id: bigint) => id.toString(16).padStart(16, '0');
     const lines = `cluster ${hex(clusterId)}\nmember ${hex(memberId)}\ngeneration 1\nboot ${start}\ntoken ${hex(bootToken)}\n`;
-    const body = `leasehold identity format 1\n${lines}`;
+    const body = `leasehold identity format 5\n${lines}release ${release}\n`;
     const crc = crc32(Buffer.from(body)).toString(16).padStart(8, '0');
     expect(await readFile(identityPath(paths), 'latin1')).toBe(`${body}crc ${crc}\n`);
-    const newer = formatIdentity({ ...(await readIdentity(identityPath(paths))), dataFormat: 2 });
-    expect(newer).toContain(`leasehold identity format 2\n${lines}release ${release}\n`);
   });
 
   test('is updated once, before the first entry in a newer format is written', async () => {
@@ -149,16 +147,16 @@ describe('IDENTITY', () => {
     };
     for (const index of [last + 2, last + 3]) {
       await new Promise<void>((resolve, reject) => {
-        storage.writeLog(group(index), (error) => (error === undefined ? resolve() : reject(error)), 2);
+        storage.writeLog(group(index), (error) => (error === undefined ? resolve() : reject(error)), 6);
       });
     }
-    expect(formats).toEqual([2, 2]);
+    expect(formats).toEqual([6, 6]);
     expect(steps).toEqual(['write new file', 'sync new file', 'rename', 'sync directory of renamed file']);
     expect(await readIdentity(identityPath(paths))).toEqual(storage.identity);
     await storage.close();
     const again = await boot(paths);
     await again.storage.close();
-    expect(again.identity.dataFormat).toBe(2);
+    expect(again.identity.dataFormat).toBe(6);
   });
 
   test('blocks writes in a newer format if it cannot be updated', async () => {
@@ -169,11 +167,11 @@ describe('IDENTITY', () => {
       },
     });
     const group = { hardState: undefined, entries: [entryAt(entries.length + 1)] };
-    const written = new Promise<Error | undefined>((resolve) => storage.writeLog(group, resolve, 2));
+    const written = new Promise<Error | undefined>((resolve) => storage.writeLog(group, resolve, 6));
     expect((await written)?.message).toBe('EIO');
     await storage.close();
     const again = await boot(paths);
-    expect([again.entries.length, again.identity.dataFormat]).toEqual([entries.length, 1]);
+    expect([again.entries.length, again.identity.dataFormat]).toEqual([entries.length, 5]);
     await again.storage.close();
   });
 });
@@ -185,14 +183,11 @@ describe('a backend in format 2', () => {
     await run(paths, { upTo, backendEvery: 20, dropLog });
     const { backend } = memberGeneration(paths);
     await downgradeBackend(backend);
-    const { identity } = memberPaths(paths.member);
     for (const writes of [false, true]) {
       const lines: string[] = [];
       const { storage, machine, needsSnapshot } = await boot(paths, { notice: (line) => void lines.push(line) });
       expect([lines, needsSnapshot]).toEqual([[], false]);
       expect([machine.appliedIndex, machine.digest()]).toEqual([upTo, machineAt(upTo).digest()]);
-      // A downgrade is possible until the first write, whose result older releases would treat as damage.
-      expect((await readIdentity(identity)).dataFormat).toBe(1);
       expect(await peekMeta(backend, new Scheduler())).toMatchObject({ format: 2 });
       if (writes) {
         const next = entryAt(upTo + 1);
@@ -200,7 +195,6 @@ describe('a backend in format 2', () => {
         await writeLog(storage, { hardState: { term: 1, vote: memberId, commit: upTo }, entries: [next] });
         const batch = machine.takeBackendBatch();
         if (batch !== undefined) await writeBackend(storage, batch);
-        expect((await readIdentity(identity)).dataFormat).toBe(2);
       }
       await storage.close();
     }
@@ -208,10 +202,8 @@ describe('a backend in format 2', () => {
     expect(await stateAfterBoot(await boot(paths))).toEqual({ digest: machineAt(upTo + 1).digest(), index: upTo + 1 });
   });
 
-  test('raises the data format when it is installed from a snapshot', async () => {
-    const steps: number[] = [];
+  test('can be installed from a snapshot', async () => {
     const paths = await freshMember();
-    const { identity } = memberPaths(paths.member);
     const { storage } = await boot(paths);
     const index = 40;
     const { configuration } = membership.membership;
@@ -219,10 +211,8 @@ describe('a backend in format 2', () => {
     await storage.stage.begin(header);
     await storage.stage.chunk(toLegacyRecords(recordsAt(index)));
     await storage.stage.end();
-    steps.push((await readIdentity(identity)).dataFormat);
     await storage.install(header, { hardState: { term: 1, vote: 0n, commit: index }, entries: [] });
     await storage.close();
-    expect([...steps, (await readIdentity(identity)).dataFormat]).toEqual([1, 2]);
     expect(await stateAfterBoot(await boot(paths))).toEqual({ digest: machineAt(index).digest(), index });
   });
 });

@@ -1,4 +1,4 @@
-/** Rewrites a backend on disk in the format used before release 0.1.0. */
+/** Rewrites a backend on disk in its format 2. */
 
 import type { BackendOp, BackendRecord } from '../../src/core/store/backend.ts';
 import { Scheduler } from '../../src/platform/scheduler.ts';

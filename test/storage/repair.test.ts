@@ -82,7 +82,7 @@ async function readBackup(file) {
   return Buffer.concat(chunks);
 }
 
-test.each([1, 5])('a repair keeps data format %i, and removes the damaged generation', async (format) => {
+test.each([5, 6])('a repair keeps data format %i, and removes the damaged generation', async (format) => {
   const member = await openMember(format);
   await member.damage();
   expect(member.callbacks.onDamage.mock.calls).toEqual([[expect.stringContaining('OWNER is missing')]]);

@@ -227,7 +227,9 @@ test('an IDENTITY written by a newer release counts as a takeover', async () => 
   const { storage, identity } = await boot(paths);
   const later = { ...nextBoot(identity), dataFormat: newestDataFormat + 1 };
   await writeIdentity(memberPaths(paths.member).identity, later);
-  const written = new Promise((done) => storage.writeLog({ hardState: undefined, entries: [entryAt(2)] }, done, 4));
+  const written = new Promise((done) =>
+    storage.writeLog({ hardState: undefined, entries: [entryAt(2)] }, done, newestDataFormat),
+  );
   expect(String(await written)).toContain('another process has taken');
   await storage.close();
   expect(await readFile(memberPaths(paths.member).identity, 'latin1')).toBe(formatIdentity(later));

@@ -123,13 +123,7 @@ export class Node {
     this.#ports = ports;
     const prng = new Prng(options.seed, 'raft');
     const raft = new Raft(
-      {
-        ...options,
-        id: options.member,
-        heartbeatTicks: 1,
-        random: () => prng.unit(),
-        readsDurableIndex: (member) => ports.peers.readsDurableIndex?.(member) === true,
-      },
+      { ...options, id: options.member, heartbeatTicks: 1, random: () => prng.unit() },
       restored.raft,
     );
     this.raft = raft;

@@ -11,8 +11,6 @@ export interface NodeOptions extends Pick<PrimaryOptions, 'observeLag' | 'observ
   readonly member: MemberId;
   /** A *boot* is one run of a member's process. Its number increases at every start. */
   readonly boot: number;
-  /** Whether this is the first start of a founding member of the cluster. */
-  readonly isNew?: boolean;
   /** The interval between `tick` inputs. */
   readonly tickMs: number;
   /** The number of `tick` inputs per Raft tick, which is the heartbeat interval. */

@@ -120,7 +120,7 @@ export interface HealthReport extends Envelope {
   readonly isCoolingDown: boolean;
   /** The receiver should send its own report at once. */
   readonly wantsResponse: boolean;
-  /** The term of the sender's last applied entry. It and `space` are omitted if either member predates 0.4.0. */
+  /** The term of the sender's last applied entry. The transport removes it and `space` if the boot is unconfirmed. */
   readonly appliedTerm?: number | undefined;
   readonly space?: SpaceStatus | undefined;
 }

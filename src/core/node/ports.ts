@@ -7,7 +7,7 @@
 import type { MemberDescriptor } from '../raft/confchange/membership.ts';
 import type { Index, MemberId, WriteGroup } from '../raft/entry.ts';
 import type { SnapshotHeader } from '../raft/message.ts';
-import type { InvalidMessage } from '../raft/types.ts';
+import type { InvalidKind, InvalidMessage } from '../raft/types.ts';
 import type { BackendBatch } from '../store/backend.ts';
 import type { Dispute, Mismatch } from './corruption/digest-comparison.ts';
 import type { PeerMessage } from './peer-message.ts';
@@ -40,8 +40,8 @@ export type Diagnostic =
   | { readonly type: 'repaired' }
   /** The log of `leader` contradicts our history. The host must store that durably (`NodeInitialState.hasDiverged`). */
   | { readonly type: 'historyDiverged'; readonly leader: MemberId; readonly reason: string }
-  /** A peer's message was dropped. A `conflict` is reported in this way only if its sender is not authenticated. */
-  | ({ readonly type: 'invalidMessage' } & InvalidMessage)
+  /** A peer's message was dropped. */
+  | ({ readonly type: 'invalidMessage' } & InvalidMessage & { readonly kind: Exclude<InvalidKind, 'conflict'> })
   /** This member is too slow to lead: `diskMs` per WAL write, plus `linkMs` for a round trip to a majority. */
   | { readonly type: 'slowLeader'; readonly diskMs: number; readonly linkMs: number }
   /** This member gives up leadership because a follower has applied the entries of earlier terms first. */
@@ -71,12 +71,6 @@ export interface PeersPort {
   supportedFormat?(member: MemberId): number | undefined;
   /** Whether a member has been connected long enough to count towards the quorum in a removal. Defaults to true. */
   isSteady?(member: MemberId): boolean;
-  /** Whether a member has proved its identity with its secret (S9). Defaults to true. */
-  isAuthenticated?(member: MemberId): boolean;
-  /** False for a member whose release exchanges no health reports. Without this method, no member does. */
-  reportsHealth?(member: MemberId): boolean;
-  /** Whether a member is connected, and its release reads `durableIndex`. Without this method, none does. */
-  readsDurableIndex?(member: MemberId): boolean;
 }
 
 export interface SnapshotsPort {

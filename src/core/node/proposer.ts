@@ -82,7 +82,7 @@ export class Proposer {
    * refused one needs (L4).
    */
   propose(leaderTerm: Term, leaderTasks: LeaderTasks, nowMs: ActiveTime): void {
-    if (!this.#proposeLeaderCommands(leaderTasks.decide(this.#ports.peers), leaderTasks)) return;
+    if (!this.#proposeLeaderCommands(leaderTasks.decide(), leaderTasks)) return;
     if (leaderTasks.primary.term === leaderTerm && this.#raft.applyBacklog > applyBacklogEntriesMax) return;
     if (leaderTasks.awaitsCompaction) return;
     const { forwards, waiting } = this;

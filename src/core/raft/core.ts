@@ -121,7 +121,6 @@ export class Core {
   readonly heartbeatTicks: number;
   readonly appendBytesMax: number;
   readonly random: () => number;
-  readonly readsDurableIndex: (member: MemberId) => boolean;
 
   /** Invariant: never decreases, and term >= log.lastTerm (R3). */
   term: Term;
@@ -187,7 +186,6 @@ export class Core {
     this.heartbeatTicks = options.heartbeatTicks;
     this.appendBytesMax = options.appendBytesMax ?? appendBytesMax;
     this.random = options.random;
-    this.readsDurableIndex = options.readsDurableIndex ?? (() => false);
     this.term = restored.hardState.term;
     this.vote = restored.hardState.vote;
     this.log = new RaftLog(restored.base, restored.entries);

@@ -16,7 +16,7 @@ export function maybeAnnounceDurable(core: Core, leadership: Leadership, to: Mem
   const index = Math.min(core.log.persisted, progress.next - 1);
   if (index <= progress.sentCommit || index < leadership.termStart) return;
   if (core.commit < leadership.leaderCommitIndex || leadership.uncommittedBytes > announcedBytesMax) return;
-  if (!isQuorumOfTwo(core.configuration, core.id, to) || !core.readsDurableIndex(to)) return;
+  if (!isQuorumOfTwo(core.configuration, core.id, to)) return;
   leadership.announced = Math.max(leadership.announced, index);
   progress.sentCommit = index;
   core.send({ type: 'durableIndex', from: core.id, to, term: core.term, index });

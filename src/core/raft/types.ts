@@ -23,8 +23,6 @@ export interface RaftOptions {
   readonly appendBytesMax?: number | undefined;
   /** The only source of randomness: seeded numbers in [0, 1), different in every boot. */
   random(): number;
-  /** Whether a member's release reads the message `durableIndex`. By default none does. */
-  readonly readsDurableIndex?: (member: MemberId) => boolean;
 }
 
 export interface RaftInitialState extends LoadedLog {

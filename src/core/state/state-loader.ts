@@ -32,11 +32,6 @@ export class StateLoader {
     this.#versions = new LoadedVersions(this.#machine.keyTable.blocks, runSize);
   }
 
-  /** Valid once the first record has been added. */
-  get backendFormat(): number {
-    return this.#verifier.format;
-  }
-
   /** Adds the next record or pack, in key order. Does not retain its memory. */
   add(item: RecordOrPack): BackendCorruption | undefined {
     if (!(item instanceof RecordPack)) return this.#addRecord(item);

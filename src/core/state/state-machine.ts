@@ -24,7 +24,7 @@ import { allLeases, listLeaseKeys, listLeases } from '../lessor/list.ts';
 import { type LeaseSearch, searchLeases } from '../lessor/search.ts';
 import { decodeMembership } from '../raft/confchange/membership.ts';
 import type { Entry, Index, Term } from '../raft/entry.ts';
-import { type BackendBatch, type BackendRecord, backendWriteBytesMax } from '../store/backend.ts';
+import type { BackendBatch, BackendRecord } from '../store/backend.ts';
 import { unpackCommandsInSteps } from '../store/commands/codec.ts';
 import type { LeaseId, OriginatedCommand, Range, Txn } from '../store/commands/command.ts';
 import type { AppliedCommand, RangeResult, TxnResult } from '../store/commands/outcome.ts';
@@ -43,7 +43,7 @@ import { executeReadOnlyTxn, isReadOnly } from '../store/mvcc/txn.ts';
 import { type BackendMeta, metaRecord } from '../store/records/meta-record.ts';
 import { PackedOps, toOpsPart } from '../store/records/packed-ops.ts';
 import { RecordSum } from '../store/records/record-sum.ts';
-import { revisionStartKey, sealRecord } from '../store/records/records.ts';
+import { sealRecord } from '../store/records/records.ts';
 import { type StateCounters, stateDigest } from '../store/records/state-digest.ts';
 import type { WriteQueue } from '../store/records/write-queue.ts';
 import { Scalars } from '../store/scalars.ts';
@@ -81,7 +81,7 @@ export class StateMachine {
   #appliedTerm: Term = 0;
   #configuration: Uint8Array = emptyBytes;
   /** The index and revision at the end of the last backend batch. */
-  #lastBatch = { index: 0, revision: 1 };
+  #lastBatchIndex = 0;
 
   /** Creates an empty state. `seed` is a secret uint32 for the hash tables, and is not replicated. */
   constructor(seed?: number) {
@@ -236,7 +236,7 @@ export class StateMachine {
 
   /** Approximate size of the next backend batch, or 0 if nothing was applied since the last one. */
   get pendingBackendBytes(): number {
-    if (this.#appliedIndex === this.#lastBatch.index) return 0;
+    if (this.#appliedIndex === this.#lastBatchIndex) return 0;
     const queuedBytes = this.#queues.reduce((sum, queue) => sum + queue.pendingBytes, 0);
     return metaRecordBytes + this.lessor.pendingBackendBytes + queuedBytes;
   }
@@ -246,18 +246,14 @@ export class StateMachine {
    * next call.
    */
   takeBackendBatch(): BackendBatch | undefined {
-    if (this.#appliedIndex === this.#lastBatch.index) return undefined;
+    if (this.#appliedIndex === this.#lastBatchIndex) return undefined;
     assert(this.isBetweenEntries, 'D3: a backend batch must hold whole entries');
     const { appliedIndex } = this;
-    // A batch that exceeds one write names its first new key version, so that a partly written batch can be undone
-    // after a crash.
-    const newFrom =
-      this.pendingBackendBytes > backendWriteBytesMax ? revisionStartKey(this.#lastBatch.revision + 1) : undefined;
     const meta = this.#metaRecord();
     const queued = this.#queues.map((queue) => queue.drain());
     const ops = new PackedOps([toOpsPart(this.lessor.drainBackendOps()), ...queued, toOpsPart([meta])]);
-    this.#lastBatch = { index: appliedIndex, revision: this.revision };
-    return { ops, appliedIndex, newFrom };
+    this.#lastBatchIndex = appliedIndex;
+    return { ops, appliedIndex };
   }
 
   /** Returns a point-in-time snapshot without copying keys or leases. The caller must close it. */
@@ -276,7 +272,7 @@ export class StateMachine {
   restoreMeta(meta: BackendMeta): boolean {
     this.#appliedIndex = meta.appliedIndex;
     this.#appliedTerm = meta.appliedTerm;
-    this.#lastBatch = { index: meta.appliedIndex, revision: meta.revision };
+    this.#lastBatchIndex = meta.appliedIndex;
     this.#configuration = meta.configuration;
     this.#revisions.restore(meta.revision, meta.compactRevision);
     this.#kv.swept.addSum(RecordSum.fromHex(meta.swept));
@@ -321,7 +317,7 @@ export class StateMachine {
 
 /**
  * Applies a configuration entry by dropping the attributes and alarms of removed members. The initial configuration has
- * no effect, to match release 0.1.0 (D1). Returns a copy of the payload, which must outlive the log's buffer.
+ * no effect, so that old logs replay to the same state (D1). Returns a copy of the payload, which must outlive the log's buffer.
  */
 function applyConfiguration({ members, alarms }: StateParts, payload: Uint8Array): Uint8Array {
   const membership = decodeMembership(payload);

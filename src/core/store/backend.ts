@@ -9,9 +9,6 @@
 import type { WriteCallback } from '../raft/wal.ts';
 import type { RecordPack } from './records/record-pack.ts';
 
-/** A larger batch goes to disk in several writes. */
-export const backendWriteBytesMax = 4 * 1024 * 1024;
-
 /** A stored record; records are in byte order of their keys. */
 export interface BackendRecord {
   readonly key: Uint8Array;
@@ -44,11 +41,6 @@ export interface BackendBatch {
   readonly ops: BackendOps;
   /** Once this batch is on disk, the backend reflects every entry up to here. */
   readonly appliedIndex: number;
-  /**
-   * Set on a batch that is too large for one write. All records from this key to the end of its family are new. They
-   * may be written ahead of the others, provided that no reader sees them before the batch is complete.
-   */
-  readonly newFrom?: Uint8Array | undefined;
 }
 
 export interface Backend {

@@ -6,7 +6,7 @@
  * Invariants: R13 (no participation after data loss).
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { oldestDataFormat } from '../../base/data-format.ts';
+import { baseDataFormat } from '../../base/data-format.ts';
 import { findJoinStatus } from '../../core/node/join.ts';
 import type { Node } from '../../core/node/node.ts';
 import { decodeMembership } from '../../core/raft/confchange/membership.ts';
@@ -61,7 +61,7 @@ export async function joinCluster(
         );
       }
       const { clusterId } = response;
-      return { fresh: true, joins: true, clusterId, memberId: self.member, dataFormat: oldestDataFormat, membership };
+      return { fresh: true, joins: true, clusterId, memberId: self.member, dataFormat: baseDataFormat, membership };
     }
     const text = `joining: no response yet from ${failures.join(', ')}`;
     if (failures.length === urls.length && text !== lastLogged) log.info(text);

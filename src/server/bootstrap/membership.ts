@@ -2,7 +2,7 @@
  * Determines the identity of this member and its peers. At bootstrap it comes from the flags, which must agree on all
  * members. Later it comes from the data directory, and conflicting flags only cause warnings.
  */
-import { oldestDataFormat } from '../../base/data-format.ts';
+import { baseDataFormat } from '../../base/data-format.ts';
 import {
   computeMemberId,
   type InitialMembership,
@@ -65,7 +65,7 @@ export function foundingMember({ token, members, self: name }: InitialCluster): 
   // Compares names, not URLs: all members share the list, but this one may advertise another spelling of its address.
   const self = membership.members.find((member) => member.name === name);
   if (self === undefined) throw new StartupError(`--initial-cluster: does not include this member, ${name}`);
-  return { fresh: true, clusterId, memberId: self.id, dataFormat: oldestDataFormat, membership };
+  return { fresh: true, clusterId, memberId: self.id, dataFormat: baseDataFormat, membership };
 }
 
 /** A missing member list is taken from the flags, but only if they yield the same cluster ID. */
@@ -78,8 +78,8 @@ export function restartingMember(config: MemberConfig, { identity, membership }:
 }
 
 /**
- * Throws if the member is not in its own member list, because it could neither lead nor follow. Release 0.1.0 left a
- * data directory in that state if a single member's flags gave its peer URL in two different forms; that member never
+ * Throws if the member is not in its own member list, because it could neither lead nor follow. A directory of
+ * data format 1 is in that state if a single member's flags gave its peer URL in two different forms; that member never
  * served requests. Also throws if the member needs a snapshot and there is no other voter to send it.
  */
 export function checkCanParticipate(

@@ -22,7 +22,7 @@ const clockSkewMsMax = 5_000;
 
 /** Lua's cjson prints 14 digits. This scale stays within them until the year 2083. */
 export const shortScale = { epochMs: Date.UTC(2020, 0), revisionsPerMs: 50, revisionMax: 1e14 };
-/** The Unix time in microseconds, as in release 0.3.0. It applies to a revision that has more digits already. */
+/** The Unix time in microseconds. It applies to a revision that has more digits already. */
 const longScale = { epochMs: 0, revisionsPerMs: 1_000, revisionMax: bumpedRevisionMax / 2 };
 
 /** The revision of a cluster in which no key has been written. */
@@ -57,7 +57,7 @@ export async function bumpRevision(
     } catch (error) {
       if (String(error) === lastLogged) continue;
       lastLogged = String(error);
-      const remedy = 'start a majority of the members, all with release 0.3.0 or later';
+      const remedy = 'start a majority of the members';
       log.info(`client ports stay closed until the revision is bumped; ${remedy}`, { error });
     }
   }

@@ -5,7 +5,8 @@
  */
 import { type ArgvError, type FlagSpec, type ParsedArgv, parseArgv, parseBool } from '../../base/argv.ts';
 import { streamsPerConnectionMax } from '../../base/limits.ts';
-import { etcdVersion, leaseholdVersion } from '../../base/version.ts';
+import { release } from '../../base/release.ts';
+import { etcdVersion } from '../../base/version.ts';
 import type { Keepalive } from '../../transport/grpc/server.ts';
 import type { LogFormat, LogLevel } from '../log/logger.ts';
 import { type Addresses, readAddresses } from './addresses.ts';
@@ -109,7 +110,7 @@ export type EarlyExit =
 const logLevels: readonly LogLevel[] = ['debug', 'info', 'warn', 'error', 'panic', 'fatal'];
 
 /** Scripts search the output of --version for either label. */
-const versionText = `leasehold Version: ${leaseholdVersion}\netcd Version: ${etcdVersion}\n`;
+const versionText = `leasehold Version: ${release}\netcd Version: ${etcdVersion}\n`;
 
 /** All flags that the command line accepts. */
 export const memberFlagSpecs: readonly FlagSpec[] = [

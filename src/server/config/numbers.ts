@@ -105,18 +105,13 @@ export function readWatchProgressInterval(values: FlagValues): number {
   return Math.max(watchProgressMsMin, readDuration(values, flag) ?? watchProgressMsDefault);
 }
 
-/**
- * As in etcd, an interval or timeout of 0 turns the check off, and the interval is at least a second. Releases before
- * 0.5.0 accepted any text for these flags, so an invalid one causes only a warning.
- */
+/** As in etcd, an interval or timeout of 0 or less turns the check off, and the interval is at least a second. */
 export function readGrpcKeepalive(values: FlagValues, warnings: string[]): Keepalive {
   const read = (flag: string): number => {
-    const text = values.text(flag);
+    const text = values.text(flag) || (findFlag(flag) as MemberFlag).defaultValue;
     const ms = parseDurationMs(text.replace(/^-/, ''));
-    if (ms !== undefined) return text.startsWith('-') ? 0 : ms;
-    const { defaultValue } = findFlag(flag) as MemberFlag;
-    if (text !== '') warnings.push(`${values.sourceOf(flag)} is not a duration such as 30s; using ${defaultValue}`);
-    return parseDurationMs(defaultValue) as number;
+    if (ms === undefined) throw values.invalid(flag, 'is not a duration; write it as 30s or 2h');
+    return text.startsWith('-') ? 0 : ms;
   };
   const minTimeFlag = 'grpc-keepalive-min-time';
   if (read(minTimeFlag) > clientPingMsDefault) {

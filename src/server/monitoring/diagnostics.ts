@@ -7,11 +7,10 @@ import type { Logger } from '../log/logger.ts';
 
 const historyGuide = 'docs/operate/troubleshooting.md#diverged-history';
 
-const invalidMessageTexts: Readonly<Record<InvalidKind, string>> = {
+const invalidMessageTexts: Readonly<Record<Exclude<InvalidKind, 'conflict'>, string>> = {
   malformed: 'dropped an invalid message from a peer; check the release and the memory of that member',
   contradiction: `dropped a message which shows that a member has forgotten a vote or a write; see ${historyGuide}`,
   lostEntries: `this member has lost entries that it acknowledged: it was reverted, or its disk is faulty; see ${historyGuide}`,
-  conflict: `dropped a message that conflicts with the history of this member, from a peer that is not authenticated; see ${historyGuide}`,
 };
 
 /** Logged when the conflict is found, and at every later start. */

@@ -40,6 +40,6 @@ function describeCause(cause: SpaceCause, { limitsHistory, revision }: SpaceSamp
     case 'quota':
       return `the state has reached its quota; ${shrink}, or raise --quota-backend-bytes`;
     case 'alarm':
-      return 'an operator or an earlier release has raised the NOSPACE alarm; to clear it, run leasectl alarm disarm';
+      return 'the NOSPACE alarm was raised by an operator or before an upgrade; to clear it, run leasectl alarm disarm';
   }
 }

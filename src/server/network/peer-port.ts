@@ -3,7 +3,7 @@
  * traffic starts only once this boot is recorded on disk, so that peers can detect a restart from an old copy of the
  * data (see `KnownBoots`).
  */
-import { oldestDataFormat, sharedDataFormat } from '../../base/data-format.ts';
+import { baseDataFormat } from '../../base/data-format.ts';
 import type { Inquiry, Report } from '../../core/node/enrollment/inquiry.ts';
 import type { Input } from '../../core/node/input.ts';
 import { type Membership, membershipVersion } from '../../core/raft/confchange/membership.ts';
@@ -74,7 +74,7 @@ export async function openNewcomerPort(
     fresh: false,
     clusterId: 0n,
     memberId: NO_MEMBER,
-    dataFormat: oldestDataFormat,
+    dataFormat: baseDataFormat,
     membership: undefined,
   } as const;
   return (await openPeerPort(config, self, acceptor, log, handlers)).peers;
@@ -107,7 +107,7 @@ export async function openPeerPort(
     },
     steadyMs: config.steadyMs,
     ...(config.advertisePeerUrls[0] === undefined ? {} : { url: config.advertisePeerUrls[0] }),
-    dataFormat: () => sharedDataFormat(booted?.storage.identity.dataFormat ?? self.dataFormat),
+    dataFormat: () => booted?.storage.identity.dataFormat ?? self.dataFormat,
     membersForJoiner: () => host?.membersForJoiner() ?? Promise.resolve(undefined),
     answerInquiry: config.clusterFile && ((inquiry) => (host ?? early).answerInquiry(inquiry)),
     onDialed: early.onDialed,

@@ -1,5 +1,5 @@
 /**
- * Reads the state from a stopped member's data directory, or from a snapshot file of release 0.1.0
+ * Reads the state from a stopped member's data directory, or from a snapshot file of data format 1
  * (docs/internals/formats.md). The source is never modified: loading a member may repair its WAL and backend, so a copy
  * is loaded.
  */
@@ -73,7 +73,7 @@ export async function readMember(source: DataPaths, scratch: string): Promise<Me
   return { machine, index: machine.appliedIndex, term: machine.appliedTerm, notes };
 }
 
-/** Reads a snapshot file of release 0.1.0. */
+/** Reads a snapshot file of data format 1. */
 export function readSnapshotFile(file: OpenFile, onProgress: (bytes: number) => void): MemberState {
   const invalid = (reason: string): RestoreError => new RestoreError(`${file.path}: ${reason}; use another snapshot`);
   const header = parseSnapshotHeader(file.read(0, Math.min(snapshotBlockBytes, file.length)).toString('latin1'));

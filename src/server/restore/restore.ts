@@ -8,13 +8,12 @@
 import { realpath, rmdir } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { emptyBytes } from '../../base/bytes.ts';
-import { bumpDataFormat, oldestDataFormat, usersDataFormat } from '../../base/data-format.ts';
+import { baseDataFormat, bumpDataFormat } from '../../base/data-format.ts';
 import { type InitialMembership, restoredClusterId } from '../../core/raft/confchange/bootstrap.ts';
 import { encodeMembership } from '../../core/raft/confchange/membership.ts';
 import { NO_MEMBER } from '../../core/raft/entry.ts';
 import { bumpedRevisionMax, fixedBump } from '../../core/store/mvcc/bump.ts';
 import { removePath } from '../../platform/files.ts';
-import type { DiskBackend } from '../../storage/backend/backend.ts';
 import { DataDirError, fileSystemError, isSyscallError } from '../../storage/datadir/error.ts';
 import { lockDataDir } from '../../storage/datadir/lock.ts';
 import { createMember, memberExists } from '../../storage/datadir/member.ts';
@@ -156,18 +155,19 @@ async function restoreInto(
   const self = membership.members.find(({ name }) => name === config.name);
   if (self === undefined) throw new RestoreError(`--initial-cluster: does not include this member, ${config.name}`);
   const onProgress = progress.track('writing', state.keys);
-  const contentsFormat = contents.auth().length === 0 ? oldestDataFormat : usersDataFormat;
   await createMember(paths, {
     identity: { clusterId, memberId: self.id },
     membership,
     base: restoredAt,
-    dataFormat: start.bumpPending ? bumpDataFormat : contentsFormat,
+    dataFormat: start.bumpPending ? bumpDataFormat : baseDataFormat,
     initial: {
       hardState: { term: migration?.term ?? restoredAt.term, vote: NO_MEMBER, commit: restoredAt.index },
       entries: [],
     },
     fill: async (backend) => {
-      await buildRestoredBackend(contents, start, encodeMembership(membership), createWriter(backend), onProgress);
+      // Version files need ascending revisions, and the source may list its keys in any order.
+      const write: BatchWriter = (ops) => backend.level.commit(ops);
+      await buildRestoredBackend(contents, start, encodeMembership(membership), write, onProgress);
     },
   });
   return { options, source, sourcePath, migration, paths, ...start, state, clusterId, self, membership };
@@ -197,11 +197,4 @@ function newCluster(digest: string, { initialCluster, initialClusterToken }: Mem
   };
   const restored = derive(`restored ${digest} ${initialClusterToken}`);
   return { ...restored, clusterId: restoredClusterId(restored.clusterId, derive(initialClusterToken).clusterId) };
-}
-
-function createWriter(backend: DiskBackend): BatchWriter {
-  return (ops) =>
-    new Promise((done, reject) => {
-      backend.write({ ops, appliedIndex: restoredAt.index }, (error) => (error === undefined ? done() : reject(error)));
-    });
 }

@@ -86,7 +86,7 @@ function openSnapshot(path: string, { progress, skipHashCheck }: SourceOptions):
   if (file.read(0, Math.min(magic.length, file.length)).toString('latin1') === magic) {
     return memberSource(
       readSnapshotFile(file, progress.track('reading', file.length)),
-      'a snapshot of leasehold 0.1.0',
+      'a leasehold snapshot of data format 1',
     );
   }
   if (!isEtcdFile(file)) {

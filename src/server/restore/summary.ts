@@ -26,9 +26,9 @@ const quotaShareMax = 0.8;
 const advisedQuotaFactor = 1.5;
 const gibibyte = 2 ** 30;
 const bumpNote = 'the revision moves ahead according to the clock when the cluster starts; check the clocks first';
-/** A source with a short revision does not show whether 0.3.0 restored the cluster after the source was saved. */
+/** A source with a short revision does not show whether the cluster moved to 16 digits after it was saved. */
 const longTokensNote =
-  'if clients have seen fencing tokens of 16 digits, as after a restore by leasehold 0.3.0, the new ones will be lower. ' +
+  'if clients have seen fencing tokens of 16 digits, the new ones will be lower. ' +
   'In that case, run `date +%s000000` once, delete this data, and restore every member with that number as --bump-revision';
 
 /** Says what was restored, the new IDs and revision, and the next steps. */

@@ -3,9 +3,8 @@
  * sequence of records. Writes and merges are serialized. Invariants: S1 (acknowledged writes survive power loss), S4
  * (the first error is final), D3 (replay is idempotent).
  *
- * Once version files are in use, every batch passes through `VersionFiles`, even one with only leases. It appends any
- * key versions to files, and commits the other records to LevelDB together with the files' new lengths, so that the
- * batch stays atomic.
+ * Every batch passes through `VersionFiles`, even one with only leases. It appends any key versions to files, and
+ * commits the other records to LevelDB together with the files' new lengths, so that the batch stays atomic.
  */
 
 import { assert } from '../../base/assert.ts';
@@ -22,11 +21,6 @@ import { type BackendOwner, VersionFiles } from './version-files/version-files.t
 
 export class DiskBackend implements Backend {
   readonly level: LevelStore;
-  /**
-   * Whether new versions go to version files. Set it once the member's IDENTITY file declares a data format that has
-   * them, which keeps older releases from starting. A backend that already has version files always uses them.
-   */
-  mayUseVersionFiles = false;
   owner: BackendOwner = { guard: () => Promise.resolve(), onDamage: () => undefined };
   readonly #fileBytes: number | undefined;
   /** Obsolete version files, which are deleted once they have no readers. */
@@ -90,9 +84,7 @@ export class DiskBackend implements Backend {
       this.#queueMerge();
       done(this.#failure ?? error);
     };
-    this.#enqueueChange((files) =>
-      this.mayUseVersionFiles || !files.isEmpty ? files.write(batch.ops) : this.level.commit(batch),
-    ).then(() => finish(), finish);
+    this.#enqueueChange((files) => files.write(batch.ops)).then(() => finish(), finish);
   }
 
   /** Reads all current records in key order, in chunks of limited size. */

@@ -13,7 +13,6 @@ import type { Identity } from '../datadir/identity.ts';
 import type { WalIdentity } from '../format/wal-segment.ts';
 import { pathExists } from '../fs/durable.ts';
 import { DiskBackend } from './backend.ts';
-import type { LoadedState } from './load.ts';
 import { type BackendReadResult, type CapacityCheck, createBackend, readBackend } from './open.ts';
 import type { BackendQuarantine } from './quarantine.ts';
 
@@ -25,7 +24,7 @@ export type BackendChoice =
    */
   | BackendReadResult
   /** An intact quarantined backend in `directory`. It is closed. */
-  | (LoadedState & { readonly type: 'quarantined'; readonly directory: string })
+  | { readonly type: 'quarantined'; readonly directory: string; readonly machine: StateMachine }
   /** The current backend is open but empty, and the WAL is trimmed, so the member must wait for a snapshot. */
   | { readonly type: 'waiting'; readonly backend: DiskBackend; readonly reason: string };
 
@@ -48,10 +47,10 @@ export async function chooseBackend(
       });
       if (other?.type !== 'intact') continue;
       await other.backend.close();
-      const { machine, format } = other;
+      const { machine } = other;
       if (findLogMismatch(machine, log) !== undefined) continue;
       if (found.type === 'intact') await found.backend.close();
-      return { type: 'quarantined', directory, machine, format };
+      return { type: 'quarantined', directory, machine };
     }
   }
   if (found.type === 'lost') return found;

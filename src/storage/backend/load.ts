@@ -46,19 +46,12 @@ export async function visitRecords(
   return mergeTables({ ...fullRange, from: catalogRange.to }, visit, scheduler);
 }
 
-export interface LoadedState {
-  readonly machine: StateMachine;
-  /** The backend's format, from its meta record. */
-  readonly format: number;
-}
-
-/** Returns undefined if the files do not yield a valid state. */
-export async function loadFiles(fullRange: TableRange, scheduler: Scheduler): Promise<LoadedState | undefined> {
+export async function loadFiles(fullRange: TableRange, scheduler: Scheduler): Promise<StateMachine | undefined> {
   const loader = new StateLoader(randomInt(2 ** 32));
   const add = (record: RecordOrPack): boolean => loader.add(record) === undefined;
   if (!(await visitRecords(fullRange, add, scheduler, { verifiesDigest: true }))) return undefined;
   const machine = await scheduler.runSteps('background', loader.finishInSteps());
-  return machine instanceof BackendCorruption ? undefined : { machine, format: loader.backendFormat };
+  return machine instanceof BackendCorruption ? undefined : machine;
 }
 
 async function readCatalog(fullRange: TableRange, scheduler: Scheduler): Promise<CatalogEntry[]> {

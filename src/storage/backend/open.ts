@@ -15,11 +15,12 @@ import { makeDirectory, pathExists } from '../fs/durable.ts';
 import { hasErrorCode } from '../fs/errors.ts';
 import { DiskBackend } from './backend.ts';
 import { classifyBackendError } from './errors.ts';
-import { checkTables, type LoadedState, loadFiles } from './load.ts';
+import { checkTables, loadFiles } from './load.ts';
 import { findOwnerMismatch, writeOwner } from './owner-file.ts';
 
-export interface IntactBackend extends LoadedState {
+export interface IntactBackend {
   readonly type: 'intact';
+  readonly machine: StateMachine;
   readonly backend: DiskBackend;
 }
 
@@ -88,7 +89,7 @@ async function openBackend(
     // the first attempt, since two states may not fit in memory.
     if (fromFiles === undefined) requestGc();
     const loaded = fromFiles ?? (await loadThroughLevel(backend));
-    if (!(loaded instanceof BackendCorruption)) return { type: 'intact', backend, ...loaded };
+    if (!(loaded instanceof BackendCorruption)) return { type: 'intact', backend, machine: loaded };
     await backend.close();
     if (loaded instanceof UnsupportedBackend) throw new DataDirError('format', directory, loaded.message);
     return lost(loaded.message);
@@ -105,7 +106,7 @@ async function openBackend(
 }
 
 /** Builds the state machine from the records. It is empty if the backend was never written. */
-async function loadThroughLevel(backend: DiskBackend): Promise<LoadedState | BackendCorruption> {
+async function loadThroughLevel(backend: DiskBackend): Promise<StateMachine | BackendCorruption> {
   const seed = randomInt(2 ** 32);
   const loader = new StateLoader(seed);
   let isEmpty = true;
@@ -116,10 +117,7 @@ async function loadThroughLevel(backend: DiskBackend): Promise<LoadedState | Bac
       isEmpty = false;
     }
   }
-  const machine = isEmpty
-    ? new StateMachine(seed)
-    : await backend.scheduler.runSteps('background', loader.finishInSteps());
-  return machine instanceof BackendCorruption ? machine : { machine, format: loader.backendFormat };
+  return isEmpty ? new StateMachine(seed) : backend.scheduler.runSteps('background', loader.finishInSteps());
 }
 
 function lost(reason: string, { isDiskFailure = false } = {}): LostBackend {

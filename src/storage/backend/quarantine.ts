@@ -1,5 +1,5 @@
 /**
- * Keeps unusable backends as `image.damaged-<boot>` (`image.damaged` in release 0.1.0). One of them may be the last
+ * Keeps unusable backends as `image.damaged-<boot>` (`image.damaged` in data format 1). One of them may be the last
  * copy of the state, and its damage may be reversible, so they are removed only after a backend that is at least as
  * recent has been synced.
  *

@@ -52,7 +52,7 @@ export const supersededRemedy = [
   "never switch to a clone's directory, which may lack acknowledged writes (docs/BACKUPS.md#clones)",
 ].join(' ');
 
-/** A peer's reason for a rejection, without its advice. That of releases before 0.5.0 can lead to a clone. */
+/** A peer's reason for a rejection, without its advice. */
 export function withoutAdvice(rejection: string): string {
   return rejection.split(';')[0] ?? '';
 }

@@ -10,7 +10,8 @@
  * boots.
  */
 import { randomBytes } from 'node:crypto';
-import { newestDataFormat, release, unknownFormatMessage } from '../../base/data-format.ts';
+import { baseDataFormat, newestDataFormat, unknownFormatMessage } from '../../base/data-format.ts';
+import { release } from '../../base/release.ts';
 import type { MemberId } from '../../core/raft/entry.ts';
 import { readIfExists } from '../fs/durable.ts';
 import { type ReplaceOptions, replaceFile } from '../fs/replace-file.ts';
@@ -34,10 +35,7 @@ export interface Identity extends MemberKey {
   readonly boot: number;
   /** Random for each start; 0 before the first. */
   readonly bootToken: bigint;
-  /**
-   * The tokens of the preceding boots, newest first, without gaps. Absent in data format 1, because release 0.1.0
-   * rejects additional lines.
-   */
+  /** The tokens of the preceding boots, newest first, without gaps. */
   readonly earlierTokens?: readonly bigint[] | undefined;
 }
 
@@ -47,7 +45,6 @@ export type BootId = Pick<Identity, 'boot' | 'bootToken'>;
 /** The number of boot tokens that fit in a peer handshake. */
 const earlierTokensMax = 32;
 
-/** Data format 1 must match the output of release 0.1.0 exactly, because that release also reads it. */
 export function formatIdentity(identity: Identity): string {
   const earlier = identity.earlierTokens ?? [];
   return formatChecksummed('identity', identity.dataFormat, [
@@ -56,7 +53,7 @@ export function formatIdentity(identity: Identity): string {
     ['generation', String(identity.generation)],
     ['boot', String(identity.boot)],
     ['token', formatId(identity.bootToken)],
-    ...(identity.dataFormat === 1 ? [] : [['release', release] as const]),
+    ['release', release],
     ...(earlier.length === 0 ? [] : [['earlier', earlier.map(formatId).join(' ')] as const]),
   ]);
 }
@@ -104,7 +101,7 @@ export async function writeIdentity(path: string, identity: Identity, options?: 
 /** The identity for the next start. It takes effect once written. */
 export function nextBoot(identity: Identity): Identity {
   const { boot, bootToken, earlierTokens: before = [] } = identity;
-  const earlierTokens =
-    boot === 0 || identity.dataFormat === 1 ? undefined : [bootToken, ...before].slice(0, earlierTokensMax);
-  return { ...identity, boot: boot + 1, bootToken: randomBytes(8).readBigUInt64BE(), earlierTokens };
+  const earlierTokens = boot === 0 ? undefined : [bootToken, ...before].slice(0, earlierTokensMax);
+  const dataFormat = Math.max(identity.dataFormat, baseDataFormat);
+  return { ...identity, dataFormat, boot: boot + 1, bootToken: randomBytes(8).readBigUInt64BE(), earlierTokens };
 }

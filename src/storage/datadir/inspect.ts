@@ -14,7 +14,7 @@ import { type DataPaths, memberPaths } from './paths.ts';
 /**
  * A DISOWNED file keeps this directory from ever rejoining its cluster. Its first line is the reason, and its second
  * line the cause unless that is `stale`. Only a member whose history has `diverged` still starts, so that its data can
- * be saved. Older releases, which would overwrite that data, refuse to start whatever the cause.
+ * be saved.
  */
 export type DisownCause = 'stale' | 'removed' | 'diverged';
 const removedRemedy =
@@ -23,7 +23,7 @@ const removedRemedy =
 /** The member that owns a directory. */
 export interface ExistingMember {
   readonly identity: Identity;
-  /** From the file MEMBERS; undefined without one, as in directories of release 0.1.0. */
+  /** From the file MEMBERS; undefined without one, as in directories of data format 1. */
   readonly membership: Membership | undefined;
   /** How this member's history conflicts with its cluster's, if it does (R17). */
   readonly divergence?: string | undefined;

@@ -5,7 +5,7 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { oldestDataFormat } from '../../base/data-format.ts';
+import { baseDataFormat } from '../../base/data-format.ts';
 import type { Membership } from '../../core/raft/confchange/membership.ts';
 import type { LogBase, WriteGroup } from '../../core/raft/entry.ts';
 import { renamePath, syncDirectory, syncDirectoryBlocking } from '../../platform/files.ts';
@@ -54,7 +54,7 @@ export async function memberExists(paths: DataPaths): Promise<boolean> {
  * crash leaves either no member or a complete one, and a missing IDENTITY always means damage.
  */
 export async function createMember(paths: DataPaths, options: CreateMemberOptions): Promise<void> {
-  const { initial, base = emptyBase, dataFormat = oldestDataFormat, walProvider = FsWal, hook = noHook } = options;
+  const { initial, base = emptyBase, dataFormat = baseDataFormat, walProvider = FsWal, hook = noHook } = options;
   if (await memberExists(paths)) {
     throw new DataDirError('foreign', paths.member, 'already holds a member; start it, or use another --data-dir');
   }

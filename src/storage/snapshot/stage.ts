@@ -12,7 +12,6 @@
 
 import { promisify } from 'node:util';
 import { assert } from '../../base/assert.ts';
-import { allowsVersionFiles, oldestDataFormat, versionFilesDataFormat } from '../../base/data-format.ts';
 import { snapshotStageBytesMax } from '../../base/limits.ts';
 import { decodeMembership, type Membership } from '../../core/raft/confchange/membership.ts';
 import type { SnapshotHeader } from '../../core/raft/message.ts';
@@ -47,8 +46,6 @@ export class SnapshotRejectedError extends Error {
 
 export interface StagedBackend {
   readonly backend: DiskBackend;
-  /** The backend's format, from its meta record. */
-  readonly format: number;
   /** The data format that the directory must declare before it holds this backend. */
   readonly dataFormat: number;
   readonly membership: Membership;
@@ -103,11 +100,8 @@ export class SnapshotStage {
     this.#scheduler = scheduler;
   }
 
-  /**
-   * Starts a stream. It replaces one that is still arriving, but not a staged snapshot. `senderFormat` is the sender's
-   * data format.
-   */
-  begin(header: SnapshotHeader, senderFormat = oldestDataFormat): Promise<void> {
+  /** Starts a stream. It replaces one that is still arriving, but not a staged snapshot. */
+  begin(header: SnapshotHeader): Promise<void> {
     return this.#queue.run(async () => {
       if (this.#staged !== undefined || this.#isInstalling) {
         throw new SnapshotRejectedError('another snapshot waits to be installed');
@@ -122,7 +116,6 @@ export class SnapshotStage {
       await makeDirectory(directory);
       const backend = await createBackend(backendPath, identity, this.#scheduler);
       backend.owner = { ...backend.owner, guard: this.#guard };
-      backend.mayUseVersionFiles = allowsVersionFiles(Math.max(identity.dataFormat, senderFormat));
       this.#incoming = {
         header,
         directory,
@@ -290,7 +283,7 @@ function checkFormat(first: BackendRecord): void {
   if (meta instanceof UnsupportedBackend) throw new SnapshotRejectedError(`the image it sends is ${meta.message}`);
 }
 
-function verifyComplete({ header, backend, verifier, damage }: IncomingSnapshot): Omit<StagedBackend, 'backend'> {
+function verifyComplete({ header, verifier, damage }: IncomingSnapshot): Omit<StagedBackend, 'backend'> {
   const meta = damage ?? verifier.finish();
   if (meta instanceof BackendCorruption) throw new SnapshotRejectedError(meta.message);
   const membership = decodeMembership(meta.configuration);
@@ -302,6 +295,5 @@ function verifyComplete({ header, backend, verifier, damage }: IncomingSnapshot)
       `the image is of (${appliedIndex}, ${appliedTerm}), its head said (${index}, ${term})`,
     );
   }
-  const filesFormat = backend.mayUseVersionFiles ? versionFilesDataFormat : oldestDataFormat;
-  return { format: verifier.format, dataFormat: Math.max(verifier.dataFormat, filesFormat), membership };
+  return { dataFormat: verifier.dataFormat, membership };
 }

@@ -172,7 +172,7 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
     this.http2.streams.addBacklog(bytes);
   }
 
-  /** Whether RPCs of the Node.js library, 0.5.0 or later, are open. */
+  /** Whether RPCs of the Node.js library are open. */
   get hasOpenLibraryCalls(): boolean {
     return this.#isLibrary && this.http2.streams.count > 0;
   }

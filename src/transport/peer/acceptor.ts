@@ -14,6 +14,7 @@
 import { once } from 'node:events';
 import { createServer, type ListenOptions, type Server, type Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
+import { assert } from '../../base/assert.ts';
 import { peerConnectionsMax, unauthenticatedPeersPerAddressMax } from '../../base/limits.ts';
 import type { Inquiry, Report } from '../../core/node/enrollment/inquiry.ts';
 import type { PeerMessage } from '../../core/node/peer-message.ts';
@@ -24,14 +25,8 @@ import { Channel } from './channel.ts';
 import { createHello, type PeerContext, recordBoot } from './dial.ts';
 import { Duplicates } from './handshake/duplicates.ts';
 import { type Hello, readHello, writeHello } from './handshake/hello.ts';
-import {
-  forRelease01,
-  newRejection,
-  type Rejection,
-  type RejectionReason,
-  writeRejection,
-} from './handshake/rejection.ts';
-import { checkSecrets, computeProof, readSecrets, type SecretMap, selectNewSecrets } from './handshake/secrets.ts';
+import { newRejection, type Rejection, type RejectionReason, writeRejection } from './handshake/rejection.ts';
+import { checkSecrets, computeProof, readSecrets, selectNewSecrets } from './handshake/secrets.ts';
 import { type Schemes, TlsNegotiator } from './handshake/tls-negotiator.ts';
 import { type ConnectedBoot, checkDialer, checkFormat, hex, isSameBoot } from './handshake/validate.ts';
 import { readInquiry, writeReport } from './inquiry.ts';
@@ -71,8 +66,6 @@ export interface AcceptorOptions {
 export interface AcceptorEvents {
   /** The hosts of a member's peer URLs, or undefined if it is not in the local member list. */
   getHosts(member: MemberId): readonly string[] | undefined;
-  /** The hello that the member sent on our outgoing connection, if that is open. */
-  getRemoteHello(member: MemberId): Hello | undefined;
   /** The member reports corrupt files on its disk. */
   onDiskDamage(member: MemberId): void;
   /** A confirmed boot has opened its message connection. */
@@ -89,8 +82,6 @@ export interface AcceptorEvents {
 
 interface IncomingConnection extends Pick<Hello, 'boot' | 'token'> {
   readonly channel: Channel;
-  /** Whether the dialer presented its secret, which the handshake has verified or stored. */
-  readonly hasSecret: boolean;
 }
 
 /** Two processes on one directory overlap for fewer ping intervals than this: the older one notices and exits. */
@@ -154,11 +145,6 @@ export class Acceptor {
     const incoming = this.#incoming.get(member);
     if (incoming === undefined || incoming.channel.idleMs > 2 * this.#context.timings.pingMs) return undefined;
     return { boot: incoming.boot, token: incoming.token, address: incoming.channel.address };
-  }
-
-  /** Whether a member is connected and has presented its secret. */
-  hasPresentedSecret(member: MemberId): boolean {
-    return this.#incoming.get(member)?.hasSecret === true && this.#context.secrets()?.known.has(member) === true;
   }
 
   /** The URLs that a member's unconfirmed boots advertise, except those of known clones. */
@@ -230,16 +216,13 @@ export class Acceptor {
     if (rejection?.reason === 'wrongTarget' && mayDialBack) this.#events.onWrongTarget(hello);
     if (rejection?.reason === 'busy') return this.#reject(channel, hello, this.#checkCopy(hello) ?? rejection);
     if (rejection !== undefined) return this.#reject(channel, hello, rejection);
-    // A dialer with secrets sends them only after our hello has authenticated us. Other dialers get our hello after all
-    // checks.
-    const sendsHelloFirst = hello.purpose === 'ask' || proveIdentity(hello, this.#context) !== undefined;
-    if (sendsHelloFirst) this.#sendHello(channel, hello);
+    // The dialer sends its secrets only after this hello has authenticated us. The hello does not wait for the boot to
+    // be confirmed, or two members that have just started would wait for each other.
+    this.#sendHello(channel, hello);
     if (hello.purpose === 'ask') return this.#serveProbe(channel, hello.member);
-    const authFailure = await authenticateDialer(channel, hello, this.#context, this.#events.getRemoteHello);
+    const authFailure = await authenticateDialer(channel, hello.member, this.#context);
     if (authFailure !== undefined) return this.#reject(channel, hello, authFailure);
     if (channel.closeReason !== undefined || this.#closed) return channel.destroy('stopped');
-    // The hello does not wait for the confirmation, or two members that have just started would wait for each other.
-    if (!sendsHelloFirst) this.#sendHello(channel, hello);
     channel.establish(this.#context.timings);
     if (hello.purpose === 'messages' || hello.purpose === 'snapshot') return void this.#serveRaft(channel, hello);
     this.#unauthenticated.delete(channel);
@@ -276,11 +259,8 @@ export class Acceptor {
     else await this.#receiveSnapshot(channel, hello);
   }
 
-  /** Dialing records a boot, except that of a member without its secret, for which the open connection counts. */
-  #isConfirmed(hello: Hello): boolean {
-    const { member, boot, token } = hello;
-    const dialed = this.#events.getRemoteHello(member);
-    if (dialed !== undefined && isSameBoot(dialed, hello)) return true;
+  /** Only dialing records a new boot. */
+  #isConfirmed({ member, boot, token }: Hello): boolean {
     return this.#context.local.compareBoot(member, boot, token) === 'same';
   }
 
@@ -324,19 +304,10 @@ export class Acceptor {
   }
 
   #sendHello(channel: Channel, hello: Hello): void {
-    const capabilities = {
-      servesStatus: true,
-      acceptsPacks: true,
-      acceptsDamageReports: true,
-      reportsHealth: true,
-      readsAppliedTerm: true,
-      readsDurableIndex: true,
-    };
     const proof = proveIdentity(hello, this.#context);
     const response = {
-      ...createHello(this.#context.local, hello.member, hello),
+      ...createHello(this.#context.local, hello.member, hello.purpose),
       proof,
-      ...capabilities,
       clockMs: steadyClockMs(),
     };
     channel.write('hello', (writer) => writeHello(writer, response));
@@ -406,7 +377,7 @@ export class Acceptor {
   #receiveMessages(channel: Channel, hello: Hello): void {
     const { member, boot, token } = hello;
     const previous = this.#incoming.get(member);
-    this.#incoming.set(member, { boot, token, channel, hasSecret: hello.challenge !== undefined });
+    this.#incoming.set(member, { boot, token, channel });
     const known = this.#duplicates.get(member);
     const duplicates = known !== undefined && isSameBoot(known.original, hello) ? known : new Duplicates(hello);
     this.#duplicates.set(member, duplicates);
@@ -427,7 +398,7 @@ export class Acceptor {
     const { local } = this.#context;
     channel.consume((frame) => {
       // The local data format may have been raised beyond what the member supports.
-      const formatMismatch = hello.newestFormat < local.dataFormat ? checkFormat(hello, local) : undefined;
+      const formatMismatch = checkFormat(hello, local);
       if (formatMismatch !== undefined) return this.#reject(channel, hello, formatMismatch);
       const message = readMessage(frame, member, local.self);
       if (typeof message === 'string') this.#reject(channel, hello, newRejection('badMessage', message));
@@ -435,17 +406,16 @@ export class Acceptor {
     });
   }
 
-  async #receiveSnapshot(channel: Channel, { member, dataFormat }: Hello): Promise<void> {
-    const rejection = await this.#snapshots.run(channel, member, dataFormat);
+  async #receiveSnapshot(channel: Channel, { member }: Hello): Promise<void> {
+    const rejection = await this.#snapshots.run(channel, member);
     if (rejection === undefined) return this.#respond(channel, 'snapshotTaken', () => {});
     if (channel.closeReason === undefined) this.#sendRejection(channel, rejection);
     if (!this.#closed) this.#events.onRejected(channel.address, member, rejection);
   }
 
   #reject(channel: Channel, hello: Hello | undefined, rejection: Rejection): void {
-    const compatible = hello?.protocol === 1 ? forRelease01(rejection, hello.purpose === 'ask') : rejection;
     const proof = hello === undefined ? undefined : proveIdentity(hello, this.#context, rejection.reason);
-    this.#sendRejection(channel, { ...compatible, proof });
+    this.#sendRejection(channel, { ...rejection, proof });
     this.#events.onRejected(channel.address, hello?.member, rejection);
   }
 
@@ -470,7 +440,7 @@ function readMessage(frame: Frame, from: MemberId, to: MemberId): PeerMessage | 
   return decoded.message;
 }
 
-/** Proves this member's secret to a dialer (S9). Returns undefined if either side has no secret. */
+/** Proves this member's secret to a dialer (S9). Returns undefined for a probe, and before the start. */
 function proveIdentity(hello: Hello, { local, secrets }: PeerContext, reason?: RejectionReason): string | undefined {
   const secret = secrets()?.known.get(local.self);
   return secret === undefined || hello.challenge === undefined ? undefined : computeProof(secret, hello, reason);
@@ -482,25 +452,21 @@ function proveIdentity(hello: Hello, { local, secrets }: PeerContext, reason?: R
  */
 async function authenticateDialer(
   channel: Channel,
-  hello: Hello,
+  member: MemberId,
   { local, secrets }: PeerContext,
-  getRemoteHello: (member: MemberId) => Hello | undefined,
 ): Promise<Rejection | undefined> {
   const store = secrets();
-  if (store === undefined) return undefined;
-  const check = (presented?: SecretMap): Rejection | undefined =>
-    checkSecrets(hello, presented, getRemoteHello(hello.member), store, local);
-  if (hello.challenge === undefined) return check();
+  assert(store !== undefined, 'S9: a member that has started must have a secret');
   const frame = await channel.read();
   const presented = frame?.type === 'marks' ? readSecrets(new ByteReader(frame.body)) : undefined;
   if (presented === undefined) return newRejection('malformed', channel.closeReason ?? 'no marks came');
-  const rejection = check(presented);
+  const rejection = checkSecrets(member, presented, store, local);
   if (rejection !== undefined) return rejection;
   try {
-    await store.learn(selectNewSecrets(presented, hello.member, store, local));
+    await store.learn(selectNewSecrets(presented, member, store, local));
   } catch (error) {
     return newRejection('busy', error instanceof Error ? error.message : String(error));
   }
   // Another connection may have stored a different secret meanwhile.
-  return check(presented);
+  return checkSecrets(member, presented, store, local);
 }

@@ -39,7 +39,8 @@ export type StartDecision =
  * Decides from the latest probe results. A member that any peer has seen must not start. Otherwise it may start if
  * every peer has responded, or if it forms a quorum with fresh peers. Any two quorums overlap, and no member of this
  * quorum holds acknowledged data, so the cluster is taken to be new. That does not hold beside a peer that was
- * restored or migrated and still waits for the others: the empty members would replace its cluster.
+ * restored or migrated and still waits for the others, or whose release is too old to be asked: the empty members would
+ * replace its cluster.
  */
 export function decideStart(
   self: MemberId,
@@ -50,7 +51,7 @@ export function decideStart(
   const configErrors = new Set<string>();
   // This member is fresh too.
   let freshCount = 1;
-  let isRestoreIncomplete = false;
+  let mayReplaceCluster = false;
   for (const peer of peers) {
     const result = results.get(peer);
     if (result?.type === 'response') {
@@ -66,8 +67,11 @@ export function decideStart(
         return { type: 'refuse', flag: 'initial-cluster', text: describeFlagMismatch(peer, text) };
       }
       if (awaitsFounders === true) {
-        isRestoreIncomplete = true;
+        mayReplaceCluster = true;
         configErrors.add(describeIncompleteRestore(peer));
+      } else if (reason === 'release' || reason === 'protocolVersion') {
+        mayReplaceCluster = true;
+        configErrors.add(`member ${hex(peer)}: ${text}`);
       } else if (reason === 'clusterMismatch') {
         // Keep waiting: when a cluster is replaced in place, one member at a time, this peer may be next.
         configErrors.add(describeFlagMismatch(peer, text));
@@ -82,7 +86,7 @@ export function decideStart(
   if (missing.length + configErrors.size === 0) {
     return { type: 'proceed', text: 'no member of the cluster knows this one with data' };
   }
-  if (freshCount >= quorum && !isRestoreIncomplete) {
+  if (freshCount >= quorum && !mayReplaceCluster) {
     return { type: 'proceed', text: `first formation: ${freshCount} of ${peers.length + 1} are new` };
   }
   const pending = missing.length === 0 ? [] : [`waiting for a response from ${missing.join(', ')}`];

@@ -7,21 +7,16 @@
  * On the wire, `ask` is a bootstrap probe, `refusal` a rejection, and `marks` the peer secrets.
  */
 import { randomBytes } from 'node:crypto';
+import { assert } from '../../base/assert.ts';
 import type { MemberId } from '../../core/raft/entry.ts';
 import { onAbort } from './abort.ts';
 import type { Channel } from './channel.ts';
 import { connectToPeer, type DialOptions, handshakeTimedOut } from './connect.ts';
 import type { PeerEndpoints } from './endpoints.ts';
-import { type Hello, newestPeerProtocol, type Purpose, readHello, release01, writeHello } from './handshake/hello.ts';
+import { type Hello, type Purpose, readHello, writeHello } from './handshake/hello.ts';
 import { newRejection, type Rejection, readRejection } from './handshake/rejection.ts';
-import {
-  checkProof,
-  hasLostSecret,
-  isAuthenticRejection,
-  type PeerSecrets,
-  writeSecrets,
-} from './handshake/secrets.ts';
-import { type BootVerdict, checkAcceptor, checkFormat, type HandshakeContext, hex } from './handshake/validate.ts';
+import { checkProof, isAuthenticRejection, type PeerSecrets, writeSecrets } from './handshake/secrets.ts';
+import { type BootVerdict, checkAcceptor, type HandshakeContext, hex } from './handshake/validate.ts';
 
 /** The durable record of other members' boots (S6). `storage/datadir/known-boots.ts` stores it. */
 export interface KnownBoots {
@@ -37,7 +32,7 @@ export interface KnownBoots {
 export interface PeerContext extends DialOptions {
   readonly local: HandshakeContext;
   readonly knownBoots: KnownBoots;
-  /** Undefined before `Peers.start`, and if this member has no secret. */
+  /** Undefined before `Peers.start`, when only probes are sent and answered. */
   secrets(): PeerSecrets | undefined;
   /** See `Acceptor.claimedUrls`. */
   claimedUrls(member: MemberId): readonly string[];
@@ -94,10 +89,7 @@ export async function dial(
       if ('error' in connection) return [...attempts, { type: 'failed', reason: connection.error }];
       const { channel, url } = connection;
       events.onConnected?.();
-      let result = await handshake(context, peer, { channel, url, purpose, protocol: newestPeerProtocol }, signal);
-      if (result.type === 'rejected' && result.by === 'peer' && result.rejection.reason === 'protocolVersion') {
-        result = await handshakeRelease01(context, peer, url, purpose, signal);
-      }
+      const result = await handshake(context, peer, { channel, url, purpose }, signal);
       attempts.push(result);
       if (result.type === 'open') break;
       if (result.type === 'rejected') events.onRejected?.(result);
@@ -113,27 +105,8 @@ function isSignOfMember(result: DialResult): boolean {
   return result.type === 'open' || result.rejection.reason === 'notReady' || result.rejection.reason === 'busy';
 }
 
-/**
- * Retries with protocol 1 for release 0.1. Such a member can read our messages only while our data directory is still
- * in data format 1.
- */
-async function handshakeRelease01(
-  context: PeerContext,
-  peer: PeerEndpoints,
-  url: string,
-  purpose: Purpose,
-  signal: AbortSignal,
-): Promise<DialResult> {
-  const tooOld = checkFormat({ member: peer.member, ...release01 }, context.local);
-  if (tooOld !== undefined) return { type: 'rejected', by: 'us', isAuthenticated: false, url, rejection: tooOld };
-  const connection = await connectToPeer(peer, [url], context, signal);
-  if ('error' in connection) return { type: 'failed', reason: connection.error };
-  return handshake(context, peer, { channel: connection.channel, url, purpose, protocol: 1 }, signal);
-}
-
-type HelloKind = Pick<Hello, 'protocol' | 'purpose'>;
-
-interface HandshakeAttempt extends HelloKind {
+interface HandshakeAttempt {
+  readonly purpose: Purpose;
   readonly channel: Channel;
   readonly url: string;
 }
@@ -148,14 +121,14 @@ async function handshake(
   const timer = setTimeout(() => channel.destroy(handshakeTimedOut), context.timings.handshakeMs);
   const removeListener = onAbort(signal, () => channel.destroy('stopped'));
   try {
-    const challenge = createChallenge(context, attempt);
-    const hello = { ...createHello(context.local, peer.member, attempt), challenge };
+    const challenge = purpose === 'ask' ? undefined : randomBytes(8).readBigUInt64LE() | 1n;
+    const hello = { ...createHello(context.local, peer.member, purpose), challenge };
     channel.write('hello', (writer) => writeHello(writer, hello));
     const result = await completeHandshake(context, attempt, hello);
     if (result.type !== 'open') channel.destroy('handshake failed');
     else {
       channel.establish(context.timings);
-      if (purpose !== 'ask' && !hasLostSecret(hello, result.remoteHello, context.secrets())) {
+      if (purpose !== 'ask') {
         peer.setAdvertisedUrl(result.remoteHello.url);
         peer.reachedUrl = result.url;
       }
@@ -168,15 +141,9 @@ async function handshake(
 }
 
 /** The fields that this member sends in every hello, as dialer or acceptor. */
-export function createHello(local: HandshakeContext, target: MemberId, { protocol, purpose }: HelloKind): Hello {
+export function createHello(local: HandshakeContext, target: MemberId, purpose: Purpose): Hello {
   const { clusterId, self, boot, token, earlierTokens, info } = local;
-  return { protocol, clusterId, member: self, target, boot, token, earlierTokens, purpose, ...info };
-}
-
-/** A random value, never 0, with which the acceptor must prove that it holds its secret. */
-function createChallenge(context: PeerContext, { protocol, purpose }: HandshakeAttempt): bigint | undefined {
-  const usesSecrets = protocol > 1 && purpose !== 'ask' && context.secrets() !== undefined;
-  return usesSecrets ? randomBytes(8).readBigUInt64LE() | 1n : undefined;
+  return { clusterId, member: self, target, boot, token, earlierTokens, purpose, ...info };
 }
 
 async function completeHandshake(
@@ -199,14 +166,16 @@ async function completeHandshake(
   if (frame.type !== 'hello') return rejected('us', newRejection('notAPeer', 'no hello came back'));
   const remoteHello = readHello(frame.body);
   if ('reason' in remoteHello) return rejected('us', remoteHello);
-  const invalid = checkAcceptor(remoteHello, localHello, context.local) ?? checkProof(localHello, remoteHello, secrets);
+  const invalid = checkAcceptor(remoteHello, localHello, context.local);
   if (invalid !== undefined) return rejected('us', invalid);
-  if (remoteHello.proof !== undefined && secrets !== undefined) {
+  if (localHello.purpose !== 'ask') {
+    assert(secrets !== undefined, 'S9: only a probe may be sent without a secret');
+    const authFailure = checkProof(localHello, remoteHello, secrets);
+    if (authFailure !== undefined) return rejected('us', authFailure);
     channel.write('marks', (writer) => writeSecrets(writer, secrets));
+    const recordFailure = await recordBoot(context, remoteHello);
+    if (recordFailure !== undefined) return rejected('us', recordFailure);
   }
-  const shouldRecord = localHello.purpose !== 'ask' && !hasLostSecret(localHello, remoteHello, secrets);
-  const recordFailure = shouldRecord ? await recordBoot(context, remoteHello) : undefined;
-  if (recordFailure !== undefined) return rejected('us', recordFailure);
   if (channel.closeReason !== undefined) return { type: 'failed', reason: channel.closeReason };
   return { type: 'open', channel, url, remoteHello };
 }

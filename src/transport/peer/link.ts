@@ -17,7 +17,6 @@ import { readRejection } from './handshake/rejection.ts';
 import { Outbox } from './outbox.ts';
 import { steadyClockMs } from './steady-clock.ts';
 import { backoffMs } from './timings.ts';
-import { messageTypes } from './wire/message-types.ts';
 
 /** How often the socket is refilled in one event loop iteration. */
 const drainsPerIterationMax = 2;
@@ -46,8 +45,6 @@ export interface LinkEvents {
 
 export class Link {
   readonly peer: PeerEndpoints;
-  /** Whether the member supports `health` messages, as of its last handshake; true before the first connection. */
-  reportsHealth = true;
   /** Our `steadyClockMs` minus the member's, according to its last handshake. */
   clockOffsetMs = 0;
   readonly #context: PeerContext;
@@ -64,7 +61,7 @@ export class Link {
   /** Bytes sent on connections that have since closed. */
   #earlierBytes = 0;
   #droppedMessages = 0;
-  /** The member's handshake frame, with its release and capabilities; undefined without a connection. */
+  /** The member's handshake frame, with its release; undefined without a connection. */
   #remoteHello: Hello | undefined;
   #connectedAtMs = 0;
   /** Aborts the backoff, or an attempt to dial that has no connection yet. */
@@ -97,23 +94,17 @@ export class Link {
     };
   }
 
-  /**
-   * Queues a message. A microtask sends it together with the others from the same turn. Messages that the member does
-   * not support are skipped and not counted.
-   */
+  /** Queues a message. A microtask sends it together with the others from the same turn. */
   send(message: PeerMessage): void {
-    // Without a connection the member's release is unknown, so assume data format 1, which every release reads.
-    const supportedFormat = this.#remoteHello?.newestFormat ?? 1;
-    if (this.#stop.signal.aborted || messageTypes[message.type].dataFormat > supportedFormat) return;
-    if (message.type === 'health' && !this.reportsHealth) return;
-    // The member does not support the local data format. The next handshake reports that.
-    if (this.#channel !== undefined && supportedFormat < this.#context.local.dataFormat) {
-      return void this.#channel.destroy('the member no longer reads our data');
+    if (this.#stop.signal.aborted) return;
+    if (this.#remoteHello === undefined) {
+      // A report that has waited for the connection would distort the round-trip time.
+      if (message.type === 'health') return;
+    } else if (this.#remoteHello.newestFormat < this.#context.local.dataFormat) {
+      // The next handshake reports the cause.
+      return void this.#channel?.destroy('the member no longer reads our data');
     }
-    const bytesMax = this.#channel === undefined ? peerConnectingBytesMax : peerQueueBytesMax;
-    const omitsAppliedTerm = message.type === 'health' && this.#remoteHello?.readsAppliedTerm !== true;
-    const readable = omitsAppliedTerm ? { ...message, appliedTerm: undefined } : message;
-    if (!this.#outbox.push(readable, bytesMax, this.#remoteHello?.reassembledBytesMax ?? 0)) {
+    if (!this.#outbox.push(message, this.#channel === undefined ? peerConnectingBytesMax : peerQueueBytesMax)) {
       this.#droppedMessages++;
       return;
     }
@@ -162,9 +153,7 @@ export class Link {
     if (channel === undefined) return;
     const freeBytes = peerSocketBytesMax - channel.bufferedBytes;
     if (freeBytes <= 0) return;
-    // Releases before 0.4.0, which lack this capability, skip pongs over TLS. A window would stall their replication.
-    const hasWindow = this.#remoteHello?.readsAppliedTerm === true;
-    const frames = this.#outbox.take(freeBytes, hasWindow ? channel.freeWindowBytes : freeBytes);
+    const frames = this.#outbox.take(freeBytes, channel.freeWindowBytes);
     if (frames.length > 0) channel.send(frames);
   }
 
@@ -197,7 +186,6 @@ export class Link {
     this.#connectionCount++;
     this.#channel = channel;
     this.#remoteHello = remoteHello;
-    this.reportsHealth = remoteHello.reportsHealth === true;
     this.clockOffsetMs = remoteHello.clockMs === undefined ? 0 : steadyClockMs() - remoteHello.clockMs;
     this.#connectedAtMs = performance.now();
     channel.onRoundTrip = this.#events.onRoundTrip;

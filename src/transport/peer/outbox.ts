@@ -6,7 +6,7 @@
  * Invariants: V13 (leases survive one faulty member).
  */
 import { assert } from '../../base/assert.ts';
-import { peerFrameBytesMax, peerPartBytes, peerPartBytesMin } from '../../base/limits.ts';
+import { peerFrameBytesMax, peerPartBytes, peerPartBytesMin, peerReassembledBytesMax } from '../../base/limits.ts';
 import type { PeerMessage } from '../../core/node/peer-message.ts';
 import { Fragmenter } from './wire/fragments.ts';
 import { type FrameBytes, FrameWriter, seal } from './wire/frame.ts';
@@ -44,11 +44,11 @@ class Lane {
   }
 
   /** Returns false for a message that is too large. */
-  push(message: PeerMessage, reassembledBytesMax: number): boolean {
+  push(message: PeerMessage): boolean {
     const frame = this.#writer.unsealed('message', (writer) => writePeerMessage(writer, message));
     const { pieces, bytes } = frame;
     // The receiver reassembles one frame at a time, so only one lane may use fragments.
-    const isDivisible = this.#isBulk && bytes > peerPartBytesMin && bytes <= reassembledBytesMax;
+    const isDivisible = this.#isBulk && bytes > peerPartBytesMin && bytes <= peerReassembledBytesMax;
     if (!isDivisible && bytes > peerFrameBytesMax) return false;
     if (!isDivisible) seal(frame);
     const last = this.#first < this.#batches.length ? this.#batches.at(-1) : undefined;
@@ -124,14 +124,11 @@ export class Outbox {
     return this.#urgent.messages + this.#bulk.messages;
   }
 
-  /**
-   * Encodes and queues the message. Returns false if its lane would exceed `bytesMax`, or the message is too large for
-   * the member. `reassembledBytesMax` is the largest message that the member accepts in fragments.
-   */
-  push(message: PeerMessage, bytesMax: number, reassembledBytesMax: number): boolean {
+  /** Encodes and queues the message. Returns false if its lane would exceed `bytesMax`, or the message is too large. */
+  push(message: PeerMessage, bytesMax: number): boolean {
     const lane = messageTypes[message.type].isUrgent ? this.#urgent : this.#bulk;
     if (lane.bytes + Math.min(estimateMessageBytes(message), bytesMax / 2) > bytesMax) return false;
-    return lane.push(message, reassembledBytesMax);
+    return lane.push(message);
   }
 
   /** Dequeues `bytesMax`, urgent messages first, with at most `bulkBytesMax` of bulk ones. Both round up to frames. */

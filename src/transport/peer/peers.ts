@@ -9,6 +9,7 @@
 
 import { setMaxListeners } from 'node:events';
 import { assert } from '../../base/assert.ts';
+import { baseDataFormat } from '../../base/data-format.ts';
 import type { Answer, Inquiry } from '../../core/node/enrollment/inquiry.ts';
 import type { PeerMessage } from '../../core/node/peer-message.ts';
 import type { PeersPort } from '../../core/node/ports.ts';
@@ -53,11 +54,11 @@ export interface PeersOptions extends AcceptorOptions {
   /** Maps a new member list to the addresses to dial. */
   readonly getAddresses?: (members: readonly MemberDescriptor[], membershipVersion: number) => readonly PeerAddress[];
   readonly knownBoots: KnownBoots;
-  /** The secrets with which members authenticate each other; none by default. */
-  readonly secrets?: () => PeerSecrets | undefined;
+  /** The secrets with which members authenticate each other. They must be available from `start` on. */
+  readonly secrets: () => PeerSecrets | undefined;
   /** This member's current peer URL. Others try it if they cannot reach the URL in their lists. */
   readonly url?: string;
-  /** Highest data format in this member's directory; 1 by default. Members that cannot read it are rejected. */
+  /** Highest data format in this member's directory; `baseDataFormat` by default. Members that cannot read it are rejected. */
   readonly dataFormat?: () => number;
   readonly events: PeerEvents;
   readonly timings?: PeerTimings;
@@ -123,10 +124,10 @@ export class Peers implements PeersPort {
       boot: 0,
       token: 0n,
       get dataFormat() {
-        return options.dataFormat?.() ?? 1;
+        return options.dataFormat?.() ?? baseDataFormat;
       },
       get info() {
-        return localPeerInfo(this.dataFormat, options.url ?? '', options.membershipVersion?.());
+        return localPeerInfo(options.url, options.membershipVersion?.());
       },
       isMember: (peer) => this.#endpoints.has(peer),
       awaitsFounders: () => {
@@ -142,14 +143,13 @@ export class Peers implements PeersPort {
     this.#context = {
       local,
       knownBoots,
-      secrets: () => options.secrets?.(),
+      secrets: options.secrets,
       claimedUrls: (peer) => this.#acceptor.claimedUrls(peer),
       timings,
       tls: options.tls,
     };
     this.#acceptor = new Acceptor(this.#context, options, {
       onDiskDamage: (from) => this.onDiskDamage(from),
-      getRemoteHello: (peer) => this.#links.get(peer)?.remoteHello,
       getHosts: (peer) => this.#endpoints.get(peer)?.hosts,
       onLinkUp: (hello) => {
         this.#dialBack(hello);
@@ -217,22 +217,6 @@ export class Peers implements PeersPort {
     return this.#links.get(member)?.remoteHello?.newestFormat;
   }
 
-  readsDurableIndex(member: MemberId): boolean {
-    return this.#links.get(member)?.remoteHello?.readsDurableIndex === true;
-  }
-
-  reportsHealth(member: MemberId): boolean {
-    return this.#links.get(member)?.reportsHealth ?? false;
-  }
-
-  /**
-   * Both directions must use a secret. Anyone can present one in the name of a member that has none, such as one of
-   * release 0.1, but the process at that member's address then sends no proof.
-   */
-  isAuthenticated(member: MemberId): boolean {
-    return this.#acceptor.hasPresentedSecret(member) && this.#links.get(member)?.remoteHello?.proof !== undefined;
-  }
-
   /** See `Link.clockOffsetMs`. */
   clockOffsetsMs(): ReadonlyMap<MemberId, number> {
     return new Map([...this.#links].map(([member, link]) => [member, link.clockOffsetMs]));
@@ -280,13 +264,13 @@ export class Peers implements PeersPort {
   /** Fetches another member's status. Returns undefined if it does not respond in time. */
   async fetchStatus(member: MemberId): Promise<Uint8Array | undefined> {
     const link = this.#links.get(member);
-    if (link?.remoteHello?.servesStatus !== true) return undefined;
+    if (link?.remoteHello === undefined) return undefined;
     return fetchPeerStatus(this.#context, link.peer, this.#stop.signal);
   }
 
   /** Notifies the connected members that this member found corrupt files on its disk. */
   async reportDiskDamage(): Promise<void> {
-    const links = [...this.#links.values()].filter((link) => link.remoteHello?.acceptsDamageReports === true);
+    const links = [...this.#links.values()].filter((link) => link.remoteHello !== undefined);
     await Promise.all(
       links.map(async ({ peer: endpoints }) => {
         const result = await dial(this.#context, endpoints, 'damage', this.#stop.signal);

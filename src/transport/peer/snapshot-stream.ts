@@ -20,7 +20,6 @@ import { onAbort } from './abort.ts';
 import type { Channel } from './channel.ts';
 import { dial, type PeerContext } from './dial.ts';
 import type { PeerEndpoints } from './endpoints.ts';
-import type { Hello } from './handshake/hello.ts';
 import { newRejection, type Rejection, readRejection } from './handshake/rejection.ts';
 import type { ByteWriter } from './wire/byte-writer.ts';
 import { Fragmenter } from './wire/fragments.ts';
@@ -39,8 +38,8 @@ import {
 
 /** Stores incoming snapshots, one at a time. Each successful `begin` is followed by one `end` or `abort`. */
 export interface SnapshotReceiver {
-  /** `dataFormat` is the sender's. An exception rejects the stream, and its message goes to the sender. */
-  begin(header: SnapshotHeader, dataFormat: number): void | Promise<void>;
+  /** An exception rejects the stream, and its message goes to the sender. */
+  begin(header: SnapshotHeader): void | Promise<void>;
   /** Chunks arrive in key order, each after the previous call has finished. */
   chunk(records: readonly RecordOrPack[]): void | Promise<void>;
   /** Verifies and stages the records. If the snapshot is invalid, it cleans up and throws. */
@@ -73,10 +72,10 @@ export async function sendSnapshot(
   if (result.type !== 'open') {
     return { ok: false, reason: result.type === 'failed' ? result.reason : result.rejection.text, bytes: 0 };
   }
-  const { channel, remoteHello } = result;
+  const { channel } = result;
   const removeListener = onAbort(signal, () => channel.destroy('stopped'));
   try {
-    const reason = await writeStream(channel, remoteHello, header, chunks, context.timings);
+    const reason = await writeStream(channel, header, chunks, context.timings);
     return { ok: reason === undefined, reason: reason ?? '', bytes: channel.sentBytes };
   } catch (error) {
     return { ok: false, reason: error instanceof Error ? error.message : String(error), bytes: channel.sentBytes };
@@ -89,7 +88,6 @@ export async function sendSnapshot(
 /** Returns undefined if the receiver accepted the snapshot, and otherwise the reason. */
 async function writeStream(
   channel: Channel,
-  remoteHello: Hello,
   header: SnapshotHeader,
   chunks: AsyncIterable<readonly RecordOrPack[]>,
   { snapshotInstallMs }: PeerContext['timings'],
@@ -106,7 +104,7 @@ async function writeStream(
   const isInterrupted = (): boolean => hasResponse || channel.closeReason !== undefined;
   for await (const chunk of chunks) {
     for (const item of chunk) recordCount += countRecords(item);
-    for (const frame of encodeChunk(writer, chunk, remoteHello)) {
+    for (const frame of encodeChunk(writer, chunk)) {
       channel.send([frame]);
       await yieldToEventLoop();
       if (channel.bufferedBytes >= bufferedBytesMax) await channel.drained();
@@ -126,11 +124,11 @@ async function writeStream(
   return channel.closeReason ?? 'unexpected response';
 }
 
-/** Packs are sent unchanged if the receiver supports them, and as individual records otherwise. */
-function* encodeChunk(writer: FrameWriter, chunk: readonly RecordOrPack[], receiver: Hello): Generator<FrameBytes> {
+/** A chunk that consists of packs is sent unchanged, and any other as individual records. */
+function* encodeChunk(writer: FrameWriter, chunk: readonly RecordOrPack[]): Generator<FrameBytes> {
   const encode = (type: FrameType, fill: (out: ByteWriter) => void): Iterable<FrameBytes> =>
-    sealOrFragment(writer.unsealed(type, fill), receiver);
-  if (receiver.acceptsPacks === true && chunk.every((item) => item instanceof RecordPack)) {
+    sealOrFragment(writer.unsealed(type, fill));
+  if (chunk.every((item) => item instanceof RecordPack)) {
     for (const group of splitRecords(chunk)) yield* encode('snapshotPack', (out) => writeSnapshotPacks(out, group));
   } else {
     for (const group of splitRecords(unpackRecords(chunk))) {
@@ -140,11 +138,8 @@ function* encodeChunk(writer: FrameWriter, chunk: readonly RecordOrPack[], recei
 }
 
 /** Yields the frame with its checksum, or its fragments if it exceeds the frame size limit. */
-function* sealOrFragment(frame: FrameBytes, { reassembledBytesMax }: Hello): Generator<FrameBytes> {
+function* sealOrFragment(frame: FrameBytes): Generator<FrameBytes> {
   if (frame.bytes <= peerFrameBytesMax) return yield seal(frame);
-  if (frame.bytes > reassembledBytesMax) {
-    throw new Error('a value is too large for the release of the receiver: upgrade it');
-  }
   const fragmenter = new Fragmenter(frame);
   for (let fragment = fragmenter.next(); fragment !== undefined; fragment = fragmenter.next()) yield fragment;
 }
@@ -184,7 +179,7 @@ export class SnapshotAcceptor {
   }
 
   /** Receives a stream from `member`, after the handshake. Resolves with the rejection, if any. The caller responds. */
-  async run(channel: Channel, member: MemberId, dataFormat: number): Promise<Rejection | undefined> {
+  async run(channel: Channel, member: MemberId): Promise<Rejection | undefined> {
     const frame = await channel.read();
     if (frame === undefined) return newRejection('badMessage', channel.closeReason ?? 'closed');
     const header = frame.type === 'snapshotHead' ? readSnapshotHeader(frame.body) : undefined;
@@ -205,16 +200,16 @@ export class SnapshotAcceptor {
     });
     this.#current = { from: header.from, term: header.term, channel, finished };
     try {
-      return await this.#receive(channel, header, dataFormat);
+      return await this.#receive(channel, header);
     } finally {
       this.#current = undefined;
       resolveFinished();
     }
   }
 
-  async #receive(channel: Channel, header: SnapshotHeader, dataFormat: number): Promise<Rejection | undefined> {
+  async #receive(channel: Channel, header: SnapshotHeader): Promise<Rejection | undefined> {
     try {
-      await this.#receiver.begin(header, dataFormat);
+      await this.#receiver.begin(header);
     } catch (error) {
       return newRejection('busy', error instanceof Error ? error.message : 'not now');
     }

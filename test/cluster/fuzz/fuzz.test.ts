@@ -170,8 +170,7 @@ test('unauthenticated and impersonating peers on the peer ports of a live cluste
   const before = await leaderChanges();
   const hello = (overrides: Partial<Hello>): Buffer => {
     const good: Hello = {
-      protocol: 2,
-      ...localPeerInfo(1, ''),
+      ...localPeerInfo(),
       clusterId,
       member: idOf('n3'),
       target: idOf('n1'),

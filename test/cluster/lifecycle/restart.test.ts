@@ -203,7 +203,7 @@ test('quotes and carriage returns from an environment file do not create a secon
   const quoted = await runProgram([...listenFlags, `--data-dir="${data}"`], { cwd: home });
   expect(quoted.lines[0]).toMatch(/--data-dir: .*; remove it/);
   expect(readdirSync(home)).toEqual([]);
-  // Release 0.1.0 created such directories. They still work, and are detected after the environment file is fixed.
+  // Such directories exist in data format 1. They still work, and are detected after the environment file is fixed.
   const member = start(data, client, peer, []);
   await waitUntilReady(member);
   await connectTo(member).put('kept');

@@ -1,5 +1,5 @@
 /**
- * Revisions keep increasing across restores and forced clusters (S8), and release 0.2.0 never receives a bump (D5).
+ * Revisions keep increasing across restores and forced clusters (S8).
  * @module-tag slow
  */
 import { join } from 'node:path';
@@ -9,13 +9,10 @@ import { buildMemberFlags } from '../../../cluster/launcher/layout.ts';
 import { MemberProcess } from '../../../cluster/launcher/member-process.ts';
 import { retry } from '../../../cluster/launcher/poll.ts';
 import { bytes } from '../../server/api/wire-client.ts';
-import { buildBeforeAll, historyMissing, releaseProgram } from '../../support/build-release.ts';
-import { oldReleases } from '../../support/old-releases.ts';
 import { runLeasectl } from '../../tools/cli/run-leasectl.ts';
 import { openConnection } from '../support/helpers.ts';
-import { hashTree, RestoredCluster } from '../support/restored-cluster.ts';
+import { RestoredCluster } from '../support/restored-cluster.ts';
 
-const oldRelease = oldReleases.find(({ release }) => release === '0.2.0');
 const fastElections = ['--heartbeat-interval=30', '--election-timeout=300'];
 let source: ProcessCluster;
 let backup: string;
@@ -77,7 +74,6 @@ async function prepareMembers(size) {
   }));
 }
 
-buildBeforeAll([oldRelease]);
 beforeAll(async () => {
   source = await ProcessCluster.start({ members: 1, proxied: false });
   await source.ready(60_000);
@@ -105,16 +101,16 @@ test('revisions rise and old watchers resynchronize after each restore of the sa
   }
 });
 
-test('a restore that may lower the tokens of a restore by 0.3.0 says so, and its remedy prevents that', async () => {
+test('a restore that may lower tokens of 16 digits says so, and its remedy prevents that', async () => {
   const restore = async (...args) => (await prepareMembers(1))[0].restore(...args);
   const microseconds = Date.now() * 1_000;
-  expect((await restore(backup)).result.out).toMatch(/16 digits.*0\.3\.0.*--bump-revision/);
+  expect((await restore(backup)).result.out).toMatch(/16 digits.*--bump-revision/);
   const remedied = await restore(backup, `--bump-revision=${microseconds}`);
   const member = remedied.start();
   const token = await put(member, 'long');
   expect(token).toBeGreaterThan(microseconds);
   const later = await restore(await save(member, 'long.db'));
-  expect(remedied.result.out + later.result.out).not.toContain('0.3.0');
+  expect(remedied.result.out + later.result.out).not.toContain('16 digits');
   expect(await put(later.start(), 'later')).toBeGreaterThan(token);
 });
 
@@ -140,28 +136,4 @@ test('a member that is restored late joins, and when it lags it can be forced wi
   await save(forced, 'forced.db');
   await forced.stop('SIGKILL');
   expect(await get(c.start())).toEqual(found);
-});
-
-test('0.2.0 refuses a default restore, serves after --bump-revision, and blocks a bump until it is upgraded', {
-  timeout: 240_000,
-}, async ({ skip }) => {
-  if (historyMissing !== undefined) skip(historyMissing);
-  const oldProgram = releaseProgram(oldRelease);
-  const alone = (await prepareMembers(1))[0].restore(backup);
-  const fingerprint = hashTree(join(alone.dataDir, 'member'));
-  const refused = alone.start([], oldProgram);
-  await refused.exited;
-  expect(refused.logTail()).toContain('written in data format 6');
-  expect(hashTree(join(alone.dataDir, 'member'))).toBe(fingerprint);
-
-  const [a, b] = (await prepareMembers(2)).map((member) => member.restore(backup, '--bump-revision=5'));
-  const old = a.start([], oldProgram);
-  const current = b.start(['--bump-revision-on-start']);
-  expect(await get(old)).toEqual({ value: 'oldest', revision: 7 });
-  await retry(async () => expect(current.logTail(100)).toContain('oldMember'));
-  expect(await get(old)).toEqual({ value: 'oldest', revision: 7 });
-  await old.stop('SIGTERM');
-  const upgraded = a.start();
-  expect((await get(current)).revision).toSatisfy((revision) => revision > 1e12 && revision < 1e14);
-  expect(await get(upgraded)).toEqual(await get(current));
 });

@@ -114,9 +114,9 @@ test('a member of another cluster at a dead member’s address does not disturb 
 test('impersonating a running member has no effect on it', { timeout: 180_000 }, async () => {
   const { cluster, first, third, ids, clusterId, connectTo } = await startCluster();
   const [target, , member] = ids;
-  const hello = { protocol: 2, clusterId, member, target, boot: 1_000_000, token: 7n, purpose: 'messages' } as const;
+  const hello = { clusterId, member, target, boot: 1_000_000, token: 7n, purpose: 'messages' } as const;
   const impostor = await RawSocket.connected(first.peerPort);
-  impostor.send(encodeFrame('hello', (writer) => writeHello(writer, { ...hello, ...localPeerInfo(1, '') })));
+  impostor.send(encodeFrame('hello', (writer) => writeHello(writer, { ...hello, ...localPeerInfo() })));
   expect(await impostor.closedWithin(5_000)).toBe(true);
   expect(impostor.received.toString('latin1')).toMatch(/two processes run on copies of one data directory/);
   await retry(() => connectTo(third).put('still here'));
@@ -146,11 +146,9 @@ test('impersonating a stopped member affects neither that member nor its peers',
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
   const hello = { clusterId, member, target, boot: 1_000_000, token: 7n, purpose: 'messages' } as const;
-  for (const protocol of [1, 2] as const) {
+  for (const challenge of [undefined, 1n]) {
     const impostor = await RawSocket.connected(first.peerPort);
-    impostor.send(
-      encodeFrame('hello', (writer) => writeHello(writer, { ...hello, protocol, ...localPeerInfo(1, url) })),
-    );
+    impostor.send(encodeFrame('hello', (writer) => writeHello(writer, { ...hello, challenge, ...localPeerInfo(url) })));
     await impostor.closedWithin(3_000);
     impostor.destroy();
   }

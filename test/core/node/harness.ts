@@ -2,10 +2,11 @@
  * Runs one node of a three-member cluster with fake ports. The test scripts the peers and the WAL syncs, and the
  * harness records the node's messages and responses.
  */
+import { extrasDataFormat } from '../../../src/base/data-format.ts';
 
 import { Node } from '../../../src/core/node/node.ts';
 import type { NodeOptions } from '../../../src/core/node/options.ts';
-import type { PeerMessage } from '../../../src/core/node/peer-message.ts';
+import type { HealthReport, PeerMessage } from '../../../src/core/node/peer-message.ts';
 import type { Diagnostic } from '../../../src/core/node/ports.ts';
 import type {
   BarrierResponse,
@@ -42,8 +43,6 @@ export class NodeHarness {
   readonly formats = new Map<MemberId, number>();
   /** The members that have only just connected. */
   readonly unsteady = new Set<MemberId>();
-  /** The members that have not proved their identity. */
-  readonly unauthenticated = new Set<MemberId>();
   autoSync = true;
   nowMs = 0;
   /** Turns taken so far. */
@@ -53,8 +52,9 @@ export class NodeHarness {
   #backendIndex: Index | undefined;
 
   /** With `needsSnapshot`, the node starts without its backend. */
-  constructor(overrides: Partial<NodeOptions> = {}, needsSnapshot = false) {
+  constructor(overrides: Partial<NodeOptions> = {}, needsSnapshot = false, { stateFormat = extrasDataFormat } = {}) {
     const machine = new StateMachine();
+    machine.scalars.set('format', stateFormat);
     const raft = initialState(3, [], { hardState: { term: 1, vote: 0n, commit: 1 }, applied: 0, needsSnapshot });
     const options = { member: 1n, boot: 1, tickMs, ticksPerRaftTick: 1, electionTicks: 10, seed: 1n, quotaBytes: 1e9 };
     this.node = new Node(
@@ -66,10 +66,9 @@ export class NodeHarness {
         wal: { write: () => (this.#writing = true), dropUpTo: () => {} },
         backend: { write: ({ appliedIndex }) => (this.#backendIndex = appliedIndex) },
         peers: {
-          send: (_to, message) => this.sent.push(message),
+          send: (_to, message) => (message.type === 'health' ? this.#answerHealth(message) : this.sent.push(message)),
           configure: (members) => (this.peers = members.map(({ id }) => id)),
           supportedFormat: (member) => this.formats.get(member),
-          isAuthenticated: (member) => !this.unauthenticated.has(member),
           isSteady: (member) => !this.unsteady.has(member),
         },
         snapshots: {
@@ -81,6 +80,16 @@ export class NodeHarness {
       },
     );
     this.turn();
+  }
+
+  /** The other members always report that they are healthy, with a round-trip time of 0. */
+  #answerHealth({ to, term, leader, sentMs }: HealthReport): void {
+    const times = { sentMs, echoMs: sentMs, echoDelayMs: 1_000, diskMs: 0, diskPendingMs: 0, linkMs: 0 };
+    const flags = { isCoolingDown: false, wantsResponse: false };
+    this.node.enqueue({
+      type: 'message',
+      message: { type: 'health', from: to, to: 1n, term, leader, ...times, ...flags },
+    });
   }
 
   /** Runs turns until the node is idle. */

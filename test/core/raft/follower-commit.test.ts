@@ -2,13 +2,12 @@ import { expect, test } from 'vitest';
 import { checkFollowerCommits, checkWithheldAnnouncements } from './support/follower-commits.ts';
 import { initialState, membership, RaftHarness } from './support/harness.ts';
 
-/** A leader of term 2 that has committed entry 2. Member 3 runs an older release. */
+/** A leader of term 2 that has committed entry 2. */
 function leaderOf(count: number): RaftHarness {
   const member = new RaftHarness(initialState(count));
   member.lead([2n, 3n]);
   member.ack(2n, 2);
   member.ack(3n, 2);
-  member.durableIndexReaders = [2n];
   return member;
 }
 
@@ -18,25 +17,22 @@ function propose(member: RaftHarness, bytes = 1) {
 }
 
 test('a follower commits exactly the entries of the current term that are on both disks', checkFollowerCommits);
-test(
-  'nothing is announced at the start of a term, to an older release, or behind a backlog',
-  checkWithheldAnnouncements,
-);
+test('nothing is announced at the start of a term, or behind a backlog', checkWithheldAnnouncements);
 
 test('the leader announces an entry after its sync, and the read index then covers it', () => {
   const member = leaderOf(3);
   member.autoSync = false;
   expect([propose(member), member.raft.readIndexWithoutRound(3n)]).toEqual([[], 2]);
   member.sync();
-  expect(member.turn()).toEqual([{ type: 'durableIndex', from: 1n, to: 2n, term: 2, index: 3 }]);
+  expect(member.turn()).toEqual([2n, 3n].map((to) => ({ type: 'durableIndex', from: 1n, to, term: 2, index: 3 })));
   expect([member.raft.commit, member.raft.readIndexWithoutRound(3n)]).toEqual([2, 3]);
 });
 
-test('only a member of an older release needs the commit index at once, and heartbeats repair a lost announcement', () => {
+test('no follower needs the commit index at once, and heartbeats repair a lost announcement', () => {
   const member = leaderOf(3);
   propose(member);
   expect(member.ack(2n, 3)).toEqual([]);
-  expect(member.ack(3n, 3)).toMatchObject([{ type: 'heartbeat', to: 3n, commit: 3 }]);
+  expect(member.ack(3n, 3)).toEqual([]);
   member.tick();
   expect(member.lastTo(2n, 'heartbeat')?.commit).toBe(3);
 });

@@ -107,7 +107,7 @@ export const etcdMutants: readonly Mutant[] = [
         proposer,
         '    while (this.#proposals.unsent().length > 0) {\n',
         `    const origin = { member: this.#member, boot: this.#boot, seq: 0 };
-    const commands = leaderTasks.decide(this.#ports.peers).map((command) => encodeCommand({ origin, command }));
+    const commands = leaderTasks.decide().map((command) => encodeCommand({ origin, command }));
     if (commands.length > 0) this.#ports.peers.send(to, { ...envelope, type: 'forwardCommands', batch: ++this.#batch, commands });
     while (this.#proposals.unsent().length > 0) {
 `,

@@ -250,13 +250,13 @@ export const expiryMutants: readonly Mutant[] = [
     edits: [
       edit(
         proposer,
-        '    if (!this.#proposeLeaderCommands(leaderTasks.decide(this.#ports.peers), leaderTasks)) return;\n',
+        '    if (!this.#proposeLeaderCommands(leaderTasks.decide(), leaderTasks)) return;\n',
         '',
       ),
       edit(
         proposer,
         'leaderTasks), leaderTerm);\n    }\n',
-        'leaderTasks), leaderTerm);\n    }\n    this.#proposeLeaderCommands(leaderTasks.decide(this.#ports.peers), leaderTasks);\n',
+        'leaderTasks), leaderTerm);\n    }\n    this.#proposeLeaderCommands(leaderTasks.decide(), leaderTasks);\n',
       ),
     ],
     caughtBy: ['L4'],

@@ -47,7 +47,7 @@ export const followerCommitMutants: readonly Mutant[] = [
   {
     id: 'FC6',
     what: 'a follower commits although it is no quorum with the leader',
-    edits: [edit(followerCommit, '!isQuorumOfTwo(core.configuration, core.id, to) || ', '')],
+    edits: [edit(followerCommit, '  if (!isQuorumOfTwo(core.configuration, core.id, to)) return;\n', '')],
     caughtBy: ['R7'],
     searches: ['raft'],
   },
@@ -154,13 +154,6 @@ export const followerCommitMutants: readonly Mutant[] = [
     what: 'the first entry of a term is announced before it is committed',
     edits: [edit('src/core/raft/leader.ts', 'leaderCommitIndex: next', 'leaderCommitIndex: 0')],
     caughtBy: ['R8'],
-    searches: ['scenario:withheld-announcements'],
-  },
-  {
-    id: 'FC20',
-    what: 'a member of an older release gets announcements',
-    edits: [edit(followerCommit, ' || !core.readsDurableIndex(to)', '')],
-    caughtBy: ['D4'],
     searches: ['scenario:withheld-announcements'],
   },
   {

@@ -99,7 +99,7 @@ export const healthMutants: readonly Mutant[] = [
     'the responses to forwarded renewals wait behind appends',
     'api',
     'src/transport/peer/wire/message-types.ts',
-    'forwardReplies: { tag: 15, dataFormat: 1, isUrgent: true }',
-    'forwardReplies: { tag: 15, dataFormat: 1, isUrgent: false }',
+    'forwardReplies: { tag: 15, isUrgent: true }',
+    'forwardReplies: { tag: 15, isUrgent: false }',
   ),
 ];

@@ -9,8 +9,8 @@ const fsWal = 'src/storage/wal/fs-wal.ts';
 const lateMeta = [
   edit(
     machine,
-    '  #lastBatch = { index: 0, revision: 1 };\n',
-    '  #lastBatch = { index: 0, revision: 1 };\n  #lateMeta: ReturnType<typeof sealRecord> | undefined;\n',
+    '  #lastBatchIndex = 0;\n',
+    '  #lastBatchIndex = 0;\n  #lateMeta: ReturnType<typeof sealRecord> | undefined;\n',
   ),
   edit(
     machine,

@@ -1,7 +1,7 @@
 /** Flags, environment variables, defaults and configuration errors. */
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
-import { leaseholdVersion } from '../../../src/base/version.ts';
+import { release } from '../../../src/base/release.ts';
 import { type MemberConfig, readConfig } from '../../../src/server/config/config.ts';
 import { namesAndAliases } from '../../../src/server/config/flags/definition.ts';
 import { memberFlags } from '../../../src/server/config/flags/flags.ts';
@@ -287,14 +287,14 @@ describe('valid configurations', () => {
     const versions = readConfig(['--version'], {});
     // Our scripts parse the first line, and etcd's the second.
     expect(versions.type === 'print' && versions.text.split('\n')).toEqual([
-      `leasehold Version: ${leaseholdVersion}`,
+      `leasehold Version: ${release}`,
       expect.stringMatching(/^etcd Version: 3\.\d+\.\d+$/),
       '',
     ]);
     const { version } = JSON.parse(readFileSync(new URL('../../../package.json', import.meta.url), 'utf8')) as {
       version: string;
     };
-    expect([leaseholdVersion, toolVersion]).toEqual([version, version]);
+    expect([release, toolVersion]).toEqual([version, version]);
   });
 
   it('knows every flag of etcd 3.4 to 3.7, each once', () => {
@@ -525,14 +525,10 @@ describe('the gRPC keepalive flags', () => {
     for (const flag of ['interval=0', 'timeout=0s', 'interval=-1s']) expect(read(flag).intervalMs).toBe(Infinity);
   });
 
-  it('only warn about values that earlier releases ignored', () => {
-    expect(read('interval=often', 'min-time=1m')).toEqual({
-      intervalMs: 7_200_000,
-      timeoutMs: 20_000,
-      warnings: [
-        '--grpc-keepalive-min-time: clients that ping more often are served too',
-        '--grpc-keepalive-interval is not a duration such as 30s; using 2h',
-      ],
-    });
+  it('reject a value that is no duration, and warn that a minimum time is not enforced', () => {
+    expect(() => read('interval=often')).toThrow('is not a duration; write it as 30s or 2h');
+    expect(read('min-time=1m').warnings).toEqual([
+      '--grpc-keepalive-min-time: clients that ping more often are served too',
+    ]);
   });
 });

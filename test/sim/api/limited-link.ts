@@ -2,7 +2,7 @@
  * One direction of a peer connection with limited bandwidth. Messages pass through the real send queue, flow control
  * and codec, and then through a socket buffer, in which nothing overtakes.
  */
-import { peerFrameBytesMax, peerQueueBytesMax, peerReassembledBytesMax } from '../../../src/base/limits.ts';
+import { peerFrameBytesMax, peerQueueBytesMax } from '../../../src/base/limits.ts';
 import type { PeerMessage } from '../../../src/core/node/peer-message.ts';
 import type { Timeline } from '../../../src/testing/timeline.ts';
 import { Outbox } from '../../../src/transport/peer/outbox.ts';
@@ -37,7 +37,7 @@ export class LimitedLink {
   }
 
   send(message: PeerMessage): void {
-    this.#outbox.push(message, peerQueueBytesMax, peerReassembledBytesMax);
+    this.#outbox.push(message, peerQueueBytesMax);
     this.#flush();
   }
 

@@ -4,9 +4,8 @@
  */
 
 import { byteString } from '../../../src/base/bytes.ts';
-import { oldestDataFormat } from '../../../src/base/data-format.ts';
 import { Prng } from '../../../src/base/prng.ts';
-import { dataFormatOfEntries, decodeMembership } from '../../../src/core/raft/confchange/membership.ts';
+import { decodeMembership } from '../../../src/core/raft/confchange/membership.ts';
 import type { Index, WriteGroup } from '../../../src/core/raft/entry.ts';
 import type { SnapshotHeader } from '../../../src/core/raft/message.ts';
 import type { RaftInitialState, SnapshotMeta } from '../../../src/core/raft/types.ts';
@@ -72,12 +71,9 @@ export class SimDisks {
   /** The generation that the backend belongs to, as in the OWNER file. */
   backendGeneration = 1;
   backendUnreadable = false;
-  /** The highest data format in the directory, as in IDENTITY. */
-  dataFormat = oldestDataFormat;
   /** Whether the whole directory has been deleted. */
   isDeleted = false;
   #staged: MemoryBackend | undefined;
-  #stagedFormat = oldestDataFormat;
   /** True from the commit of a snapshot install until the node is notified. */
   #installing = false;
 
@@ -96,7 +92,6 @@ export class SimDisks {
   join(fallbackMembership: Uint8Array): void {
     this.fallbackMembership = fallbackMembership;
     this.boot = 0;
-    this.dataFormat = oldestDataFormat;
     this.generation = 1;
     this.backendGeneration = 1;
     this.backend = new MemoryBackend();
@@ -162,7 +157,6 @@ export class SimDisks {
   }
 
   writeLog(group: WriteGroup, done: WriteCallback): void {
-    this.dataFormat = Math.max(this.dataFormat, dataFormatOfEntries(group.entries));
     this.durable.begin(group);
     this.wal.write(group, done);
   }
@@ -206,8 +200,7 @@ export class SimDisks {
     return this.#staged === undefined && !this.#installing;
   }
 
-  stage(records: readonly BackendRecord[], dataFormat: number): void {
-    this.#stagedFormat = dataFormat;
+  stage(records: readonly BackendRecord[]): void {
     this.#staged = new MemoryBackend(new Map(records.map(({ key, value }) => [byteString(key), value])));
   }
 
@@ -219,7 +212,6 @@ export class SimDisks {
   install(header: SnapshotHeader, log: WriteGroup): void {
     if (this.#staged === undefined) throw new Error('nothing is staged');
     this.generation++;
-    this.dataFormat = Math.max(this.dataFormat, this.#stagedFormat);
     this.#installing = true;
     this.backend = this.#staged;
     this.backendGeneration = this.generation;

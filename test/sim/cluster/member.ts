@@ -2,14 +2,11 @@
  * A simulated member process that runs the real `Node`. It starts, runs turns, pauses, and crashes at chosen points.
  * `SimDisks` simulates its storage, and `Network` its links.
  */
-import { oldestDataFormat } from '../../../src/base/data-format.ts';
 import { Prng } from '../../../src/base/prng.ts';
 import type { Input } from '../../../src/core/node/input.ts';
 import { Node } from '../../../src/core/node/node.ts';
 import type { PeerMessage } from '../../../src/core/node/peer-message.ts';
-import { dataFormatOfEntries } from '../../../src/core/raft/confchange/membership.ts';
 import type { Index, MemberId, WriteGroup } from '../../../src/core/raft/entry.ts';
-import { decodeCommand } from '../../../src/core/store/commands/codec.ts';
 import type { FaultKind } from '../faults/kinds.ts';
 import type { DurableLog, ObservedMember } from '../observer.ts';
 import type { Simulation } from '../simulation.ts';
@@ -49,8 +46,6 @@ export class SimMember implements ObservedMember {
   isRemoved = false;
   /** The index in `joiningSteps` at which its first start crashes. */
   joinCrashStep: number | undefined;
-  /** Whether it runs release 0.1, which reads only data format 1. */
-  isOldRelease = false;
   /** Whether it stays down during the liveness phase. */
   staysDown = false;
   /** Whether its disk may have damage that it has not yet detected or repaired. */
@@ -175,7 +170,6 @@ export class SimMember implements ObservedMember {
       {
         member: this.id,
         boot: opened.boot,
-        isNew: opened.boot === 1 && sim.schedule.isNew === true,
         tickMs: sim.tickMs,
         ticksPerRaftTick: sim.ticksPerRaftTick,
         electionTicks: sim.electionTicks,
@@ -249,13 +243,6 @@ export class SimMember implements ObservedMember {
     this.sim.membership?.scheduleJoin(this);
   }
 
-  /** Restarts the member with the old or the current release. */
-  runRelease(isOldRelease: boolean, downMs: number): void {
-    this.crash();
-    this.isOldRelease = isOldRelease;
-    this.sim.timeline.after(downMs, () => this.start());
-  }
-
   /** Stops a member that has learned of its removal. */
   leave(): void {
     this.sim.trace?.(this.index, 'was removed');
@@ -312,9 +299,8 @@ export class SimMember implements ObservedMember {
     }
   }
 
-  receive(sent: PeerMessage): void {
-    const message = this.isOldRelease ? filterForOldRelease(sent) : sent;
-    if (this.node === undefined || message === undefined) return;
+  receive(message: PeerMessage): void {
+    if (this.node === undefined) return;
     if (this.paused) this.#pause.hold(() => this.receive(message));
     else {
       this.#arrived.push(message);
@@ -396,15 +382,4 @@ export class SimMember implements ObservedMember {
   hitFailpoint(point: FaultKind): boolean {
     return this.failpoints.hit(point, this.nowMs);
   }
-}
-
-/** Filters a message as release 0.1 would, which does not understand membership changes. */
-function filterForOldRelease(message: PeerMessage): PeerMessage | undefined {
-  if (message.type === 'append' && dataFormatOfEntries(message.entries) > oldestDataFormat) return undefined;
-  if (message.type !== 'forwardCommands') return message;
-  const isSupported = (encoded: Uint8Array): boolean => {
-    const decoded = decodeCommand(encoded);
-    return 'command' in decoded && decoded.command.type !== 'changeMember';
-  };
-  return { ...message, commands: message.commands.filter(isSupported) };
 }

@@ -2,7 +2,6 @@
  * Implements the node's ports in the simulation: disks with latency, errors and stalls, peer messages, and snapshot
  * streams. Every completion becomes an `Input`. The first disk error ends the process (S4).
  */
-import { newestDataFormat, oldestDataFormat } from '../../../src/base/data-format.ts';
 import type { Ports } from '../../../src/core/node/ports.ts';
 import type { Index, WriteGroup } from '../../../src/core/raft/entry.ts';
 import type { SnapshotHeader } from '../../../src/core/raft/message.ts';
@@ -51,12 +50,6 @@ export function createPorts(member: SimMember, boot: number): Ports {
         sim.observer.sent(message, member);
         sim.send(member, sim.members[Number(to) - 1] as SimMember, message);
       },
-      reportsHealth: (to) => !member.isOldRelease && !sim.members[Number(to) - 1]?.isOldRelease,
-      readsDurableIndex: (to) => !member.isOldRelease && !sim.members[Number(to) - 1]?.isOldRelease,
-      supportedFormat: (to) => {
-        const other = sim.members[Number(to) - 1] as SimMember;
-        return other.up ? supportedDataFormat(other) : undefined;
-      },
     },
     snapshots: {
       send: (to, term) => {
@@ -76,11 +69,6 @@ export function createPorts(member: SimMember, boot: number): Ports {
       }
     },
   };
-}
-
-/** The highest data format that the member's program reads. */
-export function supportedDataFormat({ isOldRelease }: SimMember): number {
-  return isOldRelease ? oldestDataFormat : newestDataFormat;
 }
 
 function writeLog(member: SimMember, boot: number, group: WriteGroup): void {
@@ -159,7 +147,7 @@ function sendSnapshot(member: SimMember, boot: number, to: SimMember, term: numb
       to.disks.mayStage
     ) {
       ok = true;
-      to.disks.stage(snapshot.records, member.disks.dataFormat);
+      to.disks.stage(snapshot.records);
       const header: SnapshotHeader = { from: member.id, to: to.id, term, meta: snapshot.meta };
       to.enqueue({ type: 'snapshotStaged', header, records: snapshot.records });
       sim.trace?.(to.index, `has a snapshot of ${member.name} at ${snapshot.meta.index}`);

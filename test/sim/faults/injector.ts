@@ -79,7 +79,6 @@ export class FaultInjector {
       member.diskSlowMs = 0;
       member.applyStepMs = 0;
       member.failpoints.clear();
-      if (member.isOldRelease) member.runRelease(false, 100);
       if (core.includes(member)) {
         member.resume();
         member.enqueue({ type: 'diskSpace', freeBytes: 2 ** 40, reserveBytes: 1 });

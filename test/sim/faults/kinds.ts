@@ -77,7 +77,6 @@ export const faultKinds = [
   'joinerCrash', // adds a member that crashes once, at params.step of `joiningSteps`
   'joinerEmpty', // a learner loses its data directory
   'voterEmpty', // the target loses its data directory, if it is a voter
-  'oldRelease', // the target runs release 0.1, if its data format still allows that
   // Users and roles, by an operator at the target.
   'authChange', // creates users, toggles authentication, or changes permissions
   // Leases, by an operator at the target.

@@ -1,7 +1,6 @@
 /**
  * Implements membership faults: operators add, remove and replace members. These have no effect without spare machines.
  */
-import { oldestDataFormat } from '../../../src/base/data-format.ts';
 import { isVoter } from '../../../src/core/raft/quorum.ts';
 import type { SimMember } from '../cluster/member.ts';
 import type { FaultContext, FaultHandlers } from './injector.ts';
@@ -17,7 +16,6 @@ type MemberFault = Extract<
   | 'joinerCrash'
   | 'joinerEmpty'
   | 'voterEmpty'
-  | 'oldRelease'
 >;
 
 /** Most added members have joined after this long. */
@@ -59,12 +57,6 @@ export const memberFaults: FaultHandlers<MemberFault> = {
   },
   voterEmpty: (ctx) => {
     if (ctx.member.up && isVotingMember(ctx, ctx.member)) loseDirectoryIfSafe(ctx, ctx.member);
-  },
-  oldRelease: (ctx) => {
-    if (ctx.sim.membership === undefined || !ctx.member.up || ctx.member.disks.dataFormat > oldestDataFormat) return;
-    ctx.markInjected();
-    ctx.member.runRelease(true, 100);
-    ctx.finally(() => ctx.member.runRelease(false, 100));
   },
 };
 

@@ -3,6 +3,7 @@
  * only a log, a term and a role.
  */
 
+import { extrasDataFormat } from '../../../src/base/data-format.ts';
 import { LessorClock } from '../../../src/core/lessor/primary/clock.ts';
 import { LeaderTasks } from '../../../src/core/node/leader/leader-tasks.ts';
 import { LeaseHistory } from '../../../src/core/node/lease-history.ts';
@@ -50,6 +51,8 @@ export class ModelMember {
 
   constructor(id: bigint) {
     this.id = id;
+    // The cases count entries, so the leader must not propose an upgrade.
+    this.machine.scalars.set('format', extrasDataFormat);
     const member = this;
     this.raft = {
       id,

@@ -80,7 +80,6 @@ export class RaftSimMember implements ObservedRaftMember {
         heartbeatTicks: 1,
         appendBytesMax,
         random: () => random.unit(),
-        readsDurableIndex: () => true,
       },
       disk.recover(this.#fallbackMembership.configuration),
     );

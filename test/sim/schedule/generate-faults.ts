@@ -25,8 +25,6 @@ export function generateFaults(prng: Prng, profile: Profile, members: number): F
   // The typical duration of a fault in this run.
   const durationMs = prng.pick([300, 800, 2_000, 4_000]);
   const faults: Fault[] = [];
-  // An old release can run only until the first membership change, so schedule it early.
-  if (kinds.includes('oldRelease')) faults.push(generateFault(prng, 'oldRelease', 100, 4 * durationMs, members));
   for (let atMs = 500; atMs < profile.faultsMs; atMs += prng.between(1, 2 * everyMs - 1)) {
     faults.push(
       generateFault(

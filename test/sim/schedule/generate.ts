@@ -37,7 +37,6 @@ export function generateSchedule(seed: bigint, profileName = 'usual'): Schedule 
     profile: profileName,
     members,
     ...(profile.voters === undefined ? {} : { voters: topology.pick(profile.voters) }),
-    ...(profile.isNew === true ? { isNew: true } : {}),
     clients,
     faultsMs,
     noise: generateNoise(stream('noise'), profile),

@@ -33,8 +33,6 @@ export interface Profile {
   readonly leaseShare: number;
   /** The mean interval between additional operations on leases that txns create. By default there are none. */
   readonly leasedEveryMs?: number;
-  /** As in `Schedule`. */
-  readonly isNew?: boolean;
   /** As in `Schedule`. With sessions, `generateDegradedFaults` supplies the faults. */
   readonly sessions?: number;
 }
@@ -211,7 +209,6 @@ export const profiles: Readonly<Record<string, Profile>> = {
       'joinerCrash',
       'joinerEmpty',
       'voterEmpty',
-      'oldRelease',
       'isolate',
       'peersCut',
       'halves',
@@ -257,7 +254,7 @@ export const profiles: Readonly<Record<string, Profile>> = {
   /** Adds authentication with changing permissions. */
   users: { ...usual, authChangeEveryMs: 1_500, leasedEveryMs: 300, logTails: [5, 20, 400, 10_000] },
   /** A new cluster, with leasehold's extensions to etcd enabled. */
-  beyond: { ...usual, isNew: true, leaseShare: 0.5, leasedEveryMs: 100 },
+  beyond: { ...usual, leaseShare: 0.5, leasedEveryMs: 100 },
   /**
    * A restored or migrated cluster, whose revisions have up to 16 digits. Further bumps occur under load and faults.
    */

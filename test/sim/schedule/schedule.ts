@@ -16,8 +16,6 @@ export interface Schedule {
   readonly members: number;
   /** The initial number of members. By default there are no spare machines. */
   readonly voters?: number;
-  /** Whether the cluster was created with this release. By default it was upgraded. */
-  readonly isNew?: boolean;
   readonly clients: number;
   /** Sessions of stock clients that must keep their leases (V13); absent: none. */
   readonly sessions?: number;

@@ -4,6 +4,9 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { describe, expect, test, vi } from 'vitest';
 import { backendOpsPerStepMax } from '../../../src/base/limits.ts';
 import type { BackendOp, BackendOps, BackendRecord } from '../../../src/core/store/backend.ts';
+import { rawRecord } from '../../../src/core/store/records/fields.ts';
+import { partialWriteKey } from '../../../src/core/store/records/partial-write-record.ts';
+import { sealRecord } from '../../../src/core/store/records/records.ts';
 import { Scheduler } from '../../../src/platform/scheduler.ts';
 import { DiskBackend } from '../../../src/storage/backend/backend.ts';
 import { writeAtomically } from '../../../src/storage/backend/leveldb/batch.ts';
@@ -133,7 +136,7 @@ test('a large batch yields to the event loop after a bounded number of operation
   }
   const ops: BackendOps = { length, [Symbol.iterator]: generateOps };
   setImmediate(count);
-  await new Promise<void>((resolve) => backend.write({ ops, appliedIndex: 1 }, () => resolve()));
+  await backend.level.commit(ops);
   counting = false;
   expect(await collect(backend.scan())).toHaveLength(length);
   expect([...opsPerStep.values()].reduce((sum, each) => sum + each, 0)).toBe(length);
@@ -141,87 +144,23 @@ test('a large batch yields to the event loop after a bounded number of operation
   await backend.close();
 });
 
-describe('a batch that is written in parts', () => {
-  const newFrom = Buffer.from('n5');
-  const old: BackendOp[] = ['a', 'n1', 'z'].map((key) => ({ key: Buffer.from(key), value: Buffer.from('old') }));
-  const value = Buffer.alloc(64 * 1024, 7);
-  const newRecords = Array.from({ length: 40 }, (_, n) => ({
-    key: Buffer.from(`n5${String.fromCharCode(65 + n)}`),
-    value,
-  }));
-  const keyNames = (records: readonly BackendRecord[]): string[] =>
-    records.map(({ key }) => Buffer.from(key).toString());
-  const write = (backend: DiskBackend, ops: BackendOps, from?: Uint8Array): Promise<Error | undefined> =>
-    new Promise((resolve) => backend.write({ ops, appliedIndex: 1, newFrom: from }, resolve));
+test('a batch that an old release wrote only in part is rolled back', async () => {
+  const directory = join(await scratchDirectory(), 'backend');
+  const backend = await DiskBackend.create(directory, new Scheduler());
+  const marker = sealRecord(rawRecord(partialWriteKey, Buffer.from('n5')));
+  const records = ['a', 'n1', 'n5A', 'n5B', 'z'].map((key) => ({ key: Buffer.from(key), value: Buffer.from('v') }));
+  await backend.level.commit([marker, ...records]);
+  await backend.close();
+  const reopened = await DiskBackend.open(directory, new Scheduler());
   const oldKeys = ['a', 'n1', 'z'];
-
-  test('becomes visible to readers atomically', async () => {
-    const directory = join(await scratchDirectory(), 'backend');
-    const backend = await DiskBackend.create(directory, new Scheduler());
-    await write(backend, old);
-    const scans: Promise<BackendRecord[]>[] = [];
-    function* generateOps(): Generator<BackendOp> {
-      yield { key: Buffer.from('a'), value: undefined };
-      for (const op of newRecords) {
-        scans.push(collect(backend.scan()));
-        yield op;
-      }
-      yield { key: Buffer.from('n1'), value: Buffer.from('new') };
-    }
-    expect(
-      await write(backend, { length: newRecords.length + 2, [Symbol.iterator]: generateOps }, newFrom),
-    ).toBeUndefined();
-    expect(scans).toHaveLength(newRecords.length);
-    for (const records of await Promise.all(scans)) expect(keyNames(records)).toEqual(oldKeys);
-    const allKeys = ['n1', ...keyNames(newRecords), 'z'];
-    expect(keyNames(await collect(backend.scan()))).toEqual(allKeys);
-    await backend.close();
-    const reopened = await DiskBackend.open(directory, new Scheduler());
-    expect(keyNames(await collect(reopened.scan()))).toEqual(allKeys);
-    await reopened.close();
-  });
-
-  test('stays invisible between retries', async () => {
-    const backend = await DiskBackend.create(join(await scratchDirectory(), 'backend'), new Scheduler());
-    await write(backend, old);
-    let attempts = 0;
-    let scans: Promise<BackendRecord[]> | undefined;
-    function* generateOps(): Generator<BackendOp> {
-      yield* newRecords;
-      if (attempts++ > 0) return;
-      setImmediate(() => setImmediate(() => (scans = collect(backend.scan()))));
-      throw Object.assign(new Error('IO error: 000009.log: Too many open files'), { code: 'LEVEL_IO_ERROR' });
-    }
-    expect(
-      await write(backend, { length: newRecords.length, [Symbol.iterator]: generateOps }, newFrom),
-    ).toBeUndefined();
-    expect([attempts, keyNames((await scans) ?? [])]).toEqual([2, oldKeys]);
-    expect(await collect(backend.scan())).toHaveLength(old.length + newRecords.length);
-    await backend.close();
-  });
-
-  test('is rolled back by the next start if it is interrupted', async () => {
-    const directory = join(await scratchDirectory(), 'backend');
-    const backend = await DiskBackend.create(directory, new Scheduler());
-    await write(backend, old);
-    function* broken(): Generator<BackendOp> {
-      yield { key: Buffer.from('a'), value: undefined };
-      yield* newRecords;
-      throw new Error('the end of the process');
-    }
-    expect(await write(backend, { length: 100, [Symbol.iterator]: broken }, newFrom)).toBeInstanceOf(Error);
-    expect((await collect(backend.scan())).length).toBeGreaterThan(oldKeys.length);
-    await backend.close();
-    const reopened = await DiskBackend.open(directory, new Scheduler());
-    expect(keyNames(await collect(reopened.scan()))).toEqual(oldKeys);
-    // Reading the tables directly gives the same result.
-    const inTables: string[] = [];
-    await reopened.level.readTables((tables) =>
-      mergeTables(tables, ({ key }) => inTables.push(key.toString()) > 0, new Scheduler()),
-    );
-    expect(inTables).toEqual(oldKeys);
-    await reopened.close();
-  });
+  expect((await collect(reopened.scan())).map(({ key }) => Buffer.from(key).toString())).toEqual(oldKeys);
+  // Reading the tables directly gives the same result.
+  const inTables: string[] = [];
+  await reopened.level.readTables((tables) =>
+    mergeTables(tables, ({ key }) => inTables.push(key.toString()) > 0, new Scheduler()),
+  );
+  expect(inTables).toEqual(oldKeys);
+  await reopened.close();
 });
 
 test('a reader that stops early leaks no memory', { tags: ['slow'] }, async () => {
@@ -254,7 +193,7 @@ test('a slow reader gets the error when it reaches the damage, without an unhand
     key: Buffer.from(`k${10_000 + n}`),
     value: Buffer.alloc(500),
   }));
-  await new Promise<void>((resolve) => filled.write({ ops, appliedIndex: 1, newFrom: undefined }, () => resolve()));
+  await new Promise<void>((resolve) => filled.write({ ops, appliedIndex: 1 }, () => resolve()));
   await filled.compact();
   await filled.close();
   const [table = ''] = (await readdir(directory)).filter((name) => name.endsWith('.ldb'));

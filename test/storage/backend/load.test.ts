@@ -32,9 +32,9 @@ async function writeLargeBackend(
       const value = Buffer.alloc(i === 600 ? 200_000 : prng.pick([0, 100, 8_000]), prng.below(256));
       driver.do(prng.chance(0.1) ? del(key) : { ...put(key, '', { lease: prng.pick([0n, 5n]) }), value });
     }
-    backend.mayUseVersionFiles = round >= roundsInTables;
     const ops = Array.from(driver.machine.takeBackendBatch()?.ops ?? [], transform);
-    await new Promise((done) => backend.write({ ops, appliedIndex: driver.machine.appliedIndex }, done));
+    if (round < roundsInTables) await backend.level.commit(ops);
+    else await new Promise((done) => backend.write({ ops, appliedIndex: driver.machine.appliedIndex }, done));
     if (round === 7) await backend.compact();
   }
   await backend.close();

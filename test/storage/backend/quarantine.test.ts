@@ -5,7 +5,7 @@
 import { cp, mkdir, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, test, vi } from 'vitest';
-import { versionFilesDataFormat } from '../../../src/base/data-format.ts';
+import { baseDataFormat } from '../../../src/base/data-format.ts';
 import { initialLog, initialMembership } from '../../../src/core/raft/confchange/bootstrap.ts';
 import type { SnapshotHeader } from '../../../src/core/raft/message.ts';
 import * as tables from '../../../src/storage/backend/load.ts';
@@ -86,10 +86,10 @@ describe('a lost backend with a trimmed WAL', () => {
     expect(await listQuarantined(paths)).toEqual([]);
   });
 
-  test('is restored from the image.damaged directory of release 0.1.0', async () => {
+  test('is restored from the image.damaged directory of data format 1', async () => {
     const paths = await createTrimmedMember(true);
     const { backend } = memberGeneration(paths);
-    // Release 0.1.0 moves a backend in an unknown format aside, and creates an empty one.
+    // Such a directory has the backend moved aside, and an empty one in its place.
     const empty = await freshMember();
     await rename(backend, `${backend}.damaged`);
     await cp(memberGeneration(empty).backend, backend, { recursive: true });
@@ -137,8 +137,8 @@ describe('a lost backend with a trimmed WAL', () => {
     });
   });
 
-  test('of a single member starts if only a checksum is damaged, even with the DAMAGED marker of 0.2.0', async () => {
-    const paths = await createTrimmedMember(true, versionFilesDataFormat);
+  test('of a single member starts if only a checksum is damaged, even with an old DAMAGED marker', async () => {
+    const paths = await createTrimmedMember(true, baseDataFormat);
     const { backend } = memberGeneration(paths);
     const file = join(backend, '000001.versions');
     const bytes = await readFile(file);
@@ -148,7 +148,7 @@ describe('a lost backend with a trimmed WAL', () => {
   });
 
   test('of a single member fails the start if a record is damaged', async () => {
-    const paths = await createTrimmedMember(true, versionFilesDataFormat);
+    const paths = await createTrimmedMember(true, baseDataFormat);
     const file = join(memberGeneration(paths).backend, '000001.versions');
     const bytes = await readFile(file);
     await writeFile(file, bytes.fill(0, bytes.readUInt32BE(0) - 1, bytes.readUInt32BE(0)));

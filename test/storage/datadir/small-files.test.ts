@@ -99,7 +99,13 @@ describe('IDENTITY', () => {
     expect(await readIdentity(path)).toEqual(identity);
     expect((await stat(path)).mode & 0o777).toBe(0o600);
     const next = nextBoot(identity);
-    expect(next).toEqual({ ...identity, boot: 18, bootToken: next.bootToken });
+    expect(next).toEqual({
+      ...identity,
+      dataFormat: 5,
+      boot: 18,
+      bootToken: next.bootToken,
+      earlierTokens: [identity.bootToken],
+    });
     expect(nextBoot(identity).bootToken).not.toBe(next.bootToken);
     await writeIdentity(path, next);
     expect(await readIdentity(path)).toEqual(next);

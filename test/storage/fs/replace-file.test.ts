@@ -5,7 +5,6 @@ import { readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { encodeMembership } from '../../../src/core/raft/confchange/membership.ts';
-import type { BackendBatch } from '../../../src/core/store/backend.ts';
 import type { BootResult } from '../../../src/storage/boot.ts';
 import { type Identity, nextBoot, readIdentity, writeIdentity } from '../../../src/storage/datadir/identity.ts';
 import { createMember } from '../../../src/storage/datadir/member.ts';
@@ -13,7 +12,7 @@ import { type DataPaths, dataPaths, memberPaths } from '../../../src/storage/dat
 import { replaceFile } from '../../../src/storage/fs/replace-file.ts';
 import { scratchDirectory } from '../scratch.ts';
 import { suspendAt } from '../suspend.ts';
-import { boot, createOptions, machineAt, writeBackend } from '../test-member.ts';
+import { boot, createOptions } from '../test-member.ts';
 
 const stepsMax = 30;
 
@@ -79,7 +78,7 @@ test('the owner retries if another process removes its temporary file', async ()
 });
 
 test.each<[string, (booted: BootResult) => Promise<unknown>]>([
-  ['IDENTITY', ({ storage }) => writeBackend(storage, machineAt(5).takeBackendBatch() as BackendBatch)],
+  ['IDENTITY', ({ storage }) => storage.rewriteIdentity()],
   ['PEERS', ({ knownBoots }) => knownBoots.record(8n, 1)],
   ['MARKS', ({ secrets }) => secrets.learn(new Map([[8n, 'a'.repeat(32)]]))],
 ])(

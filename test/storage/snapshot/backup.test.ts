@@ -107,7 +107,7 @@ describe('a snapshot file', () => {
 
   test('cannot be opened from a damaged or empty backend', async () => {
     const backend = await createBackendFrom(machineAt(50));
-    await write(backend, { ops: [{ key: Uint8Array.of(2, 0), value: Uint8Array.of(1) }], appliedIndex: 51 });
+    await backend.level.commit([{ key: Uint8Array.of(2, 0), value: Uint8Array.of(1) }]);
     await expect(openSnapshotFile(backend)).rejects.toBeInstanceOf(BackendUnreadableError);
     await backend.close();
     const empty = await DiskBackend.create(join(await scratchDirectory(), 'backend'), new Scheduler());
@@ -137,7 +137,7 @@ test('defragmentation reclaims deleted space while writes continue', async () =>
     return sizes.reduce((sum, size) => sum + size, 0);
   };
   const value = Buffer.alloc(1024, 'x');
-  const key = (i: number) => Buffer.from([2, i >> 8, i & 0xff]);
+  const key = (i: number) => Buffer.from([1, i >> 8, i & 0xff]);
   const ops = Array.from({ length: 8_000 }, (_, i) => ({ key: key(i), value }));
   await write(backend, { ops, appliedIndex: 1 });
   await backend.compact();

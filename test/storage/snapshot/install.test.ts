@@ -59,7 +59,7 @@ describe('installing a snapshot', () => {
     const staged = await booted.storage.stage.end();
     expect(staged.header).toBe(header);
     let readBack = 0;
-    for await (const chunk of staged.chunks) readBack += chunk.length;
+    for await (const chunk of staged.chunks) readBack += unpackRecords(chunk).length;
     expect([staged.recordCount, readBack]).toEqual([recordsAt(index).length, recordsAt(index).length]);
     await booted.storage.install(header, log);
     expect(booted.storage.identity).toEqual({ ...booted.identity, generation: 2 });

@@ -12,6 +12,8 @@ const foreign: ProbeResult = {
 };
 const busy: ProbeResult = { type: 'rejected', rejection: { reason: 'busy', text: 'busy' } };
 
+const tooOld: ProbeResult = { type: 'rejected', rejection: { reason: 'release', text: 'too old' } };
+
 const decisions: readonly [readonly (ProbeResult | undefined)[], 'proceed' | 'wait' | 'refuse'][] = [
   [[], 'proceed'],
   [[unknown, unknown], 'proceed'],
@@ -26,6 +28,7 @@ const decisions: readonly [readonly (ProbeResult | undefined)[], 'proceed' | 'wa
   [[fresh, known], 'refuse'],
   [[known, unreachable], 'refuse'],
   [[foreign, fresh], 'proceed'],
+  [[tooOld, fresh], 'wait'],
   [[foreign, unknown], 'wait'],
   [[foreign, foreign], 'wait'],
   [[fresh, unreachable, unreachable, unreachable], 'wait'],

@@ -81,11 +81,10 @@ export async function forgedBoot(): Promise<void> {
   const { peers, recorded, rejections } = member2('http://127.0.0.1:1');
   const hello: Hello = {
     ...ids,
-    protocol: 2,
     boot: 1_000_000,
     token: 1n,
     purpose: 'messages',
-    ...localPeerInfo(1, ''),
+    ...localPeerInfo(),
   };
   let socket: Socket | undefined;
   try {

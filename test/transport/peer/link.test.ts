@@ -8,7 +8,8 @@ import {
 } from '../../../src/base/limits.ts';
 import type { PeerMessage } from '../../../src/core/node/peer-message.ts';
 import { startPair, TestMember, unreachableUrl, until } from './member.ts';
-import { startOlderMember } from './older-member.ts';
+import { encodePeerMessage } from './messages.ts';
+import { startSilentMember } from './silent-member.ts';
 
 function append(from: bigint, to: bigint, payload: Uint8Array): PeerMessage {
   const entries = [{ index: 1, term: 1, kind: 'commands' as const, payload }];
@@ -88,19 +89,29 @@ test('a heartbeat overtakes appends that wait', async () => {
   expect(b.messages.filter((message) => message.type === 'append').length).toBe(24);
 });
 
-test.each([
-  ['waits for the pongs of a current member', { readsAppliedTerm: true }, 1],
-  ['does not wait for those of a release before 0.4.0', { readsAppliedTerm: false }, 4],
-])('replication %s', async (_, offers, appends) => {
-  // It answers no pings.
-  const { url, frames } = await startOlderMember(offers);
+test('replication waits for pongs', async () => {
+  const { url, frames } = await startSilentMember();
   const a = await TestMember.listening(1n, [{ member: 2n, url }], { timings: { idleTimeoutMs: 60_000 } });
   a.peers.start(1);
   await until('the link', () => a.outgoing(2n).up);
   const bytes = 32 * 1024;
   for (let i = 0; i < 4; i++) a.peers.send(2n, append(1n, 2n, Buffer.alloc(bytes)));
-  await until('the appends', () => frames.filter(({ type }) => type === 'message').length >= appends);
-  expect(Math.round(a.outgoing(2n).queuedBytes / bytes)).toBe(4 - appends);
+  await until('a fragment', () => frames.some(({ type }) => type === 'part'));
+  expect(a.outgoing(2n).queuedBytes).toBeGreaterThan(3 * bytes);
+});
+
+test('a health report does not wait for a connection, as other messages do', async () => {
+  const { url, frames } = await startSilentMember();
+  const a = await TestMember.listening(1n, [{ member: 2n, url }]);
+  a.peers.start(1);
+  const times = { sentMs: 1, echoMs: 0, echoDelayMs: 0, diskMs: 0, diskPendingMs: 0, linkMs: 0 };
+  const flags = { isCoolingDown: false, wantsResponse: false };
+  a.peers.send(2n, { type: 'health', from: 1n, to: 2n, term: 7, leader: 2n, ...times, ...flags });
+  const heartbeat = { type: 'heartbeat', from: 1n, to: 2n, term: 7, commit: 0, round: 9 } as const;
+  a.peers.send(2n, heartbeat);
+  const first = () => frames.find(({ type }) => type === 'message');
+  await until('a message', () => first() !== undefined);
+  expect(first()?.body).toEqual(encodePeerMessage(heartbeat));
 });
 
 test('a full queue drops and counts new messages, and keeps the rest in order', { tags: ['slow'] }, async () => {

@@ -132,6 +132,7 @@ export class TestMember {
   readonly id: MemberId;
   readonly peers: Peers;
   readonly boots: MemoryBoots;
+  readonly secrets: MemorySecrets;
   readonly receiver = new MemoryReceiver();
   readonly messages: PeerMessage[] = [];
   readonly lost: MemberId[] = [];
@@ -146,12 +147,14 @@ export class TestMember {
   constructor(id: MemberId, peers: readonly PeerAddress[], options: MemberOptions = {}) {
     this.id = id;
     this.boots = options.boots ?? new MemoryBoots();
+    this.secrets = new MemorySecrets(id);
     this.fresh = options.fresh ?? false;
     this.peers = new Peers({
       clusterId: options.clusterId ?? testCluster,
       member: id,
       peers,
       knownBoots: this.boots,
+      secrets: () => this.secrets,
       fresh: () => this.fresh,
       snapshots: this.receiver,
       events: {

@@ -1,6 +1,6 @@
 /** The order in which a receiver gets the messages of an outbox. */
 import { expect, test } from 'vitest';
-import { peerFrameBytesMax, peerQueueBytesMax, peerReassembledBytesMax } from '../../../src/base/limits.ts';
+import { peerFrameBytesMax, peerQueueBytesMax } from '../../../src/base/limits.ts';
 import { Prng } from '../../../src/base/prng.ts';
 import type { PeerMessage } from '../../../src/core/node/peer-message.ts';
 import { Outbox } from '../../../src/transport/peer/outbox.ts';
@@ -28,7 +28,7 @@ class Pipe {
   readonly #reassembler = new Reassembler();
 
   push(message: PeerMessage, bytesMax = peerQueueBytesMax): boolean {
-    return this.outbox.push(message, bytesMax, peerReassembledBytesMax);
+    return this.outbox.push(message, bytesMax);
   }
 
   /** Returns the bytes transferred. */

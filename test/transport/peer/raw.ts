@@ -4,9 +4,10 @@ import { onTestFinished } from 'vitest';
 import { peerFrameBytesMax } from '../../../src/base/limits.ts';
 import { type Hello, localPeerInfo, writeHello } from '../../../src/transport/peer/handshake/hello.ts';
 import { type Rejection, readRejection } from '../../../src/transport/peer/handshake/rejection.ts';
+import { type SecretMap, writeSecrets } from '../../../src/transport/peer/handshake/secrets.ts';
 import type { ByteWriter } from '../../../src/transport/peer/wire/byte-writer.ts';
 import { type Frame, FrameParser, type FrameType, FrameWriter } from '../../../src/transport/peer/wire/frame.ts';
-import { testCluster, until } from './member.ts';
+import { MemorySecrets, testCluster, until } from './member.ts';
 
 export function encodeFrame(type: FrameType, fill: (writer: ByteWriter) => void): Buffer {
   return Buffer.concat(new FrameWriter().frame(type, fill)!.pieces as Buffer[]);
@@ -14,19 +15,29 @@ export function encodeFrame(type: FrameType, fill: (writer: ByteWriter) => void)
 
 /** A hello from the first boot of member 1 to member 2. */
 export const validHello: Hello = {
-  protocol: 2,
   clusterId: testCluster,
   member: 1n,
   target: 2n,
   boot: 1,
   token: 0n,
   purpose: 'messages',
-  ...localPeerInfo(1, ''),
+  challenge: 1n,
+  ...localPeerInfo(),
 };
 
 /** Encodes `validHello` with overrides. */
 export function encodeHello(overrides: Partial<Hello> = {}): Buffer {
   return encodeFrame('hello', (writer) => writeHello(writer, { ...validHello, ...overrides }));
+}
+
+export function encodeSecrets(known: SecretMap): Buffer {
+  return encodeFrame('marks', (writer) => writeSecrets(writer, { known, learn: () => Promise.resolve() }));
+}
+
+/** All that a dialer sends in a handshake: the hello, and the correct secret of its sender. */
+export function encodeHandshake(overrides: Partial<Hello> = {}): Buffer {
+  const { known } = new MemorySecrets(overrides.member ?? validHello.member);
+  return Buffer.concat([encodeHello(overrides), encodeSecrets(known)]);
 }
 
 export class RawPeer {

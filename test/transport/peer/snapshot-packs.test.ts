@@ -1,18 +1,13 @@
 /**
- * Checks that key versions are sent in packs, or as individual records to a peer that does not support packs.
+ * Checks that key versions are sent in packs.
  * @module-tag slow
  */
 import { expect, test, vi } from 'vitest';
 import type { RecordOrPack } from '../../../src/core/store/backend.ts';
 import { RecordPack } from '../../../src/core/store/records/record-pack.ts';
-import {
-  readSnapshotEnd,
-  readSnapshotPacks,
-  readSnapshotRecords,
-} from '../../../src/transport/peer/wire/snapshot-codec.ts';
+import { readSnapshotPacks } from '../../../src/transport/peer/wire/snapshot-codec.ts';
 import { encodePack, parsePacks, recordsWithValues, recordText } from '../../core/state/support/packs.ts';
-import { startPair, TestMember, until } from './member.ts';
-import { startOlderMember } from './older-member.ts';
+import { startPair } from './member.ts';
 
 const header = {
   from: 1n,
@@ -33,19 +28,6 @@ test('R11: packs arrive as packs, also one that is longer than a frame', async (
   expect(await a.peers.sendSnapshot(header, toChunks(snapshot))).toMatchObject({ ok: true });
   expect(b.receiver.records.map(recordText)).toEqual([snapshot.meta, ...snapshot.versions].map(recordText));
   expect(chunk.mock.calls.flat(2).filter((piece) => !(piece instanceof RecordPack))).toHaveLength(1);
-});
-
-test('a peer without pack support gets each record with its checksum', async () => {
-  const { url, frames } = await startOlderMember();
-  const a = await TestMember.listening(1n, [{ member: 2n, url }]);
-  a.peers.start(1);
-  const snapshot = recordsWithValues(Array<number>(2_000).fill(200));
-  void a.peers.sendSnapshot(header, toChunks(snapshot));
-  const frameBodies = (wanted: string): Buffer[] => frames.flatMap(({ type, body }) => (type === wanted ? [body] : []));
-  await until('the end', () => frameBodies('snapshotEnd').length > 0);
-  const records = frameBodies('snapshotChunk').flatMap((body) => readSnapshotRecords(body, false) ?? []);
-  expect(records.map(recordText)).toEqual([snapshot.meta, ...snapshot.versions].map(recordText));
-  expect(frameBodies('snapshotEnd').map(readSnapshotEnd)).toEqual([2_001]);
 });
 
 test('a pack frame must hold complete versions, and is copied out of a shared read', () => {

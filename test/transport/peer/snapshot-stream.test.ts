@@ -15,7 +15,7 @@ import {
 } from '../../../src/transport/peer/wire/snapshot-codec.ts';
 import { startPair, TestMember, until } from './member.ts';
 import { anyBytes } from './messages.ts';
-import { encodeFrame, encodeHello, RawPeer } from './raw.ts';
+import { encodeFrame, encodeHandshake, RawPeer } from './raw.ts';
 
 const seed = Number(process.env['SEED'] ?? 1);
 
@@ -307,7 +307,7 @@ const forged: readonly [string, Buffer][] = [
 
 test.each(forged)('a stream with %s is rejected and discarded', async (_, bytes) => {
   const { b } = await startPair();
-  const raw = new RawPeer(b.port).send(Buffer.concat([encodeHello({ purpose: 'snapshot' }), bytes]));
+  const raw = new RawPeer(b.port).send(Buffer.concat([encodeHandshake({ purpose: 'snapshot' }), bytes]));
   await raw.whenClosed();
   expect(raw.rejection?.reason).toBe('badMessage');
   expect(b.receiver.log.filter((line) => line !== 'begin' && line !== 'abort')).toEqual([]);

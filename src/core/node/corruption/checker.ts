@@ -104,20 +104,19 @@ export class CorruptionChecker {
   }
 
   /**
-   * Reports the messages that Raft has dropped, and halts if one proves that our history has diverged. Only an
-   * authenticated member can prove that. Call it after the inputs of a turn, before any read is confirmed or snapshot
-   * installed.
+   * Reports the messages that Raft has dropped, and halts if one proves that our history has diverged. Call it after
+   * the inputs of a turn, before any read is confirmed or snapshot installed.
    */
   handleInvalidMessages(nowMs: ActiveTime): void {
     for (let invalid = this.#raft.takeInvalid(); invalid !== undefined; invalid = this.#raft.takeInvalid()) {
       const { kind, from, reason } = invalid;
       if (this.#raft.isHalted) continue;
-      if (kind === 'conflict' && (this.#ports.peers.isAuthenticated?.(from) ?? true)) {
+      if (kind === 'conflict') {
         this.halt();
         this.#ports.report({ type: 'historyDiverged', leader: from, reason });
       } else if (nowMs - (this.#invalidLoggedAtMs.get(kind) ?? Number.NEGATIVE_INFINITY) >= mismatchLogEveryMs) {
         this.#invalidLoggedAtMs.set(kind, nowMs);
-        this.#ports.report({ type: 'invalidMessage', ...invalid });
+        this.#ports.report({ type: 'invalidMessage', ...invalid, kind });
       }
     }
   }

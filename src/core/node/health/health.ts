@@ -79,7 +79,6 @@ export class Health {
   /** If the interval between two reports ends late, the following interval is shortened by up to this much. */
   readonly #latenessMsMax: number;
   readonly #diskSlowness: SlownessDetector;
-  /** The peers that exchange reports. Members of releases before 0.3.0 do not, and are assumed to be reachable. */
   readonly #peers = new Map<MemberId, PeerHealth>();
   #intervalEndMs = 0;
   /** Since when this member has known, as the leader of `term`, that a follower is ahead of it in applying. */
@@ -222,7 +221,7 @@ export class Health {
     const { id, leader, configuration } = this.#raft;
     // A member that lags may not have the entry that added its leader.
     const members = [leader, ...configuration.voters, ...configuration.learners].filter(
-      (member) => member !== id && member !== NO_MEMBER && this.#ports.peers.reportsHealth?.(member) === true,
+      (member) => member !== id && member !== NO_MEMBER,
     );
     for (const member of this.#peers.keys()) if (!members.includes(member)) this.#peers.delete(member);
     for (const member of members) {

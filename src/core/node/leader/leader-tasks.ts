@@ -16,7 +16,6 @@ import { defaultPrimaryLimits, type PrimaryLimits } from '../../lessor/primary/l
 import { type AddressedResponse, isPrimaryCommand, Primary } from '../../lessor/primary/primary.ts';
 import type { ReceivedQuery } from '../../lessor/primary/query-queue.ts';
 import { type ActiveTime, addMs, DISTANT_PAST, type DueTime, TIME_ZERO } from '../../lessor/primary/time.ts';
-import { decodeMembership } from '../../raft/confchange/membership.ts';
 import type { Entry, Index, MemberId, Term } from '../../raft/entry.ts';
 import type { Raft } from '../../raft/raft.ts';
 import type { LeaseObserver, StateMachine } from '../../state/state-machine.ts';
@@ -261,7 +260,7 @@ export class LeaderTasks {
    * Returns the leader's own commands to propose now, which count as in flight from here on. Nothing expires during a
    * CORRUPT alarm or a freeze.
    */
-  decide(peers: Ports['peers']): Command[] {
+  decide(): Command[] {
     const { term } = this.primary;
     this.#mayDecide = false;
     if (term === undefined || term !== this.leaderTerm) return [];
@@ -275,7 +274,7 @@ export class LeaderTasks {
     }
     const maintenance =
       this.#checkpointFreeze() ??
-      this.#upgradeFormat(peers, nowMs) ??
+      this.#upgradeFormat(nowMs) ??
       this.#historyLimit.decide(this.#machine) ??
       this.#sweepScheduler.decide(term, nowMs);
     const commands = this.primary.decide(leaseMs, dueMs, limits);
@@ -308,20 +307,11 @@ export class LeaderTasks {
     return { type: 'frozen', beforeMs, leftMs };
   }
 
-  /**
-   * Returns the command that upgrades a new cluster to this release's data format, once all members are connected and
-   * support it. An existing cluster is upgraded only by the first command that needs the format, and can be downgraded
-   * until then (docs/decisions/0037).
-   */
-  #upgradeFormat(peers: Ports['peers'], nowMs: ActiveTime): Command | undefined {
-    const format = extrasDataFormat;
-    if (this.#options.isNew !== true || nowMs < this.#nextFormatCheckMs) return undefined;
-    if (this.#machine.scalars.get('format') >= format) return undefined;
+  /** Returns the command, if due, that enables the features of `extrasDataFormat` (docs/decisions/0037). */
+  #upgradeFormat(nowMs: ActiveTime): Command | undefined {
+    if (this.#machine.scalars.get('format') >= extrasDataFormat || nowMs < this.#nextFormatCheckMs) return undefined;
     this.#nextFormatCheckMs = addMs(nowMs, retryMs);
-    const members = decodeMembership(this.#machine.configuration)?.members ?? [];
-    const supportsFormat = (id: MemberId): boolean =>
-      id === this.#raft.id || peers.supportedFormat === undefined || (peers.supportedFormat(id) ?? 0) >= format;
-    return members.length > 0 && members.every(({ id }) => supportsFormat(id)) ? { type: 'raise', format } : undefined;
+    return { type: 'raise', format: extrasDataFormat };
   }
 
   /** Takes back a command from `decide` that could not be proposed. */

@@ -39,10 +39,7 @@ export class Authorizer {
     return this.#users.enabled;
   }
 
-  /**
-   * Returns the caller to record in a proposal. With authentication disabled there is none, so releases that predate
-   * authentication can still decode the entry.
-   */
+  /** Returns the caller to record in a proposal. With authentication disabled there is none. */
   proposalCaller(caller: Caller | undefined): Caller | undefined {
     return this.#users.enabled ? caller : undefined;
   }

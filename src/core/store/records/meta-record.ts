@@ -1,6 +1,6 @@
 /**
- * The backend's meta record, which holds its format and the last applied entry. Format 3 is current. Format 2, from
- * before release 0.1.0, is only read. An unknown format is not corruption, and such a backend must be left unmodified.
+ * The backend's meta record, which holds its format and the last applied entry. Format 3 is current. Format 2 is
+ * only read. An unknown format is not corruption, and such a backend must be left unmodified.
  * Invariants: S7 (data is kept until durably replaced), D5 (formats are declared before use).
  *
  * All other records are the same in both formats. Format 2 did not support compaction.

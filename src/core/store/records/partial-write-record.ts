@@ -1,18 +1,13 @@
 /**
- * A marker record that exists only while a large batch is being written to the backend in parts. It holds the key at
- * which the batch's new records start, so that `dropPartialBatch` can delete them after a crash. Release 0.1.0 treats a
- * backend with this marker as corrupt.
+ * A marker record that is only read. Below data format 5, a large batch was written to LevelDB in parts, and this
+ * record held the key at which its new records start, so that `dropPartialBatch` can delete them after a crash.
  */
 import type { BackendRecord } from '../backend.ts';
-import { CRC_BYTES, rawRecord } from './fields.ts';
+import { CRC_BYTES } from './fields.ts';
 import { RecordChecker } from './record-checker.ts';
-import { PARTIAL_WRITE_FAMILY, sealRecord } from './records.ts';
+import { PARTIAL_WRITE_FAMILY } from './records.ts';
 
 export const partialWriteKey = Uint8Array.of(PARTIAL_WRITE_FAMILY);
-
-export function encodePartialWrite(from: Uint8Array): BackendRecord {
-  return sealRecord(rawRecord(partialWriteKey, from));
-}
 
 /** Returns the key stored in the marker, or undefined if the record is corrupt. */
 export function decodePartialWrite(record: BackendRecord): Uint8Array | undefined {

@@ -22,7 +22,7 @@ import { AUTH_FAMILY, type AuthRecord, decodeAuthRecord } from './auth-record.ts
 import { CRC_BYTES, type RawRecord, rawRecord, readUint64, setUint64, writeUint64, writeWord } from './fields.ts';
 import { decodeMeta, type MetaRecord, type UnknownRecord } from './meta-record.ts';
 import type { VerifiedRecord } from './record-checker.ts';
-import { readVersion, VERSION_FAMILY, VERSION_KEY_BYTES, type VersionRecord, versionHeader } from './version-record.ts';
+import { readVersion, VERSION_FAMILY, type VersionRecord, versionHeader } from './version-record.ts';
 
 const FAMILY = { meta: 0, lease: 1, version: VERSION_FAMILY, member: 3, alarms: 4, scalar: 7 } as const;
 /** Present only while a batch is partly written. */
@@ -130,14 +130,6 @@ export function countLeases({ slots }: LeasePage): number {
   let count = 0;
   for (let rest = slots; rest !== 0; rest &= rest - 1) count++;
   return count;
-}
-
-/** Returns the backend key of the first change of `revision`. */
-export function revisionStartKey(revision: number): Uint8Array {
-  const key = Buffer.alloc(VERSION_KEY_BYTES);
-  key[versionHeader.family] = FAMILY.version;
-  writeUint64(key, revision, versionHeader.modRevision);
-  return key;
 }
 
 export function versionRecordBytes({ keyLength, valueLength }: KeyVersion): number {

@@ -85,7 +85,7 @@ export function firstPackKey({ buffer, start }: RecordPack): Buffer {
   return buffer.subarray(start + SIZE_BYTES, start + SIZE_BYTES + VERSION_KEY_BYTES);
 }
 
-/** Expands packs into individual records, for LevelDB, backups and members that run older releases. */
+/** Expands packs into individual records, as backups need them. */
 export function unpackRecords(items: readonly RecordOrPack[]): BackendRecord[] {
   const records: BackendRecord[] = [];
   for (const item of items) {

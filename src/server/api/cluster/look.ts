@@ -5,7 +5,7 @@
  */
 import { emptyBytes } from '../../../base/bytes.ts';
 import { lessorClockStepMsMax } from '../../../base/limits.ts';
-import { leaseholdVersion } from '../../../base/version.ts';
+import { release } from '../../../base/release.ts';
 import type { MemberId } from '../../../core/raft/entry.ts';
 import type { RecentLine } from '../../log/recent-lines.ts';
 import type { Metrics } from '../../metrics/metrics.ts';
@@ -98,7 +98,7 @@ export async function fetchPeerReport(member: Member, id: MemberId): Promise<Mem
 function buildReport(member: Member, metrics: Metrics): Sparse<MemberReport> {
   const status = member.status();
   return {
-    release: leaseholdVersion,
+    release,
     leader: toInt64(status.leader),
     term: status.term,
     commitIndex: status.commitIndex,

@@ -5,7 +5,8 @@
 
 import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';
-import { etcdClusterVersion, etcdVersion, leaseholdVersion } from '../../../base/version.ts';
+import { release } from '../../../base/release.ts';
+import { etcdClusterVersion, etcdVersion } from '../../../base/version.ts';
 import type { Scheduler } from '../../../platform/scheduler.ts';
 import { RpcError } from '../../../transport/rpc/status.ts';
 import { openFilesMax } from '../../../transport/socket/open-files.ts';
@@ -135,7 +136,7 @@ const versionPage = jsonPage({
   etcdserver: etcdVersion,
   etcdcluster: etcdClusterVersion,
   storage: etcdClusterVersion,
-  leasehold: leaseholdVersion,
+  leasehold: release,
 });
 
 /** The subset of etcd's /debug/vars that tools read: the Raft status and the file descriptor limit. */

@@ -5,7 +5,6 @@
  * reads at retained revisions).
  */
 
-import { extrasDataFormat } from '../../../base/data-format.ts';
 import type { Steps } from '../../../base/steps.ts';
 import { preEncodeTxn } from '../../../core/store/commands/codec.ts';
 import {
@@ -173,14 +172,9 @@ export function kvService(api: Api): ServiceMethods {
   };
 }
 
-/**
- * Whether a txn would create these leases exactly as `LeaseGrant` does: with the same TTLs, and without upgrading the
- * data format. The first use of a feature that etcd lacks, such as these leases, upgrades it to `extrasDataFormat`
- * (docs/decisions/0037).
- */
-function isEquivalentToGrant({ state, options }: Member, leases: readonly NewLease[]): boolean {
-  const isUpgraded = state.scalars.get('format') >= extrasDataFormat;
-  return isUpgraded && leases.every(({ ttlMs }) => ttlMs >= options.minTtlSeconds * 1_000);
+/** Whether a txn would create these leases with the TTLs that `LeaseGrant` would give them. */
+function isEquivalentToGrant({ options }: Member, leases: readonly NewLease[]): boolean {
+  return leases.every(({ ttlMs }) => ttlMs >= options.minTtlSeconds * 1_000);
 }
 
 /** Runs the first step at once, and the others on the scheduler. Rejects if the RPC ends meanwhile. */

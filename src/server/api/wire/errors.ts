@@ -112,7 +112,7 @@ const errorsByName = {
     'leasehold: a member runs a release that cannot read this change; upgrade it first',
   ],
   // The shortcut is granting a lease within the txn that uses it.
-  noShortcut: ['Unimplemented', 'leasehold: no shortcut in this data format or for this TTL; grant the lease first'],
+  noShortcut: ['Unimplemented', 'leasehold: no shortcut for this TTL; grant the lease first'],
   noDowngrade: ['Unimplemented', 'leasehold: a downgrade needs no preparation; start the earlier release'],
   // "Image" in this released text means the backend.
   backendUnreadable: ['Unavailable', 'leasehold: the image of this member cannot be read now; ask another member'],

@@ -7,12 +7,12 @@
 import { Level } from 'level';
 import { assert } from '../../../base/assert.ts';
 import { backendScanRecordsMax } from '../../../base/limits.ts';
-import type { BackendBatch, BackendRecord } from '../../../core/store/backend.ts';
+import type { BackendOps, BackendRecord } from '../../../core/store/backend.ts';
 import { type DirectoryHandle, openDirectory } from '../../../platform/files.ts';
 import type { Scheduler } from '../../../platform/scheduler.ts';
 import { withDescriptorRetry } from '../../fs/descriptors.ts';
 import type { ExpectedFiles } from '../../scrub/level-metadata.ts';
-import { type Database, dropPartialBatch, writeAtomically, writeInParts } from './batch.ts';
+import { type Database, dropPartialBatch, writeAtomically } from './batch.ts';
 import { tableName, tablesInUse } from './manifest.ts';
 import { mergeTables, type RecordVisitor, shouldFallBackToLevel, type TableRange } from './table-merge.ts';
 
@@ -33,7 +33,6 @@ const familiesMax = 16;
  */
 const listAttemptsMax = 10;
 
-type Batch = Pick<BackendBatch, 'ops' | 'newFrom'>;
 type LevelSnapshot = ReturnType<Database['snapshot']>;
 
 export class LevelStore {
@@ -44,8 +43,6 @@ export class LevelStore {
   readonly #directoryHandle: DirectoryHandle;
   /** The write in flight. Never rejects. */
   #pendingWrite: Promise<void> | undefined;
-  /** The state that readers see while a batch is written in parts. */
-  #preBatchSnapshot: SharedSnapshot | undefined;
   /**
    * Whether all records are in tables. This holds until the first write, because LevelDB flushes its log to a table
    * when it opens.
@@ -95,10 +92,10 @@ export class LevelStore {
   }
 
   /** Writes and syncs a batch. Write nothing after one has failed. */
-  async commit(batch: Batch): Promise<void> {
+  async commit(ops: BackendOps): Promise<void> {
     assert(this.#pendingWrite === undefined, 'backend: writes must not overlap');
     this.#isInTables = false;
-    const written = this.#write(batch).finally(() => {
+    const written = this.#write(ops).finally(() => {
       this.#pendingWrite = undefined;
     });
     this.#pendingWrite = written.catch(() => undefined);
@@ -151,9 +148,8 @@ export class LevelStore {
 
   /** A consistent view for a reader. It contains a concurrent write either completely or not at all. */
   snapshot(): BackendSnapshot {
-    const shared = this.#preBatchSnapshot ?? new SharedSnapshot(this.#store);
-    const snapshot = shared.acquire();
-    return { chunks: () => readChunks(this.#store, { snapshot }), close: () => shared.release() };
+    const snapshot = this.#store.snapshot();
+    return { chunks: () => readChunks(this.#store, { snapshot }), close: () => snapshot.close() };
   }
 
   /**
@@ -184,42 +180,8 @@ export class LevelStore {
   /**
    * Retrying is safe: LevelDB opens a new file before it applies a write, so running out of descriptors has no effect.
    */
-  async #write({ ops, newFrom }: Batch): Promise<void> {
-    const [store, directory] = [this.#store, this.#directoryHandle];
-    if (newFrom === undefined) {
-      this.#lastWritten = await withDescriptorRetry(() => writeAtomically(store, directory, ops));
-      return;
-    }
-    // Readers see the previous state until the whole batch is written, even across retries.
-    const before = new SharedSnapshot(store);
-    before.acquire();
-    this.#preBatchSnapshot = before;
-    try {
-      this.#lastWritten = await withDescriptorRetry(() => writeInParts(store, directory, ops, newFrom));
-    } finally {
-      this.#preBatchSnapshot = undefined;
-      await before.release();
-    }
-  }
-}
-
-/** A reference-counted LevelDB snapshot. */
-class SharedSnapshot {
-  readonly #snapshot: LevelSnapshot;
-  #references = 0;
-
-  constructor(store: Database) {
-    this.#snapshot = store.snapshot();
-  }
-
-  acquire(): LevelSnapshot {
-    this.#references += 1;
-    return this.#snapshot;
-  }
-
-  async release(): Promise<void> {
-    this.#references -= 1;
-    if (this.#references === 0) await this.#snapshot.close();
+  async #write(ops: BackendOps): Promise<void> {
+    this.#lastWritten = await withDescriptorRetry(() => writeAtomically(this.#store, this.#directoryHandle, ops));
   }
 }
 

@@ -100,10 +100,6 @@ export class VersionFiles {
     return this.#lastNumber;
   }
 
-  get isEmpty(): boolean {
-    return this.#files.length === 0;
-  }
-
   /**
    * Writes a batch. Leases and other records pass through to LevelDB, where they commit atomically with the catalog's
    * changes. The batch's new versions must be in ascending order, and above all earlier ones.
@@ -248,7 +244,7 @@ export class VersionFiles {
 
   /** Removes the `obsolete` files from the catalog and applies `ops`, in one LevelDB batch. */
   async #commit(obsolete: readonly VersionFile[], ops: readonly BackendOp[]): Promise<void> {
-    await this.#level.commit({ ops: obsolete.flatMap((file) => [...removalOps(file)]).concat(ops) });
+    await this.#level.commit(obsolete.flatMap((file) => [...removalOps(file)]).concat(ops));
     if (obsolete.length > 0) this.#retired.add(obsolete.map(({ number }) => number));
   }
 }

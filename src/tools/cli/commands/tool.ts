@@ -1,5 +1,5 @@
 /** Commands about the tool itself: `version`, `options` and `completion`. */
-import { release } from '../../../base/data-format.ts';
+import { release } from '../../../base/release.ts';
 import { completionScripts } from '../completion.ts';
 import type { Command } from '../context.ts';
 import { generalError } from '../exit.ts';

@@ -1,10 +1,10 @@
-/** The reasons for rejecting a peer connection, their encoding, and their translation for release 0.1. */
+/** The reasons for rejecting a peer connection, and their encoding. */
 import { peerFirstFrameBytesMax } from '../../../base/limits.ts';
 import type { MemberId } from '../../../core/raft/entry.ts';
 import { ByteReader } from '../wire/byte-reader.ts';
 import type { ByteWriter } from '../wire/byte-writer.ts';
 
-/** A reason's wire code is its position, from 1, so only append. Release 0.1 knows those up to `badMessage`. */
+/** A reason's wire code is its position, from 1, so only append. */
 const reasons = [
   // The other side does not speak the peer protocol.
   'notAPeer',
@@ -24,8 +24,8 @@ const reasons = [
   // A condition that may pass, such as a failed disk write or another snapshot in progress.
   'busy',
   'badMessage',
-  // The member's release cannot read the cluster's data format.
-  'dataFormat',
+  // The member's release is too old for the other member, or for the cluster's data format.
+  'release',
   'removed',
   'certificate',
   // Authentication failed. "Mark" is the wire name of a peer secret.
@@ -39,7 +39,7 @@ export interface Rejection {
   readonly text: string;
   /** Authenticates the rejecting member; see `computeProof`. */
   readonly proof?: string | undefined;
-  /** With `clusterMismatch`: see `HandshakeContext.awaitsFounders`. Releases before 0.5.0 neither send nor read it. */
+  /** With `clusterMismatch`: see `HandshakeContext.awaitsFounders`. */
   readonly awaitsFounders?: boolean;
 }
 
@@ -57,20 +57,6 @@ export interface RejectionEvent extends Rejection {
 
 export function newRejection(reason: RejectionReason, text: string): Rejection {
   return { reason, text };
-}
-
-/**
- * Translates a rejection for release 0.1, which lacks the newer reasons. That release also exits on `clusterMismatch`,
- * although the rejecting side may be the misconfigured one. Except in a bootstrap probe, such a member therefore gets
- * `wrongTarget`, and retries.
- */
-export function forRelease01(rejection: Rejection, isProbe: boolean): Rejection {
-  if (rejection.reason === 'dataFormat') return { ...rejection, reason: 'protocolVersion' };
-  if (rejection.reason === 'certificate') return { ...rejection, reason: 'notAPeer' };
-  if (rejection.reason === 'mark') return { ...rejection, reason: 'busy' };
-  if (rejection.reason === 'removed') return { ...rejection, reason: 'unknownMember' };
-  if (rejection.reason === 'clusterMismatch' && !isProbe) return { ...rejection, reason: 'wrongTarget' };
-  return rejection;
 }
 
 export function writeRejection(writer: ByteWriter, rejection: Rejection): void {

@@ -4,7 +4,7 @@
  * the secrets that it knows.
  * Invariants: S9 (unauthenticated peers cause no damage).
  *
- * The first secret presented for a listed member is trusted as that member's own. Members of release 0.1 have none.
+ * The first secret presented for a listed member is trusted as that member's own.
  *
  * Stored and wire names call a secret a "mark".
  */
@@ -44,25 +44,11 @@ export function computeProof(secret: string, dialerHello: Hello, reason: Rejecti
     .slice(0, 2 * secretBytes);
 }
 
-/**
- * Whether the acceptor sent no proof although its secret is known, as after a downgrade to a release without secrets.
- * It may also be an impostor, so callers record neither its boot nor its URL.
- */
-export function hasLostSecret(dialerHello: Hello, { proof }: Hello, secrets: PeerSecrets | undefined): boolean {
-  return proof === undefined && secrets?.known.has(dialerHello.target) === true;
-}
-
-/** Verifies the proof in the acceptor's hello. */
-export function checkProof(
-  dialerHello: Hello,
-  { proof }: Hello,
-  secrets: PeerSecrets | undefined,
-): Rejection | undefined {
-  const secret = secrets?.known.get(dialerHello.target);
-  if (proof === undefined || secret === undefined || secretsEqual(proof, computeProof(secret, dialerHello))) {
-    return undefined;
-  }
-  return authenticationFailure(dialerHello.target);
+/** Verifies the proof in the acceptor's hello, if its secret is known. */
+export function checkProof(dialerHello: Hello, { proof }: Hello, { known }: PeerSecrets): Rejection | undefined {
+  const secret = known.get(dialerHello.target);
+  const isAuthentic = secret === undefined || secretsEqual(proof, computeProof(secret, dialerHello));
+  return isAuthentic ? undefined : authenticationFailure(dialerHello.target);
 }
 
 /**
@@ -82,28 +68,20 @@ export function isAuthenticRejection(
   return secretsEqual(proof, computeProof(secret, dialerHello, reason));
 }
 
-/**
- * Authenticates a dialer. `presented` is undefined if it has no secrets. `remoteHello` is the hello that the member
- * sent on our outgoing connection, if that is open. A member whose secret is known may present none after a downgrade.
- * It is then accepted only if the process that we dialed has no secret either and reports the same boot.
- */
+/** Authenticates the dialer that claims to be `member`. */
 export function checkSecrets(
-  { member, boot, token }: Hello,
-  presented: SecretMap | undefined,
-  remoteHello: Hello | undefined,
+  member: MemberId,
+  presented: SecretMap,
   { known }: PeerSecrets,
   local: Pick<HandshakeContext, 'isMember' | 'self'>,
 ): Rejection | undefined {
+  const claimed = presented.get(member);
+  if (claimed === undefined) return authenticationFailure(member);
   const secret = known.get(member);
-  if (secret !== undefined) {
-    const isDialedProcess = remoteHello?.boot === boot && remoteHello.token === token;
-    const isDowngraded = isDialedProcess && remoteHello.proof === undefined;
-    const isAuthentic = presented === undefined ? isDowngraded : secretsEqual(presented.get(member), secret);
-    return isAuthentic ? undefined : authenticationFailure(member);
-  }
+  if (secret !== undefined) return secretsEqual(claimed, secret) ? undefined : authenticationFailure(member);
   if (local.isMember(member) || known.size <= 1) return undefined;
   // The dialer is only in a newer member list. Knowing one of our secrets shows that some member has accepted it.
-  const isVouchedFor = [...(presented ?? [])].some(([id, value]) => secretsEqual(known.get(id), value));
+  const isVouchedFor = [...presented].some(([id, value]) => secretsEqual(known.get(id), value));
   if (isVouchedFor) return undefined;
   // This is normal for a member that has just joined, until either side has heard from a third member.
   const cause = `member ${hex(member)} is not yet in the member list of member ${hex(local.self)}`;

@@ -116,14 +116,9 @@ function checkMember({ member, membershipVersion }: Hello, local: HandshakeConte
 /** Rejects a member that does not support the local data format, because it would misread our messages. */
 export function checkFormat(hello: PeerInfo & Pick<Hello, 'member'>, local: HandshakeContext): Rejection | undefined {
   const { dataFormat } = local;
-  if (hello.newestFormat < dataFormat) {
-    const needed = `this cluster's data need leasehold ${releaseOfDataFormat(dataFormat)} or newer`;
-    return newRejection('dataFormat', `${needed}; member ${hex(hello.member)} runs ${hello.release}: upgrade it`);
-  }
-  if (hello.oldestFormat <= dataFormat) return undefined;
-  const unsupported = `leasehold ${hello.release} no longer reads this cluster's data (format ${dataFormat})`;
-  const remedy = `run a release between the two on member ${hex(hello.member)} first`;
-  return newRejection('dataFormat', `${unsupported}; ${remedy}`);
+  if (hello.newestFormat >= dataFormat) return undefined;
+  const needed = `this cluster's data need leasehold ${releaseOfDataFormat(dataFormat)} or newer`;
+  return newRejection('release', `${needed}; member ${hex(hello.member)} runs ${hello.release}: upgrade it`);
 }
 
 /** The last resort if a member's data cannot be restored. */

@@ -31,7 +31,7 @@ for (const [type, { tag }] of Object.entries(messageTypes)) typesByTag[tag] = ty
 const entryKinds: readonly EntryKind[] = ['empty', 'commands', 'configuration'];
 const replyKinds: readonly PeerResponse['type'][] = ['alive', 'gone', 'unavailable'];
 const shortages = ['none', 'disk', 'memory'] as const;
-/** All but the first two apply to membership changes, which require data format 2. */
+/** All but the first two apply to membership changes. */
 const rejectionReasons: readonly ForwardRejection['reason'][] = ['overloaded', 'noSpace', ...changeRejections];
 
 /** Minimum sizes of list elements, so that a forged length is rejected before anything is read. */
@@ -125,7 +125,7 @@ export function writePeerMessage(writer: ByteWriter, message: PeerMessage): void
       writeHealth(writer, message);
       return;
     default:
-      writeFormat2(writer, message);
+      writeIndexed(writer, message);
   }
 }
 
@@ -239,7 +239,7 @@ function readMessage(reader: ByteReader, type: PeerMessage['type']): PeerMessage
     case 'health':
       return readHealth(reader, { from, to, term });
     default:
-      return readFormat2(reader, type, { from, to, term });
+      return readIndexed(reader, type, { from, to, term });
   }
 }
 
@@ -312,10 +312,10 @@ function readHealth(reader: ByteReader, envelope: Pick<HealthReport, 'from' | 't
 
 const digestBytes = 16;
 
-/** Messages added in data format 2: the comparison of digests (D6), and the remaining TTLs for a new leader. */
-type Format2Message = DigestMessage | TtlTransfer;
+/** Messages about one log index: the comparison of digests (D6), and the remaining TTLs for a new leader. */
+type IndexedMessage = DigestMessage | TtlTransfer;
 
-function writeFormat2(writer: ByteWriter, message: Format2Message): void {
+function writeIndexed(writer: ByteWriter, message: IndexedMessage): void {
   writer.varint(message.index);
   if (message.type === 'ttlTransfer') {
     writer.varint(message.entryTerm);
@@ -328,11 +328,11 @@ function writeFormat2(writer: ByteWriter, message: Format2Message): void {
   writer.bytes(Buffer.from(message.digest, 'hex'));
 }
 
-function readFormat2(
+function readIndexed(
   reader: ByteReader,
-  type: Format2Message['type'],
-  envelope: Pick<Format2Message, 'from' | 'to' | 'term'>,
-): Format2Message {
+  type: IndexedMessage['type'],
+  envelope: Pick<IndexedMessage, 'from' | 'to' | 'term'>,
+): IndexedMessage {
   const index = reader.varint();
   if (type === 'ttlTransfer') return { type, ...envelope, index, entryTerm: reader.varint(), leases: reader.bytes() };
   if (type === 'digestRequest') return { type, ...envelope, index };

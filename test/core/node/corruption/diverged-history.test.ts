@@ -78,16 +78,6 @@ test('a snapshot that continues our state is installed', () => {
   expect([harness.diagnostics, harness.node.machine.appliedIndex]).toEqual([[], 4]);
 });
 
-test('S9: a conflict from a peer that is not authenticated is reported, but suspends nothing', () => {
-  const harness = survivor();
-  harness.unauthenticated.add(2n);
-  harness.follow(3, fork, 3);
-  stage(harness, [...fork, put(4, 3, 'C')]);
-  expect(harness.diagnostics).toMatchObject([{ type: 'invalidMessage', kind: 'conflict', from: 2n }]);
-  harness.follow(4, [put(4, 4, 'C')], 4, 3n);
-  expect([harness.node.machine.appliedIndex, harness.node.corruptionChecker.suspendReason]).toEqual([4, undefined]);
-});
-
 test('a member that lacks its state keeps responding with noLeader after a conflict', () => {
   const harness = new NodeHarness({}, true).follow(2, [shared, put(3, 2, 'A')], 3).follow(3, fork, 3);
   expect([harness.node.raft.isHalted, harness.node.corruptionChecker.suspendReason]).toEqual([true, 'noLeader']);

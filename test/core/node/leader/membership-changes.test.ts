@@ -157,20 +157,21 @@ describe('membership changes', () => {
   });
 });
 
+test('a command is rejected while a connected member cannot decode it', () => {
+  const harness = leader();
+  const { lastIndex } = harness.node.raft;
+  const bump = { type: 'bump', revision: 1_000, onlyIfPending: false } as const;
+  harness.formats.set(2n, 6).set(3n, 5);
+  harness.request(bump);
+  expect(takeResults(harness)).toEqual(['oldMember']);
+  expect(harness.node.raft.lastIndex).toBe(lastIndex);
+  harness.formats.set(3n, 6);
+  harness.request(bump).ack();
+  expect(takeResults(harness)).toEqual(['done']);
+});
+
 describe('auth changes', () => {
   const addRoot = authChange('addUser', { user: 'root' });
-
-  test('are rejected while a connected member cannot decode them', () => {
-    const harness = leader();
-    const { lastIndex } = harness.node.raft;
-    harness.formats.set(2n, 3).set(3n, 2);
-    harness.request(addRoot);
-    expect(takeResults(harness)).toEqual(['oldMember']);
-    expect(harness.node.raft.lastIndex).toBe(lastIndex);
-    harness.formats.set(3n, 3);
-    harness.request(addRoot).ack();
-    expect(takeResults(harness)).toEqual(['done']);
-  });
 
   test('with auth enabled, only root with current credentials can change the membership', () => {
     const harness = leader();

@@ -56,13 +56,11 @@ export function checkWithheldAnnouncements(): void {
       throw new Violation(invariant, `the leader announces ${what}`);
     }
   };
-  member.durableIndexReaders = [2n];
   member.lead([2n]);
   member.ack(2n, 1);
   expectUnannounced('R8', 2n, 'the first entry of its term before it is committed');
   member.ack(2n, 2);
   member.ack(3n, 2);
-  expectUnannounced('D4', 3n, 'an entry to a member that cannot decode the message');
   member.raft.propose('commands', Buffer.alloc(200_000));
   member.turn();
   expectUnannounced('V3', 2n, 'a backlog, for which reads would wait');

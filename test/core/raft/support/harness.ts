@@ -51,8 +51,6 @@ export class RaftHarness {
   readonly raft: Raft;
   /** Whether `turn` syncs each write immediately. */
   autoSync = true;
-  /** The peers whose release reads `durableIndex`. */
-  durableIndexReaders: readonly MemberId[] = [];
   sent: Message[] = [];
   applied: Entry[] = [];
   last: Ready | undefined;
@@ -70,7 +68,6 @@ export class RaftHarness {
         electionTicks: 10,
         heartbeatTicks: 1,
         random: () => random,
-        readsDurableIndex: (member) => this.durableIndexReaders.includes(member),
       },
       from,
     );

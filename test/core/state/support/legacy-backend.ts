@@ -1,5 +1,5 @@
 /**
- * Converts backend records to format 2, which was written before release 0.1.0. Only the meta record's layout and
+ * Converts backend records to format 2. Only the meta record's layout and
  * digest differ.
  */
 

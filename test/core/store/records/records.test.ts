@@ -163,7 +163,7 @@ describe('batches', () => {
     expect(read()).toEqual(before);
   });
 
-  it('that exceed one write report their first new key, and are equivalent to many small batches', {
+  it('that are large are equivalent to many small batches', {
     tags: ['slow'],
   }, () => {
     const value = 'x'.repeat(100_000);
@@ -175,20 +175,13 @@ describe('batches', () => {
       return batch;
     };
     for (const each of [once, often]) each.entry(put('first', 'one'));
-    expect(take(once.machine, backend).newFrom).toBeUndefined();
-    const known = new Set(backend.records().map(({ key }) => text(key)));
+    take(once.machine, backend);
     for (let i = 0; i < 200; i++) {
       const commands = [put(`k${i}`, value), put('last', `${i}`), i % 3 === 0 ? del(`k${i}`) : put(`k${i}`, 'short')];
       for (const each of [once, often]) each.entry(...commands);
-      expect(take(often.machine, parts).newFrom).toBeUndefined();
+      take(often.machine, parts);
     }
-    const { ops, newFrom } = take(once.machine, backend);
-    const newOps = [...ops].filter(({ key }) => key[0] === newFrom?.[0]);
-    expect(newOps).toHaveLength(600);
-    for (const { key } of newOps) {
-      expect(Buffer.compare(key, newFrom as Uint8Array)).toBeGreaterThanOrEqual(0);
-      expect(known.has(text(key))).toBe(false);
-    }
+    take(once.machine, backend);
     const linesOf = (records: readonly BackendRecord[]): string[] =>
       records.map(({ key, value }) => `${Buffer.from(key).toString('hex')} ${crc32(value)}`);
     expect(linesOf(backend.records())).toEqual(linesOf(parts.records()));

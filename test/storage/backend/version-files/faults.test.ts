@@ -59,10 +59,10 @@ test('a crash just before or after any batch of LevelDB leaves the old state or 
     }
   };
   const commit = level.commit.bind(level);
-  vi.spyOn(level, 'commit').mockImplementation(async (batch) => {
+  vi.spyOn(level, 'commit').mockImplementation(async (ops) => {
     crash();
-    await commit(batch);
-    if ([...batch.ops].some(({ key }) => key[0] === 0)) digest = fixture.machine.digest();
+    await commit(ops);
+    if ([...ops].some(({ key }) => key[0] === 0)) digest = fixture.machine.digest();
     else merges++;
     crash();
   });
@@ -162,7 +162,7 @@ test.each([0, 1, 2])('a backend without record %i of its catalog is lost, and ke
   const [key = ''] = ((await dumpRecords(backend.level.range(catalogRange.from, catalogRange.to)))[i] as string).split(
     ' ',
   );
-  await backend.level.commit({ ops: [{ key: Buffer.from(key, 'hex'), value: undefined }] });
+  await backend.level.commit([{ key: Buffer.from(key, 'hex'), value: undefined }]);
   expect(await fixture.reopen()).toMatch(/catalog of version files|digest of the records/);
   expect(fixture.paths).toEqual(paths);
 });

@@ -2,6 +2,7 @@
 
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
+import { promisify } from 'node:util';
 import { onTestFinished } from 'vitest';
 import type { Prng } from '../../../../src/base/prng.ts';
 import { StateMachine } from '../../../../src/core/state/state-machine.ts';
@@ -27,7 +28,6 @@ export class BackendFixture {
 
   private constructor(level: LevelStore, bytes: number) {
     this.backend = new DiskBackend(level, bytes);
-    this.backend.mayUseVersionFiles = true;
     this.machine.apply(entryAt(1));
     onTestFinished(() => this.backend.close());
   }
@@ -79,12 +79,13 @@ export class BackendFixture {
     }
   }
 
-  async write(): Promise<void> {
+  /** With `isInFiles` false, the versions go to LevelDB, as in a restore. */
+  async write({ isInFiles = true } = {}): Promise<void> {
     const batch = this.machine.takeBackendBatch();
     if (batch === undefined) throw new Error('nothing has changed');
-    await new Promise<void>((resolve, reject) =>
-      this.backend.write(batch, (error) => (error ? reject(error) : resolve())),
-    );
+    const { backend } = this;
+    if (isInFiles) await promisify(backend.write).call(backend, batch);
+    else await backend.level.commit(batch.ops);
     for (const { key, value } of batch.ops) {
       if (value === undefined) this.#records.delete(hex(key));
       else this.#records.set(hex(key), hex(value));
@@ -93,12 +94,10 @@ export class BackendFixture {
 
   /** Reopens the backend, and returns the result of `loadDigest`. */
   async reopen(): Promise<string> {
-    const { directory, mayUseVersionFiles } = this.backend;
+    const { directory } = this.backend;
     await this.backend.close();
     const found = await loadDigest(directory);
-    this.backend = Object.assign(new DiskBackend(await LevelStore.open(directory, new Scheduler()), fileBytes), {
-      mayUseVersionFiles,
-    });
+    this.backend = new DiskBackend(await LevelStore.open(directory, new Scheduler()), fileBytes);
     return found;
   }
 }

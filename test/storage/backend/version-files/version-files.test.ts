@@ -17,9 +17,8 @@ test.each([0, 1, 20])('random changes round-trip, with %i writes before the firs
   const fixture = await BackendFixture.create();
   const held: [BackendSnapshot<RecordOrPack>, string[]][] = [];
   for (let round = 0; round < 120; round++) {
-    fixture.backend.mayUseVersionFiles = round >= before;
     fixture.change(prng);
-    await fixture.write();
+    await fixture.write({ isInFiles: round >= before });
     if (round < before) expect(fixture.paths).toEqual([]);
     if (prng.chance(0.15)) held.push([fixture.backend.snapshot(), fixture.expected]);
     if (prng.chance(0.03)) await fixture.backend.compact();

@@ -7,13 +7,7 @@ import {
   unauthenticatedPeersPerAddressMax,
 } from '../../../../src/base/limits.ts';
 import { Prng } from '../../../../src/base/prng.ts';
-import {
-  type Hello,
-  localPeerInfo,
-  readHello,
-  release01,
-  writeHello,
-} from '../../../../src/transport/peer/handshake/hello.ts';
+import { type Hello, localPeerInfo, readHello, writeHello } from '../../../../src/transport/peer/handshake/hello.ts';
 import {
   type RejectionReason,
   readRejection,
@@ -32,6 +26,7 @@ import {
   fastTimings,
   MemoryBoots,
   MemoryReceiver,
+  MemorySecrets,
   startPair,
   TestMember,
   testCluster,
@@ -39,8 +34,8 @@ import {
   until,
 } from '../member.ts';
 import { anyBytes, encodePeerMessage } from '../messages.ts';
-import { startOlderMember } from '../older-member.ts';
-import { encodeFrame, encodeHello, RawPeer, validHello } from '../raw.ts';
+import { encodeFrame, encodeHandshake, encodeHello, RawPeer, validHello } from '../raw.ts';
+import { startSilentMember } from '../silent-member.ts';
 
 const seed = Number(process.env['SEED'] ?? 1);
 
@@ -62,9 +57,9 @@ async function startAcceptor(timings: Partial<PeerTimings> = {}): Promise<TestMe
 }
 
 /** The body of a hello frame, edited. */
-function editedHello(edit: (body: Buffer) => Buffer, protocol: Hello['protocol'] = 1): Buffer {
+function editedHello(edit: (body: Buffer) => Buffer): Buffer {
   const parser = new FrameParser(4096);
-  parser.push(encodeHello({ boot: 5, protocol }));
+  parser.push(encodeHello({ boot: 5 }));
   const frame = parser.next();
   if (frame === undefined || typeof frame === 'string') throw new Error('a hello');
   const body = edit(Buffer.from(frame.body));
@@ -113,17 +108,10 @@ const matrix: readonly [string, () => Buffer, RejectionReason, RegExp][] = [
     'notAPeer',
     /members/,
   ],
-  ['another version', () => editedHello((body) => body.fill(9, 8, 9)), 'protocolVersion', /peer protocol 9/],
-  [
-    'a version and nothing else',
-    () => editedHello((body) => body.fill(9, 8, 9).subarray(0, 9)),
-    'protocolVersion',
-    /9/,
-  ],
-  ['another purpose', () => editedHello((body) => body.fill(7, body.length - 1)), 'malformed', /malformed/],
-  ['a byte too many', () => editedHello((body) => Buffer.concat([body, Buffer.of(0)])), 'malformed', /malformed/],
+  ['another version', () => editedHello((body) => body.fill(9, 8, 9)), 'release', /peer protocol 9/],
+  ['a version and nothing else', () => editedHello((body) => body.fill(9, 8, 9).subarray(0, 9)), 'release', /9/],
+  ['another purpose', () => editedHello((body) => body.fill(7, 42, 43)), 'malformed', /malformed/],
   ['a byte too few', () => editedHello((body) => body.subarray(0, -1)), 'malformed', /malformed/],
-  ['a newer hello, cut short', () => editedHello((body) => body.subarray(0, -10), 2), 'malformed', /malformed/],
   ['an endless URL', () => encodeHello({ boot: 5, url: `http://${'n'.repeat(512)}` }), 'malformed', /malformed/],
   ['an empty hello', () => editedHello((body) => body.subarray(0, 0)), 'notAPeer', /members/],
   ['a message before any hello', () => message, 'notAPeer', /no hello/],
@@ -144,7 +132,7 @@ test.each(matrix)('%s is rejected with a reason, and nothing after it is read', 
 
 test('a valid dialer is accepted, and a new boot is persisted before any message is processed', async () => {
   const member = await startAcceptor();
-  const before = new RawPeer(member.port).send(encodeHello({ boot: 5, token: 0xaan }));
+  const before = new RawPeer(member.port).send(encodeHandshake({ boot: 5, token: 0xaan }));
   await before.whenResponded();
   expect(before.lastFrameType).toBe('hello');
   // A member that restarts has closed its connections.
@@ -154,12 +142,12 @@ test('a valid dialer is accepted, and a new boot is persisted before any message
   member.boots.gate = new Promise((resolve) => {
     open = resolve;
   });
-  const raw = new RawPeer(member.port).send(Buffer.concat([encodeHello({ boot: 6 }), message]));
-  const { url } = await startOlderMember({ member: 1n, target: 2n, boot: 6 });
+  const raw = new RawPeer(member.port).send(Buffer.concat([encodeHandshake({ boot: 6 }), message]));
+  const { url } = await startSilentMember({ boot: 6 });
   member.peers.setPeers([{ member: 1n, url }]);
   await until('the boot is being recorded', () => member.boots.highestBoot(1n) === 6);
   // The boot is not on disk yet, so a second connection of that boot waits too.
-  const second = new RawPeer(member.port).send(Buffer.concat([encodeHello({ boot: 6 }), message]));
+  const second = new RawPeer(member.port).send(Buffer.concat([encodeHandshake({ boot: 6 }), message]));
   await second.whenResponded();
   const older = new RawPeer(member.port).send(encodeHello({ boot: 5 }));
   await older.whenClosed();
@@ -175,7 +163,7 @@ test('a valid dialer is accepted, and a new boot is persisted before any message
 test('a dialer is rejected if its boot cannot be persisted', async () => {
   const member = await startAcceptor();
   member.boots.record = () => Promise.reject(new Error('disk full'));
-  const raw = new RawPeer(member.port).send(encodeHello({ boot: 5 }));
+  const raw = new RawPeer(member.port).send(encodeHandshake({ boot: 5 }));
   await raw.whenClosed();
   expect(raw.rejection?.reason).toBe('busy');
 });
@@ -312,7 +300,7 @@ const misbehaviour: readonly [string, Buffer, RegExp][] = [
 
 test.each(misbehaviour)('a member that %s is rejected', async (_, bytes, text) => {
   const member = await startAcceptor();
-  const raw = new RawPeer(member.port).send(Buffer.concat([encodeHello({ boot: 5 }), message, bytes, message]));
+  const raw = new RawPeer(member.port).send(Buffer.concat([encodeHandshake({ boot: 5 }), message, bytes, message]));
   await raw.whenClosed();
   expect(member.messages.length).toBe(1);
   expect(raw.rejection).toMatchObject({ reason: 'badMessage' });
@@ -324,7 +312,7 @@ test('a corrupt frame after the handshake closes the connection', async () => {
   const member = await startAcceptor();
   const bad = Buffer.from(message);
   bad[bad.length - 1]! ^= 1;
-  const raw = new RawPeer(member.port).send(Buffer.concat([encodeHello({ boot: 5 }), message, bad, message]));
+  const raw = new RawPeer(member.port).send(Buffer.concat([encodeHandshake({ boot: 5 }), message, bad, message]));
   await raw.whenClosed();
   expect(member.messages.length).toBe(1);
 });
@@ -435,9 +423,7 @@ test('hellos and rejections round-trip', () => {
       boot: prng.uint32(),
       token: prng.uint64(),
       purpose: prng.pick(['messages', 'snapshot', 'ask'] as const),
-      ...(prng.chance(0.5)
-        ? { protocol: 1, ...release01 }
-        : { protocol: 2, ...localPeerInfo(prng.below(9), `http://n${prng.below(99)}:1`) }),
+      ...localPeerInfo(`http://n${prng.below(99)}:1`),
     };
     expect(readHello(body(encodeFrame('hello', (to) => writeHello(to, hello))))).toEqual(hello);
   }
@@ -446,7 +432,7 @@ test('hellos and rejections round-trip', () => {
     [512, 512],
     [513, 0],
   ] as const) {
-    const longest = encodeHello({ boot: Number.MAX_SAFE_INTEGER, ...localPeerInfo(999_999, 'u'.repeat(bytes)) });
+    const longest = encodeHello({ boot: Number.MAX_SAFE_INTEGER, ...localPeerInfo('u'.repeat(bytes)) });
     expect(longest.length).toBeLessThanOrEqual(peerFirstFrameBytesMax);
     expect(readHello(body(longest))).toMatchObject({ url: 'u'.repeat(expected) });
   }
@@ -464,7 +450,7 @@ test('dialer and acceptor apply the same validation', () => {
   const own = { clusterId: 1n, self: 2n, boot: 3, token: 0n };
   const check = (member: bigint, boot: number, token: bigint) => boots.check(member, boot, token);
   const connectedBoot = (): undefined => undefined;
-  const info = localPeerInfo(1, '');
+  const info = localPeerInfo();
   const local: HandshakeContext = {
     ...own,
     dataFormat: 1,
@@ -484,25 +470,27 @@ test('dialer and acceptor apply the same validation', () => {
   const raw = { ...hello, member: 9n };
   const withMembershipVersion = (membershipVersion: number) => ({
     ...local,
-    info: localPeerInfo(1, '', membershipVersion),
+    info: localPeerInfo('', membershipVersion),
   });
   expect(checkDialer({ ...raw, membershipVersion: 3 }, withMembershipVersion(3))?.reason).toBe('unknownMember');
   expect(checkDialer({ ...raw, membershipVersion: 2 }, withMembershipVersion(3))?.reason).toBe('removed');
   expect(checkDialer({ ...raw, membershipVersion: 4 }, withMembershipVersion(3))).toBeUndefined();
   expect(isFatal('removed', 9)).toBe(true);
   expect([isFatal('staleBoot', 9), isFatal('emptyReturn', 1), isFatal('emptyReturn', 2)]).toEqual([true, true, false]);
-  const others = ['clusterMismatch', 'wrongTarget', 'notAPeer', 'busy', 'unknownMember', 'dataFormat'] as const;
+  const others = ['clusterMismatch', 'wrongTarget', 'notAPeer', 'busy', 'unknownMember', 'release'] as const;
   expect(others.some((reason) => isFatal(reason, 1))).toBe(false);
 });
 
 test('without a recorded token only the boot number is compared', async () => {
   const knownBoots = new MemoryBoots();
   await knownBoots.record(1n, 5, 0n);
+  const secrets = new MemorySecrets(2n);
   const member = new Peers({
     clusterId: testCluster,
     member: 2n,
     peers: [{ member: 1n, url: unreachableUrl }],
     knownBoots,
+    secrets: () => secrets,
     fresh: () => false,
     snapshots: new MemoryReceiver(),
     events: { onMessage: () => {}, onLinkLost: () => {}, onRejected: () => {} },

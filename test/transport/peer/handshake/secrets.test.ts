@@ -15,7 +15,6 @@ import {
   isAuthenticRejection,
   readSecrets,
   type SecretMap,
-  writeSecrets,
 } from '../../../../src/transport/peer/handshake/secrets.ts';
 import type { PeersOptions } from '../../../../src/transport/peer/peers.ts';
 import { ByteReader } from '../../../../src/transport/peer/wire/byte-reader.ts';
@@ -23,11 +22,9 @@ import { type Frame, FrameParser } from '../../../../src/transport/peer/wire/fra
 import { forgedBoot, forgedRemoval } from '../impostor-scripts.ts';
 import { fastTimings, MemoryBoots, MemorySecrets, TestMember, testSecret, unreachableUrl, until } from '../member.ts';
 import { encodePeerMessage } from '../messages.ts';
-import { encodeFrame, encodeHello, RawPeer, validHello } from '../raw.ts';
+import { encodeFrame, encodeHello, encodeSecrets, RawPeer, validHello } from '../raw.ts';
 
 const secretsFor = (...members: bigint[]): SecretMap => new Map(members.map((member) => [member, testSecret(member)]));
-const secretsFrame = (known: SecretMap): Buffer =>
-  encodeFrame('marks', (writer) => writeSecrets(writer, { known, learn: () => Promise.resolve() }));
 const messageFrame = (from: bigint): Buffer =>
   encodeFrame('message', (writer) =>
     writer.raw(encodePeerMessage({ type: 'roundRequest', from, to: 2n, term: 1, boot: 1, context: 1 })),
@@ -45,35 +42,38 @@ async function startMember2(urls: Readonly<Record<string, string>> = {}, overrid
   return { member, secrets, boots };
 }
 
-const impostors: readonly [string, Partial<Hello>, SecretMap | undefined][] = [
-  ['a known member, without secrets', { member: 1n }, undefined],
-  ['a known member, in protocol 1', { member: 1n, protocol: 1 }, undefined],
+const impostors: readonly [string, Partial<Hello>, SecretMap][] = [
+  ['a known member, without secrets', { member: 1n }, secretsFor()],
+  ['a new member, without a secret of its own', { member: 4n }, secretsFor(3n)],
   ['a known member, with a wrong secret', { member: 1n }, new Map([[1n, testSecret(9n)]])],
   ['a known member, with the secret of another member', { member: 1n }, secretsFor(3n)],
 ];
 test.each(impostors)('a dialer that claims to be %s changes nothing', async (_, overrides, presented) => {
   const { member, secrets, boots } = await startMember2();
   const before = secrets.known;
-  const hello = encodeHello({ boot: 1_000_000, url: 'http://127.0.0.1:9', challenge: presented && 1n, ...overrides });
+  const hello = encodeHello({ boot: 1_000_000, url: 'http://127.0.0.1:9', ...overrides });
   const raw = new RawPeer(member.port);
-  raw.send(
-    Buffer.concat([hello, ...(presented ? [secretsFrame(presented)] : []), messageFrame(overrides.member ?? 0n)]),
-  );
+  raw.send(Buffer.concat([hello, encodeSecrets(presented), messageFrame(overrides.member ?? 0n)]));
   await raw.whenClosed();
-  expect(raw.rejection?.reason).toBe(overrides.protocol === 1 ? 'busy' : 'mark');
+  expect(raw.rejection?.reason).toBe('mark');
   expect(member.rejections.at(-1)?.text).toMatch(/failed authentication; if it is that member, its MARKS file is lost/);
   expect([boots.recorded, member.messages, secrets.known]).toEqual([[], [], before]);
 });
 
-test.each([
-  ['no secrets', undefined],
-  ['only its own secret', secretsFor(9n)],
-])('a member of a newer list with %s is asked to wait, and changes nothing', async (_, presented) => {
+test.each([1n, 4n])('member %s is not heard if it skips the secrets', async (id) => {
+  const { member, boots } = await startMember2();
+  const hello = encodeHello({ member: id, boot: 3, challenge: undefined });
+  const raw = new RawPeer(member.port).send(Buffer.concat([hello, messageFrame(id)]));
+  await raw.whenClosed();
+  expect([raw.rejection?.text, boots.recorded, member.messages]).toEqual(['no marks came', [], []]);
+});
+
+test('a member of a newer list with only its own secret is asked to wait, and changes nothing', async () => {
   const { member, secrets, boots } = await startMember2();
   const before = secrets.known;
-  const hello = encodeHello({ member: 9n, membershipVersion: 7, url: unreachableUrl, challenge: presented && 1n });
+  const hello = encodeHello({ member: 9n, membershipVersion: 7, url: unreachableUrl });
   const raw = new RawPeer(member.port);
-  raw.send(Buffer.concat([hello, ...(presented ? [secretsFrame(presented)] : []), messageFrame(9n)]));
+  raw.send(Buffer.concat([hello, encodeSecrets(secretsFor(9n)), messageFrame(9n)]));
   await raw.whenClosed();
   expect(raw.rejection).toMatchObject({
     reason: 'notReady',
@@ -109,7 +109,7 @@ test.each(members)('%s is accepted, and its secret is stored', async (_, overrid
   const id = overrides.member ?? 0n;
   const { url } = await startFakeAcceptor(acceptWith({ boot: 1, ...overrides }, testSecret(id)));
   const hello = encodeHello({ challenge: 1n, url, ...overrides });
-  new RawPeer(member.port).send(Buffer.concat([hello, secretsFrame(presented), messageFrame(id)]));
+  new RawPeer(member.port).send(Buffer.concat([hello, encodeSecrets(presented), messageFrame(id)]));
   await until('the message', () => member.messages.length === 1);
   expect(secrets.known.get(id)).toBe(testSecret(id));
   expect(member.boots.recorded).toEqual([[id, overrides.boot ?? 1]]);
@@ -119,7 +119,7 @@ test('secrets of unlisted members are not stored, and a stored one never changes
   const { member, secrets } = await startMember2();
   const presented = new Map([...secretsFor(4n, 77n), [3n, testSecret(5n)]]);
   const dialer = new RawPeer(member.port).send(encodeHello({ member: 4n, challenge: 1n }));
-  dialer.send(Buffer.concat([secretsFrame(presented), messageFrame(4n)]));
+  dialer.send(Buffer.concat([encodeSecrets(presented), messageFrame(4n)]));
   await until('the new secret', () => secrets.known.has(4n));
   expect(secrets.known).toEqual(secretsFor(2n, 1n, 3n, 4n));
 });
@@ -212,47 +212,19 @@ test('an acceptor without a valid proof gets no secrets, and its boot is not rec
   const without = await startFakeAcceptor(acceptWith({}));
   const other = await startFakeAcceptor(acceptWith({}, testSecret(9n)));
   const { member, boots } = await startMember2({ 1: without.url, 3: other.url });
-  await until('both handshakes', () => member.outgoing(1n).up && other.hellos.length > 1);
-  expect(member.outgoing(3n).up).toBe(false);
+  await until('both handshakes', () => without.hellos.length > 1 && other.hellos.length > 1);
+  expect([member.outgoing(1n).up, member.outgoing(3n).up]).toEqual([false, false]);
   expect([...without.received, ...other.received].filter(({ type }) => type === 'marks')).toEqual([]);
   expect(boots.recorded).toEqual([]);
 });
 
-test('a member downgraded to a release without secrets is accepted once its own address confirms that', async () => {
-  const downgraded = await startFakeAcceptor(acceptWith({ boot: 4, token: 8n, ...localPeerInfo(1, '') }));
-  const { member } = await startMember2({ 1: downgraded.url });
-  await until('the link', () => member.outgoing(1n).up);
-  const other = new RawPeer(member.port).send(Buffer.concat([encodeHello({ boot: 4, token: 9n }), messageFrame(1n)]));
-  await other.whenClosed();
-  expect(member.messages).toEqual([]);
-  new RawPeer(member.port).send(Buffer.concat([encodeHello({ boot: 4, token: 8n }), messageFrame(1n)]));
-  await until('the message', () => member.messages.length === 1);
-  expect(member.boots.recorded).toEqual([[1n, 4]]);
-});
-
-test.each([
-  ['a secret in both directions', true, true, true],
-  ['no secret in either direction', false, false, false],
-  ['a secret that the process at its address lacks', true, false, false],
-  ['no secret, although the process at its address has one', false, true, false],
-])('a new member with %s is connected, and authenticated only by both', async (_, presents, proves, expected) => {
-  const acceptor = await startFakeAcceptor(acceptWith({ boot: 1 }, proves ? testSecret(4n) : undefined));
-  const { member } = await startMember2({ 4: acceptor.url });
-  await until('the link', () => member.outgoing(4n).up);
-  const hello = encodeHello({ member: 4n, challenge: presents ? 1n : undefined });
-  const secrets = presents ? [secretsFrame(secretsFor(4n))] : [];
-  new RawPeer(member.port).send(Buffer.concat([hello, ...secrets, messageFrame(4n)]));
-  await until('the message', () => member.messages.length === 1);
-  expect(member.peers.isAuthenticated(4n)).toBe(expected);
-});
-
 test('secrets round-trip, and a long list is trimmed to the own and the newest', () => {
   const many = secretsFor(...Array.from({ length: 100 }, (_, i) => BigInt(i + 1)));
-  const frame = secretsFrame(many);
+  const frame = encodeSecrets(many);
   expect(frame.length).toBeLessThanOrEqual(peerFirstFrameBytesMax);
   const presented = readSecrets(new ByteReader(frame.subarray(9)));
   expect([...(presented?.keys() ?? [])]).toEqual([1n, ...Array.from({ length: 31 }, (_, i) => BigInt(i + 70))]);
-  expect(readSecrets(new ByteReader(secretsFrame(secretsFor(1n, 2n)).subarray(9)))).toEqual(secretsFor(1n, 2n));
+  expect(readSecrets(new ByteReader(encodeSecrets(secretsFor(1n, 2n)).subarray(9)))).toEqual(secretsFor(1n, 2n));
   expect(readSecrets(new ByteReader(frame.subarray(9, -1)))).toBeUndefined();
 });
 
@@ -260,7 +232,7 @@ test.each([forgedRemoval, forgedBoot])('%o', (script) => script());
 
 test('the proof of a staleBoot rejection covers the earlier tokens', () => {
   const ids = { clusterId: 1n, member: 2n, target: 3n, boot: 7, token: 4n, earlierTokens: [5n] };
-  const sent: Hello = { protocol: 2, purpose: 'messages', ...ids, ...localPeerInfo(4, '') };
+  const sent: Hello = { purpose: 'messages', ...ids, ...localPeerInfo() };
   expect(computeProof('mark', { ...sent, earlierTokens: [6n] }, 'staleBoot')).not.toBe(
     computeProof('mark', sent, 'staleBoot'),
   );
@@ -268,7 +240,7 @@ test('the proof of a staleBoot rejection covers the earlier tokens', () => {
 
 test('the longest hello fits into a first frame', () => {
   const large = Number.MAX_SAFE_INTEGER;
-  const info = { ...localPeerInfo(4, 'u'.repeat(512), large), release: 'r'.repeat(64) };
+  const info = { ...localPeerInfo('u'.repeat(512), large), release: 'r'.repeat(64) };
   const hello = encodeHello({ ...info, boot: large, proof: 'p'.repeat(64), earlierTokens: Array(32).fill(1n) });
   expect(hello.length).toBeGreaterThan(900);
   expect(hello.length).toBeLessThanOrEqual(peerFirstFrameBytesMax);

@@ -14,9 +14,8 @@ import { Prng } from '../../../../src/base/prng.ts';
 import type { PeerMessage } from '../../../../src/core/node/peer-message.ts';
 import { Fragmenter, Reassembler } from '../../../../src/transport/peer/wire/fragments.ts';
 import { type Frame, FrameParser, FrameWriter } from '../../../../src/transport/peer/wire/frame.ts';
-import { startPair, TestMember, until } from '../member.ts';
-import { startOlderMember } from '../older-member.ts';
-import { encodeFrame, encodeHello, RawPeer } from '../raw.ts';
+import { startPair, until } from '../member.ts';
+import { encodeFrame, encodeHandshake, RawPeer } from '../raw.ts';
 
 const seed = Number(process.env['SEED'] ?? 1);
 
@@ -67,26 +66,6 @@ test('heartbeats and read requests overtake a large append, but later appends do
   expect(a.outgoing(2n)).toMatchObject({ queuedBytes: 0, droppedMessages: 0 });
 });
 
-test('a peer without fragment support gets only what fits a frame', async () => {
-  const old = await startOlderMember();
-  const a = await TestMember.listening(1n, [{ member: 2n, url: old.url }]);
-  a.peers.start(1);
-  await until('the link', () => a.outgoing(2n).up);
-  a.peers.send(2n, append(1, 4_000_000));
-  a.peers.send(2n, append(2, 9_000_000));
-  a.sendNumber(2n, 1);
-  await until('two messages', () => old.frames.filter(({ type }) => type === 'message').length === 2);
-  expect(old.frames.some(({ type }) => type === 'part')).toBe(false);
-  expect(a.outgoing(2n).droppedMessages).toBe(1);
-
-  const meta = { index: 9, term: 1, configuration: { voters: [1n, 2n], learners: [] } };
-  async function* records() {
-    yield [{ key: Buffer.of(1), value: Buffer.alloc(9_000_000) }];
-  }
-  const sent = await a.peers.sendSnapshot({ from: 1n, to: 2n, term: 1, meta }, records());
-  expect(sent).toMatchObject({ ok: false, reason: 'a value is too large for the release of the receiver: upgrade it' });
-});
-
 test('invalid fragments close the connection', async () => {
   const { b } = await startPair();
   const fragment = (left: number, bytes: number): Buffer =>
@@ -104,7 +83,7 @@ test('invalid fragments close the connection', async () => {
     const reassembler = new Reassembler();
     const bodies = fragments.map((bytes) => bytes.subarray(9));
     expect(bodies.map((body) => reassembler.push(body)).at(-1)).toBe(reason);
-    const raw = new RawPeer(b.port).send(encodeHello({ boot: 2 }));
+    const raw = new RawPeer(b.port).send(encodeHandshake({ boot: 2 }));
     await raw.whenResponded();
     raw.send(Buffer.concat(fragments));
     await raw.whenClosed();

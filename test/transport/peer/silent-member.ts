@@ -1,16 +1,16 @@
-/**
- * A fake member that supports neither fragments nor packs, like release 0.1 and early builds of 0.2. It records the
- * frames that it receives.
- */
+/** A fake member that completes the handshake, answers nothing else, and records the frames that it receives. */
 import { createServer, type Socket } from 'node:net';
 import { onTestFinished } from 'vitest';
 import { peerFrameBytesMax } from '../../../src/base/limits.ts';
 import { type Hello, readHello } from '../../../src/transport/peer/handshake/hello.ts';
+import { computeProof } from '../../../src/transport/peer/handshake/secrets.ts';
 import { type Frame, FrameParser } from '../../../src/transport/peer/wire/frame.ts';
+import { testSecret } from './member.ts';
 import { encodeHello } from './raw.ts';
 
-export async function startOlderMember(
-  offers: Partial<Hello> = {},
+/** It is boot 3 of the member that was dialed, unless `overrides` say otherwise. */
+export async function startSilentMember(
+  overrides: Partial<Hello> = {},
 ): Promise<{ readonly frames: Frame[]; readonly url: string }> {
   const frames: Frame[] = [];
   const server = createServer((socket: Socket) => {
@@ -22,8 +22,9 @@ export async function startOlderMember(
         const hello = frame.type === 'hello' ? readHello(frame.body) : undefined;
         if (hello === undefined) frames.push(frame);
         else if ('purpose' in hello) {
-          const { purpose } = hello;
-          socket.write(encodeHello({ member: 2n, target: 1n, boot: 3, purpose, reassembledBytesMax: 0, ...offers }));
+          const { member, target, purpose } = hello;
+          const proof = computeProof(testSecret(target), hello);
+          socket.write(encodeHello({ member: target, target: member, boot: 3, purpose, proof, ...overrides }));
         }
       }
     });
