@@ -224,7 +224,9 @@ export async function startPair(options: { readonly a?: MemberOptions; readonly 
   b.peers.setPeers([{ member: 1n, url: `http://127.0.0.1:${ba.port}` }]);
   a.peers.start(1);
   b.peers.start(1);
-  await until('both links up', () => a.outgoing(2n).up && b.outgoing(1n).up);
+  const isUp = ({ peers }: TestMember) =>
+    peers.counters().every(({ incoming, outgoing }) => incoming.up && outgoing.up);
+  await until('both links up', () => isUp(a) && isUp(b));
   return { a, b, ab, ba };
 }
 
