@@ -14,7 +14,7 @@ spec:
     matchLabels:
       app.kubernetes.io/name: leasehold
       app.kubernetes.io/instance: "leasehold"
-      leasehold/template: "287611cb5ec3"
+      leasehold/template: "7a97e79bd2eb"
 ---
 # A rollout stops the next member even if a drain has just evicted another, so drains wait until it has finished.
 apiVersion: policy/v1
@@ -31,7 +31,7 @@ spec:
       app.kubernetes.io/name: leasehold
       app.kubernetes.io/instance: "leasehold"
     matchExpressions:
-      - {key: leasehold/template, operator: NotIn, values: ["287611cb5ec3"]}
+      - {key: leasehold/template, operator: NotIn, values: ["7a97e79bd2eb"]}
 ---
 # Routes clients to the members that are ready.
 apiVersion: v1
@@ -97,7 +97,7 @@ spec:
         app.kubernetes.io/instance: leasehold
         app.kubernetes.io/name: leasehold
         leasehold/separate-nodes: undecided
-        leasehold/template: "287611cb5ec3"
+        leasehold/template: "7a97e79bd2eb"
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
@@ -133,7 +133,7 @@ spec:
       initContainers:
         # Exits at once, unless the ConfigMap below exists. Then it keeps the member from starting, so that a backup can be restored.
         - name: maintenance
-          image: "leasehold:0.5.0"
+          image: "leasehold:0.6.0"
           command: [sh, -c, 'test -z "$HOLD" || exec sleep infinity']
           env:
             - name: HOLD
@@ -180,7 +180,7 @@ spec:
               mountPath: /var/lib/leasehold
       containers:
         - name: leasehold
-          image: "leasehold:0.5.0"
+          image: "leasehold:0.6.0"
           env:
             - name: POD_NAME
               valueFrom:

@@ -40,7 +40,7 @@ export const usersDataFormat = 3;
  */
 export const extrasDataFormat = 4;
 
-/** Every directory has at least this format once a member has started in it, because the backend writes version files. */
+/** A directory in which a member has started has at least this format, because the backend writes version files. */
 export const baseDataFormat = 5;
 
 /**

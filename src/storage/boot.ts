@@ -152,7 +152,7 @@ async function openMember(paths: DataPaths, options: BootOptions, opened: OpenRe
   }
   await PeerSecretsFile.open(files.secrets, previous.memberId);
 
-  // 5. Record the new boot and data format. They are durable before anything else changes, and before any message is sent.
+  // 5. Record the new boot and data format. They are durable before anything else changes or is sent.
   const identity = nextBoot(previous);
   await writeIdentity(files.identity, identity, { guard: () => assertUnchanged(paths, previous) });
   const ownership = new Ownership(files.identity, identity, paths.root);

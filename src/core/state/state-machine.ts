@@ -317,7 +317,8 @@ export class StateMachine {
 
 /**
  * Applies a configuration entry by dropping the attributes and alarms of removed members. The initial configuration has
- * no effect, so that old logs replay to the same state (D1). Returns a copy of the payload, which must outlive the log's buffer.
+ * no effect, so that old logs replay to the same state (D1). Returns a copy of the payload, which must outlive the
+ * log's buffer.
  */
 function applyConfiguration({ members, alarms }: StateParts, payload: Uint8Array): Uint8Array {
   const membership = decodeMembership(payload);

@@ -58,7 +58,7 @@ export interface PeersOptions extends AcceptorOptions {
   readonly secrets: () => PeerSecrets | undefined;
   /** This member's current peer URL. Others try it if they cannot reach the URL in their lists. */
   readonly url?: string;
-  /** Highest data format in this member's directory; `baseDataFormat` by default. Members that cannot read it are rejected. */
+  /** The data format of this member's directory; `baseDataFormat` by default. Peers must be able to read it. */
   readonly dataFormat?: () => number;
   readonly events: PeerEvents;
   readonly timings?: PeerTimings;

@@ -248,11 +248,7 @@ export const expiryMutants: readonly Mutant[] = [
     id: 'E2',
     what: 'the commands that waited for a long command are proposed before an expiry that fell due meanwhile',
     edits: [
-      edit(
-        proposer,
-        '    if (!this.#proposeLeaderCommands(leaderTasks.decide(), leaderTasks)) return;\n',
-        '',
-      ),
+      edit(proposer, '    if (!this.#proposeLeaderCommands(leaderTasks.decide(), leaderTasks)) return;\n', ''),
       edit(
         proposer,
         'leaderTasks), leaderTerm);\n    }\n',

@@ -51,7 +51,6 @@ function fakeBootResult(member: NewMember, names: Readonly<Record<string, string
 describe('bootstrap', () => {
   it('derives the member ID from the list, however the member spells its own address', () => {
     const { memberId, membership } = bootstrap(config('--name=n1', '--listen-peer-urls=http://localhost:2380', list));
-    // Release 0.1.0 derived the same ID.
     expect(memberId).toBe(computeMemberId('etcd-cluster', 'n1', ['http://127.0.0.1:2380']));
     expect(membership.configuration.voters).toContain(memberId);
   });

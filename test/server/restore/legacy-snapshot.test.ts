@@ -1,4 +1,4 @@
-/** Snapshot files of release 0.1.0 are restored, and damaged ones rejected in one line. */
+/** Snapshot files in the legacy format are restored, and damaged ones rejected in one line. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
@@ -14,7 +14,7 @@ import { scratchDirectory } from '../../storage/scratch.ts';
  */
 const intact = readFileSync(new URL('snapshot-0.1.0.bin', import.meta.url));
 
-test('restores a snapshot file of 0.1.0, and rejects damage anywhere in it', async () => {
+test('restores a snapshot file in the legacy format, and rejects damage anywhere in it', async () => {
   const path = join(await scratchDirectory(), 's.db');
   const read = (bytes: Buffer): StateMachine => {
     writeFileSync(path, bytes);

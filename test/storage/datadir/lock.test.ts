@@ -38,7 +38,7 @@ test('the lock of a killed process is free immediately', async () => {
   const { child, line } = await lockInChild(paths);
   expect(line).toBe('locked');
   await expect(lockDataDir(paths)).rejects.toThrow(`in use by process ${child.pid} on ${hostname()}; stop it`);
-  // Release 0.1.0 writes only the PID.
+  // A holder file without a host name.
   await writeFile(join(paths.lock, 'holder'), `${child.pid}\n`);
   await expect(lockDataDir(paths)).rejects.toThrow(`in use by process ${child.pid}; stop it`);
   child.kill('SIGKILL');

@@ -302,7 +302,7 @@ describe('member attributes', () => {
 });
 
 describe('the bytes', () => {
-  it('match those of release 0.2.0 at every size boundary of msgpack', () => {
+  it('match the pinned digest at every size boundary of msgpack', () => {
     const commands: Command[] = [];
     const numbers = [0, 127, 128, 255, 256, 65_535, 65_536, 2 ** 32 - 1, 2 ** 32, Number.MAX_SAFE_INTEGER];
     for (const number of [...numbers, ...numbers.map((one) => -one), -32, -33, -129, -32_769, -(2 ** 31) - 1]) {
