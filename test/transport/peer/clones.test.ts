@@ -170,7 +170,7 @@ test('a copy that was dialed and heard is the member, and the directory that it 
   const restarted = await listenAtHome();
   restarted.peers.start(3, secondToken, [firstToken]);
   await until('a rejection', () => restarted.rejections.some(({ fatal }) => fatal));
-  expect(restarted.rejections.at(-1)?.text).toContain(`was seen at start 3 (${moved.address.url})`);
+  expect(restarted.rejections.find(({ fatal }) => fatal)?.text).toContain(`was seen at start 3 (${moved.address.url})`);
 });
 
 test('over a one-way link only health reports arrive, and the connection is used once the link is repaired', async () => {

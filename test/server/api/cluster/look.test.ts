@@ -1,5 +1,6 @@
 /** Tests Cluster/Look and Lease/Soonest. */
 import { afterEach, beforeEach, expect, test } from 'vitest';
+import { release } from '../../../../src/base/release.ts';
 import { LessorClock } from '../../../../src/core/lessor/primary/clock.ts';
 import { authChange } from '../../../../src/core/store/commands/auth-change.ts';
 import { internalCaller } from '../../../../src/core/store/commands/caller.ts';
@@ -93,7 +94,7 @@ test('Look omits the report of a member that does not respond or sends a malform
   const byId = new Map(members.map((each) => [toBigInt(each.id), each]));
   expect(byId.get(78n)).toMatchObject({ name: 'n3', isLearner: true, report: null });
   expect(byId.get(BigInt.asIntN(64, memberId)) ?? byId.get(memberId)).toMatchObject({
-    report: { release: '0.5.0', errors: [] },
+    report: { release, errors: [] },
   });
   const [line] = byId.get(otherMember)?.report?.lines ?? [];
   expect([line?.text.length, line?.level, line?.fields]).toEqual([500, 'warn', '{"leader":"7","error":"full"}']);

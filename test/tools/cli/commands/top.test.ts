@@ -104,7 +104,7 @@ test('prints once to a pipe; on a terminal, refreshes until interrupted and rest
   const page = await runLeasectl([...endpointFlags, 'top', '--interval=100ms']);
   expect(page.code).toBe(0);
   expect(Buffer.from(page.out, 'latin1').toString()).toMatch(
-    /^1 member · term \d+ · 1 lease\n\nMEMBER [^\n]*\nn1 +leader +0\.5\.0 /,
+    /^1 member · term \d+ · 1 lease\n\nMEMBER [^\n]*\nn1 +leader +\d+\.\d+\.\d+ /,
   );
   const json = JSON.parse((await runLeasectl([...endpointFlags, 'top', '-w', 'json'])).out) as {
     soonest: { leases: unknown[] };
