@@ -75,7 +75,7 @@ function findMistake(parameters: readonly Parameter[], args: readonly unknown[])
     for (const option of options) {
       const given = (value as Readonly<Record<string, unknown>>)[option];
       if (given !== undefined && kinds[option]?.accepts(given, args) === false) {
-        return `the option ${option} must be ${kinds[option].expected}; it is ${describe(given)}`;
+        return `the option ${option} must be ${kinds[option].expected}; it is ${describeOption(given, kinds[option].expected)}`;
       }
     }
   }
@@ -109,4 +109,11 @@ function warnIfMisread(options: unknown, usage: string): void {
   }
   warnedUsages.add(usage);
   process.emitWarning(usageError(mistake, usage).message, 'LeaseholdWarning');
+}
+
+/** Adds what is wrong with a value whose type is the expected one. Only a choice is quoted, as it holds no secret. */
+function describeOption(value: unknown, expected: string): string {
+  if (typeof value === 'string' && expected.startsWith("'")) return `'${value}'`;
+  const other = Array.isArray(value) ? value.find((item) => typeof item !== 'string') : undefined;
+  return other === undefined ? describe(value) : `an array that holds ${describe(other)}`;
 }

@@ -12,9 +12,11 @@ import { type WaitLimit, waitWithLimit } from './wait-limit.ts';
  * Either `user` and `password`, or a `token` (JWT) from another source. They may be undefined, as environment variables
  * are where authentication is off.
  */
-export type Credentials =
-  | { readonly user: string | undefined; readonly password: string | undefined; readonly token?: undefined }
-  | { readonly token: string | undefined; readonly user?: undefined; readonly password?: undefined };
+export interface Credentials {
+  readonly user?: string | undefined;
+  readonly password?: string | undefined;
+  readonly token?: string | undefined;
+}
 
 /** Maximum time for one attempt to get a token. Members hash passwords slowly on purpose. */
 const fetchMsMax = 5_000;

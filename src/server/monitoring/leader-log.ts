@@ -58,14 +58,22 @@ export class LeaderLog {
     return isConnected ? 'it missed heartbeats or stepped down' : 'the connection to it was lost';
   }
 
-  /** Describes each disconnected peer. A member added after bootstrap has no name in the list, so its ID is shown. */
-  #unreachableMembers(): readonly string[] {
+  /** A member added after bootstrap has no name in the list, so its ID is shown. */
+  #unreachableMembers(): readonly UnreachableMember[] {
     const { peers, membership } = this.#deps;
-    const down = new Set(peers.counters().flatMap(({ member, outgoing }) => (outgoing.up ? [] : [member])));
-    return membership.members
-      .filter(({ id }) => down.has(id))
-      .map(({ id, name, peerUrls }) => `${name || id.toString(16)} at ${peerUrls[0] ?? ''}`);
+    const links = new Map(peers.counters().map(({ member, outgoing }) => [member, outgoing]));
+    return membership.members.flatMap(({ id, name, peerUrls }) => {
+      const link = links.get(id);
+      const label = `${name || id.toString(16)} at ${peerUrls[0] ?? ''}`;
+      return link === undefined || link.up ? [] : [{ label, rejection: link.rejection }];
+    });
   }
+}
+
+interface UnreachableMember {
+  readonly label: string;
+  /** Set if a process responds at its address, but the handshake fails. */
+  readonly rejection?: string | undefined;
 }
 
 /** The time without a leader before the first warning. It is longer than elections and restarts take. */
@@ -78,7 +86,7 @@ export class NoLeaderWarning {
   #warnedAtMs = Number.NEGATIVE_INFINITY;
 
   /** Call periodically. Returns a log message if one is due. */
-  check(nowMs: number, hasLeader: boolean, unreachableMembers: () => readonly string[]): string | undefined {
+  check(nowMs: number, hasLeader: boolean, unreachableMembers: () => readonly UnreachableMember[]): string | undefined {
     if (hasLeader) {
       this.#sinceMs = undefined;
       this.#warnedAtMs = Number.NEGATIVE_INFINITY;
@@ -90,9 +98,12 @@ export class NoLeaderWarning {
     const problem = `no leader for ${Math.round((nowMs - this.#sinceMs) / 1_000)} s`;
     const absent = unreachableMembers();
     if (absent.length === 0) return `${problem}, though all members are reachable; check their logs`;
+    const rejected = absent.find(({ rejection }) => rejection !== undefined);
+    if (rejected !== undefined)
+      return `${problem}, and the handshake with ${rejected.label} fails: ${rejected.rejection}`;
     const recovery = 'if they are permanently lost, see docs/BACKUPS.md#when-a-majority-is-lost';
     const remedy = `start them; if they have moved, set --peer-dial; ${recovery}`;
-    return `${problem}, and these members are unreachable: ${absent.join(', ')}; ${remedy}`;
+    return `${problem}, and these members are unreachable: ${absent.map(({ label }) => label).join(', ')}; ${remedy}`;
   }
 }
 

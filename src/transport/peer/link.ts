@@ -33,6 +33,8 @@ export interface LinkCounters {
   readonly droppedMessages: number;
   /** Connections after the first. */
   readonly reconnects: number;
+  /** Why the last handshake was rejected, by either side, if it was. */
+  readonly rejection?: string | undefined;
 }
 
 export interface LinkEvents {
@@ -61,6 +63,7 @@ export class Link {
   /** Bytes sent on connections that have since closed. */
   #earlierBytes = 0;
   #droppedMessages = 0;
+  #rejection: string | undefined;
   /** The member's handshake frame, with its release; undefined without a connection. */
   #remoteHello: Hello | undefined;
   #connectedAtMs = 0;
@@ -91,6 +94,7 @@ export class Link {
       queuedBytes: this.#outbox.bytes,
       droppedMessages: this.#droppedMessages,
       reconnects: Math.max(0, this.#connectionCount - 1),
+      rejection: this.#rejection,
     };
   }
 
@@ -161,6 +165,7 @@ export class Link {
     const { signal } = this.#stop;
     while (!signal.aborted) {
       const result = await this.#dial(signal);
+      this.#rejection = result.type === 'rejected' ? result.rejection.text : undefined;
       if (result.type === 'open') await this.#runConnection(result);
       this.#droppedMessages += this.#outbox.clear();
       if (!signal.aborted) await this.#backoff();

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { NoLeaderWarning, SnapshotWaitWarning } from '../../../src/server/monitoring/leader-log.ts';
 
-const absent = () => ['n2 at http://10.0.0.2:2380'];
+const absent = () => [{ label: 'n2 at http://10.0.0.2:2380' }];
 
 test('a long time without a leader causes a periodic warning that names the unreachable members', () => {
   const wait = new NoLeaderWarning();
@@ -15,6 +15,15 @@ test('a long time without a leader causes a periodic warning that names the unre
   expect(wait.check(620_001, true, absent)).toBeUndefined();
   expect(wait.check(620_002, false, absent)).toBeUndefined();
   expect(wait.check(641_000, false, absent)).toContain('no leader for 21 s');
+});
+
+test('the warning gives the reason of a rejected handshake instead of advice for lost members', () => {
+  const wait = new NoLeaderWarning();
+  const members = () => [...absent(), { label: 'n3 at http://10.0.0.3:2380', rejection: 'too old' }];
+  wait.check(0, false, members);
+  expect(wait.check(20_000, false, members)).toBe(
+    'no leader for 20 s, and the handshake with n3 at http://10.0.0.3:2380 fails: too old',
+  );
 });
 
 test('V4: a long wait for a snapshot causes one warning, which says whether there is a leader', () => {

@@ -17,7 +17,7 @@ const hellos = {
   '0.4.0': Buffer.from(`4c48706565720d0a02${identity}010605${url}05302e342e30${rest}`, 'hex'),
   '0.5.0': Buffer.from(`4c48706565720d0a02${identity}010705${url}05302e352e30${rest}`, 'hex'),
 };
-const remedy = `leasehold ${release} runs only beside ${oldestPeerRelease} or later; stop all members, and start them all with ${release}`;
+const remedy = `has met one of leasehold ${release}, which runs only beside ${oldestPeerRelease} or later; restart all older members with ${release}`;
 
 test('the hello has the bytes of the previous release, with all its capabilities', () => {
   const hello = {
@@ -41,14 +41,14 @@ test.each([
 });
 
 test.each([
-  ['0.1.0', 'the peer uses peer protocol 1'],
-  ['0.4.0', 'the peer runs leasehold 0.4.0'],
+  ['0.1.0', 'a member of peer protocol 1'],
+  ['0.4.0', 'a member of leasehold 0.4.0'],
 ] as const)('a dialer of %s is rejected with the remedy, on both sides', async (old, cause) => {
   const a = await TestMember.listening(1n, [{ member: 2n, url: unreachableUrl }]);
   a.peers.start(1);
   const dialer = new RawPeer(a.port).send(encodeFrame('hello', (to) => to.raw(hellos[old])));
   await dialer.whenClosed();
-  const rejection = { reason: 'release', text: expect.stringContaining(`${cause}, but ${remedy}`) };
+  const rejection = { reason: 'release', text: expect.stringContaining(`${cause} ${remedy}`) };
   expect([dialer.rejection, ...a.rejections]).toMatchObject([rejection, { ...rejection, who: 'them', fatal: false }]);
 });
 
@@ -59,6 +59,7 @@ test('an older member that is dialed is rejected, and gets neither secrets nor m
   a.sendNumber(2n, 1);
   await until('a rejection', () => a.rejections.length > 0);
   expect(a.rejections[0]).toMatchObject({ who: 'them', member: 2n, text: expect.stringContaining(remedy) });
+  await until('the link has the reason', () => a.outgoing(2n).rejection?.includes(remedy) === true);
   expect([a.outgoing(2n).up, old.frames, a.boots.recorded]).toEqual([false, [], []]);
 });
 

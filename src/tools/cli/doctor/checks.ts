@@ -1,5 +1,6 @@
 /** Diagnoses a cluster from the status, metrics and health reports of its members. Performs no I/O. */
 
+import { isSupportedPeerRelease, release as ownRelease } from '../../../base/release.ts';
 import type { Messages } from '../../../client/wire/codec.ts';
 import { describeClients, describeProblems } from '../../diagnosis/health.ts';
 import { escapeGo, formatDuration } from '../output/go-format.ts';
@@ -266,12 +267,17 @@ function checkAlarms(members: readonly MemberStatus[]): Finding {
 }
 
 /**
- * Fails only if the etcd versions differ. Leasehold releases are listed for information, because they differ during a
- * rolling upgrade.
+ * Fails if the etcd versions differ, or if a member is too old for another. Leasehold releases may otherwise differ, as
+ * during a rolling upgrade.
  */
 function checkVersions(members: readonly MemberStatus[]): Finding {
   const versions = [...new Set(members.map(({ version }) => version))].sort();
   const releases = [...new Set(members.map(({ release }) => release))].sort();
+  const tooOld = releases.filter((each) => each && !isSupportedPeerRelease(each));
+  if (releases.includes(ownRelease) && tooOld.length > 0) {
+    const says = `members of ${ownRelease} refuse those of ${tooOld.join(' and ')}`;
+    return finding('versions', false, says, 'see docs/UPGRADING.md#from-an-older-release');
+  }
   const ok = versions.length === 1;
   const says = (ok && releases.every(Boolean) ? releases : versions).join(', ');
   return finding('versions', ok, says, 'finish the upgrade: give all members the same release');

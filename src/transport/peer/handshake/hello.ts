@@ -116,7 +116,7 @@ export function readHello(body: Buffer): Hello | Rejection {
   }
   const protocol = reader.varint();
   if (!reader.ok) return malformedHello;
-  if (protocol !== peerProtocol) return unsupportedRelease(`the peer uses peer protocol ${protocol}`);
+  if (protocol !== peerProtocol) return unsupportedRelease(`peer protocol ${protocol}`);
   const clusterId = reader.u64();
   const member = reader.u64();
   const target = reader.u64();
@@ -129,7 +129,7 @@ export function readHello(body: Buffer): Hello | Rejection {
   const url = reader.text(urlBytesMax);
   const peerRelease = reader.text(releaseBytesMax);
   if (!reader.ok || member === 0n) return malformedHello;
-  if (!isSupportedPeerRelease(peerRelease)) return unsupportedRelease(`the peer runs leasehold ${peerRelease}`);
+  if (!isSupportedPeerRelease(peerRelease)) return unsupportedRelease(`leasehold ${peerRelease}`);
   reader.varint();
   const membershipVersion = reader.varint();
   const challenge = reader.u64() || undefined;
@@ -147,8 +147,9 @@ export function readHello(body: Buffer): Hello | Rejection {
 
 const malformedHello = newRejection('malformed', 'malformed hello');
 
-function unsupportedRelease(cause: string): Rejection {
-  const rule = `leasehold ${release} runs only beside ${oldestPeerRelease} or later`;
-  const remedy = `stop all members, and start them all with ${release} and their data directories`;
-  return newRejection('release', `${cause}, but ${rule}; ${remedy} (docs/UPGRADING.md#from-an-older-release)`);
+/** Both sides log the text. */
+function unsupportedRelease(older: string): Rejection {
+  const cause = `a member of ${older} has met one of leasehold ${release}, which runs only beside ${oldestPeerRelease} or later`;
+  const remedy = `restart all older members with ${release} and their data directories, or take all to ${oldestPeerRelease} first`;
+  return newRejection('release', `${cause}; ${remedy} (docs/UPGRADING.md#from-an-older-release)`);
 }

@@ -1,5 +1,6 @@
 /** Tests the findings of `leasectl doctor` for healthy members, unreachable members and each kind of problem. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { release as ownRelease } from '../../../../src/base/release.ts';
 import { toolVersion } from '../../../../src/tools/cli/commands/tool.ts';
 import { diagnose, type MemberStatus } from '../../../../src/tools/cli/doctor/checks.ts';
 import { ParsedMetrics } from '../../../../src/tools/cli/doctor/metrics.ts';
@@ -129,6 +130,14 @@ test.each([
 ])('accepts release 1.1.0 together with release %s', (release, expected) => {
   const members = [member('n1', '', { release: '1.1.0' }), member('n2', '', { release })];
   expect(diagnose(members, [], nowSeconds).find(({ check }) => check === 'versions')).toMatchObject(expected);
+});
+
+test('names a release that is too old to run beside this one', () => {
+  const members = [member('n1', '', { release: ownRelease }), member('n2', '', { release: '0.4.0' })];
+  expect(diagnose(members, [], nowSeconds).find(({ check }) => check === 'versions')).toMatchObject({
+    ok: false,
+    says: `members of ${ownRelease} refuse those of 0.4.0`,
+  });
 });
 
 let target: Target;
