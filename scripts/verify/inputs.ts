@@ -33,6 +33,8 @@ const ciOnlyPaths = [
   'knip.json',
   'scripts/docs.ts',
   'scripts/fix.ts',
+  'scripts/record-data',
+  'scripts/record-data.ts',
   'scripts/record-release.mjs',
   'scripts/schema.ts',
   'scripts/tidy',
