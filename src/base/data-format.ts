@@ -26,6 +26,7 @@ export const dataFormats: readonly DataFormat[] = [
   { number: 5, release: '0.2.0', allows: 'version files beside LevelDB' },
   { number: 6, release: '0.3.0', allows: 'revision bumps in the log' },
   { number: 7, release: '0.5.0', allows: 'removed names in the member list' },
+  { number: 8, release: '0.6.0', allows: 'gaps in the history; the former cluster of a forced one' },
 ];
 
 /** Required for membership changes. */
@@ -43,27 +44,28 @@ export const extrasDataFormat = 4;
 /** A directory in which a member has started has at least this format, because the backend writes version files. */
 export const baseDataFormat = 5;
 
-/**
- * Required for the `bump` command and for a restored backend that awaits one. Only clusters that took a revision from
- * the clock use it (docs/decisions/0053).
- */
+/** Required for the `bump` command, and for a restored backend. */
 export const bumpDataFormat = 6;
 
 /** Required once an operator has removed a member of a cluster that runs from a cluster file (docs/decisions/0073). */
 export const removedNamesDataFormat = 7;
 
+/** Required for the commands `skip` and `recover` (docs/decisions/0053), and after `--force-new-cluster`. */
+export const skipDataFormat = 8;
+
 /** The first byte of a log entry that holds commands. It names the newest feature that the entry uses. */
-export const entryFormats = { plain: 1, withUsers: 2, withExtras: 3, withBump: 4 } as const;
+export const entryFormats = { plain: 1, withUsers: 2, withExtras: 3, withBump: 4, withSkip: 5 } as const;
 
 /** Returns the data format required to store a commands entry with this first byte. */
 export function dataFormatOfEntry(entryFormat: number | undefined): number {
+  if (entryFormat === entryFormats.withSkip) return skipDataFormat;
   if (entryFormat === entryFormats.withBump) return bumpDataFormat;
   if (entryFormat === entryFormats.withExtras) return extrasDataFormat;
   return entryFormat === entryFormats.withUsers ? usersDataFormat : oldestDataFormat;
 }
 
 export const oldestDataFormat = 1;
-export const newestDataFormat = 7;
+export const newestDataFormat = 8;
 
 /** Returns the first release that supports `format`, or undefined if it is newer than this release. */
 export function releaseOfDataFormat(format: number): string | undefined {

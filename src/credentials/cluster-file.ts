@@ -9,6 +9,12 @@ import { isIP } from 'node:net';
 export const clusterFileVariable = 'LEASEHOLD_CLUSTER_FILE';
 /** Every member's certificates have this name, wherever it runs. */
 export const memberServerName = 'member.leasehold.internal';
+
+/** A member's certificates have these names up to its own epoch, so a client refuses those that missed a start-over. */
+export function serverNameOfEpoch(epoch = 0): string {
+  return epoch === 0 ? memberServerName : `epoch-${epoch}.${memberServerName}`;
+}
+
 export const clusterFileFormat = 1;
 
 /** The message names the cause and the remedy. */
@@ -29,6 +35,8 @@ export interface ClientCredentials {
   readonly ca: string;
   readonly cert: string;
   readonly key: string;
+  /** The epoch that members must have reached. Absent before the first start-over. */
+  readonly epoch?: number;
 }
 
 export interface ClusterFile {
@@ -85,10 +93,10 @@ export function parseClusterFile(text: string, label: string): ClusterFile {
     throw new ClusterFileError(`${label} is not a cluster file; create one with \`leasehold init\``);
   }
   if (format !== clusterFileFormat) throw new ClusterFileError(`${label} has the format ${format}; upgrade leasehold`);
-  const { ca, cert, key } = readSection(json, 'client', label) as unknown as ClientCredentials;
+  const credentials = readSection(json, 'client', label) as unknown as ClientCredentials;
   try {
     const list = parseMembers(isObject(members) ? Object.entries(members) : []);
-    return { label, members: list, client: { ca, cert, key }, json };
+    return { label, members: list, client: credentials, json };
   } catch (error) {
     throw new ClusterFileError(`${label}: "members": ${(error as Error).message}`);
   }
@@ -149,8 +157,12 @@ export function parseMembers(entries: readonly (readonly [string, unknown])[]): 
   return members.sort((a, b) => (a.name < b.name ? -1 : 1));
 }
 
+export function isMemberName(name: string): boolean {
+  return /^\w[\w.-]{0,62}$/.test(name);
+}
+
 function parseMember(name: string, address: unknown): ListedMember {
-  if (!/^\w[\w.-]{0,62}$/.test(name)) {
+  if (!isMemberName(name)) {
     throw new ClusterFileError(`${JSON.stringify(name)} is not a member name; use up to 63 letters, digits, - and _`);
   }
   const text = typeof address === 'string' ? address.trim() : '';

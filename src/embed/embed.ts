@@ -50,7 +50,7 @@ export async function startCluster(options: ClusterOptions = {}): Promise<Cluste
   }
 }
 
-function startMsMax({ timeout = '60s' }: ServerOptions): number {
+function startMsMax({ timeout = '90s' }: ServerOptions): number {
   return timeout === Number.POSITIVE_INFINITY ? timeout : durationMs(timeout, 'timeout');
 }
 

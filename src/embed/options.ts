@@ -14,7 +14,7 @@ export interface ServerOptions {
   readonly env?: Readonly<Record<string, string>> | undefined;
   /** Receives each line of a member's log. By default, warnings and errors go to `console.error`. */
   readonly log?: ((line: string, memberName: string) => void) | undefined;
-  /** Maximum time for the start, including the wait for a majority of members; 60 s by default. May be `Infinity`. */
+  /** Maximum time for the start, including the wait for a majority of members; 90 s by default. May be `Infinity`. */
   readonly timeout?: Duration | undefined;
   /** Cancels the start. It has no effect afterwards. */
   readonly signal?: AbortSignal | undefined;

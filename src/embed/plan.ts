@@ -38,8 +38,7 @@ export async function planMember(options: MemberOptions): Promise<MemberPlan> {
   const usesVariable = options.name !== undefined && dataDir !== undefined && (peers ?? host ?? port) === undefined;
   const clusterFile = options.clusterFile ?? (usesVariable ? process.env[clusterFileVariable] : undefined);
   if (clusterFile) return planFromFile(options, clusterFile);
-  // Data in a temporary directory is meant to be lost, and tests may expect small revisions.
-  const flags = dataDir === undefined ? [] : ['--bump-revision-if-new'];
+  const flags = revisionFlags(dataDir);
   const stored = await readPeerUrls(dataDir);
   if (stored.size === 0 && (await readPeerUrls(dataDir && join(dataDir, 'n1'))).size > 0) {
     throw invalidArgument(`${dataDir} has the data of a whole cluster; use startCluster, or another dataDir`);
@@ -79,6 +78,11 @@ export async function planMember(options: MemberOptions): Promise<MemberPlan> {
     `--initial-advertise-peer-urls=${self.url}`,
     ...(stored.size === 0 ? [] : [`--peer-hints=${hints.join()}`]),
   ]);
+}
+
+/** Data in a temporary directory is meant to be lost, and tests may expect small revisions. */
+function revisionFlags(dataDir: string | undefined): readonly string[] {
+  return dataDir === undefined ? ['--bump-revision-if-new=false'] : [];
 }
 
 function planFromFile({ name, dataDir, peers, host, port }: MemberOptions, source: string): MemberPlan {
@@ -140,7 +144,7 @@ export async function planCluster(options: ClusterOptions): Promise<ClusterPlan>
         ? all.filter((peer) => peer !== self && peer.url !== peer.listedUrl).map(({ name, url }) => `${name}=${url}`)
         : [...links.dialPorts(self.name)].map(([name, port]) => `${name}=http://${loopback}:${port}`);
     const ownOptions = { ...options, dataDir: dataDir && join(dataDir, self.name) };
-    return plan(self, all, ownOptions, [`--peer-dial=${dialed.join()}`]);
+    return plan(self, all, ownOptions, [...revisionFlags(dataDir), `--peer-dial=${dialed.join()}`]);
   };
   try {
     return { members: await Promise.all(all.map(planOne)), links };

@@ -87,7 +87,10 @@ function writeFiles(parsed: ParsedArgv): string {
   const founding = { foundUntil: readDeadline(flags.get('found-within') ?? '1h'), founders: describeFounders(members) };
   const member = nextSection(action, old?.member, founding);
   const keepsClient = old !== undefined && old.member.secrets === member.secrets;
-  const client = keepsClient ? old.client : ClusterAuthority.forClients(member.secrets).issueClient('client');
+  const credentials = keepsClient
+    ? old.client
+    : ClusterAuthority.forClients(member.secrets).issueClient('client', old?.client.epoch);
+  const client = action === 'start-over' ? { ...credentials, epoch: member.epoch } : credentials;
   const file = { label: memberPath, members, aliases, member, client };
   const files = new StagedFiles();
   files.stage(memberPath, formatMemberFile(file));
@@ -194,9 +197,7 @@ function nextSteps(action: Action, file: MemberFile, clientPath: string): readon
         'A member that is no longer listed stays in the cluster until `leasectl member remove NAME`.',
         ...(untilMs > Date.now()
           ? []
-          : [
-              'These files cannot found a cluster. Only if none has ever run, use --start-over, which gives up all data.',
-            ]),
+          : ['These files cannot found a cluster. If none has ever run, see docs/BACKUPS.md#start-over.']),
         ...risks,
       ];
     case 'rotate':
@@ -207,7 +208,11 @@ function nextSteps(action: Action, file: MemberFile, clientPath: string): readon
     case 'finish-rotation':
       return ['Copy the files to all members and clients. Members then refuse the files from before the rotation.'];
     case 'start-over':
-      return ['Copy member.json to each machine, and restart all members. They set their old data aside.', deadline];
+      return [
+        'Copy member.json to each machine, and restart all members. They set their old data aside.',
+        'Give the clients the new client.json, with which they refuse members that still have the old data.',
+        deadline,
+      ];
   }
 }
 

@@ -8,12 +8,13 @@ import { emptyLog, initialLog } from '../core/raft/confchange/bootstrap.ts';
 import { encodeMembership } from '../core/raft/confchange/membership.ts';
 import { Scheduler } from '../platform/scheduler.ts';
 import { bootMember } from '../storage/boot.ts';
-import { isBumpRequested } from '../storage/datadir/enrollment-files.ts';
 import { DataDirError } from '../storage/datadir/error.ts';
 import { inspectDataDir } from '../storage/datadir/inspect.ts';
+import { DataDirChanged, DataDirWatch } from '../storage/datadir/late-volume.ts';
+import { isCopiedDirectory } from '../storage/datadir/location.ts';
 import { lockDataDir } from '../storage/datadir/lock.ts';
 import { createMember } from '../storage/datadir/member.ts';
-import { checkNotMigrating } from '../storage/datadir/migration-marker.ts';
+import { checkNotMigrating, isMigrating, unmarkMigration } from '../storage/datadir/migration-marker.ts';
 import { dataPaths } from '../storage/datadir/paths.ts';
 import { recordForced } from '../storage/force-new-cluster.ts';
 import { fsWalProvider } from '../storage/wal/fs-wal.ts';
@@ -34,6 +35,7 @@ import {
 import { checkFitsInMemory } from './bootstrap/memory-estimate.ts';
 import type { ClusterFileConfig } from './config/cluster-file.ts';
 import type { MemberConfig } from './config/config.ts';
+import { bindMember } from './enrollment/binding.ts';
 import { isUnusableData, prepareDataDir, recordServing } from './enrollment/data-dir.ts';
 import type { Logger } from './log/logger.ts';
 import { RecentLines } from './log/recent-lines.ts';
@@ -64,10 +66,7 @@ export async function runMember(
     const scheduler = new Scheduler();
     const credentials = await loadCredentials(config, log.child('tls'), scheduler);
     const options = { config, log, recentLines, ready, credentials, scheduler };
-    const { clusterFile } = config;
-    const serving =
-      clusterFile === undefined ? startAndServe(options, stop) : enrollAndServe(options, clusterFile, stop);
-    return await serving.finally(() => credentials.close());
+    return await serveCurrentData(options, stop).finally(() => credentials.close());
   } catch (error) {
     if (stop.aborted && error === stop.reason) {
       log.info('stopped before startup completed');
@@ -81,7 +80,22 @@ export async function runMember(
   }
 }
 
-type StartOptions = Omit<RunningMemberDeps, 'booted' | 'peerPort' | 'lock'>;
+type StartOptions = Omit<RunningMemberDeps, 'booted' | 'peerPort' | 'lock' | 'isCopy'>;
+
+/** Starts again whenever a volume is mounted while the member waits for its peers. */
+async function serveCurrentData(options: StartOptions, stop: AbortSignal): Promise<number> {
+  const { clusterFile, dataDir } = options.config;
+  for (;;) {
+    try {
+      return await (clusterFile === undefined
+        ? startAndServe(options, stop)
+        : enrollAndServe(options, clusterFile, stop));
+    } catch (error) {
+      if (!(error instanceof DataDirChanged)) throw error;
+      options.log.warn(`the contents of ${dataDir} have changed, as when a volume is mounted late; starting again`);
+    }
+  }
+}
 
 /** With a cluster file, a member whose data turns out to be unusable enrolls again, under a new ID. */
 async function enrollAndServe(options: StartOptions, file: ClusterFileConfig, stop: AbortSignal): Promise<number> {
@@ -101,7 +115,7 @@ async function enrollAndServe(options: StartOptions, file: ClusterFileConfig, st
     }
     damage = undefined;
     try {
-      const code = await startAndServe({ ...options, ready, isBumpRequested: await isBumpRequested(paths) }, stop);
+      const code = await startAndServe({ ...options, ready }, stop);
       if (code !== 0 || stop.aborted) return code;
       hasRun = true;
     } catch (error) {
@@ -132,8 +146,13 @@ async function openAndServe(options: StartOptions, stop: AbortSignal, started: A
   const { config, log, credentials } = options;
   const paths = dataPaths(config.dataDir);
   // 1. Determine the identity. With an empty directory, invalid flags fail here, before anything is opened or created.
-  const stored = await handleForceNewCluster(config, await inspectDataDir(paths), log);
-  const self = stored === undefined ? await bootstrap(options, stop) : restartingMember(config, stored);
+  const watch = new DataDirWatch(paths);
+  const stored = await handleForceNewCluster(options, await inspectDataDir(paths), stop);
+  const self =
+    stored === undefined
+      ? await watch.during(stop, (signal) => bootstrap(options, signal))
+      : restartingMember(config, stored);
+  const isMigrated = stored?.identity.boot === 0 && (await isMigrating(paths));
   // Node compiles its socket modules on first use, which is slow. Yield between the following steps, so that the event
   // loop is never blocked for long.
   await nextIteration();
@@ -144,8 +163,9 @@ async function openAndServe(options: StartOptions, stop: AbortSignal, started: A
     await nextIteration();
     stop.throwIfAborted();
     // 3. With an empty directory, query the peers first. If they know this member, it has lost the record of its votes
-    // and the entries that it acknowledged, and must not start under the same ID.
-    if (self.fresh && self.joins !== true) await peerPort.confirmBootstrap(self.membership, stop);
+    // and the entries that it acknowledged, and must not start under the same ID. A migrated member queries them too:
+    // only those with the same state have the IDs that it looks for.
+    if (self.fresh ? self.joins !== true : isMigrated) await watch.during(stop, (signal) => peerPort.meetAll(signal));
     // 4. Lock the directory.
     const lock = await lockDataDir(paths);
     try {
@@ -157,10 +177,15 @@ async function openAndServe(options: StartOptions, stop: AbortSignal, started: A
         const initial = self.joins === true ? emptyLog : initialLog(encodeMembership(membership));
         await createMember(paths, { identity: self, membership, initial });
       }
+      await unmarkMigration(paths);
       await recordForced(paths, config.forceNewCluster);
       stop.throwIfAborted();
       // 5. Record this boot, and load the backend and the WAL.
-      const member = await loadMember({ ...options, peerPort, lock }, self, stop);
+      const member = await loadMember(
+        { ...options, peerPort, lock, isCopy: await isCopiedDirectory(paths) },
+        self,
+        stop,
+      );
       started.abort();
       return await member.run(stop);
     } finally {
@@ -201,6 +226,7 @@ async function loadMember(
   }
   setMemoryFlags();
   checkCanParticipate(paths.root, booted);
+  if (config.clusterFile !== undefined) await bindMember(paths, config.clusterFile, booted);
   const hasJoined = self.fresh && self.joins === true;
   if (!hasJoined && config.clusterFile === undefined) {
     for (const line of flagConflictWarnings(config, booted)) log.warn(line);

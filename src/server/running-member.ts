@@ -13,11 +13,13 @@ import { readMembership } from '../core/node/join.ts';
 import { Node } from '../core/node/node.ts';
 import { type NodeOptions, tickOptions } from '../core/node/options.ts';
 import { decodeMembership, membershipVersion } from '../core/raft/confchange/membership.ts';
-import { type Entry, NO_MEMBER } from '../core/raft/entry.ts';
+import { type Entry, type Index, NO_MEMBER } from '../core/raft/entry.ts';
 import type { AppliedCommand } from '../core/store/commands/outcome.ts';
+import { isRecoveryEntry } from '../core/store/commands/recovery-entry.ts';
 import type { Scheduler } from '../platform/scheduler.ts';
 import { batchStreamMs } from '../proto/batch-limits.ts';
 import type { BootResources, BootState } from '../storage/boot.ts';
+import { recordLocation } from '../storage/datadir/location.ts';
 import type { DataDirLock } from '../storage/datadir/lock.ts';
 import { disownMember } from '../storage/datadir/member.ts';
 import { dataPaths } from '../storage/datadir/paths.ts';
@@ -28,9 +30,10 @@ import type { ClientPortOptions } from './api/gateway/client-port.ts';
 import { waitUntilAdded } from './bootstrap/join.ts';
 import { publishedNames } from './bootstrap/membership.ts';
 import { publish } from './bootstrap/publish.ts';
-import { bumpRevision } from './bootstrap/revision-bump.ts';
+import { waitForRecovery } from './bootstrap/recovery.ts';
 import type { MemberConfig } from './config/config.ts';
 import { announcePeerUrls, answerInquiry } from './enrollment/enrolled-member.ts';
+import { askIfStillAlone } from './enrollment/sole-voter.ts';
 import { createHostPorts } from './host-ports.ts';
 import { LocalMember } from './local-member.ts';
 import type { Logger } from './log/logger.ts';
@@ -80,7 +83,8 @@ export interface RunningMemberDeps {
   readonly log: Logger;
   readonly scheduler: Scheduler;
   readonly recentLines: RecentLines;
-  readonly isBumpRequested?: boolean;
+  /** Whether the data directory has been copied since it last served. */
+  readonly isCopy: boolean;
   /** Called once, when the member has published its name and client URLs, and serves clients. */
   readonly ready: (clientUrls: readonly string[], confirmLeadership: () => Promise<boolean>) => void;
 }
@@ -100,6 +104,8 @@ export class RunningMember {
   readonly #timers: NodeJS.Timeout[] = [];
   #resolveExitCode: (code: number) => void = () => undefined;
   readonly #exitCode = new Promise<number>((resolve) => (this.#resolveExitCode = resolve));
+  /** The index of a recovery entry that was in the log at the start, or 0. */
+  readonly #recoveryIndex: Index;
   #isStopping = false;
   #hasReportedStart = false;
   #clientUrls: readonly string[] = [];
@@ -110,7 +116,8 @@ export class RunningMember {
     const { clusterId, memberId } = booted.identity;
     const slowRequestLog = new SlowRequestLog(config.slowRequestMs, log.child('grpc'));
     const metrics = new Metrics({ processMetrics: true, slowRequestLog });
-    const options = buildNodeOptions(config, booted, metrics);
+    const options = buildNodeOptions(config, booted, metrics, () => deps.isCopy && !this.#member.isPublished);
+    this.#recoveryIndex = entries.findLast(isRecoveryEntry)?.index ?? 0;
     const turnMonitor = new TurnMonitor(config, log.child('pace'));
     this.#loop = new TurnLoop(options.tickMs, deps.scheduler, this.#fatal, (node, startMs) => {
       turnMonitor.recordTurn(node.raft.role === 'leader', startMs);
@@ -196,17 +203,16 @@ export class RunningMember {
   }
 
   #peerPortHost(metrics: Metrics): PeerPortHost {
-    const { config, booted, log, peerPort } = this.#deps;
+    const { config, booted, log, peerPort, credentials } = this.#deps;
     const { peers } = peerPort;
     const enrolled = {
       node: this.#node,
       member: this.#member,
+      listedUrl: credentials.listedUrl,
       isConnected: peers.isConnected.bind(peers),
       ask: peers.inquire.bind(peers),
     };
-    const isFounding = booted.identity.boot === 1 && booted.membership.change === undefined;
     return {
-      fresh: () => isFounding && this.#node.raft.commit <= 1,
       membersForJoiner: () => new Promise((resolve) => readMembership(this.#node, config.electionMs, resolve)),
       membershipVersion: () =>
         Math.max(
@@ -218,9 +224,9 @@ export class RunningMember {
       answerInquiry: (inquiry) => answerInquiry(enrolled, inquiry),
       hasDiverged: () => this.#node.raft.isHalted,
       onSnapshotData: () => this.#member.catchUp.onSnapshotData(),
-      onRemoved: () => {
+      onRemoved: (reason) => {
         if (!this.#isStopping) {
-          log.warn(`this member was removed from its cluster; its data remains in ${config.dataDir}`);
+          log.warn(`this member was removed from its cluster; its data remains in ${config.dataDir}`, { reason });
         }
         this.#member.isRemoved = true;
         this.#beginStop({ enrollsAgain: config.clusterFile !== undefined });
@@ -283,8 +289,9 @@ export class RunningMember {
         catchUp.update();
       });
       const isStopping = (): boolean => signal.aborted || this.#isStopping;
+      if (config.clusterFile !== undefined) await askIfStillAlone(this.#node, config.clusterFile, peerPort.peers);
       await waitUntilAdded(booted, this.#node, isStopping);
-      await bumpRevision({ ...config, isBumpRequested: this.#deps.isBumpRequested }, this.#member, log, isStopping);
+      await waitForRecovery(this.#node, this.#recoveryIndex, log, isStopping);
       if (signal.aborted) stop();
       if (this.#isStopping) return await this.#exitCode;
       catchUp.begin();
@@ -295,7 +302,13 @@ export class RunningMember {
       const compactor = createAutoCompactor(config.autoCompaction, this.#member, log.child('compaction'));
       if (compactor !== undefined) this.#every(compactor.intervalMs, () => void compactor.step());
       const advertisedConfig = { ...config, advertiseClientUrls: clientUrls };
-      const publication = { config: advertisedConfig, self: raft.id, member: this.#member, log };
+      const publication = {
+        config: advertisedConfig,
+        self: raft.id,
+        member: this.#member,
+        log,
+        isCopy: this.#deps.isCopy,
+      };
       this.#every(leaderPollMs, () => this.#reportStartedIfShort());
       void catchUp
         .whenCurrent()
@@ -329,6 +342,7 @@ export class RunningMember {
 
   #onPublished(): void {
     this.#member.isPublished = true;
+    if (this.#deps.isCopy) void recordLocation(dataPaths(this.#deps.config.dataDir));
     if (this.#deps.booted.foundDamage) void this.#deps.peerPort.peers.reportDiskDamage();
     void this.#logins.syncTokenActivity();
     const { clusterFile } = this.#deps.config;
@@ -408,7 +422,12 @@ async function transferLeadership({ raft }: Node, member: LocalMember, log: Logg
   log.info(transferred ? 'transferred leadership' : 'leadership transfer failed');
 }
 
-function buildNodeOptions(config: MemberConfig, { identity }: BootResources, metrics: Metrics): NodeOptions {
+function buildNodeOptions(
+  config: MemberConfig,
+  { identity }: BootResources,
+  metrics: Metrics,
+  isCopy: () => boolean,
+): NodeOptions {
   return {
     member: identity.memberId,
     boot: identity.boot,
@@ -416,6 +435,12 @@ function buildNodeOptions(config: MemberConfig, { identity }: BootResources, met
     electionTicks: Math.round(config.electionMs / config.heartbeatMs),
     learnersMax: config.learnersMax,
     hasClusterFile: config.clusterFile !== undefined,
+    revisions: {
+      startsAtClock: config.bumpRevisionIfNew,
+      recoveryWaitMs: config.recoveryWaitMs,
+      wallMs: Date.now,
+      isCopy,
+    },
     seed: randomBytes(8).readBigUInt64LE(),
     quotaBytes: effectiveQuota(config.quotaBytes),
     limitsHistory: config.limitsHistory,

@@ -1,7 +1,7 @@
 /**
  * Implements `--force-new-cluster`: turns a member into the only member of a new cluster, in place. Its state and log
- * are installed as the next generation, with a new cluster ID and a final configuration entry that lists only this
- * member. Replacing the IDENTITY file is the commit point, so a crash leaves either the old or the new cluster.
+ * are installed as the next generation, with a new cluster ID, a configuration entry that lists only this member, and a
+ * recovery entry. Replacing the IDENTITY file is the commit point, so a crash leaves either the old or the new cluster.
  * Invariants: S6 (wrong data directories are rejected), R11 (atomic snapshot installation), R13 (no participation after
  * data loss).
  *
@@ -15,14 +15,17 @@ import { restoredClusterId } from '../core/raft/confchange/bootstrap.ts';
 import {
   decodeMembership,
   encodeMembership,
+  listedMembersMax,
   type MemberDescriptor,
   type Membership,
   membershipVersion,
 } from '../core/raft/confchange/membership.ts';
-import { type Entry, type MemberId, NO_MEMBER } from '../core/raft/entry.ts';
+import { type Entry, NO_MEMBER } from '../core/raft/entry.ts';
+import { recoveryEntry } from '../core/store/commands/recovery-entry.ts';
 import { syncDirectory } from '../platform/files.ts';
 import { type BootOptions, type BootResult, bootMember } from './boot.ts';
 import { DataDirError, type DataDirErrorKind } from './datadir/error.ts';
+import type { MemberKey } from './datadir/identity.ts';
 import { type DataPaths, type MemberPaths, memberPaths } from './datadir/paths.ts';
 import { pathExists } from './fs/durable.ts';
 import { replaceFile } from './fs/replace-file.ts';
@@ -33,7 +36,7 @@ export interface NewCluster {
   readonly clusterId: bigint;
   /** The other members of the old cluster. */
   readonly former: readonly MemberDescriptor[];
-  /** The last index of the new log. */
+  /** The index of the new member list in the log. */
   readonly index: number;
   readonly term: number;
 }
@@ -82,7 +85,7 @@ async function leaveCluster(booted: BootResult, root: string): Promise<NewCluste
   const self = identity.memberId;
   const latest = latestMembership(booted);
   if (latest.members.length === 1 && latest.members[0]?.id === self) return undefined;
-  const membership = soleMembership(latest, membershipVersion(booted.membership), self);
+  const membership = soleMembership(latest, membershipVersion(booted.membership), identity);
   if (membership === undefined) {
     throw cannotForce('foreign', 'it is not in the member list; `leasehold restore` makes a new cluster from it');
   }
@@ -109,7 +112,10 @@ async function leaveCluster(booted: BootResult, root: string): Promise<NewCluste
   const payload = encodeMembership(membership);
   const configurationEntry: Entry = { index, term: hardState.term, kind: 'configuration', payload };
   const commit = Math.max(hardState.commit, meta.index);
-  await storage.install(header, { hardState: { ...hardState, commit }, entries: [...rest, configurationEntry] });
+  await storage.install(header, {
+    hardState: { ...hardState, commit },
+    entries: [...rest, configurationEntry, recoveryEntry(index + 1, hardState.term)],
+  });
   storage.updateMembers(payload);
   const former = latest.members.filter(({ id }) => id !== self);
   return { formerId: identity.clusterId, clusterId, former, index, term: hardState.term };
@@ -125,13 +131,18 @@ function latestMembership({ entries, membership }: BootResult): Membership {
  * Returns a membership of only this member. Its version (`change.number`) exceeds all others in the directory, so that
  * it takes precedence.
  */
-function soleMembership(latest: Membership, knownVersion: number, self: MemberId): Membership | undefined {
+function soleMembership(
+  latest: Membership,
+  knownVersion: number,
+  { clusterId, memberId: self }: MemberKey,
+): Membership | undefined {
   const members = latest.members.filter(({ id }) => id === self);
   if (members.length === 0) return undefined;
   const number = Math.max(membershipVersion(latest), knownVersion) + 1;
   // No client request caused this change.
   const origin = { member: NO_MEMBER, boot: 0, seq: 0 };
-  const change = { ...latest.change, number, autoPromote: [], origin };
+  const formerClusters = [...(latest.change?.formerClusters ?? []), clusterId].slice(-listedMembersMax);
+  const change = { ...latest.change, number, autoPromote: [], origin, formerClusters };
   return { configuration: { voters: [self], learners: [] }, members, change };
 }
 

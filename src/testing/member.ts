@@ -54,7 +54,7 @@ export function planMembers(count: number): readonly MemberPlan[] {
 
 export interface MemberEnvironment {
   readonly seed: bigint;
-  readonly nodeOptions?: Pick<NodeOptions, 'hasClusterFile' | 'logTrailingEntriesMax'>;
+  readonly nodeOptions?: Pick<NodeOptions, 'hasClusterFile' | 'logTrailingEntriesMax' | 'revisions'>;
   /** The tasks and virtual time of a scheduler iteration, to make requests wait even under a light load. */
   readonly iteration?: { readonly tasks: number; readonly ms: number };
   readonly peers: {

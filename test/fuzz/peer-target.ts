@@ -114,7 +114,7 @@ export function seeds(): Buffer[] {
     ...seedMessages().map((message) => record('message', writePeerMessage, message)),
     record('hello', writeHello, hello),
     record('refusal', writeRejection, newRejection('notReady', 'starting')),
-    record('askAnswer', writeProbeResponse, { knownBoot: 1, fresh: false }),
+    record('askAnswer', writeProbeResponse, { knownBoot: 1 }),
     record('snapshotHead', snapshot.writeSnapshotHeader, { ...envelope, meta: { index: 9, term: 1, configuration } }),
     record('snapshotChunk', snapshot.writeSnapshotRecords, [backend.meta]),
     record('snapshotEnd', snapshot.writeSnapshotEnd, 3),

@@ -13,9 +13,11 @@ import { checkLaggingLeader } from '../sim/api/lagging-leader.ts';
 import { checkReturningMember } from '../sim/api/returning-member.ts';
 import { runUnusedLocks } from '../sim/api/unused-locks/run.ts';
 import {
+  clockStepsBack,
   growthBeforeDeadline,
   onlyUnusableData,
   powerLossAfterFounding,
+  stuckLearner,
   survivorIsDown,
   twoFounders,
 } from '../sim/enrollment/scenarios.ts';
@@ -133,6 +135,8 @@ export const scenarios: Readonly<Record<string, Scenario>> = {
   'removal-after-election': removalRightAfterElection,
   'only-unusable-data': onlyUnusableData,
   'growth-before-deadline': growthBeforeDeadline,
+  'stuck-learner': stuckLearner,
+  'clock-steps-back': clockStepsBack,
   'survivor-is-down': survivorIsDown,
   'two-founders': twoFounders,
   'power-loss-after-founding': powerLossAfterFounding,

@@ -21,6 +21,9 @@ for (const [name, value] of Object.entries(process.env)) {
   }
 }
 
+// Only the tests of that wait need a restored cluster to wait for the TTLs.
+process.env.LEASEHOLD_RECOVERY_WAIT = '0';
+
 /**
  * A fast path for equal byte arrays, which vitest would compare property by property. Other values fall through to
  * vitest.

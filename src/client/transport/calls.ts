@@ -50,6 +50,8 @@ export interface CallPlan {
   readonly withoutLeader?: boolean;
   /** The call frees or hands over a lock or lease, and waits only behind other such calls. */
   readonly isUrgent?: boolean;
+  /** Added to the metadata of each attempt. */
+  readonly metadata?: Metadata;
   /** Called right before each attempt is sent. `inDoubt`: an earlier attempt may have been applied, or may still be. */
   readonly onAttempt?: (inDoubt: boolean) => void;
 }
@@ -242,7 +244,8 @@ export class Calls {
   async #attempt(path: string, body: Uint8Array, attempt: Attempt): Promise<Uint8Array> {
     const { plan, isSmall, deadlineMs, signal, inDoubt } = attempt;
     const remaining = (): WaitLimit => ({ timeoutMs: Math.max(0, deadlineMs - this.#clock.monotonicMs()), signal });
-    const metadata = await this.metadata({ withoutLeader: plan.withoutLeader === true, ...remaining() });
+    const common = await this.metadata({ withoutLeader: plan.withoutLeader === true, ...remaining() });
+    const metadata = plan.metadata === undefined ? common : { ...common, ...plan.metadata };
     const channel = await this.#balancer.choose(remaining());
     const verifying = plan.kind === 'once' ? channel.verify?.() : undefined;
     if (verifying !== undefined) await this.#awaitVerification(channel, verifying, remaining());

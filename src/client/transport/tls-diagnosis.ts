@@ -96,7 +96,11 @@ export class TlsDiagnosis {
     const alert = certificateAlertPattern.exec(message)?.[1];
     if (alert !== undefined) return this.#describeClientCertRejection(`TLS alert "${alert}"`);
     if (!serverVerificationFailed) return undefined;
-    if (isUntrusted(code) && serverName === memberServerName) {
+    const hasClusterFile = serverName?.endsWith(memberServerName) === true;
+    if (hasClusterFile && code === 'ERR_TLS_CERT_ALTNAME_INVALID') {
+      return `this member is from before the --start-over of ${optionNames.ca}; restart it with the current member.json`;
+    }
+    if (hasClusterFile && isUntrusted(code)) {
       return `${optionNames.ca} is from another cluster, or from before a rotation; use the current file`;
     }
     if (isUntrusted(code)) {

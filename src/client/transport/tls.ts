@@ -1,7 +1,7 @@
 /** Converts the library's TLS options into options of `node:tls`. */
 import { readFileSync } from 'node:fs';
 import { createSecureContext, type SecureContext } from 'node:tls';
-import { type ClusterFile, memberServerName } from '../../credentials/cluster-file.ts';
+import { type ClusterFile, serverNameOfEpoch } from '../../credentials/cluster-file.ts';
 import { type Identity, PemError, type PemSource, readCertificates, readIdentity } from '../../credentials/pem.ts';
 import { invalidArgument, LeaseError } from '../errors.ts';
 
@@ -75,7 +75,7 @@ function grpcDefaultCas(): PemSource | undefined {
 }
 
 /** The TLS options with which a client reaches the members of the file. */
-export function clusterTls({ label, client }: ClusterFile): NamedTlsOptions {
+export function clusterTls({ label, client: { ca, cert, key, epoch } }: ClusterFile): NamedTlsOptions {
   const name = `the cluster file (${label})`;
-  return { ...client, serverName: memberServerName, names: { ca: name, cert: name, key: name } };
+  return { ca, cert, key, serverName: serverNameOfEpoch(epoch), names: { ca: name, cert: name, key: name } };
 }

@@ -72,7 +72,12 @@ export type Input =
   /** Transfers leadership to `target`, or to the best follower for `NO_MEMBER`. */
   | { readonly type: 'transfer'; readonly target: MemberId; readonly reply: (ok: boolean) => void }
   /** A newcomer asks for its place in the member list. `reply` gets undefined if that was proposed. */
-  | { readonly type: 'claim'; readonly claim: Claim; readonly reply: (refusal: ClaimRefusal | undefined) => void }
+  | {
+      readonly type: 'claim';
+      readonly claim: Claim;
+      readonly listedUrl: string | undefined;
+      readonly reply: (refusal: ClaimRefusal | undefined) => void;
+    }
   /** The process is shutting down. Pending requests fail, and new ones are rejected. */
   | { readonly type: 'stop' };
 

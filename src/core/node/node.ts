@@ -61,6 +61,7 @@ import type { Input } from './input.ts';
 import { InputQueue } from './input-queue.ts';
 import { LeaderTasks } from './leader/leader-tasks.ts';
 import { LeaseResponder } from './leader/lease-responder.ts';
+import { TermStart } from './leader/term-start.ts';
 import { LeaseHistory } from './lease-history.ts';
 import type { NodeInitialState, NodeOptions } from './options.ts';
 import { isDigestMessage, type PeerMessage } from './peer-message.ts';
@@ -102,6 +103,7 @@ export class Node {
   readonly #backendWriter: BackendWriter;
   readonly #installer: SnapshotInstaller;
   readonly #proposer: Proposer;
+  readonly #termStart: TermStart;
   readonly #leaseResponder: LeaseResponder;
   readonly #decoder = new CommandDecoder(
     (key) => this.#machine.valueBytes(key),
@@ -149,6 +151,7 @@ export class Node {
       appliedTerm: this.#machine.appliedTerm,
       space: this.space.status,
     }));
+    this.#termStart = new TermStart(options, raft, ports, this.health);
     this.space = new Space(options, raft, ports, this.health, () => this.#machine);
     this.#leaderTasks = this.#createLeaderTasks();
   }
@@ -241,7 +244,9 @@ export class Node {
     if (leaderTerm === undefined) this.#proposer.forward(nowMs);
     else {
       this.#clients.proposals.checkSpace(leaderTerm, (command) => this.space.admit(command, hasLatestState));
-      this.#proposer.propose(leaderTerm, this.#leaderTasks, nowMs);
+      if (this.#termStart.advance(this.#machine, this.#clock.hostMs)) {
+        this.#proposer.propose(leaderTerm, this.#leaderTasks, nowMs);
+      }
       // The leader checks the quota, so it must not learn of a delete after the client does.
       if (this.space.isNearQuota) this.raft.requireLeaderCommit();
     }
@@ -407,7 +412,7 @@ export class Node {
         input.reply(this.raft.transferLeader(input.target));
         break;
       case 'claim':
-        input.reply(this.#proposer.membershipChanges.claim(input.claim, this.#machine));
+        input.reply(this.#proposer.membershipChanges.claim(input.claim, input.listedUrl, this.#machine));
         break;
       case 'stop':
         this.#clients.rejectAll('stopped');

@@ -30,6 +30,8 @@ export interface NodeOptions extends Pick<PrimaryOptions, 'observeLag' | 'observ
   readonly learnersMax?: number;
   /** Whether the member runs from a cluster file (docs/decisions/0073). */
   readonly hasClusterFile?: boolean | undefined;
+  /** Without them, as in the simulated cluster for users' tests, revisions never follow the clock. */
+  readonly revisions?: RevisionOptions | undefined;
   /** The number of entries retained below the backend's index. With few, every slow member needs a snapshot. */
   readonly logTrailingEntriesMax?: number;
   /** An append's payload limit; see `base/limits.ts`. A low limit makes a log conflict span several appends. */
@@ -42,6 +44,18 @@ export interface NodeOptions extends Pick<PrimaryOptions, 'observeLag' | 'observ
   readonly coldSteps?: number;
   /** Receives every applied entry, after its effects and before its replies: for metrics and the simulator. */
   readonly observe?: (entry: Entry, commands: readonly AppliedCommand[]) => void;
+}
+
+/** See `TermStart`. */
+export interface RevisionOptions {
+  /** Whether a new cluster takes its revision from the clock. */
+  readonly startsAtClock: boolean;
+  /** Replaces the wait of a recovery, which by default depends on the TTLs. */
+  readonly recoveryWaitMs?: number | undefined;
+  /** The Unix time. */
+  wallMs(): number;
+  /** Whether the member runs on a copy of its directory, and does not know yet that the copy is current. */
+  isCopy(): boolean;
 }
 
 /** `size` is the number of keys read or changed in one step. */

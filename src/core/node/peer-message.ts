@@ -120,9 +120,12 @@ export interface HealthReport extends Envelope {
   readonly isCoolingDown: boolean;
   /** The receiver should send its own report at once. */
   readonly wantsResponse: boolean;
-  /** The term of the sender's last applied entry. The transport removes it and `space` if the boot is unconfirmed. */
+  /** The term of the sender's last applied entry. The transport removes it and the rest if the boot is unconfirmed. */
   readonly appliedTerm?: number | undefined;
   readonly space?: SpaceStatus | undefined;
+  /** The sender's Unix time, and whether its history has diverged. Only members that read `skipDataFormat` get them. */
+  readonly wallMs?: number | undefined;
+  readonly hasDiverged?: boolean | undefined;
 }
 
 export type Shortage = 'disk' | 'memory';

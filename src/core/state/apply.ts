@@ -1,12 +1,12 @@
 /**
  * Dispatches each command to the part of the state that applies it, and defines error precedence: permissions, then
  * alarms, then the command's own checks. Commands that may touch many keys return `Steps`.
- * `core/store/commands/command.ts` describes the commands that etcd lacks, such as `sweep`, `bump` and `freeze`.
+ * `core/store/commands/command.ts` describes the commands that etcd lacks, such as `sweep`, `skip` and `freeze`.
  * Invariants: A2 (unauthorized commands change nothing).
  */
 
 import { unreachable } from '../../base/assert.ts';
-import { extrasDataFormat } from '../../base/data-format.ts';
+import { extrasDataFormat, skipDataFormat } from '../../base/data-format.ts';
 import type { Steps } from '../../base/steps.ts';
 import {
   applyCheckpoint,
@@ -27,8 +27,9 @@ import { type KvStore, type Rejection, rejectWith } from '../store/mvcc/kv-store
 import type { OpenRead } from '../store/mvcc/open-read.ts';
 import { checkResponseSize } from '../store/mvcc/reads.ts';
 import { LATEST_REVISION, type Position } from '../store/mvcc/revision.ts';
+import { applySkip } from '../store/mvcc/skip.ts';
 import { applyTxn } from '../store/mvcc/txn.ts';
-import type { Scalars } from '../store/scalars.ts';
+import { recoveries, type Scalars } from '../store/scalars.ts';
 import type { Alarms } from './alarms.ts';
 import type { Authorizer } from './auth/authorizer.ts';
 import type { AuthStore } from './auth/store.ts';
@@ -114,6 +115,13 @@ function dispatch(
       return applySweep(kv, command, openReads);
     case 'bump':
       return applyBump(kv, scalars, command, (to) => applySweep(kv, to, openReads));
+    case 'skip':
+      raiseFormat(scalars, skipDataFormat);
+      return applySkip(kv, scalars, command);
+    case 'recover':
+      scalars.set('recovery', recoveries.toClock);
+      scalars.set('origin', 0);
+      return { type: 'done', touched: 1 };
     // A membership change takes effect only as a Raft configuration entry.
     case 'changeMember':
       return { type: 'done', touched: 0 };

@@ -53,6 +53,8 @@ export function growthBytes(command: Command): number {
     case 'changeMember':
     case 'raise':
     case 'bump':
+    case 'skip':
+    case 'recover':
     case 'freeze':
     case 'frozen':
       return 0;

@@ -5,35 +5,41 @@
  * Invariants: D1 (replicas have identical state).
  */
 
-import { bumpDataFormat, extrasDataFormat } from '../../base/data-format.ts';
+import { bumpDataFormat, extrasDataFormat, skipDataFormat } from '../../base/data-format.ts';
 import type { RawRecord } from './records/fields.ts';
 import { scalarRecord } from './records/records.ts';
 import { SmallStore } from './records/small-store.ts';
 
 /** These ids are stored in the backend. Never reuse one. */
-const ids = {
+export const scalarIds = {
   /** The state's data format, or 0 if it is below `extrasDataFormat`, the first format that has scalars. */
   format: 1,
   /** The remaining time of a freeze, or 0 if there is none. */
   frozenMs: 2,
-  /** 1 in a state restored from a backup, until a `bump` command has moved it to a higher revision. */
-  bumpPending: 3,
+  /** One of `recoveries` from a restore or a `recover` command until the next `skip`, and otherwise 0. */
+  recovery: 3,
+  /** The revision at which this history first followed the clock, or 0. Backups of one history have the same. */
+  origin: 4,
 } as const;
+
+/** A recovery ends with a move to the clock's revision, unless the operator has chosen one. These numbers are stored. */
+export const recoveries = { toClock: 1, atChosenRevision: 2 } as const;
 
 /** Returns the data format required to store the scalar with this id. */
 export function dataFormatOfScalar(id: number): number {
-  return id === ids.bumpPending ? bumpDataFormat : extrasDataFormat;
+  if (id === scalarIds.origin) return skipDataFormat;
+  return id === scalarIds.recovery ? bumpDataFormat : extrasDataFormat;
 }
 
 export class Scalars extends SmallStore {
   readonly #values = new Map<number, number>();
 
-  get(name: keyof typeof ids): number {
-    return this.#values.get(ids[name]) ?? 0;
+  get(name: keyof typeof scalarIds): number {
+    return this.#values.get(scalarIds[name]) ?? 0;
   }
 
-  set(name: keyof typeof ids, value: number): void {
-    const id = ids[name];
+  set(name: keyof typeof scalarIds, value: number): void {
+    const id = scalarIds[name];
     const previous = this.get(name);
     if (value === previous) return;
     if (value === 0) {

@@ -47,7 +47,7 @@ export interface MemberEntry {
  */
 export type MemberState = Pick<StateMachine, StateProperties | KeyReads | LeaseReads> & {
   readonly lessor: Pick<StateMachine['lessor'], 'count' | 'slotOf' | 'keyCountAt' | 'newestKeysOf'>;
-  readonly history: Pick<StateMachine['history'], 'changeCount' | 'changeAt'>;
+  readonly history: Pick<StateMachine['history'], 'changeCount' | 'changeAt' | 'countAfter' | 'subtract'>;
   readonly scalars: Pick<StateMachine['scalars'], 'get'>;
 };
 type StateProperties = 'revision' | 'compactRevision' | 'isBetweenEntries' | 'users' | 'authorizer';

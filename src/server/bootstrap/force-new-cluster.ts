@@ -9,14 +9,20 @@ import { dataPaths } from '../../storage/datadir/paths.ts';
 import { convertToNewCluster, wasForced } from '../../storage/force-new-cluster.ts';
 import type { MemberConfig } from '../config/config.ts';
 import type { Logger } from '../log/logger.ts';
+import type { ServerCredentials } from '../network/credentials.ts';
 import { checkAllPorts } from '../network/listen.ts';
+import { checkNoMajority } from './majority-check.ts';
 import { checkFitsInMemory } from './memory-estimate.ts';
 
 /** Takes the member stored in the data directory, and returns the member to start. */
 export async function handleForceNewCluster(
-  config: MemberConfig,
+  {
+    config,
+    credentials,
+    log,
+  }: { readonly config: MemberConfig; readonly credentials: ServerCredentials; readonly log: Logger },
   stored: ExistingMember | undefined,
-  log: Logger,
+  stop: AbortSignal,
 ): Promise<ExistingMember | undefined> {
   if (!config.forceNewCluster || stored === undefined) return stored;
   const paths = dataPaths(config.dataDir);
@@ -26,6 +32,7 @@ export async function handleForceNewCluster(
     return stored;
   }
   await checkAllPorts(config);
+  await checkNoMajority(config, stored, credentials.peerAcceptor, stop);
   const lock = await lockDataDir(paths);
   try {
     const notice = (line: string): void => log.warn(line);
@@ -40,17 +47,13 @@ export async function handleForceNewCluster(
     }
     const { former, clusterId, formerId, index, term } = result;
     const names = former.map(({ id, name }) => (name === '' ? id.toString(16) : name)).join(', ');
-    const advice = 'they must not start on their old data again; add new members, and remove the flag';
+    const advice = 'it stops them if they return with their old data; add new members, and remove the flag';
     log.warn(`--force-new-cluster: created a new one-member cluster without ${names}; ${advice}`, {
       cluster: clusterId,
       former: formerId,
       index,
       term,
     });
-    if (!config.bumpRevisionOnStart && config.clusterFile === undefined) {
-      const risk = 'if this member lagged behind, fencing tokens repeat and watchers miss events';
-      log.warn(`--force-new-cluster: ${risk}; keep clients away, and restart it with --bump-revision-on-start too`);
-    }
     return await inspectDataDir(paths);
   } finally {
     await lock.release();

@@ -10,7 +10,7 @@ import {
   matchesConfiguredId,
   validateInitialMembers,
 } from '../../core/raft/confchange/bootstrap.ts';
-import type { Membership } from '../../core/raft/confchange/membership.ts';
+import type { MemberDescriptor, Membership } from '../../core/raft/confchange/membership.ts';
 import type { MemberId } from '../../core/raft/entry.ts';
 import type { BootResult } from '../../storage/boot.ts';
 import type { MemberKey } from '../../storage/datadir/identity.ts';
@@ -34,6 +34,8 @@ export interface NewMember extends MemberKey {
 /** A member with existing data, before its state is loaded. */
 export interface RestartingMember extends MemberKey {
   readonly fresh: false;
+  /** Whether it has never started, as after a restore. */
+  readonly isNew?: boolean;
   readonly dataFormat: number;
   /** Undefined if neither the MEMBERS file nor the flags provide it. Loading the member then finds it. */
   readonly membership: Membership | undefined;
@@ -74,7 +76,14 @@ export function restartingMember(config: MemberConfig, { identity, membership }:
   const configured = deriveCluster(config.initialClusterToken, config.initialCluster);
   const fromFlags =
     typeof configured === 'string' || configured.clusterId !== clusterId ? undefined : configured.membership;
-  return { fresh: false, clusterId, memberId, dataFormat, membership: membership ?? fromFlags };
+  return {
+    fresh: false,
+    isNew: identity.boot === 0,
+    clusterId,
+    memberId,
+    dataFormat,
+    membership: membership ?? fromFlags,
+  };
 }
 
 /**
@@ -107,8 +116,9 @@ export function deriveCluster(token: string, list: readonly InitialMember[]): In
 }
 
 /**
- * Returns the addresses at which to dial the other members. An address from --peer-dial is `fixed`: it overrides the
- * peer URLs. One from --peer-hints only precedes them, because the member list may be the newer of the two.
+ * Returns the addresses at which to dial the other members. The configuration takes precedence over the member list,
+ * which in a copy of the data has the addresses of the original cluster. With a cluster file, that list adds no address.
+ * A member is also dialed at the URL that it advertises, unless its address is `fixed` by --peer-dial.
  */
 export function peerAddresses(
   config: MemberConfig,
@@ -116,16 +126,40 @@ export function peerAddresses(
   members: Membership['members'],
   names: MemberNames = new Map(),
 ): readonly PeerAddress[] {
+  const hints =
+    config.peerHints.size > 0
+      ? config.peerHints
+      : movedAddresses(
+          config,
+          members.find(({ id }) => id === self),
+        );
   const others = members.filter(({ id }) => id !== self);
   return others.map(({ id, name, peerUrls }) => {
     const find = (urls: ReadonlyMap<string, string>): string | undefined =>
       urls.get(names.get(id) ?? name) ?? urls.get(name);
-    const [dial, hint] = [find(config.peerDial), find(config.peerHints)];
+    const [dial, hint] = [find(config.peerDial), find(hints)];
     if (dial !== undefined) return { member: id, url: dial, fixed: true };
+    if (hint === undefined && config.clusterFile !== undefined) return { member: id, url: undefined };
+    // During a conversion to a cluster file, only the scheme differs.
     const isListed = hint === undefined || peerUrls.some((url) => sameUrl(url, hint));
-    const [url = '', ...otherUrls] = isListed ? peerUrls : [hint, ...peerUrls];
+    const [url, ...otherUrls] = isListed
+      ? peerUrls
+      : [hint, ...peerUrls.filter((each) => sameUrl(each.replace('http:', 'https:'), hint))];
     return { member: id, url, otherUrls };
   });
+}
+
+/** --initial-cluster counts after the first start only if it has this member at a new address, as at another site. */
+function movedAddresses(
+  { initialCluster, advertisePeerUrls }: MemberConfig,
+  self: MemberDescriptor | undefined,
+): ReadonlyMap<string, string> {
+  const isAdvertised = (url: string): boolean => advertisePeerUrls.some((each) => sameUrl(each, url));
+  const hasMoved =
+    self?.peerUrls.some(isAdvertised) === false && initialCluster.some(({ peerUrls }) => peerUrls.some(isAdvertised));
+  return new Map(
+    hasMoved ? initialCluster.flatMap(({ name, peerUrls: [url] }) => (url === undefined ? [] : [[name, url]])) : [],
+  );
 }
 
 /** The names that members have announced through the Raft log. The membership has only their names at bootstrap. */

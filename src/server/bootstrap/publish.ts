@@ -12,11 +12,13 @@ export interface PublishOptions {
   readonly self: MemberId;
   readonly member: Pick<LocalMember, 'barrier' | 'members' | 'propose'>;
   readonly log: Logger;
+  /** A copied directory always publishes. A command follows the leader's skip, if that was needed; a read may not. */
+  readonly isCopy?: boolean;
 }
 
 /** Returns true once the cluster has the name and URLs, or false if `isStopping` returned true first. */
 export async function publish(
-  { config, self, member, log }: PublishOptions,
+  { config, self, member, log, isCopy }: PublishOptions,
   isStopping: () => boolean,
 ): Promise<boolean> {
   const { name, advertiseClientUrls: clientUrls, requestTimeoutMs } = config;
@@ -28,7 +30,7 @@ export async function publish(
       await member.barrier(context);
       const members = member.members();
       const published = members.find(({ id }) => id === self);
-      if (published?.name === name && published.clientUrls.join() === clientUrls.join()) return true;
+      if (!isCopy && published?.name === name && published.clientUrls.join() === clientUrls.join()) return true;
       await member.propose({ type: 'publish', member: self, name, clientUrls }, context);
       if (published !== undefined && published.name !== '' && published.name !== name) {
         const duplicateHint = members.some((one) => one !== published && one.name === name)

@@ -10,7 +10,6 @@ import {
 import { foundUntilMs, type MemberFile, toMemberFile } from '../../transport/tls/member-file.ts';
 import { ConfigError } from './error.ts';
 import { isMarkedFounded } from './founded-marker.ts';
-import { readDuration } from './numbers.ts';
 import { isLocal, parseUrls, unreachableReason } from './urls.ts';
 import type { FlagValues } from './values.ts';
 
@@ -27,14 +26,9 @@ export interface ClusterFileConfig {
   readonly advertisedHosts: readonly string[];
   /** By name, including this member. */
   readonly peerUrls: ReadonlyMap<string, string>;
-  /** The lifetime of the certificates that it issues for itself. */
-  readonly certificateMs: number;
 }
 
 const flag = 'cluster-file';
-/** Members check their certificates every 5 s, and renew them after a third of this. */
-const certificateMsMin = 30_000;
-const certificateMsMax = 365 * 86_400_000;
 const certificateFlags = ['', 'peer-'].flatMap((prefix) =>
   ['cert-file', 'key-file', 'trusted-ca-file'].map((name) => prefix + name),
 );
@@ -57,8 +51,6 @@ export function applyClusterFile(values: FlagValues): ClusterFileConfig | undefi
   ) as [ReturnType<typeof parseUrls>, ReturnType<typeof parseUrls>];
   const unreachable = peerUrls.map(unreachableReason).find((reason) => reason !== undefined);
   if (unreachable !== undefined) throw new ConfigError('initial-advertise-peer-urls', unreachable);
-  const certificateMs = readDuration(values, 'cluster-cert-lifetime', certificateMsMax) ?? 0;
-  if (certificateMs < certificateMsMin) throw values.invalid('cluster-cert-lifetime', 'is too short; use at least 30s');
   const path = isFileContents(source) ? undefined : source;
   return {
     path,
@@ -68,7 +60,6 @@ export function applyClusterFile(values: FlagValues): ClusterFileConfig | undefi
     url: peerUrls[0]?.text ?? self.peerUrl,
     advertisedHosts: [...peerUrls, ...clientUrls].flatMap(({ host }) => (host === '' ? [] : [host])),
     peerUrls: new Map(contents.members.map(({ name, peerUrl }) => [name, peerUrl])),
-    certificateMs,
   };
 }
 
@@ -117,6 +108,5 @@ function flagDefaults(file: MemberFile, self: ListedMember): Readonly<Record<str
     ...Object.fromEntries(certificateFlags.map((each) => [each, file.label])),
     'client-cert-auth': 'true',
     'peer-skip-client-san-verification': 'true',
-    'bump-revision-if-new': 'true',
   };
 }

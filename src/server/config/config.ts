@@ -46,7 +46,8 @@ export interface MemberConfig extends Addresses, BootstrapConfig {
   readonly initialClusterToken: string;
   /** Makes this member a new one-member cluster, unless the previous start had the flag too. */
   readonly forceNewCluster: boolean;
-  readonly bumpRevisionOnStart: boolean;
+  /** Undefined if it depends on the TTLs. */
+  readonly recoveryWaitMs: number | undefined;
   readonly bumpRevisionIfNew: boolean;
   /** Replaces `initialCluster` at bootstrap. */
   readonly discovery: Discovery | undefined;
@@ -206,7 +207,7 @@ function buildConfig(values: FlagValues): MemberConfig {
     initialClusterState: values.choice('initial-cluster-state', ['new', 'existing']),
     initialClusterToken: values.text('initial-cluster-token'),
     forceNewCluster: values.boolean('force-new-cluster'),
-    bumpRevisionOnStart: values.boolean('bump-revision-on-start'),
+    recoveryWaitMs: /^0+[a-z]*$/.test(values.text('recovery-wait')) ? 0 : readDuration(values, 'recovery-wait'),
     bumpRevisionIfNew: values.boolean('bump-revision-if-new'),
     heartbeatMs,
     electionMs,

@@ -5,30 +5,31 @@
  */
 import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { isReport } from '../../core/node/enrollment/inquiry.ts';
+import { baseDataFormat } from '../../base/data-format.ts';
 import { type Admission, Newcomer } from '../../core/node/enrollment/newcomer.ts';
 import { emptyLog, initialLog } from '../../core/raft/confchange/bootstrap.ts';
-import { encodeMembership } from '../../core/raft/confchange/membership.ts';
-import { NO_MEMBER } from '../../core/raft/entry.ts';
+import {
+  dataFormatOfEntries,
+  dataFormatOfMembership,
+  encodeMembership,
+} from '../../core/raft/confchange/membership.ts';
+import { recoveryEntry } from '../../core/store/commands/recovery-entry.ts';
 import {
   type Binding,
-  deleteBumpRequest,
   deleteFoundingId,
   readBinding,
   readFoundingId,
-  requestBump,
   saveFoundingId,
   setMemberAside,
   writeBinding,
 } from '../../storage/datadir/enrollment-files.ts';
 import { DataDirError, fileSystemError, isSyscallError, withoutAdvice } from '../../storage/datadir/error.ts';
 import { inspectDataDir } from '../../storage/datadir/inspect.ts';
+import { DataDirWatch } from '../../storage/datadir/late-volume.ts';
 import { lockDataDir } from '../../storage/datadir/lock.ts';
 import { createMember, memberExists } from '../../storage/datadir/member.ts';
 import { type DataPaths, dataPaths, type MemberPaths, memberPaths } from '../../storage/datadir/paths.ts';
-import { markForced, wasForced } from '../../storage/force-new-cluster.ts';
-import { inquire } from '../../transport/peer/inquiry.ts';
-import { defaultTimings } from '../../transport/peer/timings.ts';
+import { markForced } from '../../storage/force-new-cluster.ts';
 import type { TlsAcceptor } from '../../transport/tls/acceptor.ts';
 import type { ClusterFileConfig } from '../config/cluster-file.ts';
 import type { MemberConfig } from '../config/config.ts';
@@ -38,6 +39,7 @@ import type { Logger } from '../log/logger.ts';
 import { checkClientPorts } from '../network/listen.ts';
 import { openNewcomerPort } from '../network/peer-port.ts';
 import { StartupError } from '../startup-error.ts';
+import { toBinding } from './binding.ts';
 import { enroll } from './enroll.ts';
 
 export interface DataDirOptions {
@@ -60,7 +62,7 @@ export function isUnusableData(error: unknown, { member, migrating }: DataPaths)
 
 /**
  * `damage` is the error of a start that has just failed. Resolves with `removed` if an operator has removed this name.
- * Throws a `StartupError`, a `DataDirError` or the abort reason of `stop`.
+ * Throws a `StartupError`, a `DataDirError`, `DataDirChanged` or the abort reason of `stop`.
  */
 export async function prepareDataDir(
   options: DataDirOptions,
@@ -74,20 +76,15 @@ export async function prepareDataDir(
   await checkClientPorts(config);
   const lock = await lockDataDir(paths);
   try {
-    const binding = { fileId: file.contents.member.id, epoch: file.contents.member.epoch, name: config.name };
+    const binding = toBinding(file.contents.member, config.name);
+    const watch = new DataDirWatch(paths);
     const contents = await inspectContents(paths, binding, damage);
     if (contents.type !== 'usable') {
-      const admission = await enrollNewcomer(options, paths, contents, stop);
+      const admission = await watch.during(stop, (signal) => enrollNewcomer(options, paths, contents, signal));
       if (admission === 'removed') return admission;
       await replaceMember(options, paths, admission, binding);
     }
     await deleteFoundingId(paths);
-    if ((await readBinding(paths)) === undefined) await writeBinding(memberPaths(paths.member), binding);
-    if (config.forceNewCluster && !(await wasForced(paths))) {
-      await checkNoMajority(options, stop);
-      // The survivor may have lagged behind, and its next start may lack the flag (S15).
-      await requestBump(paths);
-    }
     return contents.type === 'usable' ? 'existing' : 'created';
   } catch (error) {
     throw isSyscallError(error) ? fileSystemError(paths.root, 'use the data directory', error) : error;
@@ -97,8 +94,7 @@ export async function prepareDataDir(
 }
 
 /** Call it once the member serves. Never rejects. */
-export async function recordServing({ config, file, log }: DataDirOptions): Promise<void> {
-  await deleteBumpRequest(dataPaths(config.dataDir));
+export async function recordServing({ file, log }: DataDirOptions): Promise<void> {
   if (Date.now() >= file.foundUntilMs) return;
   if (file.path !== undefined && (await markFounded(file.path, file.contents.member))) return;
   log.info('the cluster file cannot be marked as used, and may found a cluster until its deadline', {
@@ -106,13 +102,14 @@ export async function recordServing({ config, file, log }: DataDirOptions): Prom
   });
 }
 
-/** A member without a binding was restored, or started with etcd's flags. It is bound to this file. */
+/** A member without a binding was restored, or started with etcd's flags. `bindMember` binds it once it is loaded. */
 async function inspectContents(
   paths: DataPaths,
   binding: Binding,
   damage: DataDirError | undefined,
 ): Promise<Contents> {
-  const stored = (await readBinding(paths)) ?? binding;
+  const found = await readBinding(paths);
+  const stored = found ?? binding;
   if (stored.fileId !== binding.fileId) {
     const remedy = `use that file or another --data-dir; to keep the data under this file, delete ${memberPaths(paths.member).cluster} on all members`;
     throw new StartupError(`--cluster-file: the data in ${paths.root} belongs to another cluster file; ${remedy}`);
@@ -122,6 +119,10 @@ async function inspectContents(
     throw new StartupError(`--cluster-file: ${cause}; use the current file`);
   }
   if (stored.epoch < binding.epoch) return { type: 'obsolete' };
+  if (stored.rotationSteps > binding.rotationSteps) {
+    const cause = 'the file predates a rotation, and would admit clients and members that were revoked';
+    throw new StartupError(`--cluster-file: ${cause}; use the current file`);
+  }
   if (stored.name !== binding.name) {
     const remedy = `use --name=${stored.name}, or another --data-dir`;
     throw new StartupError(`--name: ${paths.root} has the data of member ${stored.name}; ${remedy}`);
@@ -131,22 +132,10 @@ async function inspectContents(
     return { type: (await inspectDataDir(paths)) === undefined ? 'empty' : 'usable' };
   } catch (error) {
     if (!isUnusableData(error, paths)) throw error;
+    // Damage that has destroyed the binding must not block the --start-over that is meant to end it.
+    if (found === undefined && binding.epoch > 0) return { type: 'obsolete' };
     return { type: 'unusable', cause: withoutAdvice(error.message) };
   }
-}
-
-/** Throws if the others can serve, because a forced member would be a second cluster beside them. */
-async function checkNoMajority({ file, acceptor }: DataDirOptions, stop: AbortSignal): Promise<void> {
-  const inquiry = { type: 'status', name: file.name, id: 1n, url: file.url, replaces: NO_MEMBER } as const;
-  const urls = [...file.peerUrls].flatMap(([name, url]) => (name === file.name ? [] : [url]));
-  const answers = await Promise.all(
-    urls.map((url) => inquire(url, inquiry, { timings: defaultTimings, tls: acceptor }, stop)),
-  );
-  stop.throwIfAborted();
-  const running = answers.filter(isReport).filter(({ state }) => state === 'running' || state === 'starting');
-  if (2 * running.length <= file.peerUrls.size && !running.some(({ cluster }) => cluster?.isLeader)) return;
-  const cause = `the cluster can serve without this member, with ${running.map(({ name }) => name).join(' and ')}`;
-  throw new StartupError(`--force-new-cluster: ${cause}; remove the flag, or stop those members for good`);
 }
 
 async function enrollNewcomer(
@@ -169,7 +158,8 @@ async function enrollNewcomer(
     url: file.url,
     listed: file.peerUrls,
     foundUntilMs: file.foundUntilMs,
-    startMs: Date.now(),
+    wallMs: Date.now,
+    monotonicMs: () => performance.now(),
     hasData: contents.type === 'unusable',
     foundingId: await readFoundingId(paths),
     newId: () => randomBytes(8).readBigUInt64LE() || 1n,
@@ -180,13 +170,13 @@ async function enrollNewcomer(
   const peers = await openNewcomerPort(config, acceptor, log.child('peer'), {
     answerInquiry: async (inquiry) => {
       try {
-        return newcomer.report(inquiry, Date.now());
+        return newcomer.report(inquiry);
       } catch (error) {
         failure = error;
         return undefined;
       }
     },
-    onDialed: (url) => newcomer.onDialed(url, Date.now()),
+    onDialed: (url) => newcomer.onDialed(url),
   });
   try {
     return await enroll(newcomer, {
@@ -196,7 +186,6 @@ async function enrollNewcomer(
         // `sleep` rejects with an error of its own, but only the abort reason counts as a clean stop.
         await sleep(ms, undefined, { signal: stop }).catch(() => stop.throwIfAborted());
       },
-      wallMs: Date.now,
       onWaiting: (text, isLasting) => stop.aborted || log[isLasting ? 'warn' : 'info'](text),
     });
   } finally {
@@ -213,13 +202,18 @@ async function replaceMember(
   const { clusterId, memberId, membership } = admission;
   const isFounding = membership.change === undefined;
   const oldPath = await setMemberAside(paths, new Date());
-  if (oldPath !== undefined) log.warn(`the previous data is now in ${oldPath}; delete it when you no longer need it`);
-  const initial = isFounding ? initialLog(encodeMembership(membership)) : emptyLog;
+  if (oldPath !== undefined)
+    log.warn(`the previous data is now in ${oldPath}; it may have writes that the cluster has lost`);
+  const { hardState, entries } = isFounding ? initialLog(encodeMembership(membership)) : emptyLog;
+  // Locks of the cluster before a --start-over may still be held.
+  const recovery = isFounding && binding.epoch > 0 ? [recoveryEntry(entries.length + 1, 1)] : [];
+  const initial = { hardState, entries: [...entries, ...recovery] };
+  const dataFormat = Math.max(baseDataFormat, dataFormatOfMembership(membership), dataFormatOfEntries(initial.entries));
   const addFiles = async (files: MemberPaths): Promise<void> => {
     await writeBinding(files, binding);
     // A forgotten flag would make the new member leave its cluster at once.
     if (config.forceNewCluster) await markForced(files);
   };
-  await createMember(paths, { identity: { clusterId, memberId }, membership, initial, addFiles });
+  await createMember(paths, { identity: { clusterId, memberId }, membership, initial, dataFormat, addFiles });
   log.info(isFounding ? 'founding the cluster' : 'joining the cluster', { member: memberId, cluster: clusterId });
 }

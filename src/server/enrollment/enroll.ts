@@ -1,14 +1,15 @@
 /** Runs a newcomer's rounds until it is admitted, and reports what it waits for. The simulator runs it too. */
+import { emptyBytes } from '../../base/bytes.ts';
 import { type Answer, type Inquiry, isReport } from '../../core/node/enrollment/inquiry.ts';
 import type { Admission, Answers, Newcomer, NewcomerOptions, Wait } from '../../core/node/enrollment/newcomer.ts';
 import type { ClaimRefusal } from '../../core/raft/confchange/claim.ts';
+import { decodeMembership } from '../../core/raft/confchange/membership.ts';
 
 export interface EnrollmentHost {
   /** Never rejects. */
   ask(url: string, inquiry: Inquiry): Promise<Answer>;
   /** Rejects to end the enrollment. */
   sleep(ms: number): Promise<void>;
-  wallMs(): number;
   /** Called for each new reason to wait, and again with `isLasting` if it persists. */
   onWaiting(text: string, isLasting: boolean): void;
 }
@@ -19,7 +20,7 @@ const progressMs = 20;
 /** Most waits end by themselves within this time. */
 const lastingMs = 10_000;
 const lastingRetryMs = 1_000;
-const recoveryGuide = 'docs/operate/deployment.md#recover-from-a-lost-majority';
+const recoveryGuide = 'docs/BACKUPS.md#when-a-majority-is-lost';
 
 /** Resolves with `removed` if an operator has removed this name from the cluster. */
 export async function enroll(newcomer: Newcomer, host: EnrollmentHost): Promise<Admission | 'removed'> {
@@ -27,19 +28,19 @@ export async function enroll(newcomer: Newcomer, host: EnrollmentHost): Promise<
   for (;;) {
     const { inquiry, urls, options } = newcomer;
     const answers = new Map(await Promise.all(urls.map(async (url) => [url, await host.ask(url, inquiry)] as const)));
-    const decision = newcomer.decide(answers, host.wallMs());
+    const decision = newcomer.decide(answers);
     if (decision.type === 'admitted') return decision;
     let text = decision.type === 'wait' ? describeWait(decision, options, answers) : undefined;
     if (decision.type === 'claim') {
       const answer = await host.ask(decision.leaderUrl, decision.inquiry);
       const refusal = isReport(answer) ? answer.cluster?.refusal : 'busy';
       if (refusal === 'removed') return refusal;
-      text = refusal && describeRefusal(refusal, options);
+      text = refusal && describeRefusal(refusal, options, answer);
     }
     if (text !== undefined && text !== waiting.text) {
-      waiting = { text, sinceMs: host.wallMs(), isLasting: false };
+      waiting = { text, sinceMs: options.monotonicMs(), isLasting: false };
       host.onWaiting(text, false);
-    } else if (text !== undefined && !waiting.isLasting && host.wallMs() - waiting.sinceMs >= lastingMs) {
+    } else if (text !== undefined && !waiting.isLasting && options.monotonicMs() - waiting.sinceMs >= lastingMs) {
       waiting.isLasting = true;
       host.onWaiting(text, true);
     }
@@ -59,22 +60,36 @@ function describeWait(wait: Wait, options: NewcomerOptions, answers: Answers): s
     case 'addressInUse':
       return `another process responds at ${wait.url}, the address of ${name}; correct --name or the cluster file`;
     case 'twoClusters':
-      return `the listed members belong to two clusters${seen}; stop the members of the outdated one`;
+      return `the listed members belong to two clusters${seen}; see ${recoveryGuide}`;
     case 'founding':
       return `waiting for all members to found the cluster${seen}`;
     case 'agreement':
-      return 'all members are empty; waiting until each has the right to found, and is not dialed by an existing cluster';
+      return `all members are empty; waiting until ${undecided(options, answers)} agree to found; a member does so unless its file has expired by its clock, or an existing cluster dials it`;
     case 'noMajority': {
-      const remedy = `start the members that have their data; if it is lost, see ${recoveryGuide}`;
+      const remedy = `start the members that have their data, and check their volumes; see ${recoveryGuide}`;
       return `waiting for a majority of members that have their data${seen}; ${remedy}`;
     }
     case 'mayNotFound': {
       const cause = `no member with data responds${seen}, and the right of the cluster file to found a cluster has ended`;
-      const remedy =
-        'for a new, empty cluster run `leasehold init --start-over`, and restart all members with that file';
-      return `${cause}; start the members that have their data, or see ${recoveryGuide}; ${remedy}`;
+      const remedy = "start the members that have their data, and check their volumes and this machine's clock";
+      return `${cause}; ${remedy}; if the cluster has never run, or its data is lost, see ${recoveryGuide}`;
     }
   }
+}
+
+function undecided({ name, listed }: NewcomerOptions, answers: Answers): string {
+  const names = [...listed].flatMap(([each, url]) => {
+    const answer = answers.get(url);
+    return each === name || (isReport(answer) && answer.foundingId !== undefined) ? [] : [each];
+  });
+  return names.length === 0 ? 'all' : `all, including ${names.join(' and ')},`;
+}
+
+/** The learners that the leader is about to promote. */
+function pendingLearners(leaderAnswer: Answer): readonly string[] {
+  const membership = isReport(leaderAnswer) ? decodeMembership(leaderAnswer.cluster?.members ?? emptyBytes) : undefined;
+  const pending = membership?.members.filter(({ id }) => membership.change?.autoPromote.includes(id)) ?? [];
+  return pending.map(({ name, peerUrls }) => name || peerUrls.join());
 }
 
 function describeAnswer(name: string, answer: Answer | undefined): string {
@@ -85,12 +100,21 @@ function describeAnswer(name: string, answer: Answer | undefined): string {
   return answer.state === 'unusable' ? 'has unusable data' : 'has data';
 }
 
-function describeRefusal(refusal: Exclude<ClaimRefusal, 'removed'>, { name, url }: NewcomerOptions): string {
+function describeRefusal(
+  refusal: Exclude<ClaimRefusal, 'removed'>,
+  { name, url }: NewcomerOptions,
+  leaderAnswer: Answer,
+): string {
   switch (refusal) {
     case 'alive':
       return `waiting until the leader is sure that the previous member ${name} has stopped`;
-    case 'busy':
-      return 'waiting for another membership change, or for another new member to catch up';
+    case 'busy': {
+      const others = pendingLearners(leaderAnswer).filter((each) => each !== name);
+      if (others.length === 0) return 'waiting for another membership change';
+      return `waiting for the new member ${others.join(' and ')} to catch up; if this lasts, see its log`;
+    }
+    case 'unlisted':
+      return `the cluster file of the leader does not list ${name} at ${url}; if it has moved, give all members the new file`;
     case 'addressTaken':
       return `another member is listed at ${url}; use its name, or first remove it with \`leasectl member remove\``;
     case 'unhealthy':

@@ -15,6 +15,8 @@ import type { LocalMember } from '../local-member.ts';
 export interface EnrolledMember {
   readonly node: Node;
   readonly member: LocalMember;
+  /** The peer URL of a name, according to the current cluster file. */
+  listedUrl(name: string): string | undefined;
   isConnected(member: MemberId): boolean;
   /** Never rejects. */
   ask(url: string, inquiry: Inquiry): Promise<Answer>;
@@ -35,10 +37,13 @@ export async function answerInquiry(self: EnrolledMember, inquiry: Inquiry): Pro
   return { ...report, cluster: { id: clusterId, members, isLeader, occupant, isOccupantConnected, refusal } };
 }
 
-async function submitClaim({ node, ask }: EnrolledMember, claim: Inquiry): Promise<ClaimRefusal | undefined> {
+async function submitClaim(
+  { node, ask, listedUrl }: EnrolledMember,
+  claim: Inquiry,
+): Promise<ClaimRefusal | undefined> {
   const answer = await ask(claim.url, { ...claim, type: 'status' });
   if (!isReport(answer) || answer.id !== claim.id) return 'unreachable';
-  return await new Promise((reply) => node.enqueue({ type: 'claim', claim, reply }));
+  return await new Promise((reply) => node.enqueue({ type: 'claim', claim, listedUrl: listedUrl(claim.name), reply }));
 }
 
 /** Resolves once the member list has this member at `urls`, or when `isStopping` returns true. */

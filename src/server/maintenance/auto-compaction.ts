@@ -24,10 +24,18 @@ export interface CompactionPolicy {
   done(nowMs: number, revision: number): void;
 }
 
-export function createCompactionPolicy(rule: AutoCompactionRule, nowMs: number, revision: number): CompactionPolicy {
+type Subtract = (revision: number, count: number) => number;
+
+/** `subtract` is that of the history, which does not count skipped revisions. */
+export function createCompactionPolicy(
+  rule: AutoCompactionRule,
+  nowMs: number,
+  revision: number,
+  subtract: Subtract,
+): CompactionPolicy {
   return rule.mode === 'periodic'
     ? new PeriodicPolicy(rule.periodMs, nowMs, revision)
-    : new RevisionPolicy(rule.revisions);
+    : new RevisionPolicy(rule.revisions, subtract);
 }
 
 class PeriodicPolicy implements CompactionPolicy {
@@ -68,14 +76,16 @@ class PeriodicPolicy implements CompactionPolicy {
 class RevisionPolicy implements CompactionPolicy {
   readonly intervalMs = revisionModeIntervalMs;
   readonly #revisions: number;
+  readonly #subtract: Subtract;
   #lastRevision = 0;
 
-  constructor(revisions: number) {
+  constructor(revisions: number, subtract: Subtract) {
+    this.#subtract = subtract;
     this.#revisions = revisions;
   }
 
   poll(_nowMs: number, revision: number, mayCompact: boolean): number | undefined {
-    const target = revision - this.#revisions;
+    const target = this.#subtract(revision, this.#revisions);
     return mayCompact && target > 0 && target !== this.#lastRevision ? target : undefined;
   }
 
@@ -95,7 +105,9 @@ export function createAutoCompactor(
   clock = (): number => performance.now(),
 ): { readonly intervalMs: number; step(): Promise<void> } | undefined {
   if (rule === undefined) return undefined;
-  const policy = createCompactionPolicy(rule, clock(), member.state.revision);
+  const policy = createCompactionPolicy(rule, clock(), member.state.revision, (...args) =>
+    member.state.history.subtract(...args),
+  );
   let inFlight = false;
   const step = async (): Promise<void> => {
     const revision = policy.poll(clock(), member.state.revision, !inFlight && member.status().isLeader);

@@ -64,6 +64,18 @@ export function logDiagnostic(log: Pick<Logger, 'error' | 'warn' | 'info'>, diag
       });
       return;
     }
+    case 'recoveryWait':
+      log.info('recovery: waiting until the holders of locks in the previous cluster have given them up', {
+        secondsLeft: Math.ceil(diagnostic.leftMs / 1_000),
+      });
+      return;
+    case 'unusableClocks': {
+      const problem = "the members' clocks are far behind the revision, or far in the future";
+      const risk =
+        'fencing tokens may repeat after a loss of data; correct the clocks: docs/BACKUPS.md#revisions-after-a-restore';
+      log.warn(`${problem}, so ${risk}`, { revision: diagnostic.revision });
+      return;
+    }
     case 'historyLimit':
       log.info(
         'history has nearly filled the quota, disk or memory, so its oldest part is compacted from now on: docs/OPERATING.md#history',

@@ -1,6 +1,7 @@
 /** Loads the member's credentials: the TLS acceptors for clients and peers, and the JWT keys. */
 
 import type { Scheduler } from '../../platform/scheduler.ts';
+import { dataPaths } from '../../storage/datadir/paths.ts';
 import { TlsAcceptor } from '../../transport/tls/acceptor.ts';
 import type { TlsSettings } from '../../transport/tls/settings.ts';
 import type { JwtKeys } from '../api/auth/jwt.ts';
@@ -17,6 +18,8 @@ export interface ServerCredentials {
   readonly tokenKeys: JwtKeys | undefined;
   /** Expiry times of the certificates in use, keyed by the flag that names the file. */
   expiryTimesMs(): Iterable<readonly [string, number]>;
+  /** The peer URL that the cluster file now has for a name. */
+  listedUrl(name: string): string | undefined;
   close(): void;
 }
 
@@ -33,7 +36,7 @@ export async function loadCredentials(
   scheduler: Scheduler,
 ): Promise<ServerCredentials> {
   const { clientTls, peerTls, jwt, clusterFile } = config;
-  const issued = clusterFile && new IssuedCertificates(clusterFile, log);
+  const issued = clusterFile && new IssuedCertificates(clusterFile, dataPaths(config.dataDir), log);
   const tokenKeys = jwt === undefined ? undefined : await loadTokenKeys(jwt);
   const open = async (settings: TlsSettings | undefined): Promise<TlsAcceptor | undefined> =>
     settings && (await TlsAcceptor.open(settings, log, scheduler, needsPeerTls(config), issued?.loader(settings)));
@@ -46,6 +49,7 @@ export async function loadCredentials(
     clientAcceptor,
     peerAcceptor,
     tokenKeys,
+    listedUrl: (name) => issued?.listedUrl(name),
     expiryTimesMs: () => [clientAcceptor, peerAcceptor].flatMap((acceptor) => [...(acceptor?.expiryTimesMs ?? [])]),
     close: () => {
       clientAcceptor?.close();

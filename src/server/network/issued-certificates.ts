@@ -1,28 +1,29 @@
-/** Issues and renews the certificates of a member with a cluster file, and follows a rotation of its secrets. */
+/** Issues the certificates of a member with a cluster file, and follows a rotation of its secrets. */
 import { readFile } from 'node:fs/promises';
 import { createSecureContext } from 'node:tls';
-import { memberServerName, parseClusterFile } from '../../credentials/cluster-file.ts';
+import { memberServerName, parseClusterFile, serverNameOfEpoch } from '../../credentials/cluster-file.ts';
+import type { DataPaths } from '../../storage/datadir/paths.ts';
 import { ClusterAuthority } from '../../transport/tls/cluster-authority.ts';
 import { sharedOptions, type TlsMaterial } from '../../transport/tls/material.ts';
 import { type MemberFile, toMemberFile } from '../../transport/tls/member-file.ts';
 import type { TlsSettings } from '../../transport/tls/settings.ts';
 import type { ClusterFileConfig } from '../config/cluster-file.ts';
+import { recordRotation } from '../enrollment/binding.ts';
 import type { Logger } from '../log/logger.ts';
 
-const dayMs = 86_400_000;
-/** A certificate is renewed after this part of its lifetime. */
-const renewalFraction = 1 / 3;
 const loopbackHosts = ['localhost', '127.0.0.1', '::1'];
 
 export class IssuedCertificates {
   readonly #config: ClusterFileConfig;
+  readonly #paths: DataPaths;
   readonly #log: Logger;
   /** The last contents that could be used. */
   #file: MemberFile;
   /** Why the current contents cannot. It is logged once. */
   #problem: string | undefined;
 
-  constructor(config: ClusterFileConfig, log: Logger) {
+  constructor(config: ClusterFileConfig, paths: DataPaths, log: Logger) {
+    this.#paths = paths;
     this.#config = config;
     this.#log = log;
     this.#file = config.contents;
@@ -30,37 +31,38 @@ export class IssuedCertificates {
 
   /** Returns the loader of a `TlsAcceptor`. It yields the same material until that must be replaced. */
   loader(settings: TlsSettings): () => Promise<TlsMaterial> {
-    let last: { readonly inputs: string; readonly issuedMs: number; readonly material: TlsMaterial } | undefined;
+    let last: { readonly inputs: string; readonly material: TlsMaterial } | undefined;
     return async () => {
       await this.#reload();
-      const nowMs = Date.now();
       const inputs = JSON.stringify([this.#file.member.secrets, this.#hosts()]);
-      // The clock may also have been set back.
-      const ageMs = nowMs - (last?.issuedMs ?? 0);
-      if (last?.inputs !== inputs || ageMs < 0 || ageMs >= this.#config.certificateMs * renewalFraction) {
-        last = { inputs, issuedMs: nowMs, material: this.#issue(settings, nowMs) };
-      }
+      if (last?.inputs !== inputs) last = { inputs, material: this.#issue(settings) };
       return last.material;
     };
   }
 
-  #hosts(): readonly string[] {
-    const { members, aliases } = this.#file;
-    const hosts = [...members.map(({ host }) => host), ...aliases, ...this.#config.advertisedHosts];
-    return [...new Set([memberServerName, ...hosts.map((host) => host.replace(/\.$/, '')), ...loopbackHosts])];
+  /** The peer URL of a name, according to the file as it is now. */
+  listedUrl(name: string): string | undefined {
+    return this.#file.members.find((member) => member.name === name)?.peerUrl;
   }
 
-  #issue(settings: TlsSettings, nowMs: number): TlsMaterial {
-    const { name, certificateMs } = this.#config;
+  #hosts(): readonly string[] {
+    const { members, aliases, member } = this.#file;
+    const serverNames = Array.from({ length: member.epoch + 1 }, (_, epoch) => serverNameOfEpoch(epoch));
+    const hosts = [...members.map(({ host }) => host), ...aliases, ...this.#config.advertisedHosts];
+    return [...new Set([...serverNames, ...hosts.map((host) => host.replace(/\.$/, '')), ...loopbackHosts])];
+  }
+
+  #issue(settings: TlsSettings): TlsMaterial {
+    const { name } = this.#config;
     const { secrets, epoch } = this.#file.member;
     const isPeer = settings.prefix === 'peer-';
     const authority = isPeer ? ClusterAuthority.forMembers(secrets, epoch) : ClusterAuthority.forClients(secrets);
-    const request = { purpose: 'host', name, hosts: this.#hosts(), days: certificateMs / dayMs } as const;
-    const options = { ...sharedOptions(settings, authority.ca), ...authority.issue(request, nowMs) };
+    const request = { purpose: 'host', name, hosts: this.#hosts() } as const;
+    const options = { ...sharedOptions(settings, authority.ca), ...authority.issue(request) };
     return {
       incoming: options,
       outgoing: createSecureContext(options),
-      expiryTimesMs: new Map([['cluster-file', nowMs + certificateMs]]),
+      expiryTimesMs: new Map(),
       warnings: [],
       issued: { serverName: memberServerName, issuers: authority.issuers },
     };
@@ -75,14 +77,16 @@ export class IssuedCertificates {
       if (file.member.id !== id) throw new Error(`${path} now belongs to another cluster; put the previous file back`);
       if (file.member.epoch !== epoch) throw new Error(`${path} has changed by --start-over; restart all members`);
       if ((file.member.rotationSteps ?? 0) < (this.#file.member.rotationSteps ?? 0)) {
-        throw new Error(`${path} predates a rotation; put the current file back before this member restarts`);
+        throw new Error(`${path} predates a rotation; put the current file back, or this member will not start again`);
       }
       if (file.member.secrets.join() !== this.#file.member.secrets.join()) {
         const step =
           file.member.secrets.length > 1 ? 'accepts the old and the new secret' : 'accepts only the new secret';
         this.#log.info(`the cluster file was rotated: this member ${step}`);
       }
-      [this.#file, this.#problem] = [file, undefined];
+      this.#file = file;
+      await recordRotation(this.#paths, file.member);
+      this.#problem = undefined;
     } catch (error) {
       const { message } = error as Error;
       if (message !== this.#problem) this.#log.warn(`--cluster-file: ${message} (the previous contents stay in use)`);

@@ -6,7 +6,7 @@
 import { baseDataFormat } from '../../base/data-format.ts';
 import type { Inquiry, Report } from '../../core/node/enrollment/inquiry.ts';
 import type { Input } from '../../core/node/input.ts';
-import { type Membership, membershipVersion } from '../../core/raft/confchange/membership.ts';
+import { membershipVersion } from '../../core/raft/confchange/membership.ts';
 import { NO_MEMBER } from '../../core/raft/entry.ts';
 import type { BootResources } from '../../storage/boot.ts';
 import { supersededRemedy, withoutAdvice } from '../../storage/datadir/error.ts';
@@ -24,8 +24,6 @@ import { groupByAddress, type Listener, listenAt } from './listen.ts';
 
 /** The parts of the running member that the peer port uses. */
 export interface PeerPortHost {
-  /** Whether this member has just bootstrapped, and has committed nothing beyond the initial configuration. */
-  readonly fresh: () => boolean;
   /** The encoded member list, for a member that asks to join. */
   readonly membersForJoiner: () => Promise<Uint8Array | undefined>;
   /** The version of the member list. */
@@ -39,7 +37,7 @@ export interface PeerPortHost {
   /** Called whenever a part of a snapshot arrives. */
   onSnapshotData(): void;
   /** Called when this member was removed from its cluster. */
-  onRemoved(): void;
+  onRemoved(reason: string): void;
   /** Called when a peer rejects the data of a member with a cluster file, which can enroll again. */
   onOutdated(): void;
   /** Called when a peer rejects the data of any other member. */
@@ -49,10 +47,10 @@ export interface PeerPortHost {
 export interface PeerPort {
   readonly peers: Peers;
   /**
-   * Resolves once the peers allow a start with an empty directory. Throws `StartupError` if they do not, or the abort
+   * Resolves once all peers allow the first start of this member. Throws `StartupError` if one does not, or the abort
    * reason of `stop`.
    */
-  confirmBootstrap(membership: Membership, stop: AbortSignal): Promise<void>;
+  meetAll(stop: AbortSignal): Promise<void>;
   /** Starts Raft traffic with the stored members. The boot counter and boot token must already be on disk. */
   start(booted: BootResources, names: MemberNames, host: PeerPortHost): void;
 }
@@ -120,7 +118,8 @@ export async function openPeerPort(
       record: (member, boot, token) => booted?.knownBoots.record(member, boot, token) ?? Promise.resolve(),
     },
     secrets: () => booted?.secrets,
-    fresh: () => (host === undefined ? self.fresh : host.fresh()),
+    isNew: self.fresh || self.isNew === true,
+    formerClusters: self.membership?.change?.formerClusters,
     snapshots: createSnapshotReceiver(
       () => booted?.storage,
       log,
@@ -152,9 +151,9 @@ export async function openPeerPort(
   }
   return {
     peers,
-    async confirmBootstrap(membership, stop) {
-      if (membership.members.length === 1) return;
-      log.info('empty data directory: checking with the other members before bootstrap', { name: config.name });
+    async meetAll(stop) {
+      if (self.membership?.members.length === 1) return;
+      log.info('first start: checking with the other members before bootstrap', { name: config.name });
       const close = (): void => void peers.close();
       stop.addEventListener('abort', close);
       const decision = await peers.probe((text, isWarning) => (isWarning ? log.warn(text) : log.info(text)));
@@ -192,7 +191,7 @@ function onDataRejected(
   } finally {
     const takeoverMessage = `--data-dir: another process has taken ${dataDir} over, and the peers have accepted it; exiting`;
     if (isTakenOver) host?.fatal(new StartupError(takeoverMessage));
-    else if (isRemoved) host?.onRemoved();
+    else if (isRemoved) host?.onRemoved(text);
     // Without the mark, the member would only start again from the same data.
     else if (clusterFile !== undefined && isTakenOver === false) host?.onOutdated();
     else host?.fatal(new StartupError(`a peer rejected this member: ${text}; ${supersededRemedy}`));

@@ -20,7 +20,7 @@ import { RecordSum } from '../../core/store/records/record-sum.ts';
 import { sealRecord } from '../../core/store/records/records.ts';
 import { stateDigest } from '../../core/store/records/state-digest.ts';
 import { WriteQueue } from '../../core/store/records/write-queue.ts';
-import { Scalars } from '../../core/store/scalars.ts';
+import { recoveries, Scalars } from '../../core/store/scalars.ts';
 import type { Contents } from './contents.ts';
 
 /** The log position of a restored backend. No such entry exists; it only serves as the base of the new logs. */
@@ -33,8 +33,8 @@ export interface RestoredRevision {
   readonly revision: number;
   /** Defaults to `revision`. */
   readonly compactRevision?: number;
-  /** Before it serves, the cluster must still move its revision according to the clock (`core/store/mvcc/bump.ts`). */
-  readonly bumpPending: boolean;
+  /** The kind of recovery with which the cluster begins. A migration needs none. */
+  readonly recovery?: keyof typeof recoveries;
 }
 
 export interface RestoredState {
@@ -53,7 +53,7 @@ export type BatchWriter = (ops: BackendOps) => Promise<void>;
 /** `configuration` is the encoded membership. `onProgress` is called periodically with the number of keys written. */
 export async function buildRestoredBackend(
   contents: Contents,
-  { revision, compactRevision = revision, bumpPending }: RestoredRevision,
+  { revision, compactRevision = revision, recovery }: RestoredRevision,
   configuration: Uint8Array,
   write: BatchWriter,
   onProgress: (keys: number) => void,
@@ -85,7 +85,7 @@ export async function buildRestoredBackend(
   // The history needs a change at the compacted revision, so add a marker: a tombstone for a key that is not in use.
   if (needsMarker) put(createDetachedVersion(createBumpMarker(compactRevision, (key) => markerKeys.has(key))));
   const scalars = new Scalars();
-  scalars.set('bumpPending', Number(bumpPending));
+  if (recovery !== undefined) scalars.set('recovery', recoveries[recovery]);
   // There is nothing to sweep. `stamps` is the last stamp issued.
   const counters = {
     revision,

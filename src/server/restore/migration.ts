@@ -67,7 +67,7 @@ export function planMigration({ etcd, contents }: Source, options: RestoreOption
       auth: () => contents.auth(),
       versions: () => state.history(),
     },
-    start: { revision, compactRevision, bumpPending: false },
+    start: { revision, compactRevision },
     keyCount,
     appliedIndex,
     clusterId,

@@ -8,11 +8,12 @@
 import { realpath, rmdir } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { emptyBytes } from '../../base/bytes.ts';
-import { baseDataFormat, bumpDataFormat } from '../../base/data-format.ts';
+import { baseDataFormat, skipDataFormat } from '../../base/data-format.ts';
+import { clockRevisionMin, fixedSkip } from '../../core/node/leader/clock-revision.ts';
 import { type InitialMembership, restoredClusterId } from '../../core/raft/confchange/bootstrap.ts';
 import { encodeMembership } from '../../core/raft/confchange/membership.ts';
 import { NO_MEMBER } from '../../core/raft/entry.ts';
-import { bumpedRevisionMax, fixedBump } from '../../core/store/mvcc/bump.ts';
+import { skippedRevisionMax } from '../../core/store/mvcc/revision.ts';
 import { removePath } from '../../platform/files.ts';
 import { DataDirError, fileSystemError, isSyscallError } from '../../storage/datadir/error.ts';
 import { lockDataDir } from '../../storage/datadir/lock.ts';
@@ -36,9 +37,6 @@ import { parseRestoreArgs, type RestoreOptions } from './options.ts';
 import { Progress } from './progress.ts';
 import { holdsMember, openSource, resolveSource } from './source.ts';
 import { formatSummary, type RestoreResult } from './summary.ts';
-
-/** A revision above this one is assumed to come from the clock, at an earlier restore (`revision-bump.ts`). */
-const clockRevisionMin = 1e12;
 
 /** Runs the command with the arguments that follow `restore`. Resolves with the exit code, and never rejects. */
 export async function runRestore(argv: readonly string[], env: NodeJS.ProcessEnv): Promise<number> {
@@ -92,7 +90,7 @@ async function restore(options: RestoreOptions, progress: Progress): Promise<str
     }
     const summary = formatSummary(await restoreInto(paths, sourcePath, options, progress));
     isDone = true;
-    await unmarkMigration(paths);
+    if (!options.migrate) await unmarkMigration(paths);
     return summary;
   } finally {
     await lock.release();
@@ -159,7 +157,7 @@ async function restoreInto(
     identity: { clusterId, memberId: self.id },
     membership,
     base: restoredAt,
-    dataFormat: start.bumpPending ? bumpDataFormat : baseDataFormat,
+    dataFormat: start.recovery === undefined ? baseDataFormat : skipDataFormat,
     initial: {
       hardState: { term: migration?.term ?? restoredAt.term, vote: NO_MEMBER, commit: restoredAt.index },
       entries: [],
@@ -176,16 +174,16 @@ async function restoreInto(
 /** Does not read the clock, because members that are restored at different times must get equal backends. */
 function restoredRevision(revision: number, bump: number | undefined): RestoredRevision {
   if (bump !== undefined) {
-    if (Number.isSafeInteger(revision + bump)) return { revision: revision + bump, bumpPending: false };
+    if (Number.isSafeInteger(revision + bump)) return { revision: revision + bump, recovery: 'atChosenRevision' };
     throw new RestoreError(`--bump-revision: ${revision} plus ${bump} exceeds 2^53; use a smaller value`);
   }
-  if (revision + 2 * fixedBump > bumpedRevisionMax) {
+  if (revision + 2 * fixedSkip > skippedRevisionMax) {
     throw new RestoreError(`the source's revision, ${revision}, is too high for the default bump; set --bump-revision`);
   }
-  // A source that was itself restored has taken its revision from the clock. Adding `fixedBump` (10^9) could put the
+  // A source that was itself restored has taken its revision from the clock. Adding `fixedSkip` (10^9) could put the
   // revision ahead of the clock. Two restores of one backup would then get the same revision, instead of each moving to
   // its own start time.
-  return { revision: revision + (revision < clockRevisionMin ? fixedBump : 1), bumpPending: true };
+  return { revision: revision + (revision < clockRevisionMin ? fixedSkip : 1), recovery: 'toClock' };
 }
 
 /** Derives the new cluster. It is the same on all members restored from the same state with the same flags. */

@@ -1,8 +1,8 @@
 /** The output of a successful `leasehold restore`. */
 
+import { shortScale } from '../../core/node/leader/clock-revision.ts';
 import type { MemberDescriptor, Membership } from '../../core/raft/confchange/membership.ts';
 import type { DataPaths } from '../../storage/datadir/paths.ts';
-import { shortScale } from '../bootstrap/revision-bump.ts';
 import type { RestoredRevision, RestoredState } from './backend.ts';
 import type { Migration } from './migration.ts';
 import type { RestoreOptions } from './options.ts';
@@ -26,6 +26,7 @@ const quotaShareMax = 0.8;
 const advisedQuotaFactor = 1.5;
 const gibibyte = 2 ** 30;
 const bumpNote = 'the revision moves ahead according to the clock when the cluster starts; check the clocks first';
+const waitNote = 'the cluster serves 15 to 60 s after its start, once locks of the old one have expired';
 /** A source with a short revision does not show whether the cluster moved to 16 digits after it was saved. */
 const longTokensNote =
   'if clients have seen fencing tokens of 16 digits, the new ones will be lower. ' +
@@ -46,8 +47,11 @@ export function formatSummary(restored: RestoreResult): string {
     `  cluster     id ${clusterId.toString(16)}, the same for all members that are restored from this source`,
     `  revision    ${revision}, where the source had ${source.contents.revision}`,
     ...(migration === undefined ? [] : [`  state       ${state.digest} at etcd's index ${migration.appliedIndex}`]),
-    ...(restored.bumpPending ? [`  note        ${bumpNote}`] : []),
-    ...(restored.bumpPending && revision < shortScale.revisionMax ? [`  note        ${longTokensNote}`] : []),
+    ...(restored.recovery === 'toClock' ? [`  note        ${bumpNote}`] : []),
+    ...(restored.recovery === 'toClock' && revision < shortScale.revisionMax
+      ? [`  note        ${longTokensNote}`]
+      : []),
+    ...(restored.recovery === undefined ? [] : [`  note        ${waitNote}`]),
     ...[...source.notes, ...(migration?.notes ?? [])].map((note) => `  note        ${note}`),
     ...options.config.initialWarnings.map((note) => `  note        ${note}`),
   ];
@@ -55,7 +59,7 @@ export function formatSummary(restored: RestoreResult): string {
     const quota = Math.ceil((state.sizeBytes * advisedQuotaFactor) / gibibyte) * gibibyte;
     lines.push(`  space       start it with --quota-backend-bytes=${quota}`);
   }
-  const check = migration === undefined ? 'from the same source' : 'too, check that all have the same state';
+  const check = migration === undefined ? 'from the same source' : 'too';
   const nextStep = others.length === 0 ? 'Start it' : `Restore ${others.join(' and ')} ${check}, then start all`;
   lines.push(`${nextStep}. Never start a member of the old cluster again: clients that reach it would find old data.`);
   return `${lines.join('\n')}\n`;

@@ -1,13 +1,14 @@
 /**
  * What a data directory stores for a member with a cluster file (docs/decisions/0073). CLUSTER binds the member to the
- * file, and FOUNDING holds a newcomer's founding ID; both count as absent if they are damaged. BUMP requests a bump of
- * the revision. Invariants: S13 (one cluster per cluster file), S15 (revisions rise with a cluster file).
+ * file, and FOUNDING holds a newcomer's founding ID; both count as absent if they are damaged.
+ * Invariants: S13 (one cluster per cluster file).
  */
 import { writeFileSync } from 'node:fs';
-import { rm } from 'node:fs/promises';
+import { readdir, rm } from 'node:fs/promises';
+import { join } from 'node:path';
 import type { MemberId } from '../../core/raft/entry.ts';
 import { renamePath, syncDirectory, syncDirectoryBlocking } from '../../platform/files.ts';
-import { pathExists, readIfExists } from '../fs/durable.ts';
+import { pathExists, readIfExists, removeTree } from '../fs/durable.ts';
 import { replaceFile } from '../fs/replace-file.ts';
 import { formatChecksummed, formatId, parseChecksummed, parseCount, parseId } from './checksummed-text.ts';
 import { type DataPaths, type MemberPaths, memberPaths } from './paths.ts';
@@ -17,6 +18,8 @@ export interface Binding {
   readonly fileId: string;
   readonly epoch: number;
   readonly name: string;
+  /** The most steps of rotations that the member has seen in the file. */
+  readonly rotationSteps: number;
 }
 
 const format = 1;
@@ -24,11 +27,12 @@ const format = 1;
 export async function readBinding(paths: DataPaths): Promise<Binding | undefined> {
   const values = await readValues(memberPaths(paths.member).cluster, 'cluster');
   const [fileId, epoch, name] = [values.get('file'), parseCount(values.get('epoch')), values.get('name')];
-  return fileId === undefined || epoch === undefined || name === undefined ? undefined : { fileId, epoch, name };
+  if (fileId === undefined || epoch === undefined || name === undefined) return undefined;
+  return { fileId, epoch, name, rotationSteps: parseCount(values.get('rotations')) ?? 0 };
 }
 
-export function writeBinding(files: MemberPaths, { fileId, epoch, name }: Binding): Promise<void> {
-  const lines = Object.entries({ file: fileId, epoch: String(epoch), name });
+export function writeBinding(files: MemberPaths, { fileId, epoch, name, rotationSteps }: Binding): Promise<void> {
+  const lines = Object.entries({ file: fileId, epoch: String(epoch), name, rotations: String(rotationSteps) });
   return replaceFile(files.cluster, formatChecksummed('cluster', format, lines));
 }
 
@@ -50,25 +54,16 @@ export async function deleteFoundingId(paths: DataPaths): Promise<void> {
   await syncDirectory(paths.root);
 }
 
-/** Whether a bump of the revision was requested, and may not have happened yet. */
-export function isBumpRequested(paths: DataPaths): Promise<boolean> {
-  return pathExists(memberPaths(paths.member).bump);
-}
-
-export function requestBump(paths: DataPaths): Promise<void> {
-  return replaceFile(memberPaths(paths.member).bump, 'the revision must be bumped before clients are served\n');
-}
-
-/** Never rejects: a request that stays only causes another bump. */
-export function deleteBumpRequest(paths: DataPaths): Promise<void> {
-  return rm(memberPaths(paths.member).bump, { force: true }).catch(() => undefined);
-}
-
-/** Renames the member's directory, if there is one, and returns its new path. */
+/**
+ * Renames the member's directory, if there is one, and returns its new path. Of the directories from earlier calls, the
+ * first and the last stay: the first may have the only copy of lost writes, and the others came from the cluster.
+ */
 export async function setMemberAside(paths: DataPaths, now: Date): Promise<string | undefined> {
   if (!(await pathExists(paths.member))) return undefined;
   const path = `${paths.member}.old-${now.toISOString().replace(/[-:.]/g, '')}`;
+  const earlier = (await readdir(paths.root)).filter((name) => /^member\.old-\d{8}T\d{9}Z$/.test(name)).sort();
   await renamePath(paths.member, path);
+  for (const name of earlier.slice(1, -1)) await removeTree(join(paths.root, name));
   await syncDirectory(paths.root);
   return path;
 }

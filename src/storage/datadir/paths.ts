@@ -2,7 +2,7 @@
  * The layout of a data directory:
  *
  *     <root>/LOCK/               one process at a time (lock.ts)
- *     <root>/MIGRATING           only until `restore --migrate` succeeds; prevents a start without a member
+ *     <root>/MIGRATING           from `restore --migrate` until the member has met all others (migration-marker.ts)
  *     <root>/FOUNDING            only while members with a cluster file found their cluster (enrollment-files.ts)
  *     <root>/member.old-<time>/  a member that was replaced; never read
  *     <root>/member.new/         a member being created; temporary
@@ -13,7 +13,7 @@
  *     <root>/member/CLUSTER      only with a cluster file: its ID and epoch, and the member's name
  *     <root>/member/DISOWNED     only if the member was removed, is stale or has diverged; it never rejoins
  *     <root>/member/FORCED       only if the last start had --force-new-cluster
- *     <root>/member/BUMP         with a cluster file: only from --force-new-cluster until the revision is bumped
+ *     <root>/member/LOCATION     identifies the directory itself, to recognize a copy (location.ts)
  *     <root>/member/gen-<g>/log/, image/     WAL and backend of generation g; other generations are leftovers
  */
 import { join } from 'node:path';
@@ -42,7 +42,7 @@ export interface MemberPaths {
   readonly cluster: string;
   readonly disowned: string;
   readonly forced: string;
-  readonly bump: string;
+  readonly location: string;
 }
 
 export function dataPaths(root: string): DataPaths {
@@ -66,7 +66,7 @@ export function memberPaths(directory: string): MemberPaths {
     cluster: join(directory, 'CLUSTER'),
     disowned: join(directory, 'DISOWNED'),
     forced: join(directory, 'FORCED'),
-    bump: join(directory, 'BUMP'),
+    location: join(directory, 'LOCATION'),
   };
 }
 

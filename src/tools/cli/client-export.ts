@@ -21,7 +21,7 @@ export function exportClients({ values, sink }: Context, file: ClusterFile): voi
   const authority = names.length === 0 ? undefined : ClusterAuthority.forClients(toMemberFile(file).member.secrets);
   const files = new StagedFiles();
   const folders = (names.length === 0 ? ['client'] : [...new Set(names)]).map((name) => {
-    const client = authority?.issueClient(name) ?? file.client;
+    const client = authority?.issueClient(name, file.client.epoch) ?? file.client;
     const folder = join(values.text('out'), name);
     if (files.has(join(folder, 'client.key')) && !files.has(join(folder, 'client.json'))) {
       throw badArgs(`${folder} has a certificate that is not from a cluster file; use another --out`);

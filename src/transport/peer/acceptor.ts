@@ -30,6 +30,7 @@ import { checkSecrets, computeProof, readSecrets, selectNewSecrets } from './han
 import { type Schemes, TlsNegotiator } from './handshake/tls-negotiator.ts';
 import { type ConnectedBoot, checkDialer, checkFormat, hex, isSameBoot } from './handshake/validate.ts';
 import { readInquiry, writeReport } from './inquiry.ts';
+import { noQuorumText } from './join.ts';
 import { SnapshotAcceptor, type SnapshotReceiver } from './snapshot-stream.ts';
 import { steadyClockMs } from './steady-clock.ts';
 import { ByteReader } from './wire/byte-reader.ts';
@@ -53,11 +54,8 @@ export interface AcceptorOptions {
   readonly onDialed?: ((url: string) => void) | undefined;
   /** Encodes this member's status for another member that requests it; at most a few KiB. */
   readonly report?: () => Promise<Uint8Array>;
-  /**
-   * True while this member has nothing that the cluster could have acknowledged: an empty directory, or a first boot
-   * whose commit index is still that of the initial configuration. Sent in response to bootstrap probes.
-   */
-  readonly fresh: () => boolean;
+  /** Whether this member has never started, so that it can respond to probes before it has read its directory. */
+  readonly isNew: boolean;
   readonly snapshots: SnapshotReceiver;
   readonly events: MessageEvents;
 }
@@ -74,8 +72,8 @@ export interface AcceptorEvents {
   onUnconfirmed(hello: Hello): void;
   /** Called repeatedly while that does not succeed, with one line for the operator. */
   onStillUnconfirmed(address: string, member: MemberId, text: string): void;
-  /** A member has dialed this one over TLS, but meant another, and is rejected. It advertises a valid URL. */
-  onWrongTarget(hello: Hello): void;
+  /** A dialer that may know more than this member has not completed its handshake. It advertises a valid URL. */
+  onHandshakeFailed(hello: Hello): void;
   /** A connection was rejected. `member` is undefined if the dialer did not identify itself. */
   onRejected(address: string, member: MemberId | undefined, rejection: Rejection): void;
 }
@@ -213,7 +211,7 @@ export class Acceptor {
     if (mayDialBack) this.#options.onDialed?.(hello.url);
     const rejection =
       checkDialer(hello, this.#context.local) ?? this.#checkCertificate(socket, hello) ?? this.#checkProbe(hello);
-    if (rejection?.reason === 'wrongTarget' && mayDialBack) this.#events.onWrongTarget(hello);
+    if (rejection?.reason === 'wrongTarget' && mayDialBack) this.#events.onHandshakeFailed(hello);
     if (rejection?.reason === 'busy') return this.#reject(channel, hello, this.#checkCopy(hello) ?? rejection);
     if (rejection !== undefined) return this.#reject(channel, hello, rejection);
     // The dialer sends its secrets only after this hello has authenticated us. The hello does not wait for the boot to
@@ -221,6 +219,8 @@ export class Acceptor {
     this.#sendHello(channel, hello);
     if (hello.purpose === 'ask') return this.#serveProbe(channel, hello.member);
     const authFailure = await authenticateDialer(channel, hello.member, this.#context);
+    // A dialer that rejects this member's hello closes the connection without a reason.
+    if (channel.closeReason !== undefined && isPeerUrl(hello.url)) this.#events.onHandshakeFailed(hello);
     if (authFailure !== undefined) return this.#reject(channel, hello, authFailure);
     if (channel.closeReason !== undefined || this.#closed) return channel.destroy('stopped');
     channel.establish(this.#context.timings);
@@ -299,7 +299,8 @@ export class Acceptor {
       const message = readMessage(frame, hello.member, local.self);
       if (typeof message === 'string') return this.#reject(channel, hello, newRejection('badMessage', message));
       if (message.type !== 'health') return;
-      this.#options.events.onMessage({ ...message, appliedTerm: undefined, space: undefined });
+      const { appliedTerm, space, wallMs, hasDiverged, ...linkReport } = message;
+      this.#options.events.onMessage(linkReport);
     });
   }
 
@@ -329,7 +330,7 @@ export class Acceptor {
    */
   #checkProbe(hello: Hello): Rejection | undefined {
     const { boot, self } = this.#context.local;
-    if (hello.purpose !== 'ask' || boot > 0 || this.#options.fresh()) return undefined;
+    if (hello.purpose !== 'ask' || boot > 0 || this.#options.isNew) return undefined;
     return newRejection('notReady', `member ${hex(self)} has not read its data yet`);
   }
 
@@ -339,7 +340,7 @@ export class Acceptor {
   }
 
   #serveProbe(channel: Channel, member: MemberId): void {
-    const response = { knownBoot: this.#context.local.highestBoot(member), fresh: this.#options.fresh() };
+    const response = { knownBoot: this.#context.local.highestBoot(member) };
     this.#respond(channel, 'askAnswer', (writer) => writeProbeResponse(writer, response));
   }
 
@@ -352,7 +353,7 @@ export class Acceptor {
   async #serveJoin(channel: Channel): Promise<void> {
     const members = await this.#options.membersForJoiner?.();
     if (members === undefined) {
-      return this.#sendRejection(channel, newRejection('notReady', 'no quorum answers, or none yet'));
+      return this.#sendRejection(channel, newRejection('notReady', noQuorumText));
     }
     this.#respond(channel, 'joinAnswer', (writer) => {
       writer.u64(this.#context.local.clusterId);

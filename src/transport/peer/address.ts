@@ -4,7 +4,8 @@ import type { MemberId } from '../../core/raft/entry.ts';
 /** Another member of the cluster and its peer URL: `http://host:port`, `https://host:port` or `unix://path`. */
 export interface PeerAddress {
   readonly member: MemberId;
-  readonly url: string;
+  /** Undefined for a member that is dialed only at the URL that it advertises. */
+  readonly url: string | undefined;
   /** Other URLs of the same member. */
   readonly otherUrls?: readonly string[];
   /** Only these URLs are dialed, and not the one that the member advertises in its handshake. */
@@ -12,7 +13,7 @@ export interface PeerAddress {
 }
 
 export function listUrls({ url, otherUrls = [] }: PeerAddress): readonly string[] {
-  return [url, ...otherUrls];
+  return url === undefined ? [] : [url, ...otherUrls];
 }
 
 /** Arguments for connecting with `node:net`. */

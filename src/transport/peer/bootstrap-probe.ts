@@ -18,8 +18,6 @@ import type { ByteWriter } from './wire/byte-writer.ts';
 export interface ProbeResponse {
   /** The highest boot of the probing member that the peer has seen; 0 if none. */
   readonly knownBoot: number;
-  /** The peer itself has no data yet that the cluster could have acknowledged. */
-  readonly fresh: boolean;
 }
 
 export type ProbeResult =
@@ -36,11 +34,8 @@ export type StartDecision =
   | { readonly type: 'wait'; readonly text: string; readonly misconfigured: boolean };
 
 /**
- * Decides from the latest probe results. A member that any peer has seen must not start. Otherwise it may start if
- * every peer has responded, or if it forms a quorum with fresh peers. Any two quorums overlap, and no member of this
- * quorum holds acknowledged data, so the cluster is taken to be new. That does not hold beside a peer that was
- * restored or migrated and still waits for the others, or whose release is too old to be asked: the empty members would
- * replace its cluster.
+ * Decides from the latest probe results. A member that any peer has seen must not start. Otherwise it may start once
+ * every peer has responded. A majority is not enough, because it may have lost its disks while the others are down.
  */
 export function decideStart(
   self: MemberId,
@@ -49,9 +44,6 @@ export function decideStart(
 ): StartDecision {
   const missing: string[] = [];
   const configErrors = new Set<string>();
-  // This member is fresh too.
-  let freshCount = 1;
-  let mayReplaceCluster = false;
   for (const peer of peers) {
     const result = results.get(peer);
     if (result?.type === 'response') {
@@ -60,21 +52,18 @@ export function decideStart(
         const remedy = `restore its data directory, ${replaceMemberAdvice}`;
         return { type: 'refuse', flag: 'data-dir', text: `${known}, but its data directory is empty: ${remedy}` };
       }
-      if (result.fresh) freshCount++;
     } else if (result?.type === 'rejected') {
-      const { reason, text, awaitsFounders } = result.rejection;
+      const { reason, text } = result.rejection;
       if (reason === 'unknownMember') {
         return { type: 'refuse', flag: 'initial-cluster', text: describeFlagMismatch(peer, text) };
       }
-      if (awaitsFounders === true) {
-        mayReplaceCluster = true;
-        configErrors.add(describeIncompleteRestore(peer));
-      } else if (reason === 'release' || reason === 'protocolVersion') {
-        mayReplaceCluster = true;
+      if (reason === 'release' || reason === 'protocolVersion') {
         configErrors.add(`member ${hex(peer)}: ${text}`);
       } else if (reason === 'clusterMismatch') {
         // Keep waiting: when a cluster is replaced in place, one member at a time, this peer may be next.
         configErrors.add(describeFlagMismatch(peer, text));
+      } else if (reason === 'wrongTarget') {
+        configErrors.add(`${text}; after a migration, see docs/operate/migrating-from-etcd.md#if-a-conversion-fails`);
       } else if (reason === 'removed') {
         configErrors.add(`${text}; start its replacement with --initial-cluster-state=existing`);
       } else {
@@ -82,15 +71,11 @@ export function decideStart(
       }
     } else missing.push(`${hex(peer)} (${result?.reason ?? 'not probed'})`);
   }
-  const quorum = Math.floor((peers.length + 1) / 2) + 1;
   if (missing.length + configErrors.size === 0) {
     return { type: 'proceed', text: 'no member of the cluster knows this one with data' };
   }
-  if (freshCount >= quorum && !mayReplaceCluster) {
-    return { type: 'proceed', text: `first formation: ${freshCount} of ${peers.length + 1} are new` };
-  }
   const pending = missing.length === 0 ? [] : [`waiting for a response from ${missing.join(', ')}`];
-  const text = `empty data directory: ${[...configErrors, ...pending].join('; ')}`;
+  const text = `the first start needs every member: ${[...configErrors, ...pending].join('; ')}`;
   return { type: 'wait', text, misconfigured: configErrors.size > 0 };
 }
 
@@ -98,12 +83,7 @@ export function decideStart(
 function describeFlagMismatch(peer: MemberId, rejectionText: string): string {
   const [cause] = rejectionText.split(';');
   const other = `member ${hex(peer)} was started with another --initial-cluster or --initial-cluster-token (${cause})`;
-  return `${other}; use identical values on all members, or stop it if another cluster runs there`;
-}
-
-function describeIncompleteRestore(peer: MemberId): string {
-  const cause = `the address of member ${hex(peer)} has a member of another cluster, with data, that waits for its peers`;
-  return `${cause}; if it was restored or migrated, stop this member and do the same for it, or else stop that one`;
+  return `${other}; use identical values on all members; if that one was restored or migrated, do the same for this one`;
 }
 
 async function probePeer(context: PeerContext, peer: PeerEndpoints, signal: AbortSignal): Promise<ProbeResult> {
@@ -142,12 +122,14 @@ export async function probeUntilDecided(
 
 export function writeProbeResponse(writer: ByteWriter, response: ProbeResponse): void {
   writer.varint(response.knownBoot);
-  writer.bool(response.fresh);
+  // `oldestPeerRelease` reads this as whether the responder is new, and then waits for every member too.
+  writer.bool(false);
 }
 
 /** Undefined if the bytes are malformed. */
 export function readProbeResponse(body: Buffer): ProbeResponse | undefined {
   const reader = new ByteReader(body);
-  const response = { knownBoot: reader.varint(), fresh: reader.bool() };
+  const response = { knownBoot: reader.varint() };
+  reader.bool();
   return reader.finished ? response : undefined;
 }

@@ -17,6 +17,8 @@ export interface JoinResponse {
   readonly members: Uint8Array;
 }
 
+export const noQuorumText = 'no quorum answers, or none yet';
+
 /** Sends the request to one peer URL. Returns an error text on failure; network errors are never thrown. */
 export async function requestJoin(
   url: string,

@@ -53,6 +53,7 @@ export interface PeersOptions extends AcceptorOptions {
   readonly membershipVersion?: () => number;
   /** Maps a new member list to the addresses to dial. */
   readonly getAddresses?: (members: readonly MemberDescriptor[], membershipVersion: number) => readonly PeerAddress[];
+  readonly formerClusters?: HandshakeContext['formerClusters'];
   readonly knownBoots: KnownBoots;
   /** The secrets with which members authenticate each other. They must be available from `start` on. */
   readonly secrets: () => PeerSecrets | undefined;
@@ -90,7 +91,7 @@ export class Peers implements PeersPort {
   readonly #context: PeerContext;
   readonly #acceptor: Acceptor;
   readonly #links = new Map<MemberId, Link>();
-  /** The members to which `#askIfRemoved` has a probe in flight. */
+  /** The members to which `askIfOutdated` has a probe in flight. */
   readonly #probing = new Set<MemberId>();
   readonly #stop = new AbortController();
   readonly #logThrottle: LogThrottle;
@@ -130,11 +131,7 @@ export class Peers implements PeersPort {
         return localPeerInfo(options.url, options.membershipVersion?.());
       },
       isMember: (peer) => this.#endpoints.has(peer),
-      awaitsFounders: () => {
-        const hasData = local.boot > 0 || !options.fresh();
-        const met = this.#listed.filter((peer) => knownBoots.highestBoot(peer.member) > 0).length;
-        return hasData && (options.membershipVersion?.() ?? 1) === 1 && 2 * met < this.#listed.length;
-      },
+      formerClusters: options.formerClusters,
       highestBoot: (peer) => knownBoots.highestBoot(peer),
       compareBoot: (peer, boot, token) => knownBoots.check(peer, boot, token),
       connectedBoot: (peer) => this.#acceptor.connectedBoot(peer),
@@ -159,7 +156,7 @@ export class Peers implements PeersPort {
       onStillUnconfirmed: (address, peer, text) => {
         if (this.#logThrottle.tryAcquire(`unconfirmed ${hex(peer)}`)) events.onUnconfirmedBoot?.(address, peer, text);
       },
-      onWrongTarget: (hello) => void this.#askIfRemoved(hello),
+      onHandshakeFailed: (hello) => void this.#askDialer(hello),
       onRejected: (address, peer, rejection) =>
         this.#notifyRejected({ ...rejection, who: 'them', member: peer, address, fatal: false }),
     });
@@ -246,19 +243,27 @@ export class Peers implements PeersPort {
   }
 
   /**
-   * A dialer with a newer member list may be looking for this member's successor. A member learns of its removal only
-   * by dialing, and all addresses that it knows may be outdated (V15). A probe records nothing about either side.
+   * A member learns that it was removed, or runs on an old copy, only by dialing. It may know no current address, so it
+   * asks a dialer with a newer member list (V15, S6). Without a cluster file, only a member that knows no other's secret
+   * would believe the response.
    */
-  async #askIfRemoved({ member, url, membershipVersion }: Hello): Promise<void> {
+  async #askDialer({ member, url, membershipVersion }: Hello): Promise<void> {
     const { hasClusterFile, boot, info } = this.#context.local;
-    if (hasClusterFile !== true || boot === 0 || membershipVersion <= info.membershipVersion) return;
+    const mayTrust = hasClusterFile === true || this.#context.secrets()?.known.size === 1;
+    if (mayTrust && boot > 0 && membershipVersion > info.membershipVersion) await this.askIfOutdated(member, url);
+  }
+
+  /** Reports a fatal rejection if that member knows this one to be removed or stale. A probe records nothing. */
+  async askIfOutdated(member: MemberId, url: string): Promise<void> {
     if (this.#probing.has(member)) return;
     this.#probing.add(member);
-    const dialer = new PeerEndpoints({ member, url, fixed: true }, this.#resolver);
-    const result = await dial(this.#context, dialer, 'ask', this.#stop.signal);
+    const peer = new PeerEndpoints({ member, url, fixed: true }, this.#resolver);
+    const result = await dial(this.#context, peer, 'ask', this.#stop.signal);
     this.#probing.delete(member);
-    if (result.type === 'open') result.channel.destroy('not removed');
-    else if (result.type === 'rejected' && result.rejection.reason === 'removed') this.#onDialRejected(member, result);
+    if (result.type === 'open') result.channel.destroy('not outdated');
+    else if (result.type === 'rejected' && isFatal(result.rejection.reason, this.#context.local.boot)) {
+      this.#onDialRejected(member, result);
+    }
   }
 
   /** Fetches another member's status. Returns undefined if it does not respond in time. */

@@ -3,9 +3,12 @@ import { createECDH, createHash, createPrivateKey, hkdfSync, type KeyObject, X50
 import type { ClientCredentials } from '../../credentials/cluster-file.ts';
 import { authorityForKey, type CertificateRequest, type KeyPair, newCertificate } from './authority.ts';
 
-/** CAs and client certificates do not expire, and do not depend on the clock of the machine that issues them. */
-const validFromMs = Date.UTC(2025, 0);
-const validDays = 36_500;
+/**
+ * Certificates are valid from 1970 to 2125, so that no clock matters. Expiry would protect nothing, because every member
+ * can issue any certificate.
+ */
+const validFromMs = Date.UTC(1970, 0, 1, 1);
+const validDays = 56_600;
 
 export class ClusterAuthority {
   /** The certificates of all CAs, in PEM. */
@@ -41,14 +44,14 @@ export class ClusterAuthority {
     this.#crossCertificate = previous === undefined ? '' : certify(secrets[0] as string, previous).cert;
   }
 
-  issue(request: CertificateRequest, nowMs: number): KeyPair {
-    const { cert, key } = newCertificate(this.#signer, request, nowMs);
+  issue(request: Omit<CertificateRequest, 'days'>): KeyPair {
+    const { cert, key } = newCertificate(this.#signer, { ...request, days: validDays }, validFromMs);
     return { cert: cert + this.#crossCertificate, key };
   }
 
   /** With authentication enabled, `name` is the client's user. */
-  issueClient(name: string): ClientCredentials {
-    return { ca: this.ca, ...this.issue({ purpose: 'client', name, hosts: [], days: validDays }, validFromMs) };
+  issueClient(name: string, epoch: number | undefined): ClientCredentials {
+    return { ca: this.ca, ...this.issue({ purpose: 'client', name, hosts: [] }), ...(epoch ? { epoch } : {}) };
   }
 }
 

@@ -43,6 +43,8 @@ export class NodeHarness {
   readonly formats = new Map<MemberId, number>();
   /** The members that have only just connected. */
   readonly unsteady = new Set<MemberId>();
+  /** Added to the health reports of the other members. */
+  peerReport: Partial<HealthReport> = {};
   autoSync = true;
   nowMs = 0;
   /** Turns taken so far. */
@@ -88,7 +90,7 @@ export class NodeHarness {
     const flags = { isCoolingDown: false, wantsResponse: false };
     this.node.enqueue({
       type: 'message',
-      message: { type: 'health', from: to, to: 1n, term, leader, ...times, ...flags },
+      message: { type: 'health', from: to, to: 1n, term, leader, ...times, ...flags, ...this.peerReport },
     });
   }
 

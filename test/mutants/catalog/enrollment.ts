@@ -3,6 +3,7 @@ import { type Edit, edit, type Mutant } from '../mutant.ts';
 
 const newcomer = 'src/core/node/enrollment/newcomer.ts';
 const claim = 'src/core/raft/confchange/claim.ts';
+const termStart = 'src/core/node/leader/term-start.ts';
 const member = 'src/server/enrollment/enrolled-member.ts';
 
 /** The mutants that random faults would take minutes to find. */
@@ -11,6 +12,8 @@ const scenarios: Readonly<Record<string, string>> = {
   CF2: 'only-unusable-data',
   CF6: 'two-founders',
   CF7: 'power-loss-after-founding',
+  CF17: 'stuck-learner',
+  CF29: 'clock-steps-back',
   CF20: 'growth-before-deadline',
   CF21: 'growth-before-deadline',
 };
@@ -40,15 +43,10 @@ export const enrollmentMutants: readonly Mutant[] = [
     'CF3',
     'the right to found never ends',
     ['S13'],
-    edit(newcomer, 'return wallMs < foundUntilMs && ', 'return '),
-    edit(newcomer, "    if (wallMs >= foundUntilMs) return { type: 'wait', cause: 'mayNotFound' };\n", ''),
+    edit(newcomer, 'wallMs() < foundUntilMs && ', ''),
+    edit(newcomer, "    if (wallMs() >= foundUntilMs) return { type: 'wait', cause: 'mayNotFound' };\n", ''),
   ),
-  mutant(
-    'CF4',
-    "only the founder's clock is checked",
-    ['S13'],
-    edit(newcomer, 'return wallMs < foundUntilMs && ', 'return '),
-  ),
+  mutant('CF4', "only the founder's clock is checked", ['S13'], edit(newcomer, 'wallMs() < foundUntilMs && ', '')),
   mutant(
     'CF5',
     'a member reports the same founding ID to two founders',
@@ -91,13 +89,13 @@ export const enrollmentMutants: readonly Mutant[] = [
     'CF10',
     'a member that is connected to a follower is replaced',
     ['S14'],
-    edit(newcomer, 'if (isConnected || isSuspended)', 'if (isSuspended)'),
+    edit(newcomer, 'if (isConnected)', 'if (false)'),
   ),
   mutant(
     'CF11',
-    'a suspended member is replaced',
+    "a member is replaced at an address that the leader's file does not list",
     ['S14'],
-    edit(newcomer, 'if (isConnected || isSuspended)', 'if (isConnected)'),
+    edit(claim, "  if (!peerUrls.includes(url) && url !== context.listedUrl) return 'unlisted';\n", ''),
   ),
   mutant(
     'CF12',
@@ -115,7 +113,7 @@ export const enrollmentMutants: readonly Mutant[] = [
     'CF14',
     'several newcomers are admitted at once',
     ['S14'],
-    edit(claim, "  if (!promoted.every(context.isSilent)) return 'busy';\n", ''),
+    edit(claim, "  if (occupant === NO_MEMBER && !promoted.every(context.isSilent)) return 'busy';\n", ''),
   ),
   mutant(
     'CF15',
@@ -131,9 +129,9 @@ export const enrollmentMutants: readonly Mutant[] = [
   ),
   mutant(
     'CF17',
-    'a learner that has crashed blocks its own replacement',
+    'a learner that cannot catch up blocks a replacement',
     ['V15'],
-    edit(claim, 'if (!promoted.every(context.isSilent))', 'if (promoted.length > 0)'),
+    edit(claim, 'if (occupant === NO_MEMBER && !promoted.every', 'if (!promoted.every'),
   ),
   mutant(
     'CF18',
@@ -149,23 +147,19 @@ export const enrollmentMutants: readonly Mutant[] = [
     'CF19',
     'a new cluster starts at revision 1',
     ['S15'],
-    edit(
-      'src/server/bootstrap/revision-bump.ts',
-      'config.bumpRevisionIfNew && state.revision === firstRevision',
-      'false',
-    ),
+    edit(termStart, 'revision === newRevision && options.startsAtClock', 'false'),
   ),
   mutant(
     'CF20',
     'a newcomer ignores the members that dial it',
     ['S13'],
-    edit(newcomer, '    this.#dialedMs.set(url, wallMs);\n', ''),
+    edit(newcomer, '    this.#dialedMs.set(url, this.options.monotonicMs());\n', ''),
   ),
   mutant(
     'CF21',
     'a founder does not wait for members to dial it',
     ['S13'],
-    edit(newcomer, 'Math.max(startMs, ...', 'Math.max(0, ...'),
+    edit(newcomer, 'Math.max(this.#startMs, ...', 'Math.max(-dialPeriodMs, ...'),
   ),
   mutant(
     'CF22',
@@ -201,5 +195,40 @@ export const enrollmentMutants: readonly Mutant[] = [
     }
 `,
     ),
+  ),
+  mutant(
+    'CF25',
+    'only a leader that knows of a loss moves up to the clock',
+    ['S15'],
+    edit(termStart, '!(hasLoss || followsClock)', '!hasLoss'),
+  ),
+  mutant(
+    'CF26',
+    'a leader trusts its own clock',
+    ['S15'],
+    edit(termStart, 'clockRevision(revision, clocksMs)', 'clockRevision(revision, [options.wallMs()])'),
+  ),
+  mutant(
+    'CF27',
+    'a recovery does not wait for the TTLs',
+    ['S16'],
+    edit(termStart, 'return leftMs > 0;', 'return false;'),
+  ),
+  mutant(
+    'CF28',
+    'writes precede the skip of their term',
+    ['S15', 'S16'],
+    edit(
+      termStart,
+      "if (machine.appliedTerm < term) return 'wait';",
+      'if (machine.appliedTerm < term) return undefined;',
+    ),
+  ),
+  mutant(
+    'CF29',
+    'the wait for dialers follows the wall clock',
+    ['V15'],
+    edit(newcomer, 'this.#startMs = options.monotonicMs();', 'this.#startMs = options.wallMs();'),
+    edit(newcomer, 'monotonicMs() - Math.max(', 'wallMs() - Math.max('),
   ),
 ];

@@ -24,13 +24,7 @@ async function restoreState(from: StateMachine, revision: number): Promise<[Stat
   const backend = new FakeBackend();
   const write = async (ops: Parameters<FakeBackend['write']>[0]['ops']): Promise<void> =>
     backend.write({ ops, appliedIndex: 1 });
-  const state = await buildRestoredBackend(
-    new MachineContents(from),
-    { revision, bumpPending: false },
-    emptyBytes,
-    write,
-    () => undefined,
-  );
+  const state = await buildRestoredBackend(new MachineContents(from), { revision }, emptyBytes, write, () => undefined);
   const machine = loadState(backend.records());
   if (machine instanceof BackendCorruption) throw new Error(machine.message);
   return [machine, state];

@@ -84,6 +84,8 @@ export class WatchChecks {
     const { compactRevision, seenRevision } = watch;
     if (compactRevision === 0) return;
     const nextRevision = watch.createdRevision === undefined ? watch.startRevision : seenRevision + 1;
+    // Only a watch that the client started inside a gap may be refused there, and none that resumes.
+    if (nextRevision === watch.startRevision && this.#model.isSkipped(nextRevision - 1)) return;
     if (compactRevision > Math.max(this.#model.compacted, compacting) || compactRevision <= nextRevision) {
       fail(
         'W9',

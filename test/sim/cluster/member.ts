@@ -184,6 +184,10 @@ export class SimMember implements ObservedMember {
         ...((sim.schedule.seed >> 1n) % 2n === 0n || sim.schedule.faults.some(({ kind }) => kind === 'slowApply')
           ? { steps: { size: 1 + stepPrng.below(3), perTurn: () => this.#stepsPerTurn(stepPrng) } }
           : {}),
+        // In runs with large revisions, every leader moves up to the clock.
+        revisions: sim.schedule.faults.some(({ kind }) => kind === 'bump')
+          ? { startsAtClock: false, wallMs: () => this.clock.wallMs(sim.timeline.nowMs), isCopy: () => false }
+          : undefined,
         observe: (entry, commands) => sim.applied(entry, commands, this),
       },
       { raft: opened.raft, machine: opened.machine },

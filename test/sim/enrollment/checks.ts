@@ -1,4 +1,4 @@
-/** Checks S13 to S15 and durability from what the simulation knows about all machines. */
+/** Checks S13 to S16 and durability from what the simulation knows about all machines. */
 
 import type { Admission } from '../../../src/core/node/enrollment/newcomer.ts';
 import type { Node } from '../../../src/core/node/node.ts';
@@ -33,6 +33,8 @@ export class Checks {
   /** The highest acknowledged revision. */
   revision = 0;
   hadTwin = false;
+  /** Until this time, a lock of a lost history may be held. */
+  heldUntilMs = 0;
   readonly #world: World;
   readonly #writes: Write[] = [];
   /** By cluster: every member list that a leader has had, and the newest version that was applied. */
@@ -80,8 +82,19 @@ export class Checks {
   /** `before` is the highest revision that was acknowledged when the write was sent. */
   onWritten(clusterId: bigint, key: Uint8Array, revision: number, before: number): void {
     if (revision <= before) throw new Violation('S15', `a write got revision ${revision}, after one had got ${before}`);
+    if (this.#world.timeline.nowMs < this.heldUntilMs)
+      throw new Violation('S16', 'a write succeeded while a lost lock may be held');
     this.revision = Math.max(this.revision, revision);
     this.#writes.push({ clusterId, key });
+  }
+
+  /** The operator has given up the writes after the first `count`. */
+  forgetWrites(count: number): void {
+    this.#writes.length = count;
+  }
+
+  onForced(clusterId: bigint, membership: Membership): void {
+    this.#lists.set(clusterId, { all: [membership], applied: membershipVersion(membership) });
   }
 
   get writeCount(): number {
@@ -130,7 +143,7 @@ export class Checks {
     if (after.configuration.voters.includes(added.id)) throw new Violation('R16', `${added.name} was added as a voter`);
     if (this.removedNames.has(added.name)) fail(`admitted ${added.name}, which the operator had removed`);
     if (this.#strayIds.has(added.id)) fail(`admitted a machine that is not at the address of ${added.name}`);
-    const pending = before.change?.autoPromote.filter((id) => id !== removed?.id) ?? [];
+    const pending = removed === undefined ? (before.change?.autoPromote ?? []) : [];
     if (pending.some((id) => nowMs - (this.#addedMs.get(id) ?? 0) < silenceMs)) fail('admitted two newcomers at once');
     this.#addedMs.set(added.id, nowMs);
     if (removed === undefined && before.members.some(({ peerUrls }) => peerUrls.join() === added.peerUrls.join())) {
@@ -138,19 +151,19 @@ export class Checks {
     }
     if (removed === undefined) return;
     if (removed.name !== '' && removed.name !== added.name) fail(`gave the place of ${removed.name} to ${added.name}`);
+    const url = added.peerUrls.join();
+    if (!removed.peerUrls.includes(url) && url !== leader.listedUrl(added.name))
+      fail(`admitted ${added.name} at an address that it does not list`);
     const heardMs = this.#heardMs.get(`${removed.id} ${must(leader.data).id}`) ?? Number.NEGATIVE_INFINITY;
     if (nowMs - heardMs < silenceMs) fail(`replaced ${removed.name}, which had just responded`);
     const occupant = this.#world.machines.find(({ data, phase }) => data?.id === removed.id && phase === 'running');
     const newcomer = this.#world.machines.find(({ claimedId }) => claimedId === added.id);
     if (occupant === undefined || newcomer === undefined || nowMs - this.#world.changedMs < evidenceMs) return;
-    if (this.#canFind(newcomer, occupant, removed.peerUrls)) fail(`replaced ${occupant.label}, which is alive`);
+    if (this.#canFind(newcomer, occupant)) fail(`replaced ${occupant.label}, which is alive`);
   }
 
-  #canFind(newcomer: Machine, occupant: Machine, listedUrls: readonly string[]): boolean {
+  #canFind(newcomer: Machine, occupant: Machine): boolean {
     const world = this.#world;
-    if (listedUrls.includes(occupant.url) && occupant.url !== newcomer.url && !world.isCut(newcomer, occupant)) {
-      return true;
-    }
     const isAsked = (other: Machine) =>
       [...newcomer.hints.values()].includes(other.url) && !world.isCut(newcomer, other);
     const lists = (other: Machine) => other.membership.members.some(({ id }) => id === must(occupant.data).id);

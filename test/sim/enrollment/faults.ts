@@ -182,6 +182,10 @@ export const runningFaults = {
     if (leader === undefined || member === leader || !operator.mayLose(member)) return false;
     const listed = new Map([...operator.file.listed, [member.name, operator.newUrl()]]);
     const rival = operator.duplicate(member, { listed, foundUntilMs: 0 }, 7_000);
+    if (prng.chance(0.7)) {
+      world.rivalUrls.set(member.name, must(listed.get(member.name)));
+      operator.repairAfter(7_000, () => world.rivalUrls.delete(member.name));
+    }
     rival.start();
     const members = [...operator.machines.values()];
     const hide = (others: readonly Machine[]) => operator.repairAfter(5_000, world.cut(member, others));

@@ -8,10 +8,8 @@ import type { Inquiry, Report } from '../../../src/core/node/enrollment/inquiry.
 import { type Admission, Newcomer } from '../../../src/core/node/enrollment/newcomer.ts';
 import { decodeMembership, encodeMembership, type Membership } from '../../../src/core/raft/confchange/membership.ts';
 import type { MemberId } from '../../../src/core/raft/entry.ts';
-import { bumpRevision } from '../../../src/server/bootstrap/revision-bump.ts';
 import { enroll } from '../../../src/server/enrollment/enroll.ts';
 import { announcePeerUrls, answerInquiry } from '../../../src/server/enrollment/enrolled-member.ts';
-import type { Logger } from '../../../src/server/log/logger.ts';
 import { Host } from '../../../src/testing/host.ts';
 import { TestMember } from '../../../src/testing/member.ts';
 import { must } from './must.ts';
@@ -21,8 +19,6 @@ export interface SimFile {
   readonly listed: ReadonlyMap<string, string>;
   readonly foundUntilMs: number;
 }
-
-const silentLog = { info: () => {}, warn: () => {} } as unknown as Logger;
 
 export class Machine {
   readonly world: World;
@@ -105,8 +101,13 @@ export class Machine {
     [this.data, this.foundingId, this.isUnusable] = [undefined, undefined, false];
   }
 
+  /** A running member rereads its file. */
+  listedUrl(name: string): string | undefined {
+    return this.world.rivalUrls.get(name) ?? this.file.listed.get(name);
+  }
+
   onDialed(url: string): void {
-    if (this.phase === 'enrolling') must(this.#newcomer).onDialed(url, this.host.wallMs());
+    if (this.phase === 'enrolling') must(this.#newcomer).onDialed(url);
   }
 
   /** Resolves with undefined if the process ends first. */
@@ -114,12 +115,13 @@ export class Machine {
     const { world, process, node } = this;
     if (this.phase === 'starting') return { state: 'starting', name: this.name, id: this.data?.id ?? 1n };
     if (node === undefined) {
-      const report = this.#newcomer?.report(inquiry, this.host.wallMs());
+      const report = this.#newcomer?.report(inquiry);
       return this.process === process ? report : undefined;
     }
     const isConnected = (id: MemberId) => world.isLinked(this, world.findRunning(id));
+    const listedUrl = (name: string) => this.listedUrl(name);
     const ask = (url: string, question: Inquiry) => world.ask(this, url, question);
-    return await answerInquiry({ node, member: must(this.data?.local), isConnected, ask }, inquiry);
+    return await answerInquiry({ node, member: must(this.data?.local), isConnected, ask, listedUrl }, inquiry);
   }
 
   async #enroll(): Promise<void> {
@@ -129,7 +131,8 @@ export class Machine {
       name,
       url,
       ...file,
-      startMs: host.wallMs(),
+      wallMs: () => host.wallMs(),
+      monotonicMs: () => host.monotonicMs(),
       hasData: this.data !== undefined,
       foundingId: this.foundingId,
       newId: () => this.prng.uint64() | 1n,
@@ -143,7 +146,6 @@ export class Machine {
     const admission = await enroll(newcomer, {
       ask: (to, inquiry) => world.ask(this, to, inquiry),
       sleep: (ms) => this.#sleep(ms),
-      wallMs: () => host.wallMs(),
       onWaiting: (text) => world.trace?.(`${this.label}: ${text}`),
     });
     if (admission === 'removed') {
@@ -153,21 +155,26 @@ export class Machine {
   }
 
   async #createMember(admission: Admission): Promise<void> {
-    const { world, name, label } = this;
-    const { clusterId, memberId, membership } = admission;
+    const { world, label } = this;
+    const { clusterId, memberId } = admission;
     world.checks.onAdmitted(this, admission);
     await this.#sleep(this.prng.below(30));
     if (this.#mayCrash('after its admission')) return;
     [this.data, this.isUnusable] = [undefined, false];
     if (this.#mayCrash('after setting its data aside')) return;
-    const plan = { clusterId, memberId, membership: encodeMembership(membership), name, endpoint: `${name}:2379` };
-    const onBug = (error: unknown) => world.driver.fail(error);
-    const nodeOptions = { hasClusterFile: true, logTrailingEntriesMax: world.seed % 2n === 0n ? 5 : 500 };
-    const environment = { seed: world.seed ^ memberId, nodeOptions, peers: world, onBug };
-    this.data = new TestMember(plan, this.host, environment);
+    this.data = this.createDirectory(admission);
     world.trace?.(`${label} is member ${memberId.toString(16)} of cluster ${clusterId.toString(16)}`);
     this.host.start();
     if (!this.#mayCrash('after creating its member')) this.#boot();
+  }
+
+  createDirectory({ clusterId, memberId, membership }: Omit<Admission, 'type'>): TestMember {
+    const { world, name, host } = this;
+    const plan = { clusterId, memberId, membership: encodeMembership(membership), name, endpoint: `${name}:2379` };
+    const onBug = (error: unknown) => world.driver.fail(error);
+    const revisions = { startsAtClock: true, wallMs: () => host.wallMs(), isCopy: () => false };
+    const nodeOptions = { hasClusterFile: true, logTrailingEntriesMax: world.seed % 2n === 0n ? 5 : 500, revisions };
+    return new TestMember(plan, host, { seed: world.seed ^ memberId, nodeOptions, peers: world, onBug });
   }
 
   #boot(): void {
@@ -181,21 +188,11 @@ export class Machine {
     });
   }
 
+  /** It accepts writes during a recovery too, so that the leader alone must hold them back. */
   async #serve(): Promise<void> {
-    const { process, host } = this;
-    const local = must(this.data?.local);
-    const isStopping = () => this.process !== process;
-    const time = { wallMs: () => host.wallMs(), sleep: (ms: number) => this.#sleep(ms) };
-    await bumpRevision(
-      { bumpRevisionIfNew: true, bumpRevisionOnStart: false, clusterFile: undefined },
-      local,
-      silentLog,
-      isStopping,
-      time,
-    );
-    if (isStopping()) return;
+    const { process } = this;
     this.serves = true;
-    await announcePeerUrls(local, [this.url], isStopping);
+    await announcePeerUrls(must(this.data?.local), [this.url], () => this.process !== process);
   }
 
   /** Never resolves if the process ends first. */

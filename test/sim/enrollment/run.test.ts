@@ -1,11 +1,14 @@
 /** Runs a few seeds of `npm run sim:api -- --enrollment`. */
 import { expect, test } from 'vitest';
 import { foundingFaults, runningFaults } from './faults.ts';
+import { losses } from './losses.ts';
 import { runEnrollment } from './run.ts';
 import {
+  clockStepsBack,
   growthBeforeDeadline,
   onlyUnusableData,
   powerLossAfterFounding,
+  stuckLearner,
   survivorIsDown,
   twoFounders,
 } from './scenarios.ts';
@@ -16,20 +19,25 @@ test('a seed passes, and gives the same run again', async () => {
   expect(await runEnrollment(1n)).toEqual(first);
 });
 
-test('S13, S14, S15, V15: the guarantees hold under every fault', { tags: ['slow'], timeout: 300_000 }, async () => {
+test('S13, S14, S15, S16, V15: the guarantees hold under every fault', {
+  tags: ['slow'],
+  timeout: 300_000,
+}, async () => {
   const seen = new Set<string>();
   for (let seed = 1n; seed <= 40n; seed++) {
     for (const name of Object.keys((await runEnrollment(seed)).counts)) seen.add(name);
   }
   const outcomes = ['foundings', 'replacements', 'additions', 'refused names', 'lost majorities', 'snapshots'];
   expect([...seen]).toEqual(
-    expect.arrayContaining([...Object.keys({ ...foundingFaults, ...runningFaults }), ...outcomes]),
+    expect.arrayContaining([...Object.keys({ ...foundingFaults, ...runningFaults, ...losses }), ...outcomes]),
   );
   expect([...seen].filter((name) => name.startsWith('crashes '))).toHaveLength(5);
 });
 
 test.each(
-  [survivorIsDown, onlyUnusableData, growthBeforeDeadline, powerLossAfterFounding].map((run) => [run.name, run]),
+  [survivorIsDown, onlyUnusableData, growthBeforeDeadline, powerLossAfterFounding, stuckLearner, clockStepsBack].map(
+    (run) => [run.name, run],
+  ),
 )('S13: %s founds one cluster', async (_, run) => {
   expect((await run(1)).counts['foundings']).toBe(1);
 });

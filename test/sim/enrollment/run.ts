@@ -1,12 +1,13 @@
 /**
  * Simulates a cluster that runs from a cluster file: its founding, and then wiped disks, moves, clones, partitions and
  * crashes, while a client writes. Once the faults end, it must recover by itself if a majority has kept its data.
- * Otherwise the operator starts over.
+ * Otherwise the operator starts over. At the end, it loses a part of its history.
  */
 
 import { Prng } from '../../../src/base/prng.ts';
 import { Violation } from '../violation.ts';
 import { type Fault, foundingFaults, Operator, runningFaults } from './faults.ts';
+import { losses } from './losses.ts';
 import { must } from './must.ts';
 import { World } from './world.ts';
 
@@ -38,6 +39,12 @@ export function runEnrollment(seed: bigint, print?: (line: string) => void): Pro
     operator.isReckless = prng.chance(0.25);
     await driver.advance(Math.max(0, world.checks.deadlineMs + 100 - timeline.nowMs));
     await injectFaults(operator, runningFaults, faultsMs, prng.pick([1_500, 4_000, 9_000]));
+    await recover(operator);
+
+    const [name, lose] = prng.pick(Object.entries(losses));
+    world.count(name);
+    world.trace?.(`loss: ${name}; ${describe(operator)}`);
+    await lose(operator, world);
     await recover(operator);
   });
 }
@@ -95,7 +102,7 @@ async function injectFaults(
   }
 }
 
-async function recover(operator: Operator): Promise<void> {
+export async function recover(operator: Operator): Promise<void> {
   const { world } = operator;
   await world.driver.advance(world.prng.below(3_000));
   operator.repairAll();

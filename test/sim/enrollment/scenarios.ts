@@ -79,3 +79,32 @@ export function powerLossAfterFounding(seed: number) {
     await expectComplete(operator);
   });
 }
+
+/** A new member stores nothing, and another one loses its disk. */
+export function stuckLearner(seed: number) {
+  return runScript(BigInt(seed), three, undefined, async (operator, world) => {
+    startOver(operator);
+    await expectComplete(operator);
+    const listed = new Map([...operator.file.listed, ['d', operator.newUrl()]]);
+    const learner = world.add('d', { listed, foundUntilMs: 0 });
+    learner.start();
+    while (learner.data === undefined) await world.driver.advance(1);
+    learner.data.diskHangsUntilMs = 600_000;
+    const lost = must([...operator.machines.values()].find((machine) => machine !== world.leader));
+    lost.restart(100);
+    lost.wipe();
+    await world.driver.advance(200);
+    await expectComplete(operator);
+  });
+}
+
+/** The clocks are set back by an hour just after the start. */
+export function clockStepsBack(seed: number) {
+  return runScript(BigInt(seed), three, undefined, async (operator, { driver, counts }) => {
+    startOver(operator);
+    await driver.advance(1_100);
+    for (const { host } of operator.machines.values()) host.jumpWall(-3_600_000);
+    await driver.advance(5_000);
+    if (counts['foundings'] !== 1) throw new Violation('V15', 'no cluster was founded');
+  });
+}

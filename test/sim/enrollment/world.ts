@@ -29,6 +29,8 @@ export class World {
   crashChance = 0;
   /** While this machine runs, each connection to the founder's address may reach it instead. */
   twin: Machine | undefined;
+  /** The addresses at which all files list a name for a while, although its member has not moved. */
+  readonly rivalUrls = new Map<string, string>();
   /** When a process or a link last changed its state. */
   changedMs = 0;
   readonly #network: Network;
@@ -204,7 +206,7 @@ function canDial(a: Machine, b: Machine): boolean {
 }
 
 function knowsAddress(from: Machine, to: Machine): boolean {
-  const isAt = ({ name, peerUrls }: MemberDescriptor) => from.hints.get(name) === to.url || peerUrls.includes(to.url);
+  const isAt = ({ name }: MemberDescriptor) => from.hints.get(name) === to.url;
   if (from.membership.members.some(isAt)) return true;
   return must(from.node).raft.status().membership?.members.some(isAt) === true;
 }

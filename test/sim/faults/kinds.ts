@@ -84,7 +84,7 @@ export const faultKinds = [
   // Long commands.
   'slowApply', // the target applies one step every params.stepMs
   // Recovery.
-  'bump', // the target proposes to skip to params.revision, as after a restore or with --bump-revision-on-start
+  'bump', // the target proposes to skip to params.revision, as in a stored log of data format 6
 ] as const;
 
 export type FaultKind = (typeof faultKinds)[number];

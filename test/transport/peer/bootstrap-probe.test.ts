@@ -2,9 +2,8 @@ import { expect, test } from 'vitest';
 import { decideStart, type ProbeResult } from '../../../src/transport/peer/bootstrap-probe.ts';
 import { MemoryBoots, TestMember, unreachableUrl, until } from './member.ts';
 
-const unknown: ProbeResult = { type: 'response', knownBoot: 0, fresh: false };
-const fresh: ProbeResult = { type: 'response', knownBoot: 0, fresh: true };
-const known: ProbeResult = { type: 'response', knownBoot: 3, fresh: false };
+const unknown: ProbeResult = { type: 'response', knownBoot: 0 };
+const known: ProbeResult = { type: 'response', knownBoot: 3 };
 const unreachable: ProbeResult = { type: 'unreachable', reason: 'ECONNREFUSED' };
 const foreign: ProbeResult = {
   type: 'rejected',
@@ -17,26 +16,16 @@ const tooOld: ProbeResult = { type: 'rejected', rejection: { reason: 'release', 
 const decisions: readonly [readonly (ProbeResult | undefined)[], 'proceed' | 'wait' | 'refuse'][] = [
   [[], 'proceed'],
   [[unknown, unknown], 'proceed'],
-  [[fresh, fresh], 'proceed'],
-  [[fresh, unreachable], 'proceed'],
-  [[undefined, fresh], 'proceed'],
   [[unknown, unreachable], 'wait'],
-  [[unreachable, unreachable], 'wait'],
-  [[undefined, undefined], 'wait'],
+  [[undefined, unknown], 'wait'],
   [[busy, unknown], 'wait'],
   [[known, unknown], 'refuse'],
-  [[fresh, known], 'refuse'],
   [[known, unreachable], 'refuse'],
-  [[foreign, fresh], 'proceed'],
-  [[tooOld, fresh], 'wait'],
+  [[tooOld, unknown], 'wait'],
   [[foreign, unknown], 'wait'],
-  [[foreign, foreign], 'wait'],
-  [[fresh, unreachable, unreachable, unreachable], 'wait'],
-  [[fresh, fresh, unreachable, unreachable], 'proceed'],
-  [[fresh, unknown, unknown, unreachable], 'wait'],
-  [[fresh, unreachable, unreachable], 'wait'],
+  [[unknown, unknown, unknown, unreachable], 'wait'],
   [[unreachable], 'wait'],
-  [[fresh], 'proceed'],
+  [[unknown], 'proceed'],
 ];
 
 test.each(decisions)('probe results %j: %s', (results, expected) => {
@@ -60,7 +49,7 @@ test('a removed member without data is advised how to start a replacement', () =
   expect(decideStart(1n, [2n, 3n], outcomes)).toEqual({
     type: 'wait',
     misconfigured: true,
-    text: 'empty data directory: member 1 was removed; start its replacement with --initial-cluster-state=existing',
+    text: 'the first start needs every member: member 1 was removed; start its replacement with --initial-cluster-state=existing',
   });
 });
 
@@ -77,9 +66,9 @@ test('a cluster id mismatch advises comparing the flags', () => {
     type: 'wait',
     misconfigured: true,
     text:
-      'empty data directory: member 2 was started with another --initial-cluster or --initial-cluster-token ' +
+      'the first start needs every member: member 2 was started with another --initial-cluster or --initial-cluster-token ' +
       '(cluster id mismatch: member 2 is of cluster 7, member 1 of cluster 8); ' +
-      'use identical values on all members, or stop it if another cluster runs there',
+      'use identical values on all members; if that one was restored or migrated, do the same for this one',
   });
 });
 
@@ -92,23 +81,15 @@ test('three new members that probe concurrently form a cluster', async () => {
   expect(decided.map((decision) => decision?.type)).toEqual(['proceed', 'proceed', 'proceed']);
 });
 
-test('two of three form a cluster one after the other; the third may join later', async () => {
-  const [a, b] = await Promise.all([1n, 2n].map((id) => TestMember.listening(id, [], { fresh: true })));
-  const address = (member: bigint) => ({ member, url: unreachableUrl });
-  a!.peers.setPeers([b!.address, address(3n)]);
-  b!.peers.setPeers([a!.address, address(3n)]);
-  expect((await a!.peers.probe(() => {}))?.type).toBe('proceed');
-  // The first has started, but nothing can be acknowledged without the second: it still counts as fresh.
-  a!.peers.start(1);
-  expect((await b!.peers.probe(() => {}))?.type).toBe('proceed');
-  b!.peers.start(1);
-  await until('both links are up', () => a!.outgoing(2n).up && b!.outgoing(1n).up);
-  a!.fresh = false;
-  b!.fresh = false;
-  const c = await TestMember.listening(3n, [a!.address, b!.address], { fresh: true });
-  a!.peers.setPeers([b!.address, c.address]);
-  b!.peers.setPeers([a!.address, c.address]);
-  expect((await c.peers.probe(() => {}))?.type).toBe('proceed');
+test('two new members of three wait for the third, which may have the data of an earlier cluster', async () => {
+  const b = await TestMember.listening(2n, [{ member: 1n, url: unreachableUrl }], { fresh: true });
+  const a = await TestMember.listening(1n, [b.address, { member: 3n, url: unreachableUrl }], { fresh: true });
+  const texts = [];
+  const decided = a.peers.probe((text) => texts.push(text));
+  await until('a reason to wait', () => texts.length > 0);
+  expect(texts[0]).toContain('the first start needs every member: waiting for a response from 3 (');
+  await a.peers.close();
+  expect(await decided).toBeUndefined();
 });
 
 test('a member that lost its data directory may not start if any peer knows it', async () => {
@@ -161,7 +142,9 @@ test('a peer that is still loading its data does not count as fresh', async () =
   const a = await TestMember.listening(1n, [b.address], { fresh: true });
   const pending = a.peers.probe((text) => void waits.push(text));
   await until('it waits', () => waits.length > 0);
-  expect(waits).toEqual(['empty data directory: waiting for a response from 2 (member 2 has not read its data yet)']);
+  expect(waits).toEqual([
+    'the first start needs every member: waiting for a response from 2 (member 2 has not read its data yet)',
+  ]);
   // The peer has now loaded its data, and knows the probing member.
   boots.boots.set(1n, 4);
   b.peers.start(5);

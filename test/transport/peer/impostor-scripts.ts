@@ -33,7 +33,7 @@ function member2(url: string) {
       record: (_, boot) => Promise.resolve(void recorded.push(boot)),
     },
     secrets: () => ({ known, learn: () => Promise.resolve() }),
-    fresh: () => false,
+    isNew: false,
     snapshots: {
       begin: () => undefined,
       chunk: () => Promise.resolve(),

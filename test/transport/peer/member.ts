@@ -139,7 +139,6 @@ export class TestMember {
   readonly rejections: RejectionEvent[] = [];
   readonly dnsWarnings: string[] = [];
   readonly unconfirmedWarnings: string[] = [];
-  fresh: boolean;
   port = 0;
   /** Called synchronously with each message. */
   onMessage: (message: PeerMessage) => void = () => {};
@@ -148,14 +147,13 @@ export class TestMember {
     this.id = id;
     this.boots = options.boots ?? new MemoryBoots();
     this.secrets = new MemorySecrets(id);
-    this.fresh = options.fresh ?? false;
     this.peers = new Peers({
       clusterId: options.clusterId ?? testCluster,
       member: id,
       peers,
       knownBoots: this.boots,
       secrets: () => this.secrets,
-      fresh: () => this.fresh,
+      isNew: options.fresh ?? false,
       snapshots: this.receiver,
       events: {
         onMessage: (message) => {

@@ -17,8 +17,9 @@ export interface NewcomerOptions {
   readonly listed: ReadonlyMap<string, string>;
   /** The wall-clock time at which the file's right to found ends. */
   readonly foundUntilMs: number;
-  /** The wall-clock time at which it began to listen. */
-  readonly startMs: number;
+  /** Only the deadline uses the wall clock, which may be corrected at any time. */
+  wallMs(): number;
+  monotonicMs(): number;
   /** Whether its directory has data of this cluster, which it cannot use. */
   readonly hasData: boolean;
   /** As last saved. */
@@ -65,13 +66,13 @@ const dialPeriodMs = 2_000;
 export class Newcomer {
   readonly options: NewcomerOptions;
   readonly #id: MemberId;
+  /** When it began to listen. */
+  readonly #startMs: number;
   #foundingId: MemberId | undefined;
   /** The founder's process to which `#foundingId` was reported. */
   #askedBy = NO_MEMBER;
   /** On the founder, while all members are empty: their founding IDs in the last round. */
   #collectedIds: string | undefined;
-  /** The URLs in the member lists of the last round, which may be newer than the file. */
-  #learnedUrls: readonly string[] = [];
   /** When members last dialed it, by their URLs. */
   readonly #dialedMs = new Map<string, number>();
   #isAdmitted = false;
@@ -79,12 +80,13 @@ export class Newcomer {
   constructor(options: NewcomerOptions) {
     this.options = options;
     this.#id = options.newId();
+    this.#startMs = options.monotonicMs();
     this.#foundingId = options.hasData ? undefined : options.foundingId;
   }
 
-  /** They include its own, where another process may be running. */
+  /** They include its own, where another process may be running. A member list may have those of another site. */
   get urls(): readonly string[] {
-    return [...new Set([...this.options.listed.values(), ...this.#learnedUrls, ...this.#dialedMs.keys()])];
+    return [...new Set([...this.options.listed.values(), ...this.#dialedMs.keys()])];
   }
 
   get inquiry(): Inquiry {
@@ -99,22 +101,23 @@ export class Newcomer {
   }
 
   /** A member has dialed this address in search of a peer. If the cluster has grown, the file may lack it. */
-  onDialed(url: string, wallMs: number): void {
-    this.#dialedMs.set(url, wallMs);
+  onDialed(url: string): void {
+    this.#dialedMs.set(url, this.options.monotonicMs());
   }
 
   /** Whether the file has the right to found, and no existing cluster has this address in its member list. */
-  #mayFound(wallMs: number): boolean {
-    const { foundUntilMs, startMs } = this.options;
-    return wallMs < foundUntilMs && wallMs - Math.max(startMs, ...this.#dialedMs.values()) >= dialPeriodMs;
+  #mayFound(): boolean {
+    const { foundUntilMs, wallMs, monotonicMs } = this.options;
+    return (
+      wallMs() < foundUntilMs && monotonicMs() - Math.max(this.#startMs, ...this.#dialedMs.values()) >= dialPeriodMs
+    );
   }
 
-  /** Responds to an inquiry at the given wall-clock time. */
-  report(inquiry: Inquiry, wallMs: number): Report {
+  report(inquiry: Inquiry): Report {
     const { name, hasData } = this.options;
     if (this.#isAdmitted) return { state: 'starting', name, id: this.#id };
     if (hasData) return { state: 'unusable', name, id: this.#id };
-    const agrees = inquiry.type === 'founding' && inquiry.name !== name && this.#mayFound(wallMs);
+    const agrees = inquiry.type === 'founding' && inquiry.name !== name && this.#mayFound();
     return { state: 'empty', name, id: this.#id, foundingId: agrees ? this.#foundingIdFor(inquiry.id) : undefined };
   }
 
@@ -128,17 +131,17 @@ export class Newcomer {
     return this.#foundingId;
   }
 
-  decide(answers: Answers, wallMs: number): Decision {
+  decide(answers: Answers): Decision {
     const running = runningMembers(answers);
-    this.#learnedUrls = running.flatMap(({ membership }) => membership.members.flatMap(({ peerUrls }) => peerUrls));
-    for (const [url, ms] of this.#dialedMs) if (wallMs - ms >= dialPeriodMs) this.#dialedMs.delete(url);
+    const nowMs = this.options.monotonicMs();
+    for (const [url, ms] of this.#dialedMs) if (nowMs - ms >= dialPeriodMs) this.#dialedMs.delete(url);
     const collectedIds = this.#collectedIds;
     this.#collectedIds = undefined;
     const decision =
       this.#findAdmission(running) ??
       this.#findConflict(answers) ??
-      this.#claim(running, answers) ??
-      this.#found(answers, collectedIds, wallMs);
+      this.#claim(running) ??
+      this.#found(answers, collectedIds);
     this.#isAdmitted = decision.type === 'admitted';
     return decision;
   }
@@ -164,7 +167,7 @@ export class Newcomer {
     return undefined;
   }
 
-  #claim(running: readonly RunningMember[], answers: Answers): Decision | undefined {
+  #claim(running: readonly RunningMember[]): Decision | undefined {
     const leaders = running.filter(({ cluster }) => cluster.isLeader);
     const [leader] = leaders;
     if (leader === undefined) return undefined;
@@ -172,17 +175,16 @@ export class Newcomer {
     const { occupant } = leader.cluster;
     const urls = leader.membership.members.find(({ id }) => id === occupant)?.peerUrls ?? [];
     const isConnected = running.some(({ cluster }) => cluster.occupant === occupant && cluster.isOccupantConnected);
-    const isSuspended = urls.some((url) => url !== this.options.url && answers.get(url)?.state === 'silent');
-    if (isConnected || isSuspended) return { type: 'wait', cause: 'nameInUse', url: urls.join() };
+    if (isConnected) return { type: 'wait', cause: 'nameInUse', url: urls.join() };
     return { type: 'claim', leaderUrl: leader.url, inquiry: { ...this.inquiry, type: 'claim', replaces: occupant } };
   }
 
   /** `collectedIds` are those of the previous round. */
-  #found(answers: Answers, collectedIds: string | undefined, wallMs: number): Decision {
-    const { name, url, listed, hasData, foundUntilMs } = this.options;
+  #found(answers: Answers, collectedIds: string | undefined): Decision {
+    const { name, url, listed, hasData, foundUntilMs, wallMs } = this.options;
     const someHaveData = hasData || [...answers.values()].some((each) => isReport(each) && each.state !== 'empty');
     if (someHaveData) return { type: 'wait', cause: 'noMajority' };
-    if (wallMs >= foundUntilMs) return { type: 'wait', cause: 'mayNotFound' };
+    if (wallMs() >= foundUntilMs) return { type: 'wait', cause: 'mayNotFound' };
     const members = [{ id: this.#id, name, peerUrls: [url] }];
     for (const [otherName, otherUrl] of listed) {
       if (otherName === name) continue;
@@ -191,7 +193,7 @@ export class Newcomer {
       if (!isFounder || !isReport(answer) || answer.name !== otherName) return { type: 'wait', cause: 'founding' };
       members.push({ id: answer.foundingId ?? NO_MEMBER, name: otherName, peerUrls: [otherUrl] });
     }
-    if (!this.#mayFound(wallMs)) return { type: 'wait', cause: 'agreement' };
+    if (!this.#mayFound()) return { type: 'wait', cause: 'agreement' };
     this.#collectedIds = members.map(({ id }) => id).join();
     if (this.#collectedIds !== collectedIds) return { type: 'repeat' };
     if (members.some(({ id }) => id === NO_MEMBER)) return { type: 'wait', cause: 'agreement' };

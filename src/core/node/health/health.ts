@@ -9,6 +9,7 @@
  * faulty member).
  */
 
+import { skipDataFormat } from '../../../base/data-format.ts';
 import type { LessorClock } from '../../lessor/primary/clock.ts';
 import { type ActiveTime, addMs, TIME_ZERO } from '../../lessor/primary/time.ts';
 import { type MemberId, NO_MEMBER, type Term } from '../../raft/entry.ts';
@@ -75,6 +76,7 @@ export class Health {
   readonly #ports: Ports;
   readonly #clock: Clock;
   readonly #state: ReportedState;
+  readonly #revisions: NodeOptions['revisions'];
   readonly #timeoutMs: number;
   /** If the interval between two reports ends late, the following interval is shortened by up to this much. */
   readonly #latenessMsMax: number;
@@ -90,6 +92,7 @@ export class Health {
 
   constructor(options: NodeOptions, raft: Raft, ports: Ports, clock: Clock, state: ReportedState) {
     this.#state = state;
+    this.#revisions = options.revisions;
     this.#raft = raft;
     this.#ports = ports;
     this.#clock = clock;
@@ -290,7 +293,15 @@ export class Health {
       isCoolingDown: this.slowLeader.isCoolingDown,
       wantsResponse,
       ...this.#state(),
+      ...this.#historyFields(to),
     });
+  }
+
+  #historyFields(to: MemberId): Pick<HealthReport, 'wallMs' | 'hasDiverged'> {
+    const { peers } = this.#ports;
+    const isReadable = peers.supportedFormat === undefined || (peers.supportedFormat(to) ?? 0) >= skipDataFormat;
+    if (this.#revisions === undefined || !isReadable) return {};
+    return { wallMs: Math.max(0, Math.round(this.#revisions.wallMs())), hasDiverged: this.#raft.isHalted };
   }
 }
 

@@ -126,5 +126,5 @@ function countedBytes({ encoded }: OutgoingCommand): number {
 
 /** Whether only the leader may create the command. Such commands are never forwarded (L13). */
 function isLeaderOnly(command: Command): boolean {
-  return isPrimaryCommand(command) || command.type === 'sweep' || command.type === 'raise' || command.type === 'frozen';
+  return isPrimaryCommand(command) || ['sweep', 'raise', 'frozen', 'skip', 'recover'].includes(command.type);
 }

@@ -156,12 +156,16 @@ export class LeaderTasks {
     return [...waiting, ...unticketed];
   }
 
-  /** Call after every entry, to promote at the term's first (L3). `termBefore` is the previous entry's term. */
+  /**
+   * Call after every entry, to promote at the term's first (L3), or at the one that ends a recovery, so that no TTL runs
+   * while clients cannot renew. `termBefore` is the previous entry's term.
+   */
   finishEntryAndMaybePromote(entry: Entry, termBefore: Term): void {
     this.#stampBefore = this.#machine.lessor.lastStamp;
     if (this.leaderTerm === undefined || entry.term !== this.leaderTerm || this.primary.term === this.leaderTerm) {
       return;
     }
+    if (this.#machine.scalars.get('recovery') > 0) return;
     const { leaseMs, dueMs } = this.#clock;
     this.primary.promote(entry.term, { index: entry.index - 1, term: termBefore }, leaseMs, dueMs);
     this.#isPromoting = true;

@@ -86,13 +86,14 @@ export class MembershipChanges {
   }
 
   /** Proposes a newcomer's claim, or returns why not. It is not queued, because its evidence would become outdated. */
-  claim(claim: Claim, machine: StateMachine): ClaimRefusal | undefined {
+  claim(claim: Claim, listedUrl: string | undefined, machine: StateMachine): ClaimRefusal | undefined {
     const status = this.#raft.status();
     const latest = status.membership ?? this.#applied;
     if (!status.canChangeConfiguration || status.leadTransferee !== NO_MEMBER || latest === undefined) return 'busy';
     const silentTicksMin = silentTimeoutsMin * this.#options.electionTicks;
     const next = applyClaim(latest, claim, {
       ...this.#changeContext(status, machine),
+      listedUrl,
       nameOf: (member) => memberName(machine, member),
       isSilent: (id) =>
         status.followers.some(({ member, silentTicks }) => member === id && silentTicks >= silentTicksMin),

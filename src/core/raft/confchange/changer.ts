@@ -52,7 +52,7 @@ export function applyConfChange(
   switch (action) {
     case 'add':
     case 'addLearner':
-      members = sortById([...members, { id, name: '', peerUrls }]);
+      members = sortById([...members, { id, name: reservedName(members, change, context), peerUrls }]);
       learners = withId(learners, id);
       if (action === 'add') autoPromote = withId(autoPromote, id);
       break;
@@ -81,8 +81,23 @@ export function applyConfChange(
       unreachable(action);
   }
   const number = membershipVersion(membership) + 1;
-  const latest = { number, autoPromote, origin, ...(removedNames.length > 0 ? { removedNames } : {}) };
+  const latest = {
+    ...membership.change,
+    number,
+    autoPromote,
+    origin,
+    ...(removedNames.length > 0 ? { removedNames } : {}),
+  };
   return { configuration: { voters, learners }, members, change: latest };
+}
+
+/** With a cluster file, only the newcomer with this name may take the added place. Any name may take one with none. */
+function reservedName(
+  members: readonly MemberDescriptor[],
+  { name = '' }: MemberChange,
+  { nameOf }: ChangeContext,
+): string {
+  return nameOf === undefined || members.some((member) => nameOf(member) === name) ? '' : name;
 }
 
 /** Returns the promotion of the first learner that was added as a voter and is ready to become one. */

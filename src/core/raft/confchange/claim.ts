@@ -23,7 +23,7 @@ export const claimRefusals = [
   'removed',
   /** The occupant has responded recently. */
   'alive',
-  /** Another change or learner comes first, or the leader or the occupant has changed. */
+  /** Another change comes first, a new name waits for a learner, or the leader or the occupant has changed. */
   'busy',
   /** The other voters have no quorum. */
   'unhealthy',
@@ -31,10 +31,14 @@ export const claimRefusals = [
   'unreachable',
   /** A new name has the URL of another member, which would then be a voter without a machine. */
   'addressTaken',
+  /** The newcomer has neither the occupant's URL nor the one in the leader's cluster file. */
+  'unlisted',
 ] as const;
 
 export interface ClaimContext extends ChangeContext {
   nameOf(member: MemberDescriptor): string;
+  /** The URL that the leader's cluster file has for the claimed name. */
+  readonly listedUrl: string | undefined;
   /** Whether a follower has not responded for several election timeouts. */
   isSilent(member: MemberId): boolean;
 }
@@ -53,13 +57,15 @@ export function findOccupant(
 export function applyClaim(membership: Membership, claim: Claim, context: ClaimContext): Membership | ClaimRefusal {
   const { name, id, url, replaces } = claim;
   const { autoPromote: promoted = [], removedNames = [] } = membership.change ?? {};
-  const occupant = findOccupant(membership, claim, context.nameOf)?.id ?? NO_MEMBER;
+  const { id: occupant = NO_MEMBER, peerUrls = [url] } = findOccupant(membership, claim, context.nameOf) ?? {};
   if (occupant === NO_MEMBER && removedNames.includes(name)) return 'removed';
   const isListedUrl = membership.members.some(({ peerUrls }) => peerUrls.includes(url));
   if (occupant === NO_MEMBER && isListedUrl) return 'addressTaken';
+  if (!peerUrls.includes(url) && url !== context.listedUrl) return 'unlisted';
   if (occupant !== replaces || membership.members.some((member) => member.id === id)) return 'busy';
   if (occupant !== NO_MEMBER && !context.isSilent(occupant)) return 'alive';
-  if (!promoted.every(context.isSilent)) return 'busy';
+  // A replacement does not wait, because a learner may never catch up.
+  if (occupant === NO_MEMBER && !promoted.every(context.isSilent)) return 'busy';
 
   const origin = { member: context.leader, boot: 0, seq: 0 };
   const removal = { action: 'remove', member: occupant, peerUrls: [] } as const;
@@ -73,6 +79,7 @@ export function applyClaim(membership: Membership, claim: Claim, context: ClaimC
     configuration: { voters: rest.configuration.voters, learners: withId(rest.configuration.learners, id) },
     members: sortById([...rest.members, { id, name, peerUrls: [url] }]),
     change: {
+      ...membership.change,
       number: membershipVersion(membership) + 1,
       autoPromote: staysLearner ? othersPromoted : withId(othersPromoted, id),
       origin,

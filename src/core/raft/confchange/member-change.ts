@@ -11,6 +11,8 @@ export interface MemberChange {
   readonly member: MemberId;
   /** Empty unless the action is `add`, `addLearner` or `update`. */
   readonly peerUrls: readonly string[];
+  /** The name of an added member, if the client gave one. Only members that read `skipDataFormat` decode it. */
+  readonly name?: string;
 }
 
 /** Why a change is rejected; `server/api/wire/errors.ts` has etcd's code and text for each. */

@@ -4,7 +4,7 @@
  *
  * Fields are little-endian, in the order of `encodeMembership`. Lists are sorted by ID, so the encoding is canonical.
  * Format 1 is used for a cluster's initial membership. Format 2 is used after a change, and appends `LatestChange`.
- * Format 3 is used only if there are removed names, and appends those.
+ * Format 3 is used only if there are removed names, and appends those. Format 4 also appends the former clusters.
  */
 import { assert } from '../../../base/assert.ts';
 import { asBuffer } from '../../../base/bytes.ts';
@@ -13,6 +13,7 @@ import {
   membershipDataFormat,
   oldestDataFormat,
   removedNamesDataFormat,
+  skipDataFormat,
 } from '../../../base/data-format.ts';
 import { type Entry, type MemberId, NO_MEMBER } from '../entry.ts';
 
@@ -21,6 +22,7 @@ const width = { format: 1, memberCount: 2, id: 8, textLength: 2, urlCount: 1, co
 const initialFormat = 1;
 const changedFormat = 2;
 const removedNamesFormat = 3;
+const formerClustersFormat = 4;
 /** Limits on the number of members, the length of a name or URL, and the number of URLs per member. */
 export const listedMembersMax = 1_000;
 export const memberTextBytesMax = 4_096;
@@ -57,6 +59,8 @@ export interface LatestChange {
   readonly origin: ChangeOrigin;
   /** With a cluster file: the names that operators have removed, oldest first. No newcomer may claim them. */
   readonly removedNames?: readonly string[];
+  /** The IDs that this cluster had before each `--force-new-cluster`. Their members are stopped if they return. */
+  readonly formerClusters?: readonly bigint[];
 }
 
 /** The contents of a configuration entry. `members` describes every voter and learner, ascending by id. */
@@ -86,7 +90,7 @@ export function encodeMembership(membership: Membership): Uint8Array {
     );
   }
   if (change !== undefined) {
-    const { number, autoPromote, origin, removedNames = [] } = change;
+    const { number, autoPromote, origin, removedNames = [], formerClusters = [] } = change;
     parts.push(
       uint(number, width.counter),
       encodeIds(autoPromote),
@@ -94,9 +98,10 @@ export function encodeMembership(membership: Membership): Uint8Array {
       uint(origin.boot, width.counter),
       uint(origin.seq, width.counter),
     );
-    if (format === removedNamesFormat) {
+    if (format >= removedNamesFormat) {
       parts.push(uint(removedNames.length, width.memberCount), ...removedNames.map(encodeMemberText));
     }
+    if (format === formerClustersFormat) parts.push(encodeIds(formerClusters));
   }
   const bytes = Buffer.concat(parts);
   assert(decodeMembership(bytes) !== undefined, 'R10: an encoded membership must be decodable');
@@ -107,7 +112,7 @@ export function encodeMembership(membership: Membership): Uint8Array {
 export function decodeMembership(payload: Uint8Array): Membership | undefined {
   const reader = new Reader(payload);
   const format = reader.uint(width.format);
-  if (format < initialFormat || format > removedNamesFormat) return undefined;
+  if (format < initialFormat || format > formerClustersFormat) return undefined;
   const voters = reader.list(width.memberCount, () => reader.id());
   const learners = reader.list(width.memberCount, () => reader.id());
   const members = reader.list(width.memberCount, () => ({
@@ -131,6 +136,7 @@ export function decodeMembership(payload: Uint8Array): Membership | undefined {
 
 function formatOf({ change }: Membership): number {
   if (change === undefined) return initialFormat;
+  if (change.formerClusters?.length) return formerClustersFormat;
   return change.removedNames?.length ? removedNamesFormat : changedFormat;
 }
 
@@ -146,6 +152,7 @@ export function dataFormatOfMembership(membership: Membership): number {
 
 function requiredDataFormat(format: number | undefined): number {
   if (format === initialFormat) return oldestDataFormat;
+  if (format === formerClustersFormat) return skipDataFormat;
   return format === removedNamesFormat ? removedNamesDataFormat : membershipDataFormat;
 }
 
@@ -167,7 +174,9 @@ function readChange(reader: Reader, format: number): LatestChange {
   const autoPromote = reader.list(width.memberCount, () => reader.id());
   const origin = { member: reader.id(), boot: reader.uint(width.counter), seq: reader.uint(width.counter) };
   if (format === changedFormat) return { number, autoPromote, origin };
-  return { number, autoPromote, origin, removedNames: reader.list(width.memberCount, () => reader.text()) };
+  const change = { number, autoPromote, origin, removedNames: reader.list(width.memberCount, () => reader.text()) };
+  if (format === removedNamesFormat) return change;
+  return { ...change, formerClusters: reader.list(width.memberCount, () => reader.id()) };
 }
 
 /** Whether the configuration is valid: it has voters, ids ascend, and no member is both voter and learner. */

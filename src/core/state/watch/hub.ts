@@ -21,7 +21,7 @@ import { readLargeRevision, scansPerStep } from './large-revision.ts';
 import { RangeIndex } from './range-index.ts';
 import { toKeyRange, Watcher, type WatchSpec } from './watcher.ts';
 
-/** Why a watch was rejected. `compacted` means that its start revision is below the compact revision (W9). */
+/** Why a watch was rejected. `compacted` means that its start revision is compacted or in a gap (W9). */
 export type WatchRejection =
   | { readonly type: 'compacted'; readonly compacted: number }
   /** `key` is not below `rangeEnd`: no key can match. */
@@ -107,15 +107,23 @@ export class WatchHub {
     const range = toKeyRange(spec);
     if (range === undefined) return { type: 'emptyRange' };
     const start = spec.startRevision;
-    const { compactRevision, revision } = this.#history;
-    if (start !== 0 && start < compactRevision) return { type: 'compacted', compacted: compactRevision };
-    const next = start === 0 ? revision + 1 : start;
+    const next = start === 0 ? this.#history.revision + 1 : start;
+    const oldest = this.#oldestStart(next);
+    if (oldest > next) return { type: 'compacted', compacted: oldest };
     const watcher = new Watcher(spec, range, wake, next, this.#advancingTo ?? this.#revision);
     watcher.id = ++this.#lastId;
     this.#watchers.add(watcher.id, watcher);
     this.#ranges.add(range, watcher);
     if (watcher.isUnsynced) this.unsyncedCount++;
     return watcher;
+  }
+
+  /**
+   * Returns the first revision from `start` on at which a watch may begin. A client resumes after the last revision that
+   * it has seen. If that lies in a gap, it has seen another history, and must read the keys again (W9).
+   */
+  #oldestStart(start: number): number {
+    return Math.max(this.#history.compactRevision, this.#history.roundUp(start - 1), start);
   }
 
   /** Removes a watcher. Idempotent. */
@@ -164,7 +172,7 @@ export class WatchHub {
     const matches: Watcher[] = [];
     const pauses = new PauseCounter(this.scansPerStep);
     this.#advancingTo = to;
-    for (let revision = from; revision <= to; revision++) {
+    for (let revision = this.#history.roundUp(from); revision <= to; revision = this.#history.roundUp(revision + 1)) {
       const changes = this.#history.versionsAt(revision);
       for (let at = 0; at < changes.length; at++) {
         const { key, version } = changes.at(at) as KeyVersion;
@@ -185,7 +193,7 @@ export class WatchHub {
     // Do not yield here: once the revision is updated, a synced watcher counts as up to date with `to` (W6).
     this.#advancingTo = undefined;
     this.#revision = to;
-    const woken: Watcher[] = [];
+    const woken = this.#history.gapFrom(from) === undefined ? [] : this.#takeWatchersInGaps(from);
     for (const watcher of matches) if (watcher.commitMatches()) woken.push(watcher);
     this.unsyncedCount += woken.length;
     this.waking = true;
@@ -197,6 +205,19 @@ export class WatchHub {
     this.waking = false;
   }
 
+  /** Makes the watchers unsynced that wait for a revision which has just been skipped, so that `pull` rejects them. */
+  #takeWatchersInGaps(from: number): Watcher[] {
+    const found = [...this.#watchers.values()].filter(
+      ({ isUnsynced, nextRevision }) =>
+        !isUnsynced && nextRevision > from && this.#oldestStart(nextRevision) > nextRevision,
+    );
+    for (const watcher of found) {
+      watcher.isUnsynced = true;
+      watcher.lastRevision = this.#revision;
+    }
+    return found;
+  }
+
   /**
    * The next events, about `bytesMax` of them but at least one whole revision (W4). Reads at most
    * `watchRevisionsPerPullMax` revisions, so that one long history does not delay other watchers.
@@ -205,7 +226,9 @@ export class WatchHub {
     assert(!watcher.cancelled, 'W10: a cancelled watcher must not be pulled');
     if (!watcher.isUnsynced) return { type: 'events', revision: this.#revision, events: [] };
     const { compactRevision } = this.#history;
-    if (watcher.nextRevision < compactRevision) return { type: 'compacted', compacted: compactRevision };
+    const oldest = this.#oldestStart(watcher.nextRevision);
+    if (oldest > watcher.nextRevision) return { type: 'compacted', compacted: oldest };
+    watcher.nextRevision = this.#history.roundUp(watcher.nextRevision);
     const first = watcher.nextRevision;
     const largeRead = this.#isLarge(watcher, first) ? this.#readLarge(watcher, first) : undefined;
     const { events, next } =
@@ -254,7 +277,8 @@ export class WatchHub {
 
   #read(watcher: Watcher, bytesMax: number, compactRevision: number): EventBatch {
     const first = watcher.nextRevision;
-    const last = Math.min(watcher.lastRevision, first + watchRevisionsPerPullMax - 1);
+    const beforeGap = this.#history.gapFrom(first)?.after ?? watcher.lastRevision;
+    const last = Math.min(watcher.lastRevision, beforeGap, first + watchRevisionsPerPullMax - 1);
     const cached = this.#lastRead;
     const hasSameBounds = cached?.first === first && cached.last === last && cached.bytesMax === bytesMax;
     if (hasSameBounds && cached.compactRevision === compactRevision && watcher.hasSameQuery(cached.watcher)) {

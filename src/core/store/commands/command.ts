@@ -209,15 +209,27 @@ export interface FreezeCheckpoint {
   readonly leftMs: number;
 }
 
-/**
- * Moves the store to a higher revision and compacts all history. A member proposes it during a recovery, so that lost
- * revisions, which clients may hold as fencing tokens, are not issued again.
- */
+/** Like `Skip`, but compacts all history. It is no longer proposed, and occurs in stored logs of data formats 6 and 7. */
 export interface Bump {
   readonly type: 'bump';
   readonly revision: number;
   /** If true, the command takes effect only in a restored state that has not been bumped yet. */
   readonly onlyIfPending: boolean;
+}
+
+/**
+ * Moves the store to a revision from the clock, so that lost revisions, which clients may hold as fencing tokens, are
+ * not issued again. It is the first command of a leader's term, and ends a recovery (docs/decisions/0053).
+ */
+export interface Skip {
+  readonly type: 'skip';
+  /** The revision stays as it is unless this one is higher. */
+  readonly revision: number;
+}
+
+/** Begins a recovery. It is never proposed, but written into the log of a cluster that takes the place of another. */
+export interface Recover {
+  readonly type: 'recover';
 }
 
 export type Command =
@@ -238,7 +250,9 @@ export type Command =
   | RaiseFormat
   | Freeze
   | FreezeCheckpoint
-  | Bump;
+  | Bump
+  | Skip
+  | Recover;
 
 /** A command as stored in an entry. `caller` is set only when authentication is enabled. */
 export interface OriginatedCommand {

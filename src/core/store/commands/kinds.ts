@@ -32,6 +32,8 @@ export const KIND = {
   /** A txn that also grants leases. */
   txnWithLeases: 21,
   bump: 22,
+  skip: 23,
+  recover: 24,
 } as const;
 /**
  * These tags are followed by a caller and then the command's kind. `CALLER_TAG_EXTRAS` is used for kinds above 17,
@@ -66,11 +68,14 @@ export const commandTraits: Readonly<Record<Command['type'], CommandTraits>> = {
   raise: { isInternal: true, isBlockedWhenCorrupt: false },
   frozen: { isInternal: true, isBlockedWhenCorrupt: false },
   bump: { isInternal: true, isBlockedWhenCorrupt: false },
+  skip: { isInternal: true, isBlockedWhenCorrupt: false },
+  recover: { isInternal: true, isBlockedWhenCorrupt: false },
 };
 
 /** Returns the entry format that a command requires, given the first tag after its origin. */
 export function requiredEntryFormat(firstTag: number): number {
-  // Only members propose a bump, so it has no caller tag and its kind is always the first tag.
+  // Only members propose the kinds from `bump` on, so these have no caller tag and are always the first tag.
+  if (firstTag >= KIND.skip) return entryFormats.withSkip;
   if (firstTag >= KIND.bump) return entryFormats.withBump;
   if (firstTag >= CALLER_TAG_EXTRAS) return entryFormats.withExtras;
   return firstTag >= KIND.authChange ? entryFormats.withUsers : entryFormats.plain;

@@ -126,11 +126,19 @@ function commandFields(command: Command): Tuple {
     case 'alarm':
       return [alarmActions.indexOf(command.action), uint64(command.member), alarmKinds.indexOf(command.kind)];
     case 'changeMember':
-      return [memberActions.indexOf(command.action), uint64(command.member), command.peerUrls.map(text)];
+      return [
+        memberActions.indexOf(command.action),
+        uint64(command.member),
+        command.peerUrls.map(text),
+        ...(command.name === undefined ? [] : [text(command.name)]),
+      ];
     case 'authChange':
       return authChangeFields(command);
     case 'compact':
+    case 'skip':
       return [int(command.revision)];
+    case 'recover':
+      return [];
     case 'sweep':
       return [int(command.revision), int(command.sub)];
     case 'raise':
@@ -178,6 +186,10 @@ function readCommandFields(fields: TupleReader, kind: number): Command {
       return { type: 'raise', format: fields.count() };
     case KIND.bump:
       return { type: 'bump', revision: fields.count(), onlyIfPending: fields.flags(1) === 1 };
+    case KIND.skip:
+      return { type: 'skip', revision: fields.count() };
+    case KIND.recover:
+      return { type: 'recover' };
     case KIND.freeze:
       return { type: 'freeze', forMs: fields.int(), by: fields.text(), why: fields.text() };
     case KIND.frozen:
@@ -365,7 +377,9 @@ function readAlarm(fields: TupleReader): Alarm {
 
 function readChangeMember(fields: TupleReader): ChangeMember {
   const [action, member] = [fields.choice(memberActions), fields.uint64()];
-  return { type: 'changeMember', action, member, peerUrls: readStrings(fields.inner()) };
+  const peerUrls = readStrings(fields.inner());
+  const [name] = readStrings(fields);
+  return { type: 'changeMember', action, member, peerUrls, ...(name === undefined ? {} : { name }) };
 }
 
 export function readStrings(fields: TupleReader): string[] {

@@ -89,8 +89,8 @@ export class KeyLoader {
     if (first === addresses.length) return true;
     const address = addresses[first] as VersionAddress;
     const change = this.#loaded.blocks.at(address);
-    if (run.contiguousFrom > first || !this.#history.isNext(change)) return false;
-    this.#history.append(change, address);
+    if (run.contiguousFrom > first || !this.#history.isNext(change, change.keyLength)) return false;
+    this.#history.append(change, change.keyLength, address);
     yield* visitInSteps(
       first + 1,
       addresses.length,
@@ -174,9 +174,8 @@ export class KeyLoader {
   #isConsistent(address: VersionAddress, previous: VersionAddress, firstRevision: number): boolean {
     const { blocks } = this.#loaded;
     const version = blocks.at(address);
-    if (!isValidSuccessor(previous === 0 ? undefined : blocks.at(previous), version, this.#history.compactRevision)) {
-      return false;
-    }
+    const predecessor = previous === 0 ? undefined : blocks.at(previous);
+    if (!isValidSuccessor(predecessor, version, this.#history.compactRevision, version.keyLength)) return false;
     // A key may begin with a tombstone if compaction removed its values but kept the deletion for watchers. Such a
     // tombstone must still be within the history.
     return previous !== 0 || version.version > 0 || version.modRevision >= firstRevision;

@@ -13,11 +13,13 @@ export interface VersionRun {
   readonly addresses: Uint32Array;
   /** The same addresses in key order. */
   readonly sorted: Uint32Array;
-  /** Parallel to `addresses`: 1 if the version is the first change of its revision, else 0. */
+  /** Parallel to `addresses`: `GAP_MARKER`, or 1 for any other first change of a revision, or else 0. */
   readonly startsRevision: Uint8Array;
   /** From this index on, the changes have consecutive positions. Compaction leaves gaps among older ones. */
   readonly contiguousFrom: number;
 }
+
+export const GAP_MARKER = 2;
 
 /** Grow in few, large steps, because V8 is slow to free the old arrays and untouched pages cost nothing. */
 const capacityMin = 64;
@@ -31,12 +33,13 @@ export class RunBuilder {
   #revision = 0;
   #sub = 0;
 
-  add(address: VersionAddress, change: Change): void {
+  add(address: VersionAddress, change: Change & { readonly keyLength: number }): void {
     const at = this.count++;
     if (at === this.#addresses.length) this.#grow();
     this.#addresses[at] = address;
-    this.#startsRevision[at] = change.sub === 0 ? 1 : 0;
-    if (!this.#isNext(change)) this.#contiguousFrom = at;
+    const isGapMarker = change.keyLength === 0;
+    this.#startsRevision[at] = isGapMarker ? GAP_MARKER : Number(change.sub === 0);
+    if (!isGapMarker && !this.#isNext(change)) this.#contiguousFrom = at;
     this.#revision = change.modRevision;
     this.#sub = change.sub;
   }

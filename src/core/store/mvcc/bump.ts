@@ -1,10 +1,8 @@
 /**
- * Applies the `bump` command, which moves the store to a higher revision and compacts everything below it. It
- * corresponds to etcdutl's --bump-revision with --mark-compacted (docs/decisions/0053).
+ * Applies the `bump` command of stored logs, which moves the store to a higher revision and compacts everything below
+ * it, as a restore does.
  * Invariants: K2 (one revision per modifying command), K6 (exact reads at retained revisions), D1 (replicas have
  * identical state), S8 (restores get new IDs and revisions).
- *
- * Revisions serve as fencing tokens, so a cluster restored from a backup must skip those issued after the backup.
  */
 import { emptyBytes, toBytes } from '../../../base/bytes.ts';
 import { runToCompletion, type Steps } from '../../../base/steps.ts';
@@ -13,15 +11,8 @@ import type { DoneResult } from '../commands/outcome.ts';
 import type { Scalars } from '../scalars.ts';
 import type { KvStore } from './kv-store.ts';
 import type { VersionContent } from './memory/key-version.ts';
-import type { Position } from './revision.ts';
+import { type Position, skippedRevisionMax } from './revision.ts';
 
-/**
- * The proposer normally derives the new revision from its clock. If that is behind the revision or far in the future,
- * it adds this increment instead, which exceeds the revisions that a cluster is expected to write between backups.
- */
-export const fixedBump = 1_000_000_000;
-/** Leaves 10^15 revisions below 2^53. */
-export const bumpedRevisionMax = 8e15;
 export const markerPrefix = 'leasehold/restored';
 
 type SweepFn = (to: Position) => Steps<unknown>;
@@ -37,8 +28,8 @@ export function createBumpMarker(revision: number, exists: (key: string) => bool
 export function* applyBump(kv: KvStore, scalars: Scalars, command: Bump, sweep: SweepFn): Steps<DoneResult> {
   const { revision, onlyIfPending } = command;
   const { current } = kv.revisions;
-  const shouldBump = !onlyIfPending || scalars.get('bumpPending') > 0;
-  if (!shouldBump || revision <= current || revision > bumpedRevisionMax) return { type: 'done', touched: 0 };
+  const shouldBump = !onlyIfPending || scalars.get('recovery') > 0;
+  if (!shouldBump || revision <= current || revision > skippedRevisionMax) return { type: 'done', touched: 0 };
   yield* compactAll(kv, sweep);
   // No pauses from here on: the history has a gap until the marker is added.
   kv.revisions.skipTo(revision);
@@ -46,7 +37,7 @@ export function* applyBump(kv: KvStore, scalars: Scalars, command: Bump, sweep: 
   runToCompletion(sweep({ revision: current + 1, sub: 0 }));
   kv.compaction.skipGap();
   kv.addMarker(createBumpMarker(revision, (key) => kv.index.live(toBytes(key)) !== undefined));
-  scalars.set('bumpPending', 0);
+  scalars.set('recovery', 0);
   return { type: 'done', touched: 1 };
 }
 

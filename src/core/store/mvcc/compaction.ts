@@ -63,16 +63,19 @@ export class Compaction {
     return this.#position === undefined || this.#position.revision > revision;
   }
 
-  /** Advances the compacted revision. Rejects a revision that is already compacted or in the future. */
+  /**
+   * Advances the compacted revision. Rejects a revision that is already compacted or in the future. One inside a gap
+   * stands for the revision after the gap, which has the same keys.
+   */
   compact(revision: number): RejectionReason | undefined {
     const { revisions, history } = this.#kv;
     if (revision <= revisions.compacted) return 'compacted';
     if (revision > revisions.current) return 'futureRevision';
     // Start at the last compacted revision, whose deletions were kept, or at the position of an unfinished sweep.
     const { start } = this;
-    revisions.compact(revision);
+    revisions.compact(history.roundUp(revision));
     history.onCompacted();
-    this.#moveTo(start);
+    this.#moveTo({ revision: history.roundUp(start.revision), sub: start.sub });
     return undefined;
   }
 
@@ -103,7 +106,11 @@ export class Compaction {
     if (from === undefined) return undefined;
     const { history, revisions } = this.#kv;
     let [changes, bytes] = [0, 0];
-    for (let { revision, sub } = from; revision <= revisions.compacted; revision++, sub = 0) {
+    for (
+      let { revision, sub } = from;
+      revision <= revisions.compacted;
+      revision = history.roundUp(revision + 1), sub = 0
+    ) {
       const first = history.firstSubAt(revision);
       const end = first + history.changeCount(revision);
       for (let at = sub; at < end; at++) {
@@ -122,7 +129,11 @@ export class Compaction {
   revisionThatFrees(bytes: number, changesMax: number): number {
     const { history, revisions } = this.#kv;
     let [changes, freedBytes] = [0, 0];
-    for (let { revision } = this.start; revision < revisions.current; revision++) {
+    for (
+      let revision = history.roundUp(this.start.revision);
+      revision < revisions.current;
+      revision = history.roundUp(revision + 1)
+    ) {
       for (let at = 0, count = history.changeCount(revision); at < count; at++) {
         const change = history.changeAt(revision, at);
         const previous = history.prevValue(change);
@@ -157,7 +168,7 @@ export class Compaction {
       const end = revision < to.revision ? count : Math.min(count, to.sub - first);
       for (let i = sub - first; i < end; i++) visit(history.changeAt(revision, i).slot);
       if (end < count) return { revision, sub: first + end };
-      revision += 1;
+      revision = history.roundUp(revision + 1);
       sub = 0;
     }
     return { revision, sub };

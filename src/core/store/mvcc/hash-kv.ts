@@ -28,14 +28,14 @@ const bytesPerChange = 256;
 export function* hashKv(kv: KvStore, revision: number): Steps<KvHash | Rejection> {
   const { current, compacted } = kv.revisions;
   if (revision > current) return rejectWith('futureRevision');
-  if (revision > 0 && revision < compacted) return rejectWith('compacted');
+  if (revision > 0 && (revision < compacted || kv.history.roundUp(revision) > revision)) return rejectWith('compacted');
   const at = revision > 0 ? revision : current;
   const sum = kv.records.sum.copy();
   // Add the hashes of the removed versions to those of the retained ones.
   sum.addSum(kv.swept);
   const pauses = new PauseCounter(kv.keysPerStep);
   let buffer = new BufferView(Buffer.alloc(1024));
-  for (let later = current; later > at; later--) {
+  for (let later = kv.history.roundUp(at + 1); later <= current; later = kv.history.roundUp(later + 1)) {
     for (let change = kv.history.changeCount(later) - 1; change >= 0; change--) {
       const version = kv.history.changeAt(later, change);
       const end = versionRecordBytes(version) - CRC_BYTES;

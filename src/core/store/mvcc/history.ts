@@ -1,12 +1,13 @@
 /**
  * Indexes changes by revision, for watchers and historical hashes. Watchers are cursors over this index, so nothing is
  * queued per watcher. Changes below the compacted revision are hidden, but remain until a sweep removes them.
+ * Revisions are consecutive, except for the gaps that `skip` commands leave.
  * Invariants: W3 (no skipped events), W9 (no watches below the compacted revision).
  */
 import { assert } from '../../../base/assert.ts';
 import { NumberQueue } from '../../../base/collections/number-queue.ts';
 import type { Sequence } from '../../../base/collections/paged-list.ts';
-import type { VersionRun } from '../load/version-run.ts';
+import { GAP_MARKER, type VersionRun } from '../load/version-run.ts';
 import { KvEvent, prevValue } from './events.ts';
 import type { VersionAddress } from './memory/blocks.ts';
 import type { KeyTable } from './memory/key-table.ts';
@@ -21,13 +22,24 @@ const eventWeightBytes = 2_048;
 /** Up to this many changes are returned as a plain array. */
 const arrayChangesMax = 64;
 
+/** The revisions strictly between `after` and `before` never existed in this history. */
+export interface Gap {
+  readonly after: number;
+  readonly before: number;
+  /** `History.#baseRevision` for the revisions below the gap. */
+  readonly baseRevision: number;
+}
+
 export class History {
   readonly keys: KeyTable;
   readonly revisions: Revisions;
   /** The addresses in `Blocks` of all changes, in (revision, sub) order. */
   readonly #addresses = new NumberQueue();
-  /** For each revision from `#baseRevision` on, the index of its first change, modulo 2^32. */
+  /** For each revision, the index of its first change, modulo 2^32. See `#placeOf`. */
   readonly #revisionStarts = new NumberQueue();
+  /** Ascending. */
+  readonly #gaps: Gap[] = [];
+  /** The difference between a revision above the last gap and its place in `#revisionStarts`. */
   #baseRevision = FIRST_REVISION;
   /** The oldest retained revision. */
   #firstRevision = FIRST_REVISION;
@@ -59,9 +71,10 @@ export class History {
     return this.revisions.compacted;
   }
 
-  /** Whether the change directly follows the last one, without a gap. */
-  isNext({ modRevision, sub }: Change): boolean {
+  /** Whether the change may follow the last one. Only a gap marker, whose key is empty, may leave a gap. */
+  isNext({ modRevision, sub }: Change, keyLength: number): boolean {
     const newest = this.#lastRevision();
+    if (keyLength === 0) return modRevision > newest && sub === 0;
     if (modRevision === newest + 1) return sub === (newest < this.#firstRevision ? this.#firstSub : 0);
     return modRevision === newest && sub === this.firstSubAt(newest) + this.changeCount(newest);
   }
@@ -77,8 +90,9 @@ export class History {
   }
 
   /** Adds the next change, in order of (revision, sub). */
-  append(change: Change, address: VersionAddress): void {
-    assert(this.isNext(change), 'W1, W3: changes must be appended in order, without a gap');
+  append(change: Change, keyLength: number, address: VersionAddress): void {
+    assert(this.isNext(change, keyLength), 'W1, W3: changes must be appended in order, without a gap');
+    if (keyLength === 0) this.#skipTo(change.modRevision);
     if (change.modRevision > this.#lastRevision()) this.#revisionStarts.push(this.#addresses.end);
     this.#addresses.push(address);
   }
@@ -89,9 +103,52 @@ export class History {
    */
   restore({ addresses, startsRevision }: VersionRun, from: number, to: number): void {
     for (let at = from; at < to; at++) {
-      if (startsRevision[at] === 1) this.#revisionStarts.push(this.#addresses.end);
-      this.#addresses.push(addresses[at] as VersionAddress);
+      const address = addresses[at] as VersionAddress;
+      if (startsRevision[at] === GAP_MARKER) this.#skipTo(this.keys.blocks.at(address).modRevision);
+      if (startsRevision[at] !== 0) this.#revisionStarts.push(this.#addresses.end);
+      this.#addresses.push(address);
     }
+  }
+
+  #skipTo(before: number): void {
+    const after = this.#lastRevision();
+    if (before === after + 1) return;
+    this.#gaps.push({ after, before, baseRevision: this.#baseRevision });
+    this.#baseRevision += before - after - 1;
+  }
+
+  /** Returns the first gap that contains `revision` or lies above it. */
+  gapFrom(revision: number): Gap | undefined {
+    const gaps = this.#gaps;
+    let [low, high] = [0, gaps.length];
+    if (high === 0 || (gaps[high - 1] as Gap).before <= revision) return undefined;
+    while (low < high) {
+      const middle = (low + high) >>> 1;
+      if ((gaps[middle] as Gap).before <= revision) low = middle + 1;
+      else high = middle;
+    }
+    return gaps[low];
+  }
+
+  /** Returns `revision`, or the revision after the gap that contains it. */
+  roundUp(revision: number): number {
+    const gap = this.gapFrom(revision);
+    return gap !== undefined && revision > gap.after ? gap.before : revision;
+  }
+
+  /** Goes back from an existing revision by `count` revisions, without counting those in gaps. */
+  subtract(revision: number, count: number): number {
+    let result = revision - count;
+    for (const { after, before } of this.#gaps.toReversed()) {
+      if (before <= revision && result < before) result -= before - after - 1;
+    }
+    return result;
+  }
+
+  /** The place in `#revisionStarts` of `roundUp(revision)`. */
+  #placeOf(revision: number): number {
+    const gap = this.gapFrom(revision);
+    return gap === undefined ? revision - this.#baseRevision : Math.min(revision, gap.after + 1) - gap.baseRevision;
   }
 
   /** Called when defragmentation has moved a version to a new address. */
@@ -106,7 +163,7 @@ export class History {
     const { start, end } = this.#addresses;
     return revision > this.#lastRevision()
       ? end
-      : start + ((this.#revisionStarts.at(revision - this.#baseRevision) - start) >>> 0);
+      : start + ((this.#revisionStarts.at(this.#placeOf(revision)) - start) >>> 0);
   }
 
   /** Returns the `sub` of a revision's first retained change. See `#firstSub`. */
@@ -114,7 +171,7 @@ export class History {
     return revision === this.#firstRevision ? this.#firstSub : 0;
   }
 
-  /** Number of changes of a revision: 0 for a future or swept one, and for 1 and below. */
+  /** Number of changes of a revision: 0 for a future, skipped or swept one, and for 1 and below. */
   changeCount(revision: number): number {
     if (revision < this.#firstRevision || revision > this.#lastRevision()) return 0;
     return this.#indexOf(revision + 1) - this.#indexOf(revision);
@@ -142,7 +199,8 @@ export class History {
   dropBelow(revision: number): void {
     if (revision <= this.#firstRevision) return;
     this.#addresses.dropBelow(this.#indexOf(revision));
-    this.#revisionStarts.dropBelow(revision - this.#baseRevision);
+    this.#revisionStarts.dropBelow(this.#placeOf(revision));
+    while ((this.#gaps[0]?.before ?? Number.POSITIVE_INFINITY) <= revision) this.#gaps.shift();
     this.#firstRevision = revision;
     this.#firstSub = 0;
   }

@@ -107,7 +107,7 @@ export class KeyIndex {
   append(previous: KeyVersion | undefined, content: VersionContent, compacted: number, hash?: number): VersionAddress {
     this.work += valueCost(content.value.length);
     assert(
-      isValidSuccessor(previous, content, compacted),
+      isValidSuccessor(previous, content, compacted, content.key.length),
       'K2: a version must be a valid successor of the previous one',
     );
     const isLive = content.version > 0;
@@ -231,7 +231,10 @@ export function isValidSuccessor(
   previous: KeyVersion | undefined,
   next: Pick<VersionContent, 'modRevision' | 'sub' | 'version'>,
   compacted: number,
+  keyLength: number,
 ): boolean {
+  // The empty key has only gap markers.
+  if (keyLength === 0) return next.version === 0;
   if (previous === undefined) return next.modRevision <= compacted || next.version === 1;
   const { modRevision, version } = previous;
   const isLater = modRevision < next.modRevision || (modRevision === next.modRevision && previous.sub < next.sub);

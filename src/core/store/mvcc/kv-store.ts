@@ -184,9 +184,9 @@ export class KvStore {
     this.records.putVersion(this.#add(newest, content));
   }
 
-  /** Adds the only change of the revision that a `bump` command has skipped to (see `createBumpMarker`). */
+  /** Adds the only change of the revision to which a `skip` or `bump` command has moved. */
   addMarker(marker: VersionContent): void {
-    this.records.putVersion(this.#add(undefined, marker));
+    this.records.putVersion(this.#add(this.index.seek(marker.key).newest, marker));
   }
 
   /** Removes the oldest `count` versions of a key from memory and from the backend. */
@@ -230,7 +230,7 @@ export class KvStore {
     if (previous !== undefined && previous.version > 0) this.#liveBytes -= quotaSize(previous);
     if (content.version > 0) this.#liveBytes += versionQuotaBytes + content.key.length + content.value.length;
     const address = this.index.append(previous, content, this.revisions.compacted, hash);
-    this.history.append(content, address);
+    this.history.append(content, content.key.length, address);
     const version = this.index.keys.blocks.at(address);
     this.#contentBytes += content.key.length + content.value.length;
     this.#versionCount += 1;

@@ -108,7 +108,7 @@ function* countAtRevision(kv: KvStore, interval: Interval, revision: number): St
   let count = index.countLive(interval);
   if (hasPendingChanges || history.countAfter(revision) > count) return undefined;
   const pauses = new PauseCounter(keysPerStep);
-  for (let later = revision + 1; later <= current; later++) {
+  for (let later = history.roundUp(revision + 1); later <= current; later = history.roundUp(later + 1)) {
     for (let at = history.changeCount(later) - 1; at >= 0; at--) {
       const change = history.changeAt(later, at);
       // Undo each deletion (version 0) and creation (version 1).

@@ -15,11 +15,13 @@ import { type Selection, selectKey, selectRange } from './range.ts';
 import { isSmallResult, toKeyValues, withLazyKvs } from './results.ts';
 import { LATEST_REVISION } from './revision.ts';
 
-/** Returns an error if the requested revision is not readable (K6). */
-function checkRange({ revisions }: KvStore, range: Range): RejectionReason | undefined {
+/** Returns an error if the requested revision is not readable (K6). One inside a gap comes from another history. */
+function checkRange({ revisions, history }: KvStore, range: Range): RejectionReason | undefined {
   if (range.revision > revisions.current) return 'futureRevision';
-  if (range.revision > 0 && range.revision < revisions.compacted) return 'compacted';
-  return undefined;
+  if (range.revision <= 0) return undefined;
+  return range.revision < revisions.compacted || history.roundUp(range.revision) > range.revision
+    ? 'compacted'
+    : undefined;
 }
 
 /**

@@ -1,6 +1,6 @@
 /**
  * Tracks the store's revision. It increases by one with every command that changes a key, and otherwise only by a
- * `bump` command. The changes of one command share a main revision and are numbered from 0 by `sub`, as in etcd.
+ * `skip` or `bump` command. The changes of one command share a main revision and are numbered from 0 by `sub`, as in etcd.
  * Invariants: K2 (one revision per modifying command), K6 (exact reads at retained revisions).
  */
 import { assert } from '../../../base/assert.ts';
@@ -9,6 +9,9 @@ import { assert } from '../../../base/assert.ts';
 export const FIRST_REVISION = 2;
 /** As the revision of a read: the latest state, including the changes of the command being applied. */
 export const LATEST_REVISION = 0;
+
+/** No command moves the revision higher. That leaves 10^15 revisions below 2^53. */
+export const skippedRevisionMax = 8e15;
 
 /** Position of one change in history. */
 export interface Position {
@@ -70,7 +73,7 @@ export class Revisions {
   }
 
   skipTo(revision: number): void {
-    assert(revision > this.#current && !this.hasPendingChanges, 'K2: a bump must raise the revision, between commands');
+    assert(revision > this.#current && !this.hasPendingChanges, 'K2: a skip must raise the revision, between commands');
     this.#current = revision;
   }
 

@@ -1,7 +1,10 @@
 /** etcd's Cluster service: lists and changes the membership. The Raft leader validates each change. */
 
 import { randomBytes } from 'node:crypto';
+import { skipDataFormat } from '../../../base/data-format.ts';
 import type { MemberChange } from '../../../core/raft/confchange/member-change.ts';
+import { isMemberName } from '../../../credentials/cluster-file.ts';
+import { memberNameKey } from '../../../proto/member-name.ts';
 import type { ServiceMethods } from '../access-levels.ts';
 import type { CallContext } from '../call-context.ts';
 import { type Api, unary } from '../method.ts';
@@ -27,7 +30,12 @@ export function clusterService({ member, headers }: Api): ServiceMethods {
     peerUrls: readonly string[] = [],
   ) => {
     const command = { type: 'changeMember', action, member: BigInt.asUintN(64, toBigInt(id)), peerUrls } as const;
-    const outcome = await member.propose(command, ctx);
+    // In an older data format, the leader may run a release that cannot decode the name.
+    const name = member.state.scalars.get('format') < skipDataFormat ? undefined : ctx.metadata.get(memberNameKey);
+    const outcome = await member.propose(
+      name !== undefined && isMemberName(name) ? { ...command, name } : command,
+      ctx,
+    );
     if (!outcome.ok) throw rejectionError(outcome.reason);
     return list();
   };

@@ -27,5 +27,7 @@ export function isLockWait({ key, rangeEnd, startRevision }: WatchSpec, ctx: Cal
 
 /** Whether history is being compacted, and `revision` is no later than its older half. */
 export function isNearCompaction(revision: number, { state }: Member): boolean {
-  return state.compactRevision > 0 && revision < (state.compactRevision + state.revision) / 2;
+  const { compactRevision, history } = state;
+  if (compactRevision <= 0) return false;
+  return revision < compactRevision || 2 * history.countAfter(revision) > history.countAfter(compactRevision);
 }

@@ -11,10 +11,6 @@ const usedFlags: readonly MemberFlag[] = [
   used('cluster-file', '', 'member.json from `leasehold init`; it provides the members, addresses and certificates', {
     isExtension: true,
   }),
-  used('cluster-cert-lifetime', '2160h', 'Lifetime of the certificates that a member issues from --cluster-file', {
-    kind: 'duration',
-    isExtension: true,
-  }),
   used('config-file', '', "Configuration file in etcd's YAML format; etcd's flags and ETCD_* are then ignored"),
   used('listen-peer-urls', 'http://127.0.0.1:2380', 'URLs to listen on for other members'),
   used('listen-client-urls', 'http://127.0.0.1:2379', 'URLs to listen on for clients'),
@@ -46,16 +42,16 @@ const usedFlags: readonly MemberFlag[] = [
     false,
     'Start a one-member cluster from this data directory, after a majority is permanently lost',
   ),
-  usedSwitch(
-    'bump-revision-on-start',
-    false,
-    'For recovery: move the revision ahead, according to the clock, and compact all history',
-    { isExtension: true },
+  used(
+    'recovery-wait',
+    '',
+    'How long a restored or forced cluster waits for lost locks to expire. By default the longest TTL in its data, from 15s to 60s',
+    { kind: 'duration', isExtension: true },
   ),
   usedSwitch(
     'bump-revision-if-new',
-    false,
-    'Take the first revision of a new cluster from the clock, so that its fencing tokens exceed those of a lost one',
+    true,
+    'Take the revisions of a new cluster from the clock, so that fencing tokens rise after a loss of data. Turn it off only for tests that need revision 1',
     { isExtension: true },
   ),
   used('discovery-endpoints', '', 'First start only. Endpoints of the etcd or leasehold cluster used for discovery'),

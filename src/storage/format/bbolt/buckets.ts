@@ -41,18 +41,22 @@ export function versionItem(content: VersionContent): BucketItem {
   return [encodeRevisionKey({ revision, sub, isDeletion: true }), encodeKeyValue(deletion)];
 }
 
+/** The item of the `meta` bucket that tells backups of different histories apart. etcd ignores it. */
+export const originItem = 'leaseholdOrigin';
+
 /** The version that etcd 3.7 writes. etcd 3.6 rejects it until `etcdutl migrate` has changed it. */
 const storageVersion = '3.7.0';
 
 /**
  * Encodes the `meta` bucket. `meta.sweep` is set while compacted versions are still being removed. The compaction is
- * then only marked as scheduled, and etcd resumes it.
+ * then only marked as scheduled, and etcd resumes it. `origin` is the scalar of that name, or 0.
  */
-export function metaItems(meta: BackendMeta): readonly BucketItem[] {
+export function metaItems(meta: BackendMeta, origin: number): readonly BucketItem[] {
   const { appliedIndex, appliedTerm, compactRevision, sweep } = meta;
   const compacted = encodeRevisionKey({ revision: Math.max(0, compactRevision), sub: 0, isDeletion: false });
   const items: [string, Buffer][] = [['consistent_index', uint64(BigInt(appliedIndex))]];
   if (compactRevision > 0 && sweep === undefined) items.push(['finishedCompactRev', compacted]);
+  if (origin > 0) items.push([originItem, uint64(BigInt(origin))]);
   if (compactRevision > 0) items.push(['scheduledCompactRev', compacted]);
   items.push(['storageVersion', Buffer.from(storageVersion)], ['term', uint64(BigInt(appliedTerm))]);
   return items.map(([name, value]) => [Buffer.from(name), value]);

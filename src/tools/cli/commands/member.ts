@@ -1,8 +1,10 @@
 /** `leasectl member …`: lists and changes the members of the cluster. */
+
 import { LeaseError } from '../../../client/errors.ts';
 import { getHeader } from '../../../client/wire/codec.ts';
 import { isPeerUrl } from '../../../core/raft/confchange/changer.ts';
 import type { Member, MemberListResponse } from '../../../proto/generated/messages.ts';
+import { memberNameKey } from '../../../proto/member-name.ts';
 import { type Command, type Context, localRead, requireOneArgument } from '../context.ts';
 import { badArgs, formatError, generalError } from '../exit.ts';
 import { switchFlag, valueFlag } from '../flags.ts';
@@ -85,7 +87,8 @@ async function addMember(
   peerURLs: readonly string[],
   isLearner: boolean,
 ): Promise<void> {
-  const message = await context.call('memberAdd', { peerURLs, isLearner }, 'once');
+  const metadata = { [memberNameKey]: encodeURIComponent(name) };
+  const message = await context.call('memberAdd', { peerURLs, isLearner }, { kind: 'once', metadata });
   const added = message.member;
   const initialCluster = message.members.flatMap((member) =>
     member.peerURLs.map((url) => `${member.ID === added?.ID ? name : member.name}=${url}`),

@@ -38,8 +38,9 @@ const backup: Command = {
     const keep = Number(context.values.number('keep'));
     if (keep < 1) throw badArgs('--keep must be at least 1');
     await requireCurrentState(context);
-    const deleted = await addBackup(directory, keep, (file) => saveTo(context, file));
+    const { deleted, foreign } = await addBackup(directory, keep, (file) => saveTo(context, file));
     for (const file of deleted) context.sink.out(`Deleted ${file}\n`);
+    if (foreign.length > 0) context.sink.out(`Kept the backups of another history, up to ${foreign[0]}\n`);
   },
 };
 

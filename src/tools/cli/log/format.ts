@@ -156,6 +156,10 @@ function formatOperation(tuple: Tuple, formatKey: KeyFormatter): Part {
       // A bump raises the revision and compacts all history. `only-if-pending` limits it to a restored state that was
       // not bumped yet.
       return commandPart('bump', fieldPart('revision', tuple.number()), fieldPart('only-if-pending', tuple.number()));
+    case 23:
+      return commandPart('skip', fieldPart('revision', tuple.number()));
+    case 24:
+      return commandPart('recover');
     default:
       throw new DecodeError(`a command of kind ${kind}, which this version does not know`);
   }

@@ -2,26 +2,35 @@
 import { mkdir, readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { syncDirectory } from '../../../platform/files.ts';
-import { snapshotError } from './contents.ts';
+import { readOrigin, snapshotError } from './contents.ts';
 
 const backupName = /^leasehold-\d{8}T\d{6}Z\.db(\.part)?$/;
 
-/** Calls `save` with a new file name, then deletes all but the newest `keep` backups. Returns the deleted files. */
+export interface Rotation {
+  readonly deleted: readonly string[];
+  /** Backups from before the cluster was founded again or restored, and unreadable ones. They are never deleted. */
+  readonly foreign: readonly string[];
+}
+
+/** Calls `save` with a new file name, then deletes all but the newest `keep` backups of the same history. */
 export async function addBackup(
   directory: string,
   keep: number,
   save: (file: string) => Promise<void>,
-): Promise<readonly string[]> {
+): Promise<Rotation> {
   const file = join(directory, `leasehold-${new Date().toISOString().replace(/[-:]|\.\d+/g, '')}.db`);
   const previous = await prepareDirectory(directory).catch((error: Error) => {
     throw snapshotError(`cannot use the backup directory (${error.message}); name a writable directory`);
   });
   await save(file);
   await syncDirectory(directory);
+  const origin = readOrigin(file);
   // The new backup is kept even if the clock has moved backwards.
-  const expired = previous.filter((other) => other !== file).slice(keep - 1);
-  for (const other of expired) await rm(other, { force: true });
-  return expired;
+  const others = previous.filter((other) => other !== file);
+  const own = others.filter((other) => origin !== undefined && readOrigin(other) === origin);
+  const deleted = own.slice(keep - 1);
+  for (const other of deleted) await rm(other, { force: true });
+  return { deleted, foreign: others.filter((other) => !own.includes(other)) };
 }
 
 /** Creates the directory and removes the partial files of interrupted runs. Returns the backups, newest first. */

@@ -11,6 +11,7 @@ import {
   snapshotHashBytes,
 } from '../../../base/snapshot-header.ts';
 import { crc32c } from '../../../storage/backend/leveldb/crc32c.ts';
+import { originItem } from '../../../storage/format/bbolt/buckets.ts';
 import { NewestChanges } from '../../../storage/format/bbolt/newest-changes.ts';
 import { EtcdFile, EtcdFileError, isEtcdFile } from '../../../storage/format/bbolt/reader.ts';
 import { readKeyValue, readRevisionKey } from '../../../storage/format/bbolt/records.ts';
@@ -63,6 +64,21 @@ export function inspectSnapshot(path: string): SnapshotContents {
     throw error;
   } finally {
     file.close();
+  }
+}
+
+/** Identifies the history of a snapshot. It is '' if the snapshot does not name one, and undefined if it is unreadable. */
+export function readOrigin(path: string): string | undefined {
+  let file: OpenFile | undefined;
+  try {
+    file = openFile(path);
+    if (!isEtcdFile(file)) return undefined;
+    const items = [...new EtcdFile(file).items('meta')];
+    return items.find(({ key }) => key.toString() === originItem)?.value.toString('hex') ?? '';
+  } catch {
+    return undefined;
+  } finally {
+    file?.close();
   }
 }
 

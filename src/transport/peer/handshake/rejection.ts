@@ -39,8 +39,6 @@ export interface Rejection {
   readonly text: string;
   /** Authenticates the rejecting member; see `computeProof`. */
   readonly proof?: string | undefined;
-  /** With `clusterMismatch`: see `HandshakeContext.awaitsFounders`. */
-  readonly awaitsFounders?: boolean;
 }
 
 /** A rejected handshake, on either side, for the log. */
@@ -64,7 +62,6 @@ export function writeRejection(writer: ByteWriter, rejection: Rejection): void {
   // A UTF-16 code unit takes up to 3 bytes, and the frame must fit the size limit of the handshake.
   writer.text(rejection.text.slice(0, peerFirstFrameBytesMax / 4));
   writer.text(rejection.proof ?? '');
-  if (rejection.awaitsFounders === true) writer.bool(true);
 }
 
 /** Undefined if the bytes are malformed or the reason is unknown. Ignores fields of later releases after the text. */
@@ -74,6 +71,5 @@ export function readRejection(body: Buffer): Rejection | undefined {
   const text = reader.text();
   const proof = reader.remaining > 0 ? reader.text() : '';
   if (!reader.ok || reason === undefined) return undefined;
-  const awaitsFounders = reason === 'clusterMismatch' && reader.remaining > 0 && reader.bool();
-  return { reason, text, proof: proof || undefined, ...(awaitsFounders ? { awaitsFounders } : {}) };
+  return { reason, text, proof: proof || undefined };
 }

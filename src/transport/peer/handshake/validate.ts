@@ -36,8 +36,8 @@ export interface HandshakeContext {
   /** The values to send in a hello. */
   readonly info: PeerInfo;
   isMember(member: MemberId): boolean;
-  /** Whether this member has data, but has never met a majority of its founding members, as just after a restore. */
-  awaitsFounders?(): boolean;
+  /** See `LatestChange.formerClusters`. */
+  readonly formerClusters?: readonly bigint[] | undefined;
   /** The highest boot seen of the member; 0 if none. */
   highestBoot(member: MemberId): number;
   /** Compares a boot with the newest one seen. */
@@ -64,9 +64,13 @@ export function isFatal(reason: RejectionReason, boot: number): boolean {
 /** Validates a dialer's hello. If it returns undefined, the dialer is accepted once its boot is recorded. */
 export function checkDialer(hello: Hello, local: HandshakeContext): Rejection | undefined {
   if (local.clusterId === 0n) return newRejection('wrongTarget', 'the process at this address has no data yet');
+  if (local.formerClusters?.includes(hello.clusterId) === true) {
+    const cause = `cluster ${hex(local.clusterId)} has taken its place, by --force-new-cluster`;
+    return newRejection('removed', `cluster ${hex(hello.clusterId)} was given up: ${cause}`);
+  }
   const mismatch = checkIdentity(hello, local);
   if (mismatch !== undefined) return mismatch;
-  if (hello.purpose === 'ask') return undefined;
+  if (hello.purpose === 'ask' && hello.boot === 0) return undefined;
   if (local.boot === 0) return newRejection('notReady', `member ${hex(local.self)} has not started yet`);
   return checkBoot(hello, local);
 }
@@ -88,10 +92,9 @@ function checkIdentity(hello: Hello, local: HandshakeContext): Rejection | undef
     const ours = `member ${hex(local.self)} of cluster ${hex(local.clusterId)}`;
     const remedy =
       local.hasClusterFile === true
-        ? 'stop the one with the outdated data, and start it with an empty directory'
+        ? 'keep both directories, and see docs/BACKUPS.md#when-a-majority-is-lost'
         : 'stop the one that does not belong there, or correct its peer URL or --initial-cluster-token';
-    const rejection = newRejection('clusterMismatch', `cluster id mismatch: ${theirs}, ${ours}; ${remedy}`);
-    return local.awaitsFounders?.() === true ? { ...rejection, awaitsFounders: true } : rejection;
+    return newRejection('clusterMismatch', `cluster id mismatch: ${theirs}, ${ours}; ${remedy}`);
   }
   if (hello.member === local.self) return newRejection('selfDial', `member ${hex(local.self)} talks to itself`);
   if (hello.target !== local.self) {

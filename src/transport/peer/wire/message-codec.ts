@@ -269,7 +269,11 @@ function writeHealth(writer: ByteWriter, report: HealthReport): void {
   writer.bool(report.wantsResponse);
   if (report.appliedTerm === undefined) return;
   writer.varint(report.appliedTerm);
-  if (report.space !== undefined) writeSpace(writer, report.space);
+  if (report.space === undefined) return;
+  writeSpace(writer, report.space);
+  if (report.wallMs === undefined) return;
+  writer.varint(report.wallMs);
+  writer.bool(report.hasDiverged === true);
 }
 
 function writeSpace(writer: ByteWriter, space: SpaceStatus): void {
@@ -307,6 +311,7 @@ function readHealth(reader: ByteReader, envelope: Pick<HealthReport, 'from' | 't
     wantsResponse: reader.bool(),
     ...(reader.remaining > 0 && { appliedTerm: reader.varint() }),
     ...(reader.remaining > 0 && { space: readSpace(reader) }),
+    ...(reader.remaining > 0 && { wallMs: reader.varint(), hasDiverged: reader.bool() }),
   };
 }
 

@@ -16,7 +16,18 @@ interface Permission {
 
 const done = { type: 'done', touched: 1 };
 const ignored = { type: 'done', touched: 0 };
-const internalCommands = ['expire', 'checkpoint', 'clear', 'sweep', 'publish', 'raise', 'frozen', 'bump'];
+const internalCommands = [
+  'expire',
+  'checkpoint',
+  'clear',
+  'sweep',
+  'publish',
+  'raise',
+  'frozen',
+  'bump',
+  'skip',
+  'recover',
+];
 
 export class AuthModel {
   enabled = false;

@@ -176,12 +176,15 @@ function sweepPositions(
 }
 
 /**
- * Bumps by a little, to just below a limit of 32-bit integers, or to the Unix time in microseconds. Some bumps have no
+ * Moves by a little, to just below a limit of 32-bit integers, or to the Unix time in microseconds. Some moves have no
  * effect.
  */
-function randomBump(prng: Prng, current: number): Command {
+function randomMove(prng: Prng, current: number): Command {
   const revision = prng.pick([current, current + 1, current + 1_000, 2 ** 31 - 3, 2 ** 32 - 3, 1.8e15, 1.8e15, 9e15]);
-  return { type: 'bump', revision, onlyIfPending: prng.chance(0.1) };
+  if (prng.chance(0.3)) return { type: 'bump', revision, onlyIfPending: prng.chance(0.1) };
+  return prng.chance(0.1)
+    ? { type: 'recover' }
+    : { type: 'skip', revision: prng.pick([revision, current + prng.between(2, 9)]) };
 }
 
 /** Reads `machine` to make commands likely to have an effect, but does not modify it. */
@@ -227,10 +230,11 @@ export function randomCommand(prng: Prng, machine: StateMachine, term: number): 
     return { type: 'alarm', action: prng.chance(0.5) ? 'activate' : 'deactivate', member: prng.pick(MEMBERS), kind };
   }
   if (roll < 0.955) return { type: 'compact', revision: prng.between(machine.revision - 12, machine.revision + 1) };
-  if (roll < 0.985) return randomSweep(prng, machine);
+  if (roll < 0.975) return randomSweep(prng, machine);
+  if (roll < 0.985) return randomMove(prng, machine.revision);
   if (roll < 0.986) return { type: 'raise', format: 4 };
   if (roll < 0.989) return { type: 'freeze', forMs: prng.pick([0, 5, 5, 9e9]), by: 'ann', why: '' };
-  if (roll < 0.995) return randomBump(prng, machine.revision);
+  if (roll < 0.995) return randomMove(prng, machine.revision);
   return {
     type: 'publish',
     member: prng.pick(MEMBERS),

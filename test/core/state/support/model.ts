@@ -89,7 +89,7 @@ export class Model {
   versions: ModelVersion[] = [];
   /** The leases that the last command granted in a txn, and those it removed by detaching their last key. */
   txnLeases: TxnLeaseChanges = { created: [], emptied: [] };
-  /** The revisions that bumps skipped are those strictly between `after` and `before`. */
+  /** The revisions that were skipped are those strictly between `after` and `before`. */
   readonly #gaps: { readonly after: number; readonly before: number }[] = [];
   #pending: ModelEvent[] = [];
   /** Leases that lost a key in this command. */
@@ -106,12 +106,12 @@ export class Model {
     return revision > compacted ? events : events.map((event) => ({ ...event, before: undefined }));
   }
 
-  /** Returns `revision + 1`, unless a bump has skipped that. */
+  /** Returns `revision + 1`, unless that was skipped. */
   nextRevision(revision: number): number {
     return this.#gaps.find(({ after, before }) => revision >= after && revision < before)?.before ?? revision + 1;
   }
 
-  /** Yields the revisions above `after`, up to and including `last`, without those that bumps skipped. */
+  /** Yields the revisions above `after`, up to and including `last`, without those that were skipped. */
   *revisions(after: number, last = this.revision): Generator<number> {
     for (let next = this.nextRevision(after); next <= last; next = this.nextRevision(next)) yield next;
   }
@@ -242,6 +242,11 @@ export class Model {
         return { type: 'done', touched: this.#sweep(command) };
       case 'bump':
         return { type: 'done', touched: command.onlyIfPending ? 0 : this.#bump(command.revision) };
+      case 'skip':
+        this.format = 8;
+        return { type: 'done', touched: this.#skip(command.revision) };
+      case 'recover':
+        return { type: 'done', touched: 1 };
       case 'authChange':
         return this.users.apply(command);
       case 'raise': {
@@ -250,7 +255,7 @@ export class Model {
         return { type: 'done', touched: Number(this.format > before) };
       }
       case 'freeze': {
-        this.format = 4;
+        this.format = Math.max(this.format, 4);
         const [before, ms] = [this.frozenMs, Math.min(Math.max(command.forMs, 0), 3_600_000)];
         this.frozenMs = ms > 0 && ms === before ? ms + 1 : ms;
         return { type: 'done', touched: before > 0 || ms > 0 ? 1 : 0 };
@@ -281,10 +286,24 @@ export class Model {
     return 1;
   }
 
-  #compact(revision: number): unknown {
-    if (revision <= this.compacted) return 'compacted';
-    if (revision > this.revision) return 'futureRevision';
-    const last = { revision: Math.max(2, this.compacted), sub: 0 };
+  /** Everything remains, and the new revision has one deletion of the empty key. */
+  #skip(revision: number): number {
+    if (revision <= this.revision || revision > 8e15) return 0;
+    this.#gaps.push({ after: this.revision, before: revision });
+    this.revision = revision - 1;
+    this.#pending.push({ type: 'delete', key: '', now: undefined, before: undefined });
+    return 1;
+  }
+
+  isSkipped(revision: number): boolean {
+    return this.#gaps.some(({ after, before }) => revision > after && revision < before);
+  }
+
+  #compact(requested: number): unknown {
+    if (requested <= this.compacted) return 'compacted';
+    if (requested > this.revision) return 'futureRevision';
+    const revision = this.nextRevision(requested - 1);
+    const last = { revision: Math.max(this.nextRevision(1), this.compacted), sub: 0 };
     const start = this.sweepAt !== undefined && precedes(this.sweepAt, last) ? this.sweepAt : last;
     this.compacted = revision;
     this.sweepAt = start.revision > revision ? undefined : start;
@@ -378,7 +397,7 @@ export class Model {
     for (const [at, op] of branch.entries()) {
       if (op.type === 'range') {
         if (op.revision > this.revision) return 'futureRevision';
-        if (op.revision !== 0 && op.revision < this.compacted) return 'compacted';
+        if (op.revision !== 0 && (op.revision < this.compacted || this.isSkipped(op.revision))) return 'compacted';
       }
       if (op.type !== 'put') continue;
       if (offered.has(op.lease) && this.leases.has(op.lease)) return 'leaseExists';
@@ -394,7 +413,7 @@ export class Model {
 
   checkRevision({ revision }: Range): string | undefined {
     if (revision > this.revision) return 'futureRevision';
-    return revision > 0 && revision < this.compacted ? 'compacted' : undefined;
+    return revision > 0 && (revision < this.compacted || this.isSkipped(revision)) ? 'compacted' : undefined;
   }
 
   #op(op: Put | DeleteRange | Range): unknown {

@@ -122,6 +122,8 @@ const goldens: readonly [string, Command, string][] = [
     { type: 'bump', revision: 2 ** 50, onlyIfPending: true },
     '96cffedcba987654321003ce0001117016cb431000000000000001',
   ],
+  ['skip', { type: 'skip', revision: 2 ** 50 }, '95cffedcba987654321003ce0001117017cb4310000000000000'],
+  ['recover', { type: 'recover' }, '94cffedcba987654321003ce0001117018'],
   ['freeze', { type: 'freeze', forMs: 5, by: 'a', why: 'b' }, '97cffedcba987654321003ce000111701305a161a162'],
   ['frozen', { type: 'frozen', beforeMs: 5, leftMs: 4 }, '96cffedcba987654321003ce00011170140504'],
 ];

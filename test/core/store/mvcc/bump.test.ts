@@ -1,4 +1,4 @@
-/** The `bump` command, compared with the model and across restarts (S8, D1). */
+/** The commands `skip` and `bump`, compared with the model and across restarts (S8, D1). */
 import { expect, test } from 'vitest';
 import { Prng } from '../../../../src/base/prng.ts';
 import { dataFormatOfEntries, decodeMembership } from '../../../../src/core/raft/confchange/membership.ts';
@@ -13,7 +13,10 @@ import { toModelOutcome } from '../../state/support/model-format.ts';
 
 const bump = (revision, onlyIfPending = false) => ({ type: 'bump', revision, onlyIfPending });
 
-test.each([1, 2, 3, 4, 5, 6])('bumps within a random log match the model and survive a restart, seed %i', (seed) => {
+const skip = (revision) => ({ type: 'skip', revision });
+const cases = [skip, bump].flatMap((move) => [1, 2, 3, 4, 5, 6].map((seed) => [move.name, seed, move]));
+
+test.each(cases)('a %s within a random log matches the model and survives a restart, seed %i', (_, seed, move) => {
   const [prng, machine, model, backend] = [new Prng(seed), new StateMachine(), new Model(), new FakeBackend()];
   machine.stepSize = seed;
   let restarted = new StateMachine();
@@ -26,7 +29,7 @@ test.each([1, 2, 3, 4, 5, 6])('bumps within a random log match the model and sur
     expect(restarted.digest()).toBe(machine.digest());
   };
   for (const distance of [1, 1_000, 0, 1, 2 ** 32, 1.8e15, 2]) {
-    const entry = makeEntry(machine.appliedIndex + 1, machine.appliedTerm, [bump(machine.revision + distance)]);
+    const entry = makeEntry(machine.appliedIndex + 1, machine.appliedTerm, [move(machine.revision + distance)]);
     compare({ entry, applied: machine.apply(entry) });
     expectMatchesModel(machine, model, `after a bump by ${distance}`);
     backend.write(machine.takeBackendBatch());
@@ -38,7 +41,7 @@ test.each([1, 2, 3, 4, 5, 6])('bumps within a random log match the model and sur
 
 test('only the first valid bump of a restored state takes effect', () => {
   const driver = new MachineDriver(new StateMachine());
-  driver.machine.scalars.set('bumpPending', 1);
+  driver.machine.scalars.set('recovery', 1);
   const outcomes = driver.entry(bump(1, true), bump(2 ** 53 - 1, true), bump(500, true), put('a', ''), bump(900, true));
   expect(outcomes.map(({ revision }) => revision)).toEqual([1, 1, 500, 501, 501]);
 });
@@ -52,7 +55,7 @@ test('a key with the name of the marker survives a bump', () => {
 test('a bump in the log and a pending bump in the backend need data format 6', () => {
   expect(dataFormatOfEntries([makeEntry(1, 1, [put('a', ''), bump(5)])])).toBe(6);
   const [machine, backend, verifier] = [new StateMachine(), new FakeBackend(), new BackendVerifier()];
-  machine.scalars.set('bumpPending', 1);
+  machine.scalars.set('recovery', 1);
   new MachineDriver(machine).do({ type: 'raise', format: 4 });
   backend.write(machine.takeBackendBatch());
   for (const record of backend.records()) verifier.read(record);

@@ -171,7 +171,7 @@ function checkRead(record: ReadCall, model: Model, revisions: Revisions): void {
   const future = range.revision > revision;
   const { sentMs, endedMs } = record;
   if (result.type === 'rangeRejected') {
-    const compacted = revisions.isCompacted(range.revision, endedMs as number);
+    const compacted = revisions.isCompacted(range.revision, endedMs as number) || model.isSkipped(range.revision);
     if (result.reason === 'compacted' ? !compacted : !future) {
       fail('K6', `read #${number} of revision ${range.revision} at ${revision} was rejected: ${result.reason}`);
     }
@@ -247,7 +247,7 @@ class Revisions {
     log.forEach(({ revisionAfter, startMs, atMs, commands }, position) => {
       for (const { command, outcome } of commands) {
         if ((command.type === 'compact' || command.type === 'bump') && hasEffect(outcome)) {
-          this.#compactions.push({ revision: command.revision, beganMs: startMs, atMs });
+          this.#compactions.push({ revision: model.nextRevision(command.revision - 1), beganMs: startMs, atMs });
         }
       }
       for (const revision of model.revisions(before, revisionAfter)) {

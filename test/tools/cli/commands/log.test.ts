@@ -86,6 +86,8 @@ const commands: { readonly [T in Command['type']]: readonly [Command & { readonl
   clear: [{ type: 'clear', term: 2, leases: [{ id: 1n, stamp: 7 }] }, 'clear-checkpoint id=0000000000000001'],
   freeze: [{ type: 'freeze', forMs: 60_000, by: 'ann', why: 'new switch' }, 'freeze for=1m0s by=ann why="new switch"'],
   frozen: [{ type: 'frozen', beforeMs: 60_000, leftMs: 50_000 }, 'freeze-left before=1m0s left=50s'],
+  skip: [{ type: 'skip', revision: 1.8e15 }, 'skip revision=1800000000000000'],
+  recover: [{ type: 'recover' }, 'recover'],
   bump: [{ type: 'bump', revision: 1.8e15, onlyIfPending: true }, 'bump revision=1800000000000000 only-if-pending=1'],
   raise: [{ type: 'raise', format: 4 }, 'raise data-format=4'],
   publish: [

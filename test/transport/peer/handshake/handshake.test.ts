@@ -491,7 +491,7 @@ test('without a recorded token only the boot number is compared', async () => {
     peers: [{ member: 1n, url: unreachableUrl }],
     knownBoots,
     secrets: () => secrets,
-    fresh: () => false,
+    isNew: false,
     snapshots: new MemoryReceiver(),
     events: { onMessage: () => {}, onLinkLost: () => {}, onRejected: () => {} },
     timings: fastTimings,

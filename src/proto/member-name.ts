@@ -1,0 +1,2 @@
+/** The metadata in which MemberAdd may name the new member, URL-encoded. etcd's request has no field for that. */
+export const memberNameKey = 'leasehold-member-name';

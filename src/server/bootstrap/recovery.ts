@@ -1,0 +1,29 @@
+/**
+ * Keeps the client ports closed during a recovery, which the leader ends (`core/node/leader/term-start.ts`).
+ * Invariants: S16 (a recovery waits for the TTLs).
+ */
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { Node } from '../../core/node/node.ts';
+import { type Index, NO_MEMBER } from '../../core/raft/entry.ts';
+import type { Logger } from '../log/logger.ts';
+
+const pollMs = 20;
+
+/** `entryIndex` is that of the recovery entry in the log, or 0. Resolves early if `isStopping` returns true. */
+export async function waitForRecovery(
+  node: Pick<Node, 'machine' | 'raft'>,
+  entryIndex: Index,
+  log: Logger,
+  isStopping: () => boolean,
+): Promise<void> {
+  const isRecovering = (): boolean =>
+    node.machine.appliedIndex < entryIndex || node.machine.scalars.get('recovery') > 0;
+  for (let lastLogged = ''; isRecovering() && !isStopping(); await sleep(pollMs)) {
+    const awaited =
+      node.raft.leader === NO_MEMBER
+        ? 'a majority of the members runs'
+        : 'the locks of the previous cluster have expired; the leader logs the time that is left';
+    if (awaited !== lastLogged) log.info(`recovery: client ports stay closed until ${awaited}`);
+    lastLogged = awaited;
+  }
+}

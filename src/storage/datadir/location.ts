@@ -1,0 +1,34 @@
+/**
+ * Recognizes a copy of a member's directory, which may have been put back in place of newer data. The file LOCATION
+ * has the directory's birth time and inode number, which a copy does not keep. A copy of a whole disk does.
+ * Invariants: S15 (revisions rise after a loss of history).
+ */
+import { stat } from 'node:fs/promises';
+import { readIfExists } from '../fs/durable.ts';
+import { replaceFile } from '../fs/replace-file.ts';
+import { type DataPaths, memberPaths } from './paths.ts';
+
+/** The birth time is 0 on a file system without one, for which Node.js reports either 0 or the time of the last change. */
+async function describeLocation({ member }: DataPaths): Promise<readonly [birthTime: string, inode: string]> {
+  const { birthtimeNs, ctimeNs, ino } = await stat(member, { bigint: true });
+  return [String(birthtimeNs === ctimeNs ? 0 : birthtimeNs), String(ino)];
+}
+
+/** Some file systems assign other inode numbers at each mount, so those count only without birth times. */
+export async function isCopiedDirectory(paths: DataPaths): Promise<boolean> {
+  const stored = await readIfExists(memberPaths(paths.member).location);
+  if (stored === undefined) {
+    await recordLocation(paths);
+    return false;
+  }
+  const [storedBirthTime, storedInode] = stored.toString().trim().split(' ');
+  const [birthTime, inode] = await describeLocation(paths);
+  return birthTime === '0' || storedBirthTime === '0' ? inode !== storedInode : birthTime !== storedBirthTime;
+}
+
+/** Never rejects, so that a member with a full disk starts. The next start tries again. */
+export async function recordLocation(paths: DataPaths): Promise<void> {
+  await describeLocation(paths)
+    .then((location) => replaceFile(memberPaths(paths.member).location, `${location.join(' ')}\n`))
+    .catch(() => undefined);
+}
