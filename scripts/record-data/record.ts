@@ -67,12 +67,13 @@ class Recorder {
     const spec = await freeSpec(this.#folder);
     const member = await this.#createCluster(spec);
     await this.#fillBackend(member);
-    await this.#fillWalAndKill(member);
+    const revision = await this.#fillWalAndKill(member);
     const killed = join(this.#folder, 'killed');
     cpSync(member.dataDir, killed, { recursive: true });
 
     await startAndWait(member);
-    const contents = await readContents(asRoot(member, this.#format), this.#format);
+    // The start has moved a revision that follows the clock.
+    const contents = { ...(await readContents(asRoot(member, this.#format), this.#format, revision)), revision };
     if (!contents.keys.some((line) => line.startsWith('tail/last '))) throw new Error('the last write is lost');
     const backup = this.#recording.hasBackup ? { [archived.backup]: this.#saveBackup(member) } : {};
 
@@ -119,16 +120,22 @@ class Recorder {
     return member;
   }
 
-  /** Such a cluster bumps its revision when it is founded. */
+  /** Such a cluster takes its revision from the clock. From format 8 on, it is also forced. */
   async #createFromClusterFile(spec: MemberSpec): Promise<MemberProcess> {
     const other = await freeSpec(this.#folder, removedName);
-    const peers = [spec, other].map(({ name, clientPort }) => `${name}=127.0.0.1:${clientPort}`);
+    const lost = this.#format >= firstFormats.skip ? [await freeSpec(this.#folder, 'lost')] : [];
+    const peers = [spec, other, ...lost].map(({ name, clientPort }) => `${name}=127.0.0.1:${clientPort}`);
     execFileSync(process.execPath, [this.#program, 'init', `--out=${this.#folder}`, `--peers=${peers}`]);
-    const [member, removed] = await Promise.all([this.#start(spec, this.#program), this.#start(other, this.#program)]);
+    const start = (each: MemberSpec): Promise<MemberProcess> => this.#start(each, this.#program);
+    const [member, removed, ...rest] = await Promise.all([start(spec), start(other), ...lost.map(start)]);
     await writeKeys(member, 'first', 10);
     await removeMember(member, removedName);
     await removed.stop('SIGTERM');
-    return member;
+    if (rest.length === 0) return member;
+    await Promise.all([member, ...rest].map((each) => each.stop('SIGKILL')));
+    const forced = await this.#start(spec, this.#program, '--force-new-cluster', '--recovery-wait=0');
+    await forced.stop('SIGTERM');
+    return await start(spec);
   }
 
   /** Afterwards, the WAL no longer has these writes. */
@@ -144,8 +151,8 @@ class Recorder {
     }
   }
 
-  /** A member writes its backend once a second, so these writes directly follow one such write. */
-  async #fillWalAndKill(member: MemberProcess): Promise<void> {
+  /** A member writes its backend once a second, so these writes directly follow one. Returns the last revision. */
+  async #fillWalAndKill(member: MemberProcess): Promise<number> {
     const root = asRoot(member, this.#format);
     await putIntoBackend(root, member.dataDir, 'backend/last');
     await writeKeys(root, 'tail', 40, walOnlyText);
@@ -153,11 +160,12 @@ class Recorder {
     if (this.#format >= firstFormats.membership && member.tls === undefined) {
       await changePeerUrl(root, member.peerPort + 1);
     }
-    await put(root, 'tail/last', walOnlyText);
+    const revision = Number(await put(root, 'tail/last', walOnlyText));
     await member.stop('SIGKILL');
     if (isStoredIn(member.dataDir, 'image', walOnlyText)) {
       throw new Error('the last writes reached the backend before the kill; run this again');
     }
+    return revision;
   }
 
   async #setBackendAside(member: MemberProcess, commit: string): Promise<void> {

@@ -157,12 +157,8 @@ export function parseMembers(entries: readonly (readonly [string, unknown])[]): 
   return members.sort((a, b) => (a.name < b.name ? -1 : 1));
 }
 
-export function isMemberName(name: string): boolean {
-  return /^\w[\w.-]{0,62}$/.test(name);
-}
-
 function parseMember(name: string, address: unknown): ListedMember {
-  if (!isMemberName(name)) {
+  if (!/^\w[\w.-]{0,62}$/.test(name)) {
     throw new ClusterFileError(`${JSON.stringify(name)} is not a member name; use up to 63 letters, digits, - and _`);
   }
   const text = typeof address === 'string' ? address.trim() : '';

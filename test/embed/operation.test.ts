@@ -121,36 +121,21 @@ describe('three instances', { timeout }, () => {
   const closeAll = async (members) => void (await Promise.all(members.map((member) => member.close())));
   const takeToken = (member) => member.client().lock('job', { timeout: '30s' }, ({ token }) => token);
 
-  test('do not repeat tokens if two lose their disks, and say that the cluster is new', async () => {
-    const { home, lines, start } = await deployment();
-    const announcements = () => lines.splice(0).filter((line) => line.includes('this cluster is new')).length;
-    const first = await start('abc', [0, 1, 2]);
-    const { revision } = await first[0].client().put('k', 'v');
-    await closeAll(first);
-    lines.length = 0;
-    const restarted = await start('abc', [0, 1, 2]);
-    const before = await takeToken(restarted[0]);
-    expect([before - revision, announcements()]).toEqual([1n, 0]);
-    await closeAll(restarted);
-    for (const name of 'ab') rmSync(join(home, name), { recursive: true });
-    const [a] = await start('ab', [0, 1, 2]);
-    expect(await takeToken(a)).toBeGreaterThan(before);
-    expect(announcements()).toBeGreaterThan(0);
-  });
-
-  test('return to their old data with --bump-revision-on-start, above the tokens of a new cluster', async () => {
+  test('do not repeat tokens if all lose their disks, or when those return', async () => {
     const { home, start } = await deployment();
-    await closeAll(await start('abc', [0, 1, 2]));
-    for (const name of 'ab') renameSync(join(home, name), join(home, `${name}.old`));
-    const interim = await start('ab', [0, 1, 2]);
-    const interimToken = await takeToken(interim[0]);
-    await closeAll(interim);
-    for (const name of 'ab') {
+    const nextToken = async () => {
+      const members = await start('abc', [0, 1, 2]);
+      return await takeToken(members[0]).finally(() => closeAll(members));
+    };
+    const first = await nextToken();
+    for (const name of 'abc') renameSync(join(home, name), join(home, `${name}.old`));
+    const interim = await nextToken();
+    expect(interim).toBeGreaterThan(first);
+    for (const name of 'abc') {
       rmSync(join(home, name), { recursive: true });
       renameSync(join(home, `${name}.old`), join(home, name));
     }
-    const [a] = await start('abc', [0, 1, 2], ['--bump-revision-on-start']);
-    expect(await takeToken(a)).toBeGreaterThan(interimToken);
+    expect(await nextToken()).toBeGreaterThan(interim);
   });
 
   test.each([

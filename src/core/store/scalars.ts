@@ -22,7 +22,7 @@ export const scalarIds = {
   origin: 4,
 } as const;
 
-/** A recovery ends with a move to the clock's revision, unless the operator has chosen one. These numbers are stored. */
+/** A recovery ends with a move to the clock's revision, unless the operator chose one. These numbers are stored. */
 export const recoveries = { toClock: 1, atChosenRevision: 2 } as const;
 
 /** Returns the data format required to store the scalar with this id. */

@@ -117,7 +117,7 @@ export function deriveCluster(token: string, list: readonly InitialMember[]): In
 
 /**
  * Returns the addresses at which to dial the other members. The configuration takes precedence over the member list,
- * which in a copy of the data has the addresses of the original cluster. With a cluster file, that list adds no address.
+ * which in a copy of the data has the addresses of the original cluster. With a cluster file, that list adds none.
  * A member is also dialed at the URL that it advertises, unless its address is `fixed` by --peer-dial.
  */
 export function peerAddresses(

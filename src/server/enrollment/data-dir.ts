@@ -202,8 +202,9 @@ async function replaceMember(
   const { clusterId, memberId, membership } = admission;
   const isFounding = membership.change === undefined;
   const oldPath = await setMemberAside(paths, new Date());
-  if (oldPath !== undefined)
+  if (oldPath !== undefined) {
     log.warn(`the previous data is now in ${oldPath}; it may have writes that the cluster has lost`);
+  }
   const { hardState, entries } = isFounding ? initialLog(encodeMembership(membership)) : emptyLog;
   // Locks of the cluster before a --start-over may still be held.
   const recovery = isFounding && binding.epoch > 0 ? [recoveryEntry(entries.length + 1, 1)] : [];

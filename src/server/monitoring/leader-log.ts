@@ -99,8 +99,9 @@ export class NoLeaderWarning {
     const absent = unreachableMembers();
     if (absent.length === 0) return `${problem}, though all members are reachable; check their logs`;
     const rejected = absent.find(({ rejection }) => rejection !== undefined);
-    if (rejected !== undefined)
+    if (rejected !== undefined) {
       return `${problem}, and the handshake with ${rejected.label} fails: ${rejected.rejection}`;
+    }
     const recovery = 'if they are permanently lost, see docs/BACKUPS.md#when-a-majority-is-lost';
     const remedy = `start them; if they have moved, set --peer-dial; ${recovery}`;
     return `${problem}, and these members are unreachable: ${absent.map(({ label }) => label).join(', ')}; ${remedy}`;

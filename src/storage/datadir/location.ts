@@ -8,7 +8,7 @@ import { readIfExists } from '../fs/durable.ts';
 import { replaceFile } from '../fs/replace-file.ts';
 import { type DataPaths, memberPaths } from './paths.ts';
 
-/** The birth time is 0 on a file system without one, for which Node.js reports either 0 or the time of the last change. */
+/** Without birth times, Node.js reports 0 or the time of the last change. Both become 0. */
 async function describeLocation({ member }: DataPaths): Promise<readonly [birthTime: string, inode: string]> {
   const { birthtimeNs, ctimeNs, ino } = await stat(member, { bigint: true });
   return [String(birthtimeNs === ctimeNs ? 0 : birthtimeNs), String(ino)];

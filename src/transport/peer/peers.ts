@@ -244,8 +244,8 @@ export class Peers implements PeersPort {
 
   /**
    * A member learns that it was removed, or runs on an old copy, only by dialing. It may know no current address, so it
-   * asks a dialer with a newer member list (V15, S6). Without a cluster file, only a member that knows no other's secret
-   * would believe the response.
+   * asks a dialer with a newer member list (V15, S6). Without a cluster file, only a member that knows no other's
+   * secret would believe the response.
    */
   async #askDialer({ member, url, membershipVersion }: Hello): Promise<void> {
     const { hasClusterFile, boot, info } = this.#context.local;

@@ -4,8 +4,8 @@ import type { ClientCredentials } from '../../credentials/cluster-file.ts';
 import { authorityForKey, type CertificateRequest, type KeyPair, newCertificate } from './authority.ts';
 
 /**
- * Certificates are valid from 1970 to 2125, so that no clock matters. Expiry would protect nothing, because every member
- * can issue any certificate.
+ * Certificates are valid from 1970 to 2125, so that no clock matters. Expiry would protect nothing, because every
+ * member can issue any certificate.
  */
 const validFromMs = Date.UTC(1970, 0, 1, 1);
 const validDays = 56_600;

@@ -142,7 +142,6 @@ describe('a member', () => {
     [[], '--name: is required with --cluster-file; use one of a, b, c'],
     [['--name=d'], '"d" is not listed'],
     [['--name=a', '--cert-file=x'], '--cert-file: cannot be combined with --cluster-file'],
-    [['--name=a', '--cluster-cert-lifetime=1s'], 'use at least 30s'],
   ])('refuses %j', (flags, message) => {
     expect(read(memberFile, ...flags).line).toContain(message);
   });

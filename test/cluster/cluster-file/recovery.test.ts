@@ -2,7 +2,7 @@
  * What members with a cluster file do without a majority, and the steps that an operator can take.
  * @module-tag slow
  */
-import { copyFileSync, cpSync, existsSync, readdirSync, rmSync } from 'node:fs';
+import { copyFileSync, cpSync, existsSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, test, vi } from 'vitest';
@@ -46,7 +46,7 @@ test('S13, S15: two empty members wait, until the survivor is forced and they jo
   await expectNoService(cluster);
 
   await cluster.kill('c');
-  // The bump must not depend on the start that has the flag.
+  // The recovery must not depend on the start that has the flag.
   const forced = cluster.start('c', ['--force-new-cluster']);
   await forced.until(() => cluster.log('c').includes('created a new one-member cluster'), 'the conversion', 30_000, 1);
   await cluster.kill('c');
@@ -133,21 +133,86 @@ test('S13: before the deadline, machines whose disks are not mounted found no se
   await expectNoService(cluster);
 });
 
-test('S13: --force-new-cluster is refused beside a majority, and doctor finds two clusters', async () => {
+test('S13: --force-new-cluster is refused beside a majority, and old directories that return join the new cluster', async () => {
   const cluster = await startCluster();
   const ids = await cluster.complete();
   await cluster.kill('c');
   expect(await cluster.start('c', ['--force-new-cluster']).exited).toBe('exit code 1');
-  expect(cluster.log('c')).toContain('the cluster can serve without this member, with a and b');
+  expect(cluster.log('c')).toContain('the cluster has a majority, with the members at');
   cluster.start('c');
   expect(await cluster.complete()).toEqual(ids);
 
   await cluster.kill('a', 'b', 'c');
   cluster.start('c', ['--force-new-cluster']);
   await cluster.complete(['c']);
+  await cluster.client().put('key', 'after the force');
   for (const name of ['a', 'b']) cluster.start(name);
-  await cluster.logs('a', 'start it with an empty directory');
-  await until(() =>
-    /FAIL +clusters +the endpoints belong to different clusters/.test(cluster.leasectl('doctor').stdout),
-  );
+  await cluster.logs('a', 'has taken its place, by --force-new-cluster');
+  expect((await cluster.complete()).a).not.toBe(ids.a);
+  expect((await cluster.client().get('key')).text).toBe('after the force');
+});
+
+test('volumes that are mounted late are noticed, and their members keep their IDs', async () => {
+  const cluster = await startCluster();
+  const ids = await cluster.complete();
+  await cluster.kill('a', 'b', 'c');
+  const paths = ['b', 'c'].map((name) => join(cluster.dataDir(name), 'member'));
+  for (const path of paths) renameSync(path, `${path}.unmounted`);
+  for (const name of ['a', 'b', 'c']) cluster.start(name);
+  await cluster.logs('b', 'waiting for a majority of members that have their data (a has data; c is empty)');
+  for (const path of paths) renameSync(`${path}.unmounted`, path);
+  expect(await cluster.complete()).toEqual(ids);
+});
+
+test('S13: a first member that is reverted to before the growth serves nothing, and rejoins', async () => {
+  const cluster = await createCluster(['a']);
+  await cluster.startAll();
+  await cluster.kill('a');
+  cpSync(cluster.dataDir('a'), cluster.dataDir('a-old'), { recursive: true });
+  await cluster.assign('b', 'c');
+  await cluster.startAll();
+  await cluster.kill('a');
+  cluster.start('a');
+  const ids = await cluster.complete();
+  await cluster.kill('a');
+  cluster.start('a', [], 'a-old');
+  expect((await cluster.complete()).a).not.toBe(ids.a);
+  expect(cluster.log('a-old').match(/ started /g)).toHaveLength(1);
+});
+
+test('a copy of the cluster at other addresses takes no member of the original', async () => {
+  const cluster = await startCluster();
+  const ids = await cluster.complete();
+  await cluster.kill('a', 'b', 'c');
+  cpSync(cluster.dataDir('a'), cluster.dataDir('staging'), { recursive: true });
+  for (const name of ['b', 'c']) cluster.start(name);
+  await cluster.logs('b', 'elected leader');
+  const [addresses, firstFile] = [{ ...cluster.addresses }, readFileSync(cluster.memberFile)];
+  await cluster.assign('a', 'b', 'c');
+  cluster.start('a', [], 'staging');
+  await cluster.logs('staging', 'no leader for 20 s');
+  await cluster.kill('staging');
+  Object.assign(cluster.addresses, addresses);
+  writeFileSync(cluster.memberFile, firstFile);
+  cluster.start('a');
+  expect(await cluster.complete()).toEqual(ids);
+});
+
+test('a client with the file of a start-over refuses members that have missed it', async () => {
+  const cluster = await startCluster();
+  cluster.init('--start-over');
+  await expect(cluster.client({ timeout: '4s' }).put('key', 'lost')).rejects.toThrow('from before the --start-over');
+});
+
+test('a member that has seen a rotation does not start with an older file', async () => {
+  const cluster = await createCluster(['a']);
+  await cluster.startAll();
+  const firstFile = join(cluster.folder, 'first.json');
+  copyFileSync(cluster.memberFile, firstFile);
+  cluster.init('--rotate');
+  cluster.copyFileTo('a');
+  await until(() => readFileSync(join(cluster.dataDir('a'), 'member/CLUSTER'), 'utf8').includes('rotations 1'), 'the rotation', 30_000);
+  await cluster.kill('a');
+  expect(await cluster.start('a', [`--cluster-file=${firstFile}`]).exited).toBe('exit code 1');
+  expect(cluster.log('a')).toContain('the file predates a rotation');
 });

@@ -1,5 +1,5 @@
 /**
- * The certificates of members with a cluster file: who is admitted, renewal, rotation, users and exported files.
+ * The certificates of members with a cluster file: who is admitted, validity, rotation, users and exported files.
  * @module-tag slow
  */
 import { spawnSync } from 'node:child_process';
@@ -23,11 +23,11 @@ const readJson = (path: string) => JSON.parse(readFileSync(path, 'utf8'));
 async function handshake(port: number, credentials = {}) {
   const socket = connect({ port, host: '127.0.0.1', rejectUnauthorized: false, ...credentials }).on('error', () => {});
   await once(socket, 'secureConnect');
-  const { valid_to: validTo } = socket.getPeerCertificate();
+  const { valid_from: validFrom, valid_to: validTo } = socket.getPeerCertificate();
   const closed = new Promise((resolve) => socket.resume().on('close', () => resolve(true)));
   const isRefused = await Promise.race([closed, sleep(1_000, false)]);
   socket.destroy();
-  return { expiresMs: Date.parse(validTo), isRefused };
+  return { validFromMs: Date.parse(validFrom), expiresMs: Date.parse(validTo), isRefused };
 }
 
 test("both ports require a certificate, and neither a client's nor another file's makes a member", async () => {
@@ -64,24 +64,12 @@ test("both ports require a certificate, and neither a client's nor another file'
   expect(await cluster.complete()).toEqual(ids);
 });
 
-test('certificates with a lifetime of a minute are renewed under load', async () => {
-  const flags = ['--cluster-cert-lifetime=1m'];
-  const cluster = await startCluster(flags);
+test('certificates are valid whatever a clock says', async () => {
+  const cluster = await startCluster();
   const { clientPort, peerPort } = cluster.members.get('a');
-  const first = await Promise.all([clientPort, peerPort].map((port) => handshake(port)));
-  const expiresMs = Math.max(...first.map((each) => each.expiresMs));
-  expect(expiresMs - Date.now()).toBeLessThan(60_000);
-  const load = await startLoad(cluster.client());
-  while (Date.now() < expiresMs + 5_000) {
-    const client = cluster.client();
-    await client.get('key');
-    await client.close();
-    await sleep(1_000);
+  for (const { validFromMs, expiresMs } of await Promise.all([clientPort, peerPort].map((port) => handshake(port)))) {
+    expect([validFromMs, expiresMs > Date.UTC(2120, 0)]).toEqual([0, true]);
   }
-  expect((await load.finish()).failures).toEqual([]);
-  await cluster.kill('c');
-  cluster.start('c', flags);
-  await cluster.complete();
 });
 
 test('both files are rotated under load, one member at a time, and the old ones stop working', async () => {

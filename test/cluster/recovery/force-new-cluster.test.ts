@@ -45,7 +45,7 @@ function withFlag({ name, clientPort, peerPort, dataDir, flags }: MemberProcess)
   return member;
 }
 
-test('the survivor forms a new cluster and grows; the flag applies once, and the old members are rejected', {
+test('the survivor forms a new cluster and grows; the flag applies once, and the old members are stopped', {
   timeout: 180_000,
 }, async () => {
   const cluster = await DynamicCluster.start();
@@ -62,10 +62,10 @@ test('the survivor forms a new cluster and grows; the flag applies once, and the
   survivor.start();
   cluster.members = [survivor];
   const after = await readHeader(survivor);
-  expect(after.revision).toBe(before.revision);
+  expect(Number(after.revision)).toBeGreaterThan(Number(before.revision));
   expect(after.cluster_id).not.toBe(before.cluster_id);
   expect((await listMembers(survivor)).map(({ name }) => name)).toEqual([last.name]);
-  expect(survivor.logTail(100)).toMatch(/created a new one-member cluster without n\d, n\d; they must not start/);
+  expect(survivor.logTail(100)).toMatch(/created a new one-member cluster without n\d, n\d; it stops them/);
   const { ttl, granted, keys } = await connectTo(survivor).timeToLive(77n);
   expect([granted, keys.length, ttl > 4_900]).toEqual([5_000, 25, true]);
   expect(await post(survivor, 'auth/user/list')).toContain('ada');
@@ -82,10 +82,20 @@ test('the survivor forms a new cluster and grows; the flag applies once, and the
   // The two that were lost are a majority of the old cluster.
   one.start();
   two.start();
-  await retryChange(() => connectTo(one).put('k old'));
-  await retryChange(async () => expect(one.logTail(200)).toContain('cluster id mismatch'));
-  expect(await connectTo(one).count('k', 'l')).toBe(51);
+  await Promise.all([one.exited, two.exited]);
+  expect(one.logTail(200)).toContain('has taken its place, by --force-new-cluster');
   expect(await connectTo(fresh).count('k', 'l')).toBe(52);
   expect((await readHeader(fresh)).cluster_id).toBe(after.cluster_id);
-  expect([one, two, survivor, fresh].map(({ running }) => running)).toEqual([true, true, true, true]);
+  expect([one, two, survivor, fresh].map(({ running }) => running)).toEqual([false, false, true, true]);
+});
+
+test.each([1, 2])('the flag is refused while %i of the other members run', { timeout: 180_000 }, async (count) => {
+  const cluster = await DynamicCluster.start();
+  open.push(cluster);
+  const stopped = cluster.members.slice(count);
+  await Promise.all(stopped.map((member) => member.stop('SIGKILL')));
+  const member = withFlag(stopped[0]);
+  member.start();
+  expect(await member.exited).toBe('exit code 1');
+  expect(member.logTail()).toContain('the cluster has a majority');
 });

@@ -1,7 +1,8 @@
 /**
- * Revisions keep increasing across restores and forced clusters (S8).
+ * Revisions keep increasing across restores, forced clusters and copied directories (S8, S15, S16).
  * @module-tag slow
  */
+import { cpSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { ProcessCluster } from '../../../cluster/launcher/cluster.ts';
@@ -14,6 +15,7 @@ import { openConnection } from '../support/helpers.ts';
 import { RestoredCluster } from '../support/restored-cluster.ts';
 
 const fastElections = ['--heartbeat-interval=30', '--election-timeout=300'];
+const smallRevisions = '--bump-revision-if-new=false';
 let source: ProcessCluster;
 let backup: string;
 
@@ -75,7 +77,7 @@ async function prepareMembers(size) {
 }
 
 beforeAll(async () => {
-  source = await ProcessCluster.start({ members: 1, proxied: false });
+  source = await ProcessCluster.start({ members: 1, proxied: false, flags: [smallRevisions] });
   await source.ready(60_000);
   expect(await put(source.members[0], 'oldest')).toBe(2);
   backup = await save(source.members[0], 'oldest.db');
@@ -126,14 +128,70 @@ test('a member that is restored late joins, and when it lags it can be forced wi
   await late.stop('SIGKILL');
   const highest = await put(early[0], 'lost');
   for (const member of early) await member.stop('SIGKILL');
-  const forced = c.start(['--force-new-cluster', '--bump-revision-on-start']);
+  const forced = c.start(['--force-new-cluster']);
   const found = await get(forced);
   expect(found.value).toBe('shared');
   expect(found.revision).toBeGreaterThan(highest);
   await expectCompacted(forced, highest + 1);
 
-  // A snapshot flushes the backend, so the next start loads the bumped state from it.
+  // A snapshot flushes the backend, so the next start loads the gap from it.
   await save(forced, 'forced.db');
   await forced.stop('SIGKILL');
-  expect(await get(c.start())).toEqual(found);
+  const restarted = c.start();
+  expect(await put(restarted, 'new')).toBeGreaterThan(found.revision);
+  await expectCompacted(restarted, highest + 1);
+});
+
+test.each([
+  ['follow the clock', []],
+  ['are small', [smallRevisions]],
+])('revisions that %s rise after a copy of the directory is put back', async (_, flags) => {
+  const [machine] = await prepareMembers(1);
+  const { dataDir } = machine;
+  let member = machine.start(flags);
+  const first = await put(member, 'copied');
+  await member.stop('SIGTERM');
+  cpSync(dataDir, `${dataDir}.copy`, { recursive: true });
+  member = machine.start(flags);
+  const lost = await put(member, 'lost');
+  expect(lost === first + 1, 'a restart keeps small revisions').toBe(flags.length > 0);
+  await put(member, 'lost');
+  await member.stop('SIGTERM');
+  rmSync(dataDir, { recursive: true });
+  renameSync(`${dataDir}.copy`, dataDir);
+  member = machine.start(flags);
+  expect(await put(member, 'new')).toBeGreaterThan(lost + 1);
+  await expectCompacted(member, lost + 2);
+});
+
+test('S16: a restored cluster opens its ports after 15 s, and logs the time that is left', async () => {
+  const machine = (await prepareMembers(1))[0].restore(backup);
+  const startMs = performance.now();
+  const member = machine.start(['--recovery-wait=']);
+  await member.ready(60_000);
+  expect(performance.now() - startMs).toBeGreaterThan(15_000);
+  expect(member.logTail(40)).toMatch(/recovery: waiting until .* secondsLeft=15[^]*secondsLeft=5[^]*started/);
+});
+
+test('scheduled backups keep those of the cluster before a new founding', async () => {
+  const [machine] = await prepareMembers(1);
+  const folder = `${machine.dataDir}.backups`;
+  const backUp = async ({ endpoint }) => {
+    // The file names have whole seconds.
+    await new Promise((resolve) => setTimeout(resolve, 1_000));
+    return (await runLeasectl(['snapshot', 'backup', folder, '--keep=1', `--endpoints=${endpoint}`])).out;
+  };
+  let member = machine.start();
+  await put(member, 'good');
+  await backUp(member);
+  await member.stop('SIGKILL');
+  member = machine.start();
+  await put(member, 'good');
+  expect(await backUp(member)).toContain('Deleted');
+  await member.stop('SIGKILL');
+  rmSync(machine.dataDir, { recursive: true });
+  member = machine.start();
+  await put(member, 'empty');
+  const out = await backUp(member);
+  expect([out.includes('Deleted'), out.includes('Kept the backups of another history')]).toEqual([false, true]);
 });

@@ -4,7 +4,7 @@ import { memberServerName } from '../../../src/credentials/cluster-file.ts';
 import { Probe } from '../../support/rpc-probe.ts';
 
 /** The data formats that introduced each feature. They are history, so they do not come from the product. */
-export const firstFormats = { membership: 2, users: 3, extras: 4, bump: 6, removedNames: 7 } as const;
+export const firstFormats = { membership: 2, users: 3, extras: 4, bump: 6, removedNames: 7, skip: 8 } as const;
 export const passwords = { root: 'root password', reader: 'reader password' } as const;
 
 export interface Contents {
@@ -50,8 +50,11 @@ export async function post<T>(target: HttpTarget, path: string, body: object = {
   return JSON.parse(text) as T;
 }
 
-/** Reads only what data of this format can have. The store must have an event after its last compaction. */
-export async function readContents(target: HttpTarget, format: number): Promise<Contents> {
+/**
+ * Reads only what data of this format can have. The store must have an event after its last compaction.
+ * `lastWrite` is the revision of the last one, if a leader has skipped revisions since.
+ */
+export async function readContents(target: HttpTarget, format: number, lastWrite?: number): Promise<Contents> {
   const { header, members } = await listMembers(target);
   // With a cluster file, a member moves to the address in the file.
   const hasFixedUrls = format < firstFormats.removedNames;
@@ -60,7 +63,7 @@ export async function readContents(target: HttpTarget, format: number): Promise<
     clusterId: header.cluster_id,
     members: members.map(({ ID, name, peerURLs }) => [name, ID, ...(hasFixedUrls ? peerURLs : [])].join(' ')),
     ...current,
-    ...(await readHistory(target, format, current.revision)),
+    ...(await readHistory(target, format, lastWrite ?? current.revision)),
     ...(format >= firstFormats.extras ? { extras: await readExtras(target) } : {}),
   };
 }

@@ -43,12 +43,15 @@ test.for(recordings)('$name opens whole, takes writes, and opens again', { timeo
   const member = hasClusterFile ? memberWithClusterFile(spec, clusterFile) : memberWithFlags(spec);
   await startUntilTestEnds(member);
   const root = asRoot(member, format);
-  expect(await readContents(root, format)).toEqual(contents);
+  const opened = await readContents(root, format, contents.revision);
+  // A revision that has come from the clock moves up at each start.
+  const expectRevision = (before) => (format < firstFormats.bump ? before : expect.toSatisfy((now) => now >= before));
+  expect(opened).toEqual({ ...contents, revision: expectRevision(contents.revision) });
 
   await putIntoBackend(root, spec.dataDir, 'new', 40);
   // The revoke deletes keys that the old program attached.
   await post(root, 'v3/lease/revoke', { ID: 20 });
-  const revision = contents.revision + 1;
+  const revision = opened.revision + 1;
   const written = await readContents(root, format);
   expect(written.revision).toBe(revision + 1);
   expect(written.keys).toEqual(
@@ -61,7 +64,8 @@ test.for(recordings)('$name opens whole, takes writes, and opens again', { timeo
 
   await member.stop('SIGKILL');
   await startAndWait(member);
-  expect(await readContents(asRoot(member, format), format), 'after a restart').toEqual(written);
+  const reopened = await readContents(asRoot(member, format), format, written.revision);
+  expect(reopened, 'after a restart').toEqual({ ...written, revision: expectRevision(written.revision) });
 
   if (format >= firstFormats.users) {
     const anonymous = { endpoint: member.endpoint, tls: member.tls };

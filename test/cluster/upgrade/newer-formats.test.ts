@@ -37,7 +37,7 @@ test('a directory with any part in a newer format is refused and left unchanged'
   await startAndWait(member);
   const { keys } = await readCurrent(member, 1);
   expect(keys, 'a newer MEMBERS file is ignored').toEqual([
-    'key = the value of key (created 2, modified 2, version 1, lease 0)',
+    expect.stringContaining('key = the value of key ('),
   ]);
 });
 

@@ -82,8 +82,9 @@ export class Checks {
   /** `before` is the highest revision that was acknowledged when the write was sent. */
   onWritten(clusterId: bigint, key: Uint8Array, revision: number, before: number): void {
     if (revision <= before) throw new Violation('S15', `a write got revision ${revision}, after one had got ${before}`);
-    if (this.#world.timeline.nowMs < this.heldUntilMs)
+    if (this.#world.timeline.nowMs < this.heldUntilMs) {
       throw new Violation('S16', 'a write succeeded while a lost lock may be held');
+    }
     this.revision = Math.max(this.revision, revision);
     this.#writes.push({ clusterId, key });
   }
@@ -152,8 +153,9 @@ export class Checks {
     if (removed === undefined) return;
     if (removed.name !== '' && removed.name !== added.name) fail(`gave the place of ${removed.name} to ${added.name}`);
     const url = added.peerUrls.join();
-    if (!removed.peerUrls.includes(url) && url !== leader.listedUrl(added.name))
+    if (!removed.peerUrls.includes(url) && url !== leader.listedUrl(added.name)) {
       fail(`admitted ${added.name} at an address that it does not list`);
+    }
     const heardMs = this.#heardMs.get(`${removed.id} ${must(leader.data).id}`) ?? Number.NEGATIVE_INFINITY;
     if (nowMs - heardMs < silenceMs) fail(`replaced ${removed.name}, which had just responded`);
     const occupant = this.#world.machines.find(({ data, phase }) => data?.id === removed.id && phase === 'running');

@@ -16,10 +16,10 @@ const dayMs = 86_400_000;
 /** Reads the directory of a machine that is down. Returns a function that writes it, with more entries, to another. */
 function copyDirectory({ data }: Machine) {
   const { disks } = must(data);
-  const { hardState, base, entries } = disks.open().raft;
+  const { hardState, base, entries, configuration } = disks.open().raft;
   const records = disks.backend.scan();
   return (to: TestMember, more = (_index: number, _term: number): readonly Entry[] => []) => {
-    const meta = { ...base, configuration: to.plan.membership };
+    const meta = { ...base, configuration };
     to.disks.stage({ meta, records });
     const added = more(base.index + entries.length + 1, hardState.term);
     to.disks.install(
@@ -48,7 +48,7 @@ async function awaitWrites({ checks, driver }: World, count: number): Promise<vo
   for (let ms = 0; ms < 20_000 && checks.writeCount < target; ms += 100) await driver.advance(100);
 }
 
-/** Copies `reverted`, runs without `lagging`, and then puts the copies back. Those that have the writes since stay down. */
+/** Copies `reverted`, runs without `lagging`, and then puts the copies back. The others stay down. */
 async function revert(
   world: World,
   all: readonly Machine[],

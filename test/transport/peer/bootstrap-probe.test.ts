@@ -109,30 +109,14 @@ test('a member that lost its data directory may not start if any peer knows it',
   expect(boots.recorded).toEqual([]);
 });
 
-test.each([
-  ['is still loading', undefined, 0, 'waits'],
-  ['has never met its peers, as after a restore', 1, 0, 'waits'],
-  ['has had a majority, and is being replaced', 1, 1, 'proceed'],
-])('two empty members beside a member of another cluster that %s', async (_, boot, peerBoot, expected) => {
-  const boots = new MemoryBoots();
-  boots.boots.set(11n, peerBoot);
-  const absent = [11n, 12n].map((member) => ({ member, url: unreachableUrl }));
-  const other = await TestMember.listening(13n, absent, { clusterId: 0xe7cdn, boots });
-  if (boot !== undefined) other.peers.start(boot);
+test('two empty members wait beside a member of another cluster', async () => {
+  const other = await TestMember.listening(13n, [], { clusterId: 0xe7cdn });
   const b = await TestMember.listening(2n, [{ member: 1n, url: unreachableUrl }], { fresh: true });
   const a = await TestMember.listening(1n, [b.address, { ...other.address, member: 3n }], { fresh: true });
-  let waits = '';
-  let outcome: string | undefined;
-  const pending = a.peers.probe((text) => {
-    waits = text;
-    outcome ??= 'waits';
-  });
-  void pending.then((decision) => (outcome ??= decision?.type));
-  await until('it decides or waits', () => outcome !== undefined);
-  expect(outcome).toBe(expected);
-  if (expected === 'waits') expect(waits).toContain('if it was restored or migrated');
-  await other.peers.close();
-  expect((await pending)?.type).toBe('proceed');
+  const texts = [];
+  void a.peers.probe((text) => texts.push(text));
+  await until('a reason to wait', () => texts.length > 0);
+  expect(texts[0]).toContain('if that one was restored or migrated');
 });
 
 test('a peer that is still loading its data does not count as fresh', async () => {

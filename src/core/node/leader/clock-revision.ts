@@ -9,10 +9,10 @@ export const clockRevisionMin = 1e12;
 /** If no clock is usable, a recovery adds this. It exceeds the revisions that a cluster writes between two backups. */
 export const fixedSkip = 1_000_000_000;
 
-/** Lua's cjson prints 14 digits. This scale stays within them until the year 2083. */
-export const shortScale = { epochMs: Date.UTC(2020, 0), revisionsPerMs: 50, revisionMax: 1e14 };
+/** It counts from 2020, and stays within the 14 digits that Lua's cjson prints until the year 2083. */
+export const shortScale = { epochMs: 1_577_836_800_000, revisionsPerMs: 50, revisionMax: 1e14 } as const;
 /** The Unix time in microseconds. It applies to a revision that has more digits already. */
-const longScale = { epochMs: 0, revisionsPerMs: 1_000, revisionMax: skippedRevisionMax / 2 };
+const longScale = { epochMs: 0, revisionsPerMs: 1_000, revisionMax: skippedRevisionMax / 2 } as const;
 /** A clock that is further behind the revision is ignored. */
 const lagMsMax = 3_600_000;
 

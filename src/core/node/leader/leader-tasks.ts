@@ -157,8 +157,8 @@ export class LeaderTasks {
   }
 
   /**
-   * Call after every entry, to promote at the term's first (L3), or at the one that ends a recovery, so that no TTL runs
-   * while clients cannot renew. `termBefore` is the previous entry's term.
+   * Call after every entry, to promote at the term's first (L3), or at the one that ends a recovery, so that no TTL
+   * runs while clients cannot renew. `termBefore` is the previous entry's term.
    */
   finishEntryAndMaybePromote(entry: Entry, termBefore: Term): void {
     this.#stampBefore = this.#machine.lessor.lastStamp;

@@ -45,7 +45,7 @@ export class TermStart {
     this.#health = health;
   }
 
-  /** Call on the leader in every turn. Proposes the skip if it is due, and returns whether other commands may follow. */
+  /** Call on the leader in every turn. Proposes the skip if due, and returns whether other commands may follow. */
   advance(machine: StateMachine, hostMs: number): boolean {
     const command = this.#decide(machine, hostMs);
     if (command === undefined) return true;

@@ -119,8 +119,8 @@ export class WatchHub {
   }
 
   /**
-   * Returns the first revision from `start` on at which a watch may begin. A client resumes after the last revision that
-   * it has seen. If that lies in a gap, it has seen another history, and must read the keys again (W9).
+   * Returns the first revision from `start` on at which a watch may begin. A client resumes after the last revision
+   * that it has seen. If that lies in a gap, it has seen another history, and must read the keys again (W9).
    */
   #oldestStart(start: number): number {
     return Math.max(this.#history.compactRevision, this.#history.roundUp(start - 1), start);

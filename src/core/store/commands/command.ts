@@ -209,7 +209,7 @@ export interface FreezeCheckpoint {
   readonly leftMs: number;
 }
 
-/** Like `Skip`, but compacts all history. It is no longer proposed, and occurs in stored logs of data formats 6 and 7. */
+/** Like `Skip`, but compacts all history. It occurs only in stored logs of data formats 6 and 7. */
 export interface Bump {
   readonly type: 'bump';
   readonly revision: number;

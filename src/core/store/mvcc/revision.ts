@@ -1,7 +1,7 @@
 /**
  * Tracks the store's revision. It increases by one with every command that changes a key, and otherwise only by a
- * `skip` or `bump` command. The changes of one command share a main revision and are numbered from 0 by `sub`, as in etcd.
- * Invariants: K2 (one revision per modifying command), K6 (exact reads at retained revisions).
+ * `skip` or `bump` command. The changes of one command share a main revision and are numbered from 0 by `sub`, as in
+ * etcd. Invariants: K2 (one revision per modifying command), K6 (exact reads at retained revisions).
  */
 import { assert } from '../../../base/assert.ts';
 

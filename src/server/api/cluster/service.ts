@@ -3,8 +3,7 @@
 import { randomBytes } from 'node:crypto';
 import { skipDataFormat } from '../../../base/data-format.ts';
 import type { MemberChange } from '../../../core/raft/confchange/member-change.ts';
-import { isMemberName } from '../../../credentials/cluster-file.ts';
-import { memberNameKey } from '../../../proto/member-name.ts';
+import { memberNameKey, memberNameLengthMax } from '../../../proto/member-name.ts';
 import type { ServiceMethods } from '../access-levels.ts';
 import type { CallContext } from '../call-context.ts';
 import { type Api, unary } from '../method.ts';
@@ -33,7 +32,7 @@ export function clusterService({ member, headers }: Api): ServiceMethods {
     // In an older data format, the leader may run a release that cannot decode the name.
     const name = member.state.scalars.get('format') < skipDataFormat ? undefined : ctx.metadata.get(memberNameKey);
     const outcome = await member.propose(
-      name !== undefined && isMemberName(name) ? { ...command, name } : command,
+      name !== undefined && name.length <= memberNameLengthMax ? { ...command, name } : command,
       ctx,
     );
     if (!outcome.ok) throw rejectionError(outcome.reason);

@@ -67,7 +67,7 @@ export function inspectSnapshot(path: string): SnapshotContents {
   }
 }
 
-/** Identifies the history of a snapshot. It is '' if the snapshot does not name one, and undefined if it is unreadable. */
+/** Identifies the history of a snapshot. It is '' if the snapshot names none, and undefined if it is unreadable. */
 export function readOrigin(path: string): string | undefined {
   let file: OpenFile | undefined;
   try {

@@ -40,7 +40,7 @@ export class TestHistory extends History {
         value: latin1(value ?? ''),
         lease: NO_LEASE,
       };
-      this.append(content, this.keys.add(slot, content));
+      this.append(content, key.length, this.keys.add(slot, content));
     }
     this.revisions.commit();
     this.#written.push(changes);
