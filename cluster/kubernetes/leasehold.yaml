@@ -14,7 +14,7 @@ spec:
     matchLabels:
       app.kubernetes.io/name: leasehold
       app.kubernetes.io/instance: "leasehold"
-      leasehold/template: "7a97e79bd2eb"
+      leasehold/template: "1fc95133f8fe"
 ---
 # A rollout stops the next member even if a drain has just evicted another, so drains wait until it has finished.
 apiVersion: policy/v1
@@ -31,7 +31,7 @@ spec:
       app.kubernetes.io/name: leasehold
       app.kubernetes.io/instance: "leasehold"
     matchExpressions:
-      - {key: leasehold/template, operator: NotIn, values: ["7a97e79bd2eb"]}
+      - {key: leasehold/template, operator: NotIn, values: ["1fc95133f8fe"]}
 ---
 # Routes clients to the members that are ready.
 apiVersion: v1
@@ -96,8 +96,8 @@ spec:
       labels:
         app.kubernetes.io/instance: leasehold
         app.kubernetes.io/name: leasehold
-        leasehold/separate-nodes: undecided
-        leasehold/template: "7a97e79bd2eb"
+        leasehold/separate-nodes: required
+        leasehold/template: "1fc95133f8fe"
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
@@ -105,14 +105,17 @@ spec:
       terminationGracePeriodSeconds: 155
       affinity:
         podAntiAffinity:
-          preferredDuringSchedulingIgnoredDuringExecution:
-          - podAffinityTerm:
-              labelSelector:
-                matchLabels:
-                  app.kubernetes.io/instance: leasehold
-                  app.kubernetes.io/name: leasehold
-              topologyKey: kubernetes.io/hostname
-            weight: 100
+          requiredDuringSchedulingIgnoredDuringExecution:
+          - labelSelector:
+              matchExpressions:
+              - key: leasehold/separate-nodes
+                operator: NotIn
+                values:
+                - preferred
+              matchLabels:
+                app.kubernetes.io/instance: leasehold
+                app.kubernetes.io/name: leasehold
+            topologyKey: kubernetes.io/hostname
       # A requirement would exclude nodes without a zone, and could conflict with the zones of existing volumes.
       topologySpreadConstraints:
         - maxSkew: 1

@@ -36,9 +36,8 @@ disk: 4Gi
 # The storage class of all volumes; by default the cluster's. It cannot change after the installation.
 storageClassName: ""
 
-# Whether a node of its own is "required" for each member, or only "preferred". If this is empty, it is preferred at first, and
-# the upgrade that sets `existing` makes it required if the members run on different nodes.
-separateNodes: ""
+# A node of its own is "required" for each member. For a trial with fewer nodes than members, set "preferred".
+separateNodes: required
 # Added to that rule.
 affinity: {}
 # These three also apply to the backup job.

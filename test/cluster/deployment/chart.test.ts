@@ -107,10 +107,12 @@ test('with a cluster file, each pod gets only its own file, and scaling restarts
   expect(helm('install leasehold --dry-run=client', values)).not.toMatch(/existing=true|WARNING/);
 });
 
-test('the defaults do not require a node for each member', () => {
-  expect(Object.keys(render({}).member.spec.affinity.podAntiAffinity)).toEqual([
-    'preferredDuringSchedulingIgnoredDuringExecution',
-  ]);
+test('each member requires a node of its own, unless separateNodes is preferred', () => {
+  const rules = (values) => Object.keys(render(values).member.spec.affinity.podAntiAffinity);
+  for (const values of [{}, { separateNodes: '' }]) {
+    expect(rules(values)).toEqual(['requiredDuringSchedulingIgnoredDuringExecution']);
+  }
+  expect(rules({ separateNodes: 'preferred' })).toEqual(['preferredDuringSchedulingIgnoredDuringExecution']);
 });
 
 test.each(['123', 'true', 'no', '1e3', 'null', 'a: b #c'])('the name %s stays a string', (name) => {

@@ -40,31 +40,8 @@ annotations:
 {{- end }}
 {{- end }}
 
-{{/*
-Resolves `separateNodes`. The chart may not list nodes, so an installation begins as "undecided", which is scheduled like "preferred".
-An upgrade decides by where the members run. Members that have shared a node may have no other, or volumes that cannot move.
-*/}}
 {{- define "leasehold.separateNodes" -}}
-{{- $mode := "undecided" }}
-{{- if .Release.IsUpgrade }}
-  {{- $nodes := list }}
-  {{- range $i := until (int .Values.members) }}
-    {{- $pod := lookup "v1" "Pod" $.Release.Namespace (printf "%s-%d" $.Release.Name $i) }}
-    {{- $mode = dig "metadata" "labels" "leasehold/separate-nodes" $mode $pod }}
-    {{- with dig "spec" "nodeName" "" $pod }}{{ $nodes = append $nodes . }}{{ end }}
-  {{- end }}
-  {{- $set := lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name }}
-  {{- $mode = dig "spec" "template" "metadata" "labels" "leasehold/separate-nodes" $mode $set }}
-  {{- /* Deciding restarts the members, so it waits for the upgrade to `existing`, which does that anyway. */}}
-  {{- if or (ne $mode "undecided") (include "leasehold.isOn" .Values.existing) }}
-    {{- if lt (len (uniq $nodes)) (len $nodes) }}
-      {{- $mode = "preferred" }}
-    {{- else if and (ne $mode "preferred") $nodes (eq (len $nodes) (int .Values.members)) }}
-      {{- $mode = "required" }}
-    {{- end }}
-  {{- end }}
-{{- end }}
-{{- .Values.separateNodes | default $mode }}
+{{ .Values.separateNodes | default "required" }}
 {{- end }}
 
 {{/* Adds the rule that separates the members to the user's affinity. */}}

@@ -25,9 +25,11 @@ its quorum. The override names one revision, so that --reuse-values does not car
     {{- $problems = append $problems "the new members could form a cluster of their own. Set existing=true, and add one at a time" }}
   {{- end }}
   {{- $isUpdated := true }}
+  {{- $nodes := list }}
   {{- range $i := until $replicas }}
     {{- $name := printf "%s-%d" $.Release.Name $i }}
     {{- $pod := lookup "v1" "Pod" $.Release.Namespace $name }}
+    {{- if lt $i $members }}{{ $nodes = append $nodes (dig "spec" "nodeName" "" $pod) | compact }}{{ end }}
     {{- $ready := false }}
     {{- range dig "status" "conditions" list $pod }}
       {{- if and (eq .type "Ready") (eq .status "True") }}{{ $ready = true }}{{ end }}
@@ -49,6 +51,10 @@ its quorum. The override names one revision, so that --reuse-values does not car
   {{- end }}
   {{- if or (not $isUpdated) (lt (dig "status" "observedGeneration" 0 $set) (dig "metadata" "generation" 0 $set)) }}
     {{- $problems = append $problems (printf "the last rollout has not finished. %s" $wait) }}
+  {{- end }}
+  {{- if and (eq (include "leasehold.separateNodes" .) "required") (lt (len (uniq $nodes)) (len $nodes)) }}
+    {{- $remedy := "Unless each can move to a node of its own with its volume, use --set separateNodes=preferred" }}
+    {{- $problems = append $problems (printf "members share a node (they run on %s). %s" (join ", " $nodes) $remedy) }}
   {{- end }}
   {{- with $problems }}
     {{- fail (printf "this upgrade could lose the quorum: %s, or add --set skipHealthCheckAtRevision=%d" (first .) $.Release.Revision) }}

@@ -17,7 +17,7 @@ async function drainAndReturn(n) {
 
 log('install, with two nodes in each of three zones');
 for (const name of ['a1', 'a2', 'b1', 'b2', 'c1', 'c2']) await addNode(name, name[0]);
-await sh(documented('helm install').replace('--set ', '--set dnsDelaySeconds=6,separateNodes=required,'));
+await sh(documented('helm install').replace('--set ', '--set dnsDelaySeconds=6,'));
 await sh(exportCertificate);
 const installedNodes = await nodes();
 assert.deepEqual(

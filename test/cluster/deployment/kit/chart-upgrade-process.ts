@@ -1,6 +1,6 @@
 /**
  * `npm run kit -- chart-upgrade`: installations without a cluster file. It covers their procedures, their conversion,
- * upgrades that change the placement rule, and the upgrade from the previous release.
+ * and the upgrade from the previous release.
  */
 import assert from 'node:assert/strict';
 import { definitions, documented, exportCertificate, holdLock, startKubernetes } from './kubernetes.ts';
@@ -8,7 +8,7 @@ import { eventually, log, version } from './steps.ts';
 
 const dns = { cacheSeconds: 3 };
 const kubernetes = await startKubernetes(dns);
-const { sh, leasectl, upgrade, rollout, addNode, nodeOf, waitForPod, addMember, removeMember, countVoters } =
+const { sh, leasectl, upgrade, rollout, addNode, waitForPod, addMember, removeMember, countVoters } =
   kubernetes;
 const uninstall = () => sh('helm uninstall leasehold; kubectl delete pod,pvc --all --ignore-not-found');
 const releaseOf = (n) => sh(`kubectl exec leasehold-${n} -- leasectl version`);
@@ -21,9 +21,10 @@ const applySecrets = () =>
     applySecret('peer', 'members/peer', 'members/members-ca'),
   ]);
 
-log('the defaults install on one node');
+log('a trial installs on one node');
 await addNode('a');
-await sh(`${documented('certs/members')} helm install leasehold cluster/helm/leasehold --set dnsDelaySeconds=6`);
+const trial = 'dnsDelaySeconds=6,separateNodes=preferred';
+await sh(`${documented('certs/members')} helm install leasehold cluster/helm/leasehold --set ${trial}`);
 await rollout();
 await leasectl('put kept yes');
 const releaseLock = await holdLock(leasectl);
@@ -82,13 +83,6 @@ await kubernetes.backUp('third');
 await sh('rm -r certs/client; mv old-client certs/client');
 await uninstall();
 
-log('an installation with too few nodes can be relaxed');
-await sh('helm install leasehold cluster/helm/leasehold --set dnsDelaySeconds=6,separateNodes=required');
-await eventually(async () => assert.equal((await Promise.all([0, 1, 2].map(nodeOf))).join(''), 'a'));
-await upgrade('separateNodes=preferred,skipHealthCheckAtRevision=2');
-await rollout();
-await uninstall();
-
 log('the previous release on three nodes, with the default delay and DNS cache');
 dns.cacheSeconds = 30;
 for (const name of ['b', 'c']) await addNode(name);
@@ -97,7 +91,7 @@ await rollout();
 assert.ok((await releaseOf(0)).includes(JSON.parse(await sh('cat ../previous/package.json')).version));
 await leasectl('put kept yes');
 const releaseLastLock = await holdLock(leasectl);
-assert.match(await upgrade(`existing=true,image=leasehold:${version}`), /needs a node of its own/);
+await upgrade(`existing=true,image=leasehold:${version}`);
 await rollout();
 for (const n of [0, 1, 2]) assert.ok((await releaseOf(n)).includes(version));
 assert.equal(await leasectl('get kept'), 'kept\nyes\n');
