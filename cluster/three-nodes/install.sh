@@ -31,6 +31,13 @@ check_cluster_file() {
   fi
 }
 
+# The marker is outside the data directory, so that it also counts when that disk is lost or not mounted.
+install_marker() {
+  touch /etc/leasehold/member.json.founded
+  chown leasehold /etc/leasehold/member.json.founded
+  install -D -m 644 three-nodes/founded-marker.conf /etc/systemd/system/leasehold.service.d/founded-marker.conf
+}
+
 install_cluster_file() {
   # A running member must never read half of it.
   install -m 640 -g leasehold member.json /etc/leasehold/member.json.new
@@ -79,6 +86,7 @@ sh three-nodes/install-package.sh "$package"
 
 install -d -m 750 -g leasehold /etc/leasehold/tls
 if [ -f member.json ]; then install_cluster_file; elif ! uses_cluster_file; then install_certificates; fi
+if uses_cluster_file; then install_marker; fi
 install_once three-nodes/leasehold.service /etc/systemd/system/leasehold.service
 
 systemctl daemon-reload

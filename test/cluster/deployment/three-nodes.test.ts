@@ -43,23 +43,17 @@ test('the environment files define one three-member cluster without warnings', (
 
 const blocks = readCodeBlocks('cluster/three-nodes/README.md');
 const withoutFile = blocks.findIndex((block) => block.includes('leasectl.js cert'));
-const onAll = (lines: string): string => `for n in 1 2 3; do ssh root@10.0.0.$n '${lines}'; done`;
+const documented = (text: string): string => blocks.find((block) => block.includes(text)) ?? '';
+const installation = blocks.slice(0, blocks.indexOf(documented('FORCE_NEW_CLUSTER')));
 
-const [first, ...then] = (readCodeBlocks('docs/BACKUPS.md').find((block) => block.startsWith('systemctl')) ?? '')
-  .replaceAll('/tmp/', '/opt/')
-  .trimEnd()
-  .split('\n');
-const restored = `
+const restore = (changeFile: string): string => `
     echo ---
     node dist/bin/leasectl.js put kept yes
     ssh root@10.0.0.2 'systemctl start leasehold-backup && cat $(ls /var/lib/leasehold-backups/* | tail -n 1)' >backup.db
-    chmod 600 backup.db
-    for n in 1 2 3; do scp backup.db root@10.0.0.$n:/opt; done
     node dist/bin/leasectl.js put later yes
-    ${onAll(first ?? '')}
-    ${onAll(then.slice(0, -1).join('\n'))} >/dev/null
-    ${onAll(then.at(-1) ?? '')}
-    node dist/bin/leasectl.js endpoint health --command-timeout=60s >/dev/null
+    {
+      ${documented('snapshot status')}${changeFile}${documented('leasehold restore')}${documented('start --no-block')}
+    } >/dev/null
     node dist/bin/leasectl.js get '' --prefix`;
 
 /** Empties the disk of n2, starts it, and prints the number of voters with a new ID. */
@@ -110,7 +104,7 @@ test('the documented commands create a cluster, replace a disk and restore a bac
       echo "echo /root/.nvm/bin/node" >/usr/local/sbin/node && chmod +x /usr/local/sbin/node
       ! sh three-nodes/install.sh n1'`;
   const { stdout, stderr } = runOnEmptyHosts(
-    [nodeInHome, ...blocks.slice(0, withoutFile), after, diskLost, restored, leaderLost].join('\n'),
+    [nodeInHome, ...installation, after, diskLost, restore(documented('--start-over --found')), leaderLost].join('\n'),
   );
   const [readmeOutput = '', checksOutput, diskOutput, restoreOutput, failoverOutput] = stdout.split('---\n');
   expect(readmeOutput.match(/10\.0\.0\.[123]:2379 is healthy/g)).toHaveLength(3);
@@ -123,6 +117,33 @@ test('the documented commands create a cluster, replace a disk and restore a bac
   expect(diskOutput).toBe('1\n');
   expect(restoreOutput).toMatch(/\nOK\nkept\nyes\n$/);
   expect(failoverOutput).toBe('OK\nkeepalived with TTL(9)\nworker/7\nalive\n');
+});
+
+test('members without their disks found no second cluster, and the documented commands start over and continue from a survivor', {
+  timeout: 300_000,
+}, ({ skip }) => {
+  const missing = hostsMissing();
+  if (missing !== undefined) return skip(missing);
+  const loseDisks = (machines: string): string => `
+    for n in ${machines}; do ssh root@10.0.0.$n 'systemctl stop leasehold && rm -r /var/lib/leasehold'; done
+    for n in ${machines}; do ssh root@10.0.0.$n systemctl start leasehold; done`;
+  const script = `
+    ${installation[0]}${installation[1]}
+    ${loseDisks('1 2 3')}
+    echo ---
+    node dist/bin/leasectl.js put second cluster --command-timeout=15s || echo no service
+    echo ---
+    ${documented('--start-over\n')}
+    node dist/bin/leasectl.js put kept yes
+    node dist/bin/leasectl.js --endpoints=https://10.0.0.1:2379 get kept
+    ${loseDisks('2 3')}
+    ${documented('FORCE_NEW_CLUSTER')}
+    echo ---
+    node dist/bin/leasectl.js --endpoints=https://10.0.0.3:2379 get kept --command-timeout=60s
+    ssh root@10.0.0.1 'grep FORCE /etc/leasehold.env; grep -o "epoch.*" /etc/leasehold/member.json.founded'`;
+  const [, emptyOutput, , survivorOutput] = runOnEmptyHosts(script).stdout.split('---\n');
+  expect(emptyOutput).toBe('no service\n');
+  expect(survivorOutput).toBe('kept\nyes\nepoch 1\n');
 });
 
 test('a cluster with certificates is installed, restored and converted, and then replaces a disk', {
@@ -147,7 +168,7 @@ test('a cluster with certificates is installed, restored and converted, and then
     ssh root@10.0.0.1 'grep -o "^[A-Z_]*" /etc/leasehold.env'
     node dist/bin/leasectl.js get kept`;
   const { stdout, stderr } = runOnEmptyHosts(
-    [...blocks.slice(withoutFile, -1), rerun, restored, converted, diskLost].join('\n'),
+    [...blocks.slice(withoutFile, -1), rerun, restore(''), converted, diskLost].join('\n'),
   );
   const [installOutput, rerunOutput, restoreOutput, conversionOutput, keptOutput, diskOutput] = stdout.split('---\n');
   for (const output of [installOutput, conversionOutput]) {

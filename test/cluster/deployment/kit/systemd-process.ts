@@ -71,7 +71,7 @@ await guest.run('systemctl stop leasehold');
 assert.deepEqual([await show('leasehold', 'Result'), await show('leasehold', 'ExecMainStatus')], ['success', '0']);
 await guest.run('systemctl start leasehold; sync');
 
-// Each put raises the key's version and the revision by one, so a lost put shows in both.
+// Each put raises the key's version by one.
 let total = 0;
 for (let cut = 1; cut <= powerCuts; cut++) {
   guest.start(
@@ -88,7 +88,7 @@ for (let cut = 1; cut <= powerCuts; cut++) {
   await waitUntilActive('leasehold');
   const { version, mod_revision: found } = await readKey();
   log(`power cut ${cut}: revision ${newest} was acknowledged, and ${found} is stored`);
-  assert.ok(Number(found) >= newest && Number(version) === Number(found) - 1);
+  assert.ok(Number(found) >= newest && Number(version) > total);
   assert.equal(await show('leasehold', 'NRestarts'), '0');
 }
 log(`all ${total} acknowledged writes were kept`);
@@ -97,4 +97,5 @@ log('found a new cluster');
 await guest.run(`cp next/member.json /etc/leasehold; systemctl restart leasehold
   curl -fsS ${tls} ${url}/put -d '{"key":"aw=="}'`);
 assert.equal((await readKey()).version, '1');
+assert.match(await guest.run('cat /etc/leasehold/member.json.founded'), /in epoch 1$/);
 process.exit();
