@@ -1,5 +1,5 @@
 /**
- * `npm run chart`: renders the Helm chart to `cluster/kubernetes/leasehold.yaml`, so that both deploy the same. Takes
+ * `npm run chart`: renders the Helm chart to `cluster/kubernetes/manifest.yaml`, so that both deploy the same. Takes
  * helm from the PATH, or builds one from the Go module proxy.
  */
 import { spawnSync } from 'node:child_process';
@@ -9,7 +9,7 @@ import { fileURLToPath } from 'node:url';
 import { CommandLine } from '../cluster/command-line.ts';
 import { root } from './steps.ts';
 
-export const manifests = join(root, 'cluster/kubernetes/leasehold.yaml');
+export const manifests = join(root, 'cluster/kubernetes/manifest.yaml');
 const tools = join(root, '.cache/tools');
 
 /** Returns undefined if helm is not installed. */
@@ -21,7 +21,8 @@ export function findHelm(): string | undefined {
 export function renderChart(helm: string, ...values: readonly string[]): string {
   const set = values.flatMap((value) => ['--set', value]);
   const text = run(helm, ['template', 'leasehold', join(root, 'cluster/helm/leasehold'), ...set]);
-  return `# Made from cluster/helm/leasehold by \`npm run chart\`.\n${text.replace(/^# Source: .*\n/gm, '')}`;
+  const header = '# biome-ignore-all format: made from cluster/helm/leasehold by `npm run chart`.\n';
+  return header + text.replace(/^# Source: .*\n| +$/gm, '');
 }
 
 function run(command: string, args: readonly string[], env = process.env): string {
@@ -32,7 +33,7 @@ function run(command: string, args: readonly string[], env = process.env): strin
 
 const help = `Usage: npm run chart
 
-Renders cluster/helm/leasehold to cluster/kubernetes/leasehold.yaml. Takes helm from the PATH, or builds one with Go.
+Renders cluster/helm/leasehold to cluster/kubernetes/manifest.yaml. Takes helm from the PATH, or builds one with Go.
 `;
 
 function main(): void {

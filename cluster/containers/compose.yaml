@@ -1,4 +1,4 @@
-# Three members with etcd's flags and TLS on one machine. README.md has the commands.
+# Three members with a cluster file on one machine. README.md has the commands.
 x-member: &member
   image: leasehold:0.6.0
   pull_policy: never
@@ -9,23 +9,11 @@ x-member: &member
   security_opt: [no-new-privileges]
 
 x-variables: &variables
+  LEASEHOLD_CLUSTER_FILE: /etc/leasehold/member.json
   LEASEHOLD_DATA_DIR: /var/lib/leasehold/data
-  LEASEHOLD_LISTEN_CLIENT_URLS: https://0.0.0.0:2379
-  LEASEHOLD_LISTEN_PEER_URLS: https://0.0.0.0:2380
-  LEASEHOLD_INITIAL_CLUSTER: n1=https://n1:2380,n2=https://n2:2380,n3=https://n3:2380
-  LEASEHOLD_INITIAL_CLUSTER_TOKEN: leases
   LEASEHOLD_AUTO_COMPACTION_RETENTION: 1h
-  LEASEHOLD_CERT_FILE: /etc/leasehold/members/server.crt
-  LEASEHOLD_KEY_FILE: /etc/leasehold/members/server.key
-  LEASEHOLD_TRUSTED_CA_FILE: /etc/leasehold/members/clients-ca.crt
-  LEASEHOLD_PEER_CERT_FILE: /etc/leasehold/members/peer.crt
-  LEASEHOLD_PEER_KEY_FILE: /etc/leasehold/members/peer.key
-  LEASEHOLD_PEER_TRUSTED_CA_FILE: /etc/leasehold/members/members-ca.crt
-  # For leasectl in the containers.
+  # leasectl, and so the health check, asks the container's own member.
   ETCDCTL_ENDPOINTS: https://127.0.0.1:2379
-  ETCDCTL_CACERT: /etc/leasehold/client/ca.crt
-  ETCDCTL_CERT: /etc/leasehold/client/client.crt
-  ETCDCTL_KEY: /etc/leasehold/client/client.key
 
 x-running: &running
   <<: *member
@@ -36,15 +24,16 @@ x-running: &running
     test: [CMD, leasectl, endpoint, health]
     interval: 20s
     timeout: 10s
-    start_period: 60s
+    # After a recovery, the client port stays closed for up to a minute.
+    start_period: 3m
 
 services:
-  # Runs once, before the members.
-  certificates:
+  # Runs once, before the members. Further flags, such as --rotate, change the files later.
+  keys:
     <<: *member
-    profiles: [certificates]
-    entrypoint: [leasectl, cert, --out=/etc/leasehold, "members=n1,n2,n3"]
-    volumes: ["certificates:/etc/leasehold"]
+    profiles: [keys]
+    entrypoint: [leasehold, init, --out=/etc/leasehold, "--peers=n1=n1,n2=n2,n3=n3"]
+    volumes: ["keys:/etc/leasehold"]
   n1:
     <<: *running
     # Only one service builds the image, because concurrent builds of one tag can collide.
@@ -54,31 +43,30 @@ services:
     environment:
       <<: *variables
       LEASEHOLD_NAME: n1
-      LEASEHOLD_ADVERTISE_CLIENT_URLS: https://n1:2379
-      LEASEHOLD_INITIAL_ADVERTISE_PEER_URLS: https://n1:2380
     ports: ["127.0.0.1:2379:2379"]
-    volumes: ["certificates:/etc/leasehold:ro", "n1:/var/lib/leasehold"]
+    volumes: ["keys:/etc/leasehold", "n1:/var/lib/leasehold"]
   n2:
     <<: *running
     environment:
       <<: *variables
       LEASEHOLD_NAME: n2
-      LEASEHOLD_ADVERTISE_CLIENT_URLS: https://n2:2379
-      LEASEHOLD_INITIAL_ADVERTISE_PEER_URLS: https://n2:2380
     ports: ["127.0.0.1:22379:2379"]
-    volumes: ["certificates:/etc/leasehold:ro", "n2:/var/lib/leasehold"]
+    volumes: ["keys:/etc/leasehold", "n2:/var/lib/leasehold"]
   n3:
     <<: *running
     environment:
       <<: *variables
       LEASEHOLD_NAME: n3
-      LEASEHOLD_ADVERTISE_CLIENT_URLS: https://n3:2379
-      LEASEHOLD_INITIAL_ADVERTISE_PEER_URLS: https://n3:2380
     ports: ["127.0.0.1:32379:2379"]
-    volumes: ["certificates:/etc/leasehold:ro", "n3:/var/lib/leasehold"]
+    volumes: ["keys:/etc/leasehold", "n3:/var/lib/leasehold"]
 
+# The data volumes are those of compose.etcd-flags.yaml, so that its cluster can be converted.
 volumes:
-  certificates:
+  # Members write member.json.founded here, which ends the file's right to found.
+  keys:
+    # Without this volume, Compose stops before it replaces any container, such as those of compose.etcd-flags.yaml.
+    external: true
+    name: ${COMPOSE_PROJECT_NAME}_keys
   n1:
   n2:
   n3:

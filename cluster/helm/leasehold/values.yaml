@@ -6,14 +6,14 @@ imagePullSecrets: []
 # 1, 3 or 5 at installation. To change it later, see cluster/kubernetes/README.md.
 members: 3
 
-# The Secret with member.json and client.json from `leasehold init`. A member that has lost its volume then replaces itself.
+# The Secret with member.json and client.json from `leasehold init`; by default RELEASE-keys.
 clusterFile: ""
 
-# The next four values are for members without a cluster file.
+# Unless clusterFile is set, any of the next four values runs the members with etcd's flags instead of a cluster file.
 # Set this once the cluster is running. A member that has lost its volume then refuses to create a new cluster.
 existing: false
-# The Secret with the members' certificates, as `leasectl cert` writes them.
-certificates: leasehold-members
+# The Secret with the members' certificates, as `leasectl cert` writes them; by default leasehold-members.
+certificates: ""
 # Instead, two Secrets with tls.crt, tls.key and ca.crt, as cert-manager writes them: one for the client port, and one for the peer port.
 serverTlsSecret: ""
 peerTlsSecret: ""

@@ -76,7 +76,7 @@ test('each value reaches the resources that it is for', () => {
   expect(terms).toMatchObject([rack, { topologyKey: 'kubernetes.io/hostname' }]);
   const [{ args, env }] = member.spec.containers;
   expect([args, ...env.slice(-2)]).toEqual([
-    ['--log-level=warn'],
+    ['--cluster-file=/etc/leasehold/keys/member.json', '--log-level=warn'],
     { name: 'LEASEHOLD_AUTO_COMPACTION_RETENTION', value: '0' },
     { name: 'TZ', value: 'UTC' },
   ]);
@@ -88,14 +88,19 @@ test('each value reaches the resources that it is for', () => {
 test('with a cluster file, each pod gets only its own file, and scaling restarts no member', () => {
   const values = { clusterFile: '123', extraArgs: ['--log-level=warn'], backupSchedule: '0 * * * *' };
   const { all, member, backup } = render(values);
-  const secrets = [member, backup].flatMap(({ spec }) => spec.volumes.flatMap(({ secret }) => secret ?? []));
-  expect(secrets).toEqual(
-    ['member.json', 'client.json'].map((key) => ({
-      secretName: '123',
-      items: [{ key, path: key }],
-      defaultMode: 0o440,
-    })),
+  const items = (key) => [{ key, path: key }];
+  expect(member.spec.volumes[0].projected).toEqual({
+    defaultMode: 0o440,
+    sources: [
+      { secret: { name: '123', items: items('member.json') } },
+      { configMap: { name: 'leasehold-founded', optional: true } },
+    ],
+  });
+  expect(backup.spec.volumes[1].secret).toEqual({ secretName: '123', items: items('client.json'), defaultMode: 0o440 });
+  const withToken = member.spec.containers.filter(({ volumeMounts }) =>
+    volumeMounts.some(({ name }) => name === 'api'),
   );
+  expect(withToken.map(({ name }) => name)).toEqual(['mark-founded']);
   expect(member.spec.containers[0].args).toEqual([
     '--cluster-file=/etc/leasehold/keys/member.json',
     '--log-level=warn',
@@ -105,6 +110,15 @@ test('with a cluster file, each pod gets only its own file, and scaling restarts
   const unused = { existing: true, serverTlsSecret: 'a', peerTlsSecret: 'b', backupTlsSecret: 'c' };
   expect(render({ ...values, ...unused }).all).toEqual(all);
   expect(helm('install leasehold --dry-run=client', values)).not.toMatch(/existing=true|WARNING/);
+});
+
+test("members use a cluster file, unless a value asks for etcd's flags", () => {
+  expect(render({}).all).toEqual(render({ clusterFile: 'leasehold-keys' }).all);
+  for (const values of [{ certificates: 'a' }, { existing: true }, { serverTlsSecret: 'a', peerTlsSecret: 'b' }]) {
+    const { all, member } = render(values);
+    expect(member.spec.volumes.map(({ name }) => name)).toEqual(['certificates']);
+    expect(all.map(({ kind }) => kind)).not.toContain('Role');
+  }
 });
 
 test('each member requires a node of its own, unless separateNodes is preferred', () => {

@@ -27,7 +27,7 @@ function launch(containers: readonly Container[], from: string, to: string): str
 echo '${lines.join('\n')}' >variables
 scp -r ${from} variables root@10.0.0.${i + 1}:
 ssh root@10.0.0.${i + 1} "
-  mkdir -p ${to} && cp -r $(basename ${from})/* ${to} && chgrp -R 1000 ${to} && chmod -R g+rX ${to}
+  mkdir -p ${to} && cp -r $(basename ${from})/* ${to} && chown -R 1000:1000 ${to}
   container variables leasehold >journal 2>&1 </dev/null & echo \\$! >pid"`;
   });
   return starts.join('\n');
@@ -54,7 +54,8 @@ function readCompose(file: string, setup: string): { readonly containers: Contai
   const { services } = parse(readFileSync(join(root, 'cluster/containers', file), 'utf8'), { merge: true });
   expect(Object.values<object>(services).filter((service) => 'build' in service)).toHaveLength(1);
   const containers = ['n1', 'n2', 'n3'].map((host) => {
-    const volumes = [`${setup}:/etc/leasehold:ro`, `${host}:/var/lib/leasehold`];
+    // Members write their marker beside the cluster file.
+    const volumes = [`${setup}:/etc/leasehold${setup === 'keys' ? '' : ':ro'}`, `${host}:/var/lib/leasehold`];
     expect(services[host]).toMatchObject({ init: true, volumes });
     return { host, variables: services[host].environment };
   });
@@ -69,23 +70,26 @@ const waitUntilHealthy = [1, 2, 3]
   .map((n) => `${inContainer(n, 'leasectl endpoint health --command-timeout=60s')} >&2`)
   .join('\n');
 const checkHealth = `${waitUntilHealthy}
-  ${inContainer(1, /n1 (leasectl endpoint health.*)/.exec(composeCommands)[1])} | grep -o '.* is healthy' | sort`;
+  ${inContainer(1, /exec n1 (leasectl endpoint health.*)/.exec(composeCommands)[1])} | grep -o '.* is healthy' | sort`;
 const allHealthy = ['n1', 'n2', 'n3'].map((host) => `https://${host}:2379 is healthy\n`).join('');
 
-test('compose.cluster-file.yaml starts three members, which a program on the host reaches', { timeout }, ({ skip }) => {
+test('compose.yaml starts three members, which mark their file as used and serve a program on the host', { timeout }, ({
+  skip,
+}) => {
   const missing = hostsMissing();
   if (missing !== undefined) return skip(missing);
-  const { containers, command } = readCompose('compose.cluster-file.yaml', 'keys');
+  const { containers, command } = readCompose('compose.yaml', 'keys');
   const after = `${checkHealth}
-    node dist/bin/leasectl.js --cluster-file=keys/client.json --endpoints=https://10.0.0.2:2379 put a b`;
-  expect(start(containers, command, 'keys', '/etc/leasehold', after)).toBe(`${allHealthy}OK\n`);
+    node dist/bin/leasectl.js --cluster-file=keys/client.json --endpoints=https://10.0.0.2:2379 put a b
+    ssh root@10.0.0.1 'grep -o "has founded" /etc/leasehold/member.json.founded'`;
+  expect(start(containers, command, 'keys', '/etc/leasehold', after)).toBe(`${allHealthy}OK\nhas founded\n`);
 });
 
-test('compose.yaml starts three members, and their conversion keeps the data', { timeout }, ({ skip }) => {
+test('compose.etcd-flags.yaml starts three members, and their conversion keeps the data', { timeout }, ({ skip }) => {
   const missing = hostsMissing();
   if (missing !== undefined) return skip(missing);
-  const old = readCompose('compose.yaml', 'certificates');
-  const { containers, command } = readCompose('compose.cluster-file.yaml', 'keys');
+  const old = readCompose('compose.etcd-flags.yaml', 'certificates');
+  const { containers, command } = readCompose('compose.yaml', 'keys');
   const after = `${checkHealth}
     ${inContainer(1, 'leasectl put kept yes')}
     for n in 1 2 3; do
@@ -119,27 +123,29 @@ function expandVariables(env: readonly Variable[], host: string): Record<string,
 /** The CronJob's command, with the default values. It is read from the template, so that this needs no Helm. */
 function backupCommand() {
   const template = readFileSync(join(root, 'cluster/helm/leasehold/templates/backup.yaml'), 'utf8');
-  const [list] = /(?<=command:\n)( +- .*\n)+/.exec(template.replace(/^ +{{- if .Values.clusterFile.*?else }}\n/ms, ''));
+  const [list] = /(?<=command:\n)( +- .*\n)+/.exec(
+    template.replace(/^ +{{- if include "leasehold.clusterFile.*\n/m, ''),
+  );
   return parse(list.replace('{{ .Release.Name }}', 'leasehold').replace('{{ $keep }}', '24')).join(' ');
 }
 
-/**
- * Stops the member on machine `n`, runs the README's restore script in the init container, and then that container's
- * own command.
- */
-function restoreOn(n, { env, command }) {
-  const [, script] = /sh -ec '([^']*)' <backup.db/.exec(readCodeBlocks('cluster/kubernetes/README.md').join(''));
+const kubernetesBlocks = readCodeBlocks('cluster/kubernetes/README.md');
+const documented = (text) => kubernetesBlocks.find((block) => block.includes(text));
+
+/** Stops the member on machine `n`. Runs a script of the README in the init container, and then its own command. */
+function maintain(n, { env, command }, text) {
+  const [, script] = /sh -ec '([^']*)'/.exec(documented(text));
   const variables = Object.entries(expandVariables(env, `leasehold-${n - 1}`)).map((pair) => pair.join('='));
   return `
-    echo '${variables.join('\n')}' >init-variables; echo '${script}' >restore; echo '${command.at(-1)}' >init
-    scp init-variables restore init root@10.0.0.${n}:
-    ssh root@10.0.0.${n} 'kill -9 $(cat pid); container init-variables sh -ec "$(cat restore)"' <backup.db >&2
+    echo '${variables.join('\n')}' >init-variables; echo '${script}' >script; echo '${command.at(-1)}' >init
+    scp init-variables script init root@10.0.0.${n}:
+    ssh root@10.0.0.${n} 'kill -9 $(cat pid); container init-variables sh -ec "$(cat script)"' <backup.db >&2
     ssh root@10.0.0.${n} 'container init-variables sh -c "$(cat init)"'`;
 }
 
-test('the pods of leasehold.yaml stay ready during an alarm, and can be backed up and restored', { timeout }, ({
-  skip,
-}) => {
+test('the pods of manifest.yaml continue from a survivor, stay ready during an alarm, and restore a backup', {
+  timeout,
+}, ({ skip }) => {
   const missing = hostsMissing();
   if (missing !== undefined) return skip(missing);
   const all = parseAllDocuments(readFileSync(manifests, 'utf8')).map((document) => document.toJS());
@@ -149,38 +155,42 @@ test('the pods of leasehold.yaml stay ready during an alarm, and can be backed u
     host: `leasehold-${i}.leasehold-members.default.svc`,
     variables: expandVariables(env, `leasehold-${i}`),
   }));
-  const [certificates] = readCodeBlocks('cluster/kubernetes/README.md')
-    .find((block) => block.includes('certs/members'))
-    .split('\nkubectl');
-  const curl = 'curl --silent --retry 60 --retry-delay 1 --retry-all-errors --fail';
+  const beforeKubectl = (text) => documented(text).split('\nkubectl')[0];
+  const launchAgain = launch(containers, 'keys', '/etc/leasehold/keys');
+  const curl = 'curl --silent --retry 120 --retry-delay 1 --retry-all-errors --fail';
   const probes = `for n in 1 2 3; do ${curl} "http://10.0.0.$n:2381${readinessProbe.httpGet.path}"; done`;
   const script = `
     post() {
+      node dist/bin/leasectl.js cert --cluster-file=keys/client.json >&2
       ${curl} --noproxy '*' --resolve leasehold:2379:10.0.0.1 --cacert certs/client/ca.crt \\
         --cert certs/client/client.crt --key certs/client/client.key https://leasehold:2379/v3/$1 -d "$2"
+      rm -r certs
     }
     ${probes}
     post kv/put '{"key":"AAAA","value":"kept"}' >&2
-    scp -r certs/client root@10.0.0.1:/etc/leasehold/backup
-    ssh root@10.0.0.1 'echo 10.0.0.2 leasehold >>/etc/hosts; chown -R 1000 /etc/leasehold/backup
-      install -d -o 1000 /var/lib/leasehold-backups
+    for n in 2 3; do ssh root@10.0.0.$n 'kill -9 $(cat pid); rm -r /var/lib/leasehold/data'; done
+    touch backup.db
+    ${maintain(1, pod.initContainers[0], '--force-new-cluster')}
+    ${launchAgain}
+    ${probes}
+    ssh root@10.0.0.1 'echo 10.0.0.2 leasehold >>/etc/hosts; install -d -o 1000 /var/lib/leasehold-backups
       container /dev/null ${backupCommand()} >&2 && cat /var/lib/leasehold-backups/*.db' >backup.db
     post kv/put '{"key":"AAAA","value":"lost"}' >&2
     post maintenance/alarm '{"action":"ACTIVATE","memberID":"1","alarm":"CORRUPT"}' >&2
     curl --silent http://10.0.0.1:2381/readyz | grep -o CORRUPT
     ${probes}
-    ${[1, 2, 3].map((n) => restoreOn(n, pod.initContainers[0])).join('')}
-    for n in 1 2 3; do
-      ssh root@10.0.0.$n 'container variables leasehold --initial-cluster-state=existing >journal 2>&1 </dev/null &'
-    done
+    ${beforeKubectl('--start-over --found-within=0')} >&2
+    for n in 1 2 3; do scp keys/member.json root@10.0.0.$n:/etc/leasehold/keys; done
+    ${[1, 2, 3].map((n) => maintain(n, pod.initContainers[0], 'leasehold restore')).join('')}
+    ${launchAgain}
     ${probes}
     post kv/range '{"key":"AAAA"}' | grep -o '"value":"[a-z]*"'`;
   const ready = 'ok\nok\nok\n';
-  const output = start(containers, certificates, 'certs/members', '/etc/leasehold/tls', script);
-  expect(output).toBe(`${ready}CORRUPT\n${ready}${ready}"value":"kept"\n`);
+  const output = start(containers, beforeKubectl('helm install'), 'keys', '/etc/leasehold/keys', script);
+  expect(output).toBe(`${ready}${ready}CORRUPT\n${ready}${ready}"value":"kept"\n`);
 });
 
-test('leasehold.yaml matches the rendered chart', ({ skip }) => {
+test('manifest.yaml matches the rendered chart', ({ skip }) => {
   const helm = findHelm();
   if (helm === undefined) return skip('there is no helm; `npm run chart` builds one');
   expect(readFileSync(manifests, 'utf8')).toBe(renderChart(helm));

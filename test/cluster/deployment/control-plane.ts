@@ -56,6 +56,7 @@ export async function startControlPlane(onStop, cwd = root) {
     `--secure-port=${port}`,
     '--advertise-address=127.0.0.1',
     '--endpoint-reconciler-type=none',
+    '--authorization-mode=RBAC',
     '--disable-admission-plugins=ServiceAccount,TaintNodesByCondition',
     `--cert-dir=${store.directory}`,
     `--token-auth-file=${file('tokens.csv')}`,

@@ -2,8 +2,15 @@
  * The Helm chart on a real Kubernetes control plane. The test reports the pods' readiness in place of a kubelet.
  * @module-tag extended
  */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { createServer } from 'node:http';
+import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { retry } from '../../../cluster/launcher/poll.ts';
+import { retry, until } from '../../../cluster/launcher/poll.ts';
+import { isMarkedFounded } from '../../../src/server/config/founded-marker.ts';
+import { tempDir } from '../../support/temp.ts';
 import { controlPlaneMissing, startControlPlane } from './control-plane.ts';
 import { readCodeBlocks } from './empty-hosts.ts';
 
@@ -26,8 +33,8 @@ test('the chart installs, schedules backups, resizes, and refuses unsafe upgrade
     const patch = JSON.stringify({ status: { phase: 'Running', conditions: [{ type: 'Ready', status }] } });
     return retry(() => sh(`kubectl patch pod leasehold-${ordinal} --subresource=status -p '${patch}'`));
   };
-  await sh('kubectl apply --dry-run=server -f cluster/kubernetes/leasehold.yaml');
-  await sh('helm install leasehold cluster/helm/leasehold --set members=4');
+  await sh('kubectl apply --dry-run=server -f cluster/kubernetes/manifest.yaml');
+  await sh('helm install leasehold cluster/helm/leasehold --set members=4,certificates=leasehold-members');
   for (const ordinal of [0, 1, 2, 3]) await setReady(ordinal, 'True');
   const pods = await memberPods();
 
@@ -73,4 +80,93 @@ test('an upgrade that enables backups ends on storage that binds late', { timeou
   expect(await sh('kubectl get pvc leasehold-backups')).toContain('Bound');
   await upgrade('image=other');
   await retry(async () => expect(await sh('kubectl get jobs -o name')).toBe(''));
+});
+
+test('an upgrade neither switches the credentials nor separates members by default', { timeout: 300_000 }, async ({
+  skip,
+}) => {
+  const missing = controlPlaneMissing();
+  if (missing !== undefined) skip(missing);
+  const { sh } = await startControlPlane(onTestFinished);
+  const node = {
+    apiVersion: 'v1',
+    kind: 'Node',
+    metadata: { name: 'a', labels: { 'kubernetes.io/hostname': 'a' } },
+    status: { capacity: { cpu: 4, memory: '16Gi', pods: 110 } },
+  };
+  const volumes = [0, 1, 2].map((n) => ({
+    apiVersion: 'v1',
+    kind: 'PersistentVolume',
+    metadata: { name: `v${n}` },
+    spec: { capacity: { storage: '4Gi' }, accessModes: ['ReadWriteOnce'], hostPath: { path: '/unused' } },
+  }));
+  await sh(`echo '${JSON.stringify({ apiVersion: 'v1', kind: 'List', items: [node, ...volumes] })}' | kubectl create -f -
+    helm install leasehold cluster/helm/leasehold --set certificates=leasehold-members,separateNodes=preferred`);
+  const ready = JSON.stringify({ status: { phase: 'Running', conditions: [{ type: 'Ready', status: 'True' }] } });
+  for (const pod of ['leasehold-0', 'leasehold-1', 'leasehold-2']) {
+    await retry(() => sh(`kubectl wait --for=condition=PodScheduled pod/${pod}`), 60_000, 1_000);
+    await sh(`kubectl patch pod ${pod} --subresource=status -p '${ready}'`);
+  }
+  const upgrade = (values) => sh(`helm upgrade leasehold cluster/helm/leasehold --set ${values}`);
+  await expect(upgrade('skipHealthCheckAtRevision=2')).rejects.toThrow('add --set certificates=leasehold-members');
+  await expect(upgrade('clusterFile=keys,skipHealthCheckAtRevision=2')).rejects.toThrow('Stop them first');
+  await expect(upgrade('existing=true')).rejects.toThrow(/share a node.*separateNodes=preferred/);
+  await upgrade('certificates=leasehold-members,separateNodes=preferred');
+  await upgrade('clusterFile=keys,members=0');
+  for (const values of ['members=0', 'members=0,existing=true']) {
+    await expect(upgrade(values)).rejects.toThrow('add --set clusterFile=keys');
+  }
+});
+
+test('once its member serves, a pod ends the right to found for all later pods', { timeout: 300_000 }, async ({
+  skip,
+}) => {
+  const missing = controlPlaneMissing();
+  if (missing !== undefined) skip(missing);
+  const { sh, access } = await startControlPlane(onTestFinished);
+  const folder = tempDir();
+  const file = (name) => join(folder, name);
+  const install = 'leasehold cluster/helm/leasehold --set members=0';
+  await sh(`node dist/bin/leasehold.js init --peers=leasehold-0=localhost --out=${folder}; helm install ${install}`);
+  const { spec } = JSON.parse(await sh('kubectl get statefulset leasehold -o json')).spec.template;
+  writeFileSync(file('token'), (await sh(`kubectl create token ${spec.serviceAccountName}`)).trim());
+  writeFileSync(file('ca.crt'), access.ca);
+  /** Writes the ConfigMap's keys beside the cluster file, as a kubelet does. */
+  const isMarked = async () => {
+    const { name } = spec.volumes[0].projected.sources[1].configMap;
+    const { data = {} } = JSON.parse(await sh(`kubectl get configmap ${name} -o json`));
+    for (const [key, text] of Object.entries(data)) writeFileSync(file(key), text);
+    return isMarkedFounded(file('member.json'), JSON.parse(readFileSync(file('member.json'), 'utf8')).member);
+  };
+
+  let [status, probes] = [503, 0];
+  const member = createServer((_, response) => response.writeHead(status).end(String(++probes))).listen(0, '127.0.0.1');
+  onTestFinished(() => member.close());
+  await once(member, 'listening');
+  const { command, env } = spec.containers[1];
+  const variables = env.map(({ name, value = '' }) => [
+    name,
+    value
+      .replace(/^\/etc\/leasehold\/\w+/, folder)
+      .replace('$(POD_NAMESPACE)', 'default')
+      .replace(':2381/', `:${member.address().port}/`),
+  ]);
+  const api = { KUBERNETES_SERVICE_HOST: '127.0.0.1', KUBERNETES_SERVICE_PORT: access.port };
+  const container = spawn(command[0], command.slice(1), {
+    env: { PATH: process.env['PATH'], ...api, ...Object.fromEntries(variables) },
+    stdio: ['ignore', 'ignore', 'inherit'],
+    detached: true,
+  });
+  onTestFinished(() => process.kill(-container.pid, 'SIGKILL'));
+  await until(() => probes >= 2);
+  expect(await isMarked()).toBe(false);
+  status = 200;
+  await until(isMarked, 'the marker', 30_000, 500);
+  container.kill('SIGTERM');
+  expect(await once(container, 'exit')).toEqual([0, null]);
+
+  await sh(`helm upgrade ${install},image=other; helm uninstall leasehold; helm install ${install}`);
+  writeFileSync(file('member.json.founded'), '');
+  expect(await isMarked()).toBe(true);
+  await expect(sh(`kubectl --token=$(cat ${file('token')}) get secrets`)).rejects.toThrow('Forbidden');
 });

@@ -27,6 +27,12 @@ annotations:
 {{ if has (toJson (first .)) (list "null" `""`) }}{{ last . }}{{ else }}{{ toJson (first .) | trimAll `"` }}{{ end }}
 {{- end }}
 
+{{/* The name of the Secret with the cluster file. It is empty if the values ask for etcd's flags. */}}
+{{- define "leasehold.clusterFile" -}}
+{{- $usesFlags := or .Values.certificates .Values.serverTlsSecret .Values.peerTlsSecret (include "leasehold.isOn" .Values.existing) }}
+{{- .Values.clusterFile | default (ternary (printf "%s-keys" .Release.Name) "" (empty $usesFlags)) }}
+{{- end }}
+
 {{- define "leasehold.delay" -}}
 {{ if eq (int .Values.members) 1 }}0{{ else }}{{ .Values.AsMap | dig "dnsDelaySeconds" 35 | int }}{{ end }}
 {{- end }}
@@ -67,7 +73,7 @@ annotations:
   valueFrom:
     fieldRef:
       fieldPath: metadata.name
-{{- if not .Values.clusterFile }}
+{{- if not (include "leasehold.clusterFile" .) }}
 - name: POD_NAMESPACE
   valueFrom:
     fieldRef:
@@ -79,7 +85,7 @@ annotations:
   value: $(POD_NAME)
 - name: LEASEHOLD_DATA_DIR
   value: /var/lib/leasehold/data
-{{- if .Values.clusterFile }}
+{{- if include "leasehold.clusterFile" . }}
 - name: LEASEHOLD_CLUSTER_FILE
   value: /etc/leasehold/keys/member.json
 {{- else }}
@@ -100,15 +106,6 @@ annotations:
 - name: cluster-file
   mountPath: /etc/leasehold/keys
   readOnly: true
-{{- end }}
-
-{{/* Takes a list of the root context and the one file of the Secret that the pod may read. */}}
-{{- define "leasehold.clusterFileVolume" -}}
-- name: cluster-file
-  secret:
-    secretName: {{ quote (first .).Values.clusterFile }}
-    items: [{key: {{ last . }}, path: {{ last . }}}]
-    defaultMode: 0440
 {{- end }}
 
 {{- define "leasehold.memberResources" -}}

@@ -1,7 +1,11 @@
 {{/* The spec of a member's pod. */}}
 {{- define "leasehold.memberPod" -}}
 {{- $delay := include "leasehold.delay" . | int -}}
+{{- $clusterFile := include "leasehold.clusterFile" . -}}
 automountServiceAccountToken: false
+{{- if $clusterFile }}
+serviceAccountName: {{ .Release.Name }}-founded
+{{- end }}
 enableServiceLinks: false
 # After the preStop delay, a member exits within 5 seconds, unless it must first finish repairing its data directory.
 terminationGracePeriodSeconds: {{ add $delay 120 }}
@@ -35,19 +39,19 @@ initContainers:
     volumeMounts:
       - name: data
         mountPath: /var/lib/leasehold
-      {{- if .Values.clusterFile }}{{ include "leasehold.clusterFileMount" . | nindent 6 }}{{ end }}
+      {{- if $clusterFile }}{{ include "leasehold.clusterFileMount" . | nindent 6 }}{{ end }}
 containers:
   - name: leasehold
     image: {{ quote .Values.image }}
     {{- /* An image that predates cluster files refuses the flag. It would ignore the variable, and start without TLS. */}}
     {{- $args := .Values.extraArgs | default list }}
-    {{- if .Values.clusterFile }}{{ $args = prepend $args "--cluster-file=/etc/leasehold/keys/member.json" }}{{ end }}
+    {{- if $clusterFile }}{{ $args = prepend $args "--cluster-file=/etc/leasehold/keys/member.json" }}{{ end }}
     {{- with $args }}
     args: {{ toJson . }}
     {{- end }}
     env:
       {{- include "leasehold.memberEnv" . | nindent 6 }}
-      {{- if not .Values.clusterFile }}
+      {{- if not $clusterFile }}
       - name: LEASEHOLD_LISTEN_CLIENT_URLS
         value: https://0.0.0.0:2379
       - name: LEASEHOLD_ADVERTISE_CLIENT_URLS
@@ -62,7 +66,7 @@ containers:
       # For probes and Prometheus, without TLS.
       - name: LEASEHOLD_LISTEN_METRICS_URLS
         value: http://0.0.0.0:2381
-      {{- if not .Values.clusterFile }}
+      {{- if not $clusterFile }}
       - name: LEASEHOLD_CERT_FILE
         value: /etc/leasehold/tls/server.crt
       - name: LEASEHOLD_KEY_FILE
@@ -93,7 +97,7 @@ containers:
       preStop:
         exec:
           command: [sleep, "{{ $delay }}"]
-    # The ports open after the data is loaded. A new or restored member also waits for a majority.
+    # The ports open after the data is loaded. A new or restored member also waits for a majority, and for earlier locks to expire.
     startupProbe:
       httpGet:
         path: /livez
@@ -122,16 +126,69 @@ containers:
     volumeMounts:
       - name: data
         mountPath: /var/lib/leasehold
-      {{- if .Values.clusterFile }}
+      {{- if $clusterFile }}
       {{- include "leasehold.clusterFileMount" . | nindent 6 }}
       {{- else }}
       - name: certificates
         mountPath: /etc/leasehold/tls
         readOnly: true
       {{- end }}
+  {{- if $clusterFile }}
+  # Ends the cluster file's right to found, and then sleeps. It stays running after any failure, so that the pod stays ready.
+  - name: mark-founded
+    image: {{ quote .Values.image }}
+    command: [sh, -c, 'trap "exit 0" TERM; { node --input-type=module --eval "$SCRIPT"; exec sleep infinity; } & wait']
+    env:
+      - name: POD_NAMESPACE
+        valueFrom:
+          fieldRef:
+            fieldPath: metadata.namespace
+      - name: READY_URL
+        value: http://127.0.0.1:2381/readyz?exclude=data_corruption
+      - name: CLUSTER_FILE
+        value: /etc/leasehold/keys/member.json
+      - name: CONFIG_MAP_PATH
+        value: /api/v1/namespaces/$(POD_NAMESPACE)/configmaps/{{ .Release.Name }}-founded
+      - name: TOKEN_FILE
+        value: /etc/leasehold/api/token
+      - name: NODE_EXTRA_CA_CERTS
+        value: /etc/leasehold/api/ca.crt
+      - name: SCRIPT
+        value: |
+          {{- .Files.Get "files/mark-founded.mjs" | trim | nindent 10 }}
+    resources:
+      requests:
+        cpu: 10m
+        memory: 32Mi
+      limits:
+        memory: 256Mi
+    {{- include "leasehold.containerSecurity" . | nindent 4 }}
+    volumeMounts:
+      {{- include "leasehold.clusterFileMount" . | nindent 6 }}
+      - name: api
+        mountPath: /etc/leasehold/api
+        readOnly: true
+  {{- end }}
 volumes:
-  {{- if .Values.clusterFile }}
-  {{- include "leasehold.clusterFileVolume" (list . "member.json") | nindent 2 }}
+  {{- if $clusterFile }}
+  - name: cluster-file
+    projected:
+      defaultMode: 0440
+      sources:
+        - secret:
+            name: {{ quote $clusterFile }}
+            items: [{key: member.json, path: member.json}]
+        - configMap:
+            name: {{ .Release.Name }}-founded
+            optional: true
+  - name: api
+    projected:
+      defaultMode: 0440
+      sources:
+        - serviceAccountToken:
+            path: token
+        - configMap:
+            name: kube-root-ca.crt
   {{- else }}
   - name: certificates
     {{- if or .Values.serverTlsSecret .Values.peerTlsSecret }}
@@ -146,7 +203,7 @@ volumes:
             items: [{key: tls.crt, path: peer.crt}, {key: tls.key, path: peer.key}, {key: ca.crt, path: members-ca.crt}]
     {{- else }}
     secret:
-      secretName: {{ quote .Values.certificates }}
+      secretName: {{ .Values.certificates | default "leasehold-members" | quote }}
       defaultMode: 0440
     {{- end }}
   {{- end }}

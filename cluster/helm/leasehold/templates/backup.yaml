@@ -51,7 +51,7 @@ spec:
                 - /var/lib/leasehold-backups
                 - --keep={{ $keep }}
                 - --endpoints=https://{{ .Release.Name }}:2379
-                {{- if .Values.clusterFile }}
+                {{- if include "leasehold.clusterFile" . }}
                 - --cluster-file=/etc/leasehold/keys/client.json
                 {{- else }}
                 - --cacert=/etc/leasehold/backup/ca.crt
@@ -73,7 +73,7 @@ spec:
               volumeMounts:
                 - name: backups
                   mountPath: /var/lib/leasehold-backups
-                {{- if .Values.clusterFile }}
+                {{- if include "leasehold.clusterFile" . }}
                 {{- include "leasehold.clusterFileMount" . | nindent 16 }}
                 {{- else }}
                 - name: certificate
@@ -84,8 +84,12 @@ spec:
             - name: backups
               persistentVolumeClaim:
                 claimName: {{ .Release.Name }}-backups
-            {{- if .Values.clusterFile }}
-            {{- include "leasehold.clusterFileVolume" (list . "client.json") | nindent 12 }}
+            {{- if include "leasehold.clusterFile" . }}
+            - name: cluster-file
+              secret:
+                secretName: {{ include "leasehold.clusterFile" . | quote }}
+                items: [{key: client.json, path: client.json}]
+                defaultMode: 0440
             {{- else }}
             - name: certificate
               secret:

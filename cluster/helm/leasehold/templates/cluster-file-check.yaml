@@ -1,8 +1,8 @@
 {{- /* Refuses a Secret with which a pod could not start. One that does not exist yet is not checked. */}}
 {{- $secret := dict }}
-{{- with .Values.clusterFile }}{{ $secret = lookup "v1" "Secret" $.Release.Namespace . }}{{ end }}
+{{- with include "leasehold.clusterFile" . }}{{ $secret = lookup "v1" "Secret" $.Release.Namespace . }}{{ end }}
 {{- with $secret.data }}
-  {{- $subject := printf "clusterFile: the Secret %s" $.Values.clusterFile }}
+  {{- $subject := printf "clusterFile: the Secret %s" $secret.metadata.name }}
   {{- $needed := list "member.json" }}
   {{- if include "leasehold.isOn" $.Values.backupSchedule }}{{ $needed = append $needed "client.json" }}{{ end }}
   {{- range $needed }}

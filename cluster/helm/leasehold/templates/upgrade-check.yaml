@@ -13,15 +13,7 @@ its quorum. The override names one revision, so that --reuse-values does not car
     {{- end }}
   {{- end }}
   {{- $problems := list }}
-  {{- $hadFile := false }}
-  {{- range dig "spec" "template" "spec" "volumes" list $set }}
-    {{- if eq .name "cluster-file" }}{{ $hadFile = true }}{{ end }}
-  {{- end }}
-  {{- if and (gt $replicas 0) (gt $members 0) (ne $hadFile (not (empty .Values.clusterFile))) }}
-    {{- $remedy := ternary "Keep clusterFile, as --reuse-values does" "Stop them first with members=0, as cluster/kubernetes/README.md shows" $hadFile }}
-    {{- $problems = append $problems (printf "members with and without a cluster file refuse each other. %s" $remedy) }}
-  {{- end }}
-  {{- if and (gt $replicas 0) (ge $members (mul 2 $replicas)) (not (or .Values.clusterFile (include "leasehold.isOn" .Values.existing))) }}
+  {{- if and (gt $replicas 0) (ge $members (mul 2 $replicas)) (not (or (include "leasehold.clusterFile" .) (include "leasehold.isOn" .Values.existing))) }}
     {{- $problems = append $problems "the new members could form a cluster of their own. Set existing=true, and add one at a time" }}
   {{- end }}
   {{- $isUpdated := true }}

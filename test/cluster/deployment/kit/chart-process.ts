@@ -46,7 +46,7 @@ await waitForPod(0);
 assert.deepEqual(await nodes(), installedNodes);
 
 log('an upgrade holds back a drain and a second upgrade');
-await assert.rejects(upgrade('clusterFile='), /with and without a cluster file/);
+await assert.rejects(upgrade('existing=true'), /add --set clusterFile=leasehold-keys/);
 await upgrade('podAnnotations.restarted=once');
 const lateDrain = sh(`kubectl drain ${drained}`);
 await assert.rejects(upgrade('podAnnotations.restarted=never'), /could lose the quorum/);
@@ -106,10 +106,10 @@ await sh(exportCertificate);
 assert.equal(await leasectl('get kept'), 'kept\nno\n');
 
 log('restore');
-await changeFile('--start-over --found-within=0');
-await sh(documented('create configmap'));
+await sh(documented('snapshot status') + documented('--start-over --found-within=0') + exportCertificate);
+await sh(documented('hold=true\nkubectl delete pod leasehold-0 leasehold-1'));
 await eventually(() => sh('for n in 0 1 2; do kubectl exec leasehold-$n -c maintenance -- true; done'));
 await sh(documented('leasehold restore'));
-await sh(documented('delete configmap'));
+await sh(documented('leasehold-2 --now'));
 assert.equal(await leasectl('get kept'), 'kept\nyes\n');
 process.exit();

@@ -8,8 +8,7 @@ import { eventually, log, version } from './steps.ts';
 
 const dns = { cacheSeconds: 3 };
 const kubernetes = await startKubernetes(dns);
-const { sh, leasectl, upgrade, rollout, addNode, waitForPod, addMember, removeMember, countVoters } =
-  kubernetes;
+const { sh, leasectl, upgrade, rollout, addNode, waitForPod, addMember, removeMember, countVoters } = kubernetes;
 const uninstall = () => sh('helm uninstall leasehold; kubectl delete pod,pvc --all --ignore-not-found');
 const releaseOf = (n) => sh(`kubectl exec leasehold-${n} -- leasectl version`);
 const applySecret = (name, files, ca) =>
@@ -23,7 +22,7 @@ const applySecrets = () =>
 
 log('a trial installs on one node');
 await addNode('a');
-const trial = 'dnsDelaySeconds=6,separateNodes=preferred';
+const trial = 'certificates=leasehold-members,dnsDelaySeconds=6,separateNodes=preferred';
 await sh(`${documented('certs/members')} helm install leasehold cluster/helm/leasehold --set ${trial}`);
 await rollout();
 await leasectl('put kept yes');
@@ -75,7 +74,7 @@ await releaseLock();
 log('convert to a cluster file, lose a volume, and back up');
 const voters = await kubernetes.voters();
 await assert.rejects(upgrade('clusterFile=leasehold-keys'), /Stop them first/);
-await sh(`mv certs/client old-client; ${definitions}${documented('--found-within=0')}${exportCertificate}`);
+await sh(`mv certs/client old-client; ${definitions}${documented('members=0')}${exportCertificate}`);
 assert.deepEqual(await kubernetes.voters(), voters);
 await kubernetes.loseVolume(0);
 assert.equal(await leasectl('get kept'), 'kept\nyes\n');

@@ -28,7 +28,10 @@ function writeImages() {
   run('cd archive; tar -cf ../guest/root/images.tar *');
 }
 
-/** A static pod cannot refer to a claim, Secret or ConfigMap. The kubelet appends its own name, 0, to the pod's. */
+/**
+ * A static pod cannot refer to a claim, Secret, ConfigMap or service account, so it has only the member's container.
+ * The kubelet appends its own name, 0, to the pod's.
+ */
 function writePod() {
   const values = ['members=1', 'clusterFile=keys', 'extraArgs={--election-timeout=5000}'];
   const resources = parseAllDocuments(renderChart('helm', ...values)).map((each) => each.toJS());
@@ -42,7 +45,13 @@ function writePod() {
     apiVersion: 'v1',
     kind: 'Pod',
     metadata: { name: 'leasehold' },
-    spec: { ...spec, volumes, hostNetwork: true },
+    spec: {
+      ...spec,
+      containers: spec.containers.slice(0, 1),
+      serviceAccountName: undefined,
+      volumes,
+      hostNetwork: true,
+    },
   });
 }
 

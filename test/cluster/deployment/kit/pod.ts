@@ -1,7 +1,7 @@
 /**
  * Stands in for a kubelet. A pod gets a new address, and its containers run as process 1 and user 1000 on the read-only
- * image. It has init containers, readiness probes, preStop hooks, restarts and Secret updates, but no resource limits
- * or liveness probes.
+ * image. It has init containers, readiness probes, preStop hooks, restarts and Secret updates, but no resource limits,
+ * liveness probes or second containers.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -135,7 +135,7 @@ export class Pod {
       run(`install -d -g 1000 -m 2775 volumes/${spec.volumeName}`);
       return `${kit}/volumes/${spec.volumeName}`;
     }
-    const sources = projected?.sources.map((source) => source.secret) ?? [
+    const sources = projected?.sources.flatMap((source) => source.secret ?? []) ?? [
       { name: secret.secretName, items: secret.items },
     ];
     const secrets = await Promise.all(sources.map((source) => this.#api(`secrets/${source.name}`)));
@@ -154,7 +154,7 @@ export class Pod {
     return folder;
   }
 
-  async #probe({ readinessProbe, ports }, isRunning) {
+  async #probe({ readinessProbe, ports, volumeMounts }, isRunning) {
     await this.#report(readinessProbe === undefined);
     if (readinessProbe === undefined) return;
     const { httpGet, periodSeconds, timeoutSeconds, failureThreshold } = readinessProbe;
@@ -163,7 +163,10 @@ export class Pod {
       const response = await fetch(url, { signal: AbortSignal.timeout(timeoutSeconds * 1_000) }).catch(() => undefined);
       failures = response?.ok ? 0 : failures + 1;
       if (isRunning() && failures === (this.isReady ? failureThreshold : 0)) await this.#report(!this.isReady);
-      for (const volume of this.#spec.volumes) if (!volume.persistentVolumeClaim) await this.#prepareVolume(volume);
+      for (const volume of this.#spec.volumes) {
+        const isMounted = volumeMounts.some(({ name }) => name === volume.name);
+        if (isMounted && !volume.persistentVolumeClaim) await this.#prepareVolume(volume);
+      }
     }
   }
 

@@ -1,4 +1,4 @@
-# Made from cluster/helm/leasehold by `npm run chart`.
+# biome-ignore-all format: made from cluster/helm/leasehold by `npm run chart`.
 ---
 # Node drains evict one member at a time. Members that still await an upgrade count as unavailable.
 apiVersion: policy/v1
@@ -14,7 +14,7 @@ spec:
     matchLabels:
       app.kubernetes.io/name: leasehold
       app.kubernetes.io/instance: "leasehold"
-      leasehold/template: "1fc95133f8fe"
+      leasehold/template: "59748e05c37a"
 ---
 # A rollout stops the next member even if a drain has just evicted another, so drains wait until it has finished.
 apiVersion: policy/v1
@@ -31,7 +31,55 @@ spec:
       app.kubernetes.io/name: leasehold
       app.kubernetes.io/instance: "leasehold"
     matchExpressions:
-      - {key: leasehold/template, operator: NotIn, values: ["1fc95133f8fe"]}
+      - {key: leasehold/template, operator: NotIn, values: ["59748e05c37a"]}
+---
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: leasehold-founded
+  labels:
+    app.kubernetes.io/instance: leasehold
+    app.kubernetes.io/name: leasehold
+---
+# Gets the key member.json.founded once the cluster serves. Like the volumes, it outlasts the release.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: leasehold-founded
+  annotations:
+    helm.sh/resource-policy: keep
+  labels:
+    app.kubernetes.io/instance: leasehold
+    app.kubernetes.io/name: leasehold
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: leasehold-founded
+  labels:
+    app.kubernetes.io/instance: leasehold
+    app.kubernetes.io/name: leasehold
+rules:
+  - apiGroups: [""]
+    resources: [configmaps]
+    resourceNames: [leasehold-founded]
+    verbs: [patch]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: leasehold-founded
+  labels:
+    app.kubernetes.io/instance: leasehold
+    app.kubernetes.io/name: leasehold
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: leasehold-founded
+subjects:
+  - kind: ServiceAccount
+    name: leasehold-founded
+
 ---
 # Routes clients to the members that are ready.
 apiVersion: v1
@@ -97,9 +145,10 @@ spec:
         app.kubernetes.io/instance: leasehold
         app.kubernetes.io/name: leasehold
         leasehold/separate-nodes: required
-        leasehold/template: "1fc95133f8fe"
+        leasehold/template: "59748e05c37a"
     spec:
       automountServiceAccountToken: false
+      serviceAccountName: leasehold-founded
       enableServiceLinks: false
       # After the preStop delay, a member exits within 5 seconds, unless it must first finish repairing its data directory.
       terminationGracePeriodSeconds: 155
@@ -149,22 +198,12 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.name
-            - name: POD_NAMESPACE
-              valueFrom:
-                fieldRef:
-                  fieldPath: metadata.namespace
-            - name: DOMAIN
-              value: leasehold-members.$(POD_NAMESPACE).svc
             - name: LEASEHOLD_NAME
               value: $(POD_NAME)
             - name: LEASEHOLD_DATA_DIR
               value: /var/lib/leasehold/data
-            - name: LEASEHOLD_INITIAL_ADVERTISE_PEER_URLS
-              value: https://$(POD_NAME).$(DOMAIN):2380
-            - name: LEASEHOLD_INITIAL_CLUSTER
-              value: leasehold-0=https://leasehold-0.$(DOMAIN):2380,leasehold-1=https://leasehold-1.$(DOMAIN):2380,leasehold-2=https://leasehold-2.$(DOMAIN):2380
-            - name: LEASEHOLD_INITIAL_CLUSTER_TOKEN
-              value: "leasehold"
+            - name: LEASEHOLD_CLUSTER_FILE
+              value: /etc/leasehold/keys/member.json
             - name: LEASEHOLD_QUOTA_BACKEND_BYTES
               value: "805306368"
           resources:
@@ -181,53 +220,29 @@ spec:
           volumeMounts:
             - name: data
               mountPath: /var/lib/leasehold
+            - name: cluster-file
+              mountPath: /etc/leasehold/keys
+              readOnly: true
       containers:
         - name: leasehold
           image: "leasehold:0.6.0"
+          args: ["--cluster-file=/etc/leasehold/keys/member.json"]
           env:
             - name: POD_NAME
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.name
-            - name: POD_NAMESPACE
-              valueFrom:
-                fieldRef:
-                  fieldPath: metadata.namespace
-            - name: DOMAIN
-              value: leasehold-members.$(POD_NAMESPACE).svc
             - name: LEASEHOLD_NAME
               value: $(POD_NAME)
             - name: LEASEHOLD_DATA_DIR
               value: /var/lib/leasehold/data
-            - name: LEASEHOLD_INITIAL_ADVERTISE_PEER_URLS
-              value: https://$(POD_NAME).$(DOMAIN):2380
-            - name: LEASEHOLD_INITIAL_CLUSTER
-              value: leasehold-0=https://leasehold-0.$(DOMAIN):2380,leasehold-1=https://leasehold-1.$(DOMAIN):2380,leasehold-2=https://leasehold-2.$(DOMAIN):2380
-            - name: LEASEHOLD_INITIAL_CLUSTER_TOKEN
-              value: "leasehold"
+            - name: LEASEHOLD_CLUSTER_FILE
+              value: /etc/leasehold/keys/member.json
             - name: LEASEHOLD_QUOTA_BACKEND_BYTES
               value: "805306368"
-            - name: LEASEHOLD_LISTEN_CLIENT_URLS
-              value: https://0.0.0.0:2379
-            - name: LEASEHOLD_ADVERTISE_CLIENT_URLS
-              value: https://$(POD_NAME).$(DOMAIN):2379
-            - name: LEASEHOLD_LISTEN_PEER_URLS
-              value: https://0.0.0.0:2380
             # For probes and Prometheus, without TLS.
             - name: LEASEHOLD_LISTEN_METRICS_URLS
               value: http://0.0.0.0:2381
-            - name: LEASEHOLD_CERT_FILE
-              value: /etc/leasehold/tls/server.crt
-            - name: LEASEHOLD_KEY_FILE
-              value: /etc/leasehold/tls/server.key
-            - name: LEASEHOLD_TRUSTED_CA_FILE
-              value: /etc/leasehold/tls/clients-ca.crt
-            - name: LEASEHOLD_PEER_CERT_FILE
-              value: /etc/leasehold/tls/peer.crt
-            - name: LEASEHOLD_PEER_KEY_FILE
-              value: /etc/leasehold/tls/peer.key
-            - name: LEASEHOLD_PEER_TRUSTED_CA_FILE
-              value: /etc/leasehold/tls/members-ca.crt
           ports:
             - name: client
               containerPort: 2379
@@ -240,7 +255,7 @@ spec:
             preStop:
               exec:
                 command: [sleep, "35"]
-          # The ports open after the data is loaded. A new or restored member also waits for a majority.
+          # The ports open after the data is loaded. A new or restored member also waits for a majority, and for earlier locks to expire.
           startupProbe:
             httpGet:
               path: /livez
@@ -278,14 +293,116 @@ spec:
           volumeMounts:
             - name: data
               mountPath: /var/lib/leasehold
-            - name: certificates
-              mountPath: /etc/leasehold/tls
+            - name: cluster-file
+              mountPath: /etc/leasehold/keys
+              readOnly: true
+        # Ends the cluster file's right to found, and then sleeps. It stays running after any failure, so that the pod stays ready.
+        - name: mark-founded
+          image: "leasehold:0.6.0"
+          command: [sh, -c, 'trap "exit 0" TERM; { node --input-type=module --eval "$SCRIPT"; exec sleep infinity; } & wait']
+          env:
+            - name: POD_NAMESPACE
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.namespace
+            - name: READY_URL
+              value: http://127.0.0.1:2381/readyz?exclude=data_corruption
+            - name: CLUSTER_FILE
+              value: /etc/leasehold/keys/member.json
+            - name: CONFIG_MAP_PATH
+              value: /api/v1/namespaces/$(POD_NAMESPACE)/configmaps/leasehold-founded
+            - name: TOKEN_FILE
+              value: /etc/leasehold/api/token
+            - name: NODE_EXTRA_CA_CERTS
+              value: /etc/leasehold/api/ca.crt
+            - name: SCRIPT
+              value: |
+                // Waits until the pod's member serves, and then writes member.json.founded to a ConfigMap, because a Secret's folder is
+                // read-only. Members mount that ConfigMap beside their cluster file, which then founds no second cluster.
+                import { readFileSync } from 'node:fs';
+                import { setTimeout as sleep } from 'node:timers/promises';
+
+                const { env } = process;
+                const timeoutMs = 10_000;
+
+                async function isServing() {
+                  try {
+                    const response = await fetch(env.READY_URL, { signal: AbortSignal.timeout(timeoutMs) });
+                    await response.text();
+                    return response.ok;
+                  } catch {
+                    return false;
+                  }
+                }
+
+                async function mark() {
+                  const { id, epoch, foundUntil } = JSON.parse(readFileSync(env.CLUSTER_FILE, 'utf8')).member;
+                  if (Date.now() >= Date.parse(foundUntil)) return;
+                  const host = env.KUBERNETES_SERVICE_HOST.replace(/.*:.*/, '[$&]');
+                  const response = await fetch(`https://${host}:${env.KUBERNETES_SERVICE_PORT}${env.CONFIG_MAP_PATH}`, {
+                    method: 'PATCH',
+                    headers: {
+                      authorization: `Bearer ${readFileSync(env.TOKEN_FILE, 'utf8')}`,
+                      'content-type': 'application/merge-patch+json',
+                    },
+                    body: JSON.stringify({
+                      data: { 'member.json.founded': `cluster file ${id} has founded its cluster in epoch ${epoch}\n` },
+                    }),
+                    signal: AbortSignal.timeout(timeoutMs),
+                  });
+                  if (!response.ok) throw new Error(await response.text());
+                }
+
+                for (; ; await sleep(1_000)) {
+                  if (!(await isServing())) continue;
+                  try {
+                    await mark();
+                    break;
+                  } catch (error) {
+                    // A parser's error could quote the secret.
+                    const cause = error instanceof SyntaxError ? 'the cluster file is damaged' : (error.cause ?? error).message;
+                    process.stderr.write(`cannot write ${env.CONFIG_MAP_PATH} to the Kubernetes API, and will retry: ${cause}\n`);
+                    await sleep(timeoutMs);
+                  }
+                }
+                process.stdout.write('the cluster file can no longer found a cluster\n');
+          resources:
+            requests:
+              cpu: 10m
+              memory: 32Mi
+            limits:
+              memory: 256Mi
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities:
+              drop: [ALL]
+          volumeMounts:
+            - name: cluster-file
+              mountPath: /etc/leasehold/keys
+              readOnly: true
+            - name: api
+              mountPath: /etc/leasehold/api
               readOnly: true
       volumes:
-        - name: certificates
-          secret:
-            secretName: "leasehold-members"
+        - name: cluster-file
+          projected:
             defaultMode: 0440
+            sources:
+              - secret:
+                  name: "leasehold-keys"
+                  items: [{key: member.json, path: member.json}]
+              - configMap:
+                  name: leasehold-founded
+                  optional: true
+        - name: api
+          projected:
+            defaultMode: 0440
+            sources:
+              - serviceAccountToken:
+                  path: token
+              - configMap:
+                  name: kube-root-ca.crt
   volumeClaimTemplates:
     - metadata:
         name: data
