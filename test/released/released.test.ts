@@ -9,7 +9,10 @@ import { describeInterface } from './interface.ts';
 import { typeErrors } from './types.ts';
 
 /** The changelog gives the upgrade step for each removal. */
-const removedLines: readonly string[] = ['flag leasehold --bump-revision-on-start', 'flag leasehold --cluster-cert-lifetime'];
+const removedLines: readonly string[] = [
+  'flag leasehold --bump-revision-on-start',
+  'flag leasehold --cluster-cert-lifetime',
+];
 const removedTypes: readonly string[] = ['LeaseStory', 'stoodStill', 'troubled', 'nextSerial'];
 
 const recorded = (name: string) => readFileSync(new URL(`${name}.txt`, import.meta.url), 'utf8');

@@ -2,7 +2,16 @@
  * What members with a cluster file do without a majority, and the steps that an operator can take.
  * @module-tag slow
  */
-import { copyFileSync, cpSync, existsSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  copyFileSync,
+  cpSync,
+  existsSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, test, vi } from 'vitest';
@@ -211,7 +220,11 @@ test('a member that has seen a rotation does not start with an older file', asyn
   copyFileSync(cluster.memberFile, firstFile);
   cluster.init('--rotate');
   cluster.copyFileTo('a');
-  await until(() => readFileSync(join(cluster.dataDir('a'), 'member/CLUSTER'), 'utf8').includes('rotations 1'), 'the rotation', 30_000);
+  await until(
+    () => readFileSync(join(cluster.dataDir('a'), 'member/CLUSTER'), 'utf8').includes('rotations 1'),
+    'the rotation',
+    30_000,
+  );
   await cluster.kill('a');
   expect(await cluster.start('a', [`--cluster-file=${firstFile}`]).exited).toBe('exit code 1');
   expect(cluster.log('a')).toContain('the file predates a rotation');

@@ -36,9 +36,7 @@ test('a directory with any part in a newer format is refused and left unchanged'
   raiseMembers(member);
   await startAndWait(member);
   const { keys } = await readCurrent(member, 1);
-  expect(keys, 'a newer MEMBERS file is ignored').toEqual([
-    expect.stringContaining('key = the value of key ('),
-  ]);
+  expect(keys, 'a newer MEMBERS file is ignored').toEqual([expect.stringContaining('key = the value of key (')]);
 });
 
 test('a snapshot file in a newer format is refused and left unchanged', async () => {

@@ -67,7 +67,12 @@ describe('periodic', () => {
 
 describe('revision', () => {
   test('keeps the last N revisions, and never compacts at the same revision twice', () => {
-    const policy = createCompactionPolicy({ mode: 'revision', revisions: 100 }, 0, 1, (revision, count) => revision - count);
+    const policy = createCompactionPolicy(
+      { mode: 'revision', revisions: 100 },
+      0,
+      1,
+      (revision, count) => revision - count,
+    );
     expect(policy.intervalMs).toBe(5 * minute);
     const poll = (revision: number, mayCompact = true) => policy.poll(0, revision, mayCompact);
     expect([poll(1), poll(100), poll(101, false), poll(101), poll(150)]).toEqual([

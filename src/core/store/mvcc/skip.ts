@@ -12,7 +12,14 @@ import type { Scalars } from '../scalars.ts';
 import type { KvStore } from './kv-store.ts';
 import { skippedRevisionMax } from './revision.ts';
 
-const gapMarker = { key: emptyBytes, sub: 0, createRevision: 0, version: 0, value: emptyBytes, lease: NO_LEASE } as const;
+const gapMarker = {
+  key: emptyBytes,
+  sub: 0,
+  createRevision: 0,
+  version: 0,
+  value: emptyBytes,
+  lease: NO_LEASE,
+} as const;
 
 export function applySkip(kv: KvStore, scalars: Scalars, { revision }: Skip): DoneResult {
   scalars.set('recovery', 0);
