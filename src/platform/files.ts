@@ -1,6 +1,8 @@
 /** File operations that differ between Linux, macOS and Windows: durable writes, directory sync, rename and removal. */
+
 import { closeSync, constants, fsyncSync, openSync } from 'node:fs';
 import { open, rename, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorCode } from './error-code.ts';
 
@@ -104,3 +106,6 @@ export function isEnvironmentError(message: string): boolean {
 function isWindowsError(error: unknown, codes: readonly string[]): boolean {
   return isWindows && codes.includes(errorCode(error));
 }
+
+/** A folder for temporary files that a reboot does not empty. */
+export const lastingTempDir = process.platform === 'win32' ? tmpdir() : '/var/tmp';

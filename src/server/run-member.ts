@@ -8,7 +8,7 @@ import { emptyLog, initialLog } from '../core/raft/confchange/bootstrap.ts';
 import { encodeMembership } from '../core/raft/confchange/membership.ts';
 import { Scheduler } from '../platform/scheduler.ts';
 import { bootMember } from '../storage/boot.ts';
-import { DataDirError } from '../storage/datadir/error.ts';
+import { DataDirError, fileSystemError, isSyscallError } from '../storage/datadir/error.ts';
 import { inspectDataDir } from '../storage/datadir/inspect.ts';
 import { DataDirChanged, DataDirWatch } from '../storage/datadir/late-volume.ts';
 import { isCopiedDirectory } from '../storage/datadir/location.ts';
@@ -107,7 +107,9 @@ async function enrollAndServe(options: StartOptions, file: ClusterFileConfig, st
   let damage: DataDirError | undefined;
   let hasRun = false;
   for (;;) {
-    const result = await limitAfterStop(log, stop, () => prepareDataDir(dataDirOptions, damage, stop));
+    // The secret may have been rotated since the start.
+    const current = { ...dataDirOptions, file: { ...file, contents: credentials.currentFile() ?? file.contents } };
+    const result = await limitAfterStop(log, stop, () => prepareDataDir(current, damage, stop));
     if (result === 'removed') {
       if (hasRun) return 0;
       const remedy = `to let it rejoin, run \`leasectl member add ${file.name} --peer-urls=${file.url}\`, and start it again`;
@@ -226,7 +228,12 @@ async function loadMember(
   }
   setMemoryFlags();
   checkCanParticipate(paths.root, booted);
-  if (config.clusterFile !== undefined) await bindMember(paths, config.clusterFile, booted);
+  const file = options.credentials.currentFile();
+  if (file !== undefined) {
+    await bindMember(paths, file.member, config.name, booted).catch((error: unknown) => {
+      throw isSyscallError(error) ? fileSystemError(paths.root, 'use the data directory', error) : error;
+    });
+  }
   const hasJoined = self.fresh && self.joins === true;
   if (!hasJoined && config.clusterFile === undefined) {
     for (const line of flagConflictWarnings(config, booted)) log.warn(line);

@@ -208,7 +208,7 @@ export class RunningMember {
     const enrolled = {
       node: this.#node,
       member: this.#member,
-      listedUrl: credentials.listedUrl,
+      listedUrl: (name: string) => credentials.currentFile()?.members.find((each) => each.name === name)?.peerUrl,
       isConnected: peers.isConnected.bind(peers),
       ask: peers.inquire.bind(peers),
     };
@@ -289,7 +289,8 @@ export class RunningMember {
         catchUp.update();
       });
       const isStopping = (): boolean => signal.aborted || this.#isStopping;
-      if (config.clusterFile !== undefined) await askIfStillAlone(this.#node, config.clusterFile, peerPort.peers);
+      const { clusterFile } = config;
+      if (clusterFile !== undefined) await askIfStillAlone(this.#node, clusterFile, peerPort.peers, signal);
       await waitUntilAdded(booted, this.#node, isStopping);
       await waitForRecovery(this.#node, this.#recoveryIndex, log, isStopping);
       if (signal.aborted) stop();

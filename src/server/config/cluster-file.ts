@@ -55,7 +55,7 @@ export function applyClusterFile(values: FlagValues): ClusterFileConfig | undefi
   return {
     path,
     contents,
-    foundUntilMs: path !== undefined && isMarkedFounded(path, contents.member) ? 0 : foundUntilMs(contents),
+    foundUntilMs: isMarkedFounded(path, contents.member) ? 0 : foundUntilMs(contents),
     name: self.name,
     url: peerUrls[0]?.text ?? self.peerUrl,
     advertisedHosts: [...peerUrls, ...clientUrls].flatMap(({ host }) => (host === '' ? [] : [host])),

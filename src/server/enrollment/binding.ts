@@ -4,7 +4,6 @@ import type { BootResult } from '../../storage/boot.ts';
 import { type Binding, readBinding, writeBinding } from '../../storage/datadir/enrollment-files.ts';
 import { type DataPaths, memberPaths } from '../../storage/datadir/paths.ts';
 import type { MemberSection } from '../../transport/tls/member-file.ts';
-import type { ClusterFileConfig } from '../config/cluster-file.ts';
 import { StartupError } from '../startup-error.ts';
 
 export function toBinding({ id, epoch, rotationSteps = 0 }: MemberSection, name: string): Binding {
@@ -14,10 +13,11 @@ export function toBinding({ id, epoch, rotationSteps = 0 }: MemberSection, name:
 /** Binds a member that was restored or started with etcd's flags. Throws if the name is that of another member. */
 export async function bindMember(
   paths: DataPaths,
-  { contents, name }: ClusterFileConfig,
+  section: MemberSection,
+  name: string,
   { identity, membership, machine }: BootResult,
 ): Promise<void> {
-  if ((await readBinding(paths)) !== undefined) return await recordRotation(paths, contents.member);
+  if ((await readBinding(paths)) !== undefined) return await recordRotation(paths, section);
   const names = new Map(membership.members.map((member) => [member.id, memberName(machine, member)]));
   const ownName = names.get(identity.memberId);
   if (ownName !== name && [...names.values()].includes(name)) {
@@ -26,7 +26,7 @@ export async function bindMember(
       `--name: ${paths.root} has the data of member ${ownName}, and ${name} is another member; ${remedy}`,
     );
   }
-  await writeBinding(memberPaths(paths.member), toBinding(contents.member, name));
+  await writeBinding(memberPaths(paths.member), toBinding(section, name));
 }
 
 /** From then on, no file from before the rotation starts this member. */

@@ -96,7 +96,7 @@ export async function prepareDataDir(
 /** Call it once the member serves. Never rejects. */
 export async function recordServing({ file, log }: DataDirOptions): Promise<void> {
   if (Date.now() >= file.foundUntilMs) return;
-  if (file.path !== undefined && (await markFounded(file.path, file.contents.member))) return;
+  if (await markFounded(file.path, file.contents.member)) return;
   log.info('the cluster file cannot be marked as used, and may found a cluster until its deadline', {
     deadline: file.contents.member.foundUntil,
   });

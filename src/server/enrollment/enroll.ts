@@ -64,7 +64,7 @@ function describeWait(wait: Wait, options: NewcomerOptions, answers: Answers): s
     case 'founding':
       return `waiting for all members to found the cluster${seen}`;
     case 'agreement':
-      return `all members are empty; waiting until ${undecided(options, answers)} agree to found; a member does so unless its file has expired by its clock, or an existing cluster dials it`;
+      return `all members are empty; waiting for ${undecided(options, answers)} to agree to found, as a member does unless its file has expired by its clock, or an existing cluster dials it`;
     case 'noMajority': {
       const remedy = `start the members that have their data, and check their volumes; see ${recoveryGuide}`;
       return `waiting for a majority of members that have their data${seen}; ${remedy}`;
@@ -82,7 +82,7 @@ function undecided({ name, listed }: NewcomerOptions, answers: Answers): string 
     const answer = answers.get(url);
     return each === name || (isReport(answer) && answer.foundingId !== undefined) ? [] : [each];
   });
-  return names.length === 0 ? 'all' : `all, including ${names.join(' and ')},`;
+  return names.length === 0 ? name : names.join(' and ');
 }
 
 /** The learners that the leader is about to promote. */

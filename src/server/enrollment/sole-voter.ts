@@ -14,13 +14,14 @@ export async function askIfStillAlone(
   { raft }: Node,
   { name, url, peerUrls }: ClusterFileConfig,
   peers: Peers,
+  stop: AbortSignal,
 ): Promise<void> {
   if (raft.configuration.voters.some((id) => id !== raft.id)) return;
   const inquiry = { type: 'status', name, id: raft.id, url, replaces: NO_MEMBER } as const;
   const others = [...peerUrls].filter(([each]) => each !== name);
   await Promise.all(
     others.map(async ([, otherUrl]) => {
-      const answer = await peers.inquire(otherUrl, inquiry);
+      const answer = await peers.inquire(otherUrl, inquiry, stop);
       if (isReport(answer) && answer.state === 'running') await peers.askIfOutdated(answer.id, otherUrl);
     }),
   );

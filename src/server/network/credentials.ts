@@ -3,6 +3,7 @@
 import type { Scheduler } from '../../platform/scheduler.ts';
 import { dataPaths } from '../../storage/datadir/paths.ts';
 import { TlsAcceptor } from '../../transport/tls/acceptor.ts';
+import type { MemberFile } from '../../transport/tls/member-file.ts';
 import type { TlsSettings } from '../../transport/tls/settings.ts';
 import type { JwtKeys } from '../api/auth/jwt.ts';
 import type { MemberConfig } from '../config/config.ts';
@@ -18,8 +19,8 @@ export interface ServerCredentials {
   readonly tokenKeys: JwtKeys | undefined;
   /** Expiry times of the certificates in use, keyed by the flag that names the file. */
   expiryTimesMs(): Iterable<readonly [string, number]>;
-  /** The peer URL that the cluster file now has for a name. */
-  listedUrl(name: string): string | undefined;
+  /** The cluster file, as it was last read. */
+  currentFile(): MemberFile | undefined;
   close(): void;
 }
 
@@ -49,7 +50,7 @@ export async function loadCredentials(
     clientAcceptor,
     peerAcceptor,
     tokenKeys,
-    listedUrl: (name) => issued?.listedUrl(name),
+    currentFile: () => issued?.file,
     expiryTimesMs: () => [clientAcceptor, peerAcceptor].flatMap((acceptor) => [...(acceptor?.expiryTimesMs ?? [])]),
     close: () => {
       clientAcceptor?.close();

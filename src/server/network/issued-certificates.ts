@@ -40,9 +40,8 @@ export class IssuedCertificates {
     };
   }
 
-  /** The peer URL of a name, according to the file as it is now. */
-  listedUrl(name: string): string | undefined {
-    return this.#file.members.find((member) => member.name === name)?.peerUrl;
+  get file(): MemberFile {
+    return this.#file;
   }
 
   #hosts(): readonly string[] {
@@ -68,6 +67,12 @@ export class IssuedCertificates {
     };
   }
 
+  async #recordRotation(): Promise<void> {
+    await recordRotation(this.#paths, this.#file.member).catch((error: unknown) => {
+      this.#log.warn('cannot record the rotation in the data directory; the next start does so', { error });
+    });
+  }
+
   async #reload(): Promise<void> {
     const { path, contents } = this.#config;
     const { id, epoch } = contents.member;
@@ -84,9 +89,9 @@ export class IssuedCertificates {
           file.member.secrets.length > 1 ? 'accepts the old and the new secret' : 'accepts only the new secret';
         this.#log.info(`the cluster file was rotated: this member ${step}`);
       }
-      this.#file = file;
-      await recordRotation(this.#paths, file.member);
-      this.#problem = undefined;
+      const isRotated = file.member.rotationSteps !== this.#file.member.rotationSteps;
+      [this.#file, this.#problem] = [file, undefined];
+      if (isRotated) await this.#recordRotation();
     } catch (error) {
       const { message } = error as Error;
       if (message !== this.#problem) this.#log.warn(`--cluster-file: ${message} (the previous contents stay in use)`);

@@ -14,8 +14,10 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { expect, test, vi } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { until } from '../../../cluster/launcher/poll.ts';
+import { startMember } from '../../../src/embed/embed.ts';
+import { lastingTempDir } from '../../../src/platform/files.ts';
 import { runProgram } from '../support/helpers.ts';
 import type { FileCluster } from './file-cluster.ts';
 import { createCluster, startCluster } from './fixture.ts';
@@ -228,4 +230,33 @@ test('a member that has seen a rotation does not start with an older file', asyn
   await cluster.kill('a');
   expect(await cluster.start('a', [`--cluster-file=${firstFile}`]).exited).toBe('exit code 1');
   expect(cluster.log('a')).toContain('the file predates a rotation');
+});
+
+test('S13: a member whose file comes from a variable ends the right to found too', async () => {
+  const cluster = await createCluster(['a']);
+  const { id } = JSON.parse(readFileSync(cluster.memberFile, 'utf8')).member;
+  const marker = join(lastingTempDir, `leasehold-${id}-0.founded`);
+  onTestFinished(() => rmSync(marker, { force: true }));
+  const options = {
+    clusterFile: readFileSync(cluster.memberFile, 'utf8'),
+    name: 'a',
+    dataDir: cluster.dataDir('a'),
+    log: () => {},
+  };
+  await (await startMember(options)).close();
+  rmSync(options.dataDir, { recursive: true });
+  await expect(startMember({ ...options, timeout: '6s' })).rejects.toThrow('to found a cluster has ended');
+});
+
+test('a member enrolls again after a rotation, in the same process', async () => {
+  const cluster = await startCluster();
+  cluster.init('--rotate');
+  for (const name of ['a', 'b', 'c']) cluster.copyFileTo(name);
+  await until(
+    () => readFileSync(join(cluster.dataDir('c'), 'member/CLUSTER'), 'utf8').includes('rotations 1'),
+    'the rotation',
+    30_000,
+  );
+  await until(() => cluster.leasectl('member', 'remove', 'c').status === 0, 'the removal', 30_000, 1_000);
+  expect(await cluster.members.get('c').exited).toBe('exit code 0');
 });

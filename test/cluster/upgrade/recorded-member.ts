@@ -61,9 +61,15 @@ export function listFiles(folder: string): string[] {
     .sort();
 }
 
+/** A forced start begins the second generation, and removes the first. */
+function generationOf(dataDir: string): string {
+  const names = readdirSync(join(dataDir, 'member'));
+  return join(dataDir, 'member', names.includes('gen-2') ? 'gen-2' : 'gen-1');
+}
+
 /** Whether the WAL has lost its beginning, so that it cannot replace the backend. */
 export function isWalTruncated(dataDir: string): boolean {
-  return !readdirSync(join(dataDir, 'member', 'gen-1', 'log')).includes('000000000001.wal');
+  return !readdirSync(join(generationOf(dataDir), 'log')).includes('000000000001.wal');
 }
 
 /** Puts a key, and waits until the backend has it. A shutdown does not write the backend. */
@@ -76,6 +82,6 @@ export async function putIntoBackend(target: HttpTarget, dataDir: string, key: s
 
 /** Whether the text is in the WAL or in the backend, neither of which is compressed. */
 export function isStoredIn(dataDir: string, part: 'log' | 'image', text: string): boolean {
-  const folder = join(dataDir, 'member', 'gen-1');
+  const folder = generationOf(dataDir);
   return listFiles(folder).some((name) => name.startsWith(part) && readFileSync(join(folder, name)).includes(text));
 }

@@ -19,6 +19,7 @@ function copyDirectory({ data }: Machine) {
   const { hardState, base, entries, configuration } = disks.open().raft;
   const records = disks.backend.scan();
   return (to: TestMember, more = (_index: number, _term: number): readonly Entry[] => []) => {
+    to.disks.boot = disks.boot;
     const meta = { ...base, configuration };
     to.disks.stage({ meta, records });
     const added = more(base.index + entries.length + 1, hardState.term);
