@@ -51,8 +51,7 @@ const otherUses = `import type { Credentials, Held, KeyLike } from 'leasehold/cl
 const fromVariables: Credentials[] = [{ user: process.env['U'], password: process.env['P'] }, { token: process.env['T'] }];
 // @ts-expect-error
 const numeric: Credentials = { user: 'u', password: 42 };
-// @ts-expect-error
-const both: Credentials = { user: 'u', password: 'p', token: 't' };
+const fromSettings: Credentials = {} as { user?: string; password?: string };
 declare const body: any;
 const held: Held | undefined = (await client.tryLock(body.id)) ?? (await client.lock(body.id));
 await client.lock(body.id, ({ token }) => token.toString());

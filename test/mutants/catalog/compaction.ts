@@ -6,24 +6,13 @@ const reads = 'src/core/store/mvcc/reads.ts';
 const compaction = 'src/core/store/mvcc/compaction.ts';
 
 /** Removes the check that a watcher's next revision has not been compacted. */
-const noCompactionCheck = edit(
-  hub,
-  "    if (watcher.nextRevision < compactRevision) return { type: 'compacted', compacted: compactRevision };\n",
-  '    if (watcher.nextRevision < 0) return { type: "compacted", compacted: compactRevision };\n',
-);
+const noCompactionCheck = edit(hub, 'if (oldest > watcher.nextRevision)', 'if (oldest < 0)');
 
 export const compactionMutants: readonly Mutant[] = [
   {
     id: 'Z1',
     what: 'a watch that starts below the compacted revision is not cancelled',
-    edits: [
-      edit(
-        hub,
-        "    if (start !== 0 && start < compactRevision) return { type: 'compacted', compacted: compactRevision };\n",
-        '    if (start < 0) return { type: "compacted", compacted: compactRevision };\n',
-      ),
-      noCompactionCheck,
-    ],
+    edits: [edit(hub, 'if (oldest > next)', 'if (oldest < 0)'), noCompactionCheck],
     caughtBy: ['W9', 'W3'],
     searches: ['sim:usual'],
     without: 'the compaction check at every pull',
@@ -44,7 +33,7 @@ export const compactionMutants: readonly Mutant[] = [
   {
     id: 'Z3',
     what: 'a read of a compacted revision returns the remaining versions',
-    edits: [edit(reads, "  if (range.revision > 0 && range.revision < revisions.compacted) return 'compacted';\n", '')],
+    edits: [edit(reads, 'range.revision < revisions.compacted || ', '')],
     caughtBy: ['K6', 'K1', 'K5'],
     searches: ['sim:usual'],
   },
@@ -77,13 +66,7 @@ export const compactionMutants: readonly Mutant[] = [
   {
     id: 'Z6',
     what: 'a read at the compacted revision itself is rejected',
-    edits: [
-      edit(
-        reads,
-        'range.revision > 0 && range.revision < revisions.compacted)',
-        'range.revision > 0 && range.revision <= revisions.compacted)',
-      ),
-    ],
+    edits: [edit(reads, 'range.revision < revisions.compacted || ', 'range.revision <= revisions.compacted || ')],
     caughtBy: ['K6', 'D1', 'L9'],
     searches: ['sim:usual'],
   },
@@ -93,5 +76,12 @@ export const compactionMutants: readonly Mutant[] = [
     edits: [noCompactionCheck],
     caughtBy: ['W9', 'W3', 'W6'],
     searches: ['sim:usual'],
+  },
+  {
+    id: 'Z8',
+    what: 'a watcher that resumes just before skipped revisions is cancelled',
+    edits: [edit(hub, 'this.#history.roundUp(start - 1)', 'this.#history.roundUp(start)')],
+    caughtBy: ['W9'],
+    searches: ['sim:restored'],
   },
 ];

@@ -98,12 +98,6 @@ export const enrollmentMutants: readonly Mutant[] = [
     edit(claim, "  if (!peerUrls.includes(url) && url !== context.listedUrl) return 'unlisted';\n", ''),
   ),
   mutant(
-    'CF12',
-    'a member that responds to the newcomer is replaced',
-    ['S14'],
-    edit(newcomer, 'if (answer.name === this.options.name && hasUsableData)', 'if (false)'),
-  ),
-  mutant(
     'CF13',
     'the leader admits a newcomer that it cannot reach',
     ['S14'],

@@ -3,20 +3,26 @@ import { edit, type Mutant } from '../mutant.ts';
 
 const hub = 'src/core/state/watch/hub.ts';
 const stream = 'src/server/api/watch/stream.ts';
-const next = 'const next = start === 0 ? revision + 1 : start;';
+const next = 'const next = start === 0 ? this.#history.revision + 1 : start;';
 
 export const watchMutants: readonly Mutant[] = [
   {
     id: 'M33',
     what: 'a watch that resumes begins one revision too early',
-    edits: [edit(hub, next, 'const next = start === 0 ? revision + 1 : start > compactRevision ? start - 1 : start;')],
+    edits: [
+      edit(
+        hub,
+        next,
+        'const next = start === 0 ? this.#history.revision + 1 : start > this.#history.compactRevision ? start - 1 : start;',
+      ),
+    ],
     caughtBy: ['W2', 'W10', 'W1', 'W5'],
     searches: ['sim:usual'],
   },
   {
     id: 'M33b',
     what: 'a watch that resumes begins one revision too late',
-    edits: [edit(hub, next, 'const next = start === 0 ? revision + 1 : start + 1;')],
+    edits: [edit(hub, next, 'const next = start === 0 ? this.#history.revision + 1 : start + 1;')],
     caughtBy: ['W3', 'W5', 'W6'],
     searches: ['sim:usual'],
   },

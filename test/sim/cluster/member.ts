@@ -2,6 +2,7 @@
  * A simulated member process that runs the real `Node`. It starts, runs turns, pauses, and crashes at chosen points.
  * `SimDisks` simulates its storage, and `Network` its links.
  */
+
 import { Prng } from '../../../src/base/prng.ts';
 import type { Input } from '../../../src/core/node/input.ts';
 import { Node } from '../../../src/core/node/node.ts';
@@ -9,6 +10,7 @@ import type { PeerMessage } from '../../../src/core/node/peer-message.ts';
 import type { Index, MemberId, WriteGroup } from '../../../src/core/raft/entry.ts';
 import type { FaultKind } from '../faults/kinds.ts';
 import type { DurableLog, ObservedMember } from '../observer.ts';
+import { startUnixUs } from '../schedule/generate-faults.ts';
 import type { Simulation } from '../simulation.ts';
 import { Violation } from '../violation.ts';
 import { Clock } from './clock.ts';
@@ -184,9 +186,9 @@ export class SimMember implements ObservedMember {
         ...((sim.schedule.seed >> 1n) % 2n === 0n || sim.schedule.faults.some(({ kind }) => kind === 'slowApply')
           ? { steps: { size: 1 + stepPrng.below(3), perTurn: () => this.#stepsPerTurn(stepPrng) } }
           : {}),
-        // In runs with large revisions, every leader moves up to the clock.
+        // In runs with large revisions, every leader moves up to the true time. The hosts' clocks are days apart.
         revisions: sim.schedule.faults.some(({ kind }) => kind === 'bump')
-          ? { startsAtClock: false, wallMs: () => this.clock.wallMs(sim.timeline.nowMs), isCopy: () => false }
+          ? { startsAtClock: false, wallMs: () => startUnixUs / 1_000 + sim.timeline.nowMs, isCopy: () => false }
           : undefined,
         observe: (entry, commands) => sim.applied(entry, commands, this),
       },

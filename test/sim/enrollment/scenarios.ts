@@ -80,16 +80,18 @@ export function powerLossAfterFounding(seed: number) {
   });
 }
 
-/** A new member stores nothing, and another one loses its disk. */
+/** A new member has no room for the snapshot that it needs, and another one loses its disk. */
 export function stuckLearner(seed: number) {
-  return runScript(BigInt(seed), three, undefined, async (operator, world) => {
+  // With an even seed, members keep few log entries.
+  return runScript(BigInt(2 * seed), three, undefined, async (operator, world) => {
     startOver(operator);
     await expectComplete(operator);
+    await world.driver.advance(5_000);
     const listed = new Map([...operator.file.listed, ['d', operator.newUrl()]]);
     const learner = world.add('d', { listed, foundUntilMs: 0 });
     learner.start();
     while (learner.data === undefined) await world.driver.advance(1);
-    learner.data.diskHangsUntilMs = 600_000;
+    Object.defineProperty(learner.data.disks, 'canStage', { value: false });
     const lost = must([...operator.machines.values()].find((machine) => machine !== world.leader));
     lost.restart(100);
     lost.wipe();

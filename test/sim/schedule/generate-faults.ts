@@ -10,7 +10,7 @@ import type { Fault, Target } from './schedule.ts';
 /** The interval between faults is capped so that a run has about this many or more. */
 const faultsMin = 40;
 /** The Unix time in microseconds at which a run starts. */
-const startUnixUs = 1.8e15;
+export const startUnixUs = 1.8e15;
 
 export function generateFaults(prng: Prng, profile: Profile, members: number): Fault[] {
   if (profile.faults.length === 0) return [];
