@@ -53,6 +53,9 @@ function memberNames(members: number): readonly string[] {
   return Array.from({ length: members }, (_, i) => `n${i + 1}`);
 }
 
+/** The flag with which a new cluster counts its revisions from 1, for comparisons with etcd. */
+export const etcdRevisions = '--bump-revision-if-new=false';
+
 export type Scheme = 'http' | 'https';
 
 export interface MemberFlagOptions {

@@ -4,8 +4,10 @@
  * test/server/api/differential defines the requests and the allowed differences. Both clusters are recreated after a
  * difference that may have made their states diverge.
  */
+
 import { CommandLine } from '../../cluster/command-line.ts';
 import { ProcessCluster } from '../../cluster/launcher/cluster.ts';
+import { etcdRevisions } from '../../cluster/launcher/layout.ts';
 import { Prng } from '../../src/base/prng.ts';
 import { methodTypes, wireType } from '../../src/server/api/wire/codec.ts';
 import { toNumber } from '../../src/server/api/wire/int64.ts';
@@ -61,7 +63,7 @@ type MutableReport = { sent: number; rejected: number; kinds: Map<string, number
 /** Runs until the states may differ, or all requests are done. */
 async function runRound(options: CompareOptions, seed: number, report: MutableReport): Promise<void> {
   const etcd = await RealEtcd.start();
-  const cluster = await ProcessCluster.start({ members: options.members, proxied: false });
+  const cluster = await ProcessCluster.start({ members: options.members, proxied: false, flags: [etcdRevisions] });
   const theirs = new ComparedServer([etcd.address]);
   const ours = new ComparedServer(cluster.endpoints);
   try {

@@ -2,10 +2,12 @@
  * The committed reference matches the code, and its API examples return what the page shows.
  * @module-tag slow
  */
+
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { ProcessCluster } from '../../cluster/launcher/cluster.ts';
+import { etcdRevisions } from '../../cluster/launcher/layout.ts';
 import { clientApiFolder, generateClientApi, generatePages } from '../../scripts/docs/reference.ts';
 import { tempDir } from '../support/temp.ts';
 
@@ -33,7 +35,7 @@ test('every leasehold.v1 method has an example, and all examples work', { timeou
   const examples = [...page.matchAll(/^curl [\d.:]+(\S+) -d '([^']*)' +# (.*)$/gm)];
   expect(examples.map(([, path]) => path)).toEqual(expect.arrayContaining(page.match(/(?<=`)\/v1\/[\w/]+/g)));
 
-  const cluster = await ProcessCluster.start({ members: 1, proxied: false });
+  const cluster = await ProcessCluster.start({ members: 1, proxied: false, flags: [etcdRevisions] });
   onTestFinished(() => cluster.stop());
   await cluster.ready(60_000);
   for (const [, path, body, expected] of examples) {

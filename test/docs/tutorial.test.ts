@@ -15,7 +15,7 @@ import { tempDir } from '../support/temp.ts';
 const page = readFileSync(join(root, 'docs/learn/tutorial.md'), 'utf8');
 
 /** Masks lease IDs, remaining times and member names. */
-const normalize = (text: string) => text.replace(/\b[0-9a-f]{16}\b|remaining\(\d+s\)|\bn[123]\b/g, '_');
+const normalize = (text: string) => text.replace(/\b[0-9a-f]{16}\b|\b\d{14}\b|remaining\(\d+s\)|\bn[123]\b/g, '_');
 
 /** A folder in which `dist`, `examples` and `leasehold/client` resolve as they do in a clone. */
 function createFolder() {

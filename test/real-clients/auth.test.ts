@@ -3,7 +3,9 @@
  * users. Skipped if the reference etcd is not built.
  * @module-tag slow
  */
+
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { etcdRevisions } from '../../cluster/launcher/layout.ts';
 import { userLines } from '../../scripts/compat/clients/etcdctl-user-lines.ts';
 import { Prng } from '../../src/base/prng.ts';
 import { wireType } from '../../src/server/api/wire/codec.ts';
@@ -23,7 +25,10 @@ const commandLines = userLines
 
 beforeAll(async () => {
   if (referenceEtcd !== undefined) {
-    targets = await Promise.all([startLeasehold({ members: 1, flags: fastBcrypt }), startEtcd(fastBcrypt, 1)]);
+    targets = await Promise.all([
+      startLeasehold({ members: 1, flags: [...fastBcrypt, etcdRevisions] }),
+      startEtcd(fastBcrypt, 1),
+    ]);
   }
 });
 afterAll(async () => {

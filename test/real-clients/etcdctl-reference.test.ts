@@ -3,7 +3,9 @@
  * the commands of newer versions. Skipped if the reference etcd is not built.
  * @module-tag slow
  */
+
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { etcdRevisions } from '../../cluster/launcher/layout.ts';
 import { startEtcd, type Target } from '../support/etcd-cluster.ts';
 import { referenceEtcd } from '../support/etcd-programs.ts';
 import { tempDir } from '../support/temp.ts';
@@ -14,7 +16,8 @@ const folder = tempDir('etcdctl-');
 let targets: readonly Target[] = [];
 
 beforeAll(async () => {
-  if (referenceEtcd !== undefined) targets = await Promise.all([startLeasehold({ members: 1 }), startEtcd([], 1)]);
+  if (referenceEtcd !== undefined)
+    targets = await Promise.all([startLeasehold({ flags: [etcdRevisions], members: 1 }), startEtcd([], 1)]);
 });
 afterAll(async () => {
   await Promise.all(targets.map((target) => target.stop()));

@@ -1,6 +1,7 @@
 /** Starts the leasehold and etcd clusters that third-party clients are tested against. */
 import { spawnSync } from 'node:child_process';
 import { type ClusterSettings, ProcessCluster } from '../../cluster/launcher/cluster.ts';
+import { etcdRevisions } from '../../cluster/launcher/layout.ts';
 import { asTarget, startEtcd, type Target } from '../support/etcd-cluster.ts';
 
 /** Returns a reason to skip the suite if any of the packages is not installed. */
@@ -38,7 +39,10 @@ export async function startLeasehold(
 export async function startBoth(
   flags: readonly string[] = [],
 ): Promise<{ readonly ours: Target & { readonly cluster: ProcessCluster }; readonly etcd: Target }> {
-  const [ours, etcd] = await Promise.allSettled([startLeasehold({ flags }), startEtcd(flags)]);
+  const [ours, etcd] = await Promise.allSettled([
+    startLeasehold({ flags: [...flags, etcdRevisions] }),
+    startEtcd(flags),
+  ]);
   if (ours.status === 'fulfilled' && etcd.status === 'fulfilled') return { ours: ours.value, etcd: etcd.value };
   if (ours.status === 'fulfilled') await ours.value.stop();
   if (etcd.status === 'fulfilled') await etcd.value.stop();

@@ -6,7 +6,7 @@ import { cpSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { ProcessCluster } from '../../../cluster/launcher/cluster.ts';
-import { buildMemberFlags } from '../../../cluster/launcher/layout.ts';
+import { buildMemberFlags, etcdRevisions } from '../../../cluster/launcher/layout.ts';
 import { MemberProcess } from '../../../cluster/launcher/member-process.ts';
 import { retry } from '../../../cluster/launcher/poll.ts';
 import { bytes } from '../../server/api/wire-client.ts';
@@ -15,7 +15,6 @@ import { openConnection } from '../support/helpers.ts';
 import { RestoredCluster } from '../support/restored-cluster.ts';
 
 const fastElections = ['--heartbeat-interval=30', '--election-timeout=300'];
-const smallRevisions = '--bump-revision-if-new=false';
 let source: ProcessCluster;
 let backup: string;
 
@@ -77,7 +76,7 @@ async function prepareMembers(size) {
 }
 
 beforeAll(async () => {
-  source = await ProcessCluster.start({ members: 1, proxied: false, flags: [smallRevisions] });
+  source = await ProcessCluster.start({ members: 1, proxied: false, flags: [etcdRevisions] });
   await source.ready(60_000);
   expect(await put(source.members[0], 'oldest')).toBe(2);
   backup = await save(source.members[0], 'oldest.db');
@@ -144,7 +143,7 @@ test('a member that is restored late joins, and when it lags it can be forced wi
 
 test.each([
   ['follow the clock', []],
-  ['are small', [smallRevisions]],
+  ['are small', [etcdRevisions]],
 ])('revisions that %s rise after a copy of the directory is put back', async (_, flags) => {
   const [machine] = await prepareMembers(1);
   const { dataDir } = machine;
