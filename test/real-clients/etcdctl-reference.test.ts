@@ -16,8 +16,8 @@ const folder = tempDir('etcdctl-');
 let targets: readonly Target[] = [];
 
 beforeAll(async () => {
-  if (referenceEtcd !== undefined)
-    targets = await Promise.all([startLeasehold({ flags: [etcdRevisions], members: 1 }), startEtcd([], 1)]);
+  if (referenceEtcd === undefined) return;
+  targets = await Promise.all([startLeasehold({ flags: [etcdRevisions], members: 1 }), startEtcd([], 1)]);
 });
 afterAll(async () => {
   await Promise.all(targets.map((target) => target.stop()));

@@ -65,10 +65,10 @@ function createBinFolder(parent: string, server: Server, tools: string): string 
   mkdirSync(bin);
   for (const tool of ['etcdctl', 'etcdutl']) symlinkSync(join(tools, tool), join(bin, tool));
   const quoted = server.command.map((word) => `'${word}'`).join(' ');
-  // TestAlarm overwrites one key until its history fills the quota.
+  // TestAlarm overwrites one key until its history fills the quota, and many tests expect revision 1.
   writeFileSync(
     join(bin, 'etcd'),
-    `#!/bin/sh\nexport LEASEHOLD_AUTO_COMPACTION_WHEN_FULL=false\nexec ${quoted} "$@"\n`,
+    `#!/bin/sh\nexport LEASEHOLD_AUTO_COMPACTION_WHEN_FULL=false LEASEHOLD_BUMP_REVISION_IF_NEW=false\nexec ${quoted} "$@"\n`,
   );
   chmodSync(join(bin, 'etcd'), 0o755);
   return bin;
