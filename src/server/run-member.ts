@@ -161,6 +161,7 @@ async function openAndServe(options: StartOptions, stop: AbortSignal, started: A
   // 2. Check ports before creating files, so that a port conflict leaves nothing behind.
   const peerPort = await openPeerPort(config, self, credentials.peerAcceptor, log.child('peer'));
   try {
+    credentials.watchMembers(peerPort.setListed);
     await checkClientPorts(config);
     await nextIteration();
     stop.throwIfAborted();

@@ -100,7 +100,6 @@ function flagDefaults(file: MemberFile, self: ListedMember): Readonly<Record<str
     'listen-peer-urls': toListenUrl(self.peerUrl),
     'advertise-client-urls': self.clientUrl,
     'initial-advertise-peer-urls': self.peerUrl,
-    'peer-hints': list,
     // Only `leasehold restore` uses these two.
     'initial-cluster': list,
     'initial-cluster-token': `${file.member.id} ${file.member.epoch}`,

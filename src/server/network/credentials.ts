@@ -8,7 +8,7 @@ import type { TlsSettings } from '../../transport/tls/settings.ts';
 import type { JwtKeys } from '../api/auth/jwt.ts';
 import type { MemberConfig } from '../config/config.ts';
 import type { Logger } from '../log/logger.ts';
-import { IssuedCertificates } from './issued-certificates.ts';
+import { IssuedCertificates, type MembersListener } from './issued-certificates.ts';
 import { loadTokenKeys } from './token-keys.ts';
 
 /** An acceptor holds a certificate and performs TLS handshakes. It is undefined if no certificate is configured. */
@@ -21,6 +21,8 @@ export interface ServerCredentials {
   expiryTimesMs(): Iterable<readonly [string, number]>;
   /** The cluster file, as it was last read. */
   currentFile(): MemberFile | undefined;
+  /** Calls `listener` with the members in the cluster file, now and after each change. It replaces an earlier one. */
+  watchMembers(listener: MembersListener): void;
   close(): void;
 }
 
@@ -51,6 +53,7 @@ export async function loadCredentials(
     peerAcceptor,
     tokenKeys,
     currentFile: () => issued?.file,
+    watchMembers: (listener) => issued?.watchMembers(listener),
     expiryTimesMs: () => [clientAcceptor, peerAcceptor].flatMap((acceptor) => [...(acceptor?.expiryTimesMs ?? [])]),
     close: () => {
       clientAcceptor?.close();

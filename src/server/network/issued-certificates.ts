@@ -1,6 +1,7 @@
 /** Issues the certificates of a member with a cluster file, and follows a rotation of its secrets. */
 import { readFile } from 'node:fs/promises';
 import { createSecureContext } from 'node:tls';
+import { isDeepStrictEqual } from 'node:util';
 import { memberServerName, parseClusterFile, serverNameOfEpoch } from '../../credentials/cluster-file.ts';
 import type { DataPaths } from '../../storage/datadir/paths.ts';
 import { ClusterAuthority } from '../../transport/tls/cluster-authority.ts';
@@ -13,6 +14,8 @@ import type { Logger } from '../log/logger.ts';
 
 const loopbackHosts = ['localhost', '127.0.0.1', '::1'];
 
+export type MembersListener = (members: MemberFile['members']) => void;
+
 export class IssuedCertificates {
   readonly #config: ClusterFileConfig;
   readonly #paths: DataPaths;
@@ -21,6 +24,7 @@ export class IssuedCertificates {
   #file: MemberFile;
   /** Why the current contents cannot. It is logged once. */
   #problem: string | undefined;
+  #onMembers: MembersListener | undefined;
 
   constructor(config: ClusterFileConfig, paths: DataPaths, log: Logger) {
     this.#paths = paths;
@@ -42,6 +46,11 @@ export class IssuedCertificates {
 
   get file(): MemberFile {
     return this.#file;
+  }
+
+  watchMembers(listener: MembersListener): void {
+    this.#onMembers = listener;
+    listener(this.#file.members);
   }
 
   #hosts(): readonly string[] {
@@ -90,6 +99,7 @@ export class IssuedCertificates {
         this.#log.info(`the cluster file was rotated: this member ${step}`);
       }
       const isRotated = file.member.rotationSteps !== this.#file.member.rotationSteps;
+      if (!isDeepStrictEqual(file.members, this.#file.members)) this.#onMembers?.(file.members);
       [this.#file, this.#problem] = [file, undefined];
       if (isRotated) await this.#recordRotation();
     } catch (error) {

@@ -6,12 +6,13 @@
 import { baseDataFormat } from '../../base/data-format.ts';
 import type { Inquiry, Report } from '../../core/node/enrollment/inquiry.ts';
 import type { Input } from '../../core/node/input.ts';
-import { membershipVersion } from '../../core/raft/confchange/membership.ts';
+import { type Membership, membershipVersion } from '../../core/raft/confchange/membership.ts';
 import { NO_MEMBER } from '../../core/raft/entry.ts';
 import type { BootResources } from '../../storage/boot.ts';
 import { supersededRemedy, withoutAdvice } from '../../storage/datadir/error.ts';
 import { disownMember } from '../../storage/datadir/member.ts';
 import { dataPaths } from '../../storage/datadir/paths.ts';
+import type { PeerAddress } from '../../transport/peer/address.ts';
 import type { RejectionEvent } from '../../transport/peer/handshake/rejection.ts';
 import { Peers } from '../../transport/peer/peers.ts';
 import type { TlsAcceptor } from '../../transport/tls/acceptor.ts';
@@ -20,6 +21,7 @@ import type { MemberConfig } from '../config/config.ts';
 import { createSnapshotReceiver } from '../host-ports.ts';
 import type { Logger } from '../log/logger.ts';
 import { StartupError } from '../startup-error.ts';
+import type { MembersListener } from './issued-certificates.ts';
 import { groupByAddress, type Listener, listenAt } from './listen.ts';
 
 /** The parts of the running member that the peer port uses. */
@@ -51,6 +53,8 @@ export interface PeerPort {
    * reason of `stop`.
    */
   meetAll(stop: AbortSignal): Promise<void>;
+  /** Dials the members at their addresses in the cluster file from now on. */
+  setListed: MembersListener;
   /** Starts Raft traffic with the stored members. The boot counter and boot token must already be on disk. */
   start(booted: BootResources, names: MemberNames, host: PeerPortHost): void;
 }
@@ -90,10 +94,17 @@ export async function openPeerPort(
   let names: MemberNames = new Map();
   let host: PeerPortHost | undefined;
   const enqueue = (input: Input): void => host?.enqueue(input);
+  let listed = config.clusterFile?.peerUrls ?? new Map<string, string>();
+  let known: Membership['members'] = [];
+  const addressesOf = (members: Membership['members']): readonly PeerAddress[] => {
+    known = members;
+    const peerHints = new Map([...listed, ...config.peerHints]);
+    return peerAddresses({ ...config, peerHints }, self.memberId, members, names);
+  };
   const peers = new Peers({
     clusterId: self.clusterId,
     member: self.memberId,
-    peers: peerAddresses(config, self.memberId, self.membership?.members ?? []),
+    peers: addressesOf(self.membership?.members ?? []),
     tls: acceptor,
     getAddresses: (members, version) => {
       // A joining member applies old member lists first, which may lack the leader. Keep dialing the members known at
@@ -101,7 +112,7 @@ export async function openPeerPort(
       const isOlder = version < membershipVersion(booted?.membership);
       const ids = new Set(members.map(({ id }) => id));
       const missing = isOlder ? (booted?.membership.members ?? []).filter(({ id }) => !ids.has(id)) : [];
-      return peerAddresses(config, self.memberId, [...members, ...missing], names);
+      return addressesOf([...members, ...missing]);
     },
     steadyMs: config.steadyMs,
     ...(config.advertisePeerUrls[0] === undefined ? {} : { url: config.advertisePeerUrls[0] }),
@@ -163,11 +174,15 @@ export async function openPeerPort(
       if (decision.type === 'refuse') throw new StartupError(`--${decision.flag}: ${decision.text}`);
       log.info(decision.text);
     },
+    setListed(members) {
+      listed = new Map(members.map(({ name, peerUrl }) => [name, peerUrl]));
+      peers.setPeers(addressesOf(known));
+    },
     start(resources, publishedNames, runningMember) {
       [booted, names, host] = [resources, publishedNames, runningMember];
       const { identity, membership, knownBoots } = resources;
       knownBoots.onFatalError = (error) => runningMember.fatal(error);
-      peers.setPeers(peerAddresses(config, identity.memberId, membership.members, names));
+      peers.setPeers(addressesOf(membership.members));
       peers.start(identity.boot, identity.bootToken, identity.earlierTokens);
     },
   };

@@ -157,7 +157,7 @@ describe('invalid requests fail with etcd’s code and message', () => {
     [
       'a future revision',
       `${kv}/Range`,
-      () => encode(wire.RangeRequest, { key: bytes('k'), revision: 1_000_000 }),
+      () => encode(wire.RangeRequest, { key: bytes('k'), revision: 2 ** 53 - 1 }),
       11,
       'etcdserver: mvcc: required revision is a future revision',
     ],

@@ -139,6 +139,25 @@ test('V15: members keep their IDs when one moves, two swap addresses, and all mo
   expect((await client.get('key')).text).toBe('value');
 });
 
+test('V15: running members find each other once their file has the right addresses', async () => {
+  const cluster = await startCluster();
+  const ids = await cluster.complete();
+  const right = { ...cluster.addresses };
+  await cluster.kill('a', 'b', 'c');
+  for (const name of ['a', 'b', 'c']) {
+    await cluster.assign('a', 'b', 'c');
+    cluster.addresses[name] = right[name];
+    await cluster.assign();
+    const { length } = cluster.log(name);
+    cluster.start(name);
+    await until(() => cluster.log(name).length > length, `the start of ${name}`);
+  }
+  Object.assign(cluster.addresses, right);
+  await cluster.assign();
+  for (const name of ['a', 'b', 'c']) cluster.copyFileTo(name);
+  expect(await cluster.complete()).toEqual(ids);
+});
+
 test('V15: a replaced member rejoins although all others have moved, and its file has their old addresses', async () => {
   const cluster = await startCluster();
   const { c: replacedId } = await cluster.complete();

@@ -27,7 +27,6 @@ export class Machine {
   readonly label: string;
   readonly host: Host;
   readonly prng: Prng;
-  /** It is read at each start. */
   file: SimFile;
   /** False for a second machine with a member's name and file, which the listed address does not lead to. */
   hasAddress = true;

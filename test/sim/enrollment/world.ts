@@ -206,7 +206,7 @@ function canDial(a: Machine, b: Machine): boolean {
 }
 
 function knowsAddress(from: Machine, to: Machine): boolean {
-  const isAt = ({ name }: MemberDescriptor) => from.hints.get(name) === to.url;
+  const isAt = ({ name }: MemberDescriptor) => from.file.listed.get(name) === to.url;
   if (from.membership.members.some(isAt)) return true;
   return must(from.node).raft.status().membership?.members.some(isAt) === true;
 }
