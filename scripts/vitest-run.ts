@@ -9,7 +9,7 @@ import { unreachable } from '../src/base/assert.ts';
 import { filesInLane, type Lane } from './lanes.ts';
 import { root, runStaticSteps, runStep, staticSteps } from './steps.ts';
 import { filesOfSuite } from './test-areas.ts';
-import { type Suite, tagsFilterOf } from './test-tags.ts';
+import { type Suite, suiteOf, tagsFilterOf } from './test-tags.ts';
 
 /** Number of tests by result. */
 export interface Counts {
@@ -25,7 +25,7 @@ export const countsVariable = 'VITEST_COUNTS_FILE';
 export const suiteVariable = 'VITEST_SUITE';
 
 /** A CPU-bound test may be starved for minutes on a busy machine. */
-const longTimeouts = ['test', 'hook'].map((what) => `--${what}Timeout=${10 * 60_000}`);
+const longTimeouts = ['test', 'hook'].map((what) => `--${what}Timeout=${60 * 60_000}`);
 
 const noRunner = '--experimental.viteModuleRunner=false';
 /**
@@ -42,7 +42,8 @@ const laneFlags: Readonly<Record<Lane, readonly string[]>> = {
 
 /** Runs all tests in the files whose path contains one of `filters`. */
 export function runFiles(filters: readonly string[]): Promise<Counts> {
-  return runVitest(filters);
+  const isReplayable = filters.every((filter) => suiteOf(filter, ['slow']) === 'replayable');
+  return runVitest([...(isReplayable ? longTimeouts : []), ...filters]);
 }
 
 /** Runs a suite's tests, in one area or in all. The quick suite includes the static checks. */

@@ -20,7 +20,7 @@ let target: ClientTarget;
 beforeAll(async () => {
   installPacked(app);
   target = await startTarget();
-}, 180_000);
+});
 afterAll(async () => {
   await target?.stop();
 });
@@ -49,7 +49,6 @@ function node(...args) {
     cwd: app,
     env,
     encoding: 'utf8',
-    timeout: 120_000,
   });
   expect(status, stdout + stderr).toBe(0);
   return stdout;
@@ -117,7 +116,7 @@ test('an ES module imports it', () => {
   expect(node('main.mjs')).toBe(`${expected}\n`);
 });
 
-test('Jest loads it without configuration', { timeout: 180_000 }, () => {
+test('Jest loads it without configuration', () => {
   const scenarioTest = `test('scenario', async () => expect(await scenario()).toBe('${expected}'), 60000);`;
   write('app.test.js', [requires, embedRequires, embedTest, scenario, scenarioTest].join('\n'));
   const report = node(installJest(), 'app.test', '--json', `--cacheDirectory=${join(home, 'cache')}`);
@@ -176,7 +175,7 @@ const runners = {
   },
 };
 
-test.each(Object.keys(runners))('the fake timers of %s do not stop the test cluster', { timeout: 300_000 }, (name) => {
+test.each(Object.keys(runners))('the fake timers of %s do not stop the test cluster', (name) => {
   const { timers, load, args } = runners[name];
   const steps = ['timers.useFakeTimers();', `const { TestCluster } = ${load}('leasehold/client/testing');`];
   write(`fake-${name}-before.test.js`, [`const timers = ${timers};`, ...steps, simulatedTest].join('\n'));
@@ -184,7 +183,7 @@ test.each(Object.keys(runners))('the fake timers of %s do not stop the test clus
   expect(JSON.parse(node(...args(), `fake-${name}`)).numPassedTests).toBe(2);
 });
 
-test.each(Object.keys(runners))('real members work if the fake timers of %s advance', { timeout: 300_000 }, (name) => {
+test.each(Object.keys(runners))('real members work if the fake timers of %s advance', (name) => {
   const { timers, load, advancing, args } = runners[name];
   const header = `const timers = ${timers};\nconst { startCluster } = ${load}('leasehold/server');`;
   write(`advancing-${name}.test.js`, `${header}\n${realTest(advancing)}`);
@@ -194,7 +193,7 @@ test.each(Object.keys(runners))('real members work if the fake timers of %s adva
 const tsc = (...args) =>
   node(join(root, 'node_modules/typescript/bin/tsc'), '--strict', '--target', 'es2022', '--lib', 'es2022', ...args);
 
-test('TypeScript compiles it to CommonJS with moduleResolution node', { timeout: 180_000 }, () => {
+test('TypeScript compiles it to CommonJS with moduleResolution node', () => {
   write('classic.ts', `${program}\n// @ts-expect-error\nconst wrong = () => new Client({ endpoints: 1 });`);
   write('embed.ts', `${embedImports}\n${embed}\nembed().then(console.log);`);
   tsc('--module', 'commonjs', '--moduleResolution', 'node', 'classic.ts', 'embed.ts');
@@ -202,7 +201,7 @@ test('TypeScript compiles it to CommonJS with moduleResolution node', { timeout:
   expect(node('classic.js')).toBe(`${expected}\n`);
 });
 
-test('strict TypeScript knows the results of once, unlock and several names', { timeout: 180_000 }, () => {
+test('strict TypeScript knows the results of once, unlock and several names', () => {
   write(
     'calls.mts',
     `import { Client, type OnceResult } from 'leasehold/client';
@@ -224,7 +223,7 @@ test('strict TypeScript knows the results of once, unlock and several names', { 
   expect(node('calls.mjs')).toBe('1,succeeded,1\n');
 });
 
-test('strict TypeScript knows the results of a transaction, and no internal member', { timeout: 180_000 }, () => {
+test('strict TypeScript knows the results of a transaction, and no internal member', () => {
   write(
     'internal.mts',
     `${imports}\n${embedImports}
@@ -249,7 +248,7 @@ test('the package declares no types of the server', () => {
   expect(new Set(folders)).toEqual(new Set(['client', 'embed', 'proto', 'testing']));
 });
 
-test('CommonJS and ES modules share its types under module node16', { timeout: 180_000 }, () => {
+test('CommonJS and ES modules share its types under module node16', () => {
   write('make.cts', `${imports}\nexport const required = Client;`);
   write(
     'use.mts',

@@ -146,10 +146,7 @@ function liveBytes(): number {
   return heapUsed + arrayBuffers;
 }
 
-test('C46 a million leases granted and revoked: a follower’s tables and memory stay flat', {
-  tags: ['slow'],
-  timeout: 120_000,
-}, () => {
+test('C46 a million leases granted and revoked: a follower’s tables and memory stay flat', { tags: ['slow'] }, () => {
   const machine = new StateMachine();
   const driver = new MachineDriver(machine);
   const batch = 1_000;

@@ -13,13 +13,13 @@ import { tempDir } from '../support/temp.ts';
 
 const remedy = 'is out of date; run `npm run fix`';
 
-test('the generated sections are up to date', { timeout: 180_000 }, async () => {
+test('the generated sections are up to date', async () => {
   for (const [path, text] of await generatePages()) {
     expect.soft(readFileSync(path, 'utf8'), `${path} ${remedy}`).toBe(text);
   }
 });
 
-test('the client API pages are up to date', { timeout: 180_000 }, () => {
+test('the client API pages are up to date', () => {
   const fresh = tempDir('leasehold-api-');
   generateClientApi(fresh);
   expect(readdirSync(clientApiFolder)).toEqual(readdirSync(fresh));
@@ -30,7 +30,7 @@ test('the client API pages are up to date', { timeout: 180_000 }, () => {
   }
 });
 
-test('every leasehold.v1 method has an example, and all examples work', { timeout: 180_000 }, async () => {
+test('every leasehold.v1 method has an example, and all examples work', async () => {
   const page = readFileSync(new URL('../../docs/reference/api.md', import.meta.url), 'utf8');
   const examples = [...page.matchAll(/^curl [\d.:]+(\S+) -d '([^']*)' +# (.*)$/gm)];
   expect(examples.map(([, path]) => path)).toEqual(expect.arrayContaining(page.match(/(?<=`)\/v1\/[\w/]+/g)));

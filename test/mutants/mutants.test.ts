@@ -23,7 +23,7 @@ test('ids are unique, and the pair of each equivalent mutant exists', () => {
   for (const { equivalent } of mutants) if (equivalent !== undefined) expect(ids).toContain(equivalent.pair);
 });
 
-test.each(fastest)('%s is caught', { timeout: 60_000 }, async (id) => {
+test.each(fastest)('%s is caught', async (id) => {
   const mutant = mutants.find((one) => one.id === id);
   if (mutant === undefined) throw new Error(`${id} is not a mutant`);
   const result = await runner.test(mutant, { firstSeed: 1, seeds: 200, seconds: 20 });

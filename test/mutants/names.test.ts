@@ -78,7 +78,7 @@ function groupMutants(): { readonly ids: string[]; readonly files: Map<string, s
   return groups;
 }
 
-test('no mutant uses an unknown name', { timeout: 20 * 60_000 }, () => {
+test('no mutant uses an unknown name', () => {
   const compiler = new Compiler();
   const broken = groupMutants().flatMap(({ ids, files }) =>
     compiler.findErrors(files).map((error) => `one of ${ids.join(' ')}: ${error}`),

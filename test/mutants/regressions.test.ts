@@ -15,12 +15,8 @@ test('the stored inputs are exactly those that catalog/regressions.ts pairs with
   expect(new Set(stored)).toEqual(new Set(regressionMutants.flatMap(({ searches }) => searches)));
 });
 
-test.each(regressionMutants)(
-  '$searches.0 fails with $id, and passes without it',
-  { timeout: 180_000 },
-  async (mutant) => {
-    const result = await runner.test(mutant, { firstSeed: 1, seeds: 1, seconds: 60 });
-    expect(result.outcome, result.line || 'the input is stale; see test/sim/regress/README.md').toBe('caught');
-    expect(mutant.caughtBy).toContain(result.invariant);
-  },
-);
+test.each(regressionMutants)('$searches.0 fails with $id, and passes without it', async (mutant) => {
+  const result = await runner.test(mutant, { firstSeed: 1, seeds: 1, seconds: 60 });
+  expect(result.outcome, result.line || 'the input is stale; see test/sim/regress/README.md').toBe('caught');
+  expect(mutant.caughtBy).toContain(result.invariant);
+});

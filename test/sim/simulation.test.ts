@@ -12,7 +12,7 @@ const first = BigInt(process.env['SEED'] ?? 1);
 const count = Number(process.env['SEEDS'] ?? 6);
 const profile = process.env['PROFILE'] ?? 'usual';
 
-test(`${count} seeds of ${profile} from 0x${first.toString(16)}`, { tags: ['slow'], timeout: 50 * 60_000 }, () => {
+test(`${count} seeds of ${profile} from 0x${first.toString(16)}`, { tags: ['slow'] }, () => {
   let faults = 0;
   let simulatedMs = 0;
   let calls = 0;
@@ -45,7 +45,7 @@ test(`${count} seeds of ${profile} from 0x${first.toString(16)}`, { tags: ['slow
 // `scenarios/health.test.ts` runs the profile `degraded`.
 test.each(Object.keys(profiles).filter((name) => name !== 'degraded'))(
   'profile %s runs',
-  { tags: ['slow'], timeout: 10 * 60_000 },
+  { tags: ['slow'] },
   (name) => {
     const report = runSchedule(generateSchedule(5n, name));
     expect(report.callCount).toBeGreaterThan(1_000);

@@ -56,7 +56,7 @@ beforeAll(async () => {
     trimmed: await make(true, [25, lastIndex]),
     older: await make(true, [25]),
   };
-}, 60_000);
+});
 
 async function copyTemplate(template: DataPaths): Promise<DataPaths> {
   const root = join(await scratchDirectory(), 'copy');

@@ -16,7 +16,7 @@ async function run(first: bigint, count: number, naive: boolean, within = Number
   return totals;
 }
 
-test('a running client considers a lock held only while it owns it', { tags: ['slow'], timeout: 120_000 }, async () => {
+test('a running client considers a lock held only while it owns it', { tags: ['slow'] }, async () => {
   const totals = await run(0x1000n, 150, false, 15_000);
   expect(totals.overlaps).toBe(0);
   expect(totals.holds).toBeGreaterThan(totals.rounds);
@@ -47,7 +47,7 @@ test('the same seed produces the same round', async () => {
   expect(other.fingerprint).toBe(one.fingerprint);
 });
 
-test('detects a naive holder that outlives its lease', { tags: ['slow'], timeout: 120_000 }, async () => {
+test('detects a naive holder that outlives its lease', { tags: ['slow'] }, async () => {
   let [stale, overlaps] = [0, 0];
   for (let seed = 0x2000n; seed < 0x2060n && (stale === 0 || overlaps === 0); seed++) {
     const totals = await run(seed, 1, true);

@@ -5,16 +5,13 @@ import { checkLaggingLeader } from './lagging-leader.ts';
 import { checkReturningMember } from './returning-member.ts';
 import { runApiSimulation } from './run.ts';
 
-test('a seed passes, and gives the same run again', { timeout: 60_000 }, async () => {
+test('a seed passes, and gives the same run again', async () => {
   const first = await runApiSimulation(4n);
   expect(first.counts['holds']).toBeGreaterThan(0);
   expect(await runApiSimulation(4n)).toEqual(first);
 });
 
-test('F1, F3, F10, L1, L2, L4, V13: the guarantees hold under every fault', {
-  tags: ['slow'],
-  timeout: 300_000,
-}, async () => {
+test('F1, F3, F10, L1, L2, L4, V13: the guarantees hold under every fault', { tags: ['slow'] }, async () => {
   const seen = new Set<string>();
   for (let seed = 0x100n; seed < 0x120n; seed++) {
     const { counts } = await runApiSimulation(seed);
@@ -23,9 +20,7 @@ test('F1, F3, F10, L1, L2, L4, V13: the guarantees hold under every fault', {
   expect([...seen].sort()).toEqual([...Object.keys(faults), 'holds', 'retried holds', 'abandoned leases'].sort());
 });
 
-test('V13: a new leader that is behind in applying hands over to a member that can serve', {
-  timeout: 60_000,
-}, async () => {
+test('V13: a new leader that is behind in applying hands over to a member that can serve', async () => {
   await expect(checkLaggingLeader(1)).resolves.toBeUndefined();
 });
 

@@ -19,10 +19,7 @@ test('a seed passes, and gives the same run again', async () => {
   expect(await runEnrollment(1n)).toEqual(first);
 });
 
-test('S13, S14, S15, S16, V15: the guarantees hold under every fault', {
-  tags: ['slow'],
-  timeout: 300_000,
-}, async () => {
+test('S13, S14, S15, S16, V15: the guarantees hold under every fault', { tags: ['slow'] }, async () => {
   const seen = new Set<string>();
   for (let seed = 1n; seed <= 40n; seed++) {
     for (const name of Object.keys((await runEnrollment(seed)).counts)) seen.add(name);

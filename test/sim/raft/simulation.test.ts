@@ -13,16 +13,13 @@ function optionsFor(seed: number, changes: boolean) {
   return { seed, members: [3, 3, 5, 3, 5, 1][seed % 6] as number, faultsMs: 6_000, changes };
 }
 
-test(`R1-R9, R11, R12, S1, V1 hold over ${seeds} seeds`, { tags: ['slow'], timeout: 3_600_000 }, () => {
+test(`R1-R9, R11, R12, S1, V1 hold over ${seeds} seeds`, { tags: ['slow'] }, () => {
   const sum = runAll(false);
   expect(sum.invalidMessages, 'correct members send no invalid messages').toBe(0);
   expect(sum.committed).toBeGreaterThan(20 * seeds);
 });
 
-test(`R15 and V12 also hold with membership changes, over ${seeds} seeds`, {
-  tags: ['slow'],
-  timeout: 3_600_000,
-}, () => {
+test(`R15 and V12 also hold with membership changes, over ${seeds} seeds`, { tags: ['slow'] }, () => {
   const sum = runAll(true);
   expect(sum.invalidMessages, 'correct members send no invalid messages').toBe(0);
   expect(sum.changes).toBeGreaterThan(2 * seeds);

@@ -133,7 +133,7 @@ test('every member reports a slow disk and a hung disk', () => {
   expect(sim.members.flatMap(problemsAt)).toEqual([]);
 });
 
-test('stock clients keep their leases beside one faulty member', { tags: ['slow'], timeout: 600_000 }, () => {
+test('stock clients keep their leases beside one faulty member', { tags: ['slow'] }, () => {
   for (let seed = 0n; seed < 12n; seed++) {
     expect(runSchedule(generateSchedule(seed, 'degraded')).callCount).toBeGreaterThan(300);
   }

@@ -5,10 +5,7 @@ import { PrimarySimulation } from './simulation.ts';
 const seeds = Number(process.env['PRIMARY_SEEDS'] ?? 4_000);
 const only = process.env['PRIMARY_SEED'];
 
-test(`L1, L2, L2-mirror, L4, L6: ${seeds} seeds of three primaries over one log`, {
-  tags: ['slow'],
-  timeout: 600_000,
-}, () => {
+test(`L1, L2, L2-mirror, L4, L6: ${seeds} seeds of three primaries over one log`, { tags: ['slow'] }, () => {
   const coverage: Record<string, number> = {};
   for (let seed = only === undefined ? 1 : Number(only); seed <= (only === undefined ? seeds : Number(only)); seed++) {
     const sim = new PrimarySimulation(seed);

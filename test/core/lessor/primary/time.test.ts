@@ -28,7 +28,7 @@ const declarations = `
   declare const expiry: import('./expiry.ts').Expiry;
   declare const reads: import('../../node/requests/read-barriers.ts').ReadBarriers;`;
 
-test('L1: a reading of the wrong clock does not compile', { timeout: 60_000 }, () => {
+test('L1: a reading of the wrong clock does not compile', () => {
   const statements = calls.flatMap(([call, expected]) =>
     clocks.map((clock) => ({ text: `${call.replace('$', `clock.${clock}`)};`, isValid: clock === expected })),
   );

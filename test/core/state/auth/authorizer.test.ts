@@ -18,10 +18,7 @@ function createFixture(): AuthFixture {
 }
 
 describe('Authorizer', () => {
-  it('allows exactly what the current roles permit, and a denied command changes nothing', {
-    tags: ['slow'],
-    timeout: 3_600_000,
-  }, () => {
+  it('allows exactly what the current roles permit, and a denied command changes nothing', { tags: ['slow'] }, () => {
     let [allowed, denied] = [0, 0];
     for (let seed = 0; allowed + denied < count; seed++) {
       const run = runAuthModel(seed);

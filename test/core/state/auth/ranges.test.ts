@@ -22,7 +22,7 @@ const randomKey = (prng: Prng): string => prng.pick(ends);
 const randomEnd = (prng: Prng): string => (prng.chance(0.5) ? prng.pick(['', '', '\0']) : prng.pick(ends));
 
 describe('ranges', () => {
-  it('contain an interval exactly if the union of their key sets does', { timeout: 3_600_000 }, () => {
+  it('contain an interval exactly if the union of their key sets does', () => {
     const prng = new Prng(1, 'ranges');
     for (let done = 0; done < count; done += 30) {
       const permissions = Array.from({ length: prng.below(5) }, () => [randomKey(prng), randomEnd(prng)] as const);

@@ -9,7 +9,7 @@ import { runUnusedLocks } from './run.ts';
 
 test.each(Object.keys(memberFaults).map((fault, index) => [fault as MemberFault, BigInt(index)] as const))(
   'V14: no lock stays unused during the fault %s',
-  { tags: ['slow'], timeout: 60_000 },
+  { tags: ['slow'] },
   async (fault, seed) => {
     expect((await runUnusedLocks(seed, undefined, fault)).counts['holds']).toBeGreaterThan(20);
   },
