@@ -6,6 +6,7 @@ import { freePorts, listenError } from '../platform/free-ports.ts';
 import { PeerLinks } from '../platform/peer-links.ts';
 import { inspectDataDir } from '../storage/datadir/inspect.ts';
 import { dataPaths } from '../storage/datadir/paths.ts';
+import { checkWorkingDirectory } from '../storage/datadir/working-directory.ts';
 import { planClientPort } from './client-port.ts';
 import { toListenUrls } from './listen-addresses.ts';
 import { type ClusterOptions, givenFlag, type MemberOptions, toPeerUrl } from './options.ts';
@@ -85,7 +86,7 @@ function revisionFlags(dataDir: string | undefined): readonly string[] {
   return dataDir === undefined ? ['--bump-revision-if-new=false'] : [];
 }
 
-function planFromFile({ name, dataDir, peers, host, port }: MemberOptions, source: string): MemberPlan {
+async function planFromFile({ name, dataDir, peers, host, port }: MemberOptions, source: string): Promise<MemberPlan> {
   if ((peers ?? host ?? port) !== undefined) {
     throw invalidArgument('clusterFile has the addresses of all members; omit peers, host and port');
   }
@@ -101,6 +102,8 @@ function planFromFile({ name, dataDir, peers, host, port }: MemberOptions, sourc
     throw invalidArgument(`name must be one of the members in clusterFile (${names}), but is ${name ?? 'missing'}`);
   }
   if (dataDir === undefined) throw invalidArgument('a member with clusterFile needs a dataDir that outlasts restarts');
+  const moved = await checkWorkingDirectory(dataDir, String(Object(file.json['member']).id), self.name);
+  if (moved !== undefined) throw invalidArgument(`dataDir: ${moved}`);
   return {
     name: self.name,
     dataDir: resolve(dataDir),

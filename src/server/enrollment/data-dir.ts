@@ -29,6 +29,7 @@ import { DataDirWatch } from '../../storage/datadir/late-volume.ts';
 import { lockDataDir } from '../../storage/datadir/lock.ts';
 import { createMember, memberExists } from '../../storage/datadir/member.ts';
 import { type DataPaths, dataPaths, type MemberPaths, memberPaths } from '../../storage/datadir/paths.ts';
+import { checkWorkingDirectory } from '../../storage/datadir/working-directory.ts';
 import { markForced } from '../../storage/force-new-cluster.ts';
 import type { TlsAcceptor } from '../../transport/tls/acceptor.ts';
 import type { ClusterFileConfig } from '../config/cluster-file.ts';
@@ -73,6 +74,8 @@ export async function prepareDataDir(
   const paths = dataPaths(config.dataDir);
   const misnamed = (await memberExists(paths)) ? undefined : checkMisnamedDataDir(config.dataDir);
   if (misnamed !== undefined) throw new StartupError(misnamed);
+  const moved = await checkWorkingDirectory(config.dataDir, file.contents.member.id, config.name);
+  if (moved !== undefined) throw new StartupError(`--data-dir: ${moved}`);
   await checkClientPorts(config);
   const lock = await lockDataDir(paths);
   try {

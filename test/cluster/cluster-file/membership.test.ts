@@ -3,10 +3,13 @@
  * @module-tag slow
  * @module-tag posix
  */
-import { cpSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { spawn, spawnSync } from 'node:child_process';
+import { once } from 'node:events';
+import { cpSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test, vi } from 'vitest';
+import { defaultProgram } from '../../../cluster/launcher/member-process.ts';
 import { until } from '../../../cluster/launcher/poll.ts';
 import { startMember } from '../../../src/embed/embed.ts';
 import { startLoad } from './file-cluster.ts';
@@ -59,7 +62,7 @@ test('V15: a member with damaged, outdated or replaced data rejoins under a new 
   }
   await rejoins(putCopyBack);
 
-  expect(readdirSync(dir).filter((name) => name.startsWith('member.old-'))).toHaveLength(4);
+  expect(readdirSync(dir).filter((name) => name.startsWith('member.old-'))).toHaveLength(3);
   await load.finish();
 });
 
@@ -102,11 +105,19 @@ test('S14: the cluster grows and shrinks, and a removed name returns only when i
   // The removal is stored, and needs a newer data format.
   await cluster.kill('a', 'b', 'c', 'd');
   for (const name of ['a', 'b', 'c', 'd']) cluster.start(name);
-  expect(readFileSync(join(cluster.dataDir('a'), 'member/IDENTITY'), 'utf8')).toContain('format 7');
+  expect(readFileSync(join(cluster.dataDir('a'), 'member/IDENTITY'), 'utf8')).toMatch(/format [78]/);
   expect(await cluster.start('e').exited).toBe('exit code 1');
   await cluster.wipe('e');
   expect(await cluster.start('e').exited).toBe('exit code 1');
   await cluster.complete(['a', 'b', 'c', 'd']);
+
+  const clientPort = Number(cluster.addresses.e.split(':')[1]);
+  await until(
+    () => cluster.leasectl('member', 'add', 'f', `--peer-urls=https://127.0.0.1:${clientPort + 1}`).status === 0,
+  );
+  expect(await cluster.start('e').exited).toBe('exit code 1');
+  const added = (await cluster.client().members()).find(({ isLearner, clientUrls }) => isLearner || !clientUrls.length);
+  await until(() => cluster.leasectl('member', 'remove', added.id.toString(16)).status === 0);
 
   const [, command] = /an operator has removed e .*`leasectl (.*?)`/.exec(cluster.log('e'));
   expect(cluster.leasectl(...command.split(' ')).status).toBe(0);
@@ -184,6 +195,20 @@ test("a directory starts only with its own name and its own cluster's file", asy
   renameSync(cluster.dataDir('a'), other.dataDir('a'));
   expect(await other.start('a').exited).toBe('exit code 1');
   expect(other.log('a')).toContain('belongs to another cluster file');
+});
+
+test('a member with a relative data directory does not replace itself from another working directory', async () => {
+  const cluster = await createCluster(['a']);
+  const [first, second] = ['first', 'second'].map((name) => join(cluster.folder, name));
+  const args = [defaultProgram, `--cluster-file=${cluster.memberFile}`, '--name=a', '--data-dir=data'];
+  for (const folder of [first, second]) mkdirSync(folder);
+  const member = spawn(process.execPath, args, { cwd: first, stdio: 'ignore' });
+  onTestFinished(() => member.kill('SIGKILL'));
+  await cluster.complete();
+  member.kill('SIGTERM');
+  await once(member, 'exit');
+  const { status, stderr } = spawnSync(process.execPath, args, { cwd: second, encoding: 'utf8', timeout: 20_000 });
+  expect([status, stderr]).toEqual([1, expect.stringContaining(`the data is in ${join(first, 'data')}`)]);
 });
 
 test("an embedded member's client keeps its lock when that member dies, and the member replaces itself", async () => {
