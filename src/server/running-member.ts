@@ -219,6 +219,7 @@ export class RunningMember {
           membershipVersion(decodeMembership(this.#node.machine.configuration)),
           membershipVersion(booted.membership),
         ),
+      formerClusters: () => decodeMembership(this.#node.machine.configuration)?.change?.formerClusters ?? [],
       report: () =>
         encodeLocalReport(this.#member, metrics, this.#logins.tokenActivity(), this.#integrity.statusErrors),
       answerInquiry: (inquiry) => answerInquiry(enrolled, inquiry),

@@ -30,6 +30,8 @@ export interface PeerPortHost {
   readonly membersForJoiner: () => Promise<Uint8Array | undefined>;
   /** The version of the member list. */
   readonly membershipVersion: () => number;
+  /** The clusters whose place this one has taken by force. */
+  readonly formerClusters: () => readonly bigint[];
   /** This member's encoded status, for a peer that requests it. */
   readonly report: () => Promise<Uint8Array>;
   answerInquiry(inquiry: Inquiry): Promise<Report>;
@@ -130,7 +132,7 @@ export async function openPeerPort(
     },
     secrets: () => booted?.secrets,
     isNew: self.fresh || self.isNew === true,
-    formerClusters: self.membership?.change?.formerClusters,
+    formerClusters: () => host?.formerClusters() ?? [],
     snapshots: createSnapshotReceiver(
       () => booted?.storage,
       log,

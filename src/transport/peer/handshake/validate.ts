@@ -37,7 +37,7 @@ export interface HandshakeContext {
   readonly info: PeerInfo;
   isMember(member: MemberId): boolean;
   /** See `LatestChange.formerClusters`. */
-  readonly formerClusters?: readonly bigint[] | undefined;
+  readonly formerClusters?: (() => readonly bigint[]) | undefined;
   /** The highest boot seen of the member; 0 if none. */
   highestBoot(member: MemberId): number;
   /** Compares a boot with the newest one seen. */
@@ -64,7 +64,7 @@ export function isFatal(reason: RejectionReason, boot: number): boolean {
 /** Validates a dialer's hello. If it returns undefined, the dialer is accepted once its boot is recorded. */
 export function checkDialer(hello: Hello, local: HandshakeContext): Rejection | undefined {
   if (local.clusterId === 0n) return newRejection('wrongTarget', 'the process at this address has no data yet');
-  if (local.formerClusters?.includes(hello.clusterId) === true) {
+  if (hello.clusterId !== local.clusterId && local.formerClusters?.().includes(hello.clusterId) === true) {
     const cause = `cluster ${hex(local.clusterId)} has taken its place, by --force-new-cluster`;
     return newRejection('removed', `cluster ${hex(hello.clusterId)} was given up: ${cause}`);
   }
