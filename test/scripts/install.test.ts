@@ -144,7 +144,7 @@ describe.skipIf(gitMissing !== undefined)('the quick start', () => {
     rmSync(file);
     expect(code, output).toBe(0);
     const expected = [...block('node hello.mjs').matchAll(/# (.*)/g)].map(([, line]) => line).join('\n');
-    expect(output.trimEnd().replace(/token \d+/, 'token 3')).toBe(expected);
+    expect(output.trimEnd().replace(/token \d+/, 'token 3')).toBe(expected.replace(/token \d+/, 'token 3'));
   });
 
   test('the job', { timeout }, async () => {

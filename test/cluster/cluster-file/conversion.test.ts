@@ -49,6 +49,8 @@ test('a cluster with certificates of its own is stopped, and started with the fi
   const lease = await client.grant('60s');
   const { revision } = await client.put('key', 'kept', { lease: lease.id });
   await Promise.all(names.map((name) => cluster.members.get(name).stop('SIGTERM')));
+  expect(await cluster.start('n2', [], 'n3').exited).toBe('exit code 1');
+  expect(cluster.log('n3')).toContain('has the data of member n3, and n2 is another member');
   await cluster.startAll();
   expect(await cluster.complete()).toEqual(ids);
   expect(await cluster.client().get('key')).toMatchObject({ text: 'kept', lease: lease.id, modRevision: revision });

@@ -5,6 +5,7 @@
 import {
   copyFileSync,
   cpSync,
+  mkdirSync,
   existsSync,
   readdirSync,
   readFileSync,
@@ -74,6 +75,7 @@ test('S13, S15: after --start-over, tokens rise, and the old directories cannot 
   await cluster.kill('a', 'b', 'c');
   for (const name of ['a', 'b']) cpSync(cluster.dataDir(name), cluster.dataDir(`${name}-old`), { recursive: true });
   await cluster.wipe('a');
+  mkdirSync(join(cluster.dataDir('a'), 'member'), { recursive: true });
   cluster.init('--start-over');
   await cluster.startAll();
   expect(await cluster.client().get('key')).toBeUndefined();
@@ -188,7 +190,7 @@ test('S13: a first member that is reverted to before the growth serves nothing, 
   await cluster.kill('a');
   cluster.start('a', [], 'a-old');
   expect((await cluster.complete()).a).not.toBe(ids.a);
-  expect(cluster.log('a-old').match(/ started /g)).toHaveLength(1);
+  expect(cluster.log('a-old').match(/"msg":"started"/g)).toHaveLength(1);
 });
 
 test('a copy of the cluster at other addresses takes no member of the original', async () => {

@@ -52,7 +52,7 @@ test('a removed follower and a removed leader stop permanently, and the last mem
   const [one, two] = cluster.members.filter((member) => member !== leader) as [MemberProcess, MemberProcess];
   await connectTo(leader).put('before');
   // A new cluster upgrades its data format once all members are connected.
-  await vi.waitFor(() => expect(readFormatLine(leader)).toBe('leasehold identity format 5'), 5_000);
+  await vi.waitFor(() => expect(readFormatLine(leader)).toBe('leasehold identity format 8'), 5_000);
 
   await cluster.shrink(two, one);
   expect(await listNames(two)).toEqual([leader.name, two.name].sort());

@@ -13,7 +13,7 @@ import { postJson } from '../../../scripts/compat/gateway.ts';
 import { Prng } from '../../../src/base/prng.ts';
 import { etcdctl, RunningCommand } from '../../real-clients/run-etcdctl.ts';
 import { referenceEtcd } from '../../support/etcd-programs.ts';
-import { restore } from '../support/restored-cluster.ts';
+import { RestoredCluster, restore } from '../support/restored-cluster.ts';
 
 const leasehold = { name: 'leasehold', command: [process.execPath, defaultProgram] };
 const everything = { key: btoa('\0'), range_end: btoa('\0') };
@@ -72,6 +72,25 @@ test('a holder, a waiter, a watcher and a writer continue through the migration 
   expect(waiter.out).toBe('');
   await holder.interrupt();
   await waiter.waitForOutput('job/', 40_000);
+});
+
+test('members that were migrated from different states serve nothing, although two of them agree', async ({ skip }) => {
+  const { cluster, post } = await startEtcd(referenceEtcd, 3, skip);
+  const [older, newer] = ['older.db', 'newer.db'].map((name) => join(cluster.folder, name));
+  for (const file of [older, newer]) {
+    await post('kv/put', { key: btoa('key'), value: btoa(file) });
+    expect(spawnSync('etcdctl', [`--endpoints=${cluster.endpoints[0]}`, 'snapshot', 'save', file]).status).toBe(0);
+  }
+  const migrated = await RestoredCluster.create(3);
+  onTestFinished(() => migrated.remove());
+  for (const [i, layout] of migrated.layouts.entries()) {
+    expect(migrated.restore(layout, i === 2 ? newer : older, '--migrate')).toMatchObject({ code: 0 });
+  }
+  const { members } = migrated.spawnMembers();
+  const logs = () => members.map((member) => member.logTail(200)).join();
+  await expect.poll(logs).toMatch(/migrated/);
+  await new Promise((resolve) => setTimeout(resolve, 5_000));
+  expect(logs()).not.toContain('ready to serve');
 });
 
 test.for([
@@ -137,7 +156,7 @@ test('a dry run reports on a snapshot and keeps nothing, and a source that may n
     /^(?=.*id cdf818194e3a8c32)(?=.*two holders with the same token)/s,
   );
   expect(migrate(snapshot, '--cluster-id=cdf818194e3a8c32').err).toContain('already holds a member');
-  expect(readdirSync(target).sort()).toEqual(['LOCK', 'member']);
+  expect(readdirSync(target).sort()).toEqual(['LOCK', 'MIGRATING', 'member']);
 });
 
 test('a running etcd is refused from another PID namespace, even if its WAL is not visible', async ({ skip }) => {

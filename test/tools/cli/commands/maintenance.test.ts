@@ -9,6 +9,8 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { formatSnapshotHeader, snapshotBodyBytes } from '../../../../src/base/snapshot-header.ts';
 import { findMember } from '../../../../src/tools/cli/member-argument.ts';
+import { unpackForTest } from '../../../cluster/upgrade/fixture.ts';
+import { archived, recordings } from '../../../cluster/upgrade/recordings.ts';
 import { collectGarbage } from '../../../support/collect-garbage.ts';
 import { tempDir } from '../../../support/temp.ts';
 import { runLeasectl } from '../run-leasectl.ts';
@@ -184,14 +186,23 @@ describe('snapshot', () => {
   const healthy = { Status: () => ({ header }), Range: () => ({ header }), Snapshot: () => ({ messages }) };
 
   it.each([2001, 2901])('backup keeps the new file, the newest from after %i, and unrelated files', async (year) => {
-    const kept = [backupName(year + 2), 'manual.db'];
+    const blob = readFileSync(
+      join(unpackForTest(recordings.findLast(({ hasBackup }) => hasBackup)).folder, archived.backup),
+    );
+    const unreadable = backupName(year - 1);
+    const kept = [unreadable, backupName(year + 2), 'manual.db'];
     for (const name of [backupName(year), backupName(year + 1), `${backupName(year + 3)}.part`, ...kept]) {
-      writeFileSync(join(home, name), '');
+      writeFileSync(join(home, name), name === unreadable ? '' : blob);
     }
-    const { code, out } = await (await serve(healthy))('snapshot', 'backup', home, '--keep=2');
+    const { code, out } = await (await serve({ ...healthy, Snapshot: () => ({ messages: [{ blob }] }) }))(
+      'snapshot',
+      'backup',
+      home,
+      '--keep=2',
+    );
     const [saved] = /leasehold-\w+\.db/.exec(out);
     expect([code, readdirSync(home).sort()]).toEqual([0, [...kept, saved].sort()]);
-    expect(readFileSync(join(home, saved)).equals(snapshot)).toBe(true);
+    expect(readFileSync(join(home, saved)).equals(blob)).toBe(true);
   });
 
   it.each([
