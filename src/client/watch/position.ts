@@ -6,6 +6,9 @@
 import type { WatchResponse, Event as WireEvent } from '../../proto/generated/messages.ts';
 import { getHeader } from '../wire/codec.ts';
 
+/** Whose Watch service a stream uses. */
+export type WatchServer = 'leasehold' | 'etcd';
+
 export class Position {
   /** For a watch without a start revision, 0 until the server has created it. */
   #next: bigint;
@@ -21,12 +24,12 @@ export class Position {
   }
 
   /**
-   * The revision to request, one before `next`. If `next` is exactly the compacted revision, etcd accepts the watch but
-   * omits that revision's deletions. Starting one earlier turns this silent gap into a compaction error. `take` drops
-   * the duplicate events.
+   * The revision to request. leasehold needs `next` itself, to tell whether the revision before it was lost. If `next` is
+   * exactly the compacted revision, etcd accepts the watch but omits that revision's deletions. Starting one earlier
+   * turns this silent gap into a compaction error. `take` drops the duplicate events.
    */
-  get start(): bigint {
-    return this.#next > 1n ? this.#next - 1n : this.#next;
+  start(server: WatchServer): bigint {
+    return server === 'etcd' && this.#next > 1n ? this.#next - 1n : this.#next;
   }
 
   /** The server created the watch when `revision` was the newest. A watch without a start begins after it. */

@@ -183,7 +183,7 @@ class WatchGroup {
         channel = opened.channel;
         if (this.#stream === stream) this.#channel = channel;
         if (streamFailure !== undefined) streams.reportFailure(channel, streamFailure);
-        stream.attach(opened.call);
+        stream.attach(opened.call, requestsCauses ? 'leasehold' : 'etcd');
       },
       (error: unknown) => this.#onStreamLost(stream, wrapError(error)),
     );

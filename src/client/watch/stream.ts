@@ -8,11 +8,12 @@ import { CallFailure, grpcCodes, invalidArgument, type LeaseError, toLeaseError 
 import type { StreamCall, StreamSink } from '../transport/channel.ts';
 import { encode, getHeader, type Sparse } from '../wire/codec.ts';
 import { decodeWatchResponse } from './causes.ts';
+import type { WatchServer } from './position.ts';
 
 /** A watch, as its stream sees it. `Watch` and leasectl's `RawWatcher` implement it. Its methods must not throw. */
 export interface Subscriber {
   /** Returns the request that creates the watch at its current position. */
-  request(): Sparse<WatchCreateRequest>;
+  request(server: WatchServer): Sparse<WatchCreateRequest>;
   /** The watch was created. `revision` is the member's current revision. */
   created(revision: bigint): void;
   /** Receives events or a progress notification for this watch. */
@@ -35,6 +36,7 @@ export class WatchStream implements StreamSink {
   readonly #onFirstResponse: () => void;
   readonly #onEnd: (failure: CallFailure | undefined) => void;
   #call: StreamCall | undefined;
+  #server: WatchServer = 'etcd';
   #closed = false;
   #hasResponded = false;
   /** Watches whose creation is not yet acknowledged, in order; undefined for those that have left. */
@@ -51,8 +53,8 @@ export class WatchStream implements StreamSink {
     this.#onFirstResponse = onFirstResponse;
   }
 
-  attach(call: StreamCall): void {
-    this.#call = call;
+  attach(call: StreamCall, server: WatchServer): void {
+    [this.#call, this.#server] = [call, server];
     if (this.#closed) call.cancel();
     else this.#flush();
   }
@@ -163,7 +165,8 @@ export class WatchStream implements StreamSink {
     for (const item of this.#outbox) {
       this.#outbox.delete(item);
       if ('request' in item) this.#creating.push(item);
-      if (call.write('request' in item ? encode('WatchRequest', { createRequest: item.request() }) : item)) continue;
+      const bytes = 'request' in item ? encode('WatchRequest', { createRequest: item.request(this.#server) }) : item;
+      if (call.write(bytes)) continue;
       this.#awaitingDrain = true;
       void call.whenWritable().then(() => {
         this.#awaitingDrain = false;

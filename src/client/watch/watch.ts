@@ -16,7 +16,7 @@ import { type Codec, checkNonNegativeInt64, type KeyRange, type WireRange, wireR
 import type { Sparse } from '../wire/codec.ts';
 import { EventBuffer } from './event-buffer.ts';
 import { estimateBytes, toWatchEvent, type WatchEvent } from './events.ts';
-import { Position } from './position.ts';
+import { Position, type WatchServer } from './position.ts';
 import { isPermanentError, retryBackoffMs, type WatchStreamPool } from './stream-pool.ts';
 
 /** Options of `client.watch`. */
@@ -110,12 +110,12 @@ export class Watch<T = Uint8Array> implements AsyncIterable<WatchEvent<T>>, Asyn
   }
 
   /** @internal Returns the request that creates the watch on a stream, at its current position. */
-  request(): Sparse<WatchCreateRequest> {
+  request(server: WatchServer): Sparse<WatchCreateRequest> {
     this.#position.discardFragments();
     const { prevKv = false, only } = this.#options;
     return {
       ...this.#wireRange,
-      startRevision: this.#position.start,
+      startRevision: this.#position.start(server),
       prevKv,
       fragment: true,
       // Progress advances the position of an idle watch, so that after a reconnection it is less likely to start at a

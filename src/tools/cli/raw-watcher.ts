@@ -4,7 +4,7 @@
  */
 import type { LeaseError } from '../../client/errors.ts';
 import { isRefusal, recordRetry } from '../../client/refusals.ts';
-import { Position } from '../../client/watch/position.ts';
+import { Position, type WatchServer } from '../../client/watch/position.ts';
 import type { Subscriber } from '../../client/watch/stream.ts';
 import { retryBackoffMs, type WatchStreamPool } from '../../client/watch/stream-pool.ts';
 import { getHeader, type RequestOf } from '../../client/wire/codec.ts';
@@ -62,10 +62,10 @@ export class RawWatcher implements Subscriber {
 
   // The watch stream calls the following methods of `Subscriber`.
 
-  request(): CreateRequest {
+  request(server: WatchServer): CreateRequest {
     this.#position.discardFragments();
     // The first request has exactly the user's revision; later ones continue from the position.
-    const startRevision = this.#hasRequested ? this.#position.start : (this.#createRequest.startRevision ?? 0n);
+    const startRevision = this.#hasRequested ? this.#position.start(server) : (this.#createRequest.startRevision ?? 0n);
     this.#hasRequested = true;
     return { ...this.#createRequest, startRevision, progressNotify: true };
   }

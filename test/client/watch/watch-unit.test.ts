@@ -84,9 +84,7 @@ test('resumes on a new stream without duplicates', async () => {
   ]);
   members.stream.break();
   await waitForReopen();
-  // It starts one revision early, because a start at exactly the compacted revision may miss a deletion. Duplicates are
-  // dropped.
-  expect(members.stream.starts).toEqual([12n]);
+  expect(members.stream.starts).toEqual([13n]);
   members.stream.sendCreated(0n, 10n);
   members.stream.sendPuts(0n, [
     ['k3', 12n],
@@ -98,11 +96,11 @@ test('resumes on a new stream without duplicates', async () => {
 
 test('a creation response does not move an existing position', async () => {
   const reader = await openWatch({ from: 5n });
-  expect(members.stream.starts).toEqual([4n]);
+  expect(members.stream.starts).toEqual([5n]);
   members.stream.sendPuts(7n, [['k', 6n]]);
   members.stream.break();
   await waitForReopen();
-  expect(members.stream.starts).toEqual([6n]);
+  expect(members.stream.starts).toEqual([7n]);
   await flush();
   expect(reader.received).toEqual(['k@6']);
 });
@@ -113,7 +111,7 @@ test('per-watch progress advances the position, but stream-wide progress does no
   members.stream.send({ watchId: -1n, header: { revision: 99n } });
   members.stream.break();
   await waitForReopen();
-  expect(members.stream.starts).toEqual([20n]);
+  expect(members.stream.starts).toEqual([21n]);
   expect(reader.received).toEqual(['progress@20']);
 });
 
@@ -132,7 +130,7 @@ test('delivers a fragmented revision only when complete, even across a broken st
   expect(reader.received).toEqual(['k1@11']);
   members.stream.break();
   await waitForReopen();
-  expect(members.stream.starts).toEqual([11n]);
+  expect(members.stream.starts).toEqual([12n]);
   members.stream.sendCreated(0n, 11n);
   members.stream.sendPuts(
     0n,
@@ -158,7 +156,7 @@ test('after a compaction, lists at one revision, yields a resync and resumes', a
   await clock.advance(100);
   expect(members.ranges.map(({ revision }) => revision)).toEqual([0n, 30n]);
   expect(members.streams[0]?.cancels).toEqual([7n]);
-  expect(members.stream.starts.at(-1)).toBe(30n);
+  expect(members.stream.starts.at(-1)).toBe(31n);
   members.stream.sendCreated(8n, 30n);
   members.stream.sendPuts(8n, [['k9', 31n]]);
   await flush();
@@ -216,8 +214,16 @@ test('suspends and resumes a lagging watch without affecting others', {
     expect(event.type === 'put' && event.revision).toBe(11n + BigInt(read));
     if (++read === 8_000) break;
   }
-  expect(members.stream.starts).toEqual([0n, 0n, 9_010n]);
+  expect(members.stream.starts).toEqual([0n, 0n, 9_011n]);
   expect(members.streams.length).toBe(1);
+});
+
+test('on etcd it resumes one revision early, because a start at the compacted revision may miss a deletion', async () => {
+  new Reader(client.watch('k', { from: 5n }));
+  await flush();
+  members.stream.break(grpcCodes.unimplemented, 'unknown service');
+  await flush();
+  expect(members.streams.map(({ starts }) => starts)).toEqual([[5n], [4n]]);
 });
 
 test('large values also fill the buffer', async () => {
@@ -234,7 +240,7 @@ test('large values also fill the buffer', async () => {
   await events.next();
   await flush();
   expect(members.streams.length).toBe(2);
-  expect(members.stream.starts).toEqual([13n]);
+  expect(members.stream.starts).toEqual([14n]);
   await events.return();
 });
 
@@ -336,7 +342,7 @@ test('retries with backoff after a transient cancellation by the server', async 
   await flush();
   expect(reader.end).toBe('open');
   await clock.advance(1_000);
-  expect(members.stream.starts).toEqual([10n]);
+  expect(members.stream.starts).toEqual([11n]);
 });
 
 test('resumes after an expired token, a lost leader, a broken stream or a malformed message', async () => {

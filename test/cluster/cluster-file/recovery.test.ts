@@ -5,8 +5,8 @@
 import {
   copyFileSync,
   cpSync,
-  mkdirSync,
   existsSync,
+  mkdirSync,
   readdirSync,
   readFileSync,
   renameSync,
@@ -163,6 +163,25 @@ test('S13: --force-new-cluster is refused beside a majority, and old directories
   await cluster.logs('a', 'has taken its place, by --force-new-cluster');
   expect((await cluster.complete()).a).not.toBe(ids.a);
   expect((await cluster.client().get('key')).text).toBe('after the force');
+});
+
+test('W9: a view that has seen one lost write drops it after a forced start', async () => {
+  const cluster = await startCluster();
+  // An election would put a gap before the lost write.
+  const client = cluster.client({ timeout: '20s' });
+  const status = JSON.parse(cluster.leasectl('endpoint', 'status', '-w', 'json').stdout);
+  const follower = status.find(({ Status }) => Status.leader !== Status.header.member_id).Endpoint;
+  const survivor = Object.keys(cluster.addresses).find((name) => follower.endsWith(cluster.addresses[name]));
+  await using view = await client.view({ prefix: 'z' });
+  await client.put('z1', 'kept');
+  await cluster.complete();
+  await cluster.kill(survivor);
+  await client.put('z2', 'lost');
+  await until(() => view.has('z2'), 'the view has the write');
+  await cluster.kill('a', 'b', 'c');
+  cluster.start(survivor, ['--force-new-cluster']);
+  await until(() => !view.has('z2'), 'the view has dropped it', 40_000);
+  expect(view.has('z1')).toBe(true);
 });
 
 test('volumes that are mounted late are noticed, and their members keep their IDs', async () => {
