@@ -344,7 +344,9 @@ export class LeaderTasks {
     else if (isPrimaryCommand(command)) {
       this.primary.onCommandApplied(command);
       this.#mayDecide = true;
-    } else if (command.type === 'compact' || command.type === 'sweep') this.#mayDecide = true;
+    } else if (command.type === 'compact' || command.type === 'sweep' || command.type === 'skip') {
+      this.#mayDecide = true;
+    }
   }
 
   #onRevoked(slot: number, revocation: Revocation): void {

@@ -22,10 +22,13 @@ const gapMarker = {
 } as const;
 
 export function applySkip(kv: KvStore, scalars: Scalars, { revision }: Skip): DoneResult {
+  // A restored store has only its last revision, which the restore has made up. The lost history may have had it too.
+  const isRestored = scalars.get('recovery') > 0 && kv.revisions.compacted === kv.revisions.current;
   scalars.set('recovery', 0);
   if (revision <= kv.revisions.current || revision > skippedRevisionMax) return { type: 'done', touched: 0 };
   kv.revisions.skipTo(revision);
   kv.addMarker({ ...gapMarker, modRevision: revision });
+  if (isRestored) kv.compaction.compact(revision);
   if (scalars.get('origin') === 0) scalars.set('origin', revision);
   return { type: 'done', touched: 1 };
 }

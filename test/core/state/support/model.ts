@@ -81,6 +81,7 @@ export class Model {
   readonly alarms = new Set<string>();
   readonly users = new AuthModel();
   compacted = -1;
+  isRecovering = false;
   /** The state's data format. */
   format = 0;
   frozenMs = 0;
@@ -242,10 +243,15 @@ export class Model {
         return { type: 'done', touched: this.#sweep(command) };
       case 'bump':
         return { type: 'done', touched: command.onlyIfPending ? 0 : this.#bump(command.revision) };
-      case 'skip':
-        this.format = 8;
-        return { type: 'done', touched: this.#skip(command.revision) };
+      case 'skip': {
+        const isRestored = this.isRecovering && this.compacted === this.revision;
+        [this.format, this.isRecovering] = [8, false];
+        const touched = this.#skip(command.revision);
+        if (touched > 0 && isRestored) this.#compact(command.revision, command.revision);
+        return { type: 'done', touched };
+      }
       case 'recover':
+        this.isRecovering = true;
         return { type: 'done', touched: 1 };
       case 'authChange':
         return this.users.apply(command);
@@ -299,9 +305,9 @@ export class Model {
     return this.#gaps.some(({ after, before }) => revision > after && revision < before);
   }
 
-  #compact(requested: number): unknown {
+  #compact(requested: number, current = this.revision): unknown {
     if (requested <= this.compacted) return 'compacted';
-    if (requested > this.revision) return 'futureRevision';
+    if (requested > current) return 'futureRevision';
     const revision = this.nextRevision(requested - 1);
     const last = { revision: Math.max(this.nextRevision(1), this.compacted), sub: 0 };
     const start = this.sweepAt !== undefined && precedes(this.sweepAt, last) ? this.sweepAt : last;

@@ -39,6 +39,18 @@ test.each(cases)('a %s within a random log matches the model and survives a rest
   }
 });
 
+test('the skip that ends a restore compacts the revision that the restore has made up', () => {
+  const [machine, model, backend] = [new StateMachine(), new Model(), new FakeBackend()];
+  for (const command of [put('a', ''), { type: 'compact', revision: 2 }, { type: 'recover' }, skip(500)]) {
+    machine.apply(makeEntry(machine.appliedIndex + 1, 1, [command]));
+    model.apply(command, 1);
+  }
+  expect(machine.history.compactRevision).toBe(500);
+  expectMatchesModel(machine, model, 'after the skip');
+  backend.write(machine.takeBackendBatch());
+  expect(backend.load().digest()).toBe(machine.digest());
+});
+
 test('only the first valid bump of a restored state takes effect', () => {
   const driver = new MachineDriver(new StateMachine());
   driver.machine.scalars.set('recovery', 1);
