@@ -98,7 +98,7 @@ test('a new member waits while an old cluster still runs at a peer’s address',
   const list = `--initial-cluster=a=http://127.0.0.1:${peer},b=http://127.0.0.1:${shared}`;
   const a = member('a', [client, peer], list, '--initial-cluster-token=next');
   a.start();
-  await a.until(() => /"warn".*or stop it if another cluster runs there/.test(a.logTail(50)), 'a warning', 40_000);
+  await a.until(() => /"warn".*was started with another --initial-cluster/.test(a.logTail(50)), 'a warning', 40_000);
   await old.stop('SIGTERM');
   const b = member('b', [oldClient, shared], list, '--initial-cluster-token=next');
   b.start();

@@ -6,6 +6,7 @@ import { rmSync } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
 import { afterEach, expect, test } from 'vitest';
 import { ProcessCluster } from '../../../cluster/launcher/cluster.ts';
+import { etcdRevisions } from '../../../cluster/launcher/layout.ts';
 import type { MemberProcess } from '../../../cluster/launcher/member-process.ts';
 import { retry } from '../../../cluster/launcher/poll.ts';
 import { EtcdFile } from '../../../src/storage/format/bbolt/reader.ts';
@@ -21,7 +22,7 @@ afterEach(async () => {
 
 /** Fills a cluster, kills it, and deletes one member's backend so that it must replay its whole WAL. */
 async function fillAndKill(members: number): Promise<[ProcessCluster, MemberProcess]> {
-  const cluster = await ProcessCluster.start({ members, proxied: false });
+  const cluster = await ProcessCluster.start({ members, proxied: false, flags: [etcdRevisions] });
   open.push(cluster);
   await cluster.ready(60_000);
   const connection = openConnection((await cluster.leader()).endpoint);

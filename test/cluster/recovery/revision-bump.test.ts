@@ -169,7 +169,7 @@ test('S16: a restored cluster opens its ports after 15 s, and logs the time that
   const member = machine.start(['--recovery-wait=']);
   await member.ready(60_000);
   expect(performance.now() - startMs).toBeGreaterThan(15_000);
-  expect(member.logTail(40)).toMatch(/recovery: waiting until .* secondsLeft=15.*secondsLeft=5.*started/s);
+  expect(member.logTail(40)).toMatch(/"secondsLeft":15,"msg":"recovery: waiting.*"secondsLeft":5,.*"started"/s);
 });
 
 test('scheduled backups keep those of the cluster before a new founding', async () => {
