@@ -293,7 +293,11 @@ export class RunningMember {
       const { clusterFile } = config;
       if (clusterFile !== undefined) await askIfStillAlone(this.#node, clusterFile, peerPort.peers, signal);
       await waitUntilAdded(booted, this.#node, isStopping);
-      await waitForRecovery(this.#node, this.#recoveryIndex, log, isStopping);
+      const missingNames = (): readonly string[] =>
+        booted.membership.members
+          .filter(({ id }) => id !== booted.identity.memberId && !peerPort.peers.isConnected(id))
+          .map(({ name }) => name);
+      await waitForRecovery(this.#node, this.#recoveryIndex, log, isStopping, missingNames);
       if (signal.aborted) stop();
       if (this.#isStopping) return await this.#exitCode;
       catchUp.begin();

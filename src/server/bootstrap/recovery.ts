@@ -15,13 +15,14 @@ export async function waitForRecovery(
   entryIndex: Index,
   log: Logger,
   isStopping: () => boolean,
+  missingNames: () => readonly string[],
 ): Promise<void> {
   const isRecovering = (): boolean =>
     node.machine.appliedIndex < entryIndex || node.machine.scalars.get('recovery') > 0;
   for (let lastLogged = ''; isRecovering() && !isStopping(); await sleep(pollMs)) {
     const awaited =
       node.raft.leader === NO_MEMBER
-        ? 'a majority of the members runs'
+        ? `a majority of the members has elected a leader; not connected: ${missingNames().join(', ') || 'none'}`
         : 'the locks of the previous cluster have expired; the leader logs the time that is left';
     if (awaited !== lastLogged) log.info(`recovery: client ports stay closed until ${awaited}`);
     lastLogged = awaited;

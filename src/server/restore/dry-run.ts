@@ -39,6 +39,7 @@ export async function reportDryRun(restored: RestoreResult): Promise<string> {
   const steps = `${formatMs(convertMs)} to convert, ${formatMs(startMs)} to start`;
   const lines = [
     `${describeContents(restored)} can be restored from ${sourcePath}`,
+    `  source      ${source.description}`,
     ...(config.warnings.length === 0 ? ['all are supported'] : config.warnings).map((text) => `  flags       ${text}`),
     `  size        ${formatBytes(liveBytes)} of live data and ${formatBytes(sizeBytes - liveBytes)} of history`,
     `  quota       ${Number.isFinite(quotaBytes) ? formatBytes(quotaBytes) : 'none'}${quotaNote}`,

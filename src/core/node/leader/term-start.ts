@@ -68,7 +68,9 @@ export class TermStart {
     const isNew = revision === newRevision && options.startsAtClock;
     const hasLoss = recovery > 0 || isNew || (!followsClock && this.#hasEvidenceOfLoss(options));
     if (!(hasLoss || followsClock) || !this.#isSupported(machine, hasLoss)) return undefined;
-    if (recovery > 0 && this.#isWaiting(options.recoveryWaitMs, machine.lessor, hostMs)) return 'wait';
+    // Only the operator knows whether a new cluster takes the place of another.
+    const mustWait = recovery > 0 || (isNew && options.recoveryWaitMs !== undefined);
+    if (mustWait && this.#isWaiting(options.recoveryWaitMs, machine.lessor, hostMs)) return 'wait';
     if (recovery === recoveries.atChosenRevision) return { type: 'skip', revision };
     const clocksMs = this.#collectClocks(options);
     if (clocksMs === undefined) return 'wait';

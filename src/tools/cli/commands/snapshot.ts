@@ -21,7 +21,18 @@ const save: Command = {
   about: 'Requires exactly one endpoint. There is no timeout unless --command-timeout is given.',
   examples: ['snapshot save backup.db --endpoints=10.0.0.1:2379'],
   prints: 'anything',
-  run: async (context) => saveTo(context, requireOneArgument(context, 'snapshot save expects one argument')),
+  async run(context) {
+    const file = requireOneArgument(context, 'snapshot save expects one argument');
+    // This getter throws for an unsupported output format.
+    void context.output;
+    const endpoints = await context.endpoints();
+    const isFromFile = context.values.text('cluster-file') !== '' && !context.values.isGiven('endpoints');
+    if (isFromFile) await requireCurrentState(context);
+    else if (endpoints.length !== 1) {
+      throw snapshotError(`snapshot must be requested to one selected node, not multiple [${endpoints.join(' ')}]`);
+    }
+    await saveTo(context, file);
+  },
 };
 
 const backup: Command = {
@@ -46,7 +57,8 @@ const backup: Command = {
 
 /**
  * An isolated member serves stale snapshots, which would replace good backups. A linearizable read fails on such a
- * member. A learner serves none, but its status shows whether it has a leader and has caught up.
+ * member. A learner serves none, but its status shows whether it has a leader and has caught up. The client stays with
+ * the member that passes this check.
  */
 async function requireCurrentState(context: Context): Promise<void> {
   const { isLearner, errors } = await context.call('status', {}, 'read');
@@ -56,15 +68,6 @@ async function requireCurrentState(context: Context): Promise<void> {
 }
 
 async function saveTo(context: Context, file: string): Promise<void> {
-  // This getter throws for an unsupported output format.
-  void context.output;
-  const endpoints = await context.endpoints();
-  const isFromFile = context.values.text('cluster-file') !== '' && !context.values.isGiven('endpoints');
-  // The client stays with the member that passes this check.
-  if (isFromFile) await requireCurrentState(context);
-  else if (endpoints.length !== 1) {
-    throw snapshotError(`snapshot must be requested to one selected node, not multiple [${endpoints.join(' ')}]`);
-  }
   const partialPath = `${file}.part`;
   let version: string;
   try {

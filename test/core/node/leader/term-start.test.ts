@@ -65,6 +65,13 @@ test.each([
   expect(harness.tick(3).ack().node.machine.leases()).toEqual([7n]);
 });
 
+test('a new cluster waits if a time is given', () => {
+  const harness = createMember([], { recoveryWaitMs: 5_000 }).lead().ack();
+  const startMs = harness.nowMs;
+  while (harness.node.machine.revision === 1 && harness.nowMs < 100_000) harness.tick().ack();
+  expect(harness.nowMs - startMs).toBe(5_000);
+});
+
 test('a recovery without a usable clock adds a billion, and says so', () => {
   const harness = createMember([put('a', ''), { type: 'recover' }], { wallMs: () => 0, recoveryWaitMs: 0 });
   harness.peerReport = { wallMs: 0 };
