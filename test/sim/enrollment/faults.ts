@@ -250,7 +250,7 @@ export const runningFaults = {
     operator.undecidedNames.add(name);
     const machine = must(operator.machines.get(name));
     operator.request(
-      { action: 'add', member: world.prng.uint64() | 1n, peerUrls: [must(machine.file.listed.get(name))] },
+      { action: 'add', name, member: world.prng.uint64() | 1n, peerUrls: [must(machine.file.listed.get(name))] },
       () => machine.start(),
     );
     return true;

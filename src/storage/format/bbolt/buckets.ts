@@ -15,7 +15,14 @@ import {
   leasePageHeader,
 } from '../../../core/store/records/records.ts';
 import type { VersionRecord } from '../../../core/store/records/version-record.ts';
-import { encodeKeyValue, encodeLease, encodeRevisionKey, messageLength, revisionKeyBytes } from './records.ts';
+import {
+  encodeKeyValue,
+  encodeLease,
+  encodeRevisionKey,
+  messageLength,
+  originItem,
+  revisionKeyBytes,
+} from './records.ts';
 import type { TreeSize } from './writer.ts';
 
 export type BucketItem = readonly [key: Buffer, value: Buffer];
@@ -40,9 +47,6 @@ export function versionItem(content: VersionContent): BucketItem {
   const deletion = { key: content.key, value: content.value, createRevision: 0, modRevision: 0, version: 0, lease: 0n };
   return [encodeRevisionKey({ revision, sub, isDeletion: true }), encodeKeyValue(deletion)];
 }
-
-/** The item of the `meta` bucket that tells backups of different histories apart. etcd ignores it. */
-export const originItem = 'leaseholdOrigin';
 
 /** The version that etcd 3.7 writes. etcd 3.6 rejects it until `etcdutl migrate` has changed it. */
 const storageVersion = '3.7.0';

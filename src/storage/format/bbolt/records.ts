@@ -20,6 +20,9 @@ import { emptyBytes } from '../../../base/bytes.ts';
 import type { KeyValue } from '../../../core/store/commands/outcome.ts';
 import { writeUint64 } from '../../../core/store/records/fields.ts';
 
+/** The item of the `meta` bucket that tells backups of different histories apart. etcd ignores it. */
+export const originItem = 'leaseholdOrigin';
+
 /** A key of the bucket `key`. */
 export interface RevisionKey {
   readonly revision: number;

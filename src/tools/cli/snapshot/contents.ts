@@ -11,10 +11,9 @@ import {
   snapshotHashBytes,
 } from '../../../base/snapshot-header.ts';
 import { crc32c } from '../../../storage/backend/leveldb/crc32c.ts';
-import { originItem } from '../../../storage/format/bbolt/buckets.ts';
 import { NewestChanges } from '../../../storage/format/bbolt/newest-changes.ts';
 import { EtcdFile, EtcdFileError, isEtcdFile } from '../../../storage/format/bbolt/reader.ts';
-import { readKeyValue, readRevisionKey } from '../../../storage/format/bbolt/records.ts';
+import { originItem, readKeyValue, readRevisionKey } from '../../../storage/format/bbolt/records.ts';
 import { hasHash, type OpenFile, openFile, verifyHash } from '../../../storage/snapshot/open-file.ts';
 import { Exit, exitCodes, generalError } from '../exit.ts';
 
