@@ -16,6 +16,8 @@ export interface Client {
   readonly security?: Security;
   /** Its checks must pass whatever etcd does, so etcd is not run. Its cluster can be partitioned. */
   readonly isLeaseholdOnly?: true;
+  /** Its output is compared with etcd's, and has revisions. */
+  readonly startsAtRevisionOne?: true;
   /** Fetches and builds the client, or reuses a cached build. Throws `MissingPrerequisite` if it cannot. */
   prepare(): Promise<Run>;
 }

@@ -1,6 +1,8 @@
 /** Runs each client against leasehold and then etcd, and keeps its output if a check fails. */
+
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { etcdRevisions } from '../../cluster/launcher/layout.ts';
 import { progress } from '../bench/report.ts';
 import { type Check, type Client, completionCheck, MissingPrerequisite, type Run } from './client.ts';
 import { Cluster, type Server } from './cluster.ts';
@@ -60,8 +62,9 @@ export async function runClient(client: Client, sides: Sides, gaps: readonly Gap
 async function runOn(server: Server, client: Client, run: Run): Promise<{ checks: readonly Check[]; text: string }> {
   progress(`${client.name} ${client.version}: on ${server.name}`, false);
   const printed: string[] = [];
-  const { members, security, isLeaseholdOnly } = client;
-  const cluster = await Cluster.start(server, { members, security, isProxied: isLeaseholdOnly });
+  const { members, security, isLeaseholdOnly, startsAtRevisionOne } = client;
+  const extraFlags = startsAtRevisionOne && server.name !== 'etcd' ? [etcdRevisions] : [];
+  const cluster = await Cluster.start(server, { members, security, extraFlags, isProxied: isLeaseholdOnly });
   let checks: readonly Check[];
   try {
     checks = await run(cluster, (text) => void printed.push(text));

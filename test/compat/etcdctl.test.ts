@@ -5,6 +5,7 @@
  */
 import { dirname } from 'node:path';
 import { expect, test } from 'vitest';
+import { etcdRevisions } from '../../cluster/launcher/layout.ts';
 import { defaultProgram } from '../../cluster/launcher/member-process.ts';
 import { scriptRunner } from '../../scripts/compat/clients/etcdctl.ts';
 import { Cluster, type Server } from '../../scripts/compat/cluster.ts';
@@ -16,7 +17,7 @@ test('etcdctl 3.7 prints the same for leasehold as for etcd 3.7', async ({ skip 
   if (referenceEtcd === undefined) return skip('there is no etcd 3.7 with its etcdctl: see above');
   const run = scriptRunner(dirname(referenceEtcd), 7);
   const runAgainst = async (server: Server) => {
-    const cluster = await Cluster.start(server);
+    const cluster = await Cluster.start(server, { extraFlags: server.name === 'etcd' ? [] : [etcdRevisions] });
     try {
       return await run(cluster, () => {});
     } finally {

@@ -18,6 +18,7 @@ export const etcdctls: readonly Client[] = releases.map((release) => ({
   name: `etcdctl-${release.series}`,
   version: release.version,
   what: release.oldModule === undefined ? 'every command of etcdctl, and etcdutl' : 'every command of etcdctl',
+  startsAtRevisionOne: true,
   prepare: async () => scriptRunner(await etcdctlPrograms(release), minorVersion(release)),
 }));
 
@@ -28,6 +29,7 @@ export const authEtcdctls: readonly Client[] = releases.map((release) => ({
   what: 'users, roles and permissions, with passwords and certificates',
   members: 1,
   security: 'certificate',
+  startsAtRevisionOne: true,
   prepare: async () => scriptRunner(await etcdctlPrograms(release), minorVersion(release), userLines),
 }));
 

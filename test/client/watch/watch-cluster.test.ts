@@ -67,11 +67,15 @@ async function retry<T>(call: () => Promise<T>): Promise<T> {
 test('delivers 2,000 revisions while members are killed in turn', async () => {
   const { client, member } = createTrackedClient();
   const watch = client.watch({ prefix: 'k' }, { prevKv: true });
-  const first = await watch.started();
+  await watch.started();
   const view = await client.view({ prefix: 'k' });
   const revisions: bigint[] = [];
+  const versions = new Map<string, bigint[]>();
   const reading = (async () => {
-    for await (const event of watch) revisions.push(event.type === 'put' ? event.revision : -1n);
+    for await (const { revision, keyText, kv } of watch) {
+      revisions.push(revision);
+      versions.set(keyText, [...(versions.get(keyText) ?? []), BigInt(kv.version)]);
+    }
   })();
   let dead: number | undefined;
   for (let i = 0; i < 2_000; i += 10) {
@@ -88,7 +92,11 @@ test('delivers 2,000 revisions while members are killed in turn', async () => {
     'all events are delivered',
     20_000,
   );
-  expect(revisions).toEqual(Array.from({ length: Number(revision - first) + 1 }, (_, i) => first + BigInt(i)));
+  // A new leader skips revisions, but no version of a key.
+  expect(revisions).toEqual([...new Set(revisions)].sort((a, b) => Number(a - b)));
+  for (const { keyText, version } of items) {
+    expect(versions.get(keyText)).toEqual(Array.from({ length: Number(version) }, (_, i) => BigInt(i + 1)));
+  }
   expect(revisions.length).toBeGreaterThanOrEqual(1_900);
   expect(view.entries().map(({ keyText, text }) => [keyText, text])).toEqual(
     items.map(({ keyText, text }) => [keyText, text]),

@@ -120,8 +120,8 @@ export class History {
   /** Returns the first gap that contains `revision` or lies above it. */
   gapFrom(revision: number): Gap | undefined {
     const gaps = this.#gaps;
+    if ((gaps.at(-1)?.before ?? revision) <= revision) return undefined;
     let [low, high] = [0, gaps.length];
-    if (high === 0 || (gaps[high - 1] as Gap).before <= revision) return undefined;
     while (low < high) {
       const middle = (low + high) >>> 1;
       if ((gaps[middle] as Gap).before <= revision) low = middle + 1;
