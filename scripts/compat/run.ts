@@ -63,7 +63,7 @@ async function runOn(server: Server, client: Client, run: Run): Promise<{ checks
   progress(`${client.name} ${client.version}: on ${server.name}`, false);
   const printed: string[] = [];
   const { members, security, isLeaseholdOnly, startsAtRevisionOne } = client;
-  const extraFlags = startsAtRevisionOne && server.name !== 'etcd' ? [etcdRevisions] : [];
+  const extraFlags = startsAtRevisionOne && server.name === 'leasehold' ? [etcdRevisions] : [];
   const cluster = await Cluster.start(server, { members, security, extraFlags, isProxied: isLeaseholdOnly });
   let checks: readonly Check[];
   try {

@@ -115,11 +115,12 @@ test('S13: a forgotten --force-new-cluster neither splits a new cluster nor bloc
   const cluster = await createCluster();
   for (const name of ['a', 'b', 'c']) cluster.start(name, name === 'b' ? ['--force-new-cluster'] : []);
   await cluster.complete();
-  const { revision } = await cluster.client().put('key', 'value');
+  await cluster.client().put('key', 'value');
   await cluster.wipe('b');
   cluster.start('b', ['--force-new-cluster']);
   await cluster.complete();
-  expect((await cluster.client().put('key', 'value')).revision).toBe(revision + 1n);
+  expect((await cluster.client().get('key')).text).toBe('value');
+  expect(cluster.log('b')).not.toContain('created a new one-member cluster');
 });
 
 test('S13: before the deadline, an empty founder with its first file joins the members that were added since', async () => {

@@ -84,11 +84,11 @@ test('members that were migrated from different states serve nothing, although t
   const migrated = await RestoredCluster.create(3);
   onTestFinished(() => migrated.remove());
   for (const [i, layout] of migrated.layouts.entries()) {
-    expect(migrated.restore(layout, i === 2 ? newer : older, '--migrate')).toMatchObject({ code: 0 });
+    expect(migrated.restore(layout, i === 2 ? newer : older, '--migrate', '--cluster-id=1')).toMatchObject({ code: 0 });
   }
   const { members } = migrated.spawnMembers();
   const logs = () => members.map((member) => member.logTail(200)).join();
-  await expect.poll(logs).toMatch(/migrated/);
+  await expect.poll(logs).toContain('come from different restores or conversions');
   await new Promise((resolve) => setTimeout(resolve, 5_000));
   expect(logs()).not.toContain('ready to serve');
 });
