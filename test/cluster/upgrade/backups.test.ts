@@ -32,5 +32,8 @@ test.for(sources)('the $kind of $name restores whole', { timeout: 300_000 }, asy
   const { revision, keys, auth } = contents;
   const leases = source.kind === 'backup' ? roundUpTtls(contents) : contents.leases;
   const restored = await readCurrent(asRoot(member, source.format), source.format);
-  expect(restored).toEqual({ revision: revision + bump, keys, leases, auth });
+  // The start that preceded the backup has moved a revision that follows the clock.
+  const hasMoved = source.kind === 'backup' && source.format >= 8;
+  const expected = hasMoved ? expect.toSatisfy((found) => found > revision + bump) : revision + bump;
+  expect(restored).toEqual({ revision: expected, keys, leases, auth });
 });

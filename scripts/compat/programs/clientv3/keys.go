@@ -129,9 +129,9 @@ func rejections(ctx context.Context, client *clientv3.Client) (string, error) {
 	}
 	_, err = client.Txn(ctx).Then(ops...).Commit()
 	t.add("too many operations: %v", err)
-	_, err = client.Get(ctx, "rejected", clientv3.WithRev(1<<40))
+	_, err = client.Get(ctx, "rejected", clientv3.WithRev(1<<52))
 	t.add("get at a future revision: %v", err)
-	_, err = client.Compact(ctx, 1<<40)
+	_, err = client.Compact(ctx, 1<<52)
 	t.add("compact at a future revision: %v", err)
 	_, err = client.Revoke(ctx, 4711)
 	t.add("revoke an unknown lease: %v", err)

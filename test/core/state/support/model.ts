@@ -242,7 +242,10 @@ export class Model {
       case 'sweep':
         return { type: 'done', touched: this.#sweep(command) };
       case 'bump':
-        return { type: 'done', touched: command.onlyIfPending ? 0 : this.#bump(command.revision) };
+        return {
+          type: 'done',
+          touched: command.onlyIfPending && !this.isRecovering ? 0 : this.#bump(command.revision),
+        };
       case 'skip': {
         const isRestored = this.isRecovering && this.compacted === this.revision;
         [this.format, this.isRecovering] = [8, false];
@@ -287,6 +290,7 @@ export class Model {
     this.versions = this.versions.filter((version) => !version.isTombstone && newest.get(version.key) === version);
     this.revision = revision - 1;
     this.compacted = revision;
+    this.isRecovering = false;
     this.sweepAt = undefined;
     this.#pending.push({ type: 'delete', key: 'leasehold/restored', now: undefined, before: undefined });
     return 1;
