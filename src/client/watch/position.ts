@@ -24,8 +24,8 @@ export class Position {
   }
 
   /**
-   * The revision to request. leasehold needs `next` itself, to tell whether the revision before it was lost. If `next` is
-   * exactly the compacted revision, etcd accepts the watch but omits that revision's deletions. Starting one earlier
+   * The revision to request. leasehold needs `next` itself, to tell whether the revision before it was lost. If `next`
+   * is exactly the compacted revision, etcd accepts the watch but omits that revision's deletions. Starting one earlier
    * turns this silent gap into a compaction error. `take` drops the duplicate events.
    */
   start(server: WatchServer): bigint {
