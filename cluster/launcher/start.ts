@@ -99,7 +99,6 @@ async function run(
   const buildFlags = (spec: MemberSpec): readonly string[] => [
     ...buildMemberFlags(spec, specs, { scheme: tls ? 'https' : 'http' }),
     ...(tls ? certificateFlags(certs, spec.name) : []),
-    '--same-origin-only',
   ];
   const cluster = new Cluster(specs.map((spec) => new MemberProcess(spec, buildFlags(spec), settings)));
   context.onStarted(cluster);

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { hasUnixSockets } from '../platform/files.ts';
 import { freePorts } from '../platform/free-ports.ts';
-import { formatHost, hostOf, isLoopback, toListenUrls } from './listen-addresses.ts';
+import { checkPlainListener, formatHost, toListenUrls } from './listen-addresses.ts';
 import { givenFlag, type MemberOptions } from './options.ts';
 
 export interface ClientPort {
@@ -25,26 +25,18 @@ export async function planClientPort(options: MemberOptions, peerUrls: readonly 
     // With `port`, the caller has named the address at which clients reach these.
     const scheme = reachable.some((url) => /^http:/i.test(url)) ? 'http' : 'https';
     const advertised = options.port ? [`${scheme}://${host}:${options.port}`] : reachable;
-    return {
-      flags: [`--advertise-client-urls=${advertised.join()}`, ...originFlags(givenUrls)],
-      socketPath: undefined,
-    };
+    return { flags: [`--advertise-client-urls=${advertised.join()}`], socketPath: undefined };
   }
   const usesTls = Boolean(givenFlag(options, 'cert-file')) || /^[1t]/i.test(givenFlag(options, 'auto-tls') ?? '');
   const url = `${usesTls ? 'https' : 'http'}://${host}:${options.port || (await freePorts(1))[0]}`;
   const listenUrls = await toListenUrls(url, peerUrls);
+  if (!usesTls) checkPlainListener(options, 'host', listenUrls);
   const socketPath = usesTls && hasUnixSockets ? chooseSocketPath() : undefined;
   const flags = [
     `--listen-client-urls=${[...listenUrls, ...(socketPath === undefined ? [] : [`unix://${socketPath}`])].join()}`,
     `--advertise-client-urls=${url}`,
-    ...originFlags(listenUrls),
   ];
   return { flags, socketPath };
-}
-
-/** A port on loopback counts as private, but any web page in a browser on this machine can reach it. */
-function originFlags(listenUrls: readonly string[]): readonly string[] {
-  return listenUrls.every((url) => url.startsWith('unix:') || isLoopback(hostOf(url))) ? ['--same-origin-only'] : [];
 }
 
 function chooseSocketPath(): string {

@@ -4,6 +4,7 @@ import { lookup } from 'node:dns/promises';
 import { once } from 'node:events';
 import { isIP, isIPv6 } from 'node:net';
 import { invalidArgument } from '../client/errors.ts';
+import type { MemberOptions } from './options.ts';
 
 const urlPattern = /^(.*?):\/\/\[?(.*?)\]?:(\d+)\/?$/;
 
@@ -30,6 +31,15 @@ export async function toListenUrls(url: string, peerUrls: readonly string[] = []
     }
   }
   return addresses.map((each) => `${scheme}://${formatHost(each)}:${port}`);
+}
+
+/** Throws if other machines could connect without TLS, and the caller has not asked for that. */
+export function checkPlainListener({ insecure }: MemberOptions, option: string, listenUrls: readonly string[]): void {
+  const open = listenUrls.find((url) => !isLoopback(hostOf(url)));
+  if (open === undefined || insecure === true) return;
+  throw invalidArgument(
+    `${option}: anyone who can reach ${open} would have full access; use clusterFile or TLS, or set insecure: true`,
+  );
 }
 
 export function hostOf(url: string): string {

@@ -34,6 +34,8 @@ export interface MemberOptions extends ServerOptions {
   readonly host?: string | undefined;
   /** The port for clients. With 0, the default, a free one is chosen. */
   readonly port?: number | undefined;
+  /** Allows `host` and `peers` beyond loopback without TLS. Anyone who can connect then has full access. */
+  readonly insecure?: boolean | undefined;
 }
 
 export interface ClusterOptions extends ServerOptions {
@@ -74,7 +76,15 @@ const peers: Kind = {
   accepts: (value, args) => objectKind.accepts(value, args) && Object.values(value as object).every(isPeerAddress),
 };
 const kindsByFunction = {
-  startMember: { name: text, clusterFile: text, peers, host: text, port: integer(0, 65_535), ...serverKinds },
+  startMember: {
+    name: text,
+    clusterFile: text,
+    peers,
+    host: text,
+    port: integer(0, 65_535),
+    insecure: boolean,
+    ...serverKinds,
+  },
   startCluster: { members: integer(1, 7), partitions: boolean, ...serverKinds },
 };
 

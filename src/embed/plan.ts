@@ -8,7 +8,7 @@ import { inspectDataDir } from '../storage/datadir/inspect.ts';
 import { dataPaths } from '../storage/datadir/paths.ts';
 import { checkWorkingDirectory } from '../storage/datadir/working-directory.ts';
 import { planClientPort } from './client-port.ts';
-import { toListenUrls } from './listen-addresses.ts';
+import { checkPlainListener, toListenUrls } from './listen-addresses.ts';
 import { type ClusterOptions, givenFlag, type MemberOptions, toPeerUrl } from './options.ts';
 
 export interface MemberPlan {
@@ -166,6 +166,8 @@ async function plan(
 ): Promise<MemberPlan> {
   const otherUrls = all.filter((peer) => peer !== self).map(({ url }) => url);
   const listenPeerUrls = await toListenUrls(self.url, otherUrls);
+  // An address with a scheme is an explicit choice.
+  if (options.peers?.[self.name]?.includes('://') === false) checkPlainListener(options, 'peers', listenPeerUrls);
   const clientPort = await planClientPort(options, otherUrls);
   const flags = [
     ...clientPort.flags,

@@ -67,7 +67,7 @@ describe('the client port', { timeout }, () => {
     await member.client().put('k', 'v');
   });
 
-  test('refuses other origins and host names on loopback, but not the console of another member', async () => {
+  test('refuses pages of other origins and host names, but not the console of another member', async () => {
     await using cluster = await startCluster({ log });
     const [first, second] = cluster.endpoints;
     const local = (url: string) => url.replace('127.0.0.1', 'localhost');
@@ -76,12 +76,29 @@ describe('the client port', { timeout }, () => {
       { origin: 'null' },
       { origin: 'http://localhost:1' },
       { origin: 'http://other.test', host: 'other.test' },
-      { host: '127.0.0.1.other.test' },
+      { host: '127.0.0.1.other.test', 'user-agent': 'Mozilla/5.0' },
     ];
     expect(await Promise.all(refused.map((headers) => putStatus(first, headers)))).toEqual([403, 403, 403, 421, 421]);
     expect(await cluster.client().get('k')).toBeUndefined();
-    const allowed = [{}, { origin: first }, { origin: second }, { origin: local(second), host: local(first).slice(7) }];
+    const allowed = [
+      { host: 'service.test' },
+      { origin: first },
+      { origin: second },
+      { origin: local(second), host: local(first).slice(7) },
+    ];
     expect(await Promise.all(allowed.map((headers) => putStatus(first, headers)))).toEqual([200, 200, 200, 200]);
+  });
+
+  test('refuses other origins on every port, and plaintext beyond loopback', async () => {
+    const [port] = await freePorts(1);
+    const flags = [`--listen-metrics-urls=http://127.0.0.1:${port}`];
+    await expect(startMember({ host: '0.0.0.0', log })).rejects.toThrow('set insecure: true');
+    await expect(startMember({ peers: { default: `0.0.0.0:${port}` }, log })).rejects.toThrow('set insecure: true');
+    await using member = await startMember({ flags, log });
+    const headers = { origin: 'http://other.test' };
+    for (const url of [`${member.endpoints[0]}/version`, `http://127.0.0.1:${port}/metrics`]) {
+      expect([(await fetch(url, { headers })).status, (await fetch(url)).status]).toEqual([403, 200]);
+    }
   });
 
   test.each([
@@ -189,7 +206,7 @@ test.skipIf(missing !== undefined)(
     const application = `
       const [name, other] = process.argv.slice(1);
       const peers = { one: 'one:2380', two: 'two:2380' };
-      const options = { name, peers, host: name, port: 2379, dataDir: process.env.DATA + name, timeout: '40s', log() {} };
+      const options = { name, peers, host: name, port: 2379, insecure: true, dataDir: process.env.DATA + name, timeout: '40s', log() {} };
       require('leasehold/server').startMember(options).then(async (member) => {
         await member.client({ endpoints: [other + ':2379'], timeout: '20s' }).put(name, '');
         console.log('served');

@@ -63,7 +63,6 @@ async function runOnNewCluster(
   const env = await superviseDescendants();
   const cluster = await ProcessCluster.start({
     program: context.memberProgram,
-    flags: ['--same-origin-only'],
     env: without(env, memberVariables),
     ownGroup: true,
   });

@@ -32,6 +32,7 @@ import {
   readTxnOpsMax,
   readWatchProgressInterval,
 } from './numbers.ts';
+import { checkOverriddenRestrictions } from './tls.ts';
 import { type Environment, FlagValues, splitList } from './values.ts';
 
 export interface MemberConfig extends Addresses, BootstrapConfig {
@@ -175,6 +176,7 @@ function describeStrayArgument(word: string, argv: readonly string[]): string {
 function buildConfig(values: FlagValues): MemberConfig {
   const warnings = [...values.ignoredInputWarnings(), ...memberFlags.flatMap((flag) => checkUnusedFlag(values, flag))];
   warnings.push(...gateWarnings(values.sourceOf('feature-gates'), splitList(values.text('feature-gates'))));
+  checkOverriddenRestrictions(values);
   const clusterFile = applyClusterFile(values);
   const name = readName(values);
   const dataDir = values.text('data-dir') || `${name}.leasehold`;
@@ -231,8 +233,8 @@ function buildConfig(values: FlagValues): MemberConfig {
     console: values.boolean('enable-console'),
     hostsAllowed: readAllowList(values, 'host-whitelist'),
     originsAllowed,
-    refusesForeignHosts: isSameOriginOnly && values.explicit('host-whitelist') === undefined,
-    refusesForeignOrigins: isSameOriginOnly && (originsAllowed !== undefined || values.explicit('cors') === undefined),
+    refusesForeignHosts: isSameOriginOnly && values.text('host-whitelist') === '',
+    refusesForeignOrigins: isSameOriginOnly && (originsAllowed !== undefined || values.text('cors') === ''),
     jwt: parseAuthToken(values.text('auth-token'), warnings),
     tokenTtlMs: 1_000 * values.integer('auth-token-ttl', 1, 2 ** 32 - 1),
     bcryptCost: values.integer('bcrypt-cost', 4, 31),

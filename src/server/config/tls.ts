@@ -1,5 +1,6 @@
 /** Parses the client and peer TLS flags and validates their combination. The files that they name are read later. */
 import { join } from 'node:path';
+import { parseBool } from '../../base/argv.ts';
 import { cipherList } from '../../transport/tls/ciphers.ts';
 import type { TlsSettings, TlsVersion } from '../../transport/tls/settings.ts';
 import { ConfigError } from './error.ts';
@@ -33,25 +34,27 @@ export const peerSide = {
   folder: 'peer',
 } as const;
 
-/** Warnings about TLS flags that protect less than they appear to. etcd starts in these cases too. */
+/** Warns of a listener without TLS beside one with it, as during a conversion, or beside an unused certificate. */
 export function tlsWarnings(tls: TlsSettings | undefined, listenUrls: readonly ListenUrl[]): readonly string[] {
   if (tls === undefined) return [];
-  const { prefix, requiresClientCert, caFile } = tls;
-  const warnings: string[] = [];
+  const { prefix, requiresClientCert } = tls;
   const hasTls = listenUrls.some(({ secure }) => secure);
   // Only the member's own user may connect to its Unix socket.
   const plain = listenUrls.filter(({ secure, path }) => !secure && !(hasTls && path)).map(({ text }) => text);
-  if (plain.length > 0 && (!hasTls || requiresClientCert)) {
-    warnings.push(
-      `--${prefix}cert-file does not apply to ${plain.join(', ')}: connections there need neither TLS nor a certificate; use https://`,
-    );
+  if (plain.length === 0 || (hasTls && !requiresClientCert)) return [];
+  return [
+    `--${prefix}cert-file does not apply to ${plain.join(', ')}: connections there need neither TLS nor a certificate; use https://`,
+  ];
+}
+
+/** Throws if a configuration file overrides a flag or variable that restricts who may connect. */
+export function checkOverriddenRestrictions(values: FlagValues): void {
+  const restrictions = [clientSide, peerSide].flatMap((side) => [...restrictionFlags(side), side.authFlag]);
+  for (const { name, text, source } of values.overridden()) {
+    if (!restrictions.includes(name) || text === values.text(name) || parseBool(text) === false) continue;
+    const remedy = 'set it in that file, or as a LEASEHOLD_* variable';
+    throw new ConfigError(name, `would not be enforced, because --config-file overrides ${source}; ${remedy}`);
   }
-  if (requiresClientCert && caFile === undefined) {
-    warnings.push(
-      `--${prefix}client-cert-auth accepts certificates of every public CA; set --${prefix}trusted-ca-file`,
-    );
-  }
-  return warnings;
 }
 
 /** Returns undefined if no certificate is configured. */
@@ -70,6 +73,10 @@ export function readTls(
   }
   const outgoing = side === peerSide ? keyPairFiles(values, 'peer-client-') : undefined;
   const access = readAccess(values, side);
+  if (access.requiresClientCert && !listenUrls.some(({ secure }) => secure)) {
+    const flag = side === peerSide ? 'listen-peer-urls' : 'listen-client-urls';
+    throw new ConfigError(flag, 'has no https:// URL, so the required certificates would never be checked; add one');
+  }
   const usesSrv = side === peerSide && values.text('discovery-srv') !== '' && listenUrls.some(({ secure }) => secure);
   // DNS can name any host as a member. Without a CA file, etcd guards against this by requiring the discovery domain in
   // each peer certificate. We lack that check, so we require a CA file.
@@ -108,6 +115,9 @@ function readAccess(values: FlagValues, side: Side): Access {
   if (!requiresClientCert && restriction !== undefined) {
     throw new ConfigError(restriction, `cannot be enforced, because no certificates are required; set --${caFlag}`);
   }
+  if (requiresClientCert && caFile === undefined) {
+    throw new ConfigError(side.authFlag, `would accept the certificates of every public CA; set --${caFlag}`);
+  }
   const crlFile = values.text(side.crlFlag) || undefined;
   return { caFile, crlFile, requiresClientCert, hostsAllowed, namesAllowed };
 }
@@ -131,8 +141,11 @@ function checkWithoutCertificate(values: FlagValues, side: Side, listenUrls: rea
 /** The first flag that is set and restricts who may connect. */
 function firstRestriction(values: FlagValues, side: Side): string | undefined {
   const isSet = (flag: string): boolean => values.text(flag) !== '' || values.list(flag).length > 0;
-  const flags = [`${side.prefix}trusted-ca-file`, side.crlFlag, side.hostsFlag, side.namesFlag];
-  return flags.find(isSet) ?? (isOn(values, side.authFlag) ? side.authFlag : undefined);
+  return restrictionFlags(side).find(isSet) ?? (isOn(values, side.authFlag) ? side.authFlag : undefined);
+}
+
+function restrictionFlags(side: Side): readonly string[] {
+  return [`${side.prefix}trusted-ca-file`, side.crlFlag, side.hostsFlag, side.namesFlag];
 }
 
 function allowList(values: FlagValues, flag: string): readonly string[] {

@@ -84,6 +84,18 @@ export class FlagValues {
     return [...unknownVariables(this.#env), ...this.#overriddenByFile(), ...(this.#file?.warnings ?? [])];
   }
 
+  /** The flags and variables that count for nothing, because a configuration file is used. */
+  overridden(): readonly (FlagValue & { readonly name: string })[] {
+    if (this.#file === undefined) return [];
+    return memberFlags
+      .filter(({ name, isExtension }) => !isExtension && name !== 'config-file')
+      .flatMap((flag) =>
+        [this.#fromCommandLine(flag), this.#fromEnvironment('ETCD_', flag)].flatMap((value) =>
+          value === undefined ? [] : [{ ...value, name: flag.name }],
+        ),
+      );
+  }
+
   #find(name: string): FlagValue | undefined {
     const flag = findFlag(name);
     if (flag === undefined) return undefined;
@@ -112,10 +124,7 @@ export class FlagValues {
   /** etcd silently ignores flags and variables if a file is used. We warn, because users may expect them to combine. */
   #overriddenByFile(): readonly string[] {
     if (this.#file === undefined) return [];
-    const sources = memberFlags
-      .filter(({ name, isExtension }) => !isExtension && name !== 'config-file')
-      .flatMap((flag) => [this.#fromCommandLine(flag), this.#fromEnvironment('ETCD_', flag)])
-      .flatMap((value) => value?.source ?? []);
+    const sources = this.overridden().map(({ source }) => source);
     if (sources.length === 0) return [];
     const reason = `because ${this.#file.path} is used; set these in the file, or as LEASEHOLD_* variables, which override it`;
     return [`ignoring ${sources.join(', ')}, ${reason}`];

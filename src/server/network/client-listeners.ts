@@ -46,13 +46,15 @@ export function createListeners(
       const tls = acceptor === undefined || !schemes.secure ? {} : { tls: { acceptor, only: !schemes.plain } };
       return { flag, url, listener: create({ ...base, accept: { ...options.accept, ...tls } }) };
     });
+  // As in etcd, --host-whitelist does not apply to these, which probes reach by IP address.
+  const metricsOptions = { ...options, guard: { ...portOptions.guard, hosts: undefined } };
   const httpOptions = { ...portOptions, only: 'http' } as const;
   const clientOptions =
     config.listenClientHttpUrls.length === 0 ? portOptions : ({ ...portOptions, only: 'grpc' } as const);
   return [
     ...createForUrls(clientFlag, config.listenClientUrls, createClientListener, clientOptions),
     ...createForUrls('listen-client-http-urls', config.listenClientHttpUrls, createClientListener, httpOptions),
-    ...createForUrls('listen-metrics-urls', config.listenMetricsUrls, createMetricsListener, options),
+    ...createForUrls('listen-metrics-urls', config.listenMetricsUrls, createMetricsListener, metricsOptions),
   ];
 }
 

@@ -75,8 +75,8 @@ describe('valid configurations', () => {
       peerDial: new Map(),
       peerHints: new Map(),
       bumpRevisionIfNew: true,
-      refusesForeignHosts: false,
-      refusesForeignOrigins: false,
+      refusesForeignHosts: true,
+      refusesForeignOrigins: true,
       warnings: [],
     });
   });

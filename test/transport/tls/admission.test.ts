@@ -21,11 +21,20 @@ function configure(argv: readonly string[]) {
   return read.config;
 }
 
+/** A member that requires certificates needs a listener that checks them. */
+function secureUrls(argv: readonly string[]) {
+  const has = (flag: string) => argv.some((each) => each.startsWith(flag));
+  return [
+    ...(has('--trusted-ca-file') ? ['--listen-client-urls=https://127.0.0.1:2379'] : []),
+    ...(has('--peer-trusted-ca-file') ? ['--listen-peer-urls=https://127.0.0.1:2380'] : []),
+  ];
+}
+
 async function start(...argv: string[]) {
   const warnings: string[] = [];
   const warn = (text: string, fields = {}) => void warnings.push([text, ...Object.values(fields)].join(': '));
   const acceptors = await loadCredentials(
-    configure(argv),
+    configure([...secureUrls(argv), ...argv]),
     { info: () => {}, warn } as unknown as Logger,
     new Scheduler(),
   );
@@ -34,7 +43,8 @@ async function start(...argv: string[]) {
 }
 
 async function serve(config: object) {
-  const acceptor = (await start(`--config-file=${save(JSON.stringify(config))}`)).clientAcceptor as TlsAcceptor;
+  const file = save(JSON.stringify({ ...config, 'listen-client-urls': 'https://127.0.0.1:2379' }));
+  const acceptor = (await start(`--config-file=${file}`)).clientAcceptor as TlsAcceptor;
   const fixture = await Fixture.start({ accept: { tls: { acceptor, only: true } } });
   onTestFinished(() => fixture.stop());
   return { acceptor, port: fixture.port };
@@ -87,11 +97,13 @@ describe.each([
     expect(() => configure([...files, `${ca}=x`, `${lists[1]}=a`, `${lists[2]}=b`])).toThrow('set only one');
   });
 
-  test('a plain listener and a missing CA file cause warnings', () => {
-    expect(configure([...files, auth]).warnings).toEqual([
-      expect.stringContaining('need neither TLS nor a certificate'),
-      expect.stringContaining('every public CA'),
-    ]);
+  test('a restriction that no listener enforces, or that admits every public CA, stops the start', () => {
+    expect(() => configure([...files, `${ca}=x`])).toThrow(`--listen-${side}-urls: has no https:// URL`);
+    expect(() => configure([...files, auth])).toThrow('every public CA');
+  });
+
+  test.each([lists[0], lists[2], ca, auth])('%s stops the start if a configuration file overrides it', (flag) => {
+    expect(() => configure([`--config-file=${save('name: a')}`, `${flag}=true`])).toThrow('would not be enforced');
   });
 });
 
@@ -109,7 +121,7 @@ test.each([
 test.each([
   'allowed-cn:',
   'peer-transport-security: {peer-client-cert-auth: false}',
-  'peer-transport-security: {peer-client-cert-auth: true, cert-file: c, key-file: k, trusted-ca-file: ca}',
+  'peer-transport-security: {peer-client-cert-auth: true, cert-file: c, key-file: k, trusted-ca-file: ca}\nlisten-peer-urls: https://127.0.0.1:2380',
 ])('the unknown key in "%s" restricts nothing and causes a warning', (yaml) => {
   expect(configure([`--config-file=${save(yaml)}`]).warnings[0]).toContain('line 1 of');
 });

@@ -1,6 +1,6 @@
 /**
- * Implements etcd's --host-whitelist, which protects plaintext HTTP against DNS rebinding, and --cors, which restricts
- * the origins that may read responses. --same-origin-only also keeps other origins from sending requests.
+ * Keeps web pages of other origins from using a member, also through DNS rebinding. As in etcd, --cors lists further
+ * origins, and --host-whitelist the host names of plaintext requests.
  */
 import { isIP } from 'node:net';
 import { sameUrl } from '../../config/urls.ts';
@@ -10,7 +10,7 @@ export interface HttpAccessRules {
   /** The allowed hosts and origins. Undefined allows any that the following rules do not refuse. */
   readonly hosts: ReadonlySet<string> | undefined;
   readonly origins: ReadonlySet<string> | undefined;
-  /** Allows only IP addresses, localhost and the hosts of `clusterUrls`. */
+  /** Allows a browser only IP addresses, localhost and the hosts of `clusterUrls`. */
   readonly refusesForeignHosts?: boolean;
   /** Allows only `origins`, the request's own host and `clusterUrls`: each member's console queries the others. */
   readonly refusesForeignOrigins?: boolean;
@@ -34,7 +34,7 @@ export function checkAccess(rules: HttpAccessRules, request: HttpRequest, respon
   const origin = request.headers.origin?.toLowerCase();
   const isEncrypted = 'encrypted' in request.socket;
   // DNS rebinding cannot succeed over TLS, because the client verifies the certificate.
-  if (!isEncrypted && !isHostAllowed(rules, hostOf(authority))) {
+  if (!isEncrypted && !isHostAllowed(rules, hostOf(authority), isFromBrowser(request))) {
     return reject(421, `${JSON.stringify(hostOf(authority))} is not among the names of --host-whitelist`);
   }
   if (rules.refusesForeignOrigins === true && origin !== undefined && rules.origins?.has(origin) !== true) {
@@ -47,9 +47,16 @@ export function checkAccess(rules: HttpAccessRules, request: HttpRequest, respon
   return true;
 }
 
-function isHostAllowed({ hosts, refusesForeignHosts, clusterUrls }: HttpAccessRules, host: string): boolean {
+/** A page cannot omit `Origin` from a POST, and no other method reaches a key or a lease. */
+function isFromBrowser({ headers }: HttpRequest): boolean {
+  return headers.origin !== undefined || String(headers['user-agent']).startsWith('Mozilla/');
+}
+
+function isHostAllowed(rules: HttpAccessRules, host: string, isBrowser: boolean): boolean {
+  const { hosts, refusesForeignHosts, clusterUrls } = rules;
   if (hosts !== undefined) return hosts.has(host);
-  if (refusesForeignHosts !== true || host === '' || host === 'localhost' || isIP(host) !== 0) return true;
+  if (refusesForeignHosts !== true || !isBrowser) return true;
+  if (host === '' || host === 'localhost' || isIP(host) !== 0) return true;
   return clusterUrls?.().some((url) => hostOf(url.replace(/^\w+:\/\//, '')) === host) === true;
 }
 

@@ -133,10 +133,10 @@ function createHttpServers(handler: HttpHandler, options: ClientPortOptions): Li
 
 /** A listener for --listen-metrics-urls. It serves health and metrics, but gives no access to keys and leases. */
 export function createMetricsListener(
-  options: Pick<ClientPortOptions, 'member' | 'metrics' | 'onBug' | 'accept' | 'http' | 'logins'>,
+  options: Pick<ClientPortOptions, 'member' | 'metrics' | 'onBug' | 'accept' | 'http' | 'logins' | 'guard'>,
 ): ClientListener {
-  const { member, metrics, onBug, logins = new Logins(member) } = options;
-  const servers = createHttpServers(createHttpHandler({ member, metrics, onBug, logins }), options);
+  const { member, metrics, onBug, guard, logins = new Logins(member) } = options;
+  const servers = createHttpServers(createHttpHandler({ member, metrics, onBug, logins, guard }), options);
   // With a limit of its own, a client that leaks connections does not fail the probes from its address.
   return new ClientListener({
     onRejected: countRejections(options),

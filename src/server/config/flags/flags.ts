@@ -130,12 +130,12 @@ const usedFlags: readonly MemberFlag[] = [
   usedSwitch('enable-console', true, 'Serve the web console at /console; requires --enable-grpc-gateway', {
     isExtension: true,
   }),
-  used('host-whitelist', '*', 'Comma-separated host names accepted in HTTP requests without TLS'),
-  used('cors', '*', 'Comma-separated origins allowed by CORS'),
+  used('host-whitelist', '', 'Comma-separated host names accepted in HTTP requests without TLS; * accepts all'),
+  used('cors', '', 'Comma-separated origins whose web pages may send requests; * allows all'),
   usedSwitch(
     'same-origin-only',
-    false,
-    'Refuse HTTP requests from web pages of other origins and for unknown host names, unless --cors or --host-whitelist allows them',
+    true,
+    'Refuse requests of web pages from other origins or unknown host names, unless --cors or --host-whitelist allows them',
     { isExtension: true },
   ),
   used('feature-gates', '', "etcd's feature gates, such as InitialCorruptCheck=true; accepted, but without effect"),
