@@ -136,11 +136,12 @@ class BatchRunner implements Sink {
   }
 }
 
-/** Calls `onReply` when the method has finished, which may be after the client has left. */
+/** Calls `onReply` when the method has finished, perhaps after the client has left, and a large result is sent. */
 function runCall(table: ServiceTable, message: Message<'BatchedCall'>, call: BatchedCall, onReply: () => void): void {
   const reply: Reply = {
     done(response) {
-      onReply();
+      if (response instanceof Uint8Array || call.hasEnded) onReply();
+      else onCallEnd(call, onReply);
       call.done(response);
     },
     failed(error) {

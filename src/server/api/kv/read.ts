@@ -41,37 +41,51 @@ export function readRange(api: Api, ctx: CallContext, range: Range): Promise<Res
   });
 }
 
-/** Runs a read to completion, or throws its rejection. The first step runs synchronously, on the awaited state. */
+/** Runs a read to completion, or throws its rejection. The first steps run synchronously, on the awaited state. */
 export async function readInSteps<T extends TxnOpResult>(
-  { member, admission }: Api,
+  api: Api,
   ctx: CallContext,
   open: (state: MemberState) => OpenRead<T | Rejection>,
 ): Promise<ResultAtRevision<T>> {
-  for (let steps = 0; ; ) {
-    let queued: Promise<void> | undefined;
-    const { state } = member;
-    const { revision } = state;
-    const read = open(state);
-    const step = (): void => {
-      if (ctx.signal.aborted) throw rpcError('canceled');
-      if (member.suspendReason !== undefined) throw rpcError(member.suspendReason);
-      do read.step();
-      while (steps >= smallReadStepsMax && read.result === undefined && !member.scheduler.isSpent());
-    };
-    try {
-      // Installing a snapshot replaces the state, which restarts the read.
-      while (state === member.state) {
-        const result = read.result?.value;
-        if (result?.type === 'rejected') throw rejectionError(result.reason);
-        if (result !== undefined) return { result, revision };
-        if (++steps === smallReadStepsMax) queued = admission.admitLargeRead(ctx);
-        // A read that must wait for admission also restarts, because an open read delays compaction.
-        if (queued !== undefined) break;
-        await member.scheduler.run(steps < smallReadStepsMax ? 'request' : 'bulk', step, ctx.peer);
-      }
-    } finally {
-      read.close();
+  const progress = { steps: 0 };
+  for (;;) {
+    const outcome = await readOnce(api, ctx, open(api.member.state), progress);
+    if ('result' in outcome) return outcome;
+    await outcome.admitted;
+  }
+}
+
+/**
+ * Gives up if the read must wait for admission, because an open read delays compaction, and holds the keys that it has
+ * collected. Installing a snapshot replaces the state, which also ends it.
+ */
+async function readOnce<T extends TxnOpResult>(
+  { member, admission }: Api,
+  ctx: CallContext,
+  read: OpenRead<T | Rejection>,
+  progress: { steps: number },
+): Promise<ResultAtRevision<T> | { readonly admitted?: Promise<void> }> {
+  const { state } = member;
+  const { revision } = state;
+  const runSteps = (): void => {
+    if (ctx.signal.aborted) throw rpcError('canceled');
+    if (member.suspendReason !== undefined) throw rpcError(member.suspendReason);
+    do read.step();
+    while (read.result === undefined && !member.scheduler.isSpent());
+  };
+  try {
+    while (state === member.state) {
+      const result = read.result?.value;
+      if (result?.type === 'rejected') throw rejectionError(result.reason);
+      if (result !== undefined) return { result, revision };
+      const admitted = ++progress.steps === smallReadStepsMax ? admission.admitLargeRead(ctx) : undefined;
+      if (admitted !== undefined) return { admitted };
+      // If a small read waited between its steps, all reads of a burst would hold their keys at once.
+      if (progress.steps < smallReadStepsMax) read.step();
+      else await member.scheduler.run('bulk', runSteps, ctx.peer);
     }
-    if (queued !== undefined) await queued;
+    return {};
+  } finally {
+    read.close();
   }
 }
