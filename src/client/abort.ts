@@ -34,6 +34,30 @@ export function onAbort(signal: AbortSignal | undefined, callback: () => void): 
   };
 }
 
+/**
+ * Makes a signal call `check`, which may abort it, before it reports its state. A timer alone would be late after a
+ * blocked event loop.
+ */
+export function checkOnRead(signal: AbortSignal, check: () => unknown): void {
+  let isChecking = false;
+  const read = (name: 'aborted' | 'reason'): unknown => {
+    if (!isChecking) {
+      isChecking = true;
+      check();
+      isChecking = false;
+    }
+    return Reflect.get(AbortSignal.prototype, name, signal);
+  };
+  const throwIfAborted = (): void => {
+    if (signal.aborted) throw signal.reason;
+  };
+  Object.defineProperties(signal, {
+    aborted: { get: () => read('aborted') },
+    reason: { get: () => read('reason') },
+    throwIfAborted: { value: throwIfAborted },
+  });
+}
+
 function listen(signal: AbortSignal): Subscription {
   const callbacks = new Set<() => void>();
   const run = (): void => {

@@ -8,6 +8,7 @@
 import { checkMethods } from './arguments/check.ts';
 import { type CompactOptions, Kv, type PutSettings } from './kv/kv.ts';
 import type { DeleteOptions, ListOptions, PutOptions, ReadOptions } from './kv/operations.ts';
+import { listOptions } from './kv/operations.ts';
 import type { ScanOptions } from './kv/pages.ts';
 import type { Deleted, KeyValue, Listing, Written } from './kv/results.ts';
 import { Txn } from './kv/txn.ts';
@@ -192,7 +193,7 @@ export class Client extends LeaseClient implements AsyncDisposable {
       new TryLockFastPath(this.leaseParts, cleanup),
       options?.label,
     );
-    this.#onceContext = { ...this.leaseParts, locks: this.#locks, corrections: new Corrections() };
+    this.#onceContext = { ...this.leaseParts, locks: this.#locks, corrections: new Corrections(), periodLeases: new Map() };
   }
 
   /** Reads one key. Returns undefined if it does not exist. */
@@ -462,19 +463,19 @@ export class Client extends LeaseClient implements AsyncDisposable {
 }
 
 checkMethods(Client.prototype, [
-  'await client.get(key, { codec, revision, timeout, signal }?)',
-  'await client.list(range, { codec, limit, sort, revision, timeout, signal }?)',
-  'await client.count(range, { revision, timeout, signal }?)',
-  'for await (const kv of client.scan(range, { codec, pageSize, revision, timeout, signal }?))',
-  'await client.put(key, value, { codec, lease, ttl, timeout, signal }?)',
+  'await client.get(key, { codec, revision, serializable, timeout, signal }?)',
+  `await client.list(range, { ${listOptions}, timeout, signal }?)`,
+  'await client.count(range, { revision, serializable, codec, timeout, signal }?)',
+  'for await (const kv of client.scan(range, { codec, pageSize, keysOnly, revision, timeout, signal }?))',
+  'await client.put(key, value, { codec, lease, ttl, prevKv, ignoreValue, ignoreLease, timeout, signal }?)',
   'await client.delete(range, { codec, prevKv, timeout, signal }?)',
   'await client.compact(revision, { physical, timeout, signal }?)',
   'client.txn().if(…).then(…).commit()',
-  'for await (const event of client.watch(range, { codec, from, only, signal }?))',
-  'await client.view(range, codec?, { timeout, signal }?)',
+  'for await (const event of client.watch(range, { codec, from, only, prevKv, progress, signal }?))',
+  'await client.view(range, codec?, { pageSize, timeout, signal }?)',
   'await client.members({ timeout, signal }?)',
-  'await client.session({ ttl, timeout, signal }?)',
-  'for await (const lock of client.scanLocks({ prefix, timeout, signal }?))',
+  'await client.session({ ttl, exact, id, label, timeout, signal }?)',
+  'for await (const lock of client.scanLocks({ prefix, pageSize, timeout, signal }?))',
   'client.election(name, { session, ttl }?)',
   'await client.register(key, value, { codec, session, ttl, timeout, signal }?)',
   'client.registry({ format, prefix, ttl }?)',

@@ -27,7 +27,7 @@ export interface Clock {
 }
 
 /** Node's longest timer; a longer one would fire at once. */
-const timerMsMax = 2 ** 31 - 1;
+export const timerMsMax = 2 ** 31 - 1;
 
 export const systemClock: Clock = {
   monotonicMs: () => performance.now(),

@@ -19,18 +19,15 @@ const integers = { int64AsType: 'auto' } as object;
 /** Writes only what every msgpack library reads: no extensions except dates. */
 const packr = new Packr({ useRecords: false, variableMapSize: true, encodeUndefinedAsNil: true, ...integers });
 
-/** Each kind of loss is reported once per process. */
-const reportedLosses = new Set<string>();
-
 /**
  * A codec for msgpack: JSON's values, and bytes, dates, and bigints of up to 64 bits. Integers are decoded as numbers
  * if exact, else as bigints. As in JSON, `toJSON` is used, undefined properties are left out, and class instances are
  * decoded as plain objects. A `Map` is decoded as an object, a `Set` as an array, an `Error` as
  * `[name, message, cause]`, and a `RegExp` as `[source, flags]`. Half of a surrogate pair becomes U+FFFD.
  *
- * A function is stored as null, and a built-in object such as a `Promise` without its contents; both cause a process
- * warning. `encode` throws `invalid_argument` for a symbol, a circular reference, and a typed array with elements wider
- * than a byte, such as a `Float32Array`. `decode` throws a SyntaxError for anything but msgpack.
+ * A function is stored as null. `encode` throws `invalid_argument` for what it cannot store whole: a symbol, a circular
+ * reference, a built-in object such as a `Promise`, `Blob` or `Float32Array`, and `Map` keys that are objects or equal
+ * as strings. `decode` throws a SyntaxError for anything but msgpack.
  */
 export function msgpack<T>(): Codec<T> {
   return { encode: (value) => packr.pack(prepare(value, 'value', [])), decode: (bytes) => unpack(bytes) as T };
@@ -69,7 +66,7 @@ function prepare(value: unknown, path: string, ancestors: readonly object[]): un
   }
   if (types.isRegExp(value)) return prepare([value.source, value.flags], path, inner);
   // A class may name its own type. Built-in types keep their contents outside their properties.
-  if (type !== 'Object' && type in globalThis) warnOfLoss(path, `of type ${type}, so its contents are not stored`);
+  if (type !== 'Object' && type in globalThis) return refuse(path, `of type ${type}`);
   return prepareEntries(
     Object.entries(value).filter(([, each]) => each !== undefined),
     path,
@@ -79,10 +76,7 @@ function prepare(value: unknown, path: string, ancestors: readonly object[]): un
 
 function preparePrimitive(value: unknown, path: string): unknown {
   if (typeof value === 'symbol') return refuse(path, 'a symbol');
-  if (typeof value === 'function') {
-    warnOfLoss(path, 'a function, so it is stored as null');
-    return null;
-  }
+  if (typeof value === 'function') return null;
   // msgpackr writes half of a surrogate pair in a short string as invalid UTF-8.
   if (typeof value === 'string') return value.replace(/\p{Surrogate}/gu, '\ufffd');
   if (typeof value === 'bigint' && (value < -(2n ** 63n) || value >= 2n ** 64n)) {
@@ -107,19 +101,12 @@ function prepareEntries(
     const isObject = typeof preparedKey === 'object' && preparedKey !== null;
     const name = isObject ? '(object)' : String(preparedKey ?? null);
     if (isObject || name === '__proto__' || names.has(name)) {
-      warnOfLoss(`${path}.${name}`, 'under a key that this codec cannot decode as it was');
+      refuse(`${path}.${name}`, 'under a key that would not be decoded as it was');
     }
     names.add(name);
     prepared.set(preparedKey, prepare(value, `${path}.${name}`, ancestors));
   }
   return prepared;
-}
-
-function warnOfLoss(path: string, problem: string): void {
-  if (reportedLosses.has(problem)) return;
-  reportedLosses.add(problem);
-  const remedy = 'convert it first, or give its owner a toJSON method';
-  process.emitWarning(`msgpack: ${JSON.stringify(path)} is ${problem}; ${remedy}`, 'LeaseholdWarning');
 }
 
 function refuse(path: string, problem: string): never {

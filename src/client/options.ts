@@ -60,6 +60,11 @@ export interface ClusterFileOptions extends Omit<ClientOptions, 'endpoints'> {
   readonly endpoints?: readonly string[] | undefined;
 }
 
+/** The names in `ClusterFileOptions`, for usages. */
+export const clientOptions =
+  'endpoints, clusterFile, tls, auth, namespace, label, timeout, prefer, discover, ' +
+  'ping, pingTimeout, connectTimeout, clock, connect';
+
 /** The default of `ClientOptions.ping`. */
 export const pingMsDefault = 6_000;
 
@@ -67,7 +72,7 @@ export const pingMsDefault = 6_000;
 export function resolveOptions(given: ClusterFileOptions | undefined) {
   const variable = process.env[clusterFileVariable];
   const options = variable ? (given ?? {}) : (given as ClusterFileOptions);
-  checkCall('new Client({ endpoints, clusterFile, tls, auth })', [options]);
+  checkCall(`new Client({ ${clientOptions} })`, [options]);
   const { auth, prefer = 'any' } = options;
   const source = options.clusterFile || (options.endpoints ? undefined : variable);
   const file = source ? new ClusterFileSource(source) : undefined;
@@ -107,6 +112,9 @@ function checkCredentials({ user, password, token }: Credentials): void {
     if (typeof (value ?? '') !== 'string') {
       throw invalidArgument(`auth.${name} must be a string; its type is ${typeof value}`);
     }
+  }
+  if (/[^ -~]/.test(token ?? '')) {
+    throw invalidArgument('auth.token has a line break or another invalid character; trim it if it comes from a file');
   }
   if (user === '' && token === undefined) {
     throw invalidArgument('auth.user is empty; omit auth to connect without authentication');

@@ -65,7 +65,6 @@ export function parseLeaseId(id: LeaseIdLike): bigint {
 }
 
 const utf8Encoder = new TextEncoder();
-const utf8Decoder = new TextDecoder();
 
 export function toBytes(value: KeyLike | ValueLike): Uint8Array {
   if (typeof value === 'string') return utf8Encoder.encode(value);
@@ -73,8 +72,11 @@ export function toBytes(value: KeyLike | ValueLike): Uint8Array {
   throw invalidArgument(`${typeof value} is neither a string nor bytes`);
 }
 
-export function decodeUtf8(bytes: Uint8Array): string {
-  return utf8Decoder.decode(bytes);
+/** JSON from a file may begin with a byte order mark, which this decoder drops. */
+const jsonDecoder = new TextDecoder();
+
+export function parseJson(bytes: Uint8Array): unknown {
+  return JSON.parse(jsonDecoder.decode(bytes));
 }
 
 /** Encodes and decodes values; see `json`. */
@@ -92,7 +94,7 @@ export function encodeValue<T>(value: T | ValueLike, codec: Codec<T> | undefined
 
 /** A codec for JSON. `decode` throws a SyntaxError for anything else. */
 export function json<T>(): Codec<T> {
-  return { encode: (value) => JSON.stringify(value), decode: (bytes) => JSON.parse(decodeUtf8(bytes)) as T };
+  return { encode: (value) => JSON.stringify(value), decode: (bytes) => parseJson(bytes) as T };
 }
 
 /**

@@ -1,8 +1,10 @@
 /** The objects through which an application uses and stops the members that it has started. */
+
 import { checkMethods } from '../client/arguments/check.ts';
 import { Client, type ClientOptions } from '../client/client.ts';
 import { closedError, type LeaseError } from '../client/errors.ts';
 import type { ListenOptions } from '../client/listen-options.ts';
+import { clientOptions } from '../client/options.ts';
 import { type Duration, durationMs } from '../client/values.ts';
 import type { ClusterFaults } from './cluster-faults.ts';
 import type { MemberRunner } from './member-runner.ts';
@@ -83,7 +85,7 @@ export abstract class Server extends EventTarget implements AsyncDisposable {
   protected abstract stop(): Promise<void>;
 }
 
-checkMethods(Server.prototype, ['server.client({ namespace, label, timeout }?)']);
+checkMethods(Server.prototype, [`server.client({ ${clientOptions} }?)`]);
 
 /** The result of `startMember`. */
 export class Member extends Server {

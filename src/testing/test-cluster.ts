@@ -24,6 +24,7 @@ import { checkMethods } from '../client/arguments/check.ts';
 import type { Client } from '../client/client.ts';
 import type { Clock } from '../client/clock.ts';
 import { invalidArgument, LeaseError } from '../client/errors.ts';
+import { clientOptions } from '../client/options.ts';
 import { type Duration, durationMs } from '../client/values.ts';
 import { ClientProcess, type ProcessOptions, type TestClientOptions } from './client-process.ts';
 import { Driver } from './driver.ts';
@@ -301,9 +302,9 @@ export class TestCluster implements AsyncDisposable {
   }
 }
 
-checkMethods(TestCluster, ['await TestCluster.start({ members, seed }?)']);
+checkMethods(TestCluster, ['await TestCluster.start({ members, seed, drifts, look }?)']);
 checkMethods(TestCluster.prototype, [
-  'cluster.client({ namespace, timeout }?)',
+  `cluster.client({ ${clientOptions} }?)`,
   'cluster.process({ drift }?)',
   'await cluster.advance(duration)',
   'await cluster.until(work, { within }?)',

@@ -1,5 +1,5 @@
 /** Calls from plain JavaScript whose arguments are misplaced or of the wrong kind. */
-import { expect, test, vi } from 'vitest';
+import { expect, test } from 'vitest';
 import { Client, json, registerGrpcResolver } from '../../src/client/client.ts';
 import { TestCluster } from '../../src/testing/test-cluster.ts';
 import { simulated } from './simulated.ts';
@@ -26,10 +26,17 @@ const mistakes = [
   [(c) => c.once('a', '1h', work), /argument 2 is a string.*client\.once\(/],
   [(c) => c.once('a', { every: '1h' }), /argument 3 is missing/],
   [(c) => c.once('', { every: '1h' }, work), /must not be empty/],
-  [(c) => c.once('a', { period: '1h' }, work), /either every or occurrence.*\{ every: '1h' \}/],
+  [(c) => c.once('a', { period: '1h' }, work), /no option period.*\{ every, occurrence/],
+  [(c) => c.once('a', {}, work), /either every or occurrence.*\{ every: '1h' \}/],
+  [(c) => c.once('a', { every: 3_600 }, work), /needs a unit; write '3600s'/],
+  [(c) => c.list('a/', { prefix: true }), /no option prefix; a range is written/],
+  [(c) => c.lock('a', { retryCount: 0 }, work), /no option retryCount; a lock waits/],
+  [(c) => c.put('a', 'v', { tll: '5s' }), /no option tll.*client\.put\(/],
+  [() => new Client({ endpoints: ['127.0.0.1:1'], hosts: [] }), /no option hosts/],
+  [() => new Client({ endpoints: ['127.0.0.1:1'], auth: { token: 'secret\n' } }), /^(?!.*secret).*line break/],
   [(c) => c.once('a', { every: '1h', occurrence: 'x' }, work), /either every or occurrence/],
   [(c) => c.once('a', { every: '0 * * * *' }, work), /cron expression to your scheduler/],
-  [(c) => c.once('a', { every: 0 }, work), /at least 1 ms/],
+  [(c) => c.once('a', { every: '0s' }, work), /at least 1 ms/],
   [(c) => c.once('a', { occurrence: new Date() }, work), /occurrence must be a string/],
   [(c) => c.once('a', { occurrence: 'x'.repeat(101) }, work), /1 to 100 characters/],
   [(c) => c.once('a', { every: '1h', retry: 3 }, work), /retry must be true or false/],
@@ -64,7 +71,7 @@ const mistakes = [
   ]),
   [(c) => c.registry({ format: 'kratos' }).register('svc', { endpoints: ['grpc://a:1'] }), /\{ addr: 'host:80' \}/],
   [(c) => c.registry().instances(7), /service must be a string/],
-  [(c) => c.registry().watch('svc', { troubled: work }), /troubled is now onError.*registry\.watch\(/],
+  [(c) => c.registry().watch('svc', { troubled: work }), /no option troubled.*registry\.watch\(.*onError/],
   [(c) => c.put('a', 'v', { lease: false }), /a lease or its ID/],
   [
     (c) =>
@@ -114,8 +121,9 @@ test('unusual calls that the types allow keep working', () =>
     const lease = await client.lease({ ttl: '10s', label: undefined });
     await client.put('a', null, { codec: json(), lease });
     await lease.put('b', 1, json(), controller);
-    const request = { signal: controller.signal, session: { user: 'ann' }, id: 7, ttl: {} };
-    for (const options of [undefined, controller, lease, request, { timeout: '1s', decode() {} }]) {
+    await expect(client.put('a', 'v', lease)).rejects.toThrow('a lease or session was passed as the options');
+    await expect(client.lock('a', await client.session())).rejects.toThrow('was passed as the options');
+    for (const options of [undefined, controller, lease, { timeout: '1s', ttl: undefined }]) {
       expect((await client.get('a', options)).text).toBe('null');
     }
     expect(await client.lock('job', null, work)).toBe('ran');
@@ -137,18 +145,9 @@ test('a falsy value for an optional parameter counts as omitted', () =>
     }
   }));
 
-test('a likely mistake that the types allow causes one warning', () =>
+test('text that begins with a byte order mark comes back as it was put, and JSON may begin with one', () =>
   simulated(async ({ client }) => {
-    using warn = vi.spyOn(process, 'emitWarning').mockReturnValue();
-    const session = await client.session();
-    for (const key of ['a', 'b']) await client.put(key, 'v', session.lease);
-    await client.lock('job', session, work);
-    await client.delete('a/', { prefix: true });
-    await client.readLock('job', { retryCount: 0 }, work);
-    expect(warn.mock.calls.map(([text]) => /client\.\w+/.exec(text)[0])).toEqual([
-      'client.put',
-      'client.lock',
-      'client.delete',
-      'client.readLock',
-    ]);
+    await client.put('\ufeffkey', '\ufeff1');
+    const found = await client.get('\ufeffkey', { codec: json() });
+    expect([found.keyText, found.text, found.value, found.json()]).toEqual(['\ufeffkey', '\ufeff1', 1, 1]);
   }));

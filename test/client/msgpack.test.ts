@@ -90,13 +90,12 @@ test.each([
 });
 
 test.each([
-  ['a function', { f: () => {} }, '81a166c0', 'value.f'],
-  ['a promise', [Promise.resolve()], '9180', 'value[0]'],
-  ['keys that are equal as strings', new Map().set(1, 1).set('1', 2), '820101a13102', 'value.1'],
-])('stores %s, and warns once', (_, value, hex, path) => {
-  using warn = vi.spyOn(process, 'emitWarning').mockReturnValue();
-  expect([encodeHex(value), encodeHex(value)]).toEqual([hex, hex]);
-  expect(warn.mock.calls).toEqual([[expect.stringContaining(path), 'LeaseholdWarning']]);
+  ['a promise', [Promise.resolve()], 'value[0]'],
+  ['a Blob', { file: new Blob(['x']) }, 'value.file'],
+  ['keys that are equal as strings', new Map().set(1, 1).set('1', 2), 'value.1'],
+  ['a date as a key', new Map().set(new Date(0), 1), 'value.(object)'],
+])('refuses %s', (_, value, path) => {
+  expect(() => encodeHex(value)).toThrow(`cannot store ${path},`);
 });
 
 test('random values are decoded as they were, or refused', () => {

@@ -3,12 +3,13 @@ import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { sleep } from '../../src/client/clock.ts';
 import { simulated } from './simulated.ts';
 
-const every = 20_000;
+const every = '20s';
+const everyMs = 20_000;
 const hang = () => new Promise(() => {});
 const fail = () => Promise.reject(new Error('disk full'));
 const outcome = (result) => (result.ran ? 'ran' : result.reason);
 const untilNextPeriod = ({ clock }, earlyMs = 0) =>
-  sleep(clock, every - ((clock.wallMs() + 3_000) % every) + 3_000 - earlyMs);
+  sleep(clock, everyMs - ((clock.wallMs() + 3_000) % everyMs) + 3_000 - earlyMs);
 
 let warn: ReturnType<typeof vi.spyOn>;
 beforeEach(() => {
@@ -52,7 +53,7 @@ test('without its lease, a job repeats nothing, and a clock that is behind still
     await sleep(cluster.clock, 100);
     for (const id of await other.leases()) await other.revoke(id);
     expect(outcome(await other.once('a', { every }, () => {}))).toBe('succeeded');
-    host.jumpWall(-1_000 * every);
+    host.jumpWall(-1_000 * everyMs);
     await untilNextPeriod(cluster);
     expect(await client.once('a', { every }, () => {})).toMatchObject({
       ran: true,
@@ -86,13 +87,13 @@ test('a call with retry waits for a run, and repeats it after its process has cr
 test('a run that hangs makes later calls wait for their period, until maxHold ends it', () =>
   simulated(async ({ cluster, client, other, timed }) => {
     await untilNextPeriod(cluster);
-    const hanging = client.once('a', { every, maxHold: 2.5 * every }, hang).catch((error) => error.code);
-    await sleep(cluster.clock, every);
+    const hanging = client.once('a', { every, maxHold: 2.5 * everyMs }, hang).catch((error) => error.code);
+    await sleep(cluster.clock, everyMs);
     expect(await timed(other.once('a', { every, timeout: 0 }, hang).then(outcome))).toMatchObject({ value: 'busy' });
     const { value, ms } = await timed(other.once('a', { every }, hang));
     expect(value.message).toMatch(/^job "a" did not run for .*00:40.000Z: .*00:20.000Z is still running on/);
     expect(Math.round(ms / 500)).toBe(35);
-    await untilNextPeriod(cluster, every);
+    await untilNextPeriod(cluster, everyMs);
     expect(outcome(await other.once('a', { every }, () => {}))).toBe('ran');
     expect(await hanging).toBe('not_held');
   }));
@@ -133,7 +134,7 @@ test('named occurrences are remembered in any order, and neither the record nor 
     const sizes = [];
     for (let day = 100; day < 250; day++) {
       await run(`day ${day}`);
-      host.jumpWall(every);
+      host.jumpWall(everyMs);
       await client.once('b', { every }, () => {});
       if (day === 200 || day === 249) {
         sizes.push((await client.list({ all: true })).items.map(({ value }) => value.length));
@@ -144,6 +145,18 @@ test('named occurrences are remembered in any order, and neither the record nor 
     expect([await run('day 150'), await run('day 149')]).toEqual(['succeeded', 'ran']);
     await sleep(cluster.clock, 20_000);
     expect(await client.leases()).toHaveLength(1);
+  }));
+
+test('a lease that someone has written into the record is not revoked', () =>
+  simulated(async ({ cluster, client, other }) => {
+    const held = await other.lock('payments');
+    const [{ lease }] = (await other.list({ prefix: 'payments/' })).items;
+    await client.once('a', { every }, () => {});
+    const record = (await other.get('once:a:last')).json();
+    await other.put('once:a:last', JSON.stringify({ ...record, period: { ...record.period, lease: String(lease) } }));
+    await sleep(cluster.clock, everyMs);
+    expect(outcome(await client.once('a', { every }, () => {}))).toBe('ran');
+    await held.release();
   }));
 
 test('jobs with nested names are independent of each other and of locks', () =>
@@ -202,7 +215,7 @@ test('the timeout bounds an outage, and a wait for another run', () =>
 test('a call that takes up its own start keeps its period, and leaves one lease', () =>
   simulated(async ({ cluster, host, client, other }) => {
     const [{ clock }, runs] = [cluster, []];
-    const options = { every: 2_000, ttl: '3s', timeout: '1m' };
+    const options = { every: '2s', ttl: '3s', timeout: '1m' };
     const job = ({ occurrence }) => runs.push(occurrence);
     await sleep(clock, 2_000 - (clock.wallMs() % 2_000));
     await other.once('a', options, job);
@@ -252,10 +265,4 @@ test('a thrown value that has no text leaves no lock', () =>
       true,
     );
     expect(await client.count({ prefix: 'once:a/' })).toBe(0);
-  }));
-
-test('a period that looks like seconds causes a warning', () =>
-  simulated(async ({ client }) => {
-    await client.once('a', { every: 3_600 }, () => {});
-    expect(warn.mock.calls).toEqual([[expect.stringContaining("write '3600s'"), 'LeaseholdWarning']]);
   }));

@@ -44,7 +44,7 @@ beforeAll(async () => {
   const tarball = await npm(root, 'pack', '--ignore-scripts', '--silent', '--pack-destination', app);
   await npm(app, 'install', `./${tarball}`, '--prefer-offline', '--ignore-scripts', '--no-audit', '--no-fund');
   for (const name of ['node-cron.ts', 'nestjs.ts']) {
-    edit(name, { "'0 * * * *'": `'*/${periodMs / 1_000} * * * * *'`, "every: '1h'": `every: ${periodMs}` });
+    edit(name, { "'0 * * * *'": `'*/${periodMs / 1_000} * * * * *'`, "every: '1h'": `every: '${periodMs}ms'` });
   }
   await npm(app, 'run', 'build');
   target = await startTarget();

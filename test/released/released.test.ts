@@ -13,7 +13,7 @@ const removedLines: readonly string[] = [
   'flag leasehold --bump-revision-on-start',
   'flag leasehold --cluster-cert-lifetime',
 ];
-const removedTypes: readonly string[] = ['LeaseStory', 'stoodStill', 'troubled', 'nextSerial'];
+const removedTypes: readonly string[] = ['LeaseStory', 'stoodStill', 'troubled', 'nextSerial', 'readonly every'];
 
 const recorded = (name: string) => readFileSync(new URL(`${name}.txt`, import.meta.url), 'utf8');
 

@@ -41,7 +41,7 @@ test.each(['timers', 'messages'] as const)(
       expect(lease.held()).toBe(true);
       process.pause();
       await cluster.advance('12s');
-      expect(signal.aborted).toBe(false);
+      expect(signal.aborted).toBe(true);
       expect(await cluster.client().leases()).toEqual([]);
       process.resume({ first });
       expect(lease.held()).toBe(false);

@@ -1,8 +1,8 @@
 /**
  * Checks the arguments of public methods, for callers without type checking. A *usage* such as
  * `await client.get(key, { codec }?)` both specifies a method and appears in its errors. `?` marks an optional
- * parameter, and `kinds.ts` says what each name accepts. All options are optional here, and unlisted ones are ignored,
- * as TypeScript ignores them in a variable. A falsy value for an optional parameter counts as omitted.
+ * parameter, and `kinds.ts` says what each name accepts. All options are optional here, and unlisted ones are errors. A
+ * falsy value for an optional parameter counts as omitted.
  */
 import { invalidArgument, type LeaseError } from '../errors.ts';
 import { describe, type Kind, kinds, objectKind } from './kinds.ts';
@@ -17,7 +17,12 @@ interface Parameter {
 /** Captures the name and the parameters of the first call in a usage. */
 const callPattern = /(\w+)\((.*?)\)/;
 
-const warnedUsages = new Set<string>();
+/** What is usually meant by an option that a method lacks. */
+const advice: Readonly<Record<string, string>> = {
+  prefix: "a range is written { prefix: 'a/' }",
+  retryCount: 'a lock waits until its timeout, and tryLock does not wait',
+  retryDelay: 'a lock waits until its timeout, and tryLock does not wait',
+};
 
 /** Throws `invalid_argument` unless the arguments match the usage. */
 export function checkCall(usage: string, args: readonly unknown[]): void {
@@ -39,7 +44,6 @@ export function checkMethods(owner: object, usages: readonly string[]): void {
     function checked(this: unknown, ...args: unknown[]): unknown {
       const mistake = findMistake(parameters, args);
       if (mistake === undefined || alternatives.some((each) => findMistake(each, args) === undefined)) {
-        for (const [index, each] of args.entries()) if (parameters[index]?.isOptional) warnIfMisread(each, usage);
         const given = args.map((each, index) => (parameters[index]?.isOptional ? each || undefined : each));
         return method.apply(this, given);
       }
@@ -71,7 +75,8 @@ function findMistake(parameters: readonly Parameter[], args: readonly unknown[])
     if (!kind.accepts(value, args) && !hasAnyOption(value, options)) {
       return `argument ${index + 1} is ${describe(value)}, but ${name} must be ${kind.expected}`;
     }
-    if (options.includes('onError') && 'troubled' in (value as object)) return 'the option troubled is now onError';
+    const misread = options.length > 0 ? findUnknownOption(value as object, options) : undefined;
+    if (misread !== undefined) return misread;
     for (const option of options) {
       const given = (value as Readonly<Record<string, unknown>>)[option];
       if (given !== undefined && kinds[option]?.accepts(given, args) === false) {
@@ -92,23 +97,15 @@ function hasAnyOption(value: unknown, options: readonly string[]): boolean {
   return typeof value === 'object' && value !== null && !Array.isArray(value) && options.some((name) => name in value);
 }
 
-/** The types allow these options, so they cannot be refused. */
-function warnIfMisread(options: unknown, usage: string): void {
-  if (typeof options !== 'object' || options === null || warnedUsages.has(usage)) return;
-  let mistake: string;
-  if ('prefix' in options && options.prefix === true) {
-    mistake = "there is no option prefix; a range is written { prefix: 'a/' }";
-  } else if ('revoke' in options && /\{.*\b(lease|session)\b/.test(usage)) {
-    mistake = 'a lease or session was passed as the options, and is not used';
-  } else if (('retryCount' in options || 'retryDelay' in options) && usage.includes('maxHold')) {
-    mistake = 'there is no option retryCount or retryDelay; a lock waits until its timeout, and tryLock does not wait';
-  } else if ('codec' in options && usage.includes('codec?')) {
-    mistake = 'the codec is not an option here';
-  } else {
-    return;
+/** An instance of a class, such as an `AbortController` or a held lock, may have any other properties. */
+function findUnknownOption(given: object, options: readonly string[]): string | undefined {
+  if ('revoke' in given && (options.includes('lease') || options.includes('session'))) {
+    return 'a lease or session was passed as the options; put it inside them';
   }
-  warnedUsages.add(usage);
-  process.emitWarning(usageError(mistake, usage).message, 'LeaseholdWarning');
+  if (Object.getPrototypeOf(Object.getPrototypeOf(given) ?? Object.prototype) !== null) return undefined;
+  const [name] = Object.entries(given).find(([each, value]) => value !== undefined && !options.includes(each)) ?? [];
+  if (name === undefined) return undefined;
+  return `there is no option ${name}${Object.hasOwn(advice, name) ? `; ${advice[name]}` : ''}`;
 }
 
 /** Adds what is wrong with a value whose type is the expected one. Only a choice is quoted, as it holds no secret. */

@@ -52,6 +52,11 @@ export interface ReadOptions<T = Uint8Array> {
 /** Sort keys for listings. */
 export type SortTarget = 'key' | 'version' | 'createRevision' | 'modRevision' | 'value';
 
+/** The names in `ListOptions`, for usages. */
+export const listOptions =
+  'codec, limit, sort, keysOnly, revision, serializable, ' +
+  'minCreateRevision, maxCreateRevision, minModRevision, maxModRevision';
+
 /** Selects and sorts the keys of a range. */
 export interface ListOptions<T = Uint8Array> extends ReadOptions<T> {
   /** Maximum number of keys; 0 means all. */

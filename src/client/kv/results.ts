@@ -4,7 +4,8 @@
  */
 
 import type { KeyValue as WireKeyValue } from '../../proto/generated/messages.ts';
-import { type Codec, decodeUtf8, json, withoutNamespace } from '../values.ts';
+import { decodeUtf8 } from '../listing/text.ts';
+import { type Codec, json, withoutNamespace } from '../values.ts';
 
 export interface DecodeOptions<T> {
   readonly namespace: Uint8Array;

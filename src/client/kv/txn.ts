@@ -15,6 +15,7 @@ import type { Guard } from './guard.ts';
 import {
   type DeleteOptions,
   type ListOptions,
+  listOptions,
   type Operation,
   Operations,
   type PutOptions,
@@ -245,10 +246,10 @@ export class TxnOperations {
 }
 
 checkMethods(TxnOperations.prototype, [
-  't.get(key, { codec, revision }?)',
-  't.list(range, { codec, limit, sort, revision }?)',
-  't.count(range, { revision }?)',
-  't.put(key, value, { codec, lease }?)',
+  't.get(key, { codec, revision, serializable }?)',
+  `t.list(range, { ${listOptions} }?)`,
+  't.count(range, { revision, serializable, codec }?)',
+  't.put(key, value, { codec, lease, prevKv, ignoreValue, ignoreLease }?)',
   't.delete(range, { codec, prevKv }?)',
   't.txn(callback)',
 ]);

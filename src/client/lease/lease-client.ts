@@ -111,13 +111,13 @@ export class LeaseClient {
 }
 
 checkMethods(LeaseClient.prototype, [
-  'await client.lease({ ttl, id, label, timeout, signal })',
+  'await client.lease({ ttl, id, exact, label, timeout, signal })',
   'await client.claim(key, value, { ttl, label, timeout, signal })',
-  'await client.grant(ttl, { id, timeout, signal }?)',
+  'await client.grant(ttl, { id, exact, timeout, signal }?)',
   'for await (const renewal of client.keepAlive(id, { timeout, signal }?))',
   'await client.keepAliveOnce(id, { timeout, signal }?)',
   'await client.revoke(id, { timeout, signal }?)',
   'await client.timeToLive(id, { keys, timeout, signal }?)',
   'await client.leases({ timeout, signal }?)',
-  'for await (const lease of client.scanLeases({ prefix, leftBelow, timeout, signal }?))',
+  'for await (const lease of client.scanLeases({ prefix, leftBelow, withoutKeys, keysMax, timeout, signal }?))',
 ]);

@@ -5,6 +5,7 @@
  * Invariants: F7 (loss is detected after pauses).
  */
 
+import { checkOnRead } from '../abort.ts';
 import { checkMethods } from '../arguments/check.ts';
 import { createBudget } from '../budget.ts';
 import { elapsedMs } from '../clock.ts';
@@ -120,14 +121,15 @@ export class Lease extends EventTarget implements AsyncDisposable {
 
   /**
    * Aborts with a `LeaseError` (`lease_lost`) when the lease is lost or released. At the latest, that is shortly before
-   * the TTL elapses, measured from when the last successful renewal was sent. Reading this property aborts the signal
-   * if that time has passed; a signal obtained before a process pause aborts shortly after the pause.
+   * the TTL elapses, measured from when the last successful renewal was sent. Reading its state aborts the signal if
+   * that time has passed, so it is right directly after a process pause.
    */
   get signal(): AbortSignal {
     this.held();
     if (this.#abort === undefined) {
       this.#abort = new AbortController();
       if (this.#loss !== undefined) this.#abort.abort(this.#error());
+      checkOnRead(this.#abort.signal, () => this.held());
     }
     return this.#abort.signal;
   }

@@ -2,9 +2,11 @@
  * The keys and the record of a job that runs once per occurrence (docs/develop/jobs.md#key-layout), and the table of
  * jobs that `leasectl jobs` and the console show.
  */
+
 import { escapeControls } from './escape.ts';
 import { formatIdentity } from './identity.ts';
 import type { StoredKey } from './queues.ts';
+import { decodeUtf8 } from './text.ts';
 
 /** One run of a job. */
 export interface JobRun {
@@ -61,7 +63,6 @@ export interface JobInfo {
 export const jobKeyPrefix = 'once:';
 const recordSuffix = ':last';
 const results: readonly unknown[] = ['running', 'succeeded', 'failed', 'lost'];
-const utf8 = new TextDecoder();
 
 /** Slashes are escaped, because the lock `a` would wait for the lock and the record of `a/b`. */
 export function jobLockName(name: string): string {
@@ -82,7 +83,7 @@ export function encodeJobRecord({ lastRun, ...rest }: JobRecord): string {
  */
 export function decodeJobRecord(value: Uint8Array, lockTokens: readonly bigint[]): JobRecord | undefined {
   try {
-    const { client, lastRun, period, named } = JSON.parse(utf8.decode(value));
+    const { client, lastRun, period, named } = JSON.parse(decodeUtf8(value));
     const { occurrence, attempt, result, error = '', host, pid, label = '', startedAt, duration = 0 } = lastRun;
     const { startMs = 0, timeMs = 0, lease = '0', clockHost = '' } = period ?? {};
     const isValid =
@@ -107,7 +108,7 @@ export function listJobs(keys: readonly StoredKey[], namespace: string): readonl
   const texts = keys.map(({ key, value, createRevision }) => ({
     value,
     createRevision,
-    text: utf8.decode(key).slice(namespace.length),
+    text: decodeUtf8(key).slice(namespace.length),
   }));
   const lockTokens = new Map<string, bigint[]>();
   for (const { text, createRevision } of texts) {

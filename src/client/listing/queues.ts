@@ -2,8 +2,10 @@
  * Groups keys into the queues of locks. A lock waits for every older key under `NAME/`, including those of longer
  * names, so its holders are known only after the last such key. `a/b` is therefore reported before `a`.
  */
+
 import { decodeIdentity } from './identity.ts';
 import { isAdmitted, type LockMode, parseLockKey } from './lock-key.ts';
+import { decodeUtf8 } from './text.ts';
 
 /** A holder or a waiter. */
 export interface LockParticipant {
@@ -54,7 +56,6 @@ interface OpenName {
 }
 
 const slash = 0x2f;
-const utf8 = new TextDecoder();
 
 export class QueueBuilder {
   readonly #prefixLength: number;
@@ -80,7 +81,7 @@ export class QueueBuilder {
     const name = this.#open.at(-1);
     if (name === undefined) return ended;
     name.oldest = older(name.oldest, stored);
-    const mode = parseLockKey(utf8.decode(key), lease);
+    const mode = parseLockKey(decodeUtf8(key), lease);
     if (mode === undefined) name.oldestOther = older(name.oldestOther, stored);
     else {
       const { host, pid, label } = decodeIdentity(value);
@@ -124,11 +125,12 @@ function toQueue({ length, requests, oldestOther }: OpenName): LockQueue | undef
   const exclusive = host === undefined && label !== undefined ? 'election' : 'lock';
   const kind = ({ exclusive, shared: 'read lock', semaphore: 'semaphore' } as const)[first.mode.kind];
   return {
-    name: utf8.decode(key.subarray(0, length - 1)),
+    name: decodeUtf8(key.subarray(0, length - 1)),
     kind,
     limit: kind === 'semaphore' ? first.mode.capacity : undefined,
     holders,
     waiters,
-    blockedBy: waiters[0] !== undefined && isBlocked(waiters[0]) ? utf8.decode(oldestOther?.key) : undefined,
+    blockedBy:
+      waiters[0] !== undefined && isBlocked(waiters[0]) ? oldestOther && decodeUtf8(oldestOther.key) : undefined,
   };
 }

@@ -2,8 +2,10 @@
  * Lists locks with etcd's ordinary reads, so that it works with any server and within the user's permissions. It reads
  * the names of all keys under a prefix, and the values only of those that belong to locks.
  */
+
 import { parseLockKey, parseSuffix } from './lock-key.ts';
 import { type LockParticipant, type LockQueue, QueueBuilder, type StoredKey } from './queues.ts';
+import { decodeUtf8 } from './text.ts';
 
 /** A participant that holds its lock. */
 export interface LockHolder extends LockParticipant {
@@ -28,7 +30,6 @@ export interface LockSource {
 const concurrentRequestsMax = 16;
 /** A generated lease ID has at least this many hexadecimal digits, with rare exceptions. */
 const generatedIdDigitsMin = 10;
-const utf8 = new TextDecoder();
 
 /** Yields the queues that each page completes, which may be none. */
 export async function* readQueues(source: LockSource): AsyncGenerator<readonly LockQueue[], void, undefined> {
@@ -53,7 +54,7 @@ interface Run {
 function splitRuns(items: readonly StoredKey[]): readonly Run[] {
   const runs: Run[] = [];
   for (const item of items) {
-    const [last, mayBeLocks] = [runs.at(-1), mayBeLock(utf8.decode(item.key), item.lease)];
+    const [last, mayBeLocks] = [runs.at(-1), mayBeLock(decodeUtf8(item.key), item.lease)];
     if (last?.mayBeLocks === mayBeLocks) last.keys.push(item);
     else runs.push({ mayBeLocks, keys: [item] });
   }

@@ -95,12 +95,10 @@ export class Cleanup {
   /** Like `remove`, but does not track the key, retry in the background or release a session. */
   async delete({ key, token, lastValue }: Deletion, settings: CallSettings): Promise<boolean> {
     if (token !== undefined && lastValue !== undefined) {
+      // A member that refuses this write may still accept the deletion.
       await this.#core.calls
         .call('txn', rewriteTxn(key, token, lastValue), { kind: 'repeatable', isUrgent: true }, settings)
-        .catch((error) => {
-          // A full quota must not prevent the deletion.
-          if (isTransient(error)) throw error;
-        });
+        .catch(() => {});
     }
     let inDoubt = false;
     const onAttempt = (mayHaveApplied: boolean): void => {

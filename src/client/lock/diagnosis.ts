@@ -1,6 +1,6 @@
 /**
- * Explains why a request waits in a queue, and warns if the wait cannot end by itself: the request is behind a foreign
- * key, behind the lock whose callback made it, or is a campaign behind a nested name. The wait continues in each case.
+ * Explains why a request waits in a queue, and finds waits that cannot end by themselves. It rejects a request behind
+ * the lock whose callback made it, and warns of one behind a foreign key, and of a campaign behind a nested name.
  * A request that is admitted within `searchDelayMs` causes no further call, and all waiters of a client in one queue
  * share their searches.
  */
@@ -8,9 +8,11 @@
 import type { KeyValue } from '../../proto/generated/messages.ts';
 import type { Timer } from '../clock.ts';
 import type { Core } from '../core.ts';
+import { invalidArgument, type LeaseError } from '../errors.ts';
 import { escapeControls } from '../listing/escape.ts';
 import { parseSuffix } from '../listing/lock-key.ts';
-import { concatBytes, decodeUtf8, hasPrefix, keyId, toBytes, type WireRange, withoutNamespace } from '../values.ts';
+import { decodeUtf8 } from '../listing/text.ts';
+import { concatBytes, hasPrefix, keyId, toBytes, type WireRange, withoutNamespace } from '../values.ts';
 import { type CallbackScope, enclosingScopes } from './callback-scope.ts';
 import { searchForeignKey } from './foreign-keys.ts';
 import { exclusive, type Predecessors } from './mode.ts';
@@ -20,7 +22,7 @@ import type { Wait } from './wait.ts';
 /** The wait before the first search for a foreign key. It doubles while a search has to be continued or repeated. */
 const searchDelayMs = 1_000;
 const searchDelayMsMax = 60_000;
-/** A callback may start a request without awaiting it. It has this long to finish before the request is reported. */
+/** A callback may start a request without awaiting it. It has this long to finish before the request is rejected. */
 const callbackGraceMs = 5_000;
 /** The warnings that a client remembers in order not to repeat them. */
 const rememberedWarningsMax = 1_000;
@@ -35,6 +37,11 @@ interface Waiter extends QueueKey {
   readonly scopes: readonly CallbackScope[];
   readonly predecessors: () => Predecessors;
   hasWarned: boolean;
+}
+
+interface Request {
+  readonly predecessors: () => Predecessors;
+  readonly reject: (error: LeaseError) => void;
 }
 
 /** The diagnosis of one wait. */
@@ -55,7 +62,7 @@ export class WaitDiagnoses {
   }
 
   /** Must be called in the asynchronous context of the request. */
-  open(queueKey: QueueKey, token: bigint, { subject, isCampaign }: Wait, predecessors: () => Predecessors): Diagnosis {
+  open(queueKey: QueueKey, token: bigint, { subject, isCampaign }: Wait, { predecessors, reject }: Request): Diagnosis {
     const id = keyId(queueKey.queue.key);
     const queue =
       this.#queues.get(id) ??
@@ -71,10 +78,12 @@ export class WaitDiagnoses {
       predecessors,
       hasWarned: false,
     };
+    const rejectIfOwnLock = (): void => {
+      const explanation = queue.explainOwnLock(waiter);
+      if (explanation !== undefined) reject(invalidArgument(`${subject} would wait forever: ${explanation}`));
+    };
     const graceTimer =
-      scopes.length === 0
-        ? undefined
-        : this.#core.clock.after(callbackGraceMs, () => queue.warnOfOwnLock(waiter), 'background');
+      scopes.length === 0 ? undefined : this.#core.clock.after(callbackGraceMs, rejectIfOwnLock, 'background');
     queue.add(waiter);
     return {
       explain: () => queue.explain(waiter),
@@ -140,11 +149,7 @@ class QueueDiagnosis {
   }
 
   explain(waiter: Waiter): string {
-    return this.#explainOwnLock(waiter) ?? this.#explainForeignKey(waiter) ?? this.#explainPredecessors(waiter);
-  }
-
-  warnOfOwnLock(waiter: Waiter): void {
-    this.#warnOnce(waiter, 'callback', this.#explainOwnLock(waiter));
+    return this.explainOwnLock(waiter) ?? this.#explainForeignKey(waiter) ?? this.#explainPredecessors(waiter);
   }
 
   /** Locks may be nested on purpose, and are released. The leader of a nested election stays as long as it runs. */
@@ -186,7 +191,7 @@ class QueueDiagnosis {
     if (isUnfinished) this.#scheduleSearch(Math.min(2 * delayMs, searchDelayMsMax));
   }
 
-  #explainOwnLock({ mode, scopes, predecessors }: Waiter): string | undefined {
+  explainOwnLock({ mode, scopes, predecessors }: Waiter): string | undefined {
     const isHolding = (scope: CallbackScope): boolean =>
       (scope.core === this.#core || this.#listedScopes.has(scope)) && scope.isHolding();
     const ownMode = concatBytes(this.#queue.key, toBytes(mode.tag));

@@ -6,7 +6,8 @@
 import type { KeyValue } from '../../proto/generated/messages.ts';
 import type { Core } from '../core.ts';
 import { parseLockKey, parseSuffix } from '../listing/lock-key.ts';
-import { decodeUtf8, type WireRange } from '../values.ts';
+import { decodeUtf8 } from '../listing/text.ts';
+import type { WireRange } from '../values.ts';
 import { getHeader } from '../wire/codec.ts';
 import { firstKv, oldestKeyRequest } from './queue-txns.ts';
 

@@ -1,5 +1,5 @@
 /** The locks of several names that one call has acquired. */
-import { onAbort } from '../abort.ts';
+import { checkOnRead, onAbort } from '../abort.ts';
 import { checkMethods } from '../arguments/check.ts';
 import { invalidArgument } from '../errors.ts';
 import type { Guard } from '../kv/guard.ts';
@@ -33,8 +33,7 @@ export class HeldLocks<Name extends string = string> implements AsyncDisposable 
 
   /** Aborts when the signal of any of the locks does. The others are then still held, until they are released. */
   get signal(): AbortSignal {
-    // This checks whether a lease has timed out.
-    this.held();
+    if (!Object.hasOwn(this.#lost.signal, 'aborted')) checkOnRead(this.#lost.signal, () => this.held());
     return this.#lost.signal;
   }
 

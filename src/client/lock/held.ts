@@ -4,7 +4,7 @@
  * after a process pause.
  */
 
-import { onAbort, unlessAborted } from '../abort.ts';
+import { checkOnRead, onAbort, unlessAborted } from '../abort.ts';
 import { checkMethods } from '../arguments/check.ts';
 import { type Clock, elapsedMs, type Instant, readClocks, type Timer } from '../clock.ts';
 import { channels, type LockLossMessage, type LockMessage } from '../diagnostics.ts';
@@ -87,9 +87,10 @@ export class Held implements AsyncDisposable {
   /**
    * Aborts before the lease can expire, when the lock is released, and shortly after someone else deletes its key or
    * revokes its lease. Its reason is a `LeaseError`: `lease_lost`, or `not_held` if the key was deleted, the lock
-   * released or `maxHold` exceeded. Reading it checks whether the lease has timed out.
+   * released or `maxHold` exceeded. Reading its state checks whether the lease has timed out.
    */
   get signal(): AbortSignal {
+    if (!Object.hasOwn(this.#lost.signal, 'aborted')) checkOnRead(this.#lost.signal, () => this.lost());
     return this.lost();
   }
 

@@ -1,11 +1,13 @@
 /** Acquires locks of every mode, with or without waiting, and runs callbacks under them. */
+
 import { hostname } from 'node:os';
 import { channels, type LockMessage } from '../diagnostics.ts';
 import { cancelledError, closedError, hasCode, invalidArgument, LeaseError, withFlags, wrapError } from '../errors.ts';
 import { isResponse, Limiter } from '../limiter.ts';
 import { encodeIdentity, type Identity, labelLengthMax } from '../listing/identity.ts';
+import { decodeUtf8 } from '../listing/text.ts';
 import type { CallSettings } from '../transport/calls.ts';
-import { type Duration, decodeUtf8, durationMs, type KeyLike, toBytes, type WireRange } from '../values.ts';
+import { type Duration, durationMs, type KeyLike, toBytes, type WireRange } from '../values.ts';
 import { type CallbackScope, runInScopes } from './callback-scope.ts';
 import type { TryLockFastPath } from './fast-path.ts';
 import { Held } from './held.ts';
@@ -75,6 +77,8 @@ interface LockRequest {
   readonly timeoutMs: number | undefined;
   /** The part of `timeoutMs` that the call has spent on other names. */
   readonly waitedMs: number;
+  /** Set while the call holds other names. */
+  readonly onGiveUp?: (() => void) | undefined;
 }
 
 /** A lock that is released sooner opens no watch on its key. The release shows whether the key was deleted. */
@@ -134,10 +138,11 @@ export class Locks {
       return held && (await this.#hold(held, [held], parsed));
     }
     const startMs = clock.monotonicMs();
-    const locks = await acquireInOrder(this.#context, sortNames(names), parsed.options.signal, (name, signal) => {
+    const locks = await acquireInOrder(this.#context, sortNames(names), parsed.options.signal, (name, step) => {
+      const { signal, onGiveUp } = step;
       const request = createRequest(kind, name, parsed, namespace);
       const waitedMs = clock.monotonicMs() - startMs;
-      return this.#acquireOne({ ...request, options: { ...parsed.options, signal }, waitedMs }, method);
+      return this.#acquireOne({ ...request, options: { ...parsed.options, signal }, waitedMs, onGiveUp }, method);
     });
     return locks && (await this.#hold(new HeldLocks(locks), [...locks.values()], parsed));
   }
@@ -194,7 +199,7 @@ export class Locks {
   }
 
   async #withCandidate<T>(
-    { queue, mode, options }: LockRequest,
+    { queue, mode, options, onGiveUp }: LockRequest,
     wait: Wait,
     onEntered: () => void,
     action: (candidate: Candidate) => Promise<T>,
@@ -202,7 +207,7 @@ export class Locks {
     const value = encodeIdentity(this.identify(options));
     for (;;) {
       const handle = await this.#sessions.acquire(options.session, options.ttl, wait.signal);
-      const candidate = new Candidate(this.#context, { queue, mode, handle, value, onEntered }, wait);
+      const candidate = new Candidate(this.#context, { queue, mode, handle, value, onEntered, onGiveUp }, wait);
       try {
         return await action(candidate);
       } catch (error) {

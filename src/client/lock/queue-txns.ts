@@ -8,7 +8,8 @@ import type { KeyValue } from '../../proto/generated/messages.ts';
 import { invalidArgument, type LeaseError } from '../errors.ts';
 import { type Guard, keyHas } from '../kv/guard.ts';
 import { sortFields } from '../kv/operations.ts';
-import { concatBytes, decodeUtf8, type KeyLike, toBytes, type WireRange, wireRange } from '../values.ts';
+import { decodeUtf8 } from '../listing/text.ts';
+import { concatBytes, type KeyLike, toBytes, type WireRange, wireRange } from '../values.ts';
 import { getHeader, type RequestOf, type ResponseOf } from '../wire/codec.ts';
 import { exclusive, lookahead, type Mode, type Predecessors, semaphoreTag } from './mode.ts';
 

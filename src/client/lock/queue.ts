@@ -58,6 +58,8 @@ export interface CandidateOptions {
   readonly handle: SessionHandle;
   /** Called when the request to enter the queue has got its response. */
   readonly onEntered?: () => void;
+  /** Called when the candidate has not learned its position for too long. */
+  readonly onGiveUp?: (() => void) | undefined;
 }
 
 /** A single attempt to acquire a lock or win an election. */
@@ -68,6 +70,7 @@ export class Candidate {
   readonly #value: Uint8Array;
   readonly #queueKey: QueueKey;
   readonly #onEntered: (() => void) | undefined;
+  readonly #onGiveUp: (() => void) | undefined;
   /** A request to create the key got no response, and may still be applied. */
   #createInDoubt = false;
   #queued = false;
@@ -76,12 +79,14 @@ export class Candidate {
   #monitor: QueueMonitor | undefined;
   #giveUpTimer: Timer | undefined;
 
-  constructor(context: QueueContext, { queue, mode, value, handle, onEntered }: CandidateOptions, wait: Wait) {
+  constructor(context: QueueContext, options: CandidateOptions, wait: Wait) {
+    const { queue, mode, value, handle, onEntered, onGiveUp } = options;
     this.#context = context;
     this.#wait = wait;
     this.#handle = handle;
     this.#value = value;
     this.#onEntered = onEntered;
+    this.#onGiveUp = onGiveUp;
     this.#queueKey = { queue, mode, key: candidateKey(queue, mode, handle.session.id, handle.session.nextSerial()) };
   }
 
@@ -153,6 +158,7 @@ export class Candidate {
       this.#handle.discard();
       // Such a session has no name for a second key.
       if (session.isSingleKey) void session.lease.detach();
+      this.#onGiveUp?.();
     });
   }
 
@@ -224,7 +230,10 @@ export class Candidate {
     const queueKey = this.#queueKey;
     const wait = this.#wait;
     const monitor = monitors.of(queueKey.queue);
-    const diagnosis = diagnoses.open(queueKey, token, wait, () => monitor.predecessors(queueKey));
+    const diagnosis = diagnoses.open(queueKey, token, wait, {
+      predecessors: () => monitor.predecessors(queueKey),
+      reject: (error) => this.#stop.abort(error),
+    });
     this.#monitor = monitor;
     wait.outlastsAlarms = true;
     wait.blockedBy = () => monitor.failure?.message ?? diagnosis.explain();

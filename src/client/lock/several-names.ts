@@ -12,8 +12,15 @@ import type { Held } from './held.ts';
 import type { QueueContext } from './queue.ts';
 import { lostError } from './wait.ts';
 
-/** Acquires one name; undefined if it is not free. `signal` replaces the caller's. */
-type AcquireOne = (name: string, signal: AbortSignal | undefined) => Promise<Held | undefined>;
+interface Step {
+  /** Replaces the caller's. */
+  readonly signal: AbortSignal | undefined;
+  /** Called if the name cannot be waited for, as on a member that refuses requests. */
+  readonly onGiveUp?: () => void;
+}
+
+/** Acquires one name; undefined if it is not free. */
+type AcquireOne = (name: string, step: Step) => Promise<Held | undefined>;
 
 /** How long a failed call waits for the releases of what it has acquired. They continue in the background. */
 const releaseMsMax = 500;
@@ -42,11 +49,18 @@ export async function acquireInOrder(
     const findLost = (): Held | undefined => [...locks.values()].find((lock) => !lock.held());
     const stop = new AbortController();
     const unsubscribe = onAbort(callerSignal, () => stop.abort(callerSignal?.reason));
-    let isComplete = false;
+    let [isComplete, hasGivenUp] = [false, false];
+    const onGiveUp = (): void => {
+      hasGivenUp = true;
+      stop.abort();
+    };
     try {
       for (const name of names) {
         // With a signal, the first request would wait for a cluster that the client has never reached.
-        const held = await acquireOne(name, locks.size === 0 ? callerSignal : stop.signal);
+        const held = await acquireOne(
+          name,
+          locks.size === 0 ? { signal: callerSignal } : { signal: stop.signal, onGiveUp },
+        );
         if (held === undefined) return undefined;
         locks.set(name, held);
         onAbort(held.signal, () => stop.abort(held.signal.reason));
@@ -60,6 +74,8 @@ export async function acquireInOrder(
       return locks;
     } catch (error) {
       if (core.closed.aborted) throw closedError('the client');
+      // The names that it has must not stay unused for as long as the refusals last (V14).
+      if (hasGivenUp && callerSignal?.aborted !== true) continue;
       const lost = findLost();
       const isCausedByLoss =
         error instanceof LeaseError && ['cancelled', 'lease_lost', 'not_held'].includes(error.code);

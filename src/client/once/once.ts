@@ -28,6 +28,11 @@ import { warn } from './warnings.ts';
 export interface OnceContext extends LeaseContext {
   readonly locks: Locks;
   readonly corrections: Corrections;
+  /**
+   * By job, the lease of the last period that this client has started. It revokes no other, because the record's writer
+   * could name any lease.
+   */
+  readonly periodLeases: Map<string, string>;
 }
 
 /** What one read has shown. */
@@ -53,7 +58,7 @@ export class OnceCall {
   readonly #called: Instant;
   /** The tokens with which this call may have recorded a start. */
   readonly #tokens = new Set<bigint>();
-  /** The leases of periods that this call has seen or granted. Its start makes all but one of them useless. */
+  /** The leases of periods that this call has granted. Its start makes all but one of them useless. */
   readonly #leases = new Set<string>();
   #observation: Observation | undefined;
 
@@ -71,6 +76,10 @@ export class OnceCall {
       return outcome;
     }
     const { period, lastRun } = outcome.record;
+    const { periodLeases } = this.#context;
+    const previous = periodLeases.get(this.#request.name);
+    if (previous !== undefined) this.#leases.add(previous);
+    if (period !== undefined && this.#leases.has(period.lease)) periodLeases.set(this.#request.name, period.lease);
     const useless = [...this.#leases].filter((lease) => lease !== period?.lease);
     const revoked = Promise.all(useless.map((lease) => this.#store.revokeLease(lease)));
     const run = new StartedRun(this.#context.core, this.#request, this.#store, outcome);
@@ -227,7 +236,7 @@ export class OnceCall {
     const waitedMs = Math.floor(this.#context.core.clock.monotonicMs() - this.#called.monotonicMs);
     const timeMs = this.#called.wallMs + waitedMs + correctionMs;
     const lease = await this.#store.grantLease(everyMs);
-    for (const each of [lease, record?.period?.lease]) if (each !== undefined) this.#leases.add(each);
+    this.#leases.add(lease);
     const clockHost = correctionMs > 0 ? (record?.period?.clockHost ?? host) : host;
     return { startMs, attempt, succeeded: false, timeMs, lease, clockHost };
   }

@@ -5,7 +5,6 @@ import type { JobRun } from '../listing/jobs.ts';
 import type { Held } from '../lock/held.ts';
 import { type LockOptions, parseMaxHoldMs, parseTimeoutMs } from '../lock/locks.ts';
 import { type Duration, durationMs } from '../values.ts';
-import { warn } from './warnings.ts';
 
 /** The options of `client.once` besides `every` and `occurrence`. */
 export interface OnceSettings extends Omit<LockOptions, 'timeout'> {
@@ -27,7 +26,7 @@ export type OnceOptions = OnceSettings &
   (
     | {
         /** The length of a period. Periods are counted from 1970 in UTC, so `'1h'` means each hour of the clock. */
-        readonly every: Duration;
+        readonly every: string;
         readonly occurrence?: undefined;
       }
     | {
@@ -63,8 +62,6 @@ export interface OnceRequest {
 }
 
 const occurrenceLengthMax = 100;
-/** A minute, an hour and a day. */
-const likelySeconds: readonly number[] = [60, 3_600, 86_400];
 
 /** Throws `invalid_argument`, also for options that only a call that runs the job would use. */
 export function parseOnceRequest(name: string, options: OnceOptions): OnceRequest {
@@ -80,7 +77,8 @@ export function parseOnceRequest(name: string, options: OnceOptions): OnceReques
   if (occurrence === '' || (occurrence ?? '').length > occurrenceLengthMax) {
     reject(`occurrence must have 1 to ${occurrenceLengthMax} characters`);
   }
-  if (typeof every === 'string' && /[ *]/.test(every)) {
+  if (typeof every === 'number') reject(`every needs a unit; write '${every}s' or '${every}ms'`);
+  if (/[ *]/.test(every ?? '')) {
     reject(`every ${JSON.stringify(every)} is not a duration; give a cron expression to your scheduler`);
   }
   const schedule = occurrence ?? Math.round(durationMs(every as Duration, 'every'));
@@ -88,9 +86,6 @@ export function parseOnceRequest(name: string, options: OnceOptions): OnceReques
   if (ttl !== undefined && session !== undefined) reject('session and ttl cannot be combined');
   if (ttl !== undefined && durationMs(ttl, 'ttl') === 0) reject('ttl must be positive');
   const subject = `job ${JSON.stringify(name)}`;
-  if (typeof every === 'number' && likelySeconds.includes(every)) {
-    warn(`${subject}: every ${every} means milliseconds; write '${every}s', or '${every}ms' if that is meant`);
-  }
   const [timeoutMs, maxHoldMs] = [parseTimeoutMs(options.timeout), parseMaxHoldMs(options.maxHold)];
   return { name, subject, schedule, timeoutMs, maxHoldMs, options };
 }

@@ -11,9 +11,10 @@ import {
   jobRecordKey,
   type PeriodRecord,
 } from '../listing/jobs.ts';
+import { decodeUtf8 } from '../listing/text.ts';
 import { firstKv, queueRange } from '../lock/queue-txns.ts';
 import type { CallSettings } from '../transport/calls.ts';
-import { decodeUtf8, toBytes, type WireRange, wireKey } from '../values.ts';
+import { toBytes, type WireRange, wireKey } from '../values.ts';
 import { getHeader } from '../wire/codec.ts';
 
 /** A job's keys at one revision. */
@@ -25,7 +26,7 @@ export interface JobState {
   readonly isLocked: boolean;
 }
 
-/** The lease lasts this many periods, within these bounds. The next run revokes it. */
+/** The lease lasts this many periods, within these bounds. The same client's next run revokes it. */
 const leasePeriods = 100;
 const leaseMsMin = 60_000;
 const leaseMsMax = 1e12;

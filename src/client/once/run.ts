@@ -76,7 +76,10 @@ export class StartedRun {
     return outcome.value;
   }
 
-  /** Tries while the lock is held, and at least once. Resolves to the reason if the result was not recorded. */
+  /**
+   * Tries while the lock is held, for up to one TTL, because the lock keeps the job from running anywhere. Resolves to
+   * the reason if the result was not recorded.
+   */
   async #record(lastRun: JobRun, guard?: Guard): Promise<Error | 'refused' | undefined> {
     const { held, record, modRevision } = this.#started;
     const { schedule, subject } = this.#request;
@@ -86,7 +89,10 @@ export class StartedRun {
       typeof schedule === 'number'
         ? { lastRun, period: period && { ...period, succeeded }, named }
         : { lastRun, period, named: withNamed(named, lastRun, succeeded) };
-    const shouldRetry = (error: unknown): error is LeaseError => error instanceof LeaseError && error.retryable;
+    const { clock } = this.#core;
+    const endMs = clock.monotonicMs() + held.acquired.handle.session.ttl;
+    const shouldRetry = (error: unknown): error is LeaseError =>
+      error instanceof LeaseError && error.retryable && clock.monotonicMs() < endMs;
     const write = (): Promise<bigint | undefined> => this.#store.write(finished, modRevision, guard);
     return await retry(this.#core, { subject, signal: held.signal, shouldRetry }, write).then(
       (written) => (written === undefined ? 'refused' : undefined),

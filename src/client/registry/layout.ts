@@ -1,6 +1,8 @@
 /** Key and value formats for service instances, compatible with other registries. Undecodable entries are skipped. */
+
 import { invalidArgument } from '../errors.ts';
-import { decodeUtf8 } from '../values.ts';
+import { decodeUtf8 } from '../listing/text.ts';
+import { parseJson } from '../values.ts';
 
 /** An instance to register. */
 export interface InstanceInput {
@@ -149,7 +151,7 @@ export function resolveLayout(format: LayoutName | Layout): Layout {
 
 /** Fields of a JSON object by lower-case name; empty if it is not an object. */
 function parseFields(bytes: Uint8Array): ReadonlyMap<string, unknown> {
-  const value: unknown = JSON.parse(decodeUtf8(bytes));
+  const value: unknown = parseJson(bytes);
   const object = typeof value === 'object' && value !== null && !Array.isArray(value) ? value : {};
   return new Map(Object.entries(object).map(([name, field]) => [name.toLowerCase(), field]));
 }

@@ -45,6 +45,7 @@ export class Balancer {
   #preferred: Endpoint | undefined;
   /** The pending choice, shared by all callers. */
   #pendingChoice: Promise<Endpoint> | undefined;
+  #waitingCalls = 0;
   /** Failures of any endpoint since a member last served this client. */
   #failures = 0;
 
@@ -74,10 +75,13 @@ export class Balancer {
     this.#pendingChoice ??= this.#connectToAny().finally(() => {
       this.#pendingChoice = undefined;
     });
-    const { channel } = await waitWithLimit(this.#clock, this.#pendingChoice, limit, () =>
-      this.explain('no member could be reached in time'),
-    );
-    return channel;
+    const explain = (): string => this.explain('no member could be reached in time');
+    this.#waitingCalls++;
+    try {
+      return (await waitWithLimit(this.#clock, this.#pendingChoice, limit, explain)).channel;
+    } finally {
+      this.#waitingCalls--;
+    }
   }
 
   /**
@@ -169,7 +173,7 @@ export class Balancer {
     this.connection.change(new DisconnectedEvent(new LeaseError('unavailable', message, { retryable: true })));
   }
 
-  /** Retries until a member is connected or the client is closed. */
+  /** Retries until a member is connected, no call waits, or the client is closed. */
   async #connectToAny(): Promise<Endpoint> {
     const { signal } = this.#closed;
     for (;;) {
@@ -203,6 +207,7 @@ export class Balancer {
         return winner;
       }
       await sleep(this.#clock, avoidMsMin * (0.5 + this.#clock.random()), signal);
+      if (this.#waitingCalls === 0) throw new LeaseError('unavailable', 'no member was reached', { retryable: true });
     }
   }
 

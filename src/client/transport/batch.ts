@@ -39,7 +39,7 @@ export class Batch implements StreamSink {
   /** Calls that were given up last. They fail when the end of the stream shows whether they were sent. */
   readonly #abandoned: { readonly call: BatchedCall; readonly code: number; readonly text: string }[] = [];
 
-  /** The calls must have the stream's metadata. `onUnsupported` receives them if the server lacks the service. */
+  /** The calls must have the stream's metadata. `onUnsupported` receives those that are safe to send alone. */
   constructor(
     clock: Clock,
     stream: BatchStream,
@@ -99,8 +99,13 @@ export class Batch implements StreamSink {
     for (const { call, code, text } of this.#abandoned.splice(0)) call.reject(new CallFailure(code, text, isSent));
     const calls = [...this.#pending.values()];
     this.#pending.clear();
-    if (!hasResults && failure !== undefined && unsupportedCodes.includes(failure.grpcCode)) this.#onUnsupported(calls);
-    else for (const call of calls) call.reject(isSent ? toUnknownOutcome(failure) : failure);
+    if (!hasResults && failure !== undefined && unsupportedCodes.includes(failure.grpcCode)) {
+      this.#onUnsupported(calls);
+      return;
+    }
+    // A proxy that routes by path may have passed the batch to another service, which can respond with anything.
+    if (!hasResults && isSent && calls.length > 0) this.#onUnsupported([]);
+    for (const call of calls) call.reject(isSent ? toUnknownOutcome(failure) : failure);
   }
 
   /** A call times out at its deadline, or after `timeoutMs` without any result of its batch. */

@@ -3,19 +3,18 @@
  * member. Each failure reports whether any of the request may have been sent (`CallFailure.sent`), which determines
  * whether a write can be retried.
  */
-import { isIP } from 'node:net';
 import { checkServerIdentity } from 'node:tls';
 import * as grpc from '@grpc/grpc-js';
 import { libraryUserAgent } from '../../proto/user-agent.ts';
 import { onAbort } from '../abort.ts';
-import { systemClock } from '../clock.ts';
+import { systemClock, timerMsMax } from '../clock.ts';
 import { CallFailure, grpcCodes, isFromMember } from '../errors.ts';
 import { BatchingChannel } from './batching-channel.ts';
 import type { Connect, Metadata, StreamCall, StreamSink, UnaryOptions } from './channel.ts';
 import { type Endpoint, parseEndpoint, parseHost, socketPath } from './endpoint.ts';
 import { addressesOption, channelTarget, KnownAddresses } from './endpoint-resolver.ts';
 import { type Dialer, type MemberConnection, ReconnectingChannel } from './reconnecting-channel.ts';
-import { type ClientTls, loadClientTls, type TlsOptions } from './tls.ts';
+import { type ClientTls, loadClientTls, sentServerName, type TlsOptions } from './tls.ts';
 import { TlsDiagnosis } from './tls-diagnosis.ts';
 
 export type { TlsOptions };
@@ -74,13 +73,9 @@ class GrpcDialer implements Dialer {
     this.#diagnosis =
       loadTls &&
       new TlsDiagnosis(target, loadTls, (reason) => onCertificateError?.(`no connection to ${endpoint}: ${reason}`));
-    const host = parseHost(target);
-    // An IP address is not a valid TLS server name, so a placeholder is sent and the certificate is verified against
-    // the address.
-    const [ipAddress, serverName] =
-      tls?.serverName === undefined && isIP(host) !== 0 ? [host, 'localhost'] : [undefined, tls?.serverName];
+    const host = socketPath(target) === undefined ? parseHost(target) : 'localhost';
     const credentials = (): grpc.ChannelCredentials =>
-      loadTls === undefined ? grpc.credentials.createInsecure() : secureCredentials(loadTls(), ipAddress);
+      loadTls === undefined ? grpc.credentials.createInsecure() : secureCredentials(loadTls(), host);
     const channelOptions: grpc.ChannelOptions = {
       [addressesOption]: this.#addresses,
       'grpc.primary_user_agent': libraryUserAgent,
@@ -96,7 +91,7 @@ class GrpcDialer implements Dialer {
       'grpc.service_config_disable_resolution': 1,
       'grpc.enable_retries': 0,
       'grpc.default_authority': socketPath(target) === undefined ? target : 'localhost',
-      ...(serverName === undefined ? {} : { 'grpc.ssl_target_name_override': serverName }),
+      'grpc.ssl_target_name_override': sentServerName(host, tls?.serverName),
     };
     this.#createClient = () => new grpc.Client(channelTarget(target), credentials(), channelOptions);
   }
@@ -130,7 +125,7 @@ class GrpcConnection implements MemberConnection {
   }
 
   async probe(timeoutMs: number, signal: AbortSignal | undefined): Promise<boolean> {
-    const deadline = Date.now() + timeoutMs;
+    const deadline = Date.now() + Math.min(timeoutMs, timerMsMax);
     for (let attempt = 0; ; attempt++) {
       await this.#waitForConnection(deadline, signal);
       try {
@@ -386,14 +381,9 @@ function toGrpcMetadata(entries: Metadata): grpc.Metadata {
   return metadata;
 }
 
-/** If `ipAddress` is set, the certificate is verified against it instead of a host name. */
-function secureCredentials(
-  { secureContext, rejectUnauthorized }: ClientTls,
-  ipAddress: string | undefined,
-): grpc.ChannelCredentials {
-  const checks: grpc.VerifyOptions = { rejectUnauthorized };
-  if (ipAddress !== undefined) {
-    checks.checkServerIdentity = (_name, certificate) => checkServerIdentity(ipAddress, certificate);
-  }
-  return grpc.credentials.createFromSecureContext(secureContext, checks);
+function secureCredentials(tls: ClientTls, host: string): grpc.ChannelCredentials {
+  return grpc.credentials.createFromSecureContext(tls.secureContext, {
+    rejectUnauthorized: tls.rejectUnauthorized,
+    checkServerIdentity: (_name, certificate) => checkServerIdentity(tls.serverName ?? host, certificate),
+  });
 }

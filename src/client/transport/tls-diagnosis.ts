@@ -4,13 +4,12 @@
  * reason: a TLS alert from etcd or a proxy, or the message that a leasehold member sends instead, which starts with
  * `rejectionPrefix`.
  */
-import { isIP } from 'node:net';
-import { connect } from 'node:tls';
+import { checkServerIdentity, connect } from 'node:tls';
 import { memberServerName } from '../../credentials/cluster-file.ts';
 import { diagnosisProtocol, isUntrusted, rejectionPrefix } from '../../credentials/rejection.ts';
 import { onAbort } from '../abort.ts';
 import { parseHost, socketPath } from './endpoint.ts';
-import type { ClientTls } from './tls.ts';
+import { type ClientTls, sentServerName } from './tls.ts';
 
 /**
  * The probe waits this long for the handshake, and as long again for a rejection. A member that accepts the certificate
@@ -63,9 +62,11 @@ export class TlsDiagnosis {
     const path = socketPath(this.#target);
     const host = path === undefined ? parseHost(this.#target) : 'localhost';
     const address = path === undefined ? { port: Number(this.#target.split(':').at(-1)) } : { path };
-    const servername = serverName ?? (isIP(host) === 0 ? host : undefined);
+    const servername = sentServerName(host, serverName);
+    const verify: typeof checkServerIdentity = (_name, certificate) =>
+      checkServerIdentity(serverName ?? host, certificate);
     return new Promise((resolve) => {
-      const options = { ...address, host, servername, secureContext, rejectUnauthorized };
+      const options = { ...address, host, servername, secureContext, rejectUnauthorized, checkServerIdentity: verify };
       const socket = connect({ ...options, ALPNProtocols: [diagnosisProtocol, 'h2'] });
       const finish = (reason?: string): void => {
         clearTimeout(timer);

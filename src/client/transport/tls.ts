@@ -1,7 +1,8 @@
 /** Converts the library's TLS options into options of `node:tls`. */
 import { readFileSync } from 'node:fs';
+import { isIP } from 'node:net';
 import { createSecureContext, type SecureContext } from 'node:tls';
-import { type ClusterFile, serverNameOfEpoch } from '../../credentials/cluster-file.ts';
+import { type ClusterFile, memberServerName, serverNameOfEpoch } from '../../credentials/cluster-file.ts';
 import { type Identity, PemError, type PemSource, readCertificates, readIdentity } from '../../credentials/pem.ts';
 import { invalidArgument, LeaseError } from '../errors.ts';
 
@@ -72,6 +73,15 @@ function grpcDefaultCas(): PemSource | undefined {
   const name = 'GRPC_DEFAULT_SSL_ROOTS_FILE_PATH';
   const path = process.env[name];
   return path ? { name: `${name}: ${path}`, data: readFileSync(path) } : undefined;
+}
+
+/**
+ * Returns the server name to send to `host`. A proxy may route by it, so the name that all members of a cluster file
+ * share is only verified. An IP address is not a valid server name, so a placeholder is sent for it.
+ */
+export function sentServerName(host: string, serverName: string | undefined): string {
+  if (serverName !== undefined && !serverName.endsWith(memberServerName)) return serverName;
+  return isIP(host) === 0 ? host : (serverName ?? 'localhost');
 }
 
 /** The TLS options with which a client reaches the members of the file. */

@@ -1,7 +1,8 @@
 /** Events of a watch. Values are decoded on first access, so an invalid value does not end the watch. */
+
 import { EventType } from '../../proto/generated/enums.ts';
 import { type DecodeOptions, KeyValue } from '../kv/results.ts';
-import { decodeUtf8 } from '../values.ts';
+import { decodeUtf8 } from '../listing/text.ts';
 import type { DeletionCause, EventWithCause } from './causes.ts';
 
 /** An event of a watch; `type` distinguishes them. */

@@ -1,6 +1,8 @@
 /** Asks a member whether and why a lease ended, and what its keys stood for in their locks. */
+
 import { formatIdentity } from '../../client/listing/identity.ts';
 import { QueueBuilder } from '../../client/listing/queues.ts';
+import { decodeUtf8 } from '../../client/listing/text.ts';
 import { hasEnded } from './api.ts';
 import { parseKeyValue, prefixEnd, readRange } from './keys.ts';
 import { type EndedLease, type LockRole, lockOf } from './lease-sentences.ts';
@@ -39,7 +41,7 @@ async function readRole(key: string, leaseId: string, revision: bigint): Promise
   for (const kv of kvs) builder.add(parseKeyValue(kv));
   const queue = builder.finish().find(({ name }) => name === lock);
   if (queue === undefined || more === true) return undefined;
-  const own = [...queue.holders, ...queue.waiters].find((each) => new TextDecoder().decode(each.key) === key);
+  const own = [...queue.holders, ...queue.waiters].find((each) => decodeUtf8(each.key) === key);
   if (own === undefined) return undefined;
   const role = queue.waiters.includes(own) ? 'waiter' : queue.kind === 'election' ? 'leader' : 'holder';
   return { role, who: formatIdentity(own) };

@@ -3,8 +3,10 @@
  * hold it, as many as their mode allows, and the others wait. Other keys under `NAME/`, such as those of the lock
  * `NAME/1`, neither hold it nor wait for it, but newer requests wait for them.
  */
+
 import { decodeIdentity, type Identity } from '../../client/listing/identity.ts';
 import { isAdmitted, type LockMode, parseLockKey } from '../../client/listing/lock-key.ts';
+import { decodeUtf8 } from '../../client/listing/text.ts';
 import { EventType } from '../../proto/generated/enums.ts';
 
 type DeletionCause = 'deleted' | 'expired' | 'revoked';
@@ -19,8 +21,6 @@ export interface KeyEvent {
   readonly kv?: KeyVersion | null | undefined;
   readonly cause?: DeletionCause | undefined;
 }
-
-const utf8 = new TextDecoder();
 
 export interface Holder {
   readonly key: string;
@@ -81,7 +81,7 @@ export class HolderTracker {
 
   apply({ type, kv, cause }: KeyEvent, revision = kv?.modRevision ?? 0n): void {
     if (!kv) return;
-    const key = utf8.decode(kv.key);
+    const key = decodeUtf8(kv.key);
     if (key !== this.#name && !key.startsWith(`${this.#name}/`)) return;
     const { createRevision: token, lease } = kv;
     const previous = this.#live.get(key);

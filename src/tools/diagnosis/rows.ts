@@ -1,6 +1,7 @@
 /** Formats lease timelines and lock holders as the rows that `leasectl why` prints. */
 
 import { formatIdentity } from '../../client/listing/identity.ts';
+import { decodeUtf8 } from '../../client/listing/text.ts';
 import { isRevokedByHolder, type TimeFormatter } from './conclusion.ts';
 import type { Holder } from './holders.ts';
 import type { Interval, LeaderChange, LeaseEnd, LeaseTimeline, Renewal } from './timeline.ts';
@@ -136,7 +137,7 @@ function formatEnd(end: LeaseEnd, formatTime: TimeFormatter): string {
 
 function formatKeys({ keyCount, key }: { readonly keyCount: number; readonly key: Uint8Array }): string {
   if (keyCount === 0) return ', without keys';
-  const name = key.length === 0 ? '' : `: ${new TextDecoder().decode(key)}${keyCount > 1 ? ', …' : ''}`;
+  const name = key.length === 0 ? '' : `: ${decodeUtf8(key)}${keyCount > 1 ? ', …' : ''}`;
   return `, with ${keyCount} ${keyCount === 1 ? 'key' : 'keys'}${name}`;
 }
 

@@ -122,7 +122,6 @@ test('after a long pause, the first check detects the loss and nothing is sent',
   const { signal } = lease as Lease;
   const before = members.calls.length;
   time.stall(9_000);
-  expect(signal.aborted).toBe(false);
   await expect(lease?.put('a', 'b')).rejects.toMatchObject({ code: 'lease_lost', mayHaveApplied: false });
   await expect(lease?.delete('a')).rejects.toMatchObject({ code: 'lease_lost' });
   expect(() => lease?.guard('a')).toThrow(/is lost/);
@@ -155,8 +154,6 @@ test('a forward wall clock jump counts as elapsed time', async () => {
   expect(lease?.held()).toBe(true);
   time.wallAheadMs += 3_600_000 + 10_000;
   expect(lease?.held()).toBe(false);
-  expect(signal.aborted).toBe(false);
-  await time.advance(1_000);
   expect(signal.aborted).toBe(true);
 });
 

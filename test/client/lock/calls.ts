@@ -29,10 +29,10 @@ export function testLockCalls(fixture: () => LockFixture): void {
     const [correct, behind] = [0, 5].map((periods) =>
       fixture().client({ clock: { ...systemClock, wallMs: () => Date.now() + offsetMs - periods * everyMs } }),
     );
-    const first = await correct.once('skewed', { every: everyMs }, () => {});
-    expect((await behind.once('skewed', { every: everyMs }, () => {})).ran).toBe(false);
+    const first = await correct.once('skewed', { every: `${everyMs}ms` }, () => {});
+    expect((await behind.once('skewed', { every: `${everyMs}ms` }, () => {})).ran).toBe(false);
     await sleep(everyMs + 1_100);
-    const second = await behind.once('skewed', { every: everyMs }, () => {});
+    const second = await behind.once('skewed', { every: `${everyMs}ms` }, () => {});
     expect([first.ran, second.ran]).toEqual([true, true]);
     expect(second.occurrence > first.occurrence).toBe(true);
     expect(warn.mock.calls).toEqual([[expect.stringMatching(/clock is [45] periods behind/), 'LeaseholdWarning']]);

@@ -87,17 +87,18 @@ describe('a request from a callback', () => {
     ['lock', 'a', 'campaign', 'not reentrant'],
     ['lock', 'a/b', 'lock', 'not nested'],
     ['readLock', 'a/b', 'readLock', 'not nested'],
-  ])('of a %s of %s is reported once if it is a %s of a', (outer, name, inner, remedy) =>
+  ])('of a %s of %s is rejected if it is a %s of a', (outer, name, inner, remedy) =>
     simulated(async ({ cluster, client }) => {
       let key = '';
       const callback = async (held) => {
         key = Buffer.from(held.key).toString();
         await client.lock('unrelated', () => acquirers[inner](client, 'a', {}));
       };
-      void messageOf(acquirers[outer](client, name, {}, callback));
-      await cluster.advance('2m');
-      expect(warnings).toEqual([expect.stringContaining(`"${key}", which is held by the callback`)]);
-      expect(warnings[0]).toContain(remedy);
+      const message = await messageOf(acquirers[outer](client, name, {}, callback));
+      expect(message).toContain(`would wait forever: it waits for the key "${key}", which is held by the callback`);
+      expect(message).toContain(remedy);
+      await cluster.advance('1s');
+      expect([await client.count({ prefix: 'a/' }), warnings]).toEqual([0, []]);
     }),
   );
 
@@ -112,13 +113,14 @@ describe('a request from a callback', () => {
       expect(await message).toContain('held by the callback');
     }));
 
-  test('is reported if it uses another client of the same cluster', () =>
+  test('is rejected if it uses another client of the same cluster', () =>
     simulated(async ({ client, other }) => {
-      expect(await client.lock('a', () => messageOf(other.lock('a', { timeout: '6s' })))).toContain('the callback');
-      expect(warnings).toHaveLength(1);
+      expect(await client.lock('a', () => messageOf(other.lock('a', { timeout: '6s' })))).toContain(
+        'would wait forever',
+      );
     }));
 
-  test('is reported if it is a reader behind a writer that waits for the callback', () =>
+  test('is rejected if it is a reader behind a writer that waits for the callback', () =>
     simulated(async ({ cluster, client, other }) => {
       const message = client.readLock('a', async () => {
         await cluster.advance('1s');
@@ -126,25 +128,25 @@ describe('a request from a callback', () => {
       });
       await cluster.advance('500ms');
       void messageOf(other.lock('a'));
-      expect(await message).toContain('held by the callback');
-      expect(warnings).toHaveLength(1);
+      expect(await message).toContain('would wait forever');
     }));
 
-  test('for a semaphore is reported only if all holders wait for another slot', () =>
+  test('for a semaphore is rejected only if all holders wait for another slot', () =>
     simulated(async ({ cluster, client }) => {
       const nest = (delay) =>
         client.semaphore('a', { limit: 2 }, async () => {
           await cluster.advance(delay);
           await client.semaphore('a', { limit: 2 });
         });
-      for (const delay of ['1s', '30s']) void messageOf(nest(delay));
+      const messages = [];
+      for (const delay of ['1s', '30s']) void messageOf(nest(delay)).then((message) => messages.push(message));
       await cluster.advance('25s');
-      expect(warnings).toEqual([]);
+      expect(messages).toEqual([]);
       await cluster.advance('15s');
-      expect(warnings).toEqual([expect.stringContaining('semaphore "a" is blocked')]);
+      expect(messages).toEqual([expect.stringContaining('semaphore "a" would wait forever'), 'acquired']);
     }));
 
-  test('is not reported once that callback has finished or released its lock', () =>
+  test('is not rejected once that callback has finished or released its lock', () =>
     simulated(async ({ cluster, client, other }) => {
       const started: Promise<string>[] = [];
       const first = client.lock('a', async () => {

@@ -24,7 +24,7 @@ test.each([1n, 2n, 3n])('lists as holders exactly the calls that have acquired, 
         const call = { name: random.pick(['a', 'a', 'a/0', 'a/z', 'a/z/1', 'a-b', 'ab', 'é/']), label: String(step) };
         calls.add(call);
         const method = random.pick(['lock', 'readLock', 'semaphore']);
-        client[method](call.name, { label: call.label, limit: 2 }).then(
+        client[method](call.name, { label: call.label, limit: method === 'semaphore' ? 2 : undefined }).then(
           (held) => (call.held = held),
           () => {},
         );

@@ -1,5 +1,5 @@
 /** Tests that a client whose lease is renewed, but whose other requests fail, leaves no lock unused (V14). */
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { Client } from '../../../src/client/client.ts';
 import { CallFailure, grpcCodes } from '../../../src/client/errors.ts';
 import type { Connect } from '../../../src/client/transport/channel.ts';
@@ -133,4 +133,55 @@ test('a release that failed with a permanent error is repeated while its session
     faults.reject = () => undefined;
     await cluster.advance('3100ms');
     expect([await other.count(queue), session.held()]).toEqual([0, true]);
+  }));
+
+/** Like a member with a full disk, which passes on only renewals and releases. */
+const allButReleases = (path, request) => (isRelease(path, request) ? undefined : noSpace);
+
+test('a finished job whose result is refused releases its lock', () =>
+  simulated(async ({ cluster, host, other }) => {
+    using warn = vi.spyOn(process, 'emitWarning').mockReturnValue();
+    const { client, faults } = faultyClient(cluster, host);
+    const result = client.once('job', { every: '1h' }, () => {
+      faults.reject = allButReleases;
+    });
+    await cluster.advance('30s');
+    expect(await other.count({ prefix: 'once:job/' })).toBe(0);
+    expect(await result).toMatchObject({ ran: true });
+    expect(warn.mock.calls.at(-1)[0]).toContain('could not record that');
+  }));
+
+test('a call that cannot wait for its second name gives up the first, and gets both later', () =>
+  simulated(async ({ cluster, host, other }) => {
+    using _ = vi.spyOn(process, 'emitWarning').mockReturnValue();
+    const { client, faults } = faultyClient(cluster, host);
+    const second = await other.lock('b');
+    const both = client.lock(['a', 'b'], () => 'ran');
+    await cluster.advance('1s');
+    faults.reject = allButReleases;
+    await other.lock('a', { timeout: '30s' }, () => {});
+    faults.reject = () => undefined;
+    await second.release();
+    expect(await both).toBe('ran');
+  }));
+
+test('a lock past its maxHold passes on although its marker is refused', () =>
+  simulated(async ({ cluster, host, other }) => {
+    using _ = vi.spyOn(process, 'emitWarning').mockReturnValue();
+    const { client, faults } = faultyClient(cluster, host);
+    await client.lock('keeps the lease');
+    await client.lock('job', { maxHold: '1s' });
+    faults.reject = allButReleases;
+    await other.lock('job', { timeout: '30s' });
+  }));
+
+test('signals that were taken before a pause are aborted before any timer has run', () =>
+  simulated(async ({ cluster, host, client }) => {
+    const owners = [client.lock('a'), client.lock(['b', 'c']), client.lease({ ttl: '15s' }), client.session()];
+    const signals = (await Promise.all(owners)).map(({ signal }) => signal);
+    host.pause();
+    await cluster.advance('70s');
+    expect(() => signals[0].throwIfAborted()).toThrow(expect.objectContaining({ code: 'lease_lost' }));
+    expect(signals.map(({ aborted }) => aborted)).toEqual([true, true, true, true]);
+    host.resume();
   }));

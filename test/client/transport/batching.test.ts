@@ -104,6 +104,15 @@ describe('concurrent calls', () => {
       }),
   );
 
+  test('are sent alone after a batch that no member has answered, whose calls are not repeated', () =>
+    simulated(async ({ cluster, host }) => {
+      const { client, rpcs } = countingClient(cluster, host, new CallFailure(grpcCodes.unknown, 'HTTP 405', true));
+      const putThree = () => codesOf(times(3, (i) => client.put(`k${i}`, '')));
+      expect(await putThree()).not.toContain('ok');
+      expect(await putThree()).toEqual(['ok', 'ok', 'ok']);
+      expect(rpcs.join('')).toBe('3111');
+    }));
+
   test('have their own timeouts and signals', () =>
     simulated(async ({ host, client, timed }) => {
       await client.get('a');

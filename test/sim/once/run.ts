@@ -137,7 +137,7 @@ class Run {
     const period = this.#period;
     const [facts, before] = [this.#checks.facts(period), this.#checks.facts(Math.max(0, period - 1))];
     if (instance.isInformed) facts.informedInstances.add(instance.index);
-    const options = { every: everyMs, retry: this.#rules.retry, ttl: '5s' };
+    const options = { every: `${everyMs}ms`, retry: this.#rules.retry, ttl: '5s' };
     let hasRun = false;
     try {
       const result = await client.once('job', options, (job) => {

@@ -1,5 +1,6 @@
 /** Shows the leases that expire next, and counts down their TTLs between polls. */
 
+import { decodeUtf8 } from '../../../client/listing/text.ts';
 import type { ExpiringLease, ExpiringLeases } from '../api.ts';
 import { byId, element, setText } from '../dom.ts';
 import { decodeBase64, formatCount, formatDuration, formatId, formatKey, formatTtl } from '../format.ts';
@@ -52,7 +53,7 @@ export function showLeases({ leases = [], count: all = '0', exact = false }: Exp
     removed.push({
       id,
       ttlMs: Number(lease.granted_ttl_ms),
-      keys: (lease.keys ?? []).map((key) => new TextDecoder().decode(decodeBase64(key))),
+      keys: (lease.keys ?? []).map((key) => decodeUtf8(decodeBase64(key))),
       keyCount: Number(lease.key_count ?? 0),
       isDue: expiresAtMs - nowMs < dueWithinMs,
     });
