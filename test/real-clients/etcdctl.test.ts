@@ -165,7 +165,7 @@ const keyScript = [
   'get k/a --hex',
   'get',
   'put k/a',
-  'del k/b k/c --prev-kv -w json',
+  'del k/b k/c --range --prev-kv -w json',
   'del k/ --prefix --prev-kv',
   'del nothing -w fields',
   'del k/ --prefix --from-key',

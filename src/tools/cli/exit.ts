@@ -8,7 +8,7 @@ export const exitCodes = {
   badInput: 3,
   badFeature: 4,
   interrupted: 5,
-  /** `lock --no-wait` or `--wait` gave up. This is EX_TEMPFAIL of sysexits.h; etcdctl has no such code. */
+  /** `lock` or `once` gave up waiting. This is EX_TEMPFAIL of sysexits.h; etcdctl has no such code. */
   lockBusy: 75,
   badArgs: 128,
 } as const;

@@ -126,7 +126,7 @@ export function isSerializable(values: FlagValues): boolean {
 export const deleteFlags: readonly Flag[] = [
   ...rangeFlags,
   switchFlag('prev-kv', 'Print the deleted keys and values'),
-  switchFlag('range', 'Accepted for compatibility with etcdctl; ranges are always deleted without delay'),
+  switchFlag('range', 'Allow range_end, and delete every key from <key> up to it'),
 ];
 
 export function deleteRequest(args: readonly string[], values: FlagValues): RequestOf<'deleteRange'> {

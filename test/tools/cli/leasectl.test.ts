@@ -272,6 +272,7 @@ describe('errors', () => {
     ['get a --order=foo', 4, 'bad sort order foo'],
     ['get a --consistency=foo', 4, 'unknown consistency flag "foo"'],
     ['del', 128, 'del command needs one argument as key and an optional argument as range_end'],
+    ['del a b', 128, 'two arguments mean every key between them; add --range for that, or delete each key by itself'],
     ['del a b c', 128, 'del command needs one argument as key and an optional argument as range_end'],
     ['compaction', 128, 'compaction command needs 1 argument'],
     ['compaction 1 2', 128, 'compaction command needs 1 argument'],
@@ -394,7 +395,10 @@ describe('requests', () => {
     });
     expect(await sent(['get', '', '--prefix'])).toMatchObject({ key: Buffer.of(0), range_end: Buffer.of(0) });
     expect(await sent(['get', 'a', '--from-key'])).toMatchObject({ key: Buffer.from('a'), range_end: Buffer.of(0) });
-    expect(await sent(['del', 'a', 'c'])).toMatchObject({ key: Buffer.from('a'), range_end: Buffer.from('c') });
+    expect(await sent(['del', 'a', 'c', '--range'])).toMatchObject({
+      key: Buffer.from('a'),
+      range_end: Buffer.from('c'),
+    });
     expect(await sent(['compaction', '9', '--physical'])).toEqual({ revision: '9', physical: true });
     expect(toWireRange({ prefix: Buffer.of(1, 0xff, 0xff) }).rangeEnd).toEqual(Uint8Array.of(2));
     expect(toWireRange({ prefix: Buffer.of(0xff) }).rangeEnd).toEqual(Uint8Array.of(0));

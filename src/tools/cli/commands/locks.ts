@@ -1,10 +1,12 @@
 /** `leasectl locks` lists the locks, semaphores and elections that are in use. */
+
 import type { LockInfo } from '../../../client/client.ts';
 import { hasCode } from '../../../client/errors.ts';
 import { lockRows } from '../../../client/listing/format.ts';
 import type { Command, Context } from '../context.ts';
 import { badArgs, formatError, generalError } from '../exit.ts';
 import { valueFlag } from '../flags.ts';
+import { withTextIds } from '../output/go-format.ts';
 import { alignColumns, formatTable } from '../output/table.ts';
 import { type FieldLines, formatCount } from '../output/text.ts';
 
@@ -31,14 +33,15 @@ also identify the waiters. Needs permission to read all keys with the prefix. Se
     context.output.rows({
       simple: () => alignColumns([titles, ...rows()], { leftAligned: 2 }).map((line) => `${line}\n`),
       table: () => formatTable(titles, rows()),
-      json: () => ({
-        locks: found.map((lock) => ({
-          ...lock,
-          holders: lock.holders.map(({ remaining, ...holder }) => ({ ...holder, leftMs: remaining })),
-          waiters: lock.waiters.map((waiter) => ({ ...waiter })),
-        })),
-        more,
-      }),
+      json: () =>
+        withTextIds({
+          locks: found.map((lock) => ({
+            ...lock,
+            holders: lock.holders.map(({ remaining, ...holder }) => ({ ...holder, leftMs: remaining })),
+            waiters: lock.waiters.map((waiter) => ({ ...waiter })),
+          })),
+          more,
+        }),
       fields: (lines) => {
         for (const lock of found) addFields(lines, lock);
       },

@@ -5,7 +5,7 @@ import { jobLockName, jobRow, listJobs } from '../../../client/listing/jobs.ts';
 import type { StoredKey } from '../../../client/listing/queues.ts';
 import { formatDuration } from '../../diagnosis/rows.ts';
 import type { Command, Context } from '../context.ts';
-import { badArgs, Exit, formatError, generalError } from '../exit.ts';
+import { badArgs, Exit, exitCodes, formatError, generalError } from '../exit.ts';
 import { parsePeriodMs, parseSeconds, switchFlag, valueFlag } from '../flags.ts';
 import type { FlagValues } from '../global-flags.ts';
 import { commandFlags, parseMaxHoldMs, runJob } from '../lock/job.ts';
@@ -19,8 +19,9 @@ export const once: Command = {
   usage: '<name> -- <command> [args...]',
   summary: 'Run a command once per period, on one of the hosts that call this',
   about: `Call it from the scheduler of every host, with --every or --occurrence. If the command has already run, it prints
-nothing and exits with 0. Otherwise the exit code is the command's. Runs never overlap: the command runs under a lock
-as with "leasectl lock", and also gets LEASEHOLD_OCCURRENCE and LEASEHOLD_ATTEMPT. See docs/develop/jobs.md.`,
+nothing and exits with 0. If another run was in the way, it exits with 75. Otherwise the exit code is the command's.
+Runs never overlap: the command runs under a lock as with "leasectl lock", and also gets LEASEHOLD_OCCURRENCE and
+LEASEHOLD_ATTEMPT. See docs/develop/jobs.md.`,
   examples: [
     'once report --every=1h -- ./report.sh  # at most once per hour',
     'once backup --occurrence="$(date +%F)" --retry -- ./backup.sh  # per local day; another host repeats a failure',
@@ -57,10 +58,12 @@ as with "leasectl lock", and also gets LEASEHOLD_OCCURRENCE and LEASEHOLD_ATTEMP
     };
     try {
       const result = await client.once(name, options, job);
-      if (!result.ran && context.values.isOn('verbose')) context.sink.err(`${result.message}\n`);
+      if (!result.ran && result.reason === 'busy') exit = new Exit(exitCodes.lockBusy, result.message);
+      else if (!result.ran && context.values.isOn('verbose')) context.sink.err(`${result.message}\n`);
     } catch (error) {
       throw exit ?? (hasCode(error, 'cancelled') ? generalError('context canceled') : error);
     }
+    if (exit !== undefined) throw exit;
   },
 };
 
@@ -77,7 +80,7 @@ function parseOnceOptions(values: FlagValues): OnceOptions {
   const seconds = parseSeconds(values.text('ttl'));
   if (seconds <= 0n) throw badArgs('--ttl must be positive, as in --ttl=30s');
   return {
-    ...(values.isGiven('every') ? { every } : { occurrence }),
+    ...(values.isGiven('every') ? { every: `${every}ms` } : { occurrence }),
     retry: values.isOn('retry'),
     timeout: values.isGiven('wait') ? values.ms('wait') : undefined,
     ttl: `${seconds}s`,

@@ -3,12 +3,14 @@
  * otherwise. It uses two RPCs that etcd lacks: `Look` returns a status report from every member, and `Soonest` lists
  * the leases that expire next.
  */
+
 import { setTimeout as pause } from 'node:timers/promises';
 import { LeaseError } from '../../../client/errors.ts';
 import { isTransient } from '../../../client/refusals.ts';
 import { type Command, type Context, localRead } from '../context.ts';
 import { formatError, generalError } from '../exit.ts';
 import { valueFlag } from '../flags.ts';
+import { withTextIds } from '../output/go-format.ts';
 import { messageJson } from '../output/message.ts';
 import type { ScreenSize } from '../output/style.ts';
 import { type ClusterSample, renderScreen } from '../output/top-screen.ts';
@@ -53,7 +55,8 @@ async function printOnce(context: Context): Promise<void> {
   output.rows({
     simple: () => [page()],
     table: page,
-    json: () => ({ members, soonest: current.soonest ? messageJson('SoonestResponse', current.soonest) : {} }),
+    json: () =>
+      withTextIds({ members, soonest: current.soonest ? messageJson('SoonestResponse', current.soonest) : {} }),
     fields: (lines) => {
       for (const { id, name, report } of current.members) {
         lines.plain('ID', id).quoted('Name', name).plain('Answers', Boolean(report)).blankLine();

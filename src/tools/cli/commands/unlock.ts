@@ -1,9 +1,11 @@
 /** `leasectl unlock` releases a lock that another process holds. */
+
 import { escapeControls } from '../../../client/listing/escape.ts';
 import { formatParticipant } from '../../../client/listing/format.ts';
 import { type Command, requireOneArgument } from '../context.ts';
 import { badArgs, generalError } from '../exit.ts';
 import { valueFlag } from '../flags.ts';
+import { withTextIds } from '../output/go-format.ts';
 import { formatTable } from '../output/table.ts';
 
 export const unlock: Command = {
@@ -35,7 +37,7 @@ once, possibly before the old holder has stopped. Exits with 1 if it released no
     output.rows({
       simple: () => rows.map(([, held, holder]) => `released ${quoted}, held by ${holder} with the token ${held}\n`),
       table: () => formatTable(['NAME', 'TOKEN', 'HOLDER'], rows),
-      json: () => ({ name, released: released.map(({ remaining: _, ...holder }) => holder) }),
+      json: () => withTextIds({ name, released: released.map(({ remaining: _, ...holder }) => holder) }),
       fields: (lines) => {
         for (const { key, token: held, lease, host = '', pid = 0, label = '' } of released) {
           lines.quoted('Holder', key).plain('Token', held).plain('Lease', lease);

@@ -15,7 +15,7 @@ import type { MemberReport } from '../../diagnosis/timeline.ts';
 import { type Command, type Context, requireOneArgument } from '../context.ts';
 import { formatError, generalError } from '../exit.ts';
 import { listMemberEndpoints, type MemberEndpoint } from '../member-endpoints.ts';
-import { hex16, type JsonValue } from '../output/go-format.ts';
+import { hex16, type JsonValue, withTextIds } from '../output/go-format.ts';
 import { messageJson } from '../output/message.ts';
 import { columnWidth, formatTable } from '../output/table.ts';
 import { isProgress, RawWatcher } from '../raw-watcher.ts';
@@ -70,7 +70,7 @@ function show({ output }: Context, rows: readonly Row[], json: JsonValue): void 
   output.rows({
     simple: () => escaped.map(([label, text]) => `${label.padEnd(width)}  ${text}\n`),
     table: () => formatTable(['SUBJECT', 'DETAILS'], rows),
-    json: () => json,
+    json: () => withTextIds(json),
     fields: (lines) => {
       // The `fields` and JSON formats name the cause `so`, and scripts depend on that name.
       for (const [label, text] of rows) lines.quoted(label === '  cause' ? 'so' : escapeControls(label.trim()), text);

@@ -112,6 +112,20 @@ export function formatJson(value: JsonValue): string {
   return `{${members.join(',')}}`;
 }
 
+/**
+ * Writes the IDs of leases, members and clusters in hexadecimal, as commands take them. JavaScript and jq would round
+ * them as numbers. Only the commands that etcdctl also has keep its numbers.
+ */
+export function withTextIds(value: JsonValue): JsonValue {
+  if (value === null || typeof value !== 'object' || value instanceof Uint8Array) return value;
+  if (Array.isArray(value)) return value.map(withTextIds);
+  const convert = (name: string, field: JsonValue | undefined): JsonValue | undefined =>
+    typeof field === 'bigint' && /(^id|_id|ID|Id|[lL]ease|[mM]ember|[lL]eader)$/.test(name)
+      ? BigInt.asUintN(64, field).toString(16)
+      : field && withTextIds(field);
+  return Object.fromEntries(Object.entries(value).map(([name, field]) => [name, convert(name, field)]));
+}
+
 function jsonString(text: string): string {
   return JSON.stringify(text).replace(
     /[<>&\u2028\u2029]/g,

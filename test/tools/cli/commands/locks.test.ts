@@ -93,6 +93,14 @@ test('a user sees only the locks that they may read', async () => {
   expect((await leasectl('why app/job --user=ann:pw', member)).err).toMatch(/permission denied.*leasectl locks/);
 });
 
+test('JSON has lease IDs that JavaScript reads exactly', async () => {
+  await using session = await host.client.session({ id: 0x7fff_ffff_ffff_fff1n });
+  await host.client.lock('exact', { session });
+  for (const line of ['locks exact', 'why exact', 'unlock exact']) {
+    expect((await leasectl(`${line} -w json`)).out, line).toContain('"7ffffffffffffff1"');
+  }
+});
+
 test('why does not take the holders of longer names for holders or waiters', async () => {
   const shards = await Promise.all([0, 1, 2].map((shard) => host.client.lock(`shard/${shard}`)));
   const read = async (name) => JSON.parse((await leasectl(`why ${name} -w json`)).out);

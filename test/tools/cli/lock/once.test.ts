@@ -47,6 +47,14 @@ test('the exit status is that of the command, and jobs shows it', async () => {
   ]);
 });
 
+test('a call that another run keeps from running says so, and exits with 75', async () => {
+  await using client = new Client({ endpoints: host.cluster.endpoints });
+  const { value } = await client.once('slow', { occurrence: 'x' }, () =>
+    once('slow', ['--occurrence=y', '--wait=0'], ''),
+  );
+  expect(value).toMatchObject({ code: 75, err: expect.stringContaining('did not run for y: x is still running') });
+});
+
 test("--namespace shares a job with the library's client, and jobs shows a crash", async () => {
   await using client = new Client({ endpoints: host.cluster.endpoints, namespace: 'shop/' });
   const command = host.leasectl([
