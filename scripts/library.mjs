@@ -51,6 +51,12 @@ function canRequire() {
 }
 `;
 
+/** Never runs. It shows the member's files to tools that trace a deployment, as Next.js does for standalone output. */
+const memberFiles = `module.traceFiles = () => [
+  require.resolve('../../bin/leasehold.js'),
+  require('node:path').join(__dirname, '../../console'),
+];`;
+
 /** `common` holds esbuild's options for CommonJS. */
 export async function buildLibrary(common) {
   rmSync(library, { recursive: true, force: true });
@@ -98,6 +104,7 @@ function buildServer(common) {
     banner: {
       js: `'use strict'; const folderUrl = require('node:url').pathToFileURL(typeof __dirname === 'string' ? __dirname : '.').href;`,
     },
+    footer: { js: memberFiles },
     plugins: [sharedClient()],
   });
 }

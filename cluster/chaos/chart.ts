@@ -1,6 +1,7 @@
 /** Renders the timeline of a chaos run as an SVG. Its colours come from the report's style sheet. */
 
 import { median } from '../../src/base/quantile.ts';
+import { escapeControls } from '../../src/client/listing/escape.ts';
 import { formatClock, type Role, type Sample, type Span, type Timeline, type Violation } from './timeline.ts';
 
 const rowHeight = 20;
@@ -140,7 +141,7 @@ export class Chart {
 }
 
 export function escapeHtml(content: string): string {
-  return content.replace(/[&<>"']/g, (character) => `&#${character.charCodeAt(0)};`);
+  return escapeControls(content, '\n\t').replace(/[&<>"']/g, (character) => `&#${character.charCodeAt(0)};`);
 }
 
 /** `35 ms`, `1.2 s`. */

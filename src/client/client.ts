@@ -193,7 +193,12 @@ export class Client extends LeaseClient implements AsyncDisposable {
       new TryLockFastPath(this.leaseParts, cleanup),
       options?.label,
     );
-    this.#onceContext = { ...this.leaseParts, locks: this.#locks, corrections: new Corrections(), periodLeases: new Map() };
+    this.#onceContext = {
+      ...this.leaseParts,
+      locks: this.#locks,
+      corrections: new Corrections(),
+      periodLeases: new Map(),
+    };
   }
 
   /** Reads one key. Returns undefined if it does not exist. */

@@ -3,7 +3,7 @@
  * too (`transport/tls/member-file.ts`). No message quotes a credential.
  */
 import { createHash } from 'node:crypto';
-import { readFileSync, statSync } from 'node:fs';
+import { chmodSync, readFileSync, statSync } from 'node:fs';
 import { isIP } from 'node:net';
 
 export const clusterFileVariable = 'LEASEHOLD_CLUSTER_FILE';
@@ -57,6 +57,9 @@ const readErrors: Readonly<Record<string, string>> = {
   EACCES: 'permission denied; make this user its owner',
 };
 
+/** By path. A pipe can be read only once. */
+const pipedTexts = new Map<string, string>();
+
 /** Whether a value is the contents of a file instead of its path, for platforms that provide only variables. */
 export function isFileContents(source: string): boolean {
   return /^\s*["']?\s*\{|[\n"]/.test(source) || source.length > 1_000;
@@ -70,7 +73,9 @@ export function readClusterFile(source: string): ClusterFile {
     if (stats.isDirectory() || stats.size > bytesMax) {
       throw new ClusterFileError(`${source} is not a cluster file; name member.json or client.json`);
     }
-    return parseClusterFile(readFileSync(source, 'utf8'), source);
+    const text = pipedTexts.get(source) ?? readFileSync(source, 'utf8');
+    if (!stats.isFile()) pipedTexts.set(source, text);
+    return parseClusterFile(text, source);
   } catch (error) {
     if (error instanceof ClusterFileError) throw error;
     const { code = '', message } = error as NodeJS.ErrnoException;
@@ -78,11 +83,25 @@ export function readClusterFile(source: string): ClusterFile {
   }
 }
 
-/** Returns a message if every user of this machine can read the file. Windows has no such mode. */
+/**
+ * Returns a message if every user of this machine can read the file. Windows has no such mode, and containers get their
+ * secrets with it, on a read-only mount.
+ */
 export function describeExposure(source: string): string | undefined {
   if (isFileContents(source) || process.platform === 'win32') return undefined;
-  const mode = statSync(source, { throwIfNoEntry: false })?.mode ?? 0;
-  return (mode & 0o006) === 0 ? undefined : `${source} is secret, but open to all users; run chmod 600 on it`;
+  const stats = statSync(source, { throwIfNoEntry: false });
+  if (stats?.isFile() !== true || (stats.mode & 0o006) === 0 || isOnReadOnlyMount(source, stats.mode)) return undefined;
+  return `${source} is secret, but open to all users; run chmod 600 on it`;
+}
+
+/** Unlike `access`, `chmod` reports that to any user. It sets the mode that the file has. */
+function isOnReadOnlyMount(path: string, mode: number): boolean {
+  try {
+    chmodSync(path, mode);
+    return false;
+  } catch (error) {
+    return (error as NodeJS.ErrnoException).code === 'EROFS';
+  }
 }
 
 /** Throws a `ClusterFileError`. */

@@ -35,11 +35,20 @@ export function encodePkcs12({ cert, key }: KeyPair, name: string, password: str
     sequence(objectId(ids.friendlyName), set(new asn1.BmpString({ value: name }))),
     sequence(objectId(ids.localKeyId), set(octets(createHash('sha1').update(certificate).digest()))),
   );
-  const bag = (id: string, content: AsnType): Buffer =>
-    encode(sequence(sequence(objectId(id), explicit(content), attributes)));
-  const certificateBag = bag(ids.certificateBag, typed(ids.x509, octets(certificate)));
+  const bag = (id: string, content: AsnType, ...rest: AsnType[]): AsnType =>
+    sequence(objectId(id), explicit(content), ...rest);
+  // During a rotation, a second certificate links the new CA to the old one.
+  const chain = (cert.match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? []).slice(1);
+  const certificateBag = encode(
+    sequence(
+      bag(ids.certificateBag, typed(ids.x509, octets(certificate)), attributes),
+      ...chain.map((pem) => bag(ids.certificateBag, typed(ids.x509, octets(new X509Certificate(pem).raw)))),
+    ),
+  );
   const encryptedKey = encrypt(privateKey, password);
-  const keyBag = bag(ids.keyBag, sequence(encryptedKey.algorithm, octets(encryptedKey.bytes)));
+  const keyBag = encode(
+    sequence(bag(ids.keyBag, sequence(encryptedKey.algorithm, octets(encryptedKey.bytes)), attributes)),
+  );
   const content = encode(sequence(encryptedData(certificateBag, password), typed(ids.data, octets(keyBag))));
   return encode(sequence(integer(3), typed(ids.data, octets(content)), macData(content, password)));
 }

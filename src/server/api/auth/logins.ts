@@ -64,12 +64,14 @@ export class Logins {
   }
 
   /**
-   * Returns the address of a call without credentials, for the metric of clients that authentication would lock out.
+   * Returns the address of a call without a token or a user's certificate, which authentication would refuse.
    * Undefined if a login was attempted from that address: while authentication is disabled, logins fail, so even
    * clients with a password send no token.
    */
   anonymousAddress(ctx: CallContext): string | undefined {
-    if (ctx.certificateName !== undefined || extractToken(ctx) !== undefined) return undefined;
+    const isUser =
+      ctx.certificateName !== undefined && this.#member.state.users.user(ctx.certificateName) !== undefined;
+    if (isUser || extractToken(ctx) !== undefined) return undefined;
     const address = this.#addresses.get(ctx.peer) ?? this.#cacheAddress(ctx);
     return this.#loginAddresses.has(address) ? undefined : address;
   }
