@@ -30,7 +30,7 @@ const common = {
   absWorkingDir: root,
   bundle: true,
   platform: 'node',
-  target: 'node20.19',
+  target: 'node26',
   format: 'cjs',
   charset: 'ascii',
   logLevel: 'warning',

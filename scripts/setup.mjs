@@ -12,8 +12,7 @@ import { dirname, join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
 const root = join(dirname(fileURLToPath(import.meta.url)), '..');
-/** The oldest supported Node: the first with the necessary fixes in HTTP/2 and `zlib.crc32`. */
-const oldestNode = [20, 19];
+const oldestNode = 26;
 
 /** Advice for each step that fails. */
 const remedies = {
@@ -39,11 +38,8 @@ await installPackages();
 if (flags.includes('--build')) await build(flags.includes('--force'));
 
 function checkNode() {
-  const [major = 0, minor = 0] = process.versions.node.split('.').map(Number);
-  if (major > oldestNode[0] || (major === oldestNode[0] && minor >= oldestNode[1])) return;
-  fail(
-    `setup: this is Node ${process.versions.node}; leasehold needs ${oldestNode.join('.')} or newer (https://nodejs.org)`,
-  );
+  if (Number.parseInt(process.versions.node, 10) >= oldestNode) return;
+  fail(`setup: this is Node ${process.versions.node}; leasehold needs ${oldestNode} or newer (https://nodejs.org)`);
 }
 
 /**
@@ -105,7 +101,7 @@ async function build(force) {
   if (!force && existsSync(stampPath) && readFileSync(stampPath, 'utf8') === digest) return;
   rmSync(stampPath, { force: true });
   if (force) rmSync(join(dist, '.tsbuildinfo'), { force: true });
-  const tsc = join(root, 'node_modules', 'typescript', 'bin', 'tsc');
+  const tsc = join(root, 'node_modules', '@typescript', 'native', 'bin', 'tsc');
   await step('build', 'src/ to dist/', process.execPath, [tsc, '-p', join(root, 'tsconfig.build.json')]);
   removeOrphans(dist, sources);
   await step('programs', 'each to one file', process.execPath, [join(root, 'scripts', 'programs.mjs')]);

@@ -19,9 +19,12 @@ export const biome: string = bin('@biomejs/biome/bin/biome');
 export const staticSteps: readonly Step[] = [
   { name: 'format and lint', args: [biome, 'check', '--error-on-warnings', '.'] },
   { name: 'tidy', args: ['--import', 'tsx', join(root, 'scripts/tidy.ts')] },
-  { name: 'types', args: [bin('typescript/bin/tsc'), '-p', join(root, 'tsconfig.json')] },
+  { name: 'types', args: [bin('@typescript/native/bin/tsc'), '-p', join(root, 'tsconfig.json')] },
   // The console uses DOM types instead of Node's.
-  { name: 'console types', args: [bin('typescript/bin/tsc'), '-p', join(root, 'src/tools/console/tsconfig.json')] },
+  {
+    name: 'console types',
+    args: [bin('@typescript/native/bin/tsc'), '-p', join(root, 'src/tools/console/tsconfig.json')],
+  },
   { name: 'dead code', args: [bin('knip/bin/knip.js'), '--no-progress'] },
 ];
 

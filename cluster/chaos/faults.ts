@@ -138,7 +138,7 @@ function killAndRestart(member: MemberProcess, puts: PutStream): Promise<void> {
 async function slowDisk(member: MemberProcess, mode: string): Promise<void> {
   const file = `${member.dataDir}.sync`;
   writeFileSync(file, mode);
-  for (const endMs = nowMs() + slowMs; nowMs() < endMs && member.running; ) await pause(20);
+  for (const endMs = nowMs() + slowMs; nowMs() < endMs && member.running;) await pause(20);
   rmSync(file);
   if (!member.running) member.start(slowDiskEnv);
 }

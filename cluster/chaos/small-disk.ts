@@ -44,7 +44,7 @@ export function writeBallast(path: string): string {
 /** Fills a member's disk for a few seconds. The member must recover by itself. */
 export async function fillDisk(member: MemberProcess): Promise<void> {
   const ballast = writeBallast(member.dataDir);
-  for (const endMs = performance.now() + fullMs; performance.now() < endMs && member.running; ) await pause(50);
+  for (const endMs = performance.now() + fullMs; performance.now() < endMs && member.running;) await pause(50);
   rmSync(ballast);
   if (!member.running) throw new Error(`${member.name} exited on a full disk`);
 }

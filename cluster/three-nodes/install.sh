@@ -66,10 +66,10 @@ install_certificates() {
 
 # systemd has a fixed PATH, and the unit hides home directories, where nvm installs Node.
 unit_path=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin
-remedy="install Node 20.19 or later system-wide, or copy the node binary to /usr/local/bin"
+remedy="install Node 26 or later system-wide, or copy the node binary to /usr/local/bin"
 node=$(env PATH=$unit_path node -p process.execPath) || fail "systemd will not find node in $unit_path; $remedy"
 case $node in /root/* | /home/* | /run/user/*) fail "the service cannot read $node in a home directory; $remedy" ;; esac
-printf 'v20.19.0\n%s\n' "$("$node" --version)" | sort -C -V || fail "$node is too old; $remedy"
+printf 'v26.0.0\n%s\n' "$("$node" --version)" | sort -C -V || fail "$node is too old; $remedy"
 
 package=$(ls -t leasehold-*.tgz 2>/dev/null | head -n 1)
 [ -n "$package" ] || fail "there is no leasehold-VERSION.tgz here; create it with npm pack"

@@ -70,7 +70,7 @@ async function runRound(options: CompareOptions, seed: number, report: MutableRe
     await cluster.ready();
     await cluster.leader();
     const calls = new RandomCalls(new Prng(seed, 'differential'));
-    for (let at = 0; report.sent < options.count && report.differences.length <= options.differencesMax; ) {
+    for (let at = 0; report.sent < options.count && report.differences.length <= options.differencesMax;) {
       const { kind, step } = calls.next();
       const reason = findSkipReason(ours, step);
       count(report.kinds, reason === undefined ? kind : `(left out: ${reason})`);

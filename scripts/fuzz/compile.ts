@@ -23,7 +23,7 @@ export async function compile(entry: string, outdir: string): Promise<void> {
     packages: 'external',
     platform: 'node',
     format: 'esm',
-    target: 'node20',
+    target: 'node26',
   } as const;
   const { metafile } = await build({ ...options, entryPoints: [entry], write: false, metafile: true });
   rmSync(outdir, { recursive: true, force: true });

@@ -40,7 +40,7 @@ export function readSources(root: string, folders: readonly string[]): readonly 
 }
 
 export function parseSource(path: string, text: string): Source {
-  return { path, text, tree: ts.createSourceFile(path, text, ts.ScriptTarget.ES2023, true) };
+  return { path, text, tree: ts.createSourceFile(path, text, ts.ScriptTarget.Latest, true) };
 }
 
 /** The 1-based line of a node's first character. */

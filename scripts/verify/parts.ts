@@ -20,7 +20,6 @@ const product = ['src', 'cluster/launcher', 'scripts/programs.mjs', 'scripts/lic
 const kit = ['containers', 'helm', 'kubernetes', 'monitoring', 'three-nodes'].map((name) => `cluster/${name}`);
 const packaging = [...kit, 'examples', 'scripts/prepare.mjs'];
 const testRunner = ['scripts/test.ts', 'vitest.config.ts'];
-const dockerfile = 'cluster/containers/Dockerfile';
 
 /** What the tests of an area use besides the product, their own folders, and the files that they import or name. */
 const areaPaths: Readonly<Record<string, readonly string[]>> = {
@@ -56,12 +55,9 @@ function testPaths(suite: Suite, area?: string): readonly string[] {
   return [...testRunner, ...folders, ...filesOfSuite(suite, area).map(({ path }) => path)];
 }
 
-/** Runs tests on the Node release of the container image. */
-function imageNodePart(name: string, suite: Suite, area?: string): Part {
-  const release = /^FROM node:(\d+)\S*$/m.exec(readFileSync(join(root, dockerfile), 'utf8'))?.[1];
-  if (release === undefined) throw new Error(`the last stage of ${dockerfile} names no Node release`);
-  const flags = `--suite=${suite}${area === undefined ? '' : ` --area=${area}`} ${release}`;
-  return npmPart(name, 'nodes', flags, [dockerfile, ...testPaths(suite, area)]);
+function testsPart(name: string, suite: Suite, area?: string): Part {
+  const flags = `--suite=${suite}${area === undefined ? '' : ` --area=${area}`}`;
+  return npmPart(name, 'test', flags, testPaths(suite, area));
 }
 
 function areasOf(suite: Suite): readonly string[] {
@@ -76,7 +72,7 @@ export function allParts(seed: number, jobs: number): readonly Part[] {
 /** A failure of these repeats with its seed. */
 function deterministicParts(seed: number, jobs: number): readonly Part[] {
   const seedFlags = `--seed=${seed} --jobs=${jobs}`;
-  const replayable = imageNodePart('replayable', 'replayable');
+  const replayable = testsPart('replayable', 'replayable');
   return [
     ...simParts(Object.keys(profiles), 20, seed, jobs),
     npmPart('api-sim', 'sim:api', `--seeds=1000 ${seedFlags}`),
@@ -96,7 +92,7 @@ function realTimeParts(seed: number): readonly Part[] {
   const chaosPart = (name: string, script: string, flags: string): Part =>
     npmPart(name, script, `${flags} --seed=${seed}`.trimStart(), ['cluster/chaos']);
   return [
-    ...areasOf('real-time').map((area) => imageNodePart(`tests:${area}`, 'real-time', area)),
+    ...areasOf('real-time').map((area) => testsPart(`tests:${area}`, 'real-time', area)),
     npmPart('holders:real', 'holders', `--real --rounds=20 --seed=${seed}`, product),
     chaosPart('members', 'members', '--rounds=5'),
     chaosPart('damage', 'damage', ''),

@@ -78,7 +78,7 @@ function preparePrimitive(value: unknown, path: string): unknown {
   if (typeof value === 'symbol') return refuse(path, 'a symbol');
   if (typeof value === 'function') return null;
   // msgpackr writes half of a surrogate pair in a short string as invalid UTF-8.
-  if (typeof value === 'string') return value.replace(/\p{Surrogate}/gu, '\ufffd');
+  if (typeof value === 'string') return value.toWellFormed();
   if (typeof value === 'bigint' && (value < -(2n ** 63n) || value >= 2n ** 64n)) {
     return refuse(path, 'longer than 64 bits');
   }

@@ -102,10 +102,7 @@ export function json<T>(): Codec<T> {
  * forms are rejected, as is a `to` that no key precedes.
  */
 export type KeyRange =
-  | KeyLike
-  | { readonly prefix: KeyLike }
-  | { readonly from: KeyLike; readonly to?: KeyLike }
-  | { readonly all: true };
+  KeyLike | { readonly prefix: KeyLike } | { readonly from: KeyLike; readonly to?: KeyLike } | { readonly all: true };
 
 /** A range on the wire; an empty `rangeEnd` means just the one key. */
 export interface WireRange {

@@ -37,7 +37,7 @@ function createStream(fd: number): Writable {
 }
 
 async function writeAll(fd: number, bytes: Buffer): Promise<void> {
-  for (let offset = 0; offset < bytes.length; ) {
+  for (let offset = 0; offset < bytes.length;) {
     try {
       offset += (await writeAsync(fd, bytes, offset)).bytesWritten;
     } catch (error) {

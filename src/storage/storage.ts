@@ -526,7 +526,7 @@ export class MemberStorage {
 
 /** Brings `wal` up to date with the entries and the hard state that `suffix` had when the last write began. */
 async function copyLog(suffix: LogSuffix, wal: FsWal): Promise<void> {
-  for (let isCopied = false; !isCopied; ) {
+  for (let isCopied = false; !isCopied;) {
     const group = suffix.nextGroup();
     isCopied = suffix.isCopied;
     await promisify(wal.write).call(wal, group);

@@ -1,6 +1,6 @@
 /**
- * The memory that each operation allocates stays within its budget. The budgets are 10 % above what Node 20 and 26
- * need. Give the reason here when raising one. A single write includes a turn and two messages for the leader's durable
+ * The memory that each operation allocates stays within its budget. The budgets are 10 % above what Node 26 needs.
+ * Give the reason here when raising one. A single write includes a turn and two messages for the leader's durable
  * index (docs/internals/follower-commit.md).
  * Requests use promises and protobufjs, because callbacks and hand-written encoders gain less than 10 % of throughput.
  * @module-tag slow

@@ -38,7 +38,7 @@ afterAll(() => {
 
 /** Runs all steps. Returns the result and the largest number of lookups in one step. */
 function runCounted<T>(steps: Iterator<unknown, T>): { readonly result: T; readonly peak: number } {
-  for (let peak = 0; ; ) {
+  for (let peak = 0; ;) {
     lookups = 0;
     const step = steps.next();
     peak = Math.max(peak, lookups);

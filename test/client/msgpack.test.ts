@@ -1,6 +1,6 @@
 /** Tests that the msgpack codec follows the specification, so that other languages can read its output. */
 import { inspect } from 'node:util';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test, vi } from 'vitest';
 import { msgpack } from '../../src/client/msgpack.ts';
 

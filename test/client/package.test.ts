@@ -190,8 +190,10 @@ test.each(Object.keys(runners))('real members work if the fake timers of %s adva
   expect(JSON.parse(node(...args(), `advancing-${name}`)).numPassedTests).toBe(1);
 });
 
+// Release 6 is the last that has `moduleResolution` `node`.
+const compiler = join(root, 'node_modules/typescript/bin/tsc6');
 const tsc = (...args) =>
-  node(join(root, 'node_modules/typescript/bin/tsc'), '--strict', '--target', 'es2022', '--lib', 'es2022', ...args);
+  node(compiler, '--ignoreDeprecations', '6.0', '--strict', '--target', 'es2022', '--lib', 'es2022', ...args);
 
 test('TypeScript compiles it to CommonJS with moduleResolution node', () => {
   write('classic.ts', `${program}\n// @ts-expect-error\nconst wrong = () => new Client({ endpoints: 1 });`);

@@ -418,7 +418,7 @@ async function renewWhile(
   let ended = 0;
   const renewers = callers.map(async ({ client }) => {
     const stream = client.keepAlive();
-    for (let ttl = 1; ttl > 0; ) {
+    for (let ttl = 1; ttl > 0;) {
       stream.send({ ID: toInt64(id) });
       const response = await stream.next();
       ttl = toNumber(response.TTL);

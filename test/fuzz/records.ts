@@ -6,7 +6,7 @@ const separator = Buffer.from('\xa5~\xa5', 'latin1');
 
 export function splitRecords(input: Buffer): Buffer[] {
   const records = [];
-  for (let from = 0; from <= input.length; ) {
+  for (let from = 0; from <= input.length;) {
     const found = input.indexOf(separator, from);
     const to = found < 0 ? input.length : found;
     records.push(input.subarray(from, to));

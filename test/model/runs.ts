@@ -35,7 +35,7 @@ export function findCompiler(): string | undefined {
 /** Compiles the model into `folder` and returns the program's path. */
 export function compile(compiler: string, folder: string): string {
   const program = join(folder, 'lease');
-  const { status, stderr } = spawnSync(compiler, ['-O1', '-std=c++17', '-Wall', '-o', program, source], {
+  const { status, stderr } = spawnSync(compiler, ['-O1', '-std=c++23', '-Wall', '-o', program, source], {
     encoding: 'utf8',
   });
   if (status !== 0) throw new Error(`${compiler} failed to compile ${source}:\n${stderr}`);

@@ -140,7 +140,7 @@ export class MutantRunner {
       bundle: true,
       packages: 'external',
       platform: 'node',
-      target: 'node20',
+      target: 'node26',
       format: 'esm',
       logLevel: 'error',
     });

@@ -116,7 +116,7 @@ async function expectWorkingPackage(project: string): Promise<void> {
   const node = ['--types', 'node', '--typeRoots', join(root, 'node_modules', '@types'), '--skipLibCheck'];
   const checked = spawnSync(
     process.execPath,
-    [join(root, 'node_modules/typescript/bin/tsc'), ...flags, ...node, 'c.mts'],
+    [join(root, 'node_modules/@typescript/native/bin/tsc'), ...flags, ...node, 'c.mts'],
     {
       cwd: project,
       encoding: 'utf8',

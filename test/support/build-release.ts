@@ -3,7 +3,7 @@
  * its lockfile, and installs its own otherwise.
  */
 import { spawnSync } from 'node:child_process';
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
@@ -42,15 +42,9 @@ function build(commit: string, home: string): void {
     if (bundles) parts.push('scripts', 'cluster');
     run(`${commit}: its sources`, 'git', ['archive', `--output=${archive}`, commit, ...parts], root);
     run(`${commit}: unpacking`, 'tar', ['-xf', archive], buildDir);
-    const ours = lockedPackages(join(root, 'node_modules', '.package-lock.json'));
-    const needsOwnPackages = [...lockedPackages(join(buildDir, 'package-lock.json'))].some(
-      ([name, version]) => ours.get(name) !== version,
-    );
-    if (needsOwnPackages) {
-      const npm = ['ci', '--ignore-scripts', '--no-audit', '--no-fund', '--loglevel=error'];
-      run(`${commit}: its packages`, process.platform === 'win32' ? 'npm.cmd' : 'npm', npm, buildDir);
-    }
-    const compiler = join(needsOwnPackages ? buildDir : root, 'node_modules', 'typescript', 'bin', 'tsc');
+    const npm = ['ci', '--ignore-scripts', '--no-audit', '--no-fund', '--loglevel=error'];
+    run(`${commit}: its packages`, process.platform === 'win32' ? 'npm.cmd' : 'npm', npm, buildDir);
+    const compiler = join(buildDir, 'node_modules', 'typescript', 'bin', 'tsc');
     // The commit was already type-checked.
     const flags = ['-p', 'tsconfig.build.json', '--noCheck', '--sourceMap', 'false'];
     // Only the script that packages the client library needs declarations.
@@ -62,16 +56,6 @@ function build(commit: string, home: string): void {
   } finally {
     rmSync(buildDir, { recursive: true, force: true });
   }
-}
-
-/** Maps each non-optional package path to its version. */
-function lockedPackages(lockfile: string): Map<string, string> {
-  type Locked = Record<string, { version: string; optional?: boolean; devOptional?: boolean }>;
-  const { packages } = JSON.parse(readFileSync(lockfile, 'utf8')) as { packages: Locked };
-  const needed = Object.entries(packages).filter(
-    ([name, { optional, devOptional }]) => name && !optional && !devOptional,
-  );
-  return new Map(needed.map(([name, { version }]) => [name, version]));
 }
 
 function run(what: string, command: string, args: readonly string[], cwd: string): void {

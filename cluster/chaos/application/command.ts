@@ -81,7 +81,7 @@ export class RunningCommand {
   /** Sends SIGTERM, and SIGKILL after `graceMs`. Resolves to whether all processes exited within that time. */
   async stop(graceMs: number): Promise<boolean> {
     if (graceMs > 0 && this.pids.length > 0) this.#tree?.terminate?.();
-    for (const endMs = nowMs() + graceMs; nowMs() < endMs && this.pids.length > 0; ) await sleep(pollMs);
+    for (const endMs = nowMs() + graceMs; nowMs() < endMs && this.pids.length > 0;) await sleep(pollMs);
     const hasExited = this.pids.length === 0;
     for (const endMs = nowMs() + killMsMax; nowMs() < endMs && this.pids.length > 0; await sleep(pollMs)) {
       this.#tree?.kill();

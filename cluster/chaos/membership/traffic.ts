@@ -56,7 +56,7 @@ export class Traffic {
   async checkPuts(batch: PutBatch): Promise<void> {
     await withRetries(() => checkPuts(this.#client, batch, this.#violations));
     const missed = (): string[] => batch.acknowledged.filter((key) => !this.#watched.has(key));
-    for (const endMs = nowMs() + 10_000; missed().length > 0 && nowMs() < endMs; ) await pause(50);
+    for (const endMs = nowMs() + 10_000; missed().length > 0 && nowMs() < endMs;) await pause(50);
     if (missed().length > 0) {
       this.#violations.push(`W3: the watch missed ${missed().length} puts, such as ${missed()[0]}`);
     }

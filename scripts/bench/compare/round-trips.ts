@@ -79,7 +79,7 @@ function writeSteadily(endpoint: string, durationMs: number): Promise<void> {
 function medianLatency(endpoint: string, operation: Operation, durationMs: number): Promise<number> {
   return withConnection(endpoint, async (connection) => {
     const latencies: number[] = [];
-    for (const endMs = performance.now() + durationMs; performance.now() < endMs; ) {
+    for (const endMs = performance.now() + durationMs; performance.now() < endMs;) {
       const sentMs = performance.now();
       await operation(connection);
       latencies.push(performance.now() - sentMs);

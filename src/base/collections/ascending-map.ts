@@ -63,7 +63,7 @@ export class AscendingMap<T extends object> {
     if (high < 0 || key > (keys[high] as number)) return -1;
     if (keys[this.#lastIndex] === key) return this.#lastIndex;
     if (this.#lastIndex < high && keys[this.#lastIndex + 1] === key) return ++this.#lastIndex;
-    for (let low = 0; low < high; ) {
+    for (let low = 0; low < high;) {
       const middle = (low + high) >>> 1;
       if ((keys[middle] as number) < key) low = middle + 1;
       else high = middle;

@@ -57,7 +57,7 @@ export class SlotTree {
 
   /** Appends the slots in [from, to), whose keys must ascend from above all existing keys. Reads one key per leaf. */
   append(from: number, to: number): void {
-    for (let slot = from; slot < to; ) {
+    for (let slot = from; slot < to;) {
       slot += fillLast(this.#root, slot, to);
       if (slot < to) this.#grow(this.#insert(this.#root, undefined, slot++));
     }

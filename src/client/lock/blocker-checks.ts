@@ -53,7 +53,7 @@ export class BlockerChecks {
 
   async #run(stop: AbortSignal): Promise<void> {
     const core = this.#core;
-    for (let failures = 0; ; ) {
+    for (let failures = 0; ;) {
       await sleep(core.clock, failures === 0 ? checkIntervalMs : retryBackoffMs(core, failures), stop);
       if (stop.aborted) return;
       failures = (await this.#checkAll(stop)) ? 0 : failures + 1;

@@ -1,9 +1,4 @@
-/**
- * Tells a request for a lock which locks' callbacks it was made from, directly or through timers and promises.
- *
- * Before Node 24, an enabled `AsyncLocalStorage` slows every promise of the process, so it is enabled only while a
- * callback runs (docs/develop/locks.md#waits-that-cannot-end).
- */
+/** Tells a request for a lock which locks' callbacks it was made from, directly or through timers and promises. */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import type { Core } from '../core.ts';
 
@@ -17,7 +12,6 @@ export interface CallbackScope {
 }
 
 const storage = new AsyncLocalStorage<readonly CallbackScope[]>();
-let runningCallbacks = 0;
 
 /** Returns the callbacks that led to the current call and still hold their locks, outermost first. */
 export function enclosingScopes(): readonly CallbackScope[] {
@@ -25,11 +19,6 @@ export function enclosingScopes(): readonly CallbackScope[] {
 }
 
 /** Runs `action`, which calls the callback and settles after its locks are released. */
-export async function runInScopes<T>(scopes: readonly CallbackScope[], action: () => Promise<T>): Promise<T> {
-  runningCallbacks++;
-  try {
-    return await storage.run([...enclosingScopes(), ...scopes], action);
-  } finally {
-    if (--runningCallbacks === 0) storage.disable();
-  }
+export function runInScopes<T>(scopes: readonly CallbackScope[], action: () => Promise<T>): Promise<T> {
+  return storage.run([...enclosingScopes(), ...scopes], action);
 }

@@ -82,7 +82,7 @@ export class Election {
   async *#terms(value: Uint8Array, stop: AbortSignal): AsyncGenerator<Term, void, undefined> {
     const { core } = this.#context;
     const { clock, closed } = core;
-    for (let failures = 0; !stop.aborted; ) {
+    for (let failures = 0; !stop.aborted;) {
       let term: Term;
       try {
         term = await this.#acquireTerm(value, stop);

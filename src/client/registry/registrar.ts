@@ -106,7 +106,7 @@ export class Registrar {
     const { closed, clock } = this.#context.core;
     const { leaseSource, desired, onLost, onRegistered } = this.#options;
     const unsubscribe = onAbort(closed, () => this.#stop.abort());
-    for (let current: RegisteredKey | undefined = first, failures = 0; current !== undefined; ) {
+    for (let current: RegisteredKey | undefined = first, failures = 0; current !== undefined;) {
       const startMs = clock.monotonicMs();
       const loss = await this.#waitForLoss(current);
       this.#current = undefined;
@@ -160,7 +160,7 @@ export class Registrar {
   /** Writes each new value. Resolves when a write shows the key's loss. After an abort, the result is meaningless. */
   async #writeUpdates({ lease, key }: RegisteredKey, signal: AbortSignal): Promise<Loss> {
     const canWrite: ConditionalPut['canWrite'] = (existing) => existing?.lease === lease.id;
-    for (let failures = 0; ; ) {
+    for (let failures = 0; ;) {
       const write = await this.#options.desired.next(signal);
       if (write === undefined) return { reason: 'closed' };
       try {

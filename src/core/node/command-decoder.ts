@@ -60,7 +60,7 @@ export class CommandDecoder {
       if (this.#waiting.length > 1) return [];
     }
     const messages: DecodedMessage[] = [];
-    for (let budget = stepsPerTurnMax; budget > 0; ) {
+    for (let budget = stepsPerTurnMax; budget > 0;) {
       const next = this.#waiting[0];
       if (next === undefined) break;
       this.#steps ??= next.type === 'append' ? this.#decodeAppend(next) : this.#decodeForwarded(next);

@@ -149,7 +149,7 @@ export class Proposer {
   /** Proposes commands up to the turn's limit, in entries of at most `bytesMax`. Returns how many it consumed. */
   #proposeAll(items: readonly OutgoingCommand[], leaderTasks: LeaderTasks, bytesMax = entryPayloadBytesMax): number {
     let consumed = 0;
-    for (let packedBytes = 0; consumed < items.length; ) {
+    for (let packedBytes = 0; consumed < items.length;) {
       if (packedBytes >= packedBytesPerTurnMax) {
         this.#ports.wakeIn(0);
         break;

@@ -83,7 +83,7 @@ export class SnapshotInstaller {
   #loadSlice(): void {
     const loading = this.#loading;
     if (loading === undefined) return;
-    for (let work = 0; work < snapshotStepsPerTurnMax; ) {
+    for (let work = 0; work < snapshotStepsPerTurnMax;) {
       const step = loading.steps.next();
       if (step.done === true) {
         this.#loading = undefined;

@@ -38,7 +38,7 @@ export async function joinCluster(
   const urls = initialCluster.flatMap(({ peerUrls }) => peerUrls).filter((url) => !isOurs(url));
   if (urls.length === 0) throw new StartupError('--initial-cluster: lists no other member to join');
   const startMs = performance.now();
-  for (let lastLogged = ''; ; ) {
+  for (let lastLogged = ''; ;) {
     const failures: string[] = [];
     for (const url of urls) {
       const response = await requestJoin(url, { timings: defaultTimings, tls: acceptor }, stop);

@@ -68,8 +68,7 @@ export function readRequestBytesMax(values: FlagValues, warnings: string[]): num
 
 /** How much history auto-compaction keeps. */
 export type AutoCompactionRule =
-  | { readonly mode: 'periodic'; readonly periodMs: number }
-  | { readonly mode: 'revision'; readonly revisions: number };
+  { readonly mode: 'periodic'; readonly periodMs: number } | { readonly mode: 'revision'; readonly revisions: number };
 
 /** As in etcd, the retention is hours, a duration, or a number of revisions. 0 disables it, giving undefined. */
 export function readAutoCompaction(values: FlagValues): AutoCompactionRule | undefined {

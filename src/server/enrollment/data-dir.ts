@@ -52,8 +52,7 @@ export interface DataDirOptions {
 
 /** The data of an earlier epoch is `obsolete`, and does not keep a cluster from being founded. */
 type Contents =
-  | { readonly type: 'usable' | 'empty' | 'obsolete' }
-  | { readonly type: 'unusable'; readonly cause: string };
+  { readonly type: 'usable' | 'empty' | 'obsolete' } | { readonly type: 'unusable'; readonly cause: string };
 
 /** Whether the error says that a member's files are damaged or outdated, so that a new member must take its place. */
 export function isUnusableData(error: unknown, { member, migrating }: DataPaths): error is DataDirError {

@@ -85,7 +85,7 @@ export function readSnapshotFile(file: OpenFile, onProgress: (bytes: number) => 
   }
   if (!verifyHash(file, onProgress)) throw invalid('its SHA-256 does not match: it is damaged');
   const loader = new StateLoader();
-  for (let offset = snapshotBlockBytes, end = offset + header.bytes; offset < end; ) {
+  for (let offset = snapshotBlockBytes, end = offset + header.bytes; offset < end;) {
     const frame = file.read(offset, frameLayout.size);
     const keyBytes = frame.readUInt32BE(frameLayout.keyBytes);
     const valueBytes = frame.readUInt32BE(frameLayout.valueBytes);

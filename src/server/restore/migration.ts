@@ -102,7 +102,7 @@ function readClusterId(segment: string): bigint | undefined {
   const file = openFile(segment);
   const head = file.read(0, Math.min(segmentHeadBytes, file.length));
   file.close();
-  for (let offset = 0; offset + recordHeader.size < head.length; ) {
+  for (let offset = 0; offset + recordHeader.size < head.length;) {
     const length = head.readUInt32LE(offset + recordHeader.length);
     const start = offset + recordHeader.size;
     const [type, , data] = decodeFields(head.subarray(start, start + length), 3) ?? [];

@@ -122,7 +122,7 @@ export class DiskBackend implements Backend {
     let isReclaimed = false;
     // Stop once the versions deleted so far are reclaimed. If compaction keeps deleting more, there may always be
     // something to merge.
-    for (let hasMerged = true; hasMerged && !isReclaimed && !this.#isClosing; ) {
+    for (let hasMerged = true; hasMerged && !isReclaimed && !this.#isClosing;) {
       [hasMerged, isReclaimed] = await this.#enqueueChange(
         async (files) => [await files.merge(this.owner), files.isReclaimed] as const,
       );

@@ -199,7 +199,7 @@ export class WalRecovery {
   }
 
   *#replay(name: string, info: SegmentInfo, file: Buffer): Generator<undefined, WalDamage | undefined> {
-    for (let position = SECTOR_BYTES; ; ) {
+    for (let position = SECTOR_BYTES; ;) {
       yield;
       const header = decodeGroupHeader(file, position, this.#key);
       if (header === undefined) return this.#endLogAt(name, file, position, undefined);

@@ -97,7 +97,7 @@ export function decodeRepairJournal(file: Buffer): RepairStep[] {
   }
   if (file.readUInt32LE(journalHeader.crc) !== crc32(file.subarray(journalHeader.crcStart))) return [removeJournal];
   const repairs: RepairStep[] = [];
-  for (let position = journalHeader.size; position < file.length; ) {
+  for (let position = journalHeader.size; position < file.length;) {
     const segment = readUint53(file, position + writeHeader.segment);
     const offset = readUint53(file, position + writeHeader.offset);
     const dataStart = position + writeHeader.size;

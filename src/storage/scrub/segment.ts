@@ -40,7 +40,7 @@ export async function findSegmentDamage(
 function* verifyGroups(bytes: Buffer, end: number): Generator<undefined, string | undefined> {
   const key = segmentKey(bytes);
   const pauses = new PauseCounter(stepBytes);
-  for (let offset = SECTOR_BYTES; offset < end; ) {
+  for (let offset = SECTOR_BYTES; offset < end;) {
     const header = decodeGroupHeader(bytes, offset, key);
     if (header?.offset !== offset || decodeEntries(bytes, offset, header) === undefined) {
       return `the write at byte ${offset} is corrupt`;

@@ -207,7 +207,7 @@ async function* splitIntoChunks(sections: readonly Pages[], scheduler: Scheduler
   let [end, chunkCount] = [0, 0];
   for (const pages of sections) {
     for await (const page of pages) {
-      for (let from = 0; from < page.length; ) {
+      for (let from = 0; from < page.length;) {
         const count = page.copy(chunk, end, from);
         from += count;
         end += count;

@@ -23,7 +23,7 @@ export function openFile(path: string): OpenFile {
       if (offset < bufferOffset || offset + length > bufferOffset + buffer.length) {
         buffer = Buffer.allocUnsafe(Math.min(Math.max(length, readAheadBytes), size - offset));
         bufferOffset = offset;
-        for (let done = 0; done < buffer.length; ) {
+        for (let done = 0; done < buffer.length;) {
           const count = readSync(file, buffer, done, buffer.length - done, offset + done);
           if (count === 0) throw new Error(`${path} became shorter while it was read`);
           done += count;

@@ -37,7 +37,7 @@ export class LockList {
 
   /** May return few locks, or none, although there are more. */
   async next(): Promise<readonly LockInfo[]> {
-    for (let page = 0; page < pagesPerScreenMax && !this.#isRead && this.#unshown.length <= locksPerScreen; ) {
+    for (let page = 0; page < pagesPerScreenMax && !this.#isRead && this.#unshown.length <= locksPerScreen;) {
       this.#hasReadLocks = false;
       const { done, value } = await this.#pages.next();
       if (done) this.#isRead = true;
@@ -55,7 +55,7 @@ export class LockList {
 async function* readPages(prefix: Uint8Array, serializable: boolean): LockSource['pages'] {
   const all = Uint8Array.of(0);
   const end = prefix.length === 0 ? all : prefixEnd(prefix);
-  for (let [from, revision] = [prefix.length === 0 ? all : prefix, 0n]; ; ) {
+  for (let [from, revision] = [prefix.length === 0 ? all : prefix, 0n]; ;) {
     const options = { keys_only: true, limit: keysPerPage, serializable };
     const { header, kvs = [], more } = await readRange(from, end, revision, options);
     revision ||= BigInt(header.revision);

@@ -136,7 +136,7 @@ async function readHolderHistory(name: string, pastMax: number): Promise<HolderH
   // The range covers the key itself and its lock queue, because `0` is the character after `/`.
   const range = { key: encodeBase64(name), range_end: encodeBase64(`${name}0`) };
   const tracker = new HolderTracker(name, pastMax);
-  for (let compactRevision = 0n; ; ) {
+  for (let compactRevision = 0n; ;) {
     compactRevision = await replay({ ...range, start_revision: String(compactRevision + 1n) }, tracker);
     if (compactRevision === 0n) return tracker.history;
     // Earlier events were compacted, so start from the keys that existed at the compaction revision.

@@ -223,7 +223,7 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
     const socket = this.#socket;
     if (socket.destroyed || socket.writableEnded || this.#isPrefaceDelayed()) return;
     // The send budget may destroy the socket during the loop.
-    for (let more = true; more && !socket.destroyed && socket.writableLength < clientSocketBytesMax; ) {
+    for (let more = true; more && !socket.destroyed && socket.writableLength < clientSocketBytesMax;) {
       more = this.http2.write(writer);
       if (writer.length > 0) this.#write(writer);
     }

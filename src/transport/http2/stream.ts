@@ -237,7 +237,7 @@ export class Stream {
   }
 
   #writeGrpc(out: FrameWriter, encoder: HpackEncoder): StopReason {
-    for (let frames = 0; ; ) {
+    for (let frames = 0; ;) {
       if (out.freeBytes < writeSpaceBytes) return 'full';
       if (!this.headersSent && !this.#writeHeaders(out, encoder)) return 'idle';
       if (this.unsentBytes === 0) {
@@ -298,7 +298,7 @@ export class Stream {
     this.#owner.sendWindow -= bytes;
     this.unsentBytes -= bytes;
     let released = bytes;
-    for (let left = bytes; left > 0; ) {
+    for (let left = bytes; left > 0;) {
       const message = this.#message;
       const prefix = this.#prefix;
       let offset = this.#messageOffset;

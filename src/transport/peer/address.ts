@@ -18,8 +18,7 @@ export function listUrls({ url, otherUrls = [] }: PeerAddress): readonly string[
 
 /** Arguments for connecting with `node:net`. */
 export type DialTarget =
-  | { readonly host: string; readonly port: number; readonly secure: boolean }
-  | { readonly path: string };
+  { readonly host: string; readonly port: number; readonly secure: boolean } | { readonly path: string };
 
 /** Throws an error for the operator if the URL cannot be dialed. */
 export function parsePeerUrl(url: string): DialTarget {

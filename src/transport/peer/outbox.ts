@@ -134,7 +134,7 @@ export class Outbox {
   /** Dequeues `bytesMax`, urgent messages first, with at most `bulkBytesMax` of bulk ones. Both round up to frames. */
   take(bytesMax: number, bulkBytesMax = bytesMax): readonly FrameBytes[] {
     const frames: FrameBytes[] = [];
-    for (let bytes = 0, bulkBytes = 0; bytes < bytesMax; ) {
+    for (let bytes = 0, bulkBytes = 0; bytes < bytesMax;) {
       const frame = this.#urgent.take() ?? this.#takeBulk(bulkBytesMax - bulkBytes);
       if (frame === undefined) break;
       frames.push(frame);

@@ -17,7 +17,7 @@ export async function fetchPeerStatus(
   peer: PeerEndpoints,
   stop: AbortSignal,
 ): Promise<Uint8Array | undefined> {
-  // On Node 20, `AbortSignal.any` leaks memory in `stop`, and lets a timeout signal be collected before it fires.
+  // With `AbortSignal.any`, the listeners of a finished request would stay until the timeout.
   const controller = new AbortController();
   const abort = (): void => controller.abort();
   // The dial may wait for a local disk write, which cannot be aborted.

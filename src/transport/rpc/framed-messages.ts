@@ -65,7 +65,7 @@ export function sendFramed(outgoing: Outgoing, pieces: readonly Uint8Array[], co
   if (outgoing.writeFramed !== undefined) return outgoing.writeFramed(pieces, count);
   const frames = Buffer.concat(pieces);
   let isWritable = true;
-  for (let offset = 0; offset < frames.length; ) {
+  for (let offset = 0; offset < frames.length;) {
     const start = offset + grpcPrefixBytes;
     offset = start + frames.readUInt32BE(offset + 1);
     isWritable = outgoing.write(frames.subarray(start, offset)) && isWritable;

@@ -7,7 +7,7 @@ export function trustOptions(ca: string | undefined): SecureContextOptions {
 }
 
 /**
- * `tls.Server` drops `allowPartialTrustChain` from its options (Node 20 to 26), so the flag is set on the context that
+ * `tls.Server` drops `allowPartialTrustChain` from its options, so the flag is set on the context that
  * it has created. If Node renames that field, chains without a root are rejected; nothing more is accepted.
  */
 export function setServerContext(server: Server, options: SecureContextOptions): void {

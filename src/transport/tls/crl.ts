@@ -71,7 +71,7 @@ interface Element {
 
 /** Splits consecutive DER values without decoding them. `asn1js` decodes only a whole CRL, at kilobytes per entry. */
 function* split(bytes: Buffer): Generator<Element> {
-  for (let offset = 0; offset < bytes.length; ) {
+  for (let offset = 0; offset < bytes.length;) {
     const first = bytes[offset + 1] ?? 0;
     const start = offset + 2 + (first < 0x80 ? 0 : first - 0x80);
     const length = first < 0x80 ? first : Number.parseInt(bytes.toString('hex', offset + 2, start), 16);

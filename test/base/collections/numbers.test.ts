@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { NumberLists } from '../../../src/base/collections/number-lists.ts';
 import { NumberQueue } from '../../../src/base/collections/number-queue.ts';

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it, test, vi } from 'vitest';
 import { assert } from '../../../src/base/assert.ts';
 import { byteString, toBytes } from '../../../src/base/bytes.ts';

@@ -2,7 +2,7 @@
  * A property test: under any faults, a lease that reports being held has not expired on the members. The fake members
  * measure the TTL from when a request was written, which is the earliest possible time.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { Client } from '../../../src/client/client.ts';
 import { CallFailure, grpcCodes } from '../../../src/client/errors.ts';

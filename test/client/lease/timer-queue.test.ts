@@ -1,5 +1,5 @@
 /** Compares `TimerQueue` with a simple model. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { TimerQueue } from '../../../src/client/lease/timer-queue.ts';
 

@@ -1,5 +1,5 @@
 /** Tests the formulas for renewal times and deadlines. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import {
   catchUpMs,

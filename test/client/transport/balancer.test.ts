@@ -206,7 +206,7 @@ describe("prefer: 'leader'", () => {
     const waitForCallsTo = async (index: number): Promise<void> => {
       const paths = calls.get(target.endpoints[index] ?? '') ?? [];
       const endMs = performance.now() + 15_000;
-      for (let inARow = 0; inARow < 5; ) {
+      for (let inARow = 0; inARow < 5;) {
         const before = paths.filter((path) => path.endsWith('LeaseLeases')).length;
         await client.leases();
         inARow = paths.filter((path) => path.endsWith('LeaseLeases')).length > before ? inARow + 1 : 0;

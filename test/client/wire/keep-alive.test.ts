@@ -1,5 +1,5 @@
 /** Tests the messages of both renewal protocols. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import protobuf from 'protobufjs';
 import { expect, test } from 'vitest';
 import { CallFailure } from '../../../src/client/errors.ts';

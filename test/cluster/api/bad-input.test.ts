@@ -493,7 +493,7 @@ describe('HTTP/2 frame floods', () => {
     const socket = await RawSocket.connected(port);
     socket.send(http2PrefaceAndPing);
     const endMs = performance.now() + forMs;
-    for (let i = 0; performance.now() < endMs && !socket.closed && i < 50_000; ) {
+    for (let i = 0; performance.now() < endMs && !socket.closed && i < 50_000;) {
       const burst = Array.from({ length: 100 }, () => makeFrame(i++));
       socket.send(Buffer.concat(burst));
       if (i % 5_000 === 0) await retry(() => otherClient.put('alive'), 10_000);

@@ -85,7 +85,7 @@ class DiskFiller {
 
   /** Puts until the rejection persists, because truncating the WAL frees some space at first. */
   async untilRejected(): Promise<void> {
-    for (let rejections = 0; rejections < 20; ) {
+    for (let rejections = 0; rejections < 20;) {
       const rejection = await this.put();
       if (rejection === undefined) rejections = 0;
       else {
@@ -262,7 +262,7 @@ test('S5: one full disk fails no new library lock, three lose nothing, and all r
 
   // 1. The leader's disk fills. Its waiting clients are told, and the others store more than its WAL could.
   await client.lock('job', () => fillUp(ballast(sick)));
-  for (const endMs = performance.now() + 4_000; performance.now() < endMs; ) await client.lock('job', () => pause(10));
+  for (const endMs = performance.now() + 4_000; performance.now() < endMs;) await client.lock('job', () => pause(10));
   for (const response of await Promise.all(waits)) expect(response).toContain('short of disk space or memory');
   expect(JSON.parse(await waits[0]).code).toBe(14);
   expect(await post(sick, 'lease/keepalive', { ID: String(await healthy.grant(60)) })).toContain('"TTL":"60"');

@@ -280,7 +280,7 @@ function fuzzFrameParser(random: Prng, body: Buffer): void {
     frame('ping', (writer) => writer.f64(1)),
   ]);
   if (random.chance(0.8)) bytes = mutateBytes(random, bytes);
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const end = at + random.between(1, 64);
     parser.push(bytes.subarray(at, end));
     at = end;

@@ -87,7 +87,7 @@ test('V3: requests keep their remaining timeout across a long command', () => {
   const harness = behindLongCommand().tick();
   const match = harness.node.machine.appliedIndex;
   const advance = (ms: number): unknown[] => {
-    for (const endMs = harness.nowMs + ms; harness.nowMs < endMs; ) harness.ack(match).tick();
+    for (const endMs = harness.nowMs + ms; harness.nowMs < endMs;) harness.ack(match).tick();
     return harness.takeResponses();
   };
   expect(advance(4_700)).toEqual(['outcome']);
@@ -104,7 +104,7 @@ test('V3: a wait for a compaction does not time out behind a long command either
 test('V3: a command that begins to be applied at its deadline gets its outcome', () => {
   const harness = leaderWithKeys().propose(del('key/', 'key0'));
   const deletion = harness.node.raft.lastIndex;
-  for (const endMs = harness.nowMs + 4_980; harness.nowMs < endMs; ) harness.ack(deletion - 1).tick();
+  for (const endMs = harness.nowMs + 4_980; harness.nowMs < endMs;) harness.ack(deletion - 1).tick();
   for (let ticks = 0; ticks < 3; ticks++) turnAfter(harness, ticks === 0 ? 10 : 100, deletion);
   expect([harness.node.machine.isBetweenEntries, harness.takeResponses(), harness.tick().takeResponses()]).toEqual([
     false,
@@ -149,7 +149,7 @@ test('L4: renewed leases do not delay an expiry after a long command, however ma
 test('L12: renewals and heartbeats overtake the backlog that a long command leaves', () => {
   const harness = leaderWithKeys().propose({ type: 'grant', id: 7n, ttlMs: 2_000 }).ack();
   const { node } = harness;
-  for (const endMs = harness.nowMs + 1_400; harness.nowMs < endMs; ) harness.ack().tick();
+  for (const endMs = harness.nowMs + 1_400; harness.nowMs < endMs;) harness.ack().tick();
   harness.propose(del('key/', 'key0')).takeResponses();
   const deletion = node.raft.lastIndex;
   turnAfter(harness, 1, deletion);

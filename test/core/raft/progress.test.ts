@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { appendBytesInFlightMax, appendsInFlightMax } from '../../../src/base/limits.ts';
 import { Progress } from '../../../src/core/raft/progress.ts';

@@ -24,7 +24,7 @@ const selectedBy = (...changes) => selectChanged(parts, contents, changes).map((
 /** `SUITE FILE` for each file that one of these commands runs. */
 function testsRunBy(commands) {
   return commands
-    .filter((command) => /^(\w+=\d+ )?npm (test|run test|run nodes)\b/.test(command))
+    .filter((command) => /^(\w+=\d+ )?npm (test|run test)\b/.test(command))
     .flatMap((command) => {
       const suite = /--suite=(\S+)/.exec(command)?.[1] ?? 'quick';
       return filesOfSuite(suite, /--area=(\S+)/.exec(command)?.[1]).map(({ path }) => `${suite} ${path}`);

@@ -48,7 +48,7 @@ class LaggingMember {
 
   /** Returns the phase after `ms`. `step` runs every 100 ms. */
   async after(ms: number, step = (): unknown => undefined): Promise<CatchUpPhase> {
-    for (const endMs = this.#nowMs + ms; this.#nowMs < endMs; ) {
+    for (const endMs = this.#nowMs + ms; this.#nowMs < endMs;) {
       this.#nowMs += 100;
       step();
       this.#pollBarrier?.();

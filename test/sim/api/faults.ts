@@ -54,7 +54,7 @@ async function limitedBandwidth({ cluster, random, member }: FaultContext, ms: n
   const periodMs = value.length / (bytesPerMs * random.pick([0.8, 1.5, 3]));
   const through = random.below(cluster.members.length);
   cluster.setBandwidth(member, bytesPerMs);
-  for (const endMs = cluster.nowMs + ms; cluster.nowMs < endMs; ) {
+  for (const endMs = cluster.nowMs + ms; cluster.nowMs < endMs;) {
     await Promise.all([
       stub.call('put', { key: Buffer.from('large'), value }, { member: through, timeoutMs: 10_000 }),
       cluster.sleep(periodMs),

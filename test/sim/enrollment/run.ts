@@ -93,7 +93,7 @@ async function injectFaults(
   gapMsMax: number,
 ): Promise<void> {
   const { world } = operator;
-  for (const endMs = world.timeline.nowMs + forMs; world.timeline.nowMs < endMs; ) {
+  for (const endMs = world.timeline.nowMs + forMs; world.timeline.nowMs < endMs;) {
     const name = world.prng.pick(Object.keys(faults));
     if (!must(faults[name])(operator, world)) continue;
     world.count(name);

@@ -50,7 +50,7 @@ class Shrinker {
   }
 
   run(): void {
-    for (let before = ''; before !== this.#size() && !this.#outOfTime(); ) {
+    for (let before = ''; before !== this.#size() && !this.#outOfTime();) {
       before = this.#size();
       this.#cutAfterFailure();
       this.#removeKinds();

@@ -79,7 +79,7 @@ export class CrashingCalls {
       const chance = prng.pick([0, 0.5, 1]);
       if (!fs.existsSync(undo.path)) continue;
       const fd = fs.openSync(undo.path, 'r+');
-      for (let offset = 0; offset < undo.before.length; ) {
+      for (let offset = 0; offset < undo.before.length;) {
         const next = Math.min(undo.before.length, offset + sectorBytes - ((undo.position + offset) % sectorBytes));
         if (prng.chance(chance)) fs.writeSync(fd, undo.before, offset, next - offset, undo.position + offset);
         offset = next;

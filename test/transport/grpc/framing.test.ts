@@ -1,5 +1,5 @@
 /** Tests gRPC message framing and header values. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import {
   encodeStatusMessage,

@@ -223,7 +223,7 @@ test('echoes correctly with random windows, table sizes, headers, messages and s
       );
       const whole = framed(messages);
       const pieces: Buffer[] = [];
-      for (let i = 0; i < whole.length; ) {
+      for (let i = 0; i < whole.length;) {
         const end = i + 1 + random.below(random.chance(0.3) ? 10 : whole.length);
         pieces.push(whole.subarray(i, end));
         i = end;
@@ -365,7 +365,7 @@ test('a status message is shortened when the send budget is exhausted', async ()
 /** Concatenates the payloads of all DATA frames. */
 function joinDataFrames(frames: Buffer): Buffer {
   const payloads: Buffer[] = [];
-  for (let i = 0; i + 9 <= frames.length; ) {
+  for (let i = 0; i + 9 <= frames.length;) {
     const end = i + 9 + frames.readUIntBE(i, 3);
     if (frames[i + 3] === 0) payloads.push(frames.subarray(i + 9, end));
     i = end;

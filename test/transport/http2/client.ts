@@ -146,7 +146,7 @@ export class Http2Client implements ConnectionHost {
   }
 
   receive(): void {
-    for (let more = true; more; ) {
+    for (let more = true; more;) {
       more = this.connection.write(this.#writer);
       this.#parse(this.#writer.take());
     }

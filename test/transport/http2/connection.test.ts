@@ -884,7 +884,7 @@ test('30,000 random frames cause no exception or leak', {
         return frame;
       });
       const bytes = Buffer.concat(frames);
-      for (let i = 0; i < bytes.length; ) {
+      for (let i = 0; i < bytes.length;) {
         const end = Math.min(bytes.length, i + 1 + random.below(random.chance(0.2) ? 20 : 2_000));
         client.connection.read(bytes.subarray(i, end), client.nowMs);
         i = end;

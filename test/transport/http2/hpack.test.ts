@@ -2,7 +2,7 @@
  * Tests HPACK with the examples of RFC 7541 appendix C, invalid input and limits. The gRPC server tests cover Node's
  * encoder.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { FrameWriter } from '../../../src/transport/http2/frame-writer.ts';
 import { HpackDecoder } from '../../../src/transport/http2/hpack/decoder.ts';

@@ -2,7 +2,7 @@
  * Checks that messages which bypass the send queue respect ordering and flow control.
  * @module-tag slow
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { inlineDataBytesMax } from '../../../src/transport/http2/control-frames.ts';
 import type { Stream } from '../../../src/transport/http2/stream.ts';

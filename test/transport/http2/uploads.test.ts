@@ -139,7 +139,7 @@ function createTransfers(random: Prng, stopKinds: readonly ('cancel' | 'stall')[
   const renewals = Array.from({ length: 60 }, () => random.pick([16, 10_000]));
   const typicalBytes = random.pick([100_000, 300_000, 900_000]);
   const transfers: Transfer[] = [{ id: renewalStreamId, isStream: true, sizes: renewals }];
-  for (let totalBytes = 0; totalBytes < 20_000_000; ) {
+  for (let totalBytes = 0; totalBytes < 20_000_000;) {
     const isStream = random.chance(0.2);
     const size = (): number => (random.chance(0.2) ? random.between(6, 40_000) : typicalBytes);
     const sizes = isStream ? [size(), size(), size()] : [size()];
@@ -175,7 +175,7 @@ class Simulation {
     for (;;) {
       const step = this.#random.pick(steps);
       let count = 0;
-      for (const countMax = this.#random.pick([1, 5, 200]); count < countMax && step(); ) count++;
+      for (const countMax = this.#random.pick([1, 5, 200]); count < countMax && step();) count++;
       const partialBytes = this.links.reduce((sum, link) => sum + link.partialBytes, 0);
       const queuedBytes = this.links.reduce((sum, link) => sum + link.queuedBytes, 0);
       this.partialBytesPeak = Math.max(this.partialBytesPeak, partialBytes);

@@ -54,8 +54,7 @@ export interface PrimaryStats {
  * For a time-to-live query, it is negative if the lease is due but not yet revoked.
  */
 export type LeaseResponse =
-  | { readonly type: 'alive'; readonly grantedMs: number; readonly remainingMs: number }
-  | { readonly type: 'gone' };
+  { readonly type: 'alive'; readonly grantedMs: number; readonly remainingMs: number } | { readonly type: 'gone' };
 
 export interface AddressedResponse<Key> {
   readonly key: Key;

@@ -65,7 +65,7 @@ function isExact(range: Interval): boolean {
 }
 
 function visitMatches<T>(node: RangeNode<T> | undefined, key: ByteString, visit: (watcher: T) => void): void {
-  for (let at = node; at !== undefined; ) {
+  for (let at = node; at !== undefined;) {
     if (at.highestTo !== undefined && at.highestTo <= key) return;
     visitMatches(at.left, key, visit);
     // All ranges to the right begin later still.

@@ -105,7 +105,7 @@ export function* decodePayload(payload: Uint8Array): Steps<OriginatedCommand[] |
   const commands: OriginatedCommand[] = [];
   const cursor = new Cursor(bytes);
   const pauses = new PauseCounter(opsPerStep);
-  for (let at = 1; at < bytes.length; ) {
+  for (let at = 1; at < bytes.length;) {
     if (at + LENGTH_BYTES > bytes.length) return 'D1: a commands entry must be complete';
     const end = at + LENGTH_BYTES + bytes.readUInt32BE(at);
     if (end > bytes.length) return 'D1: a commands entry must be complete';

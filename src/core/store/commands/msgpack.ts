@@ -40,7 +40,7 @@ export function uint64(value: bigint): bigint {
   return BigInt.asUintN(64, value);
 }
 
-/** Replaces lone surrogates, for which msgpackr would write invalid UTF-8. */
+/** Replaces lone surrogates, so that the value equals its decoded form. */
 export function text(value: string): string {
-  return value.replace(/\p{Surrogate}/gu, '\ufffd');
+  return value.toWellFormed();
 }

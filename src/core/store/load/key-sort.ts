@@ -68,7 +68,7 @@ export class KeySort {
     yield* visitInSteps(group.from, group.to, (from, to) => this.#extractDigits(from, to, depth));
     yield* this.#pairs.sort(group.from, group.to);
     this.#equalFrom = group.from;
-    for (this.#at = group.from + 1; this.#equalFrom < group.to; ) {
+    for (this.#at = group.from + 1; this.#equalFrom < group.to;) {
       yield this.#splitEqualRuns(group.to, depth + DIGIT_BYTES);
     }
   }

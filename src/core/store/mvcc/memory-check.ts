@@ -42,7 +42,7 @@ export class MemoryCheck {
    */
   step(versionsMax: number): boolean | undefined {
     const { keys } = this.#index;
-    for (let budget = versionsMax; budget > 0; ) {
+    for (let budget = versionsMax; budget > 0;) {
       const page = this.#index.newestFrom(this.#key, KEYS_MAX);
       if (page.length === 0) return this.#expected.hex() === this.#actual.hex();
       for (const { key, slot } of page) {

@@ -63,7 +63,7 @@ export function* selectRange(kv: KvStore, range: Range, revision: number): Steps
   if (countLive !== undefined && countLive > shortQueueKeys && isQueueQuery(range) && isQueuePrefix(interval)) {
     if (index.queues.get(interval.from) === undefined && countLive <= index.queues.keysMax) {
       // Not `yield*`: sorting yields `storeNotNeeded`, but the code below may still read the store.
-      for (const steps = buildQueue(kv, range, interval, revision); steps.next().done !== true; ) yield;
+      for (const steps = buildQueue(kv, range, interval, revision); steps.next().done !== true;) yield;
     }
     // The cache reflects the current revision, which may have advanced during the previous steps.
     const queue = revisions.isLatest(revision) ? index.queues.get(interval.from) : undefined;

@@ -45,7 +45,7 @@ export async function streamRange(
   const versions = getVersions(result);
   const targetBytes = member.options.maxRequestBytes;
   let from = 0;
-  for (let keyCount = initialKeyCount; ; ) {
+  for (let keyCount = initialKeyCount; ;) {
     const to = Math.min(from + keyCount, versions.length);
     const found = {
       versions: Array.from({ length: to - from }, (_, at) => versions.at(from + at) as KeyVersion),

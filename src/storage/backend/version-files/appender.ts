@@ -37,7 +37,7 @@ export class Appender {
     const { file } = this;
     this.#handle ??= await this.#create();
     const bytes = run.take();
-    for (let offset = 0; offset < bytes.length; ) {
+    for (let offset = 0; offset < bytes.length;) {
       const { bytesWritten } = await this.#handle.write(bytes, offset, bytes.length - offset, file.length + offset);
       if (bytesWritten === 0) throw new Error('the write made no progress');
       offset += bytesWritten;

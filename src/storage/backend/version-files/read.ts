@@ -161,7 +161,7 @@ class LiveVersions {
   /** Returns the live versions among the next records, or undefined at the end of the file. */
   nextChunk(): RecordPack[] | undefined {
     const chunk: RecordPack[] = [];
-    for (let count = 0, readBytes = 0; count < backendScanRecordsMax && readBytes < chunkBytes; ) {
+    for (let count = 0, readBytes = 0; count < backendScanRecordsMax && readBytes < chunkBytes;) {
       const pack = this.#next();
       if (pack === undefined) return count === 0 ? undefined : chunk;
       const isSwept = typeof pack === 'number';

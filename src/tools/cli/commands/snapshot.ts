@@ -98,7 +98,6 @@ async function download(context: Context, partialPath: string): Promise<string> 
     }
     await handle.sync();
   } catch (error) {
-    // This reference also keeps `timeout` alive: on Node 20, `AbortSignal.any` does not prevent its garbage collection.
     const timedOut = timeout?.aborted === true && error instanceof LeaseError && error.code === 'cancelled';
     throw timedOut
       ? snapshotError(`${deadlineExceeded}: give the snapshot a longer --command-timeout, or none`)

@@ -121,7 +121,7 @@ async function readHolderHistory(context: Context, name: string, pastMax: number
   // of the history.
   const progressTimer = setInterval(() => streams.requestProgress(), progressIntervalMs);
   try {
-    for (let startRevision = 1n; ; ) {
+    for (let startRevision = 1n; ;) {
       const watcher = new RawWatcher(streams, { ...range, startRevision });
       let compactRevision = 0n;
       try {

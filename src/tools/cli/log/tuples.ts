@@ -22,7 +22,7 @@ export function decodeCommands(payload: Uint8Array): readonly Tuple[] {
     throw new DecodeError(`commands of format ${format}; this version knows ${knownFormats.join(', ')}`);
   }
   const commands: Tuple[] = [];
-  for (let offset = 1; offset < payload.length; ) {
+  for (let offset = 1; offset < payload.length;) {
     const begin = offset + lengthBytes;
     offset = begin > payload.length ? begin : begin + view.getUint32(offset);
     if (offset > payload.length) throw new DecodeError('truncated commands');

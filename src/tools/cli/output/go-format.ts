@@ -54,7 +54,7 @@ export function quoteGo(text: string | Uint8Array): string {
 export function escapeGo(text: string | Uint8Array): string {
   const bytes = typeof text === 'string' ? Buffer.from(text) : text;
   let out = '';
-  for (let i = 0; i < bytes.length; ) {
+  for (let i = 0; i < bytes.length;) {
     const rune = runeAt(bytes, i);
     out += rune === undefined ? escapeBytes(bytes.subarray(i, i + 1)) : escapeGoRune(rune, '"');
     i += rune === undefined ? 1 : Buffer.byteLength(String.fromCodePoint(rune));

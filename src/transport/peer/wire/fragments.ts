@@ -43,7 +43,7 @@ export class Fragmenter {
 
   #take(bytes: number): Buffer[] {
     const slices: Buffer[] = [];
-    for (let missing = bytes; missing > 0; ) {
+    for (let missing = bytes; missing > 0;) {
       const piece = this.#pieces.shift() as Buffer;
       slices.push(piece.subarray(0, missing));
       if (piece.length > missing) this.#pieces.unshift(piece.subarray(missing));

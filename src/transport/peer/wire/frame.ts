@@ -200,7 +200,7 @@ export class FrameParser {
     }
     const joined = isFragment ? fragmentBuffer.take(total) : allocLongLived(total);
     let used = 0;
-    for (let filled = 0; filled < total; ) {
+    for (let filled = 0; filled < total;) {
       const chunk = this.#chunks[used] as Buffer;
       const copied = chunk.copy(joined, filled, this.#offset);
       filled += copied;

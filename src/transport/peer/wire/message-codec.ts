@@ -41,8 +41,7 @@ const replyBytesMin = 2;
 
 /** A message, or why the bytes are malformed. */
 export type DecodedMessage =
-  | { readonly ok: true; readonly message: PeerMessage }
-  | { readonly ok: false; readonly reason: string };
+  { readonly ok: true; readonly message: PeerMessage } | { readonly ok: false; readonly reason: string };
 
 export function writePeerMessage(writer: ByteWriter, message: PeerMessage): void {
   writer.u8(messageTypes[message.type].tag);

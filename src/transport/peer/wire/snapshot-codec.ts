@@ -62,7 +62,7 @@ export function writeSnapshotPacks(writer: ByteWriter, packs: readonly RecordPac
 export function readSnapshotPacks(body: Buffer, owned: boolean): readonly RecordPack[] | undefined {
   const buffer = new BufferView(owned ? body : Buffer.from(body));
   const packs: RecordPack[] = [];
-  for (let offset = 0; offset < body.length; ) {
+  for (let offset = 0; offset < body.length;) {
     const pack = readPack(buffer, offset, body.length);
     if (pack === undefined) return undefined;
     packs.push(pack);

@@ -53,7 +53,7 @@ export class Pod {
       const code = await this.#runContainer(containers[0]);
       const isFinal = restartPolicy === 'Never';
       await this.#report(false, isFinal ? (code === 0 ? 'Succeeded' : 'Failed') : 'Running');
-      for (const endMs = Date.now() + restartDelayMs; !this.deletedAtMs && (isFinal || Date.now() < endMs); ) {
+      for (const endMs = Date.now() + restartDelayMs; !this.deletedAtMs && (isFinal || Date.now() < endMs);) {
         await sleep(200);
       }
     }

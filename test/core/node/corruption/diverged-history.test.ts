@@ -103,7 +103,7 @@ test.each<[string, string, PeerMessage]>([
 ])('%s is counted each time, and reported as %s once a minute', (_, kind, message) => {
   const harness = survivor().receive(message).receive(message);
   expect(harness.diagnostics).toMatchObject([{ type: 'invalidMessage', kind, from: message.from }]);
-  for (const endMs = harness.nowMs + mismatchLogEveryMs; harness.nowMs <= endMs; ) harness.tick().follow(2, [], 3);
+  for (const endMs = harness.nowMs + mismatchLogEveryMs; harness.nowMs <= endMs;) harness.tick().follow(2, [], 3);
   harness.receive(message);
   expect([harness.diagnostics.length, harness.node.raft.status().invalidMessages]).toEqual([2, 3]);
   expect(harness.node.corruptionChecker.suspendReason).toBeUndefined();

@@ -2,7 +2,7 @@
  * Loading sorts versions by key, rebuilds the original state and detects inconsistent versions.
  * @module-tag slow
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it, vi } from 'vitest';
 import { snapshotStepsPerTurnMax } from '../../../../src/base/limits.ts';
 import { Prng } from '../../../../src/base/prng.ts';

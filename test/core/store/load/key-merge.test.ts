@@ -1,5 +1,5 @@
 /** Tests the sorting of runs and their merge. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { runToCompletion } from '../../../../src/base/steps.ts';
 import { KeyMerge } from '../../../../src/core/store/load/key-merge.ts';

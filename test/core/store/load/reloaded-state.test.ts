@@ -1,5 +1,5 @@
 /** A loaded state behaves like the one that wrote it. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, expect, test, vi } from 'vitest';
 import { SlotHashTable } from '../../../../src/base/collections/slot-hash-table.ts';
 import { runToCompletion } from '../../../../src/base/steps.ts';

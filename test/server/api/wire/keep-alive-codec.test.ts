@@ -2,7 +2,7 @@
  * Compares the hand-written keep-alive codecs with protobufjs: ids, errors and encoded bytes.
  * @module-tag slow
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { splitInt64 } from '../../../../src/base/binary/protobuf.ts';
 import { encodeHeaderField, ResponseHeaders } from '../../../../src/server/api/header.ts';

@@ -1,5 +1,5 @@
 /** Round trips and damage of files in etcd's format. `etcd-tools.test.ts` checks that etcd's tools accept them. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { EtcdFile, EtcdFileError, isEtcdFile } from '../../../../src/storage/format/bbolt/reader.ts';
 import {

@@ -34,7 +34,7 @@ test('frames round-trip however the stream is split', () => {
     const parser = new FrameParser(peerFrameBytesMax);
     const found: (Frame | string)[] = [];
     const step = prng.pick([1, 3, 9, 64, 1_000, 70_000]);
-    for (let offset = 0; offset < stream.length; ) {
+    for (let offset = 0; offset < stream.length;) {
       const size = stream.length > 50_000 ? 1_000 + step : prng.between(1, step);
       parser.push(stream.subarray(offset, offset + size));
       offset += size;

@@ -33,7 +33,7 @@ export function* encodeJsonParts(message: JsonMessage, response: LargeResponse):
 function* encodePieces(message: JsonMessage, pieces: readonly Piece[]): Generator<string> {
   yield '{';
   let comma = '';
-  for (let index = 0; index < pieces.length; ) {
+  for (let index = 0; index < pieces.length;) {
     const piece = pieces[index] as Piece;
     index++;
     if (piece instanceof Uint8Array) {

@@ -43,12 +43,12 @@ export class JsonText {
   string(offset: number): string {
     const raw = this.raw(offset);
     // Replace unpaired surrogates with U+FFFD, as Go's encoding/json does.
-    return raw.includes('\\') ? String(JSON.parse(`"${raw}"`)).replace(/\p{Surrogate}/gu, '\ufffd') : raw;
+    return raw.includes('\\') ? String(JSON.parse(`"${raw}"`)).toWellFormed() : raw;
   }
 
   /** Names of an object's members, and the starts of their values. */
   *members(offset: number): Generator<readonly [string, number]> {
-    for (let key = this.skipWhitespace(offset + 1); this.#text[key] === '"'; ) {
+    for (let key = this.skipWhitespace(offset + 1); this.#text[key] === '"';) {
       const start = this.#next(key);
       yield [this.string(key), start];
       key = this.#next(start);

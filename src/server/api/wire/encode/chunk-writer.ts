@@ -90,7 +90,7 @@ export class ChunkWriter {
   }
 
   *#writeSplit(length: number, copy: (from: number, to: number) => number): Generator<Uint8Array> {
-    for (let from = 0; from < length; ) {
+    for (let from = 0; from < length;) {
       if (this.freeBytes === 0) yield this.take();
       const to = Math.min(length, from + this.freeBytes);
       this.offset = copy(from, to);

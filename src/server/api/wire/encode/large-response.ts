@@ -148,7 +148,7 @@ export class LargeResponse implements ChunkedMessage {
         }
       } else {
         const { versions, withValues } = piece.found;
-        for (let i = 0; ; ) {
+        for (let i = 0; ;) {
           i = putVersions(writer, piece, i);
           if (i === versions.length) break;
           if (writer.offset > 0) yield writer.take();

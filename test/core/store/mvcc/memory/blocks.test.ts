@@ -50,7 +50,7 @@ test('large values move with their versions and stay valid for readers', () => {
     expect((buffer as unknown as SharedArrayBuffer).growable).toBe(true);
   }
   let isIntact: boolean | undefined;
-  for (const check = machine.startMemoryCheck(); isIntact === undefined; ) isIntact = check?.step(1_000);
+  for (const check = machine.startMemoryCheck(); isIntact === undefined;) isIntact = check?.step(1_000);
   expect(isIntact).toBe(true);
 });
 

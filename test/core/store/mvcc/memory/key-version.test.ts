@@ -1,5 +1,5 @@
 /** The in-memory layout of a version. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { VersionFields } from '../../../../../src/core/store/mvcc/memory/version-fields.ts';
 import { createDetachedVersion } from '../../../../../src/core/store/mvcc/memory/version-writer.ts';

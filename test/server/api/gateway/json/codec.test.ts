@@ -87,7 +87,7 @@ describe('bodies', () => {
       );
       const bytes = Buffer.from(random.chance(0.8) ? text : mutateText(text, random));
       const pieces: Buffer[] = [];
-      for (let from = 0; from < bytes.length; ) {
+      for (let from = 0; from < bytes.length;) {
         const to = from + random.between(1, 12);
         pieces.push(bytes.subarray(from, to));
         from = to;

@@ -2,7 +2,7 @@
  * Compares large KV responses with protobufjs, and checks that their chunks are bounded.
  * @module-tag slow
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { responsePartBytes } from '../../../../../src/base/limits.ts';
 import type { TxnOpResult, VersionRefs } from '../../../../../src/core/store/commands/outcome.ts';

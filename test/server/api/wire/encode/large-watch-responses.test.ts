@@ -2,7 +2,7 @@
  * Compares the encoder for large watch responses with the regular one.
  * @module-tag slow
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { emptyBytes } from '../../../../../src/base/bytes.ts';
 import { runToCompletion, type Steps } from '../../../../../src/base/steps.ts';

@@ -1,5 +1,5 @@
 /** Compares responses that are encoded in parts with whole messages that protobufjs encodes. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { runToCompletion } from '../../../../../src/base/steps.ts';
 import type { KeyValue, TxnOpResult, TxnResult } from '../../../../../src/core/store/commands/outcome.ts';
