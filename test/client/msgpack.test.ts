@@ -98,7 +98,7 @@ test.each([
   expect(() => encodeHex(value)).toThrow(`cannot store ${path},`);
 });
 
-test('random values are decoded as they were, or refused', () => {
+test('random values are decoded as they were, or refused', async () => {
   const options = { withDate: true, withTypedArray: true, withUnicodeString: true };
   const values = [
     fc.constant(null),
@@ -109,7 +109,7 @@ test('random values are decoded as they were, or refused', () => {
   ];
   const show = (value) => inspect(structuredClone(value), { depth: null });
   let accepted = 0;
-  for (const value of fc.sample(fc.anything({ ...options, values }), { numRuns: 3_000, seed: 1 })) {
+  for (const value of await fc.sample(fc.anything({ ...options, values }), { numRuns: 3_000, seed: 1 })) {
     let bytes: Uint8Array;
     try {
       bytes = codec.encode(value);

@@ -6,7 +6,7 @@ interface Item extends Linked<Item> {
   readonly id: number;
 }
 
-test('keeps the same order as a Set under random operations', () => {
+test('keeps the same order as a Set under random operations', async () => {
   const step = fc.tuple(fc.constantFrom('add', 'add', 'remove', 'take'), fc.nat(4));
   const trial = fc.property(fc.array(step, { maxLength: 60, size: 'max' }), (steps) => {
     const items = [0, 1, 2, 3, 4].map((id): Item => ({ id }));
@@ -20,5 +20,5 @@ test('keeps the same order as a Set under random operations', () => {
       expect(queue.isEmpty).toBe(model.size === 0);
     }
   });
-  fc.assert(trial, { numRuns: 300 });
+  await fc.assert(trial, { numRuns: 300 });
 });

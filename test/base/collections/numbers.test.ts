@@ -8,7 +8,7 @@ const number = fc.integer({ min: 0, max: 2 ** 32 - 1 });
 test.each([
   ['', undefined],
   [', also when their size classes are full', 1],
-])('NumberLists behaves like arrays for mixed lengths%s', (_, listsMax) => {
+])('NumberLists behaves like arrays for mixed lengths%s', async (_, listsMax) => {
   const step = fc.oneof(
     fc.record({ type: fc.constant('push' as const), list: fc.nat(3), numbers: fc.array(number, { maxLength: 40 }) }),
     fc.record({
@@ -17,7 +17,7 @@ test.each([
       share: fc.double({ min: 0, max: 1, noNaN: true }),
     }),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
       const lists = new NumberLists(listsMax);
       const handles = [0, 0, 0, 0];

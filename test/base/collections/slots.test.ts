@@ -66,8 +66,8 @@ const key = fc.string({ unit: fc.constantFrom('\0', 'a', 'b', '\x7f', '\x80', '\
 const bound = fc.option(key, { nil: undefined });
 
 describe('SlotTree', () => {
-  it('behaves like a sorted Set', () => {
-    fc.assert(
+  it('behaves like a sorted Set', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.tuple(fc.boolean(), key), { maxLength: 600 }), key, bound, (steps, from, to) => {
         const slots = new Slots();
         const model = new Set<string>();

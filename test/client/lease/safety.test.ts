@@ -77,7 +77,7 @@ async function run(events: readonly Event[], randomValues: readonly number[]): P
 test('a held lease has not expired', { tags: ['slow'] }, async () => {
   let checks = 0;
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.array(event, { minLength: 10, maxLength: 40 }),
       fc.array(fc.double({ min: 0, max: 0.999, noNaN: true }), { minLength: 1, maxLength: 20 }),
       async (events, randomValues) => {

@@ -3,7 +3,7 @@ import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { TimerQueue } from '../../../src/client/lease/timer-queue.ts';
 
-test('each item is due at its time, rounded down to its resolution, unless removed', () => {
+test('each item is due at its time, rounded down to its resolution, unless removed', async () => {
   const step = fc.oneof(
     fc.record({
       do: fc.constant('add'),
@@ -13,7 +13,7 @@ test('each item is due at its time, rounded down to its resolution, unless remov
     fc.record({ do: fc.constant('remove'), which: fc.nat() }),
     fc.record({ do: fc.constant('pass'), ms: fc.integer({ min: 0, max: 200 }) }),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 300 }), (steps) => {
       const queue = new TimerQueue<{ slotMs: number }>();
       const waiting = new Set<{ slotMs: number }>();

@@ -15,13 +15,13 @@ import {
 
 const ttlMs = fc.integer({ min: 1, max: 400 * 24 * 3_600_000 });
 
-test('the margin is 2/500 of the TTL plus an allowance for late timers', () => {
+test('the margin is 2/500 of the TTL plus an allowance for late timers', async () => {
   expect([500, 1_000, 10_000, 60_000].map(marginMs)).toEqual([2 + 25, 4 + 50, 40 + 50, 240 + 50]);
-  fc.assert(fc.property(ttlMs, (ttl) => marginMs(ttl) >= (ttl * 2) / 500 && marginMs(ttl) <= ttl + 1));
+  await fc.assert(fc.property(ttlMs, (ttl) => marginMs(ttl) >= (ttl * 2) / 500 && marginMs(ttl) <= ttl + 1));
 });
 
-test('renewals stay in phase, 0.5 to 1.5 periods apart', () => {
-  fc.assert(
+test('renewals stay in phase, 0.5 to 1.5 periods apart', async () => {
+  await fc.assert(
     fc.property(ttlMs, fc.double({ min: 0, max: 5, noNaN: true }), (ttl, late) => {
       const dueMs = 1_000_000;
       const sentMs = dueMs + late * periodMs(ttl);
@@ -46,8 +46,8 @@ test('a missed renewal is immediate if urgent, and otherwise within half a perio
   expect(catchUpMs(900, 500, 2_000, 3_000)).toBe(700);
 });
 
-test('resolutions are powers of two and small relative to the TTL', () => {
-  fc.assert(
+test('resolutions are powers of two and small relative to the TTL', async () => {
+  await fc.assert(
     fc.property(ttlMs, (ttl) => {
       for (const resolution of [renewalResolutionMs(ttl), deadlineResolutionMs(ttl)]) {
         expect(Number.isInteger(Math.log2(resolution))).toBe(true);

@@ -26,8 +26,8 @@ function read(protocol: RenewalProtocol, bytes: Uint8Array): [bigint, number][] 
   return received;
 }
 
-test('encodes batch requests', () => {
-  fc.assert(
+test('encodes batch requests', async () => {
+  await fc.assert(
     fc.property(fc.array(id, { minLength: 1, maxLength: 50 }), (ids) => {
       const [message, ...more] = batchProtocol.encode(ids);
       expect(more).toEqual([]);
@@ -37,8 +37,8 @@ test('encodes batch requests', () => {
   );
 });
 
-test('decodes batch responses', () => {
-  fc.assert(
+test('decodes batch responses', async () => {
+  await fc.assert(
     fc.property(header, fc.array(fc.tuple(id, ttlMs)), (responseHeader, responses) => {
       const message = {
         header: responseHeader,
@@ -52,8 +52,8 @@ test('decodes batch responses', () => {
   );
 });
 
-test('encodes and decodes the messages of etcd', () => {
-  fc.assert(
+test('encodes and decodes the messages of etcd', async () => {
+  await fc.assert(
     fc.property(header, id, fc.nat(), (responseHeader, ID, ttl) => {
       expect(decode('LeaseKeepAliveRequest', etcdProtocol.encode([ID])[0] as Uint8Array)).toEqual({ ID });
       const response = encode('LeaseKeepAliveResponse', { header: responseHeader, ID, TTL: BigInt(ttl) });
@@ -67,8 +67,8 @@ test('accepts unpacked numbers, unknown fields and negative TTLs', () => {
   expect(read(etcdProtocol, encode('LeaseKeepAliveResponse', { ID: 3n, TTL: -1n }))).toEqual([[3n, 0]]);
 });
 
-test('throws only CallFailure on arbitrary bytes', () => {
-  fc.assert(
+test('throws only CallFailure on arbitrary bytes', async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 40 }), fc.constantFrom(batchProtocol, etcdProtocol), (bytes, protocol) => {
       try {
         read(protocol, bytes);

@@ -54,8 +54,8 @@ describe('RaftLog', () => {
     expect(log.findConflictByTerm(base + 5, 2)).toBe(base + 3);
   });
 
-  test('findConflictByTerm returns the last index up to `index` whose term is at most `term`', () => {
-    fc.assert(
+  test('findConflictByTerm returns the last index up to `index` whose term is at most `term`', async () => {
+    await fc.assert(
       fc.property(
         fc.array(fc.integer({ min: 1, max: 6 }), { maxLength: 20 }),
         fc.integer({ min: 0, max: 25 }),

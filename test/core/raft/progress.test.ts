@@ -11,12 +11,12 @@ function replicating(match: number): Progress {
 }
 
 describe('Progress', () => {
-  test('R9: whatever arrives, match only grows and next stays above it', () => {
+  test('R9: whatever arrives, match only grows and next stays above it', async () => {
     const response = fc.record({
       kind: fc.constantFrom('ack', 'reject', 'send', 'probe'),
       at: fc.integer({ min: 0, max: 30 }),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(response, { maxLength: 60 }), (responses) => {
         const progress = replicating(3);
         let match = 3;

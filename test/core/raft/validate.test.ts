@@ -88,7 +88,7 @@ describe('validate', () => {
     );
   });
 
-  test('no peer input makes a member throw or lose committed entries', () => {
+  test('no peer input makes a member throw or lose committed entries', async () => {
     const small = fc.oneof(
       fc.integer({ min: 0, max: 12 }),
       fc.constantFrom(-1, 0.5, Number.NaN, 2 ** 52, 2 ** 53, Number.POSITIVE_INFINITY),
@@ -163,7 +163,7 @@ describe('validate', () => {
         }),
       },
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(input, { maxLength: 60 }), (inputs) => {
         const member = new RaftHarness(
           initialState(3, [entry(2, 1), entry(3, 2)], { hardState: { term: 2, vote: 0n, commit: 2 } }),

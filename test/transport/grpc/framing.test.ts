@@ -19,9 +19,9 @@ const createReader = (bytesMax = 1_000) => {
 
 const pushAll = (parser: MessageReader, bytes: Uint8Array): number => parser.push(bytes, 0, bytes.length);
 
-test('yields the same messages however the bytes are split', () => {
+test('yields the same messages however the bytes are split', async () => {
   const message = fc.uint8Array({ maxLength: 40 });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(message, { maxLength: 12 }), fc.array(fc.integer({ min: 1, max: 50 })), (sent, cuts) => {
       const bytes = framed(sent);
       const { parser, messages } = createReader();

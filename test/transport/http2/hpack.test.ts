@@ -105,12 +105,12 @@ describe('Huffman', () => {
     return Buffer.from(whole.match(/.{8}/g)?.map((octet) => Number.parseInt(octet, 2)) ?? []);
   };
 
-  test('decodes a code of each length, alone and in sequences', () => {
+  test('decodes a code of each length, alone and in sequences', async () => {
     for (const [symbol, word, length] of codes) {
       const encoded = bits([[word, length]]);
       expect(decodeHuffman(encoded, 0, encoded.length), `symbol ${symbol}`).toBe(String.fromCharCode(symbol));
     }
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fc.constantFrom(...codes), { maxLength: 60 }), (some) => {
         const encoded = bits(some.map(([, word, length]) => [word, length] as const));
         expect(decodeHuffman(encoded, 0, encoded.length)).toBe(String.fromCharCode(...some.map(([symbol]) => symbol)));
@@ -126,8 +126,8 @@ describe('Huffman', () => {
     expect(decodeHuffman(Buffer.alloc(0), 0, 0)).toBe('');
   });
 
-  test('never throws on random bytes', () => {
-    fc.assert(
+  test('never throws on random bytes', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 60 }), (bytes) => {
         const letters = decodeHuffman(bytes, 0, bytes.length);
         if (letters !== undefined) expect(letters.length).toBeLessThanOrEqual((bytes.length * 8) / 5);
@@ -161,7 +161,7 @@ describe('the table', () => {
     expect(() => read(decoder, hex('be'))).toThrow(unreadable);
   });
 
-  test('indexes agree with a simple list model', () => {
+  test('indexes agree with a simple list model', async () => {
     const step = fc.oneof(
       fc.record({
         add: fc.tuple(fc.constantFrom('a', 'bb', 'ccc'), fc.string({ maxLength: 400, unit: 'grapheme-ascii' })),
@@ -169,7 +169,7 @@ describe('the table', () => {
       fc.record({ size: fc.integer({ min: 0, max: 4_096 }) }),
       fc.record({ lookup: fc.integer({ min: 0, max: 140 }) }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 80 }), (steps) => {
         const decoder = new HpackDecoder();
         let model: { field: string; bytes: number }[] = [];
@@ -292,11 +292,11 @@ describe('response headers', () => {
     return out.take().subarray(9);
   };
 
-  test('any sequence of headers and trailers decodes correctly', () => {
+  test('any sequence of headers and trailers decodes correctly', async () => {
     const kinds = fc.array(fc.constantFrom('headers', 'ok', 'failed', 'trailersOnly', 'small', 'http'), {
       maxLength: 30,
     });
-    fc.assert(
+    await fc.assert(
       fc.property(kinds, (steps) => {
         const encoder = new HpackEncoder();
         const decoder = new HpackDecoder();

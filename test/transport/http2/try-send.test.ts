@@ -63,7 +63,7 @@ test('it leaves the shared window to a stream that waits for it', () => {
   expect(trySend(stream, Buffer.of(7))).toBe(true);
 });
 
-test('it stays in order with queued messages and within both windows', () => {
+test('it stays in order with queued messages and within both windows', async () => {
   const step = fc.tuple(
     fc.constantFrom('now', 'now', 'queue', 'write', 'own', 'shared'),
     fc.integer({ min: 1, max: 40 }),
@@ -91,5 +91,5 @@ test('it stays in order with queued messages and within both windows', () => {
       expect(client.responseBody(1)).toEqual(Buffer.concat(all).subarray(0, Math.min(windows.own, windows.shared)));
     }
   });
-  fc.assert(trial, { numRuns: 300 });
+  await fc.assert(trial, { numRuns: 300 });
 });

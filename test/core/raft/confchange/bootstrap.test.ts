@@ -62,8 +62,8 @@ describe('membership', () => {
     }
   });
 
-  test('decoding arbitrary bytes never throws', () => {
-    fc.assert(
+  test('decoding arbitrary bytes never throws', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
         bytes[0] = 1;
         decodeMembership(bytes);

@@ -33,10 +33,10 @@ describe('KeySort', () => {
     return Array.from(addresses, (address) => blocks.at(address).slot);
   }
 
-  it('sorts stably in byte order', () => {
+  it('sorts stably in byte order', async () => {
     const part = fc.constantFrom('\0', 'a', 'b', '\x80', '\xff', 'p'.repeat(255), 'p'.repeat(600));
     const keys = fc.array(fc.string({ unit: part, maxLength: 4 }), { minLength: 1, maxLength: 200, size: 'max' });
-    fc.assert(fc.property(keys, (all) => void expect(sorted(all)).toEqual(expectedOrder(all))));
+    await fc.assert(fc.property(keys, (all) => void expect(sorted(all)).toEqual(expectedOrder(all))));
   });
 
   it.each([
@@ -136,7 +136,7 @@ describe('a loaded state', () => {
     expect(observe(second.machine)).toEqual(observe(first.machine));
   });
 
-  it('has the same keys and history for any run size and sweep position', () => {
+  it('has the same keys and history for any run size and sweep position', async () => {
     const key = fc.string({ unit: fc.constantFrom('\0', 'a', '\xff', 'pppp'), minLength: 1, maxLength: 3 });
     const change = fc.uniqueArray(key, { minLength: 1, maxLength: 3 });
     const changes = fc.array(fc.tuple(change, fc.boolean()), { minLength: 1, maxLength: 40, size: 'max' });
@@ -167,7 +167,7 @@ describe('a loaded state', () => {
         expect(keysAndHistory(loadInShortSteps(driver.machine, run))).toEqual(keysAndHistory(driver.machine));
       },
     );
-    fc.assert(trial, { numRuns: 300 });
+    await fc.assert(trial, { numRuns: 300 });
   });
 });
 

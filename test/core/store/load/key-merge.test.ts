@@ -10,7 +10,7 @@ import { expectedOrder, storeKeys } from './sort-fixture.ts';
 const numbered = (numberAt: (i: number) => number): string[] =>
   Array.from({ length: 8_192 }, (_, i) => `/shared/${String(numberAt(i)).padStart(5, '0')}`);
 
-test('the merge is stable and in byte order', { tags: ['slow'] }, () => {
+test('the merge is stable and in byte order', { tags: ['slow'] }, async () => {
   const unit = fc.constantFrom('\0', 'a', '\x80', '\xff', 'pppp', 'p'.repeat(1_022));
   const key = fc.string({ unit, maxLength: 4 });
   const list = fc.array(key, { minLength: 1, maxLength: 60, size: 'max' }).map((keys) => keys.sort());
@@ -25,7 +25,7 @@ test('the merge is stable and in byte order', { tags: ['slow'] }, () => {
     const order = Array.from(addresses, () => blocks.at(merge.next()).slot);
     expect(order).toEqual(expectedOrder(lists.flat()));
   });
-  fc.assert(trial, { numRuns: 300 });
+  await fc.assert(trial, { numRuns: 300 });
 });
 
 test.each([

@@ -27,7 +27,7 @@ const sequentialPuts = (count: number): Command[] => Array.from({ length: count 
 
 test('K2, K6: any interleaving of writes and sweeps matches a member that never restarted', {
   tags: ['slow'],
-}, () => {
+}, async () => {
   const key = fc.nat(59).map((n) => keyOf(n));
   const change = fc.oneof(
     fc.tuple(key, fc.constantFrom(0n, 5n)).map(([each, lease]) => put(each, 'new', { lease, prevKv: true })),
@@ -63,7 +63,7 @@ test('K2, K6: any interleaving of writes and sweeps matches a member that never 
       expect(loaded.machine.startMemoryCheck()?.step(1_000)).toBe(true);
     },
   );
-  fc.assert(trial, { numRuns: 200 });
+  await fc.assert(trial, { numRuns: 200 });
 });
 
 test('K6: a sweep moves loaded versions', () => {

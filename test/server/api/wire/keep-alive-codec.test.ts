@@ -65,15 +65,15 @@ function decodeBatch(bytes: Uint8Array, idsMax = 1_000): bigint[] | undefined {
     : undefined;
 }
 
-test('a request is decoded as by protobufjs', () => {
-  fc.assert(
+test('a request is decoded as by protobufjs', async () => {
+  await fc.assert(
     fc.property(ids, (id) => {
       const bytes = wire.LeaseKeepAliveRequest.encode({ ID: toInt64(id) });
       expect(decodeSingle(bytes)).toBe(id);
       for (let cut = 0; cut < bytes.length; cut++) expectLikeProtobufjs(bytes.subarray(0, cut));
     }),
   );
-  fc.assert(fc.property(garbage, expectLikeProtobufjs), { numRuns: 5_000 });
+  await fc.assert(fc.property(garbage, expectLikeProtobufjs), { numRuns: 5_000 });
 });
 
 function expectLikeProtobufjs(bytes: Uint8Array): void {
@@ -81,8 +81,8 @@ function expectLikeProtobufjs(bytes: Uint8Array): void {
   expect(outcomeOf(() => decodeSingle(bytes))).toBe(theirs);
 }
 
-test('a canonical batch takes the fast path, which agrees with protobufjs', () => {
-  fc.assert(
+test('a canonical batch takes the fast path, which agrees with protobufjs', async () => {
+  await fc.assert(
     fc.property(fc.array(ids, { minLength: 1, maxLength: 60 }), (many) => {
       const bytes = wire.KeepAliveRequest.encode({ ids: many.map(toInt64) });
       expect(decodeBatch(bytes)).toEqual(many);
@@ -90,7 +90,7 @@ test('a canonical batch takes the fast path, which agrees with protobufjs', () =
       for (let cut = 0; cut < bytes.length; cut++) expectBatchLikeProtobufjs(bytes.subarray(0, cut));
     }),
   );
-  fc.assert(fc.property(garbage, expectBatchLikeProtobufjs), { numRuns: 5_000 });
+  await fc.assert(fc.property(garbage, expectBatchLikeProtobufjs), { numRuns: 5_000 });
 });
 
 function expectBatchLikeProtobufjs(bytes: Uint8Array): void {
@@ -134,14 +134,14 @@ test('a stream uses trySend for a single response, and otherwise write', () => {
   ]);
 });
 
-test('responses are encoded exactly as by protobufjs', () => {
+test('responses are encoded exactly as by protobufjs', async () => {
   const member = new FakeMember();
   const headers = new ResponseHeaders(member);
   const responses = fc.array(fc.tuple(ids, ttls, fc.integer({ min: 0, max: 2 ** 40 })), {
     minLength: 1,
     maxLength: 20,
   });
-  fc.assert(
+  await fc.assert(
     fc.property(responses, (inputs) => {
       const results: RenewalResult[] = inputs.map(([id, ttl, revision]) => ({
         ...splitInt64(id),

@@ -36,8 +36,8 @@ function read(bytes: Buffer, bucket: string): Items {
 }
 
 describe('a bbolt file', () => {
-  test('round-trips the items of each bucket', { tags: ['slow'] }, () => {
-    fc.assert(
+  test('round-trips the items of each bucket', { tags: ['slow'] }, async () => {
+    await fc.assert(
       fc.property(items, items, (first, second) => {
         const file = buildEtcdFile({ second, first, empty: [] });
         expect(file.length % 512).toBe(32);
@@ -60,13 +60,13 @@ describe('a bbolt file', () => {
     expect(found.at(-1)).toEqual(many.at(-1));
   });
 
-  test('with damage anywhere is read or rejected in bounded time', () => {
+  test('with damage anywhere is read or rejected in bounded time', async () => {
     const many: Items = Array.from({ length: 300 }, (_, i) => [
       Buffer.from(`k${String(i).padStart(4, '0')}`),
       Buffer.alloc(60),
     ]);
     const whole = buildEtcdFile({ many });
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.nat(whole.length - 1),
         fc.integer({ min: 1, max: 255 }),
@@ -96,7 +96,7 @@ describe('etcd messages', () => {
   const count = fc.oneof(fc.nat(), fc.maxSafeNat());
   const int64 = fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n });
 
-  test('round-trip', () => {
+  test('round-trip', async () => {
     const kv = fc.record({
       key: fc.uint8Array({ minLength: 1 }),
       createRevision: count,
@@ -105,7 +105,7 @@ describe('etcd messages', () => {
       value: fc.uint8Array(),
       lease: int64,
     });
-    fc.assert(
+    await fc.assert(
       fc.property(kv, (item) => {
         const found = readKeyValue(encodeKeyValue(item));
         expect({ ...found, key: [...(found?.key ?? [])], value: [...(found?.value ?? [])] }).toEqual({
@@ -121,13 +121,13 @@ describe('etcd messages', () => {
       remainingSeconds: count,
       withKeys: fc.boolean(),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(lease, (item) => {
         expect(readLease(encodeLease(item))).toEqual(item);
       }),
     );
     const revision = fc.record({ revision: count, sub: fc.nat(), isDeletion: fc.boolean() });
-    fc.assert(
+    await fc.assert(
       fc.property(revision, (item) => {
         expect(readRevisionKey(encodeRevisionKey(item))).toEqual(item);
       }),
@@ -152,8 +152,8 @@ describe('etcd messages', () => {
     );
   });
 
-  test('are rejected without throwing if they are malformed', () => {
-    fc.assert(
+  test('are rejected without throwing if they are malformed', async () => {
+    await fc.assert(
       fc.property(arbitraryBytes(60), (bytes) => {
         expect(() => [readKeyValue(bytes), readLease(bytes), readRevisionKey(bytes)]).not.toThrow();
       }),

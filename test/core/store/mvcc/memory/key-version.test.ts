@@ -15,9 +15,9 @@ const versionOf = (value: Uint8Array) =>
     lease: 0n,
   });
 
-test('compareValue uses byte order for any common prefix length', () => {
+test('compareValue uses byte order for any common prefix length', async () => {
   const end = fc.uint8Array({ maxLength: 3 });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.constantFrom(0, 62, 63, 64, 65, 200_000), end, end, (shared, one, other) => {
       const [a, b] = [Buffer.concat([Buffer.alloc(shared, 7), one]), Buffer.concat([Buffer.alloc(shared, 7), other])];
       expect(Math.sign(versionOf(a).compareValue(versionOf(b)))).toBe(Buffer.compare(a, b));

@@ -89,10 +89,10 @@ const messages = {
   txn: types.lookup('etcdserverpb.TxnResponse'),
 };
 
-test('large responses match protobufjs, both as protobuf and as JSON', () => {
+test('large responses match protobufjs, both as protobuf and as JSON', async () => {
   const headers = new ResponseHeaders(new FakeMember());
   let long = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(results, fc.integer({ min: 1, max: 2 ** 40 }), (result, revision) => {
       const response = buildLargeResponse(headers.field(revision).bytes, result, revision);
       if (response === undefined) return;
@@ -116,9 +116,9 @@ test('large responses match protobufjs, both as protobuf and as JSON', () => {
   expect(long).toBeGreaterThan(100);
 });
 
-test('a single-key response matches protobufjs', () => {
+test('a single-key response matches protobufjs', async () => {
   const headers = new ResponseHeaders(new FakeMember());
-  fc.assert(
+  await fc.assert(
     fc.property(fc.option(versions, { nil: undefined }), fc.boolean(), fc.nat(1), (version, withValues, count) => {
       const kvs = toKeyValues({ versions: version === undefined ? [] : [version], withValues });
       const theirs = wire.RangeResponse.encode(

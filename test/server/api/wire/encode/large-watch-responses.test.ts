@@ -43,11 +43,11 @@ function* ready(events: LargeRevisionEvents): Steps<LargeRevisionEvents> {
   return events;
 }
 
-test('both encoders produce the same bytes, fragments and JSON', () => {
+test('both encoders produce the same bytes, fragments and JSON', async () => {
   const type = new JsonTypes().lookup('etcdserverpb.WatchResponse');
   const header = new ResponseHeaders(new FakeMember()).field(5).bytes;
   let fragmented = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(changes, fc.boolean(), limits, fc.constantFrom(0n, 3n), (list, prevKv, bytesMax, id) => {
       const events = {
         changes: list.map(([change]) => change),

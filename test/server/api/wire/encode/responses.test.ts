@@ -60,13 +60,13 @@ const keyOf = (key: Uint8Array) =>
     lease: 0n,
   });
 
-test('responses are encoded exactly as by protobufjs', () => {
+test('responses are encoded exactly as by protobufjs', async () => {
   const headers = new ResponseHeaders(new FakeMember());
   const expectSame = (ours: Uint8Array | undefined, theirs: Uint8Array): void =>
     expect(Buffer.compare(ours ?? Buffer.alloc(0), theirs)).toBe(0);
   const revisions = fc.integer({ min: 1, max: 2 ** 40 });
   const inputs = fc.tuple(revisions, putResults, rangeResults, deleteResults, txnResults);
-  fc.assert(
+  await fc.assert(
     fc.property(inputs, ([revision, put, range, deleted, txn]) => {
       const header = headers.at(revision);
       const { bytes } = headers.field(revision);
@@ -86,7 +86,7 @@ test('responses are encoded exactly as by protobufjs', () => {
     { numRuns: 500 },
   );
   const seconds = fc.integer({ min: -(2 ** 40), max: 9_000_000_000 });
-  fc.assert(
+  await fc.assert(
     fc.property(int64s, seconds, numbers, fc.array(raw, { maxLength: 4 }), (id, ttl, granted, keys) => {
       const header = headers.at(5);
       const { bytes } = headers.field(5);
