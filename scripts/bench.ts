@@ -12,6 +12,7 @@ import { late } from './bench/late/late.ts';
 import { power } from './bench/late/power.ts';
 import { locks } from './bench/locks/locks.ts';
 import { massExpiry } from './bench/mass-expiry.ts';
+import { names } from './bench/names.ts';
 import { type Benchmark, flagNames, flagsHelp, parseOptions, UsageError } from './bench/options.ts';
 import { machineLine } from './bench/report.ts';
 import { waiters } from './bench/waiters.ts';
@@ -30,6 +31,7 @@ const benchmarks = new Map<string, Benchmark>(
     'mass-expiry': massExpiry,
     capacity,
     waiters,
+    names,
     'busy-client': busyClient,
   }),
 );

@@ -19,17 +19,17 @@ const operation = ['server/log', 'server/config', 'server/metrics', 'server/proc
 /** The layers of `src/`, lowest first. A file belongs to the innermost folder that is listed. */
 const layers: ReadonlyMap<string, Layer> = new Map([
   ['base', pure()],
+  ['proto', pure()],
   ['core/raft', pure('base')],
-  ['core/store', pure('base', 'core/raft')],
+  ['core/store', pure('base', 'proto', 'core/raft')],
   ['core/lessor', pure('base', 'core/raft', 'core/store')],
-  ['core/state', pure('base', 'core/raft', 'core/store', 'core/lessor')],
+  ['core/state', pure('base', 'proto', 'core/raft', 'core/store', 'core/lessor')],
   ['core/node', pure('base', 'core/raft', 'core/store', 'core/lessor', 'core/state')],
   ['storage/format', pure('base', 'core/raft', 'core/store')],
   ['transport/http2', pure('base')],
-  ['proto', pure()],
   ['platform', impure('base')],
   ['credentials', impure()],
-  ['client/listing', impure()],
+  ['client/listing', impure('proto')],
   ['tools/diagnosis', impure('proto', 'client/listing')],
   ['tools/console', impure('proto', 'client/listing', 'tools/diagnosis')],
   ['client', impure('proto', 'credentials', 'client/listing')],
@@ -109,6 +109,7 @@ export function checkLayers(sources: readonly Source[]): readonly Problem[] {
 /** Folders of `src/` that `cluster/` may import from. It runs members as processes, and never imports the server. */
 const clusterUses: readonly string[] = [
   'base',
+  'proto',
   'storage/datadir',
   'storage/fs',
   'server/config',

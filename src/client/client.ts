@@ -18,19 +18,18 @@ import { formatIdentity } from './listing/identity.ts';
 import type { LockHolder, LockInfo } from './listing/read.ts';
 import { BlockerChecks } from './lock/blocker-checks.ts';
 import { Cleanup, deleteKeys } from './lock/cleanup.ts';
-import { WaitDiagnoses } from './lock/diagnosis.ts';
 import { Election, type ElectionOptions } from './lock/election.ts';
 import { TryLockFastPath } from './lock/fast-path.ts';
 import type { Held } from './lock/held.ts';
 import type { HeldFor } from './lock/held-locks.ts';
 import { ImplicitSessions } from './lock/implicit-sessions.ts';
 import { type LockCallback, type LockOptions, Locks, type LocksCallback, type SemaphoreOptions } from './lock/locks.ts';
+import { OwnLockWaits } from './lock/own-lock-waits.ts';
 import type { QueueContext } from './lock/queue.ts';
 import { QueueMonitors } from './lock/queue-monitor.ts';
 import { type ScanLocksOptions, scanLocks } from './lock/scan.ts';
 import { openSession, type Session, type SessionOptions } from './lock/session.ts';
 import { type UnlockOptions, unlock, unlockUsage } from './lock/unlock.ts';
-import { Corrections } from './once/corrections.ts';
 import { OnceCall, type OnceContext } from './once/once.ts';
 import { type Job, type OnceOptions, onceUsage, parseOnceRequest } from './once/options.ts';
 import type { OnceResult } from './once/result.ts';
@@ -184,7 +183,7 @@ export class Client extends LeaseClient implements AsyncDisposable {
       watchPool,
       cleanup,
       monitors: new QueueMonitors({ core: this.core, watchPool, blockerChecks }),
-      diagnoses: new WaitDiagnoses(this.core),
+      ownLockWaits: new OwnLockWaits(this.core),
     };
     this.#sessions = new ImplicitSessions(this.leaseParts);
     this.#locks = new Locks(
@@ -196,8 +195,7 @@ export class Client extends LeaseClient implements AsyncDisposable {
     this.#onceContext = {
       ...this.leaseParts,
       locks: this.#locks,
-      corrections: new Corrections(),
-      periodLeases: new Map(),
+      leaseTimings: new Map(),
     };
   }
 

@@ -22,10 +22,29 @@ export function readProcessTable(): readonly ProcessInfo[] {
   return readdirSync('/proc').flatMap((name) => (/^\d+$/.test(name) ? (readProcEntry(name) ?? []) : []));
 }
 
-function readProcEntry(pid: string): ProcessInfo | undefined {
+/** The fields of proc_pid_stat(5) after the program's name, which may contain spaces and parentheses. */
+function readStatFields(pid: string): readonly string[] {
   const stat = readKernelFile(`/proc/${pid}/stat`);
-  // The fields of proc_pid_stat(5) after the program's name, which may contain spaces and parentheses.
-  const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
+  return stat.slice(stat.lastIndexOf(')') + 2).split(' ');
+}
+
+const exitPollMsMax = 20;
+const exitCodeField = 49;
+
+/**
+ * Blocks until a child has ended, and returns the number of the signal that ended it, or 0. Blocking keeps Node from
+ * collecting the child's status first. Without /proc, it returns 0 at once.
+ */
+export function waitForEndingSignal(pid: number): number {
+  const never = new Int32Array(new SharedArrayBuffer(4));
+  for (let polls = 1; readProcEntry(String(pid)) !== undefined; polls++) {
+    Atomics.wait(never, 0, 0, Math.min(exitPollMsMax, polls / 4));
+  }
+  return Number(readStatFields(String(pid))[exitCodeField]) & 0x7f;
+}
+
+function readProcEntry(pid: string): ProcessInfo | undefined {
+  const fields = readStatFields(pid);
   const [state, parent, group, session] = fields;
   const [threads, , started] = fields.slice(17);
   // A process also has state Z if only its main thread has exited.

@@ -138,6 +138,10 @@ export class LocalMember implements Member {
     return this.#node.health.problems();
   }
 
+  clocksMs(): readonly number[] {
+    return [...this.#node.health.clocksMs().values()];
+  }
+
   onSuspended(listener: () => void): void {
     this.#suspendListeners.push(listener);
   }

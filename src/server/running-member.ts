@@ -441,10 +441,10 @@ function buildNodeOptions(
     electionTicks: Math.round(config.electionMs / config.heartbeatMs),
     learnersMax: config.learnersMax,
     hasClusterFile: config.clusterFile !== undefined,
+    wallMs: Date.now,
     revisions: {
       startsAtClock: config.bumpRevisionIfNew,
       recoveryWaitMs: config.recoveryWaitMs,
-      wallMs: Date.now,
       isCopy,
     },
     seed: randomBytes(8).readBigUInt64LE(),

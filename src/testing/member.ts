@@ -134,6 +134,7 @@ export class TestMember implements Acceptor {
       seed: nodePrng.uint64(),
       quotaBytes,
       logTrailingEntriesMax,
+      wallMs: () => host.wallMs(),
       observe: onEffect,
       ...this.#environment.nodeOptions,
     };

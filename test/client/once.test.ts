@@ -1,6 +1,7 @@
 /** `client.once` in scripted cases. Random faults are in test/sim/once. */
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { sleep } from '../../src/client/clock.ts';
+import { asOnEtcd } from './as-on-etcd.ts';
 import { simulated } from './simulated.ts';
 
 const every = '20s';
@@ -10,6 +11,11 @@ const fail = () => Promise.reject(new Error('disk full'));
 const outcome = (result) => (result.ran ? 'ran' : result.reason);
 const untilNextPeriod = ({ clock }, earlyMs = 0) =>
   sleep(clock, everyMs - ((clock.wallMs() + 3_000) % everyMs) + 3_000 - earlyMs);
+
+const onEtcd = (run) =>
+  simulated((simulation) =>
+    run({ ...simulation, client: asOnEtcd(simulation.client), other: asOnEtcd(simulation.other) }),
+  );
 
 let warn: ReturnType<typeof vi.spyOn>;
 beforeEach(() => {
@@ -29,8 +35,71 @@ test('a timer that is early or late by turns runs each period once', () =>
     expect(warn).not.toHaveBeenCalled();
   }));
 
-test('a clock that was a year ahead suppresses no run and is reported, until the record is deleted', () =>
+test.each([365 * 86_400_000, -365 * 86_400_000, 7_000])('a clock that is wrong by %i ms changes nothing', (wrongMs) =>
   simulated(async ({ cluster, host, client, other }) => {
+    host.jumpWall(wrongMs);
+    const occurrences = [];
+    for (const callers of [[client, other], [other, client], [client]]) {
+      await untilNextPeriod(cluster);
+      for (const each of callers) await each.once('a', { every }, (job) => occurrences.push(job.occurrence));
+    }
+    expect(occurrences).toEqual(['00:20', '00:40', '01:00'].map((time) => `2026-01-01T00:${time}.000Z`));
+    await sleep(cluster.clock, 20_000);
+    expect([await other.leases(), warn.mock.calls]).toEqual([[], []]);
+  }),
+);
+
+test("a record in the cluster's future is an error that names its key", () =>
+  simulated(async ({ host, client, other }) => {
+    host.jumpWall(86_400_000);
+    await asOnEtcd(client).once('a', { every }, () => {});
+    await expect(other.once('a', { every }, hang)).rejects.toThrow(
+      /last ran for 2026-01-02.*delete the key once:a:last/,
+    );
+  }));
+
+test('a schedule at 23:59 runs once a day, although some calls are late', () =>
+  simulated(async ({ cluster, client, other }) => {
+    // Ten minutes stand for a day, in which a call may be as early.
+    const [{ clock }, dayMs, days] = [cluster, 600_000, []];
+    const originMs = Math.round(clock.wallMs() / dayMs) * dayMs;
+    for (const [day, lateMs] of [
+      [0, 0],
+      [1, 0],
+      [1, 35_000],
+      [2, 35_000],
+      [2, 40_000],
+      [3, 0],
+      [4, 65_000],
+      [5, 0],
+    ]) {
+      await sleep(clock, originMs + (day + 1) * dayMs - 60_000 + lateMs - clock.wallMs());
+      const record = ({ occurrence }) => days.push((Date.parse(occurrence) - originMs) / dayMs);
+      await (lateMs > 0 ? other : client).once('a', { every: '10m' }, record);
+    }
+    expect(days).toEqual([0, 1, 2, 3, 4, 5]);
+  }));
+
+test('a run by hand just before a period does not replace the scheduled one', () =>
+  simulated(async ({ cluster, client }) => {
+    const call = async () => outcome(await client.once('a', { every: '10m' }, () => {}));
+    await sleep(cluster.clock, 600_000 - 45_000);
+    expect(await call()).toBe('ran');
+    await sleep(cluster.clock, 45_000);
+    expect(await call()).toBe('ran');
+  }));
+
+test('a call with retry repeats a run that fails long after its period', () =>
+  simulated(async ({ cluster, client, other }) => {
+    await untilNextPeriod(cluster, 4_000);
+    const failing = client.once('a', { every }, () => sleep(cluster.clock, 3 * everyMs).then(fail)).catch(() => {});
+    await sleep(cluster.clock, 100);
+    expect(await other.once('a', { every, retry: true }, (job) => job.attempt)).toMatchObject({ value: 2 });
+    await failing;
+  }));
+
+test('on etcd, a clock that was a year ahead suppresses no run and is reported, until the record is deleted', () =>
+  onEtcd(async ({ cluster, host, client, other }) => {
     host.jumpWall(365 * 86_400_000);
     await untilNextPeriod(cluster);
     await client.once('a', { every }, () => {});
@@ -47,8 +116,8 @@ test('a clock that was a year ahead suppresses no run and is reported, until the
     expect((await call())[0]).toMatchObject({ ran: true, occurrence: '2026-01-01T00:01:40.000Z' });
   }));
 
-test('without its lease, a job repeats nothing, and a clock that is behind still runs it', () =>
-  simulated(async ({ cluster, host, client, other }) => {
+test('on etcd without its lease, a job repeats nothing, and a clock that is behind still runs it', () =>
+  onEtcd(async ({ cluster, host, client, other }) => {
     await other.once('a', { every }, () => {});
     await sleep(cluster.clock, 100);
     for (const id of await other.leases()) await other.revoke(id);
@@ -92,8 +161,7 @@ test('a run that hangs makes later calls wait for their period, until maxHold en
     expect(await timed(other.once('a', { every, timeout: 0 }, hang).then(outcome))).toMatchObject({ value: 'busy' });
     const { value, ms } = await timed(other.once('a', { every }, hang));
     expect(value.message).toMatch(/^job "a" did not run for .*00:40.000Z: .*00:20.000Z is still running on/);
-    expect(Math.round(ms / 500)).toBe(35);
-    await untilNextPeriod(cluster, everyMs);
+    expect(Math.round(ms / 500)).toBe(40);
     expect(outcome(await other.once('a', { every }, () => {}))).toBe('ran');
     expect(await hanging).toBe('not_held');
   }));
@@ -127,28 +195,41 @@ test('a start whose response was lost does not cost the occurrence its run', () 
     expect(await call).toMatchObject({ ran: true, value: 1 });
   }));
 
-test('named occurrences are remembered in any order, and neither the record nor the leases grow', () =>
-  simulated(async ({ cluster, host, client }) => {
-    const run = async (occurrence) => outcome(await client.once('a', { occurrence }, () => {}));
-    expect([await run('tue'), await run('mon'), await run('tue')]).toEqual(['ran', 'ran', 'succeeded']);
-    const sizes = [];
-    for (let day = 100; day < 250; day++) {
-      await run(`day ${day}`);
+test('named occurrences are remembered in any order and number, for 400 days', () =>
+  simulated(async ({ client, other }) => {
+    const run = async (occurrence, retry) => outcome(await client.once('a', { occurrence, retry }, () => {}));
+    await other.once('a', { occurrence: 'failed' }, fail).catch(() => {});
+    const days = Array.from({ length: 250 }, (_, day) => `day ${(day * 7) % 250}`);
+    for (const expected of ['ran', 'succeeded']) for (const day of days) expect(await run(day)).toBe(expected);
+    expect([await run('failed'), await run('failed', true), await run('failed', true)]).toEqual([
+      'failed',
+      'ran',
+      'succeeded',
+    ]);
+    await other.delete('once:a%ran/failed');
+    for (const [age, expected] of [
+      [399, 'succeeded'],
+      [401, 'ran'],
+    ]) {
+      const stored = (await other.get('once:a%ran/day 0')).json();
+      await other.put('once:a%ran/day 0', JSON.stringify({ ...stored, atMs: Date.UTC(2026, 0, 1 - age) }));
+      await run(`after ${age} days`);
+      expect(await run('day 0')).toBe(expected);
+    }
+  }));
+
+test('on etcd, the leases do not grow', () =>
+  onEtcd(async ({ cluster, host, client }) => {
+    for (let period = 0; period < 20; period++) {
       host.jumpWall(everyMs);
       await client.once('b', { every }, () => {});
-      if (day === 200 || day === 249) {
-        sizes.push((await client.list({ all: true })).items.map(({ value }) => value.length));
-      }
     }
-    // The tokens gain a digit.
-    expect(sizes[1].map((size, index) => size - sizes[0][index] <= 1)).toEqual([true, true]);
-    expect([await run('day 150'), await run('day 149')]).toEqual(['succeeded', 'ran']);
     await sleep(cluster.clock, 20_000);
     expect(await client.leases()).toHaveLength(1);
   }));
 
 test('a lease that someone has written into the record is not revoked', () =>
-  simulated(async ({ cluster, client, other }) => {
+  onEtcd(async ({ cluster, client, other }) => {
     const held = await other.lock('payments');
     const [{ lease }] = (await other.list({ prefix: 'payments/' })).items;
     await client.once('a', { every }, () => {});
@@ -213,7 +294,7 @@ test('the timeout bounds an outage, and a wait for another run', () =>
   }));
 
 test('a call that takes up its own start keeps its period, and leaves one lease', () =>
-  simulated(async ({ cluster, host, client, other }) => {
+  onEtcd(async ({ cluster, host, client, other }) => {
     const [{ clock }, runs] = [cluster, []];
     const options = { every: '2s', ttl: '3s', timeout: '1m' };
     const job = ({ occurrence }) => runs.push(occurrence);

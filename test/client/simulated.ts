@@ -24,5 +24,7 @@ export async function simulated(run: (simulation: Simulation) => Promise<void>):
     );
     return { ...outcome, ms: Math.round(cluster.clock.monotonicMs() - startMs) };
   };
-  await cluster.until(() => run({ cluster, host, client: host.client(), other: cluster.client(), timed }));
+  await cluster.until(() => run({ cluster, host, client: host.client(), other: cluster.client(), timed }), {
+    within: '2h',
+  });
 }

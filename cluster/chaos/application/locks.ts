@@ -2,7 +2,7 @@
 import type { DeleteEvent, KeyValue } from '../../../src/client/client.ts';
 import { decodeIdentity, type Identity } from '../../../src/client/listing/identity.ts';
 import { jobKeyPrefix } from '../../../src/client/listing/jobs.ts';
-import { isAdmitted, type LockMode, parseLockKey } from '../../../src/client/listing/lock-key.ts';
+import { isAdmitted, type LockMode, parseLockKey } from '../../../src/proto/lock-key.ts';
 import { Activity } from './activity.ts';
 
 /** A holder or a waiter. */

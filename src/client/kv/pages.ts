@@ -6,7 +6,7 @@ import type { Core } from '../core.ts';
 import { hasCode, invalidArgument } from '../errors.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import { checkNonNegativeInt64, concatBytes, type KeyRange, wireRange } from '../values.ts';
-import { getHeader } from '../wire/codec.ts';
+import { getHeader, type RequestOf, type ResponseOf } from '../wire/codec.ts';
 import type { ReadOptions } from './operations.ts';
 import { decodeOptions, KeyValue } from './results.ts';
 
@@ -29,7 +29,7 @@ const zero = Uint8Array.of(0);
 
 /** Yields at least one page; the last may be empty. The timeout applies to each page. Keys are in byte order. */
 export async function* listPages<T>(
-  { calls, namespace }: Core,
+  core: Core,
   range: KeyRange,
   options: ScanOptions<T>,
 ): AsyncGenerator<Page<T>, void, undefined> {
@@ -43,33 +43,59 @@ export async function* listPages<T>(
   if (!Number.isSafeInteger(pageSize) || pageSize < 1) {
     throw invalidArgument(`pageSize ${pageSize} is not a positive integer`);
   }
-  const decoding = decodeOptions(namespace, codec);
-  const limit = BigInt(pageSize);
-  let { key, rangeEnd } = wireRange(range, namespace);
-  let revision = checkNonNegativeInt64(requestedRevision, 'revision');
-  for (;;) {
-    const request = { key, rangeEnd, limit, revision, keysOnly };
-    const response = await calls.call('range', request, { kind: 'read' }, settings);
-    if (revision === 0n) revision = getHeader(response).revision;
-    yield { items: response.kvs.map((kv) => new KeyValue(kv, decoding)), revision };
-    const last = response.kvs.at(-1);
-    if (!response.more || last === undefined) return;
-    // The smallest key after `last`.
-    key = concatBytes(last.key, zero);
+  const decoding = decodeOptions(core.namespace, codec);
+  const revision = checkNonNegativeInt64(requestedRevision, 'revision');
+  const { key, rangeEnd } = wireRange(range, core.namespace);
+  const requestFrom = (start: Uint8Array): PageRequest => ({
+    key: start,
+    rangeEnd,
+    limit: BigInt(pageSize),
+    revision,
+    keysOnly,
+  });
+  for await (const page of wirePages(core, key, requestFrom, settings)) {
+    yield { items: page.kvs.map((kv) => new KeyValue(kv, decoding)), revision: page.revision };
   }
 }
 
-/** Reads a whole range at one revision. Starts over if a compaction interrupts it, for up to five attempts. */
-export async function listAll<T>(core: Core, range: KeyRange, options: ScanOptions<T>): Promise<Page<T>> {
-  for (let attempt = 1; ; attempt++) {
+type PageRequest = RequestOf<'range'>;
+
+/** Like `listPages`, without decoding. `requestFrom` builds the request for the page that begins at a key. */
+export async function* wirePages(
+  { calls }: Core,
+  firstKey: Uint8Array,
+  requestFrom: (key: Uint8Array) => PageRequest,
+  settings: CallSettings,
+): AsyncGenerator<Pick<ResponseOf<'range'>, 'kvs'> & { readonly revision: bigint }, void, undefined> {
+  for (let request = requestFrom(firstKey); ;) {
+    const response = await calls.call('range', request, { kind: 'read' }, settings);
+    const revision = request.revision || getHeader(response).revision;
+    yield { kvs: response.kvs, revision };
+    const last = response.kvs.at(-1);
+    if (!response.more || last === undefined) return;
+    // The smallest key after `last`.
+    request = { ...requestFrom(concatBytes(last.key, zero)), revision };
+  }
+}
+
+/** Reads a whole range at one revision. */
+export function listAll<T>(core: Core, range: KeyRange, options: ScanOptions<T>): Promise<Page<T>> {
+  return restartIfCompacted(async () => {
     const items: KeyValue<T>[] = [];
     let revision = 0n;
+    for await (const page of listPages(core, range, options)) {
+      items.push(...page.items);
+      revision = page.revision;
+    }
+    return { items, revision };
+  });
+}
+
+/** Starts `read` over if a compaction interrupts it, for up to five attempts. */
+export async function restartIfCompacted<T>(read: () => Promise<T>): Promise<T> {
+  for (let attempt = 1; ; attempt++) {
     try {
-      for await (const page of listPages(core, range, options)) {
-        items.push(...page.items);
-        revision = page.revision;
-      }
-      return { items, revision };
+      return await read();
     } catch (error) {
       if (!hasCode(error, 'compacted') || attempt === attemptsMax) throw error;
     }

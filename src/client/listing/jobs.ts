@@ -35,23 +35,36 @@ export interface StartedOccurrence {
   readonly succeeded: boolean;
 }
 
+export interface NamedOccurrence extends StartedOccurrence {
+  readonly occurrence: string;
+}
+
 /** The latest period that was started. */
 export interface PeriodRecord extends StartedOccurrence {
   /** Milliseconds since 1970, like `timeMs`. */
   readonly startMs: number;
-  /** The job's time (see client/once/schedule.ts) just before `lease` was granted. */
+  /** The job's time (see client/once/job-time.ts) when the start was recorded, just before `lease` was granted. */
   readonly timeMs: number;
-  /** In decimal. It is never renewed, so its remaining TTL shows how much time has passed since `timeMs`. */
+  /**
+   * In decimal; 0 if the cluster has a time of its own. It is never renewed, so its remaining TTL shows how much time
+   * has passed since `timeMs`.
+   */
   readonly lease: string;
   /** The host from whose clock `timeMs` derives. */
   readonly clockHost: string;
+  /** The job's time at the call that made the first attempt. */
+  readonly calledMs?: number | undefined;
+  /** That call came about one period after that of the period before. */
+  readonly isRegular?: boolean | undefined;
+  /** The start of the latest earlier period that has succeeded. */
+  readonly succeededMs?: number | undefined;
 }
 
 export interface JobRecord {
   readonly lastRun: JobRun;
   readonly period?: PeriodRecord | undefined;
-  /** The latest named occurrences that were started, oldest first. */
-  readonly named: readonly (StartedOccurrence & { readonly occurrence: string })[];
+  /** The latest named occurrences that were started, oldest first. Each earlier one has a key of its own. */
+  readonly named: readonly NamedOccurrence[];
 }
 
 export interface JobInfo {
@@ -64,13 +77,18 @@ export const jobKeyPrefix = 'once:';
 const recordSuffix = ':last';
 const results: readonly unknown[] = ['running', 'succeeded', 'failed', 'lost'];
 
-/** Slashes are escaped, because the lock `a` would wait for the lock and the record of `a/b`. */
+/** Slashes are escaped, so that the keys of the job `a/b` are not under the lock of `a`. */
 export function jobLockName(name: string): string {
   return jobKeyPrefix + name.replaceAll('%', '%25').replaceAll('/', '%2F');
 }
 
 export function jobRecordKey(name: string): string {
   return jobLockName(name) + recordSuffix;
+}
+
+/** Precedes the names of the occurrences that have left the record. No escaped name contains `%r`. */
+export function jobArchivePrefix(name: string): string {
+  return `${jobLockName(name)}%ran/`;
 }
 
 export function encodeJobRecord({ lastRun, ...rest }: JobRecord): string {
@@ -85,12 +103,12 @@ export function decodeJobRecord(value: Uint8Array, lockTokens: readonly bigint[]
   try {
     const { client, lastRun, period, named } = JSON.parse(decodeUtf8(value));
     const { occurrence, attempt, result, error = '', host, pid, label = '', startedAt, duration = 0 } = lastRun;
-    const { startMs = 0, timeMs = 0, lease = '0', clockHost = '' } = period ?? {};
+    const { startMs = 0, timeMs = 0, lease = '0', clockHost = '', calledMs = 0, succeededMs = 0 } = period ?? {};
     const isValid =
       client === 'leasehold' &&
       results.includes(result) &&
       [occurrence, error, host, label, clockHost].every((text) => typeof text === 'string') &&
-      [attempt, pid, duration].every(Number.isFinite) &&
+      [attempt, pid, duration, calledMs, succeededMs].every(Number.isFinite) &&
       [startedAt, startMs, timeMs].every((ms) => Number.isFinite(ms) && !Number.isNaN(new Date(ms).getTime())) &&
       /^\d+$/.test(lease) &&
       named.every((each: { readonly occurrence: unknown }) => typeof each.occurrence === 'string');
@@ -113,7 +131,9 @@ export function listJobs(keys: readonly StoredKey[], namespace: string): readonl
   const lockTokens = new Map<string, bigint[]>();
   for (const { text, createRevision } of texts) {
     const [lock = '', suffix] = text.split('/');
-    if (suffix !== undefined) lockTokens.set(lock, [...(lockTokens.get(lock) ?? []), createRevision]);
+    if (suffix !== undefined && !lock.endsWith('%ran')) {
+      lockTokens.set(lock, [...(lockTokens.get(lock) ?? []), createRevision]);
+    }
   }
   return texts.flatMap(({ text, value }) => {
     const lock = text.slice(0, -recordSuffix.length);

@@ -1,10 +1,10 @@
 /**
- * Groups keys into the queues of locks. A lock waits for every older key under `NAME/`, including those of longer
- * names, so its holders are known only after the last such key. `a/b` is therefore reported before `a`.
+ * Groups keys into the queues of locks. The keys of longer names lie between those of `NAME`, so its holders are known
+ * only after the last key under `NAME/`. `a/b` is therefore reported before `a`.
  */
 
+import { isAdmitted, type LockMode, parseLockKey } from '../../proto/lock-key.ts';
 import { decodeIdentity } from './identity.ts';
-import { isAdmitted, type LockMode, parseLockKey } from './lock-key.ts';
 import { decodeUtf8 } from './text.ts';
 
 /** A holder or a waiter. */
@@ -34,7 +34,10 @@ export interface LockQueue {
   readonly holders: readonly LockParticipant[];
   /** In queue order. */
   readonly waiters: readonly LockParticipant[];
-  /** A key under `NAME/` that is not part of this lock, and that the first waiter must wait for. */
+  /**
+   * Set if the first holder may use Go's mutex or election, and an older key under `NAME/` is not part of this lock.
+   * Those still wait for that key.
+   */
   readonly blockedBy: string | undefined;
 }
 
@@ -43,6 +46,7 @@ export interface StoredKey {
   readonly value: Uint8Array;
   readonly lease: bigint;
   readonly createRevision: bigint;
+  readonly modRevision: bigint;
 }
 
 /** What has been seen so far under one `NAME/`. */
@@ -81,7 +85,7 @@ export class QueueBuilder {
     const name = this.#open.at(-1);
     if (name === undefined) return ended;
     name.oldest = older(name.oldest, stored);
-    const mode = parseLockKey(decodeUtf8(key), lease);
+    const mode = parseLockKey(decodeUtf8(key), lease, stored.modRevision > token);
     if (mode === undefined) name.oldestOther = older(name.oldestOther, stored);
     else {
       const { host, pid, label } = decodeIdentity(value);
@@ -114,14 +118,15 @@ function older(a: StoredKey | undefined, b: StoredKey): StoredKey {
 function toQueue({ length, requests, oldestOther }: OpenName): LockQueue | undefined {
   const [first] = requests.sort((a, b) => Number(a.participant.token - b.participant.token));
   if (first === undefined) return undefined;
-  const isBlocked = ({ token }: LockParticipant): boolean => (oldestOther?.createRevision ?? token) < token;
   const holders: LockParticipant[] = [];
   const waiters: LockParticipant[] = [];
   for (const { mode, participant } of requests) {
-    const holds = waiters.length === 0 && !isBlocked(participant) && isAdmitted(mode, first.mode, holders.length);
+    const holds = waiters.length === 0 && isAdmitted(mode, first.mode, holders.length);
     (holds ? holders : waiters).push(participant);
   }
-  const { key, host, label } = first.participant;
+  const { key, host, label, token } = first.participant;
+  const mayBeGo = host === undefined && /^-?[0-9a-f]+$/.test(decodeUtf8(key.subarray(length)));
+  const isBlocked = mayBeGo && oldestOther !== undefined && oldestOther.createRevision < token;
   const exclusive = host === undefined && label !== undefined ? 'election' : 'lock';
   const kind = ({ exclusive, shared: 'read lock', semaphore: 'semaphore' } as const)[first.mode.kind];
   return {
@@ -130,7 +135,6 @@ function toQueue({ length, requests, oldestOther }: OpenName): LockQueue | undef
     limit: kind === 'semaphore' ? first.mode.capacity : undefined,
     holders,
     waiters,
-    blockedBy:
-      waiters[0] !== undefined && isBlocked(waiters[0]) ? oldestOther && decodeUtf8(oldestOther.key) : undefined,
+    blockedBy: isBlocked ? decodeUtf8(oldestOther.key) : undefined,
   };
 }

@@ -3,7 +3,7 @@
  * the names of all keys under a prefix, and the values only of those that belong to locks.
  */
 
-import { parseLockKey, parseSuffix } from './lock-key.ts';
+import { parseLockKey, parseSuffix } from '../../proto/lock-key.ts';
 import { type LockParticipant, type LockQueue, QueueBuilder, type StoredKey } from './queues.ts';
 import { decodeUtf8 } from './text.ts';
 
@@ -54,7 +54,7 @@ interface Run {
 function splitRuns(items: readonly StoredKey[]): readonly Run[] {
   const runs: Run[] = [];
   for (const item of items) {
-    const [last, mayBeLocks] = [runs.at(-1), mayBeLock(decodeUtf8(item.key), item.lease)];
+    const [last, mayBeLocks] = [runs.at(-1), mayBeLock(item)];
     if (last?.mayBeLocks === mayBeLocks) last.keys.push(item);
     else runs.push({ mayBeLocks, keys: [item] });
   }
@@ -62,8 +62,9 @@ function splitRuns(items: readonly StoredKey[]): readonly Run[] {
 }
 
 /** etcd 3.7 leaves out the lease along with the value, so the name alone must decide. */
-function mayBeLock(key: string, lease: bigint): boolean {
-  if (lease !== 0n) return parseLockKey(key, lease) !== undefined;
+function mayBeLock({ key: bytes, lease, createRevision, modRevision }: StoredKey): boolean {
+  const key = decodeUtf8(bytes);
+  if (lease !== 0n) return parseLockKey(key, lease, modRevision > createRevision) !== undefined;
   return (parseSuffix(key.slice(key.lastIndexOf('/') + 1))?.leaseDigits.length ?? 0) >= generatedIdDigitsMin;
 }
 

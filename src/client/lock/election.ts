@@ -74,7 +74,7 @@ export class Election {
     return stoppable(signal, (stop) => observeLeaders(this.#context, this.#queue, this.#subject, stop));
   }
 
-  /** Returns the current leader, or undefined if there is none. The leader of `a/b` is not reported for `a`. */
+  /** Returns the current leader, or undefined if there is none. */
   leader(settings: CallSettings = {}): Promise<Leader | undefined> {
     return readLeader(this.#context.core, this.#queue, settings);
   }

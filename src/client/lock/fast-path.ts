@@ -45,7 +45,7 @@ export class TryLockFastPath {
     const attempts = new Attempts(clock);
     try {
       const result = await this.#enter({ queue, mode: exclusive, key, value }, { id, seconds }, attempts, wait);
-      if (result !== 'undecided') return result;
+      if (result !== 'late' && (result !== 'undecided' || !attempts.inDoubt)) return result;
     } catch (error) {
       if (!hasCode(error, 'unimplemented')) {
         if (attempts.inDoubt) void this.#cleanup.removeStray(key);
@@ -58,12 +58,13 @@ export class TryLockFastPath {
     return 'undecided';
   }
 
+  /** `late`: the key was created, but its lease or the wait has ended. */
   async #enter(
     candidate: QueueKey & { readonly value: Uint8Array },
     { id, seconds }: NewLease,
     attempts: Attempts,
     wait: Wait,
-  ): Promise<TryResult> {
+  ): Promise<TryResult | 'late'> {
     const { key, value } = candidate;
     const txn = enterTxn(candidate, id, value, 'ifFree');
     const request = { txn, leases: [{ id, ttlMs: seconds * 1_000n }], shortcut: true };
@@ -80,9 +81,9 @@ export class TryLockFastPath {
       )
       .finally(() => this.#cleanup.untrack(key));
     const entry = parseEntry(candidate, response);
-    if (entry === undefined) {
-      if (attempts.inDoubt) void this.#cleanup.removeStray(key);
-      return 'taken';
+    if (typeof entry === 'string') {
+      if (attempts.inDoubt && entry === 'taken') void this.#cleanup.removeStray(key);
+      return entry;
     }
     // A key that already exists is from an earlier attempt, and so is its lease.
     const sent = response.succeeded ? attempts.last : attempts.first;
@@ -91,7 +92,7 @@ export class TryLockFastPath {
       return { ...entry, key, createInDoubt: false, handle: this.#createHandle(lease, key, attempts.inDoubt) };
     }
     await lease.detach();
-    return 'undecided';
+    return 'late';
   }
 
   /**

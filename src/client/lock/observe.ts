@@ -1,7 +1,8 @@
 /** Reads or observes the leader of an election. An observer tracks all candidates with a watch, to miss no leader. */
+
+import { isInQueue } from '../../proto/lock-key.ts';
 import type { Core } from '../core.ts';
 import { hasCode, type LeaseError } from '../errors.ts';
-import { listAll } from '../kv/pages.ts';
 import { decodeOptions, KeyValue } from '../kv/results.ts';
 import { isTransient } from '../refusals.ts';
 import { retry } from '../retry.ts';
@@ -10,7 +11,7 @@ import { keyId, type WireRange, withoutNamespace } from '../values.ts';
 import type { WatchEvent } from '../watch/events.ts';
 import { Watch } from '../watch/watch.ts';
 import type { QueueContext } from './queue.ts';
-import { isNested, oldestKeyRequest } from './queue-txns.ts';
+import { listCandidates, readOldest } from './queue-reads.ts';
 
 /** A leader, as other clients see it. */
 export interface Leader {
@@ -24,12 +25,10 @@ export interface Leader {
   readonly key: Uint8Array;
 }
 
-/** Reads the current leader: the oldest key in the queue, unless that belongs to a nested name. */
+/** Reads the current leader: the oldest candidate. */
 export async function readLeader(core: Core, queue: WireRange, settings: CallSettings): Promise<Leader | undefined> {
-  const { kvs } = await core.calls.call('range', oldestKeyRequest(queue), { kind: 'read' }, settings);
-  const [oldest] = kvs;
-  if (oldest === undefined || isNested(oldest.key, queue.key)) return undefined;
-  return toLeader(new KeyValue(oldest, decodeOptions(core.namespace)));
+  const oldest = await readOldest(core, queue, settings);
+  return oldest && toLeader(new KeyValue(oldest, decodeOptions(core.namespace)));
 }
 
 function toLeader({ bytes, text, createRevision, key }: KeyValue): Leader {
@@ -44,11 +43,11 @@ export async function* observeLeaders(
   stop: AbortSignal,
 ): AsyncGenerator<Leader | undefined, void, undefined> {
   const range = { prefix: withoutNamespace(queue.key, core.namespace) };
-  const candidates = new Candidates(range.prefix);
+  const candidates = new Candidates(queue, core.namespace);
   try {
     const options = { subject, signal: stop, shouldRetry: shouldListAgain };
-    const { items, revision } = await retry(core, options, () => listAll<Uint8Array>(core, range, { signal: stop }));
-    candidates.reset(items);
+    const { kvs, revision } = await retry(core, options, () => listCandidates(core, queue, { signal: stop }));
+    candidates.reset(kvs.map((kv) => new KeyValue(kv, decodeOptions(core.namespace))));
     yield* candidates.takeUnread();
     await using watch = new Watch(watchPool, range, { from: revision + 1n, signal: stop });
     for (let events = await watch.batch(); events !== undefined; events = await watch.batch()) {
@@ -67,19 +66,21 @@ function shouldListAgain(error: unknown): error is LeaseError {
 
 /** The candidates in the queue, and the leaders not yet reported. */
 class Candidates {
-  readonly #prefix: Uint8Array;
+  readonly #nameLength: number;
+  readonly #namespace: string;
   readonly #kvs = new Map<string, KeyValue>();
   /** Undefined if the last report was that there is no leader; `nothing` before the first report. */
   #lastReported: KeyValue | undefined | 'nothing' = 'nothing';
   readonly #unread: (Leader | undefined)[] = [];
 
-  constructor(prefix: Uint8Array) {
-    this.#prefix = prefix;
+  constructor(queue: WireRange, namespace: Uint8Array) {
+    this.#nameLength = queue.key.length - 1;
+    this.#namespace = keyId(namespace);
   }
 
   reset(items: readonly KeyValue[]): void {
     this.#kvs.clear();
-    for (const kv of items) this.#kvs.set(keyId(kv.key), kv);
+    for (const kv of items) this.#put(kv);
     this.#checkLeader();
   }
 
@@ -89,7 +90,7 @@ class Candidates {
     for (const event of events) {
       if (event.revision !== revision) this.#checkLeader();
       revision = event.revision;
-      if (event.type === 'put') this.#kvs.set(keyId(event.key), event.kv);
+      if (event.type === 'put') this.#put(event.kv);
       else if (event.type === 'delete') this.#kvs.delete(keyId(event.key));
       else if (event.type === 'resync') this.reset(event.items);
     }
@@ -101,12 +102,17 @@ class Candidates {
     return this.#unread.splice(0);
   }
 
+  #put(kv: KeyValue): void {
+    const id = keyId(kv.key);
+    if (isInQueue(this.#nameLength, this.#namespace + id, kv.lease, kv.version > 1n)) this.#kvs.set(id, kv);
+    else this.#kvs.delete(id);
+  }
+
   #checkLeader(): void {
     let first: KeyValue | undefined;
     for (const kv of this.#kvs.values()) {
       if (first === undefined || kv.createRevision < first.createRevision) first = kv;
     }
-    if (first !== undefined && isNested(first.key, this.#prefix)) first = undefined;
     const lastReported = this.#lastReported;
     const isUnchanged =
       lastReported !== 'nothing' &&

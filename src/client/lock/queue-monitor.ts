@@ -20,7 +20,8 @@ import type { WatchStreamPool } from '../watch/stream-pool.ts';
 import { Watch } from '../watch/watch.ts';
 import type { BlockerChecks } from './blocker-checks.ts';
 import { findBlockers, type Mode, nearDistance, type Predecessors, parseMode } from './mode.ts';
-import { type Front, frontTxn, parseFront, parsePosition, type QueueKey, type Revisions } from './queue-txns.ts';
+import { type Front, type QueueView, readQueue } from './queue-reads.ts';
+import type { QueueKey, Revisions } from './queue-txns.ts';
 
 /** A request whose key is in the queue. */
 export interface QueuedRequest extends QueueKey {
@@ -118,6 +119,11 @@ export class QueueMonitor {
     });
   }
 
+  /** Whether the key was among the oldest at the last read, and is not known to be deleted. */
+  isAtFront(key: Uint8Array): boolean {
+    return this.#front.has(this.#id(key));
+  }
+
   /** Returns the known keys ahead of a waiter, for diagnostics. */
   predecessors({ key, mode }: QueueKey): Predecessors {
     const known = this.#nearest.length > 0 ? this.#nearest : [...this.#front.values()].map((kv) => kv.key);
@@ -154,19 +160,18 @@ export class QueueMonitor {
 
   async #runRound(round: Round): Promise<void> {
     const { oldest } = round;
-    const response = await this.#read(round);
+    const position = await this.#read(round);
     if (this.#round !== round) return;
-    const front = parseFront(response);
+    const { front, own } = position;
     round.revision = front.revision;
     this.#setFront(front);
     const next = this.#admitAtFront(front.revision);
     if (next !== undefined) return await this.#followFront(round, next);
-    const position = parsePosition(oldest, response, oldest.token);
-    if (position === undefined) return this.#fail(oldest, keyDeletedError());
+    if (own === undefined) return this.#fail(oldest, keyDeletedError());
     const blockers = findBlockers(oldest.mode, position);
     if (blockers === undefined) {
       if (this.#waiters.has(oldest.id)) this.#extraLength = 2 * front.kvs.length;
-      return this.#admit(oldest, position);
+      return this.#admit(oldest, own);
     }
     this.#extraLength = 0;
     // An older waiter has joined during the read, or this one has left.
@@ -179,22 +184,21 @@ export class QueueMonitor {
     await this.#waitForDeletion(round, blockers);
   }
 
-  async #read({ oldest, stop: { signal } }: Round) {
+  async #read({ oldest, stop: { signal } }: Round): Promise<QueueView> {
     const { core } = this.#context;
     const holderCount = Number.isFinite(oldest.mode.capacity) ? oldest.mode.capacity : 1;
     const length =
       holderCount + nearDistance(oldest.mode) + Math.min(this.#waiters.size, listedWaitersMax) + this.#extraLength;
-    const request = frontTxn(oldest, oldest.token, length);
     const shouldRetry = (error: unknown): error is LeaseError => {
       if (isTransient(error)) this.failure = error;
       return isTransient(error);
     };
-    const response = await retry(core, { subject: oldest.subject, signal, shouldRetry }, () =>
-      core.calls.call('txn', request, { kind: 'read', isUrgent: true }, { signal }),
+    const view = await retry(core, { subject: oldest.subject, signal, shouldRetry }, () =>
+      readQueue(core, oldest, length, signal),
     );
     this.failure = undefined;
     this.confirmedMs = core.clock.monotonicMs();
-    return response;
+    return view;
   }
 
   /** Also ends the waits whose keys should be in the list, and are not. */

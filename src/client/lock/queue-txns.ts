@@ -1,17 +1,17 @@
 /**
- * Locks and elections on the wire, as in etcd's clientv3/concurrency: the keys under `<name>/` form a queue ordered by
+ * Locks and elections on the wire, as in etcd's clientv3/concurrency: the keys `<name>/<lease>` form a queue ordered by
  * create revision, which is also a holder's fencing token. Read locks and semaphores add a tag to their keys (see
- * `Mode`). This file builds the transactions that enter, check and leave a queue, and reads their responses.
+ * `Mode`). This file builds the transactions that enter and leave a queue, and reads their responses.
  */
 
 import type { KeyValue } from '../../proto/generated/messages.ts';
+import { isInQueue } from '../../proto/lock-key.ts';
 import { invalidArgument, type LeaseError } from '../errors.ts';
 import { type Guard, keyHas } from '../kv/guard.ts';
-import { sortFields } from '../kv/operations.ts';
 import { decodeUtf8 } from '../listing/text.ts';
-import { concatBytes, type KeyLike, toBytes, type WireRange, wireRange } from '../values.ts';
+import { concatBytes, hasPrefix, type KeyLike, keyId, toBytes, type WireRange, wireRange } from '../values.ts';
 import { getHeader, type RequestOf, type ResponseOf } from '../wire/codec.ts';
-import { exclusive, lookahead, type Mode, type Predecessors, semaphoreTag } from './mode.ts';
+import { exclusive, type Mode, semaphoreTag } from './mode.ts';
 
 type Range = RequestOf<'range'>;
 type Txn = RequestOf<'txn'>;
@@ -19,9 +19,6 @@ type TxnResponse = ResponseOf<'txn'>;
 
 /** Operations per batched transaction; the default of `--max-txn-ops` is 128. */
 export const txnOpsMax = 64;
-
-const oldestFirst = sortFields({ by: 'createRevision', order: 'ascending' });
-const newestFirst = sortFields({ by: 'createRevision', order: 'descending' });
 
 /** A queue's range and the mode and full key of one candidate, which is a holder of the lock or a waiter. */
 export interface QueueKey {
@@ -47,15 +44,17 @@ export function candidateKey(queue: WireRange, { tag }: Mode, lease: bigint, ser
   return concatBytes(queue.key, toBytes(`${tag}${lease.toString(16)}${suffix}`));
 }
 
-/**
- * Whether a key under `<name>/` belongs to a longer name, such as `<name>/eu`. Candidates wait for it as for any older
- * key, so while it is the oldest, `<name>` has no holder.
- */
-export function isNested(key: Uint8Array, prefix: Uint8Array): boolean {
-  return key.includes('/'.charCodeAt(0), prefix.length);
+/** Whether a key begins with `<name>/`, and has no further slash. */
+export function isDirectlyUnder(queue: WireRange, key: Uint8Array): boolean {
+  return hasPrefix(key, queue.key) && !key.includes('/'.charCodeAt(0), queue.key.length);
 }
 
-function tagRange(queue: WireRange, tag: string): WireRange {
+/** Whether a key in the queue's range is a candidate's. Data and the keys of longer names are not. */
+export function isCandidate(queue: WireRange, { key, lease, version }: KeyValue): boolean {
+  return isInQueue(queue.key.length - 1, keyId(key), lease, version > 1n);
+}
+
+export function tagRange(queue: WireRange, tag: string): WireRange {
   return wireRange({ prefix: tag }, queue.key);
 }
 
@@ -67,7 +66,7 @@ function subtractRange(inner: WireRange, outer: WireRange): readonly WireRange[]
   ];
 }
 
-function otherModeRanges({ queue, mode }: QueueKey): readonly WireRange[] {
+export function otherModeRanges({ queue, mode }: QueueKey): readonly WireRange[] {
   return mode === exclusive ? [] : subtractRange(tagRange(queue, mode.tag), queue);
 }
 
@@ -86,74 +85,75 @@ export interface Revisions {
   readonly revision: bigint;
 }
 
-export type EntryCondition = 'always' | 'behindWaiter' | 'ifFree';
+/**
+ * - `ifFree`: unless another key excludes the candidate. A full semaphore is still entered, because a transaction
+ *   cannot compare counts.
+ * - `ifSameLimit`: unless the candidate is a semaphore, and one with another limit is queued.
+ * - `behindWaiter`: the same, but the candidate expects to wait, so the keys are not counted.
+ * - `always`.
+ */
+export type EntryCondition = 'ifFree' | 'ifSameLimit' | 'behindWaiter' | 'always';
+
+/** `taken`: a candidate is in the way. `undecided`: the key that was found is none, but others may be. */
+export type Refusal = 'taken' | 'undecided';
 
 export interface Entry extends Revisions {
-  /** True if the response proves that the candidate holds the lock. If false, `positionTxn` decides. */
+  /** True if the response proves that the candidate holds the lock. If false, a read of the queue decides. */
   readonly admitted: boolean;
 }
 
+/** The ranges that must be empty for the candidate to enter. */
+function excludingRanges(candidate: QueueKey, when: EntryCondition): readonly WireRange[] {
+  if (when !== 'ifFree') return when === 'always' ? [] : otherLimitRanges(candidate);
+  return candidate.mode === exclusive ? [candidate.queue] : otherModeRanges(candidate);
+}
+
 /**
- * Builds the idempotent transaction that enters the queue. A semaphore does not enter if one with a different limit is
- * queued. With `'ifFree'`, a candidate does not enter if any key excludes it. A full semaphore is still entered,
- * because a transaction cannot compare counts. With `'behindWaiter'`, the candidate expects to wait, so the queue is
- * not read, which would take time in proportion to its length.
- *
- * The responses, by index:
- * - 0: the put of the candidate's key, or a read of that key if a compare failed.
- * - For an exclusive lock, 1: the oldest key in the queue.
- * - For other modes, 1: the number of keys in the queue, and 2: the number of those with this mode.
- * - For a semaphore whose compare failed, the last two: a key with another limit, if there is one.
+ * Builds the idempotent transaction that enters the queue. If it succeeds, the responses are the put, the number of
+ * keys under the name and, unless the mode is exclusive, the number of those with its tag. Otherwise they are the
+ * candidate's own key, and the first key of each range that may be in the way.
  */
 export function enterTxn(candidate: QueueKey, lease: bigint, value: Uint8Array, when: EntryCondition): Txn {
   const { queue, mode, key } = candidate;
-  const excluding = mode === exclusive ? [queue] : otherModeRanges(candidate);
-  const absent = [{ key }, ...(when === 'ifFree' ? excluding : otherLimitRanges(candidate))];
-  const counts = (): readonly Range[] =>
-    [queue, tagRange(queue, mode.tag)].map((range) => ({ ...range, countOnly: true }));
-  const state = when === 'behindWaiter' ? [] : mode === exclusive ? [oldestKeyRequest(queue)] : counts();
-  const conflicts = otherLimitRanges(candidate).map((range) => ({ ...range, keysOnly: true, limit: 1n }));
+  const excluding = excludingRanges(candidate, when);
+  const counted = when === 'behindWaiter' ? [] : mode === exclusive ? [queue] : [queue, tagRange(queue, mode.tag)];
+  const sampled = when === 'ifFree' ? [...otherLimitRanges(candidate), ...excluding] : excluding;
   return {
     // A compare on a range holds if it does for every key in it.
-    compare: absent.map((range) => ({ ...range, ...keyHas(range.key, 'createRevision', 0n) })),
-    success: [{ requestPut: { key, value, lease } }, ...state.map(toRangeOp)],
-    failure: [{ key }, ...state, ...conflicts].map(toRangeOp),
+    compare: [{ key }, ...excluding].map((range) => ({ ...range, ...keyHas(range.key, 'createRevision', 0n) })),
+    success: [
+      { requestPut: { key, value, lease } },
+      ...counted.map((range) => toRangeOp({ ...range, countOnly: true })),
+    ],
+    failure: [{ key }, ...sampled.map((range) => ({ ...range, limit: 1n }))].map(toRangeOp),
   };
 }
 
-function toRangeOp(requestRange: Range): { readonly requestRange: Range } {
+export function toRangeOp(requestRange: Range): { readonly requestRange: Range } {
   return { requestRange };
 }
 
-export function oldestKeyRequest(queue: WireRange): Range {
-  return { ...queue, limit: 1n, ...oldestFirst };
-}
-
-/**
- * Reads the response to `enterTxn`; undefined if the queue was not entered. Throws `invalid_argument` if another limit
- * is in use.
- */
-export function parseEntry(candidate: QueueKey, response: TxnResponse): Entry | undefined {
+/** Reads the response to `enterTxn`. Throws `invalid_argument` if another limit is in use. */
+export function parseEntry(candidate: QueueKey, response: TxnResponse): Entry | Refusal {
   const { revision } = getHeader(response);
-  const own = firstKv(response, 0);
-  if (!response.succeeded && own === undefined) {
-    const last = response.responses.length - 1;
-    const isSemaphore = candidate.mode.tag.startsWith(semaphoreTag);
-    const conflict = isSemaphore ? (firstKv(response, last - 1) ?? firstKv(response, last)) : undefined;
-    if (conflict !== undefined) throw limitConflictError(candidate, conflict.key);
-    return undefined;
+  if (response.succeeded) {
+    return { token: revision, modRevision: revision, revision, admitted: allFit(candidate.mode, response) };
   }
-  const token = own?.createRevision ?? revision;
-  const admitted =
-    candidate.mode === exclusive ? firstKv(response, 1)?.createRevision === token : allFit(candidate.mode, response);
-  return { token, modRevision: own?.modRevision ?? revision, revision, admitted };
+  const own = firstKv(response, 0);
+  if (own !== undefined) return { token: own.createRevision, modRevision: own.modRevision, revision, admitted: false };
+  const { queue, mode } = candidate;
+  const found = response.responses.flatMap(({ responseRange }) => responseRange?.kvs ?? []);
+  const other = found.find((kv) => isCandidate(queue, kv));
+  if (other === undefined) return 'undecided';
+  const isSemaphore = hasPrefix(other.key, tagRange(queue, semaphoreTag).key);
+  if (isSemaphore && mode.tag.startsWith(semaphoreTag)) throw limitConflictError(candidate, other.key);
+  return 'taken';
 }
 
-/** Whether all keys in the queue have this mode and can hold it together. */
+/** Whether all keys under the name have this mode and can hold it together. */
 function allFit({ capacity }: Mode, { responses }: TxnResponse): boolean {
-  const count = (index: number): number => Number(responses[index]?.responseRange?.count);
-  // With `'behindWaiter'`, these responses are missing or are those of the other limits, which have no keys.
-  return count(1) > 0 && count(1) === count(2) && count(2) <= capacity;
+  const counts = responses.slice(1).map(({ responseRange }) => Number(responseRange?.count));
+  return counts.length > 0 && counts.every((count) => count === counts[0] && count <= capacity);
 }
 
 function limitConflictError({ queue, mode }: QueueKey, other: Uint8Array): LeaseError {
@@ -161,53 +161,6 @@ function limitConflictError({ queue, mode }: QueueKey, other: Uint8Array): Lease
   const [limit] = decodeUtf8(other.subarray(queue.key.length + semaphoreTag.length)).split(':');
   const remedy = 'use the same limit, or change it when the semaphore has no holders or waiters';
   return invalidArgument(`semaphore ${name} is in use with limit ${limit}, not ${mode.capacity}; ${remedy}`);
-}
-
-/** Reads the candidate's own key and the nearest older ones, at one revision. */
-export function positionTxn(candidate: QueueKey, token: bigint): Txn {
-  const older = { keysOnly: true, maxCreateRevision: token - 1n, ...newestFirst };
-  const limit = BigInt(lookahead(candidate.mode));
-  const others = otherModeRanges(candidate).map((range) => ({ ...range, ...older, limit: 1n }));
-  const same = limit === 0n ? [] : [{ ...tagRange(candidate.queue, candidate.mode.tag), ...older, limit }];
-  return { success: [{ key: candidate.key }, ...others, ...same].map(toRangeOp) };
-}
-
-/** Like `positionTxn`, and also lists the oldest keys of the queue. */
-export function frontTxn(candidate: QueueKey, token: bigint, length: number): Txn {
-  const front = { ...oldestKeyRequest(candidate.queue), keysOnly: true, limit: BigInt(length) };
-  return { success: [...(positionTxn(candidate, token).success ?? []), toRangeOp(front)] };
-}
-
-export interface Front {
-  /** Oldest first. */
-  readonly kvs: readonly KeyValue[];
-  /** The list has every key that was created up to this revision. */
-  readonly completeThrough: bigint;
-  readonly revision: bigint;
-}
-
-/** Reads the last response to `frontTxn`. */
-export function parseFront(response: TxnResponse): Front {
-  const { revision } = getHeader(response);
-  const { kvs = [], more = false } = response.responses.at(-1)?.responseRange ?? {};
-  return { kvs, revision, completeThrough: more ? (kvs.at(-1)?.createRevision ?? 0n) : revision };
-}
-
-export interface Position extends Revisions, Predecessors {}
-
-/** Reads the response to `positionTxn` or `frontTxn`; undefined if the candidate's key was deleted. */
-export function parsePosition(candidate: QueueKey, response: TxnResponse, token: bigint): Position | undefined {
-  const own = firstKv(response, 0);
-  if (own?.createRevision !== token) return undefined;
-  const ranges = response.responses.slice(1).map(({ responseRange }) => responseRange?.kvs ?? []);
-  const others = ranges.splice(0, otherModeRanges(candidate).length).flat();
-  return {
-    token,
-    modRevision: own.modRevision,
-    revision: getHeader(response).revision,
-    sameMode: lookahead(candidate.mode) === 0 ? [] : (ranges[0] ?? []).map(({ key }) => key),
-    otherMode: others.sort((a, b) => Number(b.createRevision - a.createRevision))[0]?.key,
-  };
 }
 
 /** Returns compares that succeed while the key has this token and this lease. */

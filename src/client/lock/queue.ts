@@ -9,25 +9,24 @@
 import { onAbort, unlessAborted } from '../abort.ts';
 import type { Timer } from '../clock.ts';
 import type { Core } from '../core.ts';
-import { LeaseError, withFlags } from '../errors.ts';
+import { invalidArgument, LeaseError, withFlags } from '../errors.ts';
 import type { WireRange } from '../values.ts';
 import type { WatchStreamPool } from '../watch/stream-pool.ts';
 import { checkIntervalMs } from './blocker-checks.ts';
 import type { Cleanup } from './cleanup.ts';
-import type { WaitDiagnoses } from './diagnosis.ts';
 import type { SessionHandle } from './implicit-sessions.ts';
 import { findBlockers, type Mode } from './mode.ts';
+import type { OwnLockWaits } from './own-lock-waits.ts';
 import { keyDeletedError, type QueueMonitor, type QueueMonitors } from './queue-monitor.ts';
+import { type QueueView, readQueue } from './queue-reads.ts';
 import {
   candidateKey,
   type Entry,
   type EntryCondition,
   enterTxn,
-  type Position,
   parseEntry,
-  parsePosition,
-  positionTxn,
   type QueueKey,
+  type Refusal,
   type Revisions,
 } from './queue-txns.ts';
 import { lostError, type Wait } from './wait.ts';
@@ -38,7 +37,7 @@ export interface QueueContext {
   readonly watchPool: WatchStreamPool;
   readonly cleanup: Cleanup;
   readonly monitors: QueueMonitors;
-  readonly diagnoses: WaitDiagnoses;
+  readonly ownLockWaits: OwnLockWaits;
 }
 
 /** An admitted key, which its holder must eventually delete. */
@@ -99,8 +98,9 @@ export class Candidate {
   async acquire(): Promise<AcquiredKey> {
     const admitted = await this.#underSession(async (signal) => {
       const isBehindWaiter = this.#context.monitors.hasWaiters(this.#queueKey.queue);
-      const entry = await this.#enter(isBehindWaiter ? 'behindWaiter' : 'always', signal);
-      if (entry === undefined) throw new LeaseError('internal', 'the queue was not entered');
+      let entry = await this.#enter(isBehindWaiter ? 'behindWaiter' : 'ifSameLimit', signal);
+      if (entry === 'undecided') entry = await this.#enter('always', signal);
+      if (typeof entry === 'string') throw new LeaseError('internal', 'the queue was not entered');
       return entry.admitted ? entry : await this.#waitForAdmission(entry.token, signal);
     });
     return this.#complete(admitted);
@@ -109,10 +109,18 @@ export class Candidate {
   /** Like `acquire`, but resolves to undefined instead of waiting for other keys. */
   async tryAcquire(): Promise<AcquiredKey | undefined> {
     const admitted = await this.#underSession(async (signal) => {
-      const entry = await this.#enter('ifFree', signal);
-      if (entry === undefined || entry.admitted) return entry;
-      const position = await this.#readPosition(entry.token, signal);
-      return findBlockers(this.#queueKey.mode, position) === undefined ? position : undefined;
+      const isFree = (view: QueueView): boolean => findBlockers(this.#queueKey.mode, view) === undefined;
+      let entry = await this.#enter('ifFree', signal);
+      // Reads first, because a key that enters only to leave could make another try fail.
+      if (entry === 'undecided' && isFree(await this.#read(undefined, signal))) {
+        entry = await this.#enter('ifSameLimit', signal);
+        if (entry === 'undecided') entry = await this.#enter('always', signal);
+      }
+      if (typeof entry === 'string') return undefined;
+      if (entry.admitted) return entry;
+      const view = await this.#read(entry.token, signal);
+      if (view.own === undefined) throw keyDeletedError();
+      return isFree(view) ? view.own : undefined;
     });
     if (admitted !== undefined) return this.#complete(admitted);
     // Awaited, so that the caller's next attempt does not queue behind this one.
@@ -203,7 +211,7 @@ export class Candidate {
     }
   }
 
-  async #enter(when: EntryCondition, signal: AbortSignal): Promise<Entry | undefined> {
+  async #enter(when: EntryCondition, signal: AbortSignal): Promise<Entry | Refusal> {
     const { core, cleanup } = this.#context;
     const onAttempt = (inDoubt: boolean): void => {
       this.#createInDoubt ||= inDoubt;
@@ -221,36 +229,30 @@ export class Candidate {
     );
     this.#onEntered?.();
     const entry = parseEntry(this.#queueKey, response);
-    this.#queued = entry !== undefined;
+    this.#queued = typeof entry !== 'string';
     return entry;
   }
 
   async #waitForAdmission(token: bigint, signal: AbortSignal): Promise<Revisions> {
-    const { monitors, diagnoses } = this.#context;
+    const { monitors, ownLockWaits } = this.#context;
     const queueKey = this.#queueKey;
     const wait = this.#wait;
     const monitor = monitors.of(queueKey.queue);
-    const diagnosis = diagnoses.open(queueKey, token, wait, {
-      predecessors: () => monitor.predecessors(queueKey),
-      reject: (error) => this.#stop.abort(error),
-    });
+    const ownLockWait = ownLockWaits.open(queueKey, monitor, (reason) =>
+      this.#stop.abort(invalidArgument(`${wait.subject} would wait forever: ${reason}`)),
+    );
     this.#monitor = monitor;
     wait.outlastsAlarms = true;
-    wait.blockedBy = () => monitor.failure?.message ?? diagnosis.explain();
+    wait.blockedBy = () =>
+      monitor.failure?.message ?? ownLockWait?.explain() ?? 'earlier requests were still in its queue';
     try {
       return await monitor.waitForAdmission({ ...queueKey, token, subject: wait.subject }, signal);
     } finally {
-      diagnosis.close();
+      ownLockWait?.close();
     }
   }
 
-  async #readPosition(token: bigint, signal: AbortSignal): Promise<Position> {
-    const { calls } = this.#context.core;
-    const request = positionTxn(this.#queueKey, token);
-    const plan = { kind: 'read', isUrgent: true } as const;
-    const response = await this.#wait.retry(() => calls.call('txn', request, plan, { signal }), signal);
-    const position = parsePosition(this.#queueKey, response, token);
-    if (position === undefined) throw keyDeletedError();
-    return position;
+  #read(token: bigint | undefined, signal: AbortSignal): Promise<QueueView> {
+    return this.#wait.retry(() => readQueue(this.#context.core, { ...this.#queueKey, token }, 0, signal), signal);
   }
 }

@@ -3,7 +3,7 @@
  * changed.
  */
 
-import { onAbort } from '../abort.ts';
+import { checkOnRead, onAbort } from '../abort.ts';
 import { checkMethods } from '../arguments/check.ts';
 import { type Budget, createBudget } from '../budget.ts';
 import { LeaseError } from '../errors.ts';
@@ -34,6 +34,7 @@ export class Term extends Held {
       unsubscribe();
       this.#abort.abort(this.lost().reason);
     });
+    checkOnRead(this.#abort.signal, () => this.lost());
   }
 
   /**

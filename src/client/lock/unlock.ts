@@ -8,7 +8,7 @@ import type { LockHolder } from '../listing/read.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import { concatBytes, type KeyLike, toBytes } from '../values.ts';
 import type { Cleanup } from './cleanup.ts';
-import { isNested, queueRange } from './queue-txns.ts';
+import { isDirectlyUnder, queueRange } from './queue-txns.ts';
 import { scanLocks } from './scan.ts';
 
 /** Options of `client.unlock`. */
@@ -31,12 +31,12 @@ export async function unlock(
     throw usageError("token must be a holder's fencing token; omit it to release every holder", unlockUsage);
   }
   const token = options.token === undefined ? undefined : BigInt(options.token);
-  const prefix = queueRange(name, toBytes('')).key;
+  const queue = queueRange(name, toBytes(''));
   const budget = createBudget(core, options);
   const released: LockHolder[] = [];
-  for await (const { holders } of scanLocks(context, { ...budget(), prefix })) {
+  for await (const { holders } of scanLocks(context, { ...budget(), prefix: queue.key })) {
     for (const holder of holders) {
-      if (isNested(holder.key, prefix) || (token !== undefined && holder.token !== token)) continue;
+      if (!isDirectlyUnder(queue, holder.key) || (token !== undefined && holder.token !== token)) continue;
       // The value of an election's key or of another client's lock is not ours to change.
       const { host, pid, label } = holder;
       const lastValue = host === undefined ? undefined : encodeIdentity({ host, pid, label, unlockedBy: caller });

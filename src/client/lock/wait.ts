@@ -27,7 +27,6 @@ export class Wait {
   blockedBy: (() => string) | undefined;
   /** Whether alarms are retried too. Set for a campaign, and for a lock once it has a place in its queue. */
   outlastsAlarms: boolean;
-  readonly isCampaign: boolean;
   readonly subject: string;
   readonly #core: Core;
   readonly #options: WaitOptions;
@@ -51,7 +50,6 @@ export class Wait {
     const { signal, timeoutMs, subject, isCampaign = false, waitedMs = 0 } = options;
     const end = (reason: LeaseError): void => this.#controller.abort(reason);
     this.subject = subject;
-    this.isCampaign = isCampaign;
     this.outlastsAlarms = isCampaign;
     this.#core = core;
     this.#options = options;

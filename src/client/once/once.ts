@@ -9,37 +9,28 @@ import { withAnySignal } from '../abort.ts';
 import { elapsedMs, type Instant, readClocks, sleep } from '../clock.ts';
 import { channels } from '../diagnostics.ts';
 import { LeaseError, withFlags } from '../errors.ts';
-import type { LeaseContext } from '../lease/lease.ts';
 import { escapeControls } from '../listing/escape.ts';
 import { formatIdentity } from '../listing/identity.ts';
-import { type JobRun, jobLockName, type PeriodRecord } from '../listing/jobs.ts';
+import { type JobRun, jobLockName, type NamedOccurrence, type PeriodRecord } from '../listing/jobs.ts';
 import type { Held } from '../lock/held.ts';
 import type { Locks } from '../lock/locks.ts';
 import { recordRetry } from '../refusals.ts';
 import type { CallSettings } from '../transport/calls.ts';
-import type { Corrections } from './corrections.ts';
+import { JobTime, type TimingContext } from './job-time.ts';
 import type { Job, OnceRequest } from './options.ts';
 import { type JobState, RecordStore } from './record.ts';
 import type { OnceResult, Skipped } from './result.ts';
 import { type Started, StartedRun } from './run.ts';
-import { lastAttempt, type Occurrence, periodAt, periodsBehind, stateOf, withNamed } from './schedule.ts';
+import { lastAttempt, type Occurrence, periodHistory, periodOf, stateOf, withNamed } from './schedule.ts';
 import { warn } from './warnings.ts';
 
-export interface OnceContext extends LeaseContext {
+export interface OnceContext extends TimingContext {
   readonly locks: Locks;
-  readonly corrections: Corrections;
-  /**
-   * By job, the lease of the last period that this client has started. It revokes no other, because the record's writer
-   * could name any lease.
-   */
-  readonly periodLeases: Map<string, string>;
 }
 
 /** What one read has shown. */
 interface Observation extends JobState {
   readonly occurrence: Occurrence;
-  /** What to add to this host's clock to get the job's time: a whole number of periods. */
-  readonly correctionMs: number;
   /** The last start is this call's, which then could not run the job. */
   readonly isOwnStart: boolean;
 }
@@ -58,15 +49,21 @@ export class OnceCall {
   readonly #called: Instant;
   /** The tokens with which this call may have recorded a start. */
   readonly #tokens = new Set<bigint>();
-  /** The leases of periods that this call has granted. Its start makes all but one of them useless. */
-  readonly #leases = new Set<string>();
+  /** Set for a periodic job. */
+  readonly #time: JobTime | undefined;
   #observation: Observation | undefined;
+  /** The default timeout counts from here: the call, or the last time that its occurrence was seen running. */
+  #waitStart: Instant;
 
   constructor(context: OnceContext, request: OnceRequest) {
+    const { name, schedule, subject } = request;
     this.#context = context;
     this.#request = request;
-    this.#store = new RecordStore(context, request.name);
+    this.#store = new RecordStore(context.core, name);
     this.#called = readClocks(context.core.clock);
+    this.#waitStart = this.#called;
+    const job = { subject, keyText: this.#store.keyText };
+    this.#time = typeof schedule === 'number' ? new JobTime(context, job, schedule, this.#called) : undefined;
   }
 
   async run<T>(job: Job<T>): Promise<OnceResult<T>> {
@@ -76,12 +73,7 @@ export class OnceCall {
       return outcome;
     }
     const { period, lastRun } = outcome.record;
-    const { periodLeases } = this.#context;
-    const previous = periodLeases.get(this.#request.name);
-    if (previous !== undefined) this.#leases.add(previous);
-    if (period !== undefined && this.#leases.has(period.lease)) periodLeases.set(this.#request.name, period.lease);
-    const useless = [...this.#leases].filter((lease) => lease !== period?.lease);
-    const revoked = Promise.all(useless.map((lease) => this.#store.revokeLease(lease)));
+    const revoked = this.#time?.revokeLeases((lease) => lease !== period?.lease);
     const run = new StartedRun(this.#context.core, this.#request, this.#store, outcome);
     return { ran: true, occurrence: lastRun.occurrence, value: await run.run(job).finally(() => revoked) };
   }
@@ -96,6 +88,7 @@ export class OnceCall {
         const outcome = await this.#attempt();
         if ('held' in outcome) return outcome;
         const mayChange = outcome.reason === 'busy' || (outcome.reason === 'running' && options.retry === true);
+        if (outcome.reason === 'running') this.#waitStart = readClocks(core.clock);
         if (!mayChange || this.#remainingMs() <= 0) return outcome;
         pending = outcome;
       } catch (error) {
@@ -119,12 +112,12 @@ export class OnceCall {
   #remainingMs(): number {
     const { clock, calls } = this.#context.core;
     const { schedule, timeoutMs } = this.#request;
-    const fullMs = typeof schedule === 'string' ? namedTimeoutMs : periodAt(this.#called.wallMs, schedule).remainingMs;
-    const defaultMs = calls.hasReachedCluster ? fullMs : Math.min(fullMs, unreachedMsMax);
-    return (timeoutMs ?? defaultMs) - elapsedMs(clock, this.#called);
+    if (timeoutMs !== undefined) return timeoutMs - elapsedMs(clock, this.#called);
+    const fullMs = typeof schedule === 'string' ? namedTimeoutMs : schedule;
+    return (calls.hasReachedCluster ? fullMs : Math.min(fullMs, unreachedMsMax)) - elapsedMs(clock, this.#waitStart);
   }
 
-  /** The caller's timeout bounds each request. The end of a period does not, because a call may come just before it. */
+  /** The caller's timeout bounds each request. The default does not, because a period may be very short. */
   #settings(): CallSettings {
     const { options, timeoutMs = 0 } = this.#request;
     const remainingMs = Math.max(1, this.#remainingMs());
@@ -142,8 +135,8 @@ export class OnceCall {
   async #attempt(): Promise<Started | Skipped> {
     const { name, options } = this.#request;
     const observation = await this.#observe();
-    const { record, occurrence, isLocked, isOwnStart } = observation;
-    const state = isOwnStart ? 'new' : stateOf(occurrence, record);
+    const { occurrence, isLocked, isOwnStart } = observation;
+    const state = isOwnStart ? 'new' : stateOf(occurrence, observation);
     if (state !== 'new' && !(state === 'failed' && options.retry === true)) return this.#skip(state, observation);
     if (isLocked) return this.#skip('busy', observation);
     const { ttl, session, label } = options;
@@ -161,32 +154,21 @@ export class OnceCall {
 
   async #observe(): Promise<Observation> {
     const { schedule } = this.#request;
-    const state = await this.#store.read(this.#settings());
-    const isOwnStart = state.record !== undefined && this.#tokens.has(state.record.lastRun.token);
-    if (typeof schedule === 'string') return { ...state, occurrence: { name: schedule }, correctionMs: 0, isOwnStart };
-    // A call that takes up its own start must keep the period of that start.
+    const read = (): Promise<JobState> =>
+      this.#store.read(typeof schedule === 'string' ? schedule : undefined, this.#settings());
     const last = this.#observation;
-    if (last !== undefined && (isOwnStart || last.modRevision === state.modRevision)) {
-      return { ...last, ...state, isOwnStart };
-    }
-    const correctionMs = (await this.#measurePeriodsBehind(state, schedule)) * schedule;
-    const occurrence = periodAt(this.#called.wallMs + correctionMs, schedule);
-    this.#observation = { ...state, occurrence, correctionMs, isOwnStart };
+    let state = await read();
+    if (last === undefined && this.#time?.isImprecise(state)) state = await read();
+    const isOwnStart = state.record !== undefined && this.#tokens.has(state.record.lastRun.token);
+    if (typeof schedule === 'string') return { ...state, occurrence: { name: schedule }, isOwnStart };
+    // A call keeps its period, unless it has only a lease for the time, and another call has changed the record.
+    const keepsPeriod =
+      last !== undefined && (isOwnStart || last.clocksMs.length > 0 || last.modRevision === state.modRevision);
+    if (keepsPeriod) return { ...state, occurrence: last.occurrence, isOwnStart };
+    const time = this.#time as JobTime;
+    await time.measure(state, this.#settings());
+    this.#observation = { ...state, occurrence: periodOf(time.calledMs, schedule, state.record?.period), isOwnStart };
     return this.#observation;
-  }
-
-  async #measurePeriodsBehind({ record, createRevision, modRevision }: JobState, everyMs: number): Promise<number> {
-    if (record?.period === undefined) return 0;
-    const { corrections, core } = this.#context;
-    const { name } = this.#request;
-    const sinceRecordMs = await this.#store.readElapsedMs(record.period, modRevision, this.#settings());
-    // An upper bound, so that a step back during the call does not count as being behind.
-    const clockMs = this.#called.wallMs + elapsedMs(core.clock, this.#called);
-    const periods = periodsBehind(record.period, sinceRecordMs, clockMs, everyMs);
-    if (periods > 0 && corrections.markBehind(name)) this.#warnOfClock(periods, record.period);
-    // Without its lease, the result is an assumption.
-    if (sinceRecordMs === undefined) return periods;
-    return corrections.update(name, { periods, everyMs, createRevision, measured: this.#called });
   }
 
   /** Resolves to undefined if the record has changed, or the lock was lost. */
@@ -196,7 +178,7 @@ export class OnceCall {
     const { host = '', pid = 0, label } = this.#context.locks.identify(options);
     const lastRun: JobRun = {
       occurrence: occurrence.name,
-      attempt: lastAttempt(occurrence, previous) + (isOwnStart ? 0 : 1),
+      attempt: lastAttempt(occurrence, observation) + (isOwnStart ? 0 : 1),
       result: 'running',
       error: undefined,
       token: held.token,
@@ -206,39 +188,38 @@ export class OnceCall {
       startedAt: this.#context.core.clock.wallMs(),
       duration: undefined,
     };
-    const { period, named = [] } = previous ?? {};
-    const record =
-      typeof schedule === 'number'
-        ? { lastRun, period: await this.#beginPeriod(observation, schedule, host, lastRun.attempt), named }
-        : { lastRun, period, named: withNamed(named, lastRun, false) };
+    let { period, named = [] } = previous ?? {};
+    let evicted: NamedOccurrence | undefined;
+    if (typeof schedule === 'number') period = await this.#beginPeriod(observation, schedule, lastRun);
+    else ({ named, evicted } = withNamed(named, lastRun, false));
+    const ops = evicted === undefined ? [] : await this.#store.archiveOps(evicted, this.#settings());
+    const record = { lastRun, period, named };
     this.#tokens.add(held.token);
     let [modRevision, mayHaveApplied]: [bigint | undefined, boolean] = [undefined, false];
     try {
-      if (held.held()) modRevision = await this.#store.write(record, observation.modRevision, held.guard);
+      // Without the caller's timeout and signal: a start whose outcome stays unknown would cost the occurrence its run.
+      if (held.held()) modRevision = await this.#store.write(record, observation.modRevision, held.guard, ops);
     } catch (error) {
       mayHaveApplied = error instanceof LeaseError && error.mayHaveApplied;
       throw error;
     } finally {
-      const isUnused = modRevision === undefined && !mayHaveApplied && record.period !== period;
-      if (isUnused && record.period !== undefined) await this.#store.revokeLease(record.period.lease);
+      if (modRevision === undefined && !mayHaveApplied) {
+        await this.#time?.revokeLeases((each) => each === period?.lease);
+      }
     }
     return modRevision !== undefined && held.held() ? { held, record, modRevision } : undefined;
   }
 
-  async #beginPeriod(
-    { record, correctionMs }: Observation,
-    everyMs: number,
-    host: string,
-    attempt: number,
-  ): Promise<PeriodRecord> {
-    const { startMs } = periodAt(this.#called.wallMs + correctionMs, everyMs);
-    // A lower bound, so that a step forward during the call is not added to a correction that was measured before it.
-    const waitedMs = Math.floor(this.#context.core.clock.monotonicMs() - this.#called.monotonicMs);
-    const timeMs = this.#called.wallMs + waitedMs + correctionMs;
-    const lease = await this.#store.grantLease(everyMs);
-    this.#leases.add(lease);
-    const clockHost = correctionMs > 0 ? (record?.period?.clockHost ?? host) : host;
-    return { startMs, attempt, succeeded: false, timeMs, lease, clockHost };
+  async #beginPeriod({ record, occurrence }: Observation, everyMs: number, run: JobRun): Promise<PeriodRecord> {
+    const time = this.#time as JobTime;
+    const startMs = occurrence.startMs as number;
+    return {
+      startMs,
+      attempt: run.attempt,
+      succeeded: false,
+      ...(await time.stamp(run.host, record?.period, this.#settings())),
+      ...periodHistory({ startMs, calledMs: time.calledMs }, everyMs, record?.period),
+    };
   }
 
   #skip(reason: Skipped['reason'], { occurrence, record }: Observation): Skipped {
@@ -254,13 +235,5 @@ export class OnceCall {
     }[reason];
     const message = escapeControls(`${this.#request.subject} did not run for ${occurrence.name}: ${text}`);
     return { ran: false, occurrence: occurrence.name, reason, message, lastRun };
-  }
-
-  #warnOfClock(periods: number, { clockHost }: PeriodRecord): void {
-    warn(
-      `${this.#request.subject}: this host's clock is ${periods} ${periods === 1 ? 'period' : 'periods'} behind the clock that ` +
-        `${clockHost} had when it ran the job. The job still runs once per period, and its occurrences follow the ` +
-        `later clock. Correct the wrong clock; if it was ahead, also delete the key ${this.#store.keyText}`,
-    );
   }
 }

@@ -14,9 +14,9 @@ export interface OnceSettings extends Omit<LockOptions, 'timeout'> {
    */
   readonly retry?: boolean | undefined;
   /**
-   * Maximum wait for another run of the job, or through an outage. By default until the end of the period, or an hour
-   * for a named occurrence, but at most a minute if the client has never reached the cluster. With 0, the call does
-   * not wait.
+   * Maximum wait for another run of the job, or through an outage. By default one period, or an hour for a named
+   * occurrence, and with `retry` for as long as its occurrence is running; but at most a minute if the client has never
+   * reached the cluster. With 0, the call does not wait.
    */
   readonly timeout?: Duration | undefined;
 }
@@ -30,7 +30,7 @@ export type OnceOptions = OnceSettings &
         readonly occurrence?: undefined;
       }
     | {
-        /** Names what is to run once, such as a local date, in up to 100 characters. The last 100 are remembered. */
+        /** Names what is to run once, such as a local date, in up to 100 characters. It is remembered for 400 days. */
         readonly occurrence: string;
         readonly every?: undefined;
       }

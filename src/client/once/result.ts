@@ -7,7 +7,7 @@ export interface Skipped {
   readonly occurrence: string;
   /**
    * - `succeeded`, `failed`, `running`: the state of another call's run of this occurrence. `failed` includes a crash.
-   * - `superseded`: a later period has been started.
+   * - `superseded`: a later period has been started, and this one is not known to have succeeded.
    * - `busy`: the job's lock was held until the timeout, usually by the run of another occurrence.
    */
   readonly reason: 'succeeded' | 'failed' | 'running' | 'superseded' | 'busy';

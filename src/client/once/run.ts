@@ -88,7 +88,7 @@ export class StartedRun {
     const finished: JobRecord =
       typeof schedule === 'number'
         ? { lastRun, period: period && { ...period, succeeded }, named }
-        : { lastRun, period, named: withNamed(named, lastRun, succeeded) };
+        : { lastRun, period, named: withNamed(named, lastRun, succeeded).named };
     const { clock } = this.#core;
     const endMs = clock.monotonicMs() + held.acquired.handle.session.ttl;
     const shouldRetry = (error: unknown): error is LeaseError =>

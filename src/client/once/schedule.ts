@@ -1,12 +1,10 @@
 /**
- * Decides which period a call of `once` belongs to, and whether its occurrence has been started.
- *
- * Periods start in increasing order, so a clock that is behind cannot repeat one. Nor does it skip any: the *job's
- * time* is the time of its last run plus what the cluster has measured since, and a caller adds the whole periods by
- * which its clock is behind that. For the same reason, a run by a clock that is ahead does not suppress later runs.
+ * Decides which period a call of `once` belongs to, and whether its occurrence has been started. Periods start in
+ * increasing order, so none is repeated.
  * Invariants: F11 (an occurrence runs once), V16 (no period is skipped).
  */
-import type { JobRecord, JobRun, PeriodRecord, StartedOccurrence } from '../listing/jobs.ts';
+import type { JobRecord, JobRun, NamedOccurrence, PeriodRecord, StartedOccurrence } from '../listing/jobs.ts';
+import type { JobState } from './record.ts';
 
 /** What a call is to run. `startMs` is set for a period. */
 export interface Occurrence {
@@ -14,65 +12,87 @@ export interface Occurrence {
   readonly startMs?: number;
 }
 
-/** `superseded`: a later period has been started. */
+/** `superseded`: a later period has been started, and this one is not known to have succeeded. */
 export type OccurrenceState = 'new' | 'running' | 'succeeded' | 'failed' | 'superseded';
 
 /** Errors of clocks and timers up to this part of a period are ignored. */
-const tolerance = 1 / 8;
+export const tolerance = 1 / 8;
+const toleranceMsMax = 300_000;
 /** Schedules fire on whole minutes, so this keeps each of them as far as possible from the end of a period. */
 const earlyMsMax = 30_000;
 /** The number of named occurrences that a record keeps. */
 const namedMax = 100;
 
-/** Periods are counted from 1970 in UTC. Each includes the calls that are slightly too early for it. */
-export function periodAt(timeMs: number, everyMs: number): Required<Occurrence> & { readonly remainingMs: number } {
-  const shiftedMs = timeMs + Math.min(earlyMsMax, everyMs * tolerance);
-  const startMs = Math.floor(shiftedMs / everyMs) * everyMs;
-  return { name: new Date(startMs).toISOString(), startMs, remainingMs: startMs + everyMs - shiftedMs };
+export function toleranceMs(everyMs: number): number {
+  return Math.min(toleranceMsMax, everyMs * tolerance);
 }
 
 /**
- * Returns the whole periods by which `clockMs` is behind the job's time. `elapsedMs` is a lower bound on the time since
- * the record's `timeMs`, or undefined if its lease no longer exists.
+ * Periods are counted from 1970 in UTC. Each includes the calls that are slightly too early for it. If the job's
+ * schedule lies near the end of its periods, each also includes the calls that are slightly too late.
  */
-export function periodsBehind(
-  { timeMs }: PeriodRecord,
-  elapsedMs: number | undefined,
-  clockMs: number,
-  everyMs: number,
-): number {
-  // Without the lease, only a clock that is clearly behind assumes that a period has passed. It could wait for years.
-  const passedMs = elapsedMs ?? (timeMs - clockMs > everyMs * (1 - tolerance) ? everyMs : 0);
-  return Math.max(0, Math.floor((timeMs + passedMs - clockMs) / everyMs + tolerance));
+export function periodOf(calledMs: number, everyMs: number, last: PeriodRecord | undefined): Required<Occurrence> {
+  let startMs = Math.floor((calledMs + Math.min(earlyMsMax, everyMs * tolerance)) / everyMs) * everyMs;
+  if (last !== undefined) {
+    const isLateForNext = startMs === last.startMs + 2 * everyMs && comesAfter(last, 1, calledMs, everyMs);
+    // A single call at that time may have been made by hand.
+    const isLateForLast =
+      startMs === last.startMs + everyMs && last.isRegular && comesAfter(last, 0, calledMs, everyMs);
+    if (isLateForNext || isLateForLast) startMs -= everyMs;
+  }
+  return { name: new Date(startMs).toISOString(), startMs };
 }
 
-function findStarted({ name, startMs }: Occurrence, { period, named }: JobRecord): StartedOccurrence | undefined {
-  if (startMs === undefined) return named.find(({ occurrence }) => occurrence === name);
-  return period?.startMs === startMs ? period : undefined;
+/** Whether a call comes about this many periods after the one that started `last`. */
+function comesAfter(last: PeriodRecord, periods: number, calledMs: number, everyMs: number): boolean {
+  return last.calledMs !== undefined && Math.abs(calledMs - last.calledMs - periods * everyMs) <= toleranceMs(everyMs);
+}
+
+/** What the record of the period that begins at `startMs` says about its call and the period before. */
+export function periodHistory(
+  { startMs, calledMs }: { readonly startMs: number; readonly calledMs: number },
+  everyMs: number,
+  last: PeriodRecord | undefined,
+): Pick<PeriodRecord, 'calledMs' | 'isRegular' | 'succeededMs'> {
+  if (last?.startMs === startMs) {
+    return { calledMs: last.calledMs, isRegular: last.isRegular, succeededMs: last.succeededMs };
+  }
+  return {
+    calledMs,
+    isRegular: last !== undefined && comesAfter(last, 1, calledMs, everyMs),
+    succeededMs: last?.succeeded ? last.startMs : last?.succeededMs,
+  };
+}
+
+function findStarted({ name, startMs }: Occurrence, { record, archived }: JobState): StartedOccurrence | undefined {
+  if (startMs === undefined) return record?.named.find(({ occurrence }) => occurrence === name) ?? archived;
+  return record?.period?.startMs === startMs ? record.period : undefined;
 }
 
 /** 0 if it has not been started. */
-export function lastAttempt(occurrence: Occurrence, record: JobRecord | undefined): number {
-  return (record && findStarted(occurrence, record)?.attempt) ?? 0;
+export function lastAttempt(occurrence: Occurrence, state: JobState): number {
+  return findStarted(occurrence, state)?.attempt ?? 0;
 }
 
-export function stateOf(occurrence: Occurrence, record: JobRecord | undefined): OccurrenceState {
-  if (record === undefined) return 'new';
-  const [{ name, startMs }, { lastRun, period }] = [occurrence, record];
-  if (startMs !== undefined && period !== undefined && startMs < period.startMs) return 'superseded';
-  const started = findStarted(occurrence, record);
+export function stateOf(occurrence: Occurrence, state: JobState): OccurrenceState {
+  const { name, startMs } = occurrence;
+  const { lastRun, period } = state.record ?? {};
+  if (startMs !== undefined && period !== undefined && startMs < period.startMs) {
+    return startMs === period.succeededMs ? 'succeeded' : 'superseded';
+  }
+  const started = findStarted(occurrence, state);
   if (started === undefined) return 'new';
   if (started.succeeded) return 'succeeded';
-  return lastRun.occurrence === name && lastRun.result === 'running' ? 'running' : 'failed';
+  return lastRun?.occurrence === name && lastRun.result === 'running' ? 'running' : 'failed';
 }
 
-/** Returns the list of named occurrences with this one as its latest. */
+/** Returns the list of named occurrences with this one as its latest, and the one that no longer fits. */
 export function withNamed(
   named: JobRecord['named'],
   { occurrence, attempt }: JobRun,
   succeeded: boolean,
-): JobRecord['named'] {
-  return [...named.filter((each) => each.occurrence !== occurrence), { occurrence, attempt, succeeded }].slice(
-    -namedMax,
-  );
+): { readonly named: JobRecord['named']; readonly evicted: NamedOccurrence | undefined } {
+  const all = [...named.filter((each) => each.occurrence !== occurrence), { occurrence, attempt, succeeded }];
+  const evicted = all.length > namedMax ? all.shift() : undefined;
+  return { named: all, evicted };
 }

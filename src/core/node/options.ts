@@ -30,6 +30,8 @@ export interface NodeOptions extends Pick<PrimaryOptions, 'observeLag' | 'observ
   readonly learnersMax?: number;
   /** Whether the member runs from a cluster file (docs/decisions/0073). */
   readonly hasClusterFile?: boolean | undefined;
+  /** The Unix time, for revisions and jobs. Leases do not depend on it. */
+  readonly wallMs?: (() => number) | undefined;
   /** Without them, as in the simulated cluster for users' tests, revisions never follow the clock. */
   readonly revisions?: RevisionOptions | undefined;
   /** The number of entries retained below the backend's index. With few, every slow member needs a snapshot. */
@@ -52,8 +54,6 @@ export interface RevisionOptions {
   readonly startsAtClock: boolean;
   /** Replaces the wait of a recovery, which by default depends on the TTLs. */
   readonly recoveryWaitMs?: number | undefined;
-  /** The Unix time. */
-  wallMs(): number;
   /** Whether the member runs on a copy of its directory, and does not know yet that the copy is current. */
   isCopy(): boolean;
 }

@@ -162,6 +162,8 @@ export interface Member {
   readonly lacksSpace: boolean;
   /** The disk and link problems that this member observes in itself and its peers. */
   problems(): readonly Problem[];
+  /** The Unix times of this member and of the peers that report theirs. */
+  clocksMs(): readonly number[];
   readonly state: MemberState;
   /**
    * Diagnostics for Lease/Explain: recent revocations, leader changes and stalls; the clients of each lease; and the

@@ -83,11 +83,12 @@ function startFailure(executable: string, env: NodeJS.ProcessEnv, error: NodeJS.
   };
 }
 
+export function signalFailure(name: string, number: number): ChildFailure {
+  return { text: `signal: ${name}`, code: signalExitCode, shellCode: 128 + number, hasStarted: true };
+}
+
 export function exitFailure(code: number | null, signal: NodeJS.Signals | null): ChildFailure | undefined {
-  if (signal !== null) {
-    const text = `signal: ${signalNames[signal] ?? signal}`;
-    return { text, code: signalExitCode, shellCode: 128 + constants.signals[signal], hasStarted: true };
-  }
+  if (signal !== null) return signalFailure(signalNames[signal] ?? signal, constants.signals[signal]);
   return code === 0 || code === null
     ? undefined
     : { text: `exit status ${code}`, code, shellCode: code, hasStarted: true };

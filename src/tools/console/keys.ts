@@ -10,7 +10,7 @@ export function encodeBase64(key: string | Uint8Array): string {
   return btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join(''));
 }
 
-export function parseKeyValue(json: JsonKey): StoredKey & { readonly modRevision: bigint } {
+export function parseKeyValue(json: JsonKey): StoredKey {
   return {
     key: decodeBase64(json.key),
     value: decodeBase64(json.value),

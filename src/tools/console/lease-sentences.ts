@@ -1,5 +1,5 @@
 /** Words the end of a lease as an event that names the locks and keys that ended with it. Performs no I/O. */
-import { parseLockKey } from '../../client/listing/lock-key.ts';
+import { parseLockKey } from '../../proto/lock-key.ts';
 import type { Cause, ClusterEvent } from './events.ts';
 import { formatCount, formatId, formatList, formatTtl } from './format.ts';
 

@@ -1,6 +1,6 @@
 /** Explains a lease, key or lock, for `leasectl why` and the console. The caller supplies the queries. */
 
-import { parseSuffix } from '../../client/listing/lock-key.ts';
+import { parseSuffix } from '../../proto/lock-key.ts';
 import { inferCause, type TimeFormatter } from './conclusion.ts';
 import type { Holder, HolderHistory } from './holders.ts';
 import { formatTimestamp, holderRows, type Row, timelineRows } from './rows.ts';
@@ -89,7 +89,7 @@ function otherKeyRows(name: string, others: readonly string[]): readonly Row[] {
   if (oldest === undefined) return [];
   const keys = `${oldest}${others.length === 1 ? '' : ` and ${others.length - 1} more`}`;
   return [
-    [`${name}/`, `has other keys, which would block a lock named ${name}: ${keys}`],
+    [`${name}/`, `has other keys, for which only Go's mutex and election would wait: ${keys}`],
     ['  see', `"leasectl locks ${name}/" for the locks among them`],
   ];
 }

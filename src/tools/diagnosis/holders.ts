@@ -1,13 +1,13 @@
 /**
  * Reconstructs the holders of a key or lock from its event history. A lock is a queue of keys `NAME/…`. The oldest keys
  * hold it, as many as their mode allows, and the others wait. Other keys under `NAME/`, such as those of the lock
- * `NAME/1`, neither hold it nor wait for it, but newer requests wait for them.
+ * `NAME/1`, neither hold it nor wait for it.
  */
 
 import { decodeIdentity, type Identity } from '../../client/listing/identity.ts';
-import { isAdmitted, type LockMode, parseLockKey } from '../../client/listing/lock-key.ts';
 import { decodeUtf8 } from '../../client/listing/text.ts';
 import { EventType } from '../../proto/generated/enums.ts';
+import { isAdmitted, type LockMode, parseLockKey } from '../../proto/lock-key.ts';
 
 type DeletionCause = 'deleted' | 'expired' | 'revoked';
 
@@ -98,7 +98,7 @@ export class HolderTracker {
     // Changing a key's lease does not change its position in the queue.
     if (isPut) {
       this.#live.set(key, { lease, token, identity, from: previous?.from === undefined ? undefined : revision });
-      if (isInQueue && previous === undefined) this.#enqueue(key, lease);
+      if (isInQueue && previous === undefined) this.#enqueue(key, lease, kv.modRevision > token);
     } else for (const keys of [this.#live, this.#holders, this.#waiters, this.#others]) keys.delete(key);
     this.#updateHolders(revision);
   }
@@ -111,8 +111,8 @@ export class HolderTracker {
     return { past: [...this.#past], pastCount: this.#pastCount, present, waiting, others: [...this.#others] };
   }
 
-  #enqueue(key: string, lease: bigint): void {
-    const mode = key.lastIndexOf('/') === this.#name.length ? parseLockKey(key, lease) : undefined;
+  #enqueue(key: string, lease: bigint, isRewritten: boolean): void {
+    const mode = key.lastIndexOf('/') === this.#name.length ? parseLockKey(key, lease, isRewritten) : undefined;
     if (mode === undefined) this.#others.add(key);
     else this.#waiters.set(key, mode);
   }
@@ -133,9 +133,7 @@ export class HolderTracker {
     for (const [key, mode] of this.#waiters) {
       const waiter = this.#live.get(key) as QueueEntry;
       const [holdersMode = mode] = this.#holders.values();
-      const [oldestOther = key] = this.#others;
-      const isBlocked = (this.#live.get(oldestOther) as QueueEntry).token < waiter.token;
-      if (isBlocked || !isAdmitted(mode, holdersMode, this.#holders.size)) return;
+      if (!isAdmitted(mode, holdersMode, this.#holders.size)) return;
       waiter.from = revision;
       this.#waiters.delete(key);
       this.#holders.set(key, mode);

@@ -109,7 +109,7 @@ export class Checks {
   }
 
   #assertSignalAborted(contender: Contender, hold: Hold): void {
-    if (hold.cachedSignal.aborted || contender.plan.checkMethod === 'naive') return;
+    if (hold.hasFired() || contender.plan.checkMethod === 'naive') return;
     throw this.#violation('F6', contender, hold, 'its signal has not aborted');
   }
 
@@ -119,7 +119,7 @@ export class Checks {
       if (contender.considersHeld()) this.overlaps++;
       return;
     }
-    if (hold.cachedSignal.aborted) this.timedOut++;
+    if (hold.hasFired()) this.timedOut++;
     if (hold.held()) throw this.#violation('F6', contender, hold, 'reports held');
   }
 
@@ -137,8 +137,8 @@ function exclusionInvariant({ sharing }: Hold): string {
 /** Returns whether the hold appears to be held when checked with this method. */
 export function appearsHeld(hold: Hold, method: CheckMethod): boolean {
   if (method === 'held' || method === 'naive') return hold.held();
-  if (method === 'signal') return !hold.signal.aborted;
-  if (method === 'timer') return !hold.cachedSignal.aborted;
+  if (method === 'signal') return !hold.cachedSignal.aborted;
+  if (method === 'timer') return !hold.hasFired();
   try {
     return hold.guard !== undefined;
   } catch {

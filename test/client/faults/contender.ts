@@ -7,9 +7,11 @@ import type { Client } from '../../../src/client/client.ts';
 import { type Clock, sleep } from '../../../src/client/clock.ts';
 import { LeaseError } from '../../../src/client/errors.ts';
 import type { ClientProcess } from '../../../src/testing/test-cluster.ts';
+import { asOnEtcd } from '../as-on-etcd.ts';
 import { appearsHeld, type Checks } from './checks.ts';
 import { acquireByKind, type Hold, type HoldRequest } from './hold.ts';
 import { acquireNaively } from './naive.ts';
+import { acquireAsGo } from './neighbors.ts';
 import type { CheckMethod, ContenderPlan, Kind } from './plan.ts';
 
 /** Most writes are fast, but some are delayed in flight. */
@@ -25,6 +27,7 @@ export class Contender {
   readonly #limit: number | undefined;
   readonly #prng: Prng;
   readonly #checks: Checks;
+  readonly #hasNeighbors: boolean;
   readonly #stop = new AbortController();
   client: Client;
   /** The hold that it has acquired and not yet released. */
@@ -39,7 +42,14 @@ export class Contender {
   constructor(
     name: string,
     plan: ContenderPlan,
-    options: { process: ClientProcess; kind: Kind; limit: number | undefined; prng: Prng; checks: Checks },
+    options: {
+      process: ClientProcess;
+      kind: Kind;
+      limit: number | undefined;
+      prng: Prng;
+      checks: Checks;
+      hasNeighbors: boolean;
+    },
   ) {
     this.name = name;
     this.plan = plan;
@@ -49,7 +59,13 @@ export class Contender {
     this.#clock = options.process.clock;
     this.#prng = options.prng;
     this.#checks = options.checks;
-    this.client = this.process.client();
+    this.#hasNeighbors = options.hasNeighbors;
+    this.client = this.#createClient();
+  }
+
+  #createClient(): Client {
+    const client = this.process.client();
+    return this.#hasNeighbors && this.#prng.chance(0.5) ? asOnEtcd(client) : client;
   }
 
   /** Runs until `stop`. Rejects on an unexpected error. */
@@ -75,7 +91,7 @@ export class Contender {
   /** Closes the client in the middle of any operation, and continues with a new one. */
   replaceClient(): void {
     const old = this.client;
-    this.client = this.process.client();
+    this.client = this.#createClient();
     void old.close();
   }
 
@@ -98,7 +114,9 @@ export class Contender {
       stop: this.#stop.signal,
       limit: this.#limit,
     };
-    return plan.checkMethod === 'naive' ? acquireNaively(request) : acquireByKind[this.#kind](request);
+    return plan.checkMethod === 'naive'
+      ? acquireNaively(request)
+      : (this.#hasNeighbors && this.#prng.chance(0.15) ? acquireAsGo : acquireByKind[this.#kind])(request);
   }
 
   async #use(hold: Hold): Promise<void> {

@@ -13,10 +13,10 @@ export interface Hold {
   /** The granted TTL. */
   readonly ttlMs: number;
   held(): boolean;
-  /** Reading it compares clocks. */
-  readonly signal: AbortSignal;
-  /** The signal as read at acquisition, so only a timer aborts it. */
+  /** The signal as read at acquisition. */
   readonly cachedSignal: AbortSignal;
+  /** Whether the signal's listeners have been called. It reads no clock. */
+  readonly hasFired: () => boolean;
   /** Throws if it is not held. */
   readonly guard: unknown;
   /** Releases the hold. `choice` in [0, 1) selects the method. */
@@ -116,15 +116,18 @@ export const acquireByKind: Readonly<Record<Kind, (request: HoldRequest) => Prom
   'read-write': (request) => acquireMixed(request, 'read', 0.3),
 };
 
+function keep(cachedSignal: AbortSignal): Pick<Hold, 'cachedSignal' | 'hasFired'> {
+  let hasFired = cachedSignal.aborted;
+  cachedSignal.addEventListener('abort', () => (hasFired = true));
+  return { cachedSignal, hasFired: () => hasFired };
+}
+
 function wrapHeld(held: Held, ttlMs: number, release: (choice: number) => Promise<void>): Hold {
   return {
     token: held.token,
     ttlMs,
     held: () => held.held(),
-    get signal() {
-      return held.signal;
-    },
-    cachedSignal: held.signal,
+    ...keep(held.signal),
     get guard() {
       return held.guard;
     },
@@ -132,15 +135,12 @@ function wrapHeld(held: Held, ttlMs: number, release: (choice: number) => Promis
   };
 }
 
-function wrapLease(lease: Lease, token: bigint, key: string): Hold {
+export function wrapLease(lease: Lease, token: bigint, key: string): Hold {
   return {
     token,
     ttlMs: lease.ttl,
     held: () => lease.held(),
-    get signal() {
-      return lease.signal;
-    },
-    cachedSignal: lease.signal,
+    ...keep(lease.signal),
     get guard() {
       return lease.guard(key);
     },

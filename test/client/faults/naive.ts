@@ -38,7 +38,15 @@ export async function acquireNaively({ client, clock, ttlMs, stop }: HoldRequest
       if (result.succeeded) {
         const held = (): boolean => !lost.signal.aborted;
         const { signal } = lost;
-        return { token: result.revision, ttlMs, held, signal, cachedSignal: signal, guard: undefined, release };
+        return {
+          token: result.revision,
+          ttlMs,
+          held,
+          cachedSignal: signal,
+          hasFired: () => signal.aborted,
+          guard: undefined,
+          release,
+        };
       }
       await sleep(clock, 100 + 200 * clock.random(), stop);
     }

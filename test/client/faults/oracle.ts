@@ -4,6 +4,7 @@
  */
 
 import type { Range } from '../../../src/core/store/commands/command.ts';
+import type { KeyValue } from '../../../src/core/store/commands/outcome.ts';
 import { defaultRange } from '../../../src/core/store/mvcc/range.ts';
 import type { TestMember } from '../../../src/testing/member.ts';
 
@@ -41,7 +42,7 @@ export class OwnerOracle {
     if (newest === undefined) return false;
     this.#revision = newest.machine.revision;
     const found = newest.machine.range(this.#queue);
-    const kvs = found.type === 'range' ? found.kvs : [];
+    const kvs = found.type === 'range' ? found.kvs.filter(isInQueue) : [];
     const count = ownerCount(kvs.map(({ key }) => Buffer.from(key).toString()));
     const owners = kvs.slice(0, count).map(({ createRevision }) => BigInt(createRevision));
     if (owners.join() === this.#owners.join()) return false;
@@ -50,6 +51,11 @@ export class OwnerOracle {
     this.changes++;
     return true;
   }
+}
+
+function isInQueue({ key, lease }: KeyValue): boolean {
+  const pattern = new RegExp(`^[^/]+/(bare|(shared:|limit:\\d+:)?${lease.toString(16)}(-[0-9a-f]+)?)$`);
+  return pattern.test(Buffer.from(key).toString());
 }
 
 /** How many of the oldest keys own the lock. */

@@ -8,6 +8,7 @@ import { Checks } from './checks.ts';
 import { Contender } from './contender.ts';
 import { acquireByKind, lockName } from './hold.ts';
 import { FaultInjector } from './injector.ts';
+import { runNeighbors } from './neighbors.ts';
 import { OwnerOracle } from './oracle.ts';
 import type { Plan } from './plan.ts';
 import { Store } from './store.ts';
@@ -53,6 +54,10 @@ export async function runRound(plan: Plan): Promise<RoundReport> {
   checks = new Checks(oracle, store, nowMs);
   const injector = new FaultInjector(cluster, checks, oracle);
   const running: Promise<void>[] = [];
+  const neighborPrng = new Prng(seed, 'neighbors');
+  const hasNeighbors = plan.kind !== 'bare' && neighborPrng.chance(0.5);
+  const stopNeighbors = new AbortController();
+  if (hasNeighbors) void runNeighbors(cluster.client(), cluster.clock, neighborPrng, stopNeighbors.signal);
   for (const [i, contenderPlan] of plan.contenders.entries()) {
     const process = cluster.process({ drift: contenderPlan.drift });
     const prng = new Prng(seed, `contender ${i}`);
@@ -62,6 +67,7 @@ export async function runRound(plan: Plan): Promise<RoundReport> {
       limit: plan.limit,
       prng,
       checks,
+      hasNeighbors,
     });
     checks.contenders.push(contender);
     running.push(contender.run());
@@ -71,6 +77,7 @@ export async function runRound(plan: Plan): Promise<RoundReport> {
   injector.start(plan.faults);
   await Promise.race([cluster.advance(plan.faultsMs), firstFailure]);
   injector.healAll();
+  stopNeighbors.abort();
   await cluster.advance(1_000);
   for (const contender of contenders) if (!contender.dead) contender.stop();
   const allFinished = Promise.all(running.filter((_, i) => contenders[i]?.dead === false));

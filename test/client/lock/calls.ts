@@ -24,10 +24,9 @@ export function testLockCalls(fixture: () => LockFixture): void {
   test('a clock that is behind neither repeats a period nor misses the next', async () => {
     const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
     const everyMs = 3_000;
-    // This clock shows the start of a period now.
-    const offsetMs = -(Date.now() % everyMs);
+    await sleep(everyMs - (Date.now() % everyMs));
     const [correct, behind] = [0, 5].map((periods) =>
-      fixture().client({ clock: { ...systemClock, wallMs: () => Date.now() + offsetMs - periods * everyMs } }),
+      fixture().client({ clock: { ...systemClock, wallMs: () => Date.now() - periods * everyMs } }),
     );
     const first = await correct.once('skewed', { every: `${everyMs}ms` }, () => {});
     expect((await behind.once('skewed', { every: `${everyMs}ms` }, () => {})).ran).toBe(false);
@@ -35,7 +34,6 @@ export function testLockCalls(fixture: () => LockFixture): void {
     const second = await behind.once('skewed', { every: `${everyMs}ms` }, () => {});
     expect([first.ran, second.ran]).toEqual([true, true]);
     expect(second.occurrence > first.occurrence).toBe(true);
-    expect(warn.mock.calls).toEqual([[expect.stringMatching(/clock is [45] periods behind/), 'LeaseholdWarning']]);
     warn.mockRestore();
   });
 

@@ -140,11 +140,14 @@ export function testLockModes(fixture: () => LockFixture): void {
     expect((await client.txn().if(kept.guard).commit()).succeeded).toBe(true);
   });
 
-  test('a timeout names a key without a lease, and no request of a lock, although their names look alike', async () => {
+  test('data and longer names neither block a lock nor lead, although their keys look alike', async () => {
     const client = fixture().client();
-    await client.readLock('orders');
+    await client.lock('orders/eu');
     await client.put('orders/17', 'data');
     await client.put('orders/total', '9');
-    await expect(client.lock('orders', { timeout: '3s' })).rejects.toThrow('"orders/17", which has no lease');
+    expect(await client.election('orders').leader()).toBeUndefined();
+    const reader = await client.tryReadLock('orders');
+    await expect(client.lock('orders', { timeout: '1s' })).rejects.toThrow('earlier requests');
+    await Promise.all([client.lock('orders'), reader.release()]);
   });
 }

@@ -62,11 +62,13 @@ test('identifies holders within a namespace, and leaves out other leased keys', 
     ]);
   }));
 
-test('the list and the timeout name a plain key that blocks a lock', () =>
-  simulated(async ({ cluster, client }) => {
+test("the list names older data only for a holder that may be Go's mutex", () =>
+  simulated(async ({ client }) => {
     await client.put('order/42/status', 'paid');
-    const failed = client.lock('order/42', { timeout: '2s' }).catch(({ message }) => message);
-    await cluster.advance('1s');
-    expect(await list(client)).toMatchObject([{ holders: [], waiters: [{}], blockedBy: 'order/42/status' }]);
-    expect(await failed).toContain('waits for the key "order/42/status"');
+    await client.lock('order/42', async () => {
+      expect(await list(client)).toMatchObject([{ holders: [{}], waiters: [], blockedBy: undefined }]);
+    });
+    const lease = await client.lease({ ttl: '1m' });
+    await client.put(`order/42/${lease.id.toString(16)}`, '', { lease });
+    expect(await list(client)).toMatchObject([{ holders: [{}], waiters: [], blockedBy: 'order/42/status' }]);
   }));

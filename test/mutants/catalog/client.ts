@@ -7,6 +7,7 @@ import { edit, type Mutant } from '../mutant.ts';
 const cleanup = 'src/client/lock/cleanup.ts';
 const clock = 'src/client/clock.ts';
 const lease = 'src/client/lease/lease.ts';
+const lockKey = 'src/proto/lock-key.ts';
 const monitor = 'src/client/lock/queue-monitor.ts';
 const sessions = 'src/client/lock/implicit-sessions.ts';
 const renewer = 'src/client/lease/renewer.ts';
@@ -150,7 +151,7 @@ export const clientMutants: readonly Mutant[] = [
   {
     id: 'H13',
     what: 'a full semaphore admits a new request at once',
-    edits: [edit('src/client/lock/queue-txns.ts', 'count(2) <= capacity', 'count(2) <= capacity + 1')],
+    edits: [edit('src/client/lock/queue-txns.ts', 'count <= capacity', 'count <= capacity + Number(capacity > 1)')],
     caughtBy: ['F8'],
     searches,
   },
@@ -305,5 +306,26 @@ export const clientMutants: readonly Mutant[] = [
     edits: [edit('src/client/transport/batch.ts', 'if (this.#missingCount === 0)', 'if (this.#missingCount >= 0)')],
     caughtBy: ['K7'],
     searches: busySearches,
+  },
+  {
+    id: 'H30',
+    what: 'a lock waits for data and longer names',
+    edits: [edit(lockKey, 'return key.lastIndexOf(', 'return true || key.lastIndexOf(')],
+    caughtBy: ['V9'],
+    searches,
+  },
+  {
+    id: 'H31',
+    what: "a lock ignores the key of Go's mutex",
+    edits: [edit(lockKey, 'return lease !== 0n && (', 'return hasSerial && lease !== 0n && (')],
+    caughtBy: ['F3', 'F8', 'F9'],
+    searches,
+  },
+  {
+    id: 'H32',
+    what: 'a signal that was taken earlier does not check the clock',
+    edits: [edit('src/client/abort.ts', "aborted: { get: () => read('aborted') },", '')],
+    caughtBy: ['F7'],
+    searches,
   },
 ];

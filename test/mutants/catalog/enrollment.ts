@@ -200,7 +200,7 @@ export const enrollmentMutants: readonly Mutant[] = [
     'CF26',
     'a leader trusts its own clock',
     ['S15'],
-    edit(termStart, 'clockRevision(revision, clocksMs)', 'clockRevision(revision, [options.wallMs()])'),
+    edit(termStart, '[...clocksMs.values()]', '[...clocksMs.values()].slice(0, 1)'),
   ),
   mutant(
     'CF27',

@@ -2,6 +2,7 @@
 import { edit, type Mutant } from '../mutant.ts';
 
 const once = 'src/client/once/once.ts';
+const jobTime = 'src/client/once/job-time.ts';
 const record = 'src/client/once/record.ts';
 const schedule = 'src/client/once/schedule.ts';
 
@@ -14,31 +15,31 @@ export const onceMutants: readonly Mutant[] = [
     'J1',
     'only the last period is remembered, so a call for an earlier one runs it again',
     ['F11'],
-    edit(schedule, "startMs < period.startMs) return 'superseded';", "startMs < period.startMs) return 'new';"),
+    edit(schedule, "'succeeded' : 'superseded';", "'succeeded' : 'new';"),
   ),
   mutant(
     'J2',
     'a timer that fires early belongs to the period before',
     ['V16'],
-    edit(schedule, 'timeMs + Math.min(earlyMsMax, everyMs * tolerance)', 'timeMs + 0 * earlyMsMax'),
+    edit(schedule, 'calledMs + Math.min(earlyMsMax, everyMs * tolerance)', 'calledMs + 0 * earlyMsMax'),
   ),
   mutant(
     'J3',
-    'a clock that is behind is not corrected',
+    'on etcd, a clock that is behind is not corrected',
     ['V16'],
-    edit(schedule, 'return Math.max(0, Math.floor(', 'return 0 * Math.max(0, Math.floor('),
+    edit(jobTime, 'return periods * everyMs;', 'return 0;'),
   ),
   mutant(
     'J4',
     'the correction of a clock is rounded up',
     ['F11'],
-    edit(schedule, 'return Math.max(0, Math.floor(', 'return Math.max(0, Math.ceil('),
+    edit(jobTime, 'Math.max(0, Math.floor(', 'Math.max(0, Math.ceil('),
   ),
   mutant(
     'J5',
-    'a client forgets how far it is behind',
-    ['V16'],
-    edit('src/client/once/corrections.ts', 'applies ? last.periods : 0', '0'),
+    "a clock that is ahead is preferred to the cluster's",
+    ['F11'],
+    edit(jobTime, 'Math.abs(clusterMs - ownMs) <=', 'clusterMs - ownMs <='),
   ),
   mutant(
     'J6',

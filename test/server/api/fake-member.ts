@@ -104,6 +104,7 @@ export class FakeMember implements Member {
   isCutOff = false;
   lacksSpace = false;
   problems = () => [];
+  clocksMs = () => [];
 
   onSuspended(listener: () => void): void {
     this.#suspendListeners.push(listener);

@@ -187,9 +187,12 @@ export class SimMember implements ObservedMember {
           ? { steps: { size: 1 + stepPrng.below(3), perTurn: () => this.#stepsPerTurn(stepPrng) } }
           : {}),
         // In runs with large revisions, every leader moves up to the true time. The hosts' clocks are days apart.
-        revisions: sim.schedule.faults.some(({ kind }) => kind === 'bump')
-          ? { startsAtClock: false, wallMs: () => startUnixUs / 1_000 + sim.timeline.nowMs, isCopy: () => false }
-          : undefined,
+        ...(sim.schedule.faults.some(({ kind }) => kind === 'bump')
+          ? {
+              wallMs: () => startUnixUs / 1_000 + sim.timeline.nowMs,
+              revisions: { startsAtClock: false, isCopy: () => false },
+            }
+          : {}),
         observe: (entry, commands) => sim.applied(entry, commands, this),
       },
       { raft: opened.raft, machine: opened.machine },

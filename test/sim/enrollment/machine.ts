@@ -171,7 +171,7 @@ export class Machine {
     const { world, name, host } = this;
     const plan = { clusterId, memberId, membership: encodeMembership(membership), name, endpoint: `${name}:2379` };
     const onBug = (error: unknown) => world.driver.fail(error);
-    const revisions = { startsAtClock: true, wallMs: () => host.wallMs(), isCopy: () => false };
+    const revisions = { startsAtClock: true, isCopy: () => false };
     const nodeOptions = { hasClusterFile: true, logTrailingEntriesMax: world.seed % 2n === 0n ? 5 : 500, revisions };
     return new TestMember(plan, host, { seed: world.seed ^ memberId, nodeOptions, peers: world, onBug });
   }

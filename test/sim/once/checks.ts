@@ -11,8 +11,6 @@ export class PeriodFacts {
   readonly faultyInstances = new Set<number>();
   /** The instances whose call ended without running the job, although it was not known to have succeeded. */
   readonly unsatisfied = new Set<number>();
-  /** The instances whose process had made a call in an undisturbed period before, and so knew its clock's error. */
-  readonly informedInstances = new Set<number>();
   lostMajority = false;
   /** The leader changed, which can set back the cluster's measurement of time. */
   changedLeader = false;
@@ -26,6 +24,8 @@ export interface Rules {
   readonly retry: boolean;
   /** All clocks differ by whole periods, so that all instances call at the same time. */
   readonly isInPhase: boolean;
+  /** The cluster does not report its time. */
+  readonly isEtcd: boolean;
 }
 
 export class JobChecks {
@@ -86,7 +86,7 @@ export class JobChecks {
     const counts = {
       'periods checked': 0,
       'periods run by a clock that is behind': 0,
-      'periods missed by a new process after an election': 0,
+      'periods missed on etcd after an election': 0,
     };
     let changedLeader = false;
     for (let period = 1; period < count; period++) {
@@ -98,10 +98,10 @@ export class JobChecks {
       if (healthy.length === 0 || window.some(({ lostMajority, wasOverrun }) => lostMajority || wasOverrun)) continue;
       const isBehind = !healthy.some((instance) => hasLatestClock(instance, period));
       const knowsTime = (instance: number): boolean =>
-        !changedLeader || hasLatestClock(instance, period) || this.facts(period).informedInstances.has(instance);
+        !this.#rules.isEtcd || !changedLeader || hasLatestClock(instance, period);
       counts['periods checked']++;
       if (window.some(({ advanced }) => advanced)) counts['periods run by a clock that is behind'] += Number(isBehind);
-      else if (!healthy.some(knowsTime)) counts['periods missed by a new process after an election']++;
+      else if (!healthy.some(knowsTime)) counts['periods missed on etcd after an election']++;
       else throw new Violation('V16', `nothing ran in period ${period}, although instance ${healthy[0]} was healthy`);
       const unsatisfied = healthy.find((each) => knowsTime(each) && this.facts(period).unsatisfied.has(each));
       if (this.#rules.retry && this.#rules.isInPhase && unsatisfied !== undefined) {

@@ -5,7 +5,9 @@
 import { Prng } from '../../../src/base/prng.ts';
 import { type Client, type JobContext, LeaseError } from '../../../src/client/client.ts';
 import { sleep } from '../../../src/client/clock.ts';
+import type { TestMember } from '../../../src/testing/member.ts';
 import { type ClientProcess, TestCluster } from '../../../src/testing/test-cluster.ts';
+import { asOnEtcd } from '../../client/as-on-etcd.ts';
 import type { RunReport, Trace } from '../api/run.ts';
 import { JobChecks, type Rules } from './checks.ts';
 
@@ -20,17 +22,20 @@ interface Instance {
   skewMs: number;
   process: ClientProcess;
   isFaulty: boolean;
-  /** Its process has made a call in an undisturbed period, since it started or a clock jumped. */
-  isInformed: boolean;
   /** Ends its running jobs for the checks. */
   readonly jobs: Set<() => void>;
 }
 
 class JobFailure extends Error {}
 
-/** Rejects with a `Violation`. The lowest three bits of the seed choose `retry`, the phases and a clock far ahead. */
+/**
+ * Rejects with a `Violation`. The lowest four bits of the seed choose `retry`, the phases, a clock far ahead, and etcd.
+ */
 export async function runJobs(seed: bigint, periods: number, trace?: Trace): Promise<RunReport> {
-  await using cluster = await TestCluster.start({ seed });
+  let members: readonly TestMember[] = [];
+  await using cluster = await TestCluster.start({ seed, look: (all) => (members = all) });
+  // A member's clock is wrong if no instance's is ahead, because two wrong clocks can outvote the others.
+  if ((seed & 4n) === 0n) members[Number(seed % 3n)]?.host.jumpWall(farAheadMs);
   // The library warns of the clocks.
   const { emitWarning } = process;
   process.emitWarning = () => {};
@@ -67,7 +72,7 @@ class Run {
     this.#random = new Prng(seed, 'jobs');
     this.#periods = periods;
     this.#trace = trace;
-    this.#rules = { retry: (seed & 1n) === 1n, isInPhase: (seed & 2n) === 0n };
+    this.#rules = { retry: (seed & 1n) === 1n, isInPhase: (seed & 2n) === 0n, isEtcd: (seed & 8n) !== 0n };
     this.#aheadPeriod = (seed & 4n) === 0n ? Number.POSITIVE_INFINITY : Math.floor(periods * 0.8);
     this.#checks = new JobChecks(this.#rules);
     this.#originMs = (Math.floor(cluster.clock.wallMs() / everyMs) + 2) * everyMs;
@@ -85,7 +90,6 @@ class Run {
         skewMs,
         process: this.#cluster.process(),
         isFaulty: false,
-        isInformed: false,
         jobs: new Set(),
       });
     }
@@ -121,7 +125,7 @@ class Run {
   #start(instance: Instance, firstPeriod: number): void {
     const { process, skewMs } = instance;
     process.jumpWall(skewMs);
-    const client = process.client();
+    const client = this.#rules.isEtcd ? asOnEtcd(process.client()) : process.client();
     const phaseMs = ((-skewMs % everyMs) + everyMs) % everyMs;
     const schedule = (period: number): void => {
       const atMs = this.#originMs + period * everyMs + phaseMs + this.#random.between(0, 2 * jitterMs) - jitterMs;
@@ -134,9 +138,7 @@ class Run {
   }
 
   async #call(instance: Instance, client: Client): Promise<void> {
-    const period = this.#period;
-    const [facts, before] = [this.#checks.facts(period), this.#checks.facts(Math.max(0, period - 1))];
-    if (instance.isInformed) facts.informedInstances.add(instance.index);
+    const facts = this.#checks.facts(this.#period);
     const options = { every: `${everyMs}ms`, retry: this.#rules.retry, ttl: '5s' };
     let hasRun = false;
     try {
@@ -145,8 +147,6 @@ class Run {
         return this.#job(instance, job);
       });
       this.#count(result.ran ? 'ran' : `skipped: ${result.reason}`, `${result.occurrence} by ${instance.index}`);
-      const isUndisturbed = [before, facts].every((each) => !each.changedLeader && each.faultyInstances.size === 0);
-      instance.isInformed ||= isUndisturbed && before.advanced && Math.abs(period - this.#aheadPeriod - 2) > 3;
       if (result.ran || result.reason === 'succeeded') return;
     } catch (error) {
       const isExpected = error instanceof JobFailure || (error instanceof LeaseError && error.code !== 'internal');
@@ -179,7 +179,7 @@ class Run {
   async #watchRecord(): Promise<void> {
     for await (const event of this.#cluster.client().watch('once:job:last', { from: 1n })) {
       if (event.type !== 'put') continue;
-      const aheadMs = this.#period >= this.#aheadPeriod ? farAheadMs : 0;
+      const aheadMs = this.#rules.isEtcd && this.#period >= this.#aheadPeriod ? farAheadMs : 0;
       // A clock that is out of phase may call, and be corrected, up to a quarter of a period early.
       const limitMs = this.#originMs + (this.#now + (this.#rules.isInPhase ? 0.13 : 0.5)) * everyMs + aheadMs;
       this.#trace?.(`${this.#now.toFixed(2)} recorded ${event.kv.text.slice(30, 120)}`);
@@ -224,7 +224,6 @@ class Run {
     const instance = this.#instances[4] as Instance;
     const byMs = farAheadMs - Math.ceil(instance.skewMs / everyMs) * everyMs;
     this.#count('clock far ahead');
-    for (const each of this.#instances) each.isInformed = false;
     for (const stepMs of [byMs, -byMs]) {
       instance.skewMs += stepMs;
       instance.process.jumpWall(stepMs);
@@ -252,7 +251,6 @@ class Run {
     const name = ['crash', 'pause', 'suspend'].includes(fault) ? fault : 'partition';
     this.#count(`instance ${name}${jobs.size > 0 ? ' in a run' : ''}`, `${index} for ${ms} ms`);
     instance.isFaulty = true;
-    instance.isInformed &&= fault !== 'crash' && fault !== 'suspend';
     if (fault === 'crash') process.kill();
     else if (fault === 'pause' || fault === 'suspend') process[fault]();
     else process.isolate(fault);

@@ -330,8 +330,8 @@ test.each([
   ['+a +shared:b +shared:c -a', 'shared:b@4 shared:c@4', ''],
   ['+limit:2:a +limit:2:b +limit:2:c +limit:2:d -limit:2:b', 'limit:2:a@1 limit:2:c@5', 'limit:2:d'],
   ['+limit:2:a +shared:b +limit:2:c', 'limit:2:a@1', 'shared:b limit:2:c'],
-  ['+1/a +2/b +c', '', 'c'],
-  ['+1/a +b +2/c +state -1/a', 'b@5', ''],
+  ['+1/a +2/b +c', 'c@3', ''],
+  ['+1/a +b +2/c +state -1/a', 'b@2', ''],
 ])('holders and waiters after the puts and deletes %s', (history, holders, waiters) => {
   const tracker = new HolderTracker('q', 3);
   for (const [at, step] of history.split(' ').entries()) {

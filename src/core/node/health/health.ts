@@ -76,7 +76,7 @@ export class Health {
   readonly #ports: Ports;
   readonly #clock: Clock;
   readonly #state: ReportedState;
-  readonly #revisions: NodeOptions['revisions'];
+  readonly #wallMs: NodeOptions['wallMs'];
   readonly #timeoutMs: number;
   /** If the interval between two reports ends late, the following interval is shortened by up to this much. */
   readonly #latenessMsMax: number;
@@ -92,7 +92,7 @@ export class Health {
 
   constructor(options: NodeOptions, raft: Raft, ports: Ports, clock: Clock, state: ReportedState) {
     this.#state = state;
-    this.#revisions = options.revisions;
+    this.#wallMs = options.wallMs;
     this.#raft = raft;
     this.#ports = ports;
     this.#clock = clock;
@@ -186,6 +186,16 @@ export class Health {
     if (peer === undefined || peer.isFast || peer.isProbed) return;
     peer.isProbed = true;
     this.#send(member, peer, { wantsResponse: true });
+  }
+
+  /** The Unix times of this member and of the peers that report theirs. */
+  clocksMs(): ReadonlyMap<MemberId, number> {
+    const clocksMs = new Map(this.#wallMs && [[this.#raft.id, this.#wallMs()]]);
+    for (const [member, peer] of this.#peers) {
+      const wallMs = peer.wallMsAt(this.#clock.hostMs);
+      if (wallMs !== undefined) clocksMs.set(member, wallMs);
+    }
+    return clocksMs;
   }
 
   problems(): Problem[] {
@@ -300,8 +310,8 @@ export class Health {
   #historyFields(to: MemberId): Pick<HealthReport, 'wallMs' | 'hasDiverged'> {
     const { peers } = this.#ports;
     const isReadable = peers.supportedFormat === undefined || (peers.supportedFormat(to) ?? 0) >= skipDataFormat;
-    if (this.#revisions === undefined || !isReadable) return {};
-    return { wallMs: Math.max(0, Math.round(this.#revisions.wallMs())), hasDiverged: this.#raft.isHalted };
+    if (this.#wallMs === undefined || !isReadable) return {};
+    return { wallMs: Math.max(0, Math.round(this.#wallMs())), hasDiverged: this.#raft.isHalted };
   }
 }
 

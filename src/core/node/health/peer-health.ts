@@ -96,6 +96,12 @@ export class PeerHealth {
     return this.#intervalsWithoutTimelyEcho >= reportsPerTimeout + normalSilentIntervals;
   }
 
+  /** The peer's Unix time, if it reports that. */
+  wallMsAt(hostMs: number): number | undefined {
+    const wallMs = this.isSending ? this.report?.wallMs : undefined;
+    return wallMs === undefined ? undefined : wallMs + hostMs - this.#receivedMs;
+  }
+
   /** Records a report. `ownLinkMs` is this member's round-trip time to a majority. */
   receive(report: HealthReport, hostMs: number, ownLinkMs: number): void {
     this.#lastRoundTripMs = report.echoMs > 0 ? Math.max(0, hostMs - report.echoMs - report.echoDelayMs) : 0;

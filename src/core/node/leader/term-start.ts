@@ -72,22 +72,13 @@ export class TermStart {
     const mustWait = recovery > 0 || (isNew && options.recoveryWaitMs !== undefined);
     if (mustWait && this.#isWaiting(options.recoveryWaitMs, machine.lessor, hostMs)) return 'wait';
     if (recovery === recoveries.atChosenRevision) return { type: 'skip', revision };
-    const clocksMs = this.#collectClocks(options);
-    if (clocksMs === undefined) return 'wait';
-    const target = clockRevision(revision, clocksMs);
+    const clocksMs = this.#health.clocksMs();
+    // A majority has reported after at most one report interval.
+    if (!hasQuorum(this.#raft.configuration, (voter) => clocksMs.has(voter))) return 'wait';
+    const target = clockRevision(revision, [...clocksMs.values()]);
     if (target === undefined) this.#ports.report({ type: 'unusableClocks', revision });
     const isAhead = target === undefined || target <= revision;
     return { type: 'skip', revision: isAhead ? revision + (hasLoss ? fixedSkip : 0) : target };
-  }
-
-  /** Returns undefined until a majority has reported, which takes at most one report interval. */
-  #collectClocks({ wallMs }: RevisionOptions): readonly number[] | undefined {
-    const { id, configuration } = this.#raft;
-    const clocksMs = new Map([[id, wallMs()]]);
-    for (const [member, { isSending, report }] of this.#health.peers) {
-      if (isSending && report?.wallMs !== undefined) clocksMs.set(member, report.wallMs);
-    }
-    return hasQuorum(configuration, (voter) => clocksMs.has(voter)) ? [...clocksMs.values()] : undefined;
   }
 
   #hasEvidenceOfLoss({ isCopy }: RevisionOptions): boolean {

@@ -5,8 +5,10 @@
  * been compacted, it skips to the current leader.
  * Invariants: F5 (former election leaders cannot proclaim).
  */
-import { compareBytes, emptyBytes } from '../../../base/bytes.ts';
+
+import { byteString, compareBytes, emptyBytes } from '../../../base/bytes.ts';
 import { runToCompletion } from '../../../base/steps.ts';
+import { isInQueue } from '../../../proto/lock-key.ts';
 import type { Range } from '../../store/commands/command.ts';
 import type { KeyValue, RangeResult } from '../../store/commands/outcome.ts';
 import { toEventViews } from '../../store/mvcc/events.ts';
@@ -68,6 +70,9 @@ export class ElectionObserver {
     const updates: LeaderUpdate[] = [];
     const events = result.type === 'large' ? toEventViews(runToCompletion(result.steps)) : result.events;
     for (const { type, kv } of events) {
+      if (!this.#hasLeader && !isInQueue(this.#prefix.length - 1, byteString(kv.key), kv.lease, kv.version > 1)) {
+        continue;
+      }
       if (!this.#hasLeader || type === 'delete') return this.#restart(kv.modRevision, updates);
       updates.push({ kv, revision: kv.modRevision });
       this.#lastSeen = kv;

@@ -1,7 +1,8 @@
 /**
  * The wait queue of a lock or election, as in etcd's clientv3/concurrency. Among the keys `<name>/<lease>`, the oldest
- * is the owner, and its create revision is the fencing token. This file builds the commands that join and leave a
- * queue, and implements waiting. The API and the simulator propose those commands.
+ * is the owner, and its create revision is the fencing token. Unlike in etcd, other keys under `<name>/` do not count.
+ * This file builds the commands that join and leave a queue, and implements waiting. The API and the simulator propose
+ * those commands.
  *
  * Keys join only at the end, so a later owner has a greater token. A former owner's write therefore fails, both in a
  * txn that compares its token and at a resource that has seen a greater one. A wait succeeds only if one state has the
@@ -38,7 +39,7 @@ export interface JoinResult {
   readonly candidate: Candidate;
   /** False if the lease already had a key in the queue. */
   readonly created: boolean;
-  /** Whether the key is already the owner. */
+  /** True if the key is the oldest under the prefix, and so the owner. Otherwise a `QueueWaiter` decides. */
   readonly first: boolean;
 }
 
@@ -62,7 +63,7 @@ export function candidateKey(prefix: Uint8Array, lease: LeaseId): Uint8Array {
 /** Builds a txn that creates the lease's key unless it exists, and reads the oldest key. See `parseJoinResult`. */
 export function joinCommand(prefix: Uint8Array, lease: LeaseId, value: Uint8Array = emptyBytes): Txn {
   const key = candidateKey(prefix, lease);
-  const oldest = oldestKeyRange(prefix);
+  const oldest = oldestUnderPrefix(prefix);
   return {
     type: 'txn',
     compares: [createdAt(key, 0)],
@@ -97,12 +98,12 @@ export function rewriteCommand(
   return {
     type: 'txn',
     compares: [createdAt(key, createRevision)],
-    success: [put, oldestKeyRange(prefix)],
+    success: [put, oldestUnderPrefix(prefix)],
     failure: [],
   };
 }
 
-/** Whether the key with this token was the owner after a `joinCommand`, or a `rewriteCommand` that succeeded. */
+/** Whether the key with this token was the oldest after a `joinCommand`, or a `rewriteCommand` that succeeded. */
 export function isFirstAfter({ responses: [, oldest] }: TxnResult, createRevision: number): boolean {
   assert(oldest?.type === 'range', 'F3: the txn must read the oldest key');
   return oldest.kvs[0]?.createRevision === createRevision;
@@ -125,7 +126,18 @@ export function proclaimCommand(key: Uint8Array, createRevision: number, value: 
 
 /** Reads the oldest key of a queue, its owner, as of `revision` (0: now). */
 export function oldestKeyRange(prefix: Uint8Array, revision = 0): Range {
-  return { ...defaultRange(prefix, prefixEnd(prefix)), revision, limit: 1, sortOrder: 'ascend', sortTarget: 'create' };
+  return { ...oldestUnderPrefix(prefix), revision, lockNameLength: prefix.length - 1 };
+}
+
+/** For commands, in which a range cannot be limited to the queue. */
+function oldestUnderPrefix(prefix: Uint8Array): Range {
+  return { ...defaultRange(prefix, prefixEnd(prefix)), limit: 1, sortOrder: 'ascend', sortTarget: 'create' };
+}
+
+/** The newest key of the queue that is older than the candidate's. */
+export function predecessorOf(state: QueueState, { prefix, createRevision }: Candidate): KeyValue | undefined {
+  const maxCreateRevision = createRevision - 1;
+  return readFirst(state, { ...oldestKeyRange(prefix), keysOnly: true, sortOrder: 'descend', maxCreateRevision });
 }
 
 /** The revision of the latest write of the candidate's key; undefined if there is no such key. */
@@ -156,16 +168,9 @@ export class QueueWaiter {
    */
   check(state: QueueState): QueuePosition {
     this.close();
-    const { prefix, key, createRevision } = this.#candidate;
+    const { key, createRevision } = this.#candidate;
     if (readFirst(state, defaultRange(key))?.createRevision !== createRevision) return 'gone';
-    const older = readFirst(state, {
-      ...defaultRange(prefix, prefixEnd(prefix)),
-      keysOnly: true,
-      limit: 1,
-      sortOrder: 'descend',
-      sortTarget: 'create',
-      maxCreateRevision: createRevision - 1,
-    });
+    const older = predecessorOf(state, this.#candidate);
     if (older === undefined) return 'first';
     this.#watch(key);
     this.#watch(older.key);

@@ -79,6 +79,8 @@ export interface Range {
   readonly maxModRevision: number;
   readonly minCreateRevision: number;
   readonly maxCreateRevision: number;
+  /** Selects only the queue of the lock whose name has this length. It is not encoded in the log. */
+  readonly lockNameLength?: number;
 }
 export type CompareTarget = 'version' | 'create' | 'mod' | 'value' | 'lease';
 export interface Compare {

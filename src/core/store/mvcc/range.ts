@@ -8,6 +8,7 @@
 import { compareByteStrings, emptyBytes } from '../../../base/bytes.ts';
 import { appendToList, type GrowingList, type Sequence } from '../../../base/collections/paged-list.ts';
 import { PauseCounter, type Steps, sortInSteps } from '../../../base/steps.ts';
+import { isInQueue } from '../../../proto/lock-key.ts';
 import type { Range } from '../commands/command.ts';
 import { type Interval, type Page, requestInterval } from './key-index.ts';
 import type { KvStore } from './kv-store.ts';
@@ -69,7 +70,9 @@ export function* selectRange(kv: KvStore, range: Range, revision: number): Steps
     const queue = revisions.isLatest(revision) ? index.queues.get(interval.from) : undefined;
     if (queue !== undefined) {
       const { version, more } = range.sortOrder === 'ascend' ? queue.first() : queue.lastUpTo(range.maxCreateRevision);
-      return { versions: version === undefined ? [] : [version], more, count: countLive };
+      // The cache also has the data and the longer names under the prefix.
+      if (version === undefined) return { versions: [], more, count: countLive };
+      if (passesFilters(range, version)) return { versions: [version], more, count: countLive };
     }
   }
   let rest: Interval | undefined = interval;
@@ -126,7 +129,7 @@ function isInInterval({ from, to }: Interval, { block, at }: KeyVersion): boolea
 /** Caches the interval's live keys in create revision order, unless the store changes in the meantime. */
 function* buildQueue(kv: KvStore, range: Range, interval: Interval, revision: number): Steps<void> {
   const { index, revisions } = kv;
-  const all: Range = { ...range, limit: 0, sortOrder: 'ascend', maxCreateRevision: 0 };
+  const all: Range = { ...defaultRange(range.key, range.rangeEnd), sortOrder: 'ascend', sortTarget: 'create' };
   const { versions } = yield* selectRange(kv, all, revision);
   const queue = new Queue(index.keys);
   const pauses = new PauseCounter(versionsMovedPerStep);
@@ -175,16 +178,25 @@ function isQueuePrefix({ from, to }: Interval): boolean {
 
 function isFiltered(range: Range): boolean {
   const { minModRevision, maxModRevision, minCreateRevision, maxCreateRevision } = range;
+  if (range.lockNameLength !== undefined) return true;
   return minModRevision !== 0 || maxModRevision !== 0 || minCreateRevision !== 0 || maxCreateRevision !== 0;
 }
 
-function passesFilters(range: Range, { modRevision, createRevision }: KeyVersion): boolean {
+function passesFilters(range: Range, version: KeyVersion): boolean {
+  const { lockNameLength } = range;
+  if (lockNameLength !== undefined && !isLockKey(lockNameLength, version)) return false;
+  const { modRevision, createRevision } = version;
   return (
     modRevision >= range.minModRevision &&
     (range.maxModRevision === 0 || modRevision <= range.maxModRevision) &&
     createRevision >= range.minCreateRevision &&
     (range.maxCreateRevision === 0 || createRevision <= range.maxCreateRevision)
   );
+}
+
+function isLockKey(nameLength: number, version: KeyVersion): boolean {
+  const isRewritten = version.version > 1;
+  return (version.hasLease || isRewritten) && isInQueue(nameLength, version.key, version.lease, isRewritten);
 }
 
 type Comparator = (a: KeyVersion, b: KeyVersion) => number;

@@ -55,6 +55,7 @@ interface ParsedTxn {
   readonly txn: Txn;
   readonly readOnly: boolean;
   readonly serializable: boolean;
+  readonly withClocks: boolean;
 }
 
 export function kvService(api: Api): ServiceMethods {
@@ -62,8 +63,8 @@ export function kvService(api: Api): ServiceMethods {
   const respond = (
     { result, revision }: ResultAtRevision<TxnOpResult>,
     ctx: CallContext,
+    header = headers.field(revision).bytes,
   ): MaybePromise<UnaryResponse> => {
-    const header = headers.field(revision).bytes;
     const large = buildLargeResponse(header, result, revision);
     if (large === undefined) return encodeKvResponse(header, result, revision);
     return measureResponse(large, member.scheduler, ctx.peer);
@@ -102,7 +103,7 @@ export function kvService(api: Api): ServiceMethods {
     requestBytes: number,
   ): Promise<UnaryResponse> => {
     // A short txn is proposed synchronously, so that a put that follows it on the connection does not overtake it.
-    const { txn, readOnly, serializable } = parsed instanceof Promise ? await parsed : parsed;
+    const { txn, readOnly, serializable, withClocks } = parsed instanceof Promise ? await parsed : parsed;
     if (readOnly) {
       // Admission control counted the txn as a write, because it was not decoded yet. Free its place in the write
       // queue.
@@ -113,7 +114,9 @@ export function kvService(api: Api): ServiceMethods {
           return state.openTxn(txn);
         }),
       );
-      return respond(read, ctx);
+      if (!withClocks) return respond(read, ctx);
+      const clocks = wire.TxnResponse.encode({ clocksMs: member.clocksMs().map(Math.round) });
+      return respond(read, ctx, Buffer.concat([headers.field(read.revision).bytes, clocks]));
     }
     const leasedTxn = leases.length === 0 ? txn : withLeases(txn, leases);
     const command =
@@ -202,7 +205,7 @@ function* parseTxnInSteps(flat: FlatTxnRequest, opsMax: number): Steps<ParsedTxn
 
 function classifyTxn(txn: Txn, message: TxnRequest): ParsedTxn {
   const readOnly = isReadOnly(txn);
-  return { txn, readOnly, serializable: readOnly && isSerializable(message) };
+  return { txn, readOnly, serializable: readOnly && isSerializable(message), withClocks: message.withClocks };
 }
 
 /** Encodes and measures a large txn in steps, which the node would otherwise do without yielding. */

@@ -19,6 +19,7 @@ import {
   modRevisionOf,
   oldestKeyRange,
   parseJoinResult,
+  predecessorOf,
   type QueuePosition,
   QueueWaiter,
   queuePrefix,
@@ -129,7 +130,11 @@ export class AcquireCall {
     const { result, revision } = await this.#write(rewriteCommand(candidate, this.#request.lease, value));
     if (!result.succeeded) return 'gone';
     this.#writeRevision = revision;
-    return isFirstAfter(result, candidate.createRevision) ? 'first' : 'waiting';
+    if (isFirstAfter(result, candidate.createRevision)) return 'first';
+    // The older keys may be data. If another call has written the key since, this call's cleanup cannot delete it.
+    const { state } = this.#member;
+    const isFirst = modRevisionOf(state, candidate) === revision && predecessorOf(state, candidate) === undefined;
+    return isFirst ? 'first' : 'waiting';
   }
 
   #wait(): void {

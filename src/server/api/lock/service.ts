@@ -5,9 +5,10 @@
  * Invariants: F1 (fencing tokens increase), F3 (one owner per lock), F5 (former election leaders cannot proclaim).
  */
 
-import { emptyBytes } from '../../../base/bytes.ts';
+import { byteString, emptyBytes } from '../../../base/bytes.ts';
 import { leaveCommand, oldestKeyRange, proclaimCommand, queuePrefix } from '../../../core/state/lock/queue.ts';
 import { type LeaseId, NO_LEASE } from '../../../core/store/commands/command.ts';
+import { leaseOfLockKey, parseLockKey } from '../../../proto/lock-key.ts';
 import type { Method } from '../../../transport/rpc/service.ts';
 import { RpcError } from '../../../transport/rpc/status.ts';
 import type { ServiceMethods } from '../access-levels.ts';
@@ -61,7 +62,8 @@ export function electionService(api: Api, queues: LockQueues): ServiceMethods {
     '/v3electionpb.Election/Proclaim': lockUnary('Proclaim', async (message, ctx, requestBytes) => {
       const leader = parseLeaderKey(message.leader);
       // etcd's server grants a lease if the request names none, and attaches the key to it.
-      const lease = leader.lease === NO_LEASE ? await queues.grant(ctx) : leader.lease;
+      const given = leader.lease === NO_LEASE ? await queues.grant(ctx) : leader.lease;
+      const lease = leaseThatKeepsPlace(leader.key, given);
       const command = proclaimCommand(leader.key, leader.createRevision, normalizeBytes(message.value), lease);
       const { result, revision } = await write(member, command, 'txn', ctx, requestBytes);
       if (!result.succeeded) throw rpcError('electionNotLeader');
@@ -108,6 +110,12 @@ function parseLeaderKey(leader: Message<'LeaderKey'> | null) {
   if (leader === null) throw rpcError('leaderFieldMissing');
   if (leader.key.length === 0) throw rpcError('emptyKey');
   return { key: leader.key, createRevision: toNumber(leader.rev), lease: toBigInt(leader.lease) };
+}
+
+/** A key that is named after a short, chosen lease ID stays with that lease. With another, it would count as data. */
+function leaseThatKeepsPlace(key: Uint8Array, lease: LeaseId): LeaseId {
+  const text = byteString(key);
+  return parseLockKey(text, lease, true) === undefined ? (leaseOfLockKey(text) ?? lease) : lease;
 }
 
 /** Whether the caller's lease still exists after its key was deleted. */

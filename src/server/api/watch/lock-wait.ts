@@ -5,8 +5,8 @@
  */
 import { byteString } from '../../../base/bytes.ts';
 import { NO_SLOT } from '../../../base/collections/id-table.ts';
-import { parseSuffix } from '../../../client/listing/lock-key.ts';
 import type { WatchSpec } from '../../../core/state/watch/watcher.ts';
+import { leaseOfLockKey } from '../../../proto/lock-key.ts';
 import type { CallContext } from '../call-context.ts';
 import { clientVersionKey } from '../interceptors/guards.ts';
 import type { Member } from '../member.ts';
@@ -18,11 +18,8 @@ const suffixBytesMax = 80;
 /** Whether Go's clientv3 watches, from a given revision, a single key that is named as a lock's, with a live lease. */
 export function isLockWait({ key, rangeEnd, startRevision }: WatchSpec, ctx: CallContext, { state }: Member): boolean {
   if (rangeEnd.length > 0 || startRevision === 0 || ctx.metadata.get(clientVersionKey) === undefined) return false;
-  const end = byteString(key.subarray(-suffixBytesMax));
-  const digits = end.includes('/') ? parseSuffix(end.slice(end.lastIndexOf('/') + 1))?.leaseDigits : undefined;
-  if (digits === undefined) return false;
-  const id = digits.startsWith('-') ? -BigInt(`0x${digits.slice(1)}`) : BigInt(`0x${digits}`);
-  return state.lessor.slotOf(BigInt.asIntN(64, id)) !== NO_SLOT;
+  const id = leaseOfLockKey(byteString(key.subarray(-suffixBytesMax)));
+  return id !== undefined && state.lessor.slotOf(id) !== NO_SLOT;
 }
 
 /** Whether history is being compacted, and `revision` is no later than its older half. */

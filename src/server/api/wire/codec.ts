@@ -58,7 +58,10 @@ function defineFlatTxn(types: protobuf.Root): void {
   const flatOp = { ...op, fields: { ...fields, requestTxn: { type: 'bytes', id: 4 } } };
   const { fields: lists } = types.lookupType('etcdserverpb.TxnRequest').toJSON();
   const flatLists = Object.fromEntries(
-    Object.entries(lists).map(([name, field]) => [name, { ...field, type: `Flat${field.type}` }]),
+    Object.entries(lists).map(([name, field]) => [
+      name,
+      field.rule === 'repeated' ? { ...field, type: `Flat${field.type}` } : field,
+    ]),
   );
   const namespace = types.lookup('etcdserverpb');
   if (!(namespace instanceof protobuf.Namespace)) throw new Error('proto/ does not declare the package etcdserverpb');

@@ -66,7 +66,7 @@ export function toRange(message: RangeRequest): Range {
   const sortOrder = sortOrders[message.sortOrder];
   const sortTarget = sortTargets[message.sortTarget];
   if (sortOrder === undefined || sortTarget === undefined) throw rpcError('invalidSortOption');
-  return {
+  const range: Range = {
     type: 'range',
     key: normalizeBytes(message.key),
     rangeEnd: normalizeBytes(message.rangeEnd),
@@ -81,6 +81,9 @@ export function toRange(message: RangeRequest): Range {
     minCreateRevision: toNumber(message.minCreateRevision),
     maxCreateRevision: toNumber(message.maxCreateRevision),
   };
+  return message.lockSuffixLength > 0
+    ? { ...range, lockNameLength: range.key.length - message.lockSuffixLength }
+    : range;
 }
 
 export function toPut(message: PutRequest): Put {

@@ -36,7 +36,7 @@ function* decodeLevel(flat: FlatTxnRequest, depth: number, pauses: PauseCounter)
   if (depth > txnDepthMax) throw rpcError('tooManyOps');
   const success = yield* decodeOps(flat.success, depth, pauses);
   const failure = yield* decodeOps(flat.failure, depth, pauses);
-  return { compare: flat.compare, success, failure };
+  return { compare: flat.compare, success, failure, withClocks: flat.withClocks };
 }
 
 function* decodeOps(flat: readonly FlatRequestOp[], depth: number, pauses: PauseCounter): Steps<readonly RequestOp[]> {

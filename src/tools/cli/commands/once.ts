@@ -30,7 +30,7 @@ LEASEHOLD_ATTEMPT. See docs/develop/jobs.md.`,
     valueFlag('every', '0', 'Length of a period, such as 15m, 1h or 1d', 'period'),
     valueFlag('occurrence', '', 'Names what is to run once, such as a local date'),
     switchFlag('retry', 'Repeat a run that failed or crashed, and wait for the result of a run in progress'),
-    valueFlag('wait', '0', 'Maximum wait for another run; by default until the period ends, or 1h', 'duration'),
+    valueFlag('wait', '0', 'Maximum wait for another run; by default one period, or 1h', 'duration'),
     switchFlag('verbose', 'Say why the command did not run'),
     namespaceFlag,
     ...commandFlags,
@@ -52,14 +52,20 @@ LEASEHOLD_ATTEMPT. See docs/develop/jobs.md.`,
       const env = { ...context.env, LEASEHOLD_OCCURRENCE: occurrence, LEASEHOLD_ATTEMPT: String(attempt) };
       const holder = { client, session: held.acquired.handle.session, held };
       const failure = await runJob(context, holder, { argv, env, maxHoldMs });
+      // A command may handle the signal, and exit with 0 although its work is not done.
+      if (failure === undefined && context.interrupted.aborted) {
+        exit = generalError('the command was interrupted, so its run counts as failed');
+        throw new Error('interrupted');
+      }
       if (failure === undefined) return;
       exit = new Exit(failure.shellCode, failure.hasStarted ? '' : failure.text);
       throw new Error(failure.text);
     };
     try {
       const result = await client.once(name, options, job);
-      if (!result.ran && result.reason === 'busy') exit = new Exit(exitCodes.lockBusy, result.message);
-      else if (!result.ran && context.values.isOn('verbose')) context.sink.err(`${result.message}\n`);
+      if (!result.ran && ['busy', 'superseded'].includes(result.reason)) {
+        exit = new Exit(exitCodes.lockBusy, result.message);
+      } else if (!result.ran && context.values.isOn('verbose')) context.sink.err(`${result.message}\n`);
     } catch (error) {
       throw exit ?? (hasCode(error, 'cancelled') ? generalError('context canceled') : error);
     }

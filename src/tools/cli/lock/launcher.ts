@@ -3,7 +3,9 @@
  * process leads the session. The command must not be the leader: `setsid()` and `setpgid()` fail in a session leader,
  * and the `setsid` program then forks and exits while its child still runs.
  */
-import { type Child, type ChildFailure, exitFailure, startChild } from '../child.ts';
+
+import { waitForEndingSignal } from '../../../platform/process-table.ts';
+import { type Child, type ChildFailure, exitFailure, signalFailure, startChild } from '../child.ts';
 import { startProcess } from './subprocess.ts';
 
 interface ChildSpec {
@@ -71,7 +73,10 @@ export function leadSession(): void {
     for (const signal of groupSignals) process.on(signal, () => {});
     const { pid, ended } = startChild(argv, env);
     send({ type: 'started', pid });
-    void ended.then((failure) => {
+    // Node reports a signal for which it has no name, such as a real-time signal, as exit status 0.
+    const signal = pid === undefined ? 0 : waitForEndingSignal(pid);
+    void ended.then((reported) => {
+      const failure = reported ?? (signal === 0 ? undefined : signalFailure(`signal ${signal}`, signal));
       process.exitCode = failure?.code ?? 0;
       send({ type: 'ended', failure });
     });

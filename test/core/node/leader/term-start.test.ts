@@ -7,12 +7,15 @@ import { commandEntry, NodeHarness } from '../harness.ts';
 const nowMs = Date.UTC(2027, 0);
 /** 50 per millisecond of the 2,557 days since 2020. */
 const atClock = 11_046_240_000_000;
+/** A peer's clock has advanced by a tick since its report. */
+const atPeersClock = atClock + 50 * 20;
 const [hourMs, yearMs] = [3_600_000, 365 * 86_400_000];
 
 /** A follower that has applied `commands`, beside two members of this release. */
-function createMember(commands, options = {}) {
+function createMember(commands, { wallMs = () => nowMs, ...options } = {}) {
   const harness = new NodeHarness({
-    revisions: { startsAtClock: true, wallMs: () => nowMs, isCopy: () => false, ...options },
+    wallMs,
+    revisions: { startsAtClock: true, isCopy: () => false, ...options },
   });
   harness.peerReport = { wallMs: nowMs };
   for (const member of [2n, 3n]) harness.formats.set(member, 8);
@@ -46,7 +49,7 @@ test.each([7, undefined])('the first skip after an upgrade waits for a member wh
   harness.formats.set(3n, format);
   expect(leadAndWrite(harness)).toBe(2e12 + 1);
   harness.formats.set(3n, 8);
-  expect(harness.tick().ack().node.machine.revision).toBe(atClock);
+  expect(harness.tick().ack().node.machine.revision).toBe(atPeersClock);
 });
 
 test.each([
@@ -60,7 +63,7 @@ test.each([
     .tick();
   const startMs = harness.nowMs;
   while (harness.node.machine.revision === 2 && harness.nowMs < 100_000) harness.tick().ack();
-  expect([harness.nowMs - startMs, harness.node.machine.revision]).toEqual([waitMs, atClock]);
+  expect([harness.nowMs - startMs, harness.node.machine.revision]).toEqual([waitMs, atPeersClock]);
   expect(harness.diagnostics.filter(({ type }) => type === 'recoveryWait')).toHaveLength(waitMs / 5_000);
   expect(harness.tick(3).ack().node.machine.leases()).toEqual([7n]);
 });

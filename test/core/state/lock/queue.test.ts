@@ -251,13 +251,14 @@ describe('F5: ElectionObserver', () => {
 
   test('restarts its search after a snapshot is installed', () => {
     const later = new Replica();
-    for (let n = 0; n < 2_000; n++) for (const each of [replica, later]) each.apply(put(`q/${n}`, 'v'));
+    later.apply({ type: 'grant', id: 1n, ttlMs: 9_000 });
+    for (let n = 0; n < 2_000; n++) for (const each of [replica, later]) each.apply(put(`q/${n}/total`, 'v'));
     hub.advance();
     const observer = new ElectionObserver(hub, prefix, () => {});
     expect(observer.pull(replica.machine, 1)).toEqual({ updates: [], more: true });
-    later.apply(put('q/0', 'new'));
+    later.apply(joinCommand(prefix, 1n, bytes('new')));
     hub.replaceHistory(later.machine.history);
-    expect(pullAll(observer, later.machine)).toEqual(['q/0=new at 2002']);
+    expect(pullAll(observer, later.machine)).toEqual(['q/1=new at 2002']);
   });
 
   test('resumes at its position after a snapshot is installed', () => {

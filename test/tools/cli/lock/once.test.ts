@@ -47,6 +47,19 @@ test('the exit status is that of the command, and jobs shows it', async () => {
   ]);
 });
 
+test('a command that a real-time signal ends has failed', { tags: ['linux'] }, async () => {
+  expect((await once('rt', ['--occurrence=x'], 'kill -34 $$')).code).toBe(162);
+});
+
+test('a command that exits with 0 when it is interrupted has failed, and a retry repeats it', async () => {
+  const script = 'trap "exit 0" TERM; echo started; sleep 60 & wait';
+  const command = host.leasectl(['once', 'stopped', '--occurrence=x', '--', 'sh', '-c', script]);
+  await until(() => command.out);
+  command.child.kill('SIGTERM');
+  expect(await command.closed).toBe(1);
+  expect((await once('stopped', ['--occurrence=x', '--retry'], 'echo $LEASEHOLD_ATTEMPT')).out).toBe('2\n');
+});
+
 test('a call that another run keeps from running says so, and exits with 75', async () => {
   await using client = new Client({ endpoints: host.cluster.endpoints });
   const { value } = await client.once('slow', { occurrence: 'x' }, () =>

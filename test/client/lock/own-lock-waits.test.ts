@@ -1,4 +1,4 @@
-/** The warnings and timeout messages of waits that cannot end, in simulated time. */
+/** Requests that wait for the lock of their own callback, in simulated time. */
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { simulated } from '../simulated.ts';
 
@@ -22,81 +22,23 @@ const acquirers = {
   campaign: (client, name) => client.election(name).campaign('me').next(),
 };
 
-describe('a foreign key', () => {
-  test.each(Object.keys(acquirers))('is reported once by a %s, which acquires when it is deleted', (kind) =>
-    simulated(async ({ cluster, client }) => {
-      await client.put('invoice/42/total', '9');
-      const result = messageOf(acquirers[kind](client, 'invoice/42', {}));
-      await cluster.advance('3m');
-      expect(warnings).toEqual([expect.stringMatching(/"invoice\/42\/total", which has no lease.*move that key/)]);
-      await client.delete('invoice/42/total');
-      expect(await result).toBe('acquired');
-    }),
-  );
-
-  test('is found between other requests, even if it is named like one', () =>
-    simulated(async ({ cluster, client, other }) => {
-      await other.lock('order');
-      await other.put('order/17', 'data');
-      const lease = await other.lease({ ttl: '1m' });
-      await other.put(`order/${lease.id.toString(16)}`, '', { lease });
-      const results = [1, 2, 3].map(() => messageOf(client.lock('order', { timeout: '3s' })));
-      await cluster.advance('2s');
-      expect(warnings).toEqual([expect.stringContaining('lock "order" is blocked: it waits for the key "order/17"')]);
-      for (const result of results) expect(await result).toContain('"order/17", which has no lease');
-    }));
-
-  test('is reported if it has a lease but belongs to no lock', () =>
-    simulated(async ({ client, other }) => {
-      await other.register('shop/10.0.0.1:80', 'up');
-      const cause = '"shop/10.0.0.1:80", which belongs to no lock or election';
-      expect(await messageOf(client.lock('shop', { timeout: '2s' }))).toContain(cause);
-      expect(warnings).toEqual([expect.stringContaining(cause)]);
-    }));
-
-  test('is named without the namespace, and with its control characters escaped', () =>
-    simulated(async ({ cluster }) => {
-      const client = cluster.client({ namespace: 'app/' });
-      await client.put('a/\u009b\u202e\n', '');
-      await messageOf(client.lock('a', { timeout: '2s' }));
-      expect(warnings).toEqual([expect.stringContaining('the key "a/\\u009b\\u202e\\n"')]);
-    }));
-
-  test('is not reported if it is newer than the request, nor by a timeout after its deletion', () =>
-    simulated(async ({ cluster, client, other }) => {
-      await other.lock('a');
-      const earlier = messageOf(client.lock('a', { timeout: '20s' }));
-      await cluster.advance('100ms');
-      await other.put('a/total', '9');
-      await cluster.advance('5s');
-      expect(warnings).toEqual([]);
-      const later = messageOf(client.lock('a', { timeout: '10s' }));
-      await cluster.advance('2s');
-      expect(warnings).toHaveLength(1);
-      await other.delete('a/total');
-      for (const result of [earlier, later]) expect(await result).toContain('earlier requests');
-    }));
-});
-
 describe('a request from a callback', () => {
   test.each([
-    ['lock', 'a', 'lock', 'not reentrant'],
-    ['lock', 'a', 'readLock', 'not reentrant'],
-    ['readLock', 'a', 'lock', 'not reentrant'],
-    ['semaphore', 'a', 'semaphore', 'not reentrant'],
-    ['lock', 'a', 'campaign', 'not reentrant'],
-    ['lock', 'a/b', 'lock', 'not nested'],
-    ['readLock', 'a/b', 'readLock', 'not nested'],
-  ])('of a %s of %s is rejected if it is a %s of a', (outer, name, inner, remedy) =>
+    ['lock', 'lock'],
+    ['lock', 'readLock'],
+    ['readLock', 'lock'],
+    ['semaphore', 'semaphore'],
+    ['lock', 'campaign'],
+  ])('of a %s is rejected if it is a %s of the same name', (outer, inner) =>
     simulated(async ({ cluster, client }) => {
       let key = '';
       const callback = async (held) => {
         key = Buffer.from(held.key).toString();
         await client.lock('unrelated', () => acquirers[inner](client, 'a', {}));
       };
-      const message = await messageOf(acquirers[outer](client, name, {}, callback));
+      const message = await messageOf(acquirers[outer](client, 'a', {}, callback));
       expect(message).toContain(`would wait forever: it waits for the key "${key}", which is held by the callback`);
-      expect(message).toContain(remedy);
+      expect(message).toContain('not reentrant');
       await cluster.advance('1s');
       expect([await client.count({ prefix: 'a/' }), warnings]).toEqual([0, []]);
     }),
