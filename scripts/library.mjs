@@ -51,11 +51,15 @@ function canRequire() {
 }
 `;
 
-/** Never runs. It shows the member's files to tools that trace a deployment, as Next.js does for standalone output. */
-const memberFiles = `module.traceFiles = () => [
-  require.resolve('../../bin/leasehold.js'),
-  require('node:path').join(__dirname, '../../console'),
-];`;
+/**
+ * Never runs. It shows the member's files to tools that trace a deployment, as Next.js does for standalone output. Without
+ * `try`, esbuild would warn of it in an application's bundle.
+ */
+const memberFiles = `module.traceFiles = () => {
+  try {
+    return [require.resolve('../../bin/leasehold.js'), require('node:path').join(__dirname, '../../console')];
+  } catch {}
+};`;
 
 /** `common` holds esbuild's options for CommonJS. */
 export async function buildLibrary(common) {
@@ -136,7 +140,9 @@ async function writeEntry(name, module) {
     `'use strict';\nconst loaded = require('./load.js')(() => require('./${module}.js'));\n${assignments}`,
   );
   write(`${name}.mjs`, `export { ${names.join(', ')} } from './${name}.js';\n`);
-  for (const extension of ['d.ts', 'd.mts']) write(`${name}.${extension}`, `export * from './${module}.js';\n`);
+  // TypeScript 6 and later load Node's types only on request.
+  const types = `/// <reference types="node" />\nexport * from './${module}.js';\n`;
+  for (const extension of ['d.ts', 'd.mts']) write(`${name}.${extension}`, types);
 }
 
 async function exportsOf(module) {

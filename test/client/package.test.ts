@@ -54,6 +54,12 @@ function node(...args) {
   return stdout;
 }
 
+/** Runs Jest or Vitest with its JSON reporter. */
+function countPassed(...args) {
+  node(...args, '--outputFile=report.json');
+  return JSON.parse(readFileSync(join(app, 'report.json'), 'utf8')).numPassedTests;
+}
+
 const imports = `import { Client, LeaseError } from 'leasehold/client';
   import { msgpack } from 'leasehold/client/msgpack';
   import { TestCluster } from 'leasehold/client/testing';`;
@@ -94,14 +100,14 @@ test("the README's embedded member exits by itself, and finds its data in the ne
 
 test('Vitest starts a member without configuration', () => {
   write('embed.vitest.spec.ts', `${embedImports}\n${embedTest}`);
-  const report = node(
+  const passed = countPassed(
     join(root, 'node_modules/vitest/vitest.mjs'),
     'run',
     'embed.vitest',
     '--globals',
     '--reporter=json',
   );
-  expect(JSON.parse(report).numPassedTests).toBe(1);
+  expect(passed).toBe(1);
 });
 
 test.each(['cjs', 'esm'])('a bundle (%s) that includes leasehold/server says to make it external', async (format) => {
@@ -180,14 +186,14 @@ test.each(Object.keys(runners))('the fake timers of %s do not stop the test clus
   const steps = ['timers.useFakeTimers();', `const { TestCluster } = ${load}('leasehold/client/testing');`];
   write(`fake-${name}-before.test.js`, [`const timers = ${timers};`, ...steps, simulatedTest].join('\n'));
   write(`fake-${name}-after.test.js`, [`const timers = ${timers};`, ...steps.reverse(), simulatedTest].join('\n'));
-  expect(JSON.parse(node(...args(), `fake-${name}`)).numPassedTests).toBe(2);
+  expect(countPassed(...args(), `fake-${name}`)).toBe(2);
 });
 
 test.each(Object.keys(runners))('real members work if the fake timers of %s advance', (name) => {
   const { timers, load, advancing, args } = runners[name];
   const header = `const timers = ${timers};\nconst { startCluster } = ${load}('leasehold/server');`;
   write(`advancing-${name}.test.js`, `${header}\n${realTest(advancing)}`);
-  expect(JSON.parse(node(...args(), `advancing-${name}`)).numPassedTests).toBe(1);
+  expect(countPassed(...args(), `advancing-${name}`)).toBe(1);
 });
 
 // Release 6 is the last that has `moduleResolution` `node`.

@@ -39,7 +39,7 @@ function expectedDigest(): string {
 /** Boots the member and checks that it belongs entirely to the new cluster. */
 async function expectNewCluster(paths: DataPaths): Promise<void> {
   const { identity, entries, machine, storage, hardState, membership: listed } = await boot(paths);
-  expect(identity).toMatchObject({ memberId, dataFormat: 5 });
+  expect(identity).toMatchObject({ memberId, dataFormat: 8 });
   expect(identity.clusterId).not.toBe(membership.clusterId);
   expect(matchesConfiguredId(membership.clusterId, identity.clusterId)).toBe(true);
   expect(entries.at(-1)).toMatchObject({ index: last + 1, kind: 'configuration' });

@@ -24,10 +24,10 @@ import {
   writeBinding,
 } from '../../storage/datadir/enrollment-files.ts';
 import { DataDirError, fileSystemError, isSyscallError, withoutAdvice } from '../../storage/datadir/error.ts';
-import { inspectDataDir } from '../../storage/datadir/inspect.ts';
+import { inspectDataDir, memberExists } from '../../storage/datadir/inspect.ts';
 import { DataDirWatch } from '../../storage/datadir/late-volume.ts';
 import { lockDataDir } from '../../storage/datadir/lock.ts';
-import { createMember, memberExists } from '../../storage/datadir/member.ts';
+import { createMember } from '../../storage/datadir/member.ts';
 import { type DataPaths, dataPaths, type MemberPaths, memberPaths } from '../../storage/datadir/paths.ts';
 import { checkWorkingDirectory } from '../../storage/datadir/working-directory.ts';
 import { markForced } from '../../storage/force-new-cluster.ts';

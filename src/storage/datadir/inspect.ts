@@ -64,3 +64,11 @@ export async function readMemberIdentity(directory: string): Promise<Identity> {
   }
   return await readIdentity(path);
 }
+
+export async function memberExists(paths: DataPaths): Promise<boolean> {
+  try {
+    return await pathExists(paths.member);
+  } catch (error) {
+    throw fileSystemError(paths.root, 'read the data directory', error);
+  }
+}

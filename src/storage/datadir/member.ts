@@ -12,11 +12,11 @@ import { renamePath, syncDirectory, syncDirectoryBlocking } from '../../platform
 import { Scheduler } from '../../platform/scheduler.ts';
 import type { DiskBackend } from '../backend/backend.ts';
 import { createBackend } from '../backend/open.ts';
-import { type Guard, makeDirectory, noHook, pathExists, removeTree, type StepHook } from '../fs/durable.ts';
+import { type Guard, makeDirectory, noHook, removeTree, type StepHook } from '../fs/durable.ts';
 import { FsWal, type WalProvider } from '../wal/fs-wal.ts';
 import { DataDirError, fileSystemError, isSyscallError } from './error.ts';
 import { type BootId, type MemberKey, parseIdentity, writeIdentity } from './identity.ts';
-import type { DisownCause } from './inspect.ts';
+import { type DisownCause, memberExists } from './inspect.ts';
 import { KnownBoots } from './known-boots.ts';
 import { writeMembers } from './members-file.ts';
 import { type DataPaths, generationPaths, type MemberPaths, memberPaths, parseGenerationName } from './paths.ts';
@@ -39,14 +39,6 @@ export interface CreateMemberOptions {
   readonly addFiles?: (files: MemberPaths) => Promise<void>;
   readonly walProvider?: WalProvider;
   readonly hook?: StepHook;
-}
-
-export async function memberExists(paths: DataPaths): Promise<boolean> {
-  try {
-    return await pathExists(paths.member);
-  } catch (error) {
-    throw fileSystemError(paths.root, 'read the data directory', error);
-  }
 }
 
 /**

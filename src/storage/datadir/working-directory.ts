@@ -6,7 +6,7 @@ import { createHash } from 'node:crypto';
 import { readFile, rm, writeFile } from 'node:fs/promises';
 import { isAbsolute, join, resolve } from 'node:path';
 import { lastingTempDir } from '../../platform/files.ts';
-import { memberExists } from './member.ts';
+import { memberExists } from './inspect.ts';
 import { dataPaths } from './paths.ts';
 
 /**
