@@ -21,8 +21,7 @@ const series = '3.7';
 const pinnedVersion = `${series}.5`;
 /** The Go module of each program. */
 const modules = { etcd: 'server', etcdctl: 'etcdctl', etcdutl: 'etcdutl' } as const;
-/** Minimum version for etcd's modules. */
-const goMin = { major: 1, minor: 26 };
+const goMin = { major: 1, minor: 27 };
 /** The cache folder of this tree. */
 export const cacheDir: string = fileURLToPath(new URL('../../.cache', import.meta.url));
 /** Timeout of one `go` command, so that a hanging proxy cannot block the tests forever. */
@@ -64,7 +63,8 @@ function build(home: string, env: NodeJS.ProcessEnv): void {
   mkdirSync(dirname(home), { recursive: true });
   const buildDir = mkdtempSync(`${home}-`);
   const run = (...args: string[]): void => {
-    const goEnv = goEnvironment(env, '-mod=mod');
+    // etcd's releases are built with Go 1.26, whose JSON errors the gateway repeats. Go 1.27 words them differently.
+    const goEnv = { ...goEnvironment(env, '-mod=mod'), GOEXPERIMENT: 'nojsonv2' };
     const { status, stdout, stderr, error } = spawnSync('go', args, {
       cwd: buildDir,
       env: goEnv,

@@ -1,6 +1,8 @@
 /** How much memory this process may use, and how much of that is still available. */
 import { freemem, totalmem } from 'node:os';
 import { join } from 'node:path';
+import { getHeapStatistics } from 'node:v8';
+import { fullLimitsHeapBytes } from '../base/limits.ts';
 import { readKernelFile } from './proc.ts';
 
 /** Where each cgroup version keeps its figures. The soft limit of version 1 is only a reservation, and is omitted. */
@@ -33,6 +35,11 @@ export function memoryLimit(root = '/'): number {
 export function availableMemory(root = '/'): number {
   if (process.platform !== 'linux') return Math.max(0, totalmem() - process.memoryUsage.rss());
   return Math.min(freemem(), ...limitedCgroups(root).map(availableIn));
+}
+
+/** Lowers a limit on what clients may keep in the JavaScript heap, in proportion to a heap that is too small for it. */
+export function scaleToHeap(limit: number): number {
+  return Math.ceil(limit * Math.min(1, getHeapStatistics().heap_size_limit / fullLimitsHeapBytes));
 }
 
 /** Returns this process's cgroup and its ancestors, if limited. A container sees its own cgroup as the root. */

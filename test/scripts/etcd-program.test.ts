@@ -45,7 +45,7 @@ function errorFor(env: NodeJS.ProcessEnv): string {
 
 describe('the reference etcd', () => {
   it('is built once from a pinned release', () => {
-    const env = withGo('1.26.0');
+    const env = withGo('1.27.0');
     const program = join(cache, 'etcd-3.7.5', 'etcd');
     expect(findEtcd(env, cache)).toEqual({ program, version: '3.7.5' });
     expect(existsSync(join(cache, 'etcd-3.7.5', 'etcdctl'))).toBe(true);
@@ -69,11 +69,11 @@ describe('the reference etcd', () => {
   it('requires a recent Go, and the error names the alternative', () => {
     const remedy = 'install it (https://go.dev/dl), or use your own etcd with BENCH_ETCD=path';
     expect(errorFor({ PATH: join(folder, 'empty') })).toBe(
-      `etcd 3.7 is built with Go 1.26 or newer, and there is no \`go\` on the PATH: ${remedy}`,
+      `etcd 3.7 is built with Go 1.27 or newer, and there is no \`go\` on the PATH: ${remedy}`,
     );
     for (const old of ['1.25.9', '0.99']) {
       expect(errorFor(withGo(old))).toBe(
-        `etcd 3.7 is built with Go 1.26 or newer, and the one on the PATH is ${old}: ${remedy}`,
+        `etcd 3.7 is built with Go 1.27 or newer, and the one on the PATH is ${old}: ${remedy}`,
       );
     }
     expect(existsSync(cache)).toBe(false);

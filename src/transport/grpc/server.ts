@@ -6,6 +6,7 @@
 
 import { grpcIdleMsMax, grpcKeepaliveDefaults, grpcPingMsMax, streamsMax } from '../../base/limits.ts';
 import { SharedLimit } from '../../base/shared-limit.ts';
+import { scaleToHeap } from '../../platform/memory.ts';
 import { writerBytes } from '../http2/connection.ts';
 import { FrameWriter } from '../http2/frame-writer.ts';
 import type { RequestHeaders } from '../http2/request-headers.ts';
@@ -69,7 +70,7 @@ export class GrpcServer implements ProtocolServer, GrpcHost {
     this.#methods = new Map(Object.entries(table));
     this.#services = new Set(Object.keys(table).map((name) => splitMethodName(name)[0]));
     this.options = options;
-    this.streamLimit = new SharedLimit(options.streamsMax ?? streamsMax, options.onStreamRefused);
+    this.streamLimit = new SharedLimit(options.streamsMax ?? scaleToHeap(streamsMax), options.onStreamRefused);
     this.#keepalive = options.keepalive ?? grpcKeepaliveDefaults;
     this.#idleMs = options.idleMs ?? grpcIdleMsMax;
     const everyMs =

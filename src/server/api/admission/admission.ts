@@ -5,6 +5,7 @@
  */
 import { lockWaitersMax, pendingRequestBytesMax, waitingRequestsMax, watchersMax } from '../../../base/limits.ts';
 import { SharedLimit } from '../../../base/shared-limit.ts';
+import { scaleToHeap } from '../../../platform/memory.ts';
 import { hasCallEnded, onCallEnd } from '../../../transport/rpc/service.ts';
 import type { ClientMetrics } from '../../metrics/clients.ts';
 import type { CallContext } from '../call-context.ts';
@@ -66,10 +67,11 @@ export class Admission {
     this.#largeReads = new FairQueue({ ...options, window: largeReadWindow, stallTimeoutMs: Number.POSITIVE_INFINITY });
     const limit = (resource: Resource, capacity: number): SharedLimit =>
       new SharedLimit(capacities[resource] ?? capacity, (client) => metrics.rejected(resource, client));
+    const largestRequestsBytes = 2 * member.options.maxRequestBytes;
     this.#limits = {
-      request_bytes: limit('request_bytes', pendingRequestBytesMax),
-      watchers: limit('watchers', watchersMax),
-      lock_waiters: limit('lock_waiters', lockWaitersMax),
+      request_bytes: limit('request_bytes', Math.max(scaleToHeap(pendingRequestBytesMax), largestRequestsBytes)),
+      watchers: limit('watchers', scaleToHeap(watchersMax)),
+      lock_waiters: limit('lock_waiters', scaleToHeap(lockWaitersMax)),
     };
     metrics.queued = () => this.writes.waitingCount + this.renewals.waitingCount + this.#largeReads.waitingCount;
   }

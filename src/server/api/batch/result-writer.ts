@@ -8,6 +8,7 @@ import {
   type ChunkedMessage,
   hasCallEnded,
   type Outgoing,
+  onCallEnd,
   type UnaryResponse,
 } from '../../../transport/rpc/service.ts';
 import { callEnded, codes } from '../../../transport/rpc/status.ts';
@@ -17,6 +18,9 @@ import type { Sparse } from '../wire/codec.ts';
 import { rpcError, toRpcError } from '../wire/errors.ts';
 import { type Message, wire } from '../wire/messages.ts';
 import type { BatchedCall } from './call.ts';
+
+/** The most heap that a large result takes before it is encoded. Beyond a thousand keys, their list is off the heap. */
+const largeResultBytesMax = 64 * 1024;
 
 export class ResultWriter {
   readonly #api: Api;
@@ -43,8 +47,11 @@ export class ResultWriter {
     if (response instanceof Uint8Array) {
       this.#small.push({ index: call.index, response });
       call.end(callEnded);
-      if (this.#state === 'sendingLarge') this.#reserve(response.length);
-    } else this.#large.push({ call, response });
+      if (this.#state === 'sendingLarge') this.#releases.push(this.#reserve(response.length));
+    } else {
+      this.#large.push({ call, response });
+      onCallEnd(call, this.#reserve(Math.min(response.length, largeResultBytesMax)));
+    }
     this.#schedule();
   }
 
@@ -55,11 +62,15 @@ export class ResultWriter {
     this.#schedule();
   }
 
-  /** The connection's send budget does not see such a result, and a client that does not read can delay it. */
-  #reserve(bytes: number): void {
+  /**
+   * Charges a result that waits, because the connection's send budget does not see it, and a client that does not read
+   * can delay it. Returns a function that releases the charge.
+   */
+  #reserve(bytes: number): () => void {
     const client = this.#api.admission.getClient(this.#ctx);
-    if (client.tryReserve('request_bytes', bytes)) this.#releases.push(() => client.release('request_bytes', bytes));
-    else this.#outgoing.fail(rpcError('tooManyRequests'));
+    if (client.tryReserve('request_bytes', bytes)) return () => client.release('request_bytes', bytes);
+    this.#outgoing.fail(rpcError('tooManyRequests'));
+    return () => {};
   }
 
   #schedule(): void {

@@ -38,9 +38,6 @@ export async function streamRange(
     throw rpcError('filteredStream');
   }
   const { result, revision } = await whenReadable(member, ctx, message.serializable, () => readRange(api, ctx, range));
-  // Stop counting as a large read before sending. The client may wait for its other reads before it consumes this
-  // stream, and those would deadlock if they were queued behind the stream.
-  ctx.permit?.release('succeeded');
   const header = headers.field(revision).bytes;
   const versions = getVersions(result);
   const targetBytes = member.options.maxRequestBytes;
@@ -54,8 +51,12 @@ export async function streamRange(
     const isLast = to === versions.length;
     const summary = isLast ? { header, more: result.more, count: result.count } : undefined;
     const bytes = await member.scheduler.run('bulk', () => encodeRangeStreamResponse(found, summary), ctx.peer);
-    if (!outgoing.write(bytes) && !(await resolvesWithin(member.clock, outgoing.whenWritable(), responseStallMsMax))) {
-      throw rpcError('responseStalled');
+    if (!outgoing.write(bytes)) {
+      // Stop counting as a large read. The client may wait for its other reads before it consumes this stream, and
+      // those would deadlock if they were queued behind the stream.
+      ctx.permit?.release('succeeded');
+      const isRead = await resolvesWithin(member.clock, outgoing.whenWritable(), responseStallMsMax);
+      if (!isRead) throw rpcError('responseStalled');
     }
     if (isLast || ctx.signal.aborted) return;
     if (bytes.length < targetBytes / 2) keyCount *= 2;

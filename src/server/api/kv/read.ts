@@ -13,8 +13,12 @@ import type { Member, MemberState } from '../member.ts';
 import type { Api, ResultAtRevision } from '../method.ts';
 import { rejectionError, rpcError, throwIfDenied } from '../wire/errors.ts';
 
-/** A read that takes more steps counts as large. `Admission` limits how many large reads run at once. */
+/**
+ * A read that takes more steps, or whose result holds more keys until it is encoded, counts as large. `Admission`
+ * limits how many large reads are in progress at once.
+ */
 const smallReadStepsMax = 4;
+const smallReadKeysMax = 32;
 
 /** Calls `read` after the barrier, when the scheduler has time for it. */
 export async function whenReadable<T>(
@@ -47,7 +51,7 @@ export async function readInSteps<T extends TxnOpResult>(
   ctx: CallContext,
   open: (state: MemberState) => OpenRead<T | Rejection>,
 ): Promise<ResultAtRevision<T>> {
-  const progress = { steps: 0 };
+  const progress = { isAdmitted: false };
   for (;;) {
     const outcome = await readOnce(api, ctx, open(api.member.state), progress);
     if ('result' in outcome) return outcome;
@@ -63,7 +67,7 @@ async function readOnce<T extends TxnOpResult>(
   { member, admission }: Api,
   ctx: CallContext,
   read: OpenRead<T | Rejection>,
-  progress: { steps: number },
+  progress: { isAdmitted: boolean },
 ): Promise<ResultAtRevision<T> | { readonly admitted?: Promise<void> }> {
   const { state } = member;
   const { revision } = state;
@@ -74,18 +78,27 @@ async function readOnce<T extends TxnOpResult>(
     while (read.result === undefined && !member.scheduler.isSpent());
   };
   try {
-    while (state === member.state) {
+    for (let steps = 1; state === member.state; steps++) {
       const result = read.result?.value;
       if (result?.type === 'rejected') throw rejectionError(result.reason);
+      const isLarge = result === undefined ? steps >= smallReadStepsMax : countHeldKeys(result) > smallReadKeysMax;
+      if (isLarge && !progress.isAdmitted) {
+        progress.isAdmitted = true;
+        const admitted = admission.admitLargeRead(ctx);
+        if (admitted !== undefined) return { admitted };
+      }
       if (result !== undefined) return { result, revision };
-      const admitted = ++progress.steps === smallReadStepsMax ? admission.admitLargeRead(ctx) : undefined;
-      if (admitted !== undefined) return { admitted };
       // If a small read waited between its steps, all reads of a burst would hold their keys at once.
-      if (progress.steps < smallReadStepsMax) read.step();
+      if (steps < smallReadStepsMax) read.step();
       else await member.scheduler.run('bulk', runSteps, ctx.peer);
     }
     return {};
   } finally {
     read.close();
   }
+}
+
+function countHeldKeys(result: TxnOpResult): number {
+  if (result.type !== 'txn') return result.found?.versions.length ?? 0;
+  return result.responses.reduce((count, response) => count + countHeldKeys(response), 0);
 }

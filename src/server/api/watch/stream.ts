@@ -12,7 +12,7 @@
 
 import { type Linked, LinkedQueue } from '../../../base/collections/linked-queue.ts';
 import { receiveSlackBytes, watchersPerStreamMax, watchPullBytesMax } from '../../../base/limits.ts';
-import type { Steps } from '../../../base/steps.ts';
+import { PauseCounter, type Steps } from '../../../base/steps.ts';
 import { toKeyRange, type Watcher, type WatchSpec } from '../../../core/state/watch/watcher.ts';
 import { type Incoming, type Outgoing, onCallEnd } from '../../../transport/rpc/service.ts';
 import type { Client } from '../admission/client.ts';
@@ -89,6 +89,9 @@ export const requestsOverBudgetMax = 32;
 /** How often a progress request is checked while it waits for the end of a partly applied entry. */
 const progressRetryMs = 10;
 
+/** Most streams have fewer watchers, and are freed as they close. */
+const removalsPerStep = 16;
+
 function specWeight({ key, rangeEnd }: WatchSpec): number {
   return watcherWeight(key.length + rangeEnd.length);
 }
@@ -114,6 +117,8 @@ export class WatchStream {
   /** No requests are read until the scheduler has time. */
   #isThrottled = false;
   #isScheduled = false;
+  /** Emptied at the close, so that a task that waits in the scheduler does not keep the stream in memory. */
+  readonly #open: { stream: WatchStream | undefined } = { stream: this };
   #progressRequested = false;
   /** The store's revision at the last create or progress request. Requested progress is never lower. */
   #progressRevisionMin = 0;
@@ -316,13 +321,15 @@ export class WatchStream {
   #scheduleSend(): void {
     if (this.#isScheduled) return;
     this.#isScheduled = true;
-    void this.#member.scheduler.runSoon('watch', () => this.#sendEvents(), this.#ctx.peer);
+    const open = this.#open;
+    const send = (): void => (open.stream === undefined ? undefined : open.stream.#sendEvents());
+    void this.#member.scheduler.runSoon('watch', send, this.#ctx.peer);
   }
 
   /** Pulls and sends for each watcher in turn, until none lags, the client is slow, or the time is up. */
   #sendEvents(): void {
     this.#isScheduled = false;
-    if (this.#closed || this.#endIfCredentialsAreStale()) return;
+    if (this.#endIfCredentialsAreStale()) return;
     // A watcher that still lags after its pull is added again, and so comes last in this loop.
     while (!this.#lagging.isEmpty && !this.#blocked && !this.#closed) {
       this.#pull(this.#lagging.take() as StreamWatcher);
@@ -471,6 +478,7 @@ export class WatchStream {
 
   #close(): void {
     this.#closed = true;
+    this.#open.stream = undefined;
     this.#lockWaits?.timer.cancel();
     this.#progressTimer.cancel();
     this.#progressRetry?.cancel();
@@ -478,6 +486,10 @@ export class WatchStream {
   }
 
   *#removeAll(): Generator<void> {
-    for (const entry of this.#watchers.live.values()) yield this.#remove(entry);
+    const pauses = new PauseCounter(removalsPerStep);
+    for (const entry of this.#watchers.live.values()) {
+      this.#remove(entry);
+      if (pauses.due()) yield;
+    }
   }
 }

@@ -18,6 +18,7 @@ import {
 } from '../../../base/limits.ts';
 import { SharedLimit } from '../../../base/shared-limit.ts';
 import { type UploadAccount, UploadBudget, type UploadLimits } from '../../../base/upload-budget.ts';
+import { scaleToHeap } from '../../../platform/memory.ts';
 import type { Scheduler } from '../../../platform/scheduler.ts';
 import { clientConnectionLimit } from '../../socket/open-files.ts';
 import { peek } from '../../socket/peek.ts';
@@ -112,7 +113,7 @@ let sharedConnectionLimit: SharedLimit | undefined;
 
 /** All listeners share the process's limit on open files. */
 function getProcessLimit(): SharedLimit {
-  sharedConnectionLimit ??= new SharedLimit(Math.min(connectionsMax, clientConnectionLimit()));
+  sharedConnectionLimit ??= new SharedLimit(Math.min(scaleToHeap(connectionsMax), clientConnectionLimit()));
   return sharedConnectionLimit;
 }
 
@@ -132,8 +133,8 @@ export class ClientListener {
     this.#limit = options.connectionsMax === undefined ? getProcessLimit() : new SharedLimit(options.connectionsMax);
     this.#firstRequestMs = options.firstRequestMs ?? firstRequestMsMax;
     this.#sendBudget = new SendBudget({
-      perConnectionBytesMax: options.unreadBytesPerConnectionMax ?? unreadBytesPerConnectionMax,
-      bytesMax: options.unreadBytesMax ?? unreadBytesMax,
+      perConnectionBytesMax: options.unreadBytesPerConnectionMax ?? scaleToHeap(unreadBytesPerConnectionMax),
+      bytesMax: options.unreadBytesMax ?? scaleToHeap(unreadBytesMax),
     });
     this.#uploadBudget = new UploadBudget({
       perConnectionBytesMax: uploadBytesPerConnectionMax,

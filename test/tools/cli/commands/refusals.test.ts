@@ -6,7 +6,7 @@ import { noResponse, type Script, type ScriptedResponse, ScriptedServer } from '
 const corrupt = { code: 15, details: 'etcdserver: corrupt cluster' };
 const noSpace = { code: 8, details: 'etcdserver: mvcc: database space exceeded' };
 const header = { revision: 7 };
-const kv = { key: Buffer.from('job/1'), value: Buffer.from('host-7'), create_revision: 7, mod_revision: 7 };
+const kv = { key: Buffer.from('job/1'), value: Buffer.from('host-7'), lease: 1, create_revision: 7, mod_revision: 7 };
 const lease = { header, ID: 1, TTL: 2 };
 
 /** Returns a handler that gives these responses in order, and then repeats the last. */

@@ -86,10 +86,9 @@ test('--leave-background releases the lock and leaves them running', async () =>
   await run.closed;
 });
 
-test('warns of a key without a lease under the name, and keeps waiting', async () => {
+test('a key under the name does not delay the command', async () => {
   await host.client.put('invoice/total', '9');
   const run = host.lock(['invoice', ...node('')]);
-  await until(() => run.err.includes('"invoice/total", which has no lease'));
-  await host.client.delete('invoice/total');
   expect(await run.closed).toBe(0);
+  expect(run.err).toBe('');
 });
