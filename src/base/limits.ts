@@ -133,7 +133,7 @@ export const peerPartBytesMin = 4 * 1024;
 /** Size of a reassembled frame. An entry may be twice as large as its request. */
 export const peerReassembledBytesMax = 2 * requestBytesLargest + receiveSlackBytes;
 
-/** The JavaScript heap that holds all shared limits and unread responses. A smaller heap lowers them (`scaleToHeap`). */
+/** The JavaScript heap for all shared limits and unread responses. A smaller heap lowers them (`scaleToHeap`). */
 export const fullLimitsHeapBytes = 1536 * 1024 * 1024;
 /** Shared limit on the bytes of requests in progress or queued on one member. Each counts 4 KiB extra. */
 export const pendingRequestBytesMax = 320 * 1024 * 1024;

@@ -26,8 +26,8 @@ const packr = new Packr({ useRecords: false, variableMapSize: true, encodeUndefi
  * `[name, message, cause]`, and a `RegExp` as `[source, flags]`. Half of a surrogate pair becomes U+FFFD.
  *
  * A function is stored as null. `encode` throws `invalid_argument` for what it cannot store whole: a symbol, a circular
- * reference, a built-in object such as a `Promise`, `Blob` or `Float32Array`, and `Map` keys that are objects or equal
- * as strings. `decode` throws a SyntaxError for anything but msgpack.
+ * reference, a built-in object such as a `Promise`, `Blob`, iterator or `Int8Array`, and `Map` keys that are objects or
+ * equal as strings. `decode` throws a SyntaxError for anything but msgpack.
  */
 export function msgpack<T>(): Codec<T> {
   return { encode: (value) => packr.pack(prepare(value, 'value', [])), decode: (bytes) => unpack(bytes) as T };
@@ -50,7 +50,7 @@ function prepare(value: unknown, path: string, ancestors: readonly object[]): un
   if (types.isDate(value)) return new Date(value.getTime());
   if (types.isAnyArrayBuffer(value)) return Buffer.from(value);
   const type = Object.prototype.toString.call(value).slice('[object '.length, -1);
-  if (ArrayBuffer.isView(value) && (types.isDataView(value) || (value as Uint8Array).BYTES_PER_ELEMENT === 1)) {
+  if (types.isDataView(value) || types.isUint8Array(value) || types.isUint8ClampedArray(value)) {
     return Buffer.from(value.buffer, value.byteOffset, value.byteLength);
   }
   if (ancestors.includes(value)) return refuse(path, 'a circular reference');
@@ -61,6 +61,7 @@ function prepare(value: unknown, path: string, ancestors: readonly object[]): un
   if (types.isMap(value)) return prepareEntries([...value], path, inner);
   if ('toJSON' in value && typeof value.toJSON === 'function') return prepare(value.toJSON(), path, inner);
   if (ArrayBuffer.isView(value)) return refuse(path, `of type ${type}`);
+  if (type.endsWith('Generator') || type.includes('Iterator')) return refuse(path, 'an iterator');
   if (value instanceof Error || types.isNativeError(value)) {
     return prepare([value.name, value.message, value.cause], path, inner);
   }

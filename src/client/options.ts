@@ -1,7 +1,7 @@
 /** Client options, with their defaults and validation. */
 
 import { clusterFileVariable } from '../credentials/cluster-file.ts';
-import { checkCall } from './arguments/check.ts';
+import { checkCall, checkFields } from './arguments/check.ts';
 import { type Clock, systemClock } from './clock.ts';
 import { invalidArgument } from './errors.ts';
 import type { Connect } from './transport/channel.ts';
@@ -74,6 +74,8 @@ export function resolveOptions(given: ClusterFileOptions | undefined) {
   const options = variable ? (given ?? {}) : (given as ClusterFileOptions);
   checkCall(`new Client({ ${clientOptions} })`, [options]);
   const { auth, prefer = 'any' } = options;
+  checkFields('auth', auth, 'user, password, token');
+  checkFields('tls', { ...options.tls, names: undefined }, 'ca, cert, key, serverName, verify, onCertificateError');
   const source = options.clusterFile || (options.endpoints ? undefined : variable);
   const file = source ? new ClusterFileSource(source) : undefined;
   const currentTls = file && ((): TlsOptions => ({ ...file.tls, ...options.tls }));

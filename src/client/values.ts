@@ -121,6 +121,10 @@ export function wireRange(range: KeyRange, namespace: Uint8Array): WireRange {
     return { key: concatBytes(namespace, key), rangeEnd: empty };
   }
   if (typeof range !== 'object' || range === null) throw invalidArgument(`${String(range)} is not a key range`);
+  const unknown = Object.keys(range).find((field) => !['all', 'prefix', 'from', 'to'].includes(field));
+  if (unknown !== undefined) {
+    throw invalidArgument(`a range has no field ${unknown}; write { prefix }, { from, to } or { all: true }`);
+  }
   const forms = ['all', 'prefix', 'from'].filter((form) => form in range);
   if (forms.length !== 1) {
     throw invalidArgument(`a range needs exactly one of all, prefix and from; this one has ${forms.length}`);

@@ -58,6 +58,9 @@ circular.push(circular);
 test.each([
   [new Float32Array(1_000), 'Float32Array'],
   [new Uint16Array(1), 'Uint16Array'],
+  [new Int8Array([-1]), 'Int8Array'],
+  [new Map([[1, 2]]).keys(), 'an iterator'],
+  [(async function* () {})(), 'an iterator'],
   [new BigInt64Array(1), 'BigInt64Array'],
   [Symbol.iterator, 'a symbol'],
   [2n ** 64n, '64 bits'],
@@ -79,7 +82,7 @@ test('refuses a wide typed array in the cause of an error and in a key', () => {
 test.each([
   ['an error', new TypeError('m', { cause: 1 }), '93a9547970654572726f72a16d01'],
   ['a regular expression', /a/g, '92a161a167'],
-  ['an Int8Array', new Int8Array([0, 1, -2]).subarray(1), 'c40201fe'],
+  ['a Uint8ClampedArray', new Uint8ClampedArray([0, 1, 254]).subarray(1), 'c40201fe'],
   ['a DataView', new DataView(Uint8Array.of(1, 2, 3).buffer, 1), 'c4020203'],
   ['a Map with a boolean key', new Map([[true, 3]]), '81c303'],
   ['a text that is cut within an emoji', 'a\u{1F600}'.slice(0, 2), 'a461efbfbd'],
@@ -118,7 +121,7 @@ test('random values are decoded as they were, or refused', async () => {
       continue;
     }
     // Signed bytes are decoded as unsigned ones, and msgpackr renames this key.
-    if (/Int8Array|__proto__/.test(show(value))) continue;
+    if (/__proto__/.test(show(value))) continue;
     accepted++;
     expect(show(codec.decode(bytes)).replace(/\s/g, '')).toBe(show(value).replace(/\s|Clamped/g, ''));
   }

@@ -80,6 +80,31 @@ test('a schedule at 23:59 runs once a day, although some calls are late', () =>
     expect(days).toEqual([0, 1, 2, 3, 4, 5]);
   }));
 
+test.each([
+  ['a second host is late at the first firing', '10m', [540, 585, 1_140, 1_185, 1_740], [0, 2, 4]],
+  ['the first firing is late', '10m', [580, 1_140, 1_740, 2_340], [0, 1, 2, 3]],
+  ['calls fall on either side of the start of a period', '1m', [52.7, 112.4, 172.7, 232.4], [0, 1, 2, 3]],
+])('each firing runs once if %s', (_, every, seconds, expected) =>
+  simulated(async ({ cluster: { clock }, client }) => {
+    const [originMs, runs] = [Math.round(clock.wallMs() / 600_000) * 600_000, []];
+    for (const [index, second] of seconds.entries()) {
+      await sleep(clock, originMs + second * 1_000 - clock.wallMs());
+      await client.once('a', { every }, () => runs.push(index));
+    }
+    expect(runs).toEqual(expected);
+  }),
+);
+
+test.each([{ occurrence: 'b' }, { occurrence: 'a', retry: true }])(
+  'a job that waits for itself is rejected: %o',
+  (inner) =>
+    simulated(async ({ client, timed }) => {
+      const { error, ms } = await timed(client.once('j', { occurrence: 'a' }, () => client.once('j', inner, () => {})));
+      expect(error).toMatchObject({ code: 'invalid_argument', message: expect.stringContaining('by its own run') });
+      expect(ms).toBeLessThan(8_000);
+    }),
+);
+
 test('a run by hand just before a period does not replace the scheduled one', () =>
   simulated(async ({ cluster, client }) => {
     const call = async () => outcome(await client.once('a', { every: '10m' }, () => {}));

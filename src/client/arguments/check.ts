@@ -2,7 +2,7 @@
  * Checks the arguments of public methods, for callers without type checking. A *usage* such as
  * `await client.get(key, { codec }?)` both specifies a method and appears in its errors. `?` marks an optional
  * parameter, and `kinds.ts` says what each name accepts. All options are optional here, and unlisted ones are errors. A
- * falsy value for an optional parameter counts as omitted.
+ * falsy value for an optional parameter counts as omitted, except `0n`, which could be a token.
  */
 import { invalidArgument, type LeaseError } from '../errors.ts';
 import { describe, type Kind, kinds, objectKind } from './kinds.ts';
@@ -28,6 +28,12 @@ const advice: Readonly<Record<string, string>> = {
 export function checkCall(usage: string, args: readonly unknown[]): void {
   const mistake = findMistake(parseParameters(usage), args);
   if (mistake !== undefined) throw usageError(mistake, usage);
+}
+
+/** Throws `invalid_argument` if the option `name` is an object with other fields than these. */
+export function checkFields(name: string, value: object | undefined, fields: string): void {
+  const mistake = value === undefined ? undefined : findUnknownOption(value, fields.split(', '));
+  if (mistake !== undefined) throw usageError(mistake, `${name}: { ${fields} }`);
 }
 
 /**
@@ -71,7 +77,7 @@ function parseParameters(usage: string): readonly Parameter[] {
 function findMistake(parameters: readonly Parameter[], args: readonly unknown[]): string | undefined {
   for (const [index, { name, kind, isOptional, options }] of parameters.entries()) {
     const value = args[index];
-    if (isOptional && !value) continue;
+    if (isOptional && !value && value !== 0n) continue;
     if (!kind.accepts(value, args) && !hasAnyOption(value, options)) {
       return `argument ${index + 1} is ${describe(value)}, but ${name} must be ${kind.expected}`;
     }

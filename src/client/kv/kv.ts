@@ -7,6 +7,7 @@ import { hasCode, invalidArgument } from '../errors.ts';
 import type { LeasedTxns } from '../lease/leased-txn.ts';
 import type { CallPlan, CallSettings } from '../transport/calls.ts';
 import { checkNonNegativeInt64, type Duration, type KeyLike, type KeyRange, type ValueLike } from '../values.ts';
+import { deleteAroundHeldKeys, joinDeletions } from './held-keys.ts';
 import { type DeleteOptions, type ListOptions, Operations, type PutOptions, type ReadOptions } from './operations.ts';
 import { listPages, type ScanOptions } from './pages.ts';
 import type { Deleted, KeyValue, Listing, Written } from './results.ts';
@@ -72,6 +73,10 @@ export class Kv {
 
   async delete<T>(range: KeyRange, options: DeleteOptions<T> & CallSettings): Promise<Deleted<T>> {
     const { request, read } = this.#operations.delete(range, options);
+    const txn = deleteAroundHeldKeys(this.#core, request);
+    if (txn !== undefined) {
+      return read(joinDeletions(await this.#core.calls.call('txn', txn, { kind: 'once' }, options)));
+    }
     return read(await this.#core.calls.call('deleteRange', request, { kind: 'once' }, options));
   }
 

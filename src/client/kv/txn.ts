@@ -12,6 +12,7 @@ import type { Codec, KeyLike, KeyRange, ValueLike } from '../values.ts';
 import { getHeader, type Sparse } from '../wire/codec.ts';
 import { Compares } from './compare.ts';
 import type { Guard } from './guard.ts';
+import { deleteAroundHeldKeys, joinDeletions } from './held-keys.ts';
 import {
   type DeleteOptions,
   type ListOptions,
@@ -167,9 +168,7 @@ export class Txn<S extends AnyOperations = readonly [], F extends AnyOperations 
 
   #buildBranch(build: Branch<Made>): AnyOperations {
     if (typeof build === 'function') {
-      const operations = [
-        build(new TxnOperations(new Operations(this.#core.namespace), () => new Txn(this.#core))),
-      ].flat();
+      const operations = [build(new TxnOperations(this.#core))].flat();
       if (operations.every((operation) => operation?.request !== undefined)) return operations;
     }
     throw usageError(
@@ -183,13 +182,13 @@ checkMethods(Txn.prototype, ['await txn.commit({ timeout, signal }?)']);
 
 /** Builds operations for a txn's `then` and `else`. The options are those of the client's methods of the same names. */
 export class TxnOperations {
+  readonly #core: Core;
   readonly #operations: Operations;
-  readonly #createNested: () => Txn;
 
   /** @internal */
-  constructor(operations: Operations, inner: () => Txn) {
-    this.#operations = operations;
-    this.#createNested = inner;
+  constructor(core: Core) {
+    this.#core = core;
+    this.#operations = new Operations(core.namespace);
   }
 
   /** See `client.get`. */
@@ -222,10 +221,11 @@ export class TxnOperations {
   /** See `client.delete`. */
   delete<T = Uint8Array>(range: KeyRange, options: DeleteOptions<T> = {}): TxnOperation<Deleted<T>> {
     const { request, read } = this.#operations.delete(range, options);
+    const txn = deleteAroundHeldKeys(this.#core, request);
     return {
-      request: { requestDeleteRange: request },
+      request: txn === undefined ? { requestDeleteRange: request } : { requestTxn: txn },
       readOnly: false,
-      read: (response) => read(requireResponse(response?.responseDeleteRange)),
+      read: (response) => read(response?.responseDeleteRange ?? joinDeletions(requireResponse(response?.responseTxn))),
     };
   }
 
@@ -236,7 +236,7 @@ export class TxnOperations {
   txn<S extends AnyOperations, F extends AnyOperations>(
     build: (inner: Txn) => Txn<S, F>,
   ): TxnOperation<TxnResult<S, F>> {
-    const { request, readOnly, read } = build(this.#createNested()).compiled();
+    const { request, readOnly, read } = build(new Txn(this.#core)).compiled();
     return {
       request: { requestTxn: request },
       readOnly,

@@ -10,6 +10,7 @@ import { type Clock, elapsedMs, type Instant, readClocks, type Timer } from '../
 import { channels, type LockLossMessage, type LockMessage } from '../diagnostics.ts';
 import { LeaseError } from '../errors.ts';
 import type { Guard } from '../kv/guard.ts';
+import { heldKeysOf } from '../kv/held-keys.ts';
 import { encodeIdentity, type Identity } from '../listing/identity.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import { withoutNamespace } from '../values.ts';
@@ -77,6 +78,7 @@ export class Held implements AsyncDisposable {
     this.token = acquired.token;
     this.#identity = identity;
     this.#lock = lock;
+    heldKeysOf(context.core).add(acquired.key);
     if (channels.hold.hasSubscribers) this.#acquiredAt = readClocks(context.core.clock);
     if (watchDelayMs === undefined) void this.#watchKey();
     else this.#watchTimer = context.core.clock.after(watchDelayMs, () => void this.#watchKey());
@@ -239,6 +241,7 @@ export class Held implements AsyncDisposable {
 
   /** @internal Marks the lock as no longer held. */
   protected end(reason: LeaseError): void {
+    heldKeysOf(this.context.core).delete(this.acquired.key);
     this.#unsubscribe();
     this.#watchTimer?.cancel();
     if (this.#lost.signal.aborted) return;

@@ -10,7 +10,7 @@ import type { QueueMonitor } from './queue-monitor.ts';
 import { isDirectlyUnder, type QueueKey, tagRange } from './queue-txns.ts';
 
 /** A callback may start a request without awaiting it. It has this long to finish before the request is rejected. */
-const callbackGraceMs = 5_000;
+export const callbackGraceMs = 5_000;
 
 export interface OwnLockWait {
   /** Returns the reason if the request cannot be admitted while its callback runs. */

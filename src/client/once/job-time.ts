@@ -59,6 +59,11 @@ export class JobTime {
     return this.#called.wallMs + this.#correctionMs;
   }
 
+  /** How far the cluster's time is ahead of a caller's clock that is clearly wrong; otherwise 0. */
+  get clusterOffsetMs(): number {
+    return this.#isFromCluster ? this.#correctionMs : 0;
+  }
+
   /** Whether the read took so long that the members' clocks say too little about the time of the call. */
   isImprecise({ clocksMs, readMs }: JobState): boolean {
     return clocksMs.length > 0 && readMs > this.#agreementMs();

@@ -8,12 +8,15 @@
 import { withAnySignal } from '../abort.ts';
 import { elapsedMs, type Instant, readClocks, sleep } from '../clock.ts';
 import { channels } from '../diagnostics.ts';
-import { LeaseError, withFlags } from '../errors.ts';
+import { invalidArgument, LeaseError, withFlags } from '../errors.ts';
 import { escapeControls } from '../listing/escape.ts';
 import { formatIdentity } from '../listing/identity.ts';
 import { type JobRun, jobLockName, type NamedOccurrence, type PeriodRecord } from '../listing/jobs.ts';
+import { enclosingScopes } from '../lock/callback-scope.ts';
 import type { Held } from '../lock/held.ts';
 import type { Locks } from '../lock/locks.ts';
+import { callbackGraceMs } from '../lock/own-lock-waits.ts';
+import { isDirectlyUnder, queueRange } from '../lock/queue-txns.ts';
 import { recordRetry } from '../refusals.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import { JobTime, type TimingContext } from './job-time.ts';
@@ -90,6 +93,7 @@ export class OnceCall {
         const mayChange = outcome.reason === 'busy' || (outcome.reason === 'running' && options.retry === true);
         if (outcome.reason === 'running') this.#waitStart = readClocks(core.clock);
         if (!mayChange || this.#remainingMs() <= 0) return outcome;
+        this.#rejectOwnWait();
         pending = outcome;
       } catch (error) {
         if (!(error instanceof LeaseError)) throw error;
@@ -106,6 +110,16 @@ export class OnceCall {
       const pollMs = Math.min(pollMsMax, pollMsMin * 2 ** round) * (1 - core.clock.random() / 2);
       const sleepMs = Math.min(pollMs, this.#remainingMs());
       await withAnySignal([options.signal, core.closed], (either) => sleep(core.clock, sleepMs, either));
+    }
+  }
+
+  #rejectOwnWait(): void {
+    const { core } = this.#context;
+    const { name, subject } = this.#request;
+    if (elapsedMs(core.clock, this.#called) < callbackGraceMs) return;
+    const queue = queueRange(jobLockName(name), core.namespace);
+    if (enclosingScopes().some((scope) => scope.core === core && isDirectlyUnder(queue, scope.key))) {
+      throw invalidArgument(`${subject} was called by its own run, for whose end it would wait; call it after the run`);
     }
   }
 
@@ -185,7 +199,7 @@ export class OnceCall {
       host,
       pid,
       label,
-      startedAt: this.#context.core.clock.wallMs(),
+      startedAt: this.#context.core.clock.wallMs() + (this.#time?.clusterOffsetMs ?? 0),
       duration: undefined,
     };
     let { period, named = [] } = previous ?? {};

@@ -77,7 +77,7 @@ export function parseOnceRequest(name: string, options: OnceOptions): OnceReques
   if (occurrence === '' || (occurrence ?? '').length > occurrenceLengthMax) {
     reject(`occurrence must have 1 to ${occurrenceLengthMax} characters`);
   }
-  if (typeof every === 'number') reject(`every needs a unit; write '${every}s' or '${every}ms'`);
+  if (/^[\d.]+$/.test(String(every))) reject(`every needs a unit; write '${every}s' or '${every}ms'`);
   if (/[ *]/.test(every ?? '')) {
     reject(`every ${JSON.stringify(every)} is not a duration; give a cron expression to your scheduler`);
   }

@@ -6,6 +6,7 @@ import { channels, type JobRunMessage } from '../diagnostics.ts';
 import { hasCode, LeaseError } from '../errors.ts';
 import type { Guard } from '../kv/guard.ts';
 import type { JobRecord, JobRun } from '../listing/jobs.ts';
+import { runInScopes } from '../lock/callback-scope.ts';
 import { type Held, lostDuringCallbackError } from '../lock/held.ts';
 import { heldCompares } from '../lock/queue-txns.ts';
 import { lostError } from '../lock/wait.ts';
@@ -46,7 +47,9 @@ export class StartedRun {
     const start = readClocks(this.#core.clock);
     const context = createJobContext(held, record.lastRun);
     if (maxHoldMs !== undefined) held.startMaxHold(maxHoldMs);
-    const [outcome] = await Promise.allSettled([held.withinMaxHold(async () => await job(context))]);
+    const scope = { core: this.#core, key: held.acquired.key, isHolding: () => held.held() };
+    const runJob = (): Promise<T> => runInScopes([scope], async () => await job(context));
+    const [outcome] = await Promise.allSettled([held.withinMaxHold(runJob)]);
     let loss = held.held() ? undefined : lostError(held.signal);
     held.stopMaxHold();
     const duration = Math.round(elapsedMs(this.#core.clock, start));

@@ -20,6 +20,8 @@ export const tolerance = 1 / 8;
 const toleranceMsMax = 300_000;
 /** Schedules fire on whole minutes, so this keeps each of them as far as possible from the end of a period. */
 const earlyMsMax = 30_000;
+/** The most that a scheduler's call is late when nothing delays it. */
+const punctualMsMax = 2_000;
 /** The number of named occurrences that a record keeps. */
 const namedMax = 100;
 
@@ -29,18 +31,27 @@ export function toleranceMs(everyMs: number): number {
 
 /**
  * Periods are counted from 1970 in UTC. Each includes the calls that are slightly too early for it. If the job's
- * schedule lies near the end of its periods, each also includes the calls that are slightly too late.
+ * schedule lies near the end of its periods, the last call decides on which side of that boundary this one belongs.
  */
 export function periodOf(calledMs: number, everyMs: number, last: PeriodRecord | undefined): Required<Occurrence> {
-  let startMs = Math.floor((calledMs + Math.min(earlyMsMax, everyMs * tolerance)) / everyMs) * everyMs;
-  if (last !== undefined) {
-    const isLateForNext = startMs === last.startMs + 2 * everyMs && comesAfter(last, 1, calledMs, everyMs);
-    // A single call at that time may have been made by hand.
-    const isLateForLast =
-      startMs === last.startMs + everyMs && last.isRegular && comesAfter(last, 0, calledMs, everyMs);
-    if (isLateForNext || isLateForLast) startMs -= everyMs;
+  const earlyMs = Math.min(earlyMsMax, everyMs * tolerance);
+  let startMs = Math.floor((calledMs + earlyMs) / everyMs) * everyMs;
+  if (last?.calledMs !== undefined) {
+    const periodsAfter = (startMs - last.startMs) / everyMs;
+    const isNextFiring = comesAfter(last, 1, calledMs, everyMs);
+    // A single call may have been made by hand, but hardly on the minute and followed by one that is not punctual.
+    const isScheduled = last.isRegular || (isPunctual(last.calledMs, 60_000) && !isPunctual(calledMs, everyMs));
+    const isLate = periodsAfter === 2 ? isNextFiring : isScheduled && comesAfter(last, 0, calledMs, everyMs);
+    // The bound keeps callers that try continually from starting each period earlier than the last.
+    const isAsEarly = last.calledMs < last.startMs && calledMs >= startMs + everyMs - 2.5 * earlyMs;
+    if ((periodsAfter === 1 || periodsAfter === 2) && isLate) startMs -= everyMs;
+    if (periodsAfter === 0 && isNextFiring && isAsEarly) startMs += everyMs;
   }
   return { name: new Date(startMs).toISOString(), startMs };
+}
+
+function isPunctual(calledMs: number, intervalMs: number): boolean {
+  return (calledMs + punctualMsMax) % intervalMs <= 2 * punctualMsMax;
 }
 
 /** Whether a call comes about this many periods after the one that started `last`. */

@@ -1,5 +1,5 @@
 /** Issues the certificates of a member with a cluster file, and follows a rotation of its secrets. */
-import { readFile } from 'node:fs/promises';
+import { readFile, stat } from 'node:fs/promises';
 import { createSecureContext } from 'node:tls';
 import { isDeepStrictEqual } from 'node:util';
 import { memberServerName, parseClusterFile, serverNameOfEpoch } from '../../credentials/cluster-file.ts';
@@ -87,6 +87,8 @@ export class IssuedCertificates {
     const { id, epoch } = contents.member;
     if (path === undefined) return;
     try {
+      // A pipe can be read only once.
+      if (!(await stat(path)).isFile()) return;
       const file = toMemberFile(parseClusterFile(await readFile(path, 'utf8'), path));
       if (file.member.id !== id) throw new Error(`${path} now belongs to another cluster; put the previous file back`);
       if (file.member.epoch !== epoch) throw new Error(`${path} has changed by --start-over; restart all members`);

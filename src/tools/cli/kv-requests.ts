@@ -134,7 +134,11 @@ export function deleteRequest(args: readonly string[], values: FlagValues): Requ
   if (key === undefined || args.length > 2) {
     throw badArgs('del command needs one argument as key and an optional argument as range_end');
   }
-  return { ...parseRange(key, rangeEnd, values), prevKv: values.isOn('prev-kv') };
+  const range = parseRange(key, rangeEnd, values);
+  if (rangeEnd !== undefined && !values.isOn('range')) {
+    throw badArgs('two arguments mean every key between them; add --range for that, or delete each key by itself');
+  }
+  return { ...range, prevKv: values.isOn('prev-kv') };
 }
 
 function parseRange(key: string, rangeEnd: string | undefined, values: FlagValues): WireRange {

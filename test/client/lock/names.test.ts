@@ -128,3 +128,31 @@ test('the Lock and Election RPCs follow the same rule', () =>
     expect(String((await election('Leader', { name })).kv.value)).toBe('second');
     expect(await client.tryLock('a')).toBeUndefined();
   }));
+
+test.each([
+  ['delete', (client, range) => client.delete(range, { prevKv: true })],
+  [
+    'a txn',
+    async (client, range) =>
+      (
+        await client
+          .txn()
+          .then((t) => t.delete(range, { prevKv: true }))
+          .commit()
+      ).responses[0],
+  ],
+])("%s of the data under a name leaves the client's own locks and terms", (_, remove) =>
+  simulated(async ({ client, other }) => {
+    await using held = await client.lock(['a', 'a/b']);
+    const { value: term } = await client.election('a/eu').campaign('eu').next();
+    for (const range of [{ prefix: 'a/' }, { from: 'a/' }, { all: true }]) {
+      for (const key of ['a/0', 'a/total']) await client.put(key, '1');
+      const { deleted, prev, revision } = await remove(client, range);
+      expect([deleted, prev.map(({ key }) => String(Buffer.from(key)))]).toEqual([2, ['a/0', 'a/total']]);
+      expect(revision).toBe((await client.list('a/0')).revision);
+      expect([await other.tryLock('a'), await other.tryLock('a/b')]).toEqual([undefined, undefined]);
+      expect((await other.election('a/eu').leader()).token).toBe(term.token);
+    }
+    await held.release();
+  }),
+);

@@ -8,6 +8,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { toWireRange } from '../../../src/tools/cli/kv-requests.ts';
 import { leasectl } from '../../../src/tools/cli/leasectl.ts';
 import { formatTable } from '../../../src/tools/cli/output/table.ts';
+import { parseRequest } from '../../../src/tools/cli/txn-parser.ts';
 import { runLeasectl } from './run-leasectl.ts';
 import { noResponse, type Script, ScriptedServer } from './scripted-server.ts';
 
@@ -145,7 +146,7 @@ describe('json output', () => {
     ['lease list', `{${jsonHeader},"leases":[{"id":${id}},{"id":1}]}`],
     [
       'lease list --wide',
-      `{"leases":[{"id":${id},"grantedMs":100000,"leftMs":99000,"keyCount":2,"keys":["azE=","azI="]}]}`,
+      `{"leases":[{"id":"${hexId}","grantedMs":100000,"leftMs":99000,"keyCount":2,"keys":["azE=","azI="]}]}`,
     ],
     [`lease keep-alive --once ${hexId}`, `{${jsonHeader},"ID":${id},"TTL":100}`],
     ['put k v', `{"header":{${jsonHeader}}}`],
@@ -303,6 +304,12 @@ describe('errors', () => {
     ['get a --cert=/dev/null', 128, '--cert and --key must be given together'],
   ])('%s', async (line, code, message) => {
     expect(await run(...line.split(' '))).toEqual({ code, out: '', err: `Error: ${message}\n` });
+  });
+
+  it('del in a txn needs --range too', async () => {
+    await expect(parseRequest('del a b')).rejects.toThrow('add --range');
+    const range = { key: Buffer.from('a'), rangeEnd: Buffer.from('b') };
+    expect(await parseRequest('del a b --range')).toMatchObject({ requestDeleteRange: range });
   });
 
   it.each([

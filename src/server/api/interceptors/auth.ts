@@ -84,8 +84,10 @@ function guardBidi(call: BidiStream, guard: MethodGuard): BidiStream {
   return (incoming, outgoing, ctx) => {
     const error = authenticateCall(guard, ctx);
     if (error === undefined) {
-      const refresh = logins.tokenRefresher(ctx);
-      call(refresh === undefined ? incoming : beforeEachRequest(incoming, refresh), outgoing, ctx);
+      // A lock's holder may send nothing but renewals, on a stream that stays open.
+      const isAnonymous = logins.anonymousAddress(ctx) !== undefined;
+      const action = isAnonymous ? (): void => countIfAnonymous(guard, ctx) : logins.tokenRefresher(ctx);
+      call(action === undefined ? incoming : beforeEachRequest(incoming, action), outgoing, ctx);
     } else if (name === '/etcdserverpb.Watch/Watch' && isAuthError(error)) {
       metrics.access.rejected(metricReasons[error]);
       rejectWatchers(guard, error, incoming, outgoing);
@@ -130,13 +132,17 @@ function beforeEachRequest(incoming: Incoming, action: () => void): Incoming {
 }
 
 function authenticateCall(guard: MethodGuard, ctx: CallContext): AuthFailure | undefined {
-  const { name, level, member, logins, metrics } = guard;
+  const { name, level, member, logins } = guard;
   // A member that still waits for a snapshot cannot know whether authentication is enabled. Status is still served: it
   // reports that condition, and reveals no more than the metrics.
   if (member.suspendReason === 'noLeader' && name !== '/etcdserverpb.Maintenance/Status') return 'noLeader';
+  countIfAnonymous(guard, ctx);
+  return authenticate(member, logins, ctx, level);
+}
+
+function countIfAnonymous({ logins, metrics }: MethodGuard, ctx: CallContext): void {
   const address = logins.anonymousAddress(ctx);
   if (address !== undefined) metrics.access.countAnonymous(address);
-  return authenticate(member, logins, ctx, level);
 }
 
 /** Sets `ctx.caller`. Returns the name of an error if the caller is rejected. */

@@ -100,9 +100,6 @@ const del: Command = {
   flags: deleteFlags,
   async run(context) {
     const request = deleteRequest(context.args, context.values);
-    if (context.args.length === 2 && !context.values.isOn('range')) {
-      throw badArgs('two arguments mean every key between them; add --range for that, or delete each key by itself');
-    }
     context.output.show(deleteView(await context.call('deleteRange', request, 'once')));
   },
 };

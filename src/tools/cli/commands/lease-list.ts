@@ -55,7 +55,14 @@ async function showWide({ client, values, output, interrupted }: Context): Promi
     table: () => formatTable(titles, leases.map(leaseCells)),
     json: () => ({
       leases: leases.map(({ id, ttl, remaining, keyCount, keys, withItsKeys }) => {
-        return { id, grantedMs: ttl, leftMs: remaining, keyCount, keys, ...(withItsKeys ? { withItsKeys } : {}) };
+        return {
+          id: hex16(id),
+          grantedMs: ttl,
+          leftMs: remaining,
+          keyCount,
+          keys,
+          ...(withItsKeys ? { withItsKeys } : {}),
+        };
       }),
     }),
     fields: (lines) => {

@@ -10,7 +10,10 @@ export interface Holder {
 }
 
 export function notRenewedReason(lease: Lease): string {
-  const { pausedFor } = lease.explain();
+  const { pausedFor, cause: error } = lease.explain();
+  if (error?.code === 'auth_failed' || error?.code === 'permission_denied') {
+    return `its lease was not renewed in time (${error.message})`;
+  }
   const cause =
     pausedFor >= pauseFractionMin * lease.ttl
       ? formatPause(pausedFor, lease.ttl)

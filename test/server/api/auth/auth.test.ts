@@ -286,6 +286,17 @@ describe('the metrics', () => {
     await get('a');
     expect(await metricLines('auth_calls_without_user_total')).toEqual(anonymous);
   });
+
+  test('count each renewal on an anonymous stream', async () => {
+    change('disable');
+    const stream = client.keepAlive();
+    for (let count = 0; count < 3; count++) {
+      stream.send({ ID: 1 });
+      await stream.next();
+    }
+    const anonymous = ['auth_calls_without_user_total{address="127.0.0.1"} 4'];
+    expect(await metricLines('auth_calls_without_user_total')).toEqual(anonymous);
+  });
 });
 
 describe('the guards', () => {

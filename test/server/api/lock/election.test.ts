@@ -25,16 +25,13 @@ const grantLease = (id: number): number => {
   return id;
 };
 const revoke = (id: number): Outcome => member.apply({ type: 'revoke', id: BigInt(id) });
-const put = (key: string, value: string): number =>
-  member.apply({
-    type: 'put',
-    key: bytes(key),
-    value: bytes(value),
-    lease: 0n,
-    prevKv: false,
-    ignoreValue: false,
-    ignoreLease: false,
-  }).revision;
+/** Writes a candidate's key, whose last part is its lease in hexadecimal. */
+function put(key: string, value: string): number {
+  const lease = BigInt(`0x${key.split('/')[1]}`);
+  grantLease(Number(lease));
+  const flags = { prevKv: false, ignoreValue: false, ignoreLease: false };
+  return member.apply({ type: 'put', key: bytes(key), value: bytes(value), lease, ...flags }).revision;
+}
 const remove = (key: string): number =>
   member.apply({ type: 'deleteRange', key: bytes(key), rangeEnd: bytes(''), prevKv: false }).revision;
 const campaign = (lease: number, value: string, timeoutMs?: number) =>
@@ -224,16 +221,16 @@ describe('C71: Observe', () => {
   });
 
   test('a long queue is read in steps, by Observe and by Leader', async () => {
-    for (let n = 0; n < 3_000; n++) put(`e/${n}`, `v${n}`);
+    for (let n = 1; n <= 3_000; n++) put(`e/${n}`, `v${n}`);
     // Without time, each step is a task of its own.
     vi.spyOn(member.scheduler, 'isSpent').mockImplementation(() => member.scheduler.startBudget() > 0);
     const step = vi.spyOn(member.scheduler, 'run');
     // Use another prefix, because a queue that has been read is cached.
-    expect(await observe(client, 'e').next()).toBe('e/0=v0 c2 m2 at 3001');
+    expect(await observe(client, 'e').next()).toBe('e/1=v1 c2 m2 at 3001');
     expect(step.mock.calls.length).toBeGreaterThan(10);
-    for (let n = 0; n < 3_000; n++) put(`f/${n}`, `v${n}`);
+    for (let n = 1; n <= 3_000; n++) put(`f/${n}`, `v${n}`);
     step.mockClear();
-    expect(await plainCall(client, 'Election/Leader', { name: 'f' })).toMatchObject({ kv: { value: 'v0' } });
+    expect(await plainCall(client, 'Election/Leader', { name: 'f' })).toMatchObject({ kv: { value: 'v1' } });
     expect(step.mock.calls.length).toBeGreaterThan(10);
     step.mockRestore();
   });
