@@ -121,7 +121,7 @@ class GrpcConnection implements MemberConnection {
   }
 
   connect(timeoutMs: number, signal: AbortSignal | undefined): Promise<void> {
-    return this.#waitForConnection(Date.now() + timeoutMs, signal);
+    return this.#waitForConnection(Date.now() + Math.min(timeoutMs, timerMsMax), signal);
   }
 
   async probe(timeoutMs: number, signal: AbortSignal | undefined): Promise<boolean> {

@@ -123,3 +123,9 @@ test('the process exits while a TCP handshake gets no response', { timeout: 60_0
   });
   expect(await runScript([`127.0.0.1:${port}`], '', closeAfterTimeout)).toBe('timeout false');
 });
+
+test('a connect timeout of 30 days overflows no timer', async () => {
+  target = await startTarget({ members: 1 });
+  const steps = 'console.log(await code(client.leases())); await client.close();';
+  expect(await runScript(target.endpoints, `timeout: '30d', connectTimeout: '30d'`, steps)).toBe('done');
+});

@@ -107,9 +107,14 @@ test('a new member waits while an old cluster still runs at a peer’s address',
 });
 
 /** Requests a page with the given `Host` header. Returns the status and the CORS header. */
-function requestPage(port: number, path: string, host: string): Promise<readonly [number, string | undefined]> {
+function requestPage(
+  port: number,
+  path: string,
+  host: string,
+  origin = 'http://page.test',
+): Promise<readonly [number, string | undefined]> {
   return new Promise((resolve, reject) => {
-    const headers = { host, origin: 'http://elsewhere.test' };
+    const headers = { host, origin };
     const outgoing = request({ host: '127.0.0.1', port, path, headers, timeout: 5_000 }, (response) => {
       response.resume();
       resolve([response.statusCode ?? 0, response.headers['access-control-allow-origin']]);
@@ -146,10 +151,11 @@ watch-progress-notify-interval: 5000000000
   const socket = openConnection(`unix:${join(home, 'client.sock')}`);
   connections.push(socket);
   expect(await new TestClient(socket.client).count('kept')).toBe(1);
-  expect(await requestPage(http, '/health', 'member.test:1')).toEqual([200, undefined]);
+  expect(await requestPage(http, '/health', 'member.test:1')).toEqual([200, 'http://page.test']);
+  expect(await requestPage(http, '/health', 'member.test', 'http://elsewhere.test')).toEqual([403, undefined]);
   // DNS rebinding (CVE-2018-5702).
   expect(await requestPage(http, '/health', 'elsewhere.test')).toEqual([421, undefined]);
-  expect(await requestPage(http, '/v3/kv/range', 'member.test')).toEqual([404, undefined]);
+  expect(await requestPage(http, '/v3/kv/range', 'member.test')).toEqual([404, 'http://page.test']);
   await expect(requestPage(client, '/health', 'member.test')).rejects.toThrow();
   // No setting in the file is ignored.
   expect(one.logTail(100)).not.toMatch(/has no effect|ignor(ed|ing)/);
