@@ -151,11 +151,11 @@ watch-progress-notify-interval: 5000000000
   const socket = openConnection(`unix:${join(home, 'client.sock')}`);
   connections.push(socket);
   expect(await new TestClient(socket.client).count('kept')).toBe(1);
-  expect(await requestPage(http, '/health', 'member.test:1')).toEqual([200, 'http://page.test']);
+  expect(await requestPage(http, '/health', 'member.test:1')).toEqual([200, '*']);
   expect(await requestPage(http, '/health', 'member.test', 'http://elsewhere.test')).toEqual([403, undefined]);
   // DNS rebinding (CVE-2018-5702).
   expect(await requestPage(http, '/health', 'elsewhere.test')).toEqual([421, undefined]);
-  expect(await requestPage(http, '/v3/kv/range', 'member.test')).toEqual([404, 'http://page.test']);
+  expect(await requestPage(http, '/v3/kv/range', 'member.test')).toEqual([404, '*']);
   await expect(requestPage(client, '/health', 'member.test')).rejects.toThrow();
   // No setting in the file is ignored.
   expect(one.logTail(100)).not.toMatch(/has no effect|ignor(ed|ing)/);
