@@ -178,6 +178,18 @@ test('a call with retry waits for a run, and repeats it after its process has cr
     expect(ms).toBeLessThan(37_500);
   }));
 
+test('calls without a wait that come together see the run, not a busy lock', () =>
+  simulated(async ({ cluster }) => {
+    const call = async (delayMs) => {
+      await sleep(cluster.clock, delayMs);
+      return outcome(
+        await cluster.client().once('a', { occurrence: 'x', timeout: 0 }, () => sleep(cluster.clock, 5_000)),
+      );
+    };
+    const outcomes = await Promise.all([0, 0, 1, 2, 3, 5, 8].map(call));
+    expect(outcomes.sort()).toEqual(['ran', ...Array(6).fill('running')]);
+  }));
+
 test('a run that hangs makes later calls wait for their period, until maxHold ends it', () =>
   simulated(async ({ cluster, client, other, timed }) => {
     await untilNextPeriod(cluster);

@@ -30,7 +30,7 @@ const createWatcher: Step = ({ probe, key }) => probe.send({ create_request: { k
 const observe: Step = ({ probe, name }) => probe.send({ name: base64(name) }).next();
 
 const receiveChange: Step = async ({ admin, probe, key }) => {
-  await admin.call('kv/put', { key, value: base64('changed') });
+  await admin.call('kv/put', { key, value: base64('changed'), ignore_lease: true });
   return await probe.next();
 };
 

@@ -122,8 +122,10 @@ async function createKey(
   column: Column,
 ): Promise<Column & Omit<CallFixture, 'admin' | 'probe'>> {
   const name = `${user}/${column.call}-${column.transport}`;
-  const key = base64(`${name}/holder`);
-  const { ID: lease } = await admin.call('lease/grant', { TTL: 600 });
-  await admin.call('kv/put', { key, lease });
+  const { ID: holderLease } = await admin.call('lease/grant', { TTL: 600 });
+  // A Lock call with the holder's lease would not wait.
+  const { ID: lease } = column.call === 'lock' ? await admin.call('lease/grant', { TTL: 600 }) : { ID: holderLease };
+  const key = base64(`${name}/${BigInt(String(holderLease)).toString(16)}`);
+  await admin.call('kv/put', { key, lease: holderLease });
   return { ...column, name, key, lease };
 }

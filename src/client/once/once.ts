@@ -41,6 +41,8 @@ interface Observation extends JobState {
 const namedTimeoutMs = 3_600_000;
 /** The longest default wait of a client that has never reached the cluster, and whose endpoints may be wrong. */
 const unreachedMsMax = 60_000;
+/** The longest that a call takes to record its start, on a healthy cluster. */
+const startMsMax = 2_000;
 const pollMsMin = 20;
 const pollMsMax = 2_000;
 
@@ -92,7 +94,7 @@ export class OnceCall {
         if ('held' in outcome) return outcome;
         const mayChange = outcome.reason === 'busy' || (outcome.reason === 'running' && options.retry === true);
         if (outcome.reason === 'running') this.#waitStart = readClocks(core.clock);
-        if (!mayChange || this.#remainingMs() <= 0) return outcome;
+        if (!mayChange || (this.#remainingMs() <= 0 && !this.#mayBeStarting(outcome))) return outcome;
         this.#rejectOwnWait();
         pending = outcome;
       } catch (error) {
@@ -108,9 +110,15 @@ export class OnceCall {
         }
       }
       const pollMs = Math.min(pollMsMax, pollMsMin * 2 ** round) * (1 - core.clock.random() / 2);
-      const sleepMs = Math.min(pollMs, this.#remainingMs());
+      const sleepMs = timeoutMs === 0 ? pollMs : Math.min(pollMs, this.#remainingMs());
       await withAnySignal([options.signal, core.closed], (either) => sleep(core.clock, sleepMs, either));
     }
+  }
+
+  /** Even a call that does not wait lets another one that has just taken the lock record its start. */
+  #mayBeStarting({ reason, lastRun }: Skipped): boolean {
+    const isRecent = elapsedMs(this.#context.core.clock, this.#called) < startMsMax;
+    return this.#request.timeoutMs === 0 && reason === 'busy' && lastRun?.result !== 'running' && isRecent;
   }
 
   #rejectOwnWait(): void {

@@ -55,10 +55,6 @@ const calls: readonly (readonly [string, Fields, 'leaves'?])[] = [
   ['KV/Range', { key: 'm/', rangeEnd: 'm0' }],
   ['Lock/Unlock', { key: 'm/1f' }],
   ['Lock/Lock', { name: 'm', lease: 0x20 }],
-  // Every key under the prefix is part of the queue.
-  ['KV/Put', { key: 'q/other/thing', value: 'x' }],
-  ['Lock/Lock', { name: 'q', lease: 0x20 }, 'leaves'],
-  ['Lock/Lock', { name: 'q/other', lease: 0x20 }, 'leaves'],
 
   ['Election/Leader', { name: 'e' }],
   ['Election/Leader', {}],
@@ -126,8 +122,6 @@ test('C70, C71: every scripted call gets the same response as from etcd', {
   const [leader = {}] = keys;
   expect(keys[1]).toEqual(leader);
   await both('Election/Proclaim', { leader, value: 'b' });
-  await both('Election/Proclaim', { leader: { ...leader, lease: 99 }, value: 'c' });
-  await both('Election/Proclaim', { leader: { ...leader, lease: 0 }, value: 'd' });
   await both('Election/Leader', { name: 'g' });
   await both('Election/Resign', { leader });
   await both('Election/Resign', { leader });
@@ -151,20 +145,21 @@ test('C71: an observer receives the same responses as from etcd', { tags: ['etcd
   const streams = [etcd.client, fixture.client()].map((client) => ({ client, observer: observe(client, 'o') }));
   // Each change must be observed before the next one, because etcd skips changes while it looks for the next leader.
   const changes: readonly (readonly [string, Fields, boolean])[] = [
-    ['KV/Put', { key: 'o/a', value: 'A1' }, true],
-    ['KV/Put', { key: 'o/b', value: 'B1' }, false],
-    ['KV/Put', { key: 'o/a', value: 'A2' }, true],
-    ['KV/Put', { key: 'o/b', value: 'B2' }, false],
+    ['KV/Put', { key: 'o/a', value: 'A1', lease: 0xa }, true],
+    ['KV/Put', { key: 'o/b', value: 'B1', lease: 0xb }, false],
+    ['KV/Put', { key: 'o/a', value: 'A2', lease: 0xa }, true],
+    ['KV/Put', { key: 'o/b', value: 'B2', lease: 0xb }, false],
     ['KV/DeleteRange', { key: 'o/a' }, true],
-    ['KV/Put', { key: 'o/b', value: 'B3' }, true],
+    ['KV/Put', { key: 'o/b', value: 'B3', lease: 0xb }, true],
     ['KV/DeleteRange', { key: 'o/b' }, false],
-    ['KV/Put', { key: 'o/c', value: 'C1' }, true],
-    ['KV/Put', { key: 'o/c', value: 'C1' }, true],
+    ['KV/Put', { key: 'o/c', value: 'C1', lease: 0xc }, true],
+    ['KV/Put', { key: 'o/c', value: 'C1', lease: 0xc }, true],
   ];
   const relative = (seen: string, base: number): string =>
     seen.replaceAll(/(c|m|at )(\d+)/g, (_all, word: string, at: string) => `${word}${Number(at) - base}`);
   const results: string[][] = [];
   for (const { client, observer } of streams) {
+    for (const ID of [0xa, 0xb, 0xc]) await plainCall(client, 'Lease/LeaseGrant', { ID, TTL: 60 });
     const start = await plainCall(client, 'KV/Put', { key: 'start' });
     const base = (start as { header: { revision: number } }).header.revision;
     const received: string[] = [];

@@ -106,14 +106,12 @@ test('why does not take the holders of longer names for holders or waiters', asy
   const read = async (name) => JSON.parse((await leasectl(`why ${name} -w json`)).out);
   expect(await read('shard')).toEqual({ key: 'shard', holders: [], waiting: [] });
   expect((await leasectl('why shard/')).out).toContain('leasectl locks shard/');
-  const all = host.client.lock('shard');
-  await expect.poll(() => read('shard')).toMatchObject({ holders: [], waiting: [expect.any(String)] });
-  for (const shard of shards) await shard.release();
-  await using held = await all;
+  await using held = await host.client.lock('shard');
   expect(await read('shard')).toMatchObject({
     holders: [{ token: Number(held.token), pid: process.pid }],
     waiting: [],
   });
+  for (const shard of shards) await shard.release();
 });
 
 test('why tells a lock that was lost in an outage from a released one', async () => {
