@@ -94,6 +94,18 @@ export async function runBusyRound(seed: bigint) {
     throw error instanceof LeaseError && error.code === 'timeout' ? fail('V9', 'a call did not end') : error;
   });
 
+  if (prng.fork('cancellations').chance(0.1)) {
+    // More calls fail than a client has in flight at once, and a later one must still get its turn.
+    const [client] = clients;
+    const stop = new AbortController();
+    const cancelled = Array.from({ length: 300 }, () => client.put('cancelled', '', { signal: stop.signal }));
+    stop.abort();
+    await cluster.until(Promise.allSettled(cancelled));
+    await cluster.until(client.put('after', '', { timeout: '1m' }), { within: '2m' }).catch((error) => {
+      throw fail('V9', `a call failed without a fault: ${error.message}`);
+    });
+  }
+
   // The clients stay in use, so that a lease that is reused lives on.
   for (let ms = 0; ms < lateMsMax + ttl + 2_000; ms += 1_500) {
     await cluster.until(Promise.all(clients.map((client, index) => client.lock(`own-${index}`, { ttl }, () => {}))));

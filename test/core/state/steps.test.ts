@@ -246,7 +246,7 @@ test('K4: an uncached queue lookup finds the owner, whichever step a sweep remov
     const { machine } = store;
     for (let n = 0; n < 600; n++) store.apply(put(`q/${(n * 7) % 600}`, 'v'));
     machine.stepSize = 50;
-    const read = machine.openRange(oldestKeyRange(bytes('q/')));
+    const read = machine.openRange({ ...oldestKeyRange(bytes('q/')), lockNameLength: undefined });
     for (let step = 0; step < before; step++) read.step();
     isOpen = read.result === undefined;
     for (const command of [del('q/0'), put('other', 'v')]) store.apply(command);

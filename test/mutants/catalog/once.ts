@@ -21,7 +21,7 @@ export const onceMutants: readonly Mutant[] = [
     'J2',
     'a timer that fires early belongs to the period before',
     ['V16'],
-    edit(schedule, 'calledMs + Math.min(earlyMsMax, everyMs * tolerance)', 'calledMs + 0 * earlyMsMax'),
+    edit(schedule, 'Math.min(earlyMsMax, everyMs * tolerance)', '0 * earlyMsMax'),
   ),
   mutant(
     'J3',
