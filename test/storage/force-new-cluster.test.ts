@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { matchesConfiguredId } from '../../src/core/raft/confchange/bootstrap.ts';
 import { encodeMembership, type Membership } from '../../src/core/raft/confchange/membership.ts';
+import { recoveryEntry } from '../../src/core/store/commands/recovery-entry.ts';
 import { disownMember } from '../../src/storage/datadir/member.ts';
 import { type DataPaths, dataPaths } from '../../src/storage/datadir/paths.ts';
 import { convertToNewCluster, recordForced, wasForced } from '../../src/storage/force-new-cluster.ts';
@@ -26,13 +27,19 @@ const last = 43;
 const soleMembership: Membership = {
   configuration: { voters: [memberId], learners: [] },
   members: membership.membership.members.filter(({ id }) => id === memberId),
-  change: { number: 2, autoPromote: [], origin: { member: 0n, boot: 0, seq: 0 } },
+  change: {
+    number: 2,
+    autoPromote: [],
+    origin: { member: 0n, boot: 0, seq: 0 },
+    formerClusters: [membership.clusterId],
+  },
 };
 
-/** Returns the digest after entries 1 … `last` and a configuration entry with only this member. */
+/** Returns the digest after entries 1 … `last`, a configuration with only this member, and a recovery entry. */
 function expectedDigest(): string {
   const machine = machineAt(last);
   machine.apply({ index: last + 1, term: 1, kind: 'configuration', payload: encodeMembership(soleMembership) });
+  machine.apply(recoveryEntry(last + 2, 1));
   return machine.digest();
 }
 
@@ -42,7 +49,7 @@ async function expectNewCluster(paths: DataPaths): Promise<void> {
   expect(identity).toMatchObject({ memberId, dataFormat: 8 });
   expect(identity.clusterId).not.toBe(membership.clusterId);
   expect(matchesConfiguredId(membership.clusterId, identity.clusterId)).toBe(true);
-  expect(entries.at(-1)).toMatchObject({ index: last + 1, kind: 'configuration' });
+  expect(entries.at(-2)).toMatchObject({ index: last + 1, kind: 'configuration' });
   expect(hardState.commit).toBeGreaterThanOrEqual(machine.appliedIndex);
   for (const entry of entries) if (entry.index > machine.appliedIndex) machine.apply(entry);
   expect(machine.digest()).toBe(expectedDigest());
