@@ -96,7 +96,7 @@ export async function runBusyRound(seed: bigint) {
 
   if (prng.fork('cancellations').chance(0.1)) {
     // More calls fail than a client has in flight at once, and a later one must still get its turn.
-    const [client] = clients;
+    const client = clients[0] as Client;
     const stop = new AbortController();
     const cancelled = Array.from({ length: 300 }, () => client.put('cancelled', '', { signal: stop.signal }));
     stop.abort();
