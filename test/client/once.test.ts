@@ -49,6 +49,15 @@ test.each([365 * 86_400_000, -365 * 86_400_000, 7_000])('a clock that is wrong b
   }),
 );
 
+test("a run's start time is the cluster's if the caller's clock is wrong", () =>
+  simulated(async ({ cluster, host, client, other }) => {
+    host.jumpWall(86_400_000);
+    await untilNextPeriod(cluster);
+    await client.once('a', { every }, () => {});
+    const { lastRun } = await other.once('a', { every }, () => {});
+    expect(Math.abs(lastRun.startedAt - cluster.clock.wallMs())).toBeLessThan(2_000);
+  }));
+
 test("a record in the cluster's future is an error that names its key", () =>
   simulated(async ({ host, client, other }) => {
     host.jumpWall(86_400_000);

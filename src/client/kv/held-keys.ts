@@ -6,6 +6,7 @@
 import type {
   DeleteRangeRequest,
   DeleteRangeResponse,
+  RequestOp,
   TxnRequest,
   TxnResponse,
 } from '../../proto/generated/messages.ts';
@@ -13,6 +14,8 @@ import type { Core } from '../core.ts';
 import { concatBytes } from '../values.ts';
 import type { Sparse } from '../wire/codec.ts';
 
+/** By default, a txn and those nested in it may have 128 operations along each path. */
+const opsPerLevelMax = 32;
 const zero = Uint8Array.of(0);
 const heldKeys = new WeakMap<Core, Set<Uint8Array>>();
 
@@ -31,12 +34,19 @@ export function deleteAroundHeldKeys(core: Core, request: Sparse<DeleteRangeRequ
   if (held.length === 0) return undefined;
   const starts = [key, ...held.map((each) => concatBytes(each, zero))];
   const parts = starts.map((start, index) => ({ ...request, key: start, rangeEnd: held[index] ?? rangeEnd }));
-  return { success: parts.map((requestDeleteRange) => ({ requestDeleteRange })) };
+  let success: readonly Sparse<RequestOp>[] = parts.map((requestDeleteRange) => ({ requestDeleteRange }));
+  while (success.length > opsPerLevelMax) {
+    const groups = Map.groupBy(success, (_, index) => Math.floor(index / opsPerLevelMax));
+    success = [...groups.values()].map((group) => ({ requestTxn: { success: group } }));
+  }
+  return { success };
 }
 
 /** Converts the response to such a txn. Its last part has the revision after all of them. */
 export function joinDeletions({ responses }: TxnResponse): DeleteRangeResponse {
-  const parts = responses.flatMap(({ responseDeleteRange }) => responseDeleteRange ?? []);
+  const parts = responses.flatMap(({ responseTxn, responseDeleteRange }) =>
+    responseTxn ? joinDeletions(responseTxn) : (responseDeleteRange ?? []),
+  );
   return {
     header: parts.at(-1)?.header ?? null,
     deleted: parts.reduce((sum, { deleted }) => sum + deleted, 0n),

@@ -156,3 +156,14 @@ test.each([
     await held.release();
   }),
 );
+
+test('a deletion spares more locks than a transaction has operations', () =>
+  simulated(async ({ client, other }) => {
+    const names = Array.from({ length: 1_100 }, (_, index) => `a/${index}`);
+    const locks = await Promise.all(names.map((name) => client.lock(name)));
+    await Promise.all(names.map((name) => client.put(`${name}/total`, '1')));
+    const { deleted, revision } = await client.delete({ prefix: 'a/' });
+    const left = await other.list({ prefix: 'a/' });
+    expect([deleted, left.items.length, left.revision]).toEqual([names.length, names.length, revision]);
+    await Promise.all(locks.map((held) => held.release()));
+  }));

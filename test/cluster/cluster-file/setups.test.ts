@@ -5,7 +5,7 @@
  */
 import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { chmodSync, copyFileSync, mkdirSync, readFileSync } from 'node:fs';
+import { chmodSync, constants, copyFileSync, mkdirSync, openSync, readFileSync } from 'node:fs';
 import { get } from 'node:https';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
@@ -34,6 +34,15 @@ test('leasectl reads its file from a pipe', async () => {
   const script = '"$0" "$1" --cluster-file=<(cat "$2") put key value';
   const { stdout, stderr } = spawnSync('bash', ['-c', script, process.execPath, leasectl, cluster.clientFile]);
   expect([String(stdout), String(stderr)]).toEqual(['OK\n', '']);
+});
+
+test('a member reads a piped file only once', async () => {
+  const cluster = await createCluster(['a']);
+  const pipe = join(cluster.folder, 'pipe');
+  execFileSync('mkfifo', [pipe]);
+  spawn('cp', [cluster.memberFile, pipe]);
+  await cluster.startAll([`--cluster-file=${pipe}`]);
+  expect(() => openSync(pipe, constants.O_WRONLY | constants.O_NONBLOCK)).toThrow('ENXIO');
 });
 
 test('a file that everyone can read starts a member only from a read-only mount', async ({ skip }) => {

@@ -44,3 +44,18 @@ test('without a cause or a response, the reason names both possibilities', async
   process.isolate();
   expect(await cluster.until(lossReason(withoutCause(holder)))).toBe('its key was deleted, or its lease was revoked');
 });
+
+test('a lease that may not be renewed names the refusal', async () => {
+  await using cluster = await TestCluster.start({ members: 1 });
+  const [client, operator] = [cluster.client(), cluster.client()];
+  await cluster.until(async () => {
+    const session = await client.session({ ttl: '5s' });
+    const held = await client.lock('job', { session });
+    const call = (name, request) => operator.core.calls.call(name, request, { kind: 'once' });
+    await call('userAdd', { name: 'root', options: { noPassword: true } });
+    await call('userGrantRole', { user: 'root', role: 'root' });
+    await call('authEnable', {});
+    await once(held.signal, 'abort');
+    expect(await lossReason({ client, session, held })).toMatch(/not renewed in time \(.*user name is empty/);
+  });
+});
