@@ -5,3 +5,8 @@ import type { Clock } from './clock.ts';
 export function backoffMs(clock: Clock, failures: number, msMin = 100, msMax = 5_000): number {
   return Math.min(msMax, msMin * 2 ** failures) * (0.5 + clock.random());
 }
+
+/** The backoff of locks and watches, for which a caller waits. */
+export function retryBackoffMs(clock: Clock, failures: number): number {
+  return backoffMs(clock, failures, 50, 2_000);
+}

@@ -19,11 +19,17 @@ import type { LockHolder, LockInfo } from './listing/read.ts';
 import { BlockerChecks } from './lock/blocker-checks.ts';
 import { Cleanup, deleteKeys } from './lock/cleanup.ts';
 import { Election, type ElectionOptions } from './lock/election.ts';
-import { TryLockFastPath } from './lock/fast-path.ts';
 import type { Held } from './lock/held.ts';
 import type { HeldFor } from './lock/held-locks.ts';
 import { ImplicitSessions } from './lock/implicit-sessions.ts';
-import { type LockCallback, type LockOptions, Locks, type LocksCallback, type SemaphoreOptions } from './lock/locks.ts';
+import {
+  type LockCall,
+  type LockCallback,
+  type LockOptions,
+  Locks,
+  type LocksCallback,
+  type SemaphoreOptions,
+} from './lock/locks.ts';
 import { OwnLockWaits } from './lock/own-lock-waits.ts';
 import type { QueueContext } from './lock/queue.ts';
 import { QueueMonitors } from './lock/queue-monitor.ts';
@@ -117,6 +123,8 @@ export type { DeleteEvent, ProgressEvent, PutEvent, ResyncEvent, WatchEvent } fr
 export type { View } from './watch/view.ts';
 export type { Watch, WatchOptions } from './watch/watch.ts';
 
+type LockArguments = readonly [options?: LockOptions, callback?: (held: unknown) => unknown];
+
 /** How long `close` tries to delete the keys of waiters. */
 const closeMsMax = 1_000;
 /**
@@ -186,12 +194,7 @@ export class Client extends LeaseClient implements AsyncDisposable {
       ownLockWaits: new OwnLockWaits(this.core),
     };
     this.#sessions = new ImplicitSessions(this.leaseParts);
-    this.#locks = new Locks(
-      this.#queueContext,
-      this.#sessions,
-      new TryLockFastPath(this.leaseParts, cleanup),
-      options?.label,
-    );
+    this.#locks = new Locks(this.#queueContext, this.#sessions, options?.label);
     this.#onceContext = {
       ...this.leaseParts,
       locks: this.#locks,
@@ -309,7 +312,7 @@ export class Client extends LeaseClient implements AsyncDisposable {
     options?: LockOptions,
   ): Promise<HeldFor<Names>>;
   lock(name: KeyLike | readonly string[], ...args: readonly unknown[]): Promise<unknown> {
-    return this.#locks.acquire('lock', name, args);
+    return this.#lock({ kind: 'lock', isTry: false }, name, args);
   }
 
   /** Like `lock`, but if the lock is not free, returns undefined without waiting or running the callback. */
@@ -331,7 +334,7 @@ export class Client extends LeaseClient implements AsyncDisposable {
     options?: LockOptions,
   ): Promise<HeldFor<Names> | undefined>;
   tryLock(name: KeyLike | readonly string[], ...args: readonly unknown[]): Promise<unknown> {
-    return this.#locks.tryAcquire('lock', name, args);
+    return this.#lock({ kind: 'lock', isTry: true }, name, args);
   }
 
   /**
@@ -342,7 +345,7 @@ export class Client extends LeaseClient implements AsyncDisposable {
   readLock<T>(name: KeyLike, options: LockOptions, callback: LockCallback<T>): Promise<T>;
   readLock(name: KeyLike, options?: LockOptions): Promise<Held>;
   readLock(name: KeyLike, ...args: readonly unknown[]): Promise<unknown> {
-    return this.#locks.acquire('read lock', name, args);
+    return this.#lock({ kind: 'read lock', isTry: false }, name, args);
   }
 
   /** Like `readLock`, but returns undefined if a writer holds the lock or waits for it. */
@@ -350,7 +353,7 @@ export class Client extends LeaseClient implements AsyncDisposable {
   tryReadLock<T>(name: KeyLike, options: LockOptions, callback: LockCallback<T>): Promise<T | undefined>;
   tryReadLock(name: KeyLike, options?: LockOptions): Promise<Held | undefined>;
   tryReadLock(name: KeyLike, ...args: readonly unknown[]): Promise<unknown> {
-    return this.#locks.tryAcquire('read lock', name, args);
+    return this.#lock({ kind: 'read lock', isTry: true }, name, args);
   }
 
   /**
@@ -362,14 +365,14 @@ export class Client extends LeaseClient implements AsyncDisposable {
   semaphore<T>(name: KeyLike, options: SemaphoreOptions, callback: LockCallback<T>): Promise<T>;
   semaphore(name: KeyLike, options: SemaphoreOptions): Promise<Held>;
   semaphore(name: KeyLike, ...args: readonly unknown[]): Promise<unknown> {
-    return this.#locks.acquire('semaphore', name, args);
+    return this.#lock({ kind: 'semaphore', isTry: false }, name, args);
   }
 
   /** Like `semaphore`, but returns undefined if no slot is free. */
   trySemaphore<T>(name: KeyLike, options: SemaphoreOptions, callback: LockCallback<T>): Promise<T | undefined>;
   trySemaphore(name: KeyLike, options: SemaphoreOptions): Promise<Held | undefined>;
   trySemaphore(name: KeyLike, ...args: readonly unknown[]): Promise<unknown> {
-    return this.#locks.tryAcquire('semaphore', name, args);
+    return this.#lock({ kind: 'semaphore', isTry: true }, name, args);
   }
 
   /**
@@ -445,6 +448,16 @@ export class Client extends LeaseClient implements AsyncDisposable {
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
+  }
+
+  /** `args` are the options and the callback, both optional, which `checkMethods` has checked. */
+  #lock(
+    method: Omit<LockCall, 'options'>,
+    name: KeyLike | readonly string[],
+    args: readonly unknown[],
+  ): Promise<unknown> {
+    const [options = {}, callback] = (typeof args[0] === 'function' ? [{}, args[0]] : args) as LockArguments;
+    return this.#locks.run({ ...method, options }, name, callback);
   }
 
   async #close(): Promise<void> {

@@ -35,13 +35,11 @@ export const systemClock: Clock = {
   random: () => Math.random(),
   after(delayMs, callback, background) {
     let timer: NodeJS.Timeout;
-    const endMs = performance.now() + delayMs;
-    const wait = (): void => {
-      const remainingMs = endMs - performance.now();
-      timer = remainingMs > timerMsMax ? setTimeout(wait, timerMsMax) : setTimeout(callback, Math.max(0, remainingMs));
+    const wait = (ms: number): void => {
+      timer = ms > timerMsMax ? setTimeout(wait, timerMsMax, ms - timerMsMax) : setTimeout(callback, Math.max(0, ms));
       if (background !== undefined) timer.unref();
     };
-    wait();
+    wait(delayMs);
     return { cancel: () => clearTimeout(timer) };
   },
 };

@@ -3,15 +3,11 @@
  * CPU time. Without a bound, the calls of a burst would be sent at once, delay each other and the renewals, and all
  * time out.
  */
+
 import { onAbort } from './abort.ts';
 import type { Clock, Timer } from './clock.ts';
+import type { Deadline } from './deadline.ts';
 import { LeaseError } from './errors.ts';
-
-export interface QueueLimit {
-  readonly signal: AbortSignal | undefined;
-  /** When the wait times out, in monotonic ms. It is read again at that time, and may have moved, even to infinity. */
-  deadlineMs(): number;
-}
 
 interface Waiter {
   readonly weight: number;
@@ -26,17 +22,13 @@ export class Limiter {
   /** Yields the oldest waiter. A new iterator would first have to skip the places of all deleted ones. */
   #oldest: Iterator<Waiter> | undefined;
   #used = 0;
+  /** When the cluster last responded to work with a permit, in monotonic ms. */
   #progressMs = Number.NEGATIVE_INFINITY;
 
   /** Permits are issued while less than `capacity` is in use, so work of any weight gets one. */
   constructor(clock: Clock, capacity: number) {
     this.#clock = clock;
     this.capacity = capacity;
-  }
-
-  /** When the cluster last responded to work with a permit, in monotonic ms. */
-  get progressMs(): number {
-    return this.#progressMs;
   }
 
   /** Takes a permit if that needs no wait. */
@@ -46,12 +38,22 @@ export class Limiter {
     return true;
   }
 
-  /** Call after `tryAcquire` has failed. Resolves to false if the signal aborts or the deadline passes first. */
-  wait(weight: number, limit: QueueLimit): Promise<boolean> {
+  /**
+   * Call after `tryAcquire` has failed. Resolves to false if the signal aborts or the deadline passes first. Unless the
+   * deadline is strict, it is put off for as long as the work ahead gets responses.
+   */
+  wait(weight: number, deadline: Deadline): Promise<boolean> {
+    let countedMs = this.#clock.monotonicMs();
+    const putOff = (): void => {
+      if (deadline.isStrict || this.#progressMs <= countedMs) return;
+      deadline.atMs += this.#progressMs - countedMs;
+      countedMs = this.#progressMs;
+    };
     return new Promise((resolve) => {
       let timer: Timer | undefined;
       let unsubscribe: (() => void) | undefined;
       const finish = (hasPermit: boolean): void => {
+        putOff();
         timer?.cancel();
         unsubscribe?.();
         this.#waiters.delete(waiter);
@@ -59,14 +61,15 @@ export class Limiter {
         resolve(hasPermit);
       };
       const checkDeadline = (): void => {
-        const remainingMs = limit.deadlineMs() - this.#clock.monotonicMs();
+        putOff();
+        const remainingMs = deadline.timeoutMs;
         if (remainingMs <= 0) finish(false);
         else if (Number.isFinite(remainingMs)) timer = this.#clock.after(Math.ceil(remainingMs), checkDeadline);
       };
       const waiter: Waiter = { weight, finish };
       this.#waiters.add(waiter);
-      unsubscribe = onAbort(limit.signal, () => finish(false));
-      if (limit.signal?.aborted !== true) checkDeadline();
+      unsubscribe = onAbort(deadline.signal, () => finish(false));
+      if (deadline.signal?.aborted !== true) checkDeadline();
     });
   }
 

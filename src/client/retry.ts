@@ -1,33 +1,26 @@
-/** Repeats one step of a long-running call through outages and refusals. */
+/** The client's retry loop. */
 import { withAnySignal } from './abort.ts';
-import { sleep } from './clock.ts';
-import type { Core } from './core.ts';
-import type { LeaseError } from './errors.ts';
-import { isTransient, recordRetry } from './refusals.ts';
-import { retryBackoffMs } from './watch/stream-pool.ts';
+import { type Clock, sleep } from './clock.ts';
 
-export interface RetryOptions {
-  /** Names the call in warnings. */
-  readonly subject: string;
-  /** The action must use it too. Once it has aborted, no error is retried. */
-  readonly signal: AbortSignal;
-  /** `isTransient` by default. */
-  readonly shouldRetry?: (error: unknown) => error is LeaseError;
+export interface RetryPolicy {
+  /** Ends a pause early. The action must then fail. */
+  readonly signal: AbortSignal | undefined;
+  /** Returns the pause before the next attempt, or throws to give up. `failures` counts the earlier ones. */
+  pauseMs(error: unknown, failures: number): number;
 }
 
-/** Repeats `action` with backoff until it succeeds, and rejects with the first error that is not retried. */
+/** Repeats `action` until it succeeds or the policy gives up. Closing the client ends a pause too. */
 export async function retry<T>(
-  core: Core,
-  { subject, signal, shouldRetry = isTransient }: RetryOptions,
+  { clock, closed }: { readonly clock: Clock; readonly closed: AbortSignal },
+  policy: RetryPolicy,
   action: () => Promise<T>,
 ): Promise<T> {
   for (let failures = 0; ; failures++) {
     try {
       return await action();
     } catch (error) {
-      if (signal.aborted || !shouldRetry(error)) throw error;
-      recordRetry(core, subject, error);
-      await withAnySignal([signal, core.closed], (either) => sleep(core.clock, retryBackoffMs(core, failures), either));
+      const pauseMs = policy.pauseMs(error, failures);
+      await withAnySignal([policy.signal, closed], (either) => sleep(clock, pauseMs, either));
     }
   }
 }

@@ -117,7 +117,8 @@ export class Scheduler {
   /** Gives each priority that has tasks an equal share of the time that the earlier ones have left. */
   readonly #nextIteration = (): void => {
     this.#endMs = undefined;
-    const queues = priorities.map((priority) => this.#queues[priority]).filter(({ size }) => size > 0);
+    const queues: Queue[] = [];
+    for (const priority of priorities) if (this.#queues[priority].size > 0) queues.push(this.#queues[priority]);
     if (queues.length === 0) return;
     const endMs = this.startBudget();
     for (const [index, queue] of queues.entries()) {

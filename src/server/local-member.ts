@@ -77,6 +77,7 @@ export class LocalMember implements Member {
   readonly #node: Node;
   readonly #config: LocalMemberOptions;
   readonly #largeWrites: LargeWriteThrottle;
+  isStopping = false;
   readonly #suspendListeners: (() => void)[] = [];
 
   constructor(node: Node, options: LocalMemberOptions) {

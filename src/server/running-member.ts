@@ -64,13 +64,13 @@ const leaderPollMs = 100;
 const lostLeasePollMs = 200;
 const presencePollMs = 2_000;
 const totalsIntervalMs = 5_000;
-/** How long open client requests may continue during shutdown. */
-const drainMsMax = 1_000;
+/** How long open client requests may continue during shutdown. It outlasts every stream of batches. */
+const drainMsMax = batchStreamMs + 100;
 /**
- * During shutdown, the time between closing the listeners and stopping the node, which fails the requests that are
+ * During shutdown, the longest time between closing the listeners and stopping the node, which fails the requests that are
  * still pending.
  */
-const nodeStopDelayMs = 20;
+const nodeStopDelayMs = 120;
 const transferTimeoutMs = 2_000;
 
 export interface RunningMemberDeps {
@@ -394,9 +394,8 @@ export class RunningMember {
     const deadline = new ShutdownDeadline(log);
     await deadline.waitFor('the leadership transfer', transferLeadership(this.#node, this.#member, log));
     const drained = Promise.all(this.#listeners.map(({ listener }) => listener.close(drainMsMax)));
-    await sleep(nodeStopDelayMs);
-    // GOAWAY stops only new RPCs. A client keeps sending batches on an open stream until its time for reuse ends.
-    await Promise.race([drained, sleep(batchStreamMs, undefined, { ref: false })]);
+    this.#member.isStopping = true;
+    await Promise.race([drained, sleep(nodeStopDelayMs)]);
     this.#node.enqueue({ type: 'stop' });
     await deadline.waitFor('client requests', drained);
     this.#listeners.length = 0;

@@ -12,7 +12,6 @@ import { MemoryChannel } from './channel.ts';
 import type { Host, ResumeOrder } from './host.ts';
 import type { TestMember } from './member.ts';
 import type { Link, Network } from './network.ts';
-import { nextTick } from './real-timers.ts';
 
 /** The direction in which a link is cut: requests, responses (`answers`), or both. */
 export type Way = 'both' | 'requests' | 'answers';
@@ -161,7 +160,6 @@ export class ClientProcess {
     // An open stream would make the outcome of a write unknown if a test kills the member just before it.
     return new BatchingChannel(channel, this.#host, {
       defer: (flush) => this.#host.after(0, flush),
-      nextTick,
       reuseMs: 0,
     });
   }

@@ -31,8 +31,3 @@ export function uint64From(hi: number, lo: number): bigint {
   halves[LOW] = lo;
   return unsigned[0] as bigint;
 }
-
-/** Writes a little-endian 64-bit integer and returns the offset after it. */
-export function write64LE(bytes: Buffer, value: bigint, at: number): number {
-  return bytes.writeInt32LE(high32(value), bytes.writeInt32LE(low32(value), at));
-}

@@ -3,8 +3,9 @@
  * has no condition that tells the two apart. The request is therefore sent only while the lease cannot have expired,
  * and not after one that may have been applied.
  */
-import { createBudget } from '../budget.ts';
+
 import type { Core } from '../core.ts';
+import { Deadline } from '../deadline.ts';
 import { hasCode, LeaseError, wrapError } from '../errors.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import type { LeaseCalls } from './lease-calls.ts';
@@ -45,9 +46,9 @@ export class ChosenIdRevoker {
 
   /** The request must not wait for a connection for longer than the lease lasts. */
   async #send(id: bigint, remainingMs: number, settings: CallSettings): Promise<void> {
-    const { signal, timeout } = createBudget(this.#core, settings)();
+    const { signal, timeoutMs } = Deadline.of(this.#core, settings);
     try {
-      await this.#calls.revoke(id, { signal, timeout: Math.min(timeout, remainingMs) });
+      await this.#calls.revoke(id, { signal, timeout: Math.min(timeoutMs, remainingMs) });
     } catch (error) {
       if (wrapError(error).mayHaveApplied) this.#state = 'inDoubt';
       if (!hasCode(error, 'lease_not_found')) throw error;

@@ -5,7 +5,7 @@
 import { type Instant, readClocks } from '../clock.ts';
 import type { Core } from '../core.ts';
 import { hasCode } from '../errors.ts';
-import type { CallPlan, CallSettings } from '../transport/calls.ts';
+import type { CallSettings } from '../transport/calls.ts';
 import {
   type Duration,
   durationMs,
@@ -69,54 +69,32 @@ export class LeaseCalls {
   }
 
   async grant(ttl: Duration, { id, exact, ...settings }: GrantOptions = {}): Promise<Granted> {
-    const { calls } = this.#core;
+    const { calls, clock } = this.#core;
     const newId = id === undefined ? this.newId() : parseLeaseId(id);
     if (id !== undefined && looksGenerated(newId)) this.#choosesLargeIds = true;
     const seconds = ttlSeconds(ttl);
-    const exactMs = Math.ceil(durationMs(ttl, 'ttl'));
-    const identity = { id: newId, isGeneratedId: id === undefined };
-    if (exact === true) {
-      const request = { id: newId, ttlMs: BigInt(exactMs) };
-      try {
-        return await this.#sendGrant({ ...identity, ttlMs: exactMs }, async (plan) =>
-          Number((await calls.call('grant', request, plan, settings)).ttlMs),
-        );
-      } catch (error) {
-        if (!hasCode(error, 'unimplemented') || error.mayHaveApplied) throw error;
-      }
-    }
-    const request = { TTL: seconds, ID: newId };
-    return this.#sendGrant({ ...identity, ttlMs: Number(seconds) * 1_000 }, async (plan) => {
-      return Number((await calls.call('leaseGrant', request, plan, settings)).TTL) * 1_000;
-    });
-  }
-
-  /**
-   * Runs `call`, which returns the granted TTL. For a generated id, `lease_exists` on a retry means that an earlier
-   * attempt succeeded.
-   */
-  async #sendGrant(
-    { id, isGeneratedId, ttlMs }: { readonly id: bigint; readonly isGeneratedId: boolean; readonly ttlMs: number },
-    call: (plan: CallPlan) => Promise<number>,
-  ): Promise<Granted> {
-    let sent: Instant | undefined;
+    // The requested TTL stands in for the granted one, which is no shorter, if the response is lost.
+    let ttlMs = Math.ceil(durationMs(ttl, 'ttl'));
+    let sent = readClocks(clock);
     let inDoubt = false;
     const onAttempt = (mayHaveApplied: boolean): void => {
       // The TTL counts from the earliest attempt that may have been applied.
-      if (!mayHaveApplied) sent = readClocks(this.#core.clock);
+      if (!mayHaveApplied) sent = readClocks(clock);
       inDoubt = mayHaveApplied;
     };
-    const toResult = (grantedMs: number): Granted => {
-      const ttl = BigInt(Math.floor(grantedMs / 1_000));
-      return { id, ttl, ttlMs: grantedMs, sent: sent ?? readClocks(this.#core.clock) };
-    };
+    const plan = { kind: 'repeatable', onAttempt } as const;
     try {
-      return toResult(await call({ kind: 'repeatable', onAttempt }));
+      const exactly = exact && (await calls.callIfServed('grant', { id: newId, ttlMs: BigInt(ttlMs) }, plan, settings));
+      if (exactly) ttlMs = Number(exactly.ttlMs);
+      else {
+        ttlMs = Number(seconds) * 1_000;
+        ttlMs = Number((await calls.call('leaseGrant', { TTL: seconds, ID: newId }, plan, settings)).TTL) * 1_000;
+      }
     } catch (error) {
-      const isOwnGrant = isGeneratedId && inDoubt && hasCode(error, 'lease_exists');
-      if (!isOwnGrant || sent === undefined) throw error;
-      return toResult(ttlMs);
+      // For a generated ID, this error of a retry means that an earlier attempt has succeeded.
+      if (id !== undefined || !inDoubt || !hasCode(error, 'lease_exists')) throw error;
     }
+    return { id: newId, ttl: BigInt(Math.floor(ttlMs / 1_000)), ttlMs, sent };
   }
 
   /**

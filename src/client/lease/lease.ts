@@ -7,9 +7,9 @@
 
 import { checkOnRead } from '../abort.ts';
 import { checkMethods } from '../arguments/check.ts';
-import { createBudget } from '../budget.ts';
-import { elapsedMs } from '../clock.ts';
+import { elapsedMs, type Instant } from '../clock.ts';
 import type { Core } from '../core.ts';
+import { Deadline } from '../deadline.ts';
 import { hasCode, type LeaseError } from '../errors.ts';
 import { type Guard, keyHas } from '../kv/guard.ts';
 import type { ListenOptions } from '../listen-options.ts';
@@ -68,12 +68,12 @@ export interface LeaseContext {
 
 /** Grants a lease and keeps it alive. */
 export async function createLease(context: LeaseContext, { ttl, label, ...options }: LeaseOptions): Promise<Lease> {
-  const budget = createBudget(context.core, options);
-  const lease = new Lease(context, await context.calls.grant(ttl, { ...options, ...budget() }), label);
-  if (lease.lost !== 'unreachable' || options.id !== undefined || budget().timeout === 0) return lease;
+  const deadline = Deadline.of(context.core, options);
+  const lease = new Lease(context, await context.calls.grant(ttl, { ...options, deadline }), label);
+  if (lease.lost !== 'unreachable' || options.id !== undefined || deadline.timeoutMs === 0) return lease;
   // An unanswered attempt may have created the lease, so the client counts the TTL from the first such attempt. The
   // whole TTL passed in an outage before the grant succeeded, so the lease already counts as lost. Grant another.
-  return new Lease(context, await context.calls.grant(ttl, { ...options, ...budget() }), label);
+  return new Lease(context, await context.calls.grant(ttl, { ...options, deadline }), label);
 }
 
 /**
@@ -92,7 +92,7 @@ export class Lease extends EventTarget implements AsyncDisposable {
   readonly #context: LeaseContext;
   readonly #name: string;
   readonly #listener: LeaseListener = { onRenewed: () => undefined, onLost: (loss) => this.#onReportedLost(loss) };
-  readonly #tracked: TrackedLease;
+  #tracked: TrackedLease;
   /** Undefined if the client generated the ID. */
   readonly #revoker: ChosenIdRevoker | undefined;
   #loss: LeaseLoss | undefined;
@@ -108,10 +108,7 @@ export class Lease extends EventTarget implements AsyncDisposable {
     this.#context = context;
     this.#name = formatLeaseName(id, label);
     this.#revoker = context.calls.isGenerated(id) ? undefined : new ChosenIdRevoker(context.calls, context.core);
-    this.#tracked = context.renewer.track(id, this.#listener, {
-      confirmation: { sent, ttlMs: this.ttl },
-      timeoutMs: this.ttl,
-    });
+    this.#tracked = this.#track(sent);
   }
 
   /** Whether the lease is still held. Checks the monotonic and wall clocks and sends no request. */
@@ -258,6 +255,21 @@ export class Lease extends EventTarget implements AsyncDisposable {
   get lastConfirmation(): Granted {
     const { id, ttl: ttlMs } = this;
     return { id, ttl: BigInt(Math.floor(ttlMs / 1_000)), ttlMs, sent: this.#tracked.sent ?? this.#tracked.since };
+  }
+
+  /** @internal Stops the renewals until `resume`. The lease must not be used meanwhile. */
+  suspend(): void {
+    this.#context.renewer.untrack(this.#tracked, this.#listener);
+  }
+
+  /** @internal */
+  resume(): void {
+    this.#tracked = this.#track(this.lastConfirmation.sent);
+  }
+
+  #track(sent: Instant): TrackedLease {
+    const { id, ttl } = this;
+    return this.#context.renewer.track(id, this.#listener, { confirmation: { sent, ttlMs: ttl }, timeoutMs: ttl });
   }
 
   #sendRevoke(settings: CallSettings): Promise<void> {

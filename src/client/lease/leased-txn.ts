@@ -4,10 +4,10 @@
  */
 
 import type { TxnRequest, TxnResponse } from '../../proto/generated/messages.ts';
-import { type Budget, createBudget } from '../budget.ts';
 import { type Instant, readClocks } from '../clock.ts';
 import type { Core } from '../core.ts';
-import { hasCode, LeaseError, withFlags } from '../errors.ts';
+import { Deadline } from '../deadline.ts';
+import { LeaseError, withFlags } from '../errors.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import { type Duration, durationMs, ttlSeconds } from '../values.ts';
 import type { Sparse } from '../wire/codec.ts';
@@ -25,8 +25,6 @@ type TxnBuilder = (lease: bigint) => Sparse<TxnRequest>;
 export class LeasedTxns {
   readonly #core: Core;
   readonly #leaseCalls: LeaseCalls;
-  /** True once the cluster has rejected the combined grant and transaction (`leasehold.v1.KV/Txn`) as unimplemented. */
-  #unsupported = false;
 
   constructor(core: Core, calls: LeaseCalls) {
     this.#core = core;
@@ -35,19 +33,7 @@ export class LeasedTxns {
 
   /** Like any write, the transaction is sent only once. */
   async run(ttl: Duration, buildTxn: TxnBuilder, settings: CallSettings): Promise<LeasedTxnResult> {
-    const budget = createBudget(this.#core, settings);
-    if (!this.#unsupported) {
-      try {
-        return await this.#runCombined(ttl, buildTxn, budget());
-      } catch (error) {
-        if (!hasCode(error, 'unimplemented') || error.mayHaveApplied) throw error;
-        this.#unsupported = true;
-      }
-    }
-    return await this.#grantThenRun(ttl, buildTxn, budget);
-  }
-
-  async #runCombined(ttl: Duration, buildTxn: TxnBuilder, settings: CallSettings): Promise<LeasedTxnResult> {
+    const deadline = Deadline.of(this.#core, settings);
     const { calls, clock } = this.#core;
     const seconds = ttlSeconds(ttl);
     const ttlMs = Math.ceil(durationMs(ttl, 'ttl'));
@@ -57,19 +43,20 @@ export class LeasedTxns {
       sent = readClocks(clock);
     };
     const request = { txn: buildTxn(id), leases: [{ id, ttlMs: BigInt(ttlMs) }] };
-    const response = await calls.call('leasedTxn', request, { kind: 'once', onAttempt }, settings);
+    const response = await calls.callIfServed('leasedTxn', request, { kind: 'once', onAttempt }, { deadline });
+    if (response === undefined) return await this.#grantThenRun(ttl, buildTxn, deadline);
     return { response, granted: { id, ttl: seconds, ttlMs, sent } };
   }
 
-  async #grantThenRun(ttl: Duration, buildTxn: TxnBuilder, budget: Budget): Promise<LeasedTxnResult> {
-    const granted = await this.#leaseCalls.grant(ttl, budget()).catch((error: unknown) => {
+  async #grantThenRun(ttl: Duration, buildTxn: TxnBuilder, deadline: Deadline): Promise<LeasedTxnResult> {
+    const granted = await this.#leaseCalls.grant(ttl, { deadline }).catch((error: unknown) => {
       // To the caller, `mayHaveApplied` is about its keys. The grant may have been applied, but no key was written.
       throw error instanceof LeaseError ? withFlags(error, { mayHaveApplied: false }) : error;
     });
     // Errors are ignored, because the lease expires if it is not revoked.
-    const revoke = (): Promise<void> => this.#leaseCalls.revoke(granted.id, budget()).catch(() => undefined);
+    const revoke = (): Promise<void> => this.#leaseCalls.revoke(granted.id, { deadline }).catch(() => undefined);
     try {
-      const response = await this.#core.calls.call('txn', buildTxn(granted.id), { kind: 'once' }, budget());
+      const response = await this.#core.calls.call('txn', buildTxn(granted.id), { kind: 'once' }, { deadline });
       if (!response.succeeded) await revoke();
       return { response, granted };
     } catch (error) {

@@ -4,12 +4,15 @@
  * renewal in flight on a stream, so each response belongs to exactly one batch, from whose send time the new TTL is
  * counted. Lease state is managed by `Renewer`.
  */
+
 import { onAbort } from '../abort.ts';
 import { readClocks, sleep } from '../clock.ts';
 import type { Core } from '../core.ts';
 import { type CallFailure, LeaseError, toLeaseError } from '../errors.ts';
-import type { Channel, StreamCall, StreamSink } from '../transport/channel.ts';
+import type { StreamCall, StreamSink } from '../transport/channel.ts';
+import type { Features } from '../transport/features.ts';
 import type { OpenStream } from '../transport/streams.ts';
+import { type CallName, calls } from '../wire/calls.ts';
 import { batchProtocol, etcdProtocol, type RenewalProtocol } from '../wire/keep-alive.ts';
 import { reconnectBackoffMs, responseTimeoutMs } from './timing.ts';
 import type { RenewalBatch } from './tracked-lease.ts';
@@ -50,11 +53,6 @@ interface StreamEnd {
 export class RenewalStream {
   readonly #core: Core;
   readonly #listener: RenewalStreamListener;
-  /**
-   * Members that lack the batch protocol. A member is removed when its stream breaks, because it may restart with a
-   * newer release.
-   */
-  readonly #batchUnsupported = new WeakSet<Channel>();
   #inFlight = new Map<bigint, RenewalBatch>();
   #batchCount = 0;
   #stop: AbortController | undefined;
@@ -182,9 +180,9 @@ export class RenewalStream {
       resolve(endError);
     };
     let protocol: RenewalProtocol = etcdProtocol;
-    const selectPath = (channel: Channel): string => {
-      protocol = this.#batchUnsupported.has(channel) ? etcdProtocol : batchProtocol;
-      return protocol.path;
+    const select = (features: Features): CallName => {
+      protocol = features.has(calls[batchProtocol.name]) === false ? etcdProtocol : batchProtocol;
+      return protocol.name;
     };
     const sink: StreamSink = {
       message: (bytes: Uint8Array): void => {
@@ -196,7 +194,7 @@ export class RenewalStream {
     };
     let stream: OpenStream;
     try {
-      stream = await this.#core.streams.openPath(selectPath, sink, { timeoutMs: openTimeoutMs, signal });
+      stream = await this.#core.streams.open(select, sink, { timeoutMs: openTimeoutMs, signal });
     } catch (error) {
       return { error: error as LeaseError, reason: 'failed' };
     }
@@ -219,11 +217,7 @@ export class RenewalStream {
     if (this.#abandoned !== stream.call) stream.call.cancel();
     if (moved) return { error, reason: 'moved' };
     if (signal.aborted) return { error, reason: 'failed' };
-    if (error.code === 'unimplemented' && protocol === batchProtocol) {
-      this.#batchUnsupported.add(stream.channel);
-      return { error, reason: 'unsupported' };
-    }
-    this.#batchUnsupported.delete(stream.channel);
+    if (error.code === 'unimplemented' && protocol === batchProtocol) return { error, reason: 'unsupported' };
     this.#core.streams.reportFailure(stream.channel, error);
     return { error, reason: 'failed' };
   }

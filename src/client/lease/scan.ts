@@ -3,7 +3,7 @@
  * and then queries the leases individually, several at a time.
  */
 
-import type { ListResponse, LeaseInfo as WireLease } from '../../proto/generated/messages.ts';
+import type { LeaseInfo as WireLease } from '../../proto/generated/messages.ts';
 import type { Core } from '../core.ts';
 import { hasCode, invalidArgument } from '../errors.ts';
 import type { CallSettings } from '../transport/calls.ts';
@@ -41,7 +41,7 @@ export interface LeaseInfo {
   /** Some of its keys that match the prefix, sorted, without the client's namespace. */
   readonly keys: readonly Uint8Array[];
   /**
-   * True if the lease is removed with its last key, as when created by `put` with `ttl`, `claim` or `tryLock`. Always
+   * True if the lease is removed with its last key, as when created by `put` with `ttl`, or by `claim`. Always
    * false on etcd.
    */
   readonly withItsKeys: boolean;
@@ -65,11 +65,8 @@ export async function* scanLeases(
   const request = { ...range, leftBelowMs, withoutKeys, keysMax: BigInt(keysMax), limit: pageSize };
   let after = 0n;
   do {
-    let page: ListResponse;
-    try {
-      page = await core.calls.call('leaseList', { ...request, after }, { kind: 'read' }, settings);
-    } catch (error) {
-      if (!hasCode(error, 'unimplemented')) throw error;
+    const page = await core.calls.callIfServed('leaseList', { ...request, after }, { kind: 'read' }, settings);
+    if (page === undefined) {
       const keyPrefix = prefix === undefined ? undefined : concatBytes(namespace, toBytes(prefix));
       return yield* scanIndividually(core, after, { keyPrefix, ...request }, settings);
     }

@@ -5,11 +5,12 @@
  * them cause few calls.
  * Invariants: V14 (unused locks are granted).
  */
+
+import { retryBackoffMs } from '../backoff.ts';
 import { sleep } from '../clock.ts';
 import type { Core } from '../core.ts';
 import { wrapError } from '../errors.ts';
 import { keyId } from '../values.ts';
-import { retryBackoffMs } from '../watch/stream-pool.ts';
 import { firstKv, txnOpsMax } from './queue-txns.ts';
 
 export const checkIntervalMs = 5_000;
@@ -54,7 +55,7 @@ export class BlockerChecks {
   async #run(stop: AbortSignal): Promise<void> {
     const core = this.#core;
     for (let failures = 0; ;) {
-      await sleep(core.clock, failures === 0 ? checkIntervalMs : retryBackoffMs(core, failures), stop);
+      await sleep(core.clock, failures === 0 ? checkIntervalMs : retryBackoffMs(core.clock, failures), stop);
       if (stop.aborted) return;
       failures = (await this.#checkAll(stop)) ? 0 : failures + 1;
     }

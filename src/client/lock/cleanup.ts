@@ -4,12 +4,13 @@
  * response, the key may still appear, so its deletion is repeated for a while.
  * Invariants: V14 (unused locks are granted).
  */
-import { createBudget } from '../budget.ts';
+
+import { retryBackoffMs } from '../backoff.ts';
 import { sleep } from '../clock.ts';
 import type { Core } from '../core.ts';
+import { Deadline } from '../deadline.ts';
 import { LeaseError } from '../errors.ts';
 import type { CallSettings, Calls } from '../transport/calls.ts';
-import { retryBackoffMs } from '../watch/stream-pool.ts';
 import type { SessionHandle } from './implicit-sessions.ts';
 import { leaveTxn, rewriteTxn, txnOpsMax } from './queue-txns.ts';
 
@@ -30,8 +31,6 @@ type Deletion = Pick<Removal, 'key' | 'token' | 'lastValue'>;
 /** The delay before the first check for a key that was created late. It doubles each time, for 17 minutes in total. */
 const recheckMs = 1_000;
 const rechecksMax = 10;
-/** `removeStray` checks for half a minute in total. A key created later expires, because nothing renews its lease. */
-const strayRechecksMax = 5;
 /**
  * Maximum retries after the client considers the session lost. The cluster may still have the lease, since it can
  * restart TTLs after an outage, and the key would block other waiters until it expires.
@@ -67,29 +66,14 @@ export class Cleanup {
   async remove(removal: Removal, settings: CallSettings = {}): Promise<boolean> {
     this.#tracked.set(removal.key, removal);
     try {
-      const budget = createBudget(this.#core, settings);
-      const found = await this.delete(removal, budget());
-      await this.#finish(removal, budget());
+      const deadline = Deadline.of(this.#core, settings);
+      const found = await this.delete(removal, { deadline });
+      await this.#finish(removal, { deadline });
       return found;
     } catch (error) {
       void this.#retry(removal, error);
       throw error;
     }
-  }
-
-  /**
-   * Cleans up after a `tryLock` request that got no response. That request creates both a key and its lease, and may
-   * still arrive, so the key is deleted several times. Never rejects.
-   */
-  async removeStray(key: Uint8Array): Promise<void> {
-    const { clock, closed } = this.#core;
-    this.track(key);
-    for (let check = 0; !closed.aborted; check++) {
-      await this.delete({ key, token: undefined }, {}).catch(() => {});
-      if (check === strayRechecksMax) break;
-      await sleep(clock, recheckMs * 2 ** check, closed, 'background');
-    }
-    this.untrack(key);
   }
 
   /** Like `remove`, but does not track the key, retry in the background or release a session. */
@@ -121,8 +105,8 @@ export class Cleanup {
     if (handle.session.held()) void handle.release();
     let retriesLeft = retriesWithoutSessionMax;
     for (let failures = 1; !closed.aborted; failures++) {
-      if (!handle.session.held() && (!isTransient(failure) || retriesLeft-- === 0)) break;
-      await sleep(clock, retryBackoffMs(this.#core, failures), closed);
+      if (!handle.session.held() && (!mayPass(failure) || retriesLeft-- === 0)) break;
+      await sleep(clock, retryBackoffMs(this.#core.clock, failures), closed);
       try {
         await this.delete(removal, {});
         break;
@@ -168,7 +152,7 @@ export async function deleteKeys(calls: Calls, keys: readonly Deletion[], timeou
 }
 
 /** Whether to retry. That includes calls with an unknown result, and those that the caller's signal cancelled. */
-function isTransient(failure: unknown): boolean {
+function mayPass(failure: unknown): boolean {
   if (!(failure instanceof LeaseError) || failure.code === 'closed') return false;
   return failure.retryable || failure.mayHaveApplied || failure.code === 'cancelled';
 }

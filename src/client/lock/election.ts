@@ -3,13 +3,11 @@
  * the leader, and its key holds the proclaimed value.
  */
 
-import { withAnySignal } from '../abort.ts';
 import { checkMethods } from '../arguments/check.ts';
-import { backoffMs } from '../backoff.ts';
-import { sleep } from '../clock.ts';
 import { hasCode, type LeaseError } from '../errors.ts';
 import { decodeUtf8 } from '../listing/text.ts';
-import { isTransient, recordRetry } from '../refusals.ts';
+import { isTransient } from '../refusals.ts';
+import { retryOutages } from '../retry-outages.ts';
 import { type Stoppable, stoppable } from '../stoppable.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import { type Duration, type KeyLike, toBytes, type ValueLike, type WireRange } from '../values.ts';
@@ -80,20 +78,15 @@ export class Election {
   }
 
   async *#terms(value: Uint8Array, stop: AbortSignal): AsyncGenerator<Term, void, undefined> {
-    const { core } = this.#context;
-    const { clock, closed } = core;
-    for (let failures = 0; !stop.aborted;) {
+    const shouldRetry = (error: unknown): error is LeaseError => this.#shouldRetry(error);
+    const options = { subject: this.#subject, signal: stop, shouldRetry };
+    while (!stop.aborted) {
       let term: Term;
       try {
-        term = await this.#acquireTerm(value, stop);
-        failures = 0;
+        term = await retryOutages(this.#context.core, options, () => this.#acquireTerm(value, stop));
       } catch (error) {
         if (stop.aborted) return;
-        if (!this.#shouldRetry(error)) throw error;
-        recordRetry(core, this.#subject, error);
-        const delayMs = backoffMs(clock, failures++);
-        await withAnySignal([stop, closed], (signal) => sleep(clock, delayMs, signal));
-        continue;
+        throw error;
       }
       try {
         yield term;
@@ -105,7 +98,7 @@ export class Election {
 
   #acquireTerm(value: Uint8Array, stop: AbortSignal): Promise<Term> {
     const context = this.#context;
-    const options = { signal: stop, timeoutMs: Number.POSITIVE_INFINITY, subject: this.#subject, isCampaign: true };
+    const options = { signal: stop, subject: this.#subject, isCampaign: true };
     return Wait.run(context.core, options, async (wait) => {
       const handle = await this.#sessions.acquire(this.#options.session, this.#options.ttl, wait.signal);
       const candidate = new Candidate(context, { queue: this.#queue, mode: exclusive, handle, value }, wait);

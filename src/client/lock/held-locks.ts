@@ -16,14 +16,15 @@ export type HeldFor<Names extends readonly string[]> = 0 extends 1 & Names ? Hel
 export class HeldLocks<Name extends string = string> implements AsyncDisposable {
   /** The fencing token of each name. */
   readonly tokens: Readonly<Record<Name, bigint>>;
-  readonly #locks: readonly Held[];
+  /** @internal */
+  readonly locks: readonly Held[];
   readonly #lost = new AbortController();
 
   /** @internal Use `client.lock`. */
   constructor(locks: ReadonlyMap<Name, Held>) {
-    this.#locks = [...locks.values()];
+    this.locks = [...locks.values()];
     this.tokens = Object.fromEntries([...locks].map(([name, { token }]) => [name, token])) as Record<Name, bigint>;
-    for (const { signal } of this.#locks) onAbort(signal, () => this.#lost.abort(signal.reason));
+    for (const { signal } of this.locks) onAbort(signal, () => this.#lost.abort(signal.reason));
   }
 
   /** @internal JavaScript would otherwise fence with undefined. */
@@ -39,12 +40,12 @@ export class HeldLocks<Name extends string = string> implements AsyncDisposable 
 
   /** Whether all locks are still held. Sends no request. */
   held(): boolean {
-    return this.#locks.every((lock) => lock.held());
+    return this.locks.every((lock) => lock.held());
   }
 
   /** Like `Held.guard`, for all locks. Each adds two comparisons, of which a transaction may have 128 by default. */
   get guard(): Guard {
-    const guards = this.#locks.map(({ guard }) => guard);
+    const guards = this.locks.map(({ guard }) => guard);
     return {
       get compare(): Guard['compare'] {
         return guards.flatMap(({ compare }) => compare);
@@ -54,18 +55,18 @@ export class HeldLocks<Name extends string = string> implements AsyncDisposable 
 
   /** Releases all locks, and then rejects if the `release` of any did. */
   async release(settings?: CallSettings): Promise<void> {
-    await settleAll(this.#locks.map((lock) => lock.release(settings)));
+    await settleAll(this.locks.map((lock) => lock.release(settings)));
   }
 
   /** Like `release`, but never rejects. */
   async [Symbol.asyncDispose](): Promise<void> {
-    await Promise.all(this.#locks.map((lock) => lock[Symbol.asyncDispose]()));
+    await Promise.all(this.locks.map((lock) => lock[Symbol.asyncDispose]()));
   }
 
   /** @internal Like `Held.run`. */
   async run<T>(callback: (held: HeldLocks<Name>) => T | Promise<T>): Promise<T> {
     const result = (async (): Promise<T> => await callback(this))();
-    await settleAll(this.#locks.map((lock) => lock.run(() => result)));
+    await settleAll(this.locks.map((lock) => lock.run(() => result)));
     return await result;
   }
 }

@@ -52,7 +52,9 @@ export class Held implements AsyncDisposable {
   protected readonly context: QueueContext;
   /** @internal The lock's key in its queue. */
   readonly acquired: AcquiredKey;
-  readonly #lost = new AbortController();
+  /** Why it is no longer held. The error of a release is created only if someone asks for it. */
+  #ended: LeaseError | 'released' | undefined;
+  #abort: AbortController | undefined;
   /** Stops listening to the session's signal. */
   readonly #unsubscribe: () => void = () => {};
   readonly #watchTimer: Timer | undefined;
@@ -80,10 +82,12 @@ export class Held implements AsyncDisposable {
     this.#lock = lock;
     heldKeysOf(context.core).add(acquired.key);
     if (channels.hold.hasSubscribers) this.#acquiredAt = readClocks(context.core.clock);
-    if (watchDelayMs === undefined) void this.#watchKey();
-    else this.#watchTimer = context.core.clock.after(watchDelayMs, () => void this.#watchKey());
     const { session } = acquired.handle;
     this.#unsubscribe = onAbort(session.signal, () => this.#lose('lease', lostError(session.signal)));
+    if (watchDelayMs === undefined) void this.#watchKey();
+    else if (this.#ended === undefined) {
+      this.#watchTimer = context.core.clock.after(watchDelayMs, () => void this.#watchKey());
+    }
   }
 
   /**
@@ -92,8 +96,7 @@ export class Held implements AsyncDisposable {
    * released or `maxHold` exceeded. Reading its state checks whether the lease has timed out.
    */
   get signal(): AbortSignal {
-    if (!Object.hasOwn(this.#lost.signal, 'aborted')) checkOnRead(this.#lost.signal, () => this.lost());
-    return this.lost();
+    return this.lossSignal();
   }
 
   /** @internal The revision at which it was acquired. */
@@ -113,7 +116,8 @@ export class Held implements AsyncDisposable {
 
   /** Whether the lock is still held. Checks whether the lease has timed out and sends no request. */
   held(): boolean {
-    return !this.lost().aborted && this.acquired.handle.session.held();
+    this.checkForLoss();
+    return this.#ended === undefined && this.acquired.handle.session.held();
   }
 
   /**
@@ -141,15 +145,13 @@ export class Held implements AsyncDisposable {
   release(settings: CallSettings = {}): Promise<void> {
     if (this.#releaseFailed) this.#released = this.#retryRelease(settings);
     // The check may find that the maximum hold time has passed, and release the lock.
-    this.lost();
+    this.checkForLoss();
     this.stopMaxHold();
     if (this.#released !== undefined) return this.#released;
     // The release aborts the signal at once, and a listener may call this method again.
-    let settle = (_: Promise<void>): void => {};
-    this.#released = new Promise((resolve) => {
-      settle = resolve;
-    });
-    settle(this.#release(settings));
+    const { promise, resolve } = Promise.withResolvers<void>();
+    this.#released = promise;
+    resolve(this.#release(settings));
     return this.#released;
   }
 
@@ -193,13 +195,13 @@ export class Held implements AsyncDisposable {
   /** @internal Aborts the signal and deletes the key, because the lock was held for longer than `ms`. */
   exceedMaxHold(ms: number): void {
     this.stopMaxHold();
-    if (!this.#lost.signal.aborted) {
+    if (this.#ended === undefined) {
       this.#exceededValue = encodeIdentity({ ...this.#identity, maxHoldMs: ms });
       this.#lose('maxHold', new LeaseError('not_held', `the lock was held for longer than its maxHold of ${ms} ms`));
     }
     // A lock that was lost earlier is released too, because a callback that hangs would keep its lease in use.
     void this[Symbol.asyncDispose]();
-    this.#exceeded?.abort(lostDuringCallbackError(lostError(this.#lost.signal)));
+    this.#exceeded?.abort(lostDuringCallbackError(this.#reason()));
   }
 
   /** @internal Runs `work`, but rejects without waiting for it once the maximum hold time is exceeded. */
@@ -223,37 +225,51 @@ export class Held implements AsyncDisposable {
 
   /** @internal Throws if the lock is no longer held. */
   protected check(): void {
-    if (!this.held()) throw lostError(this.lost());
+    if (!this.held()) throw this.#reason();
   }
 
   /** @internal Returns the signal that aborts when the lock is no longer held. */
-  protected lost(): AbortSignal {
-    // Reading the session's signal checks the lease's deadline, and may abort that signal. A listener then aborts
-    // `#lost`, but may not have run yet, so the signal is also checked here.
-    const { signal } = this.acquired.handle.session;
-    if (signal.aborted && !this.#lost.signal.aborted) this.#lose('lease', lostError(signal));
+  protected lossSignal(): AbortSignal {
+    this.checkForLoss();
+    if (this.#abort === undefined) {
+      this.#abort = new AbortController();
+      if (this.#ended !== undefined) this.#abort.abort(this.#reason());
+      checkOnRead(this.#abort.signal, () => this.checkForLoss());
+    }
+    return this.#abort.signal;
+  }
+
+  /** @internal Compares the clocks with the lease's deadline and `maxHold`. After the latter, it releases the lock. */
+  protected checkForLoss(): void {
+    // Reading the session's signal checks the deadline. The listener on that signal may not have run yet.
+    const signal = this.#ended === undefined ? this.acquired.handle.session.signal : undefined;
+    if (signal?.aborted === true) this.#lose('lease', lostError(signal));
     const maxHold = this.#maxHold;
     if (maxHold !== undefined && elapsedMs(this.context.core.clock, maxHold.start) >= maxHold.ms) {
       this.exceedMaxHold(maxHold.ms);
     }
-    return this.#lost.signal;
   }
 
-  /** @internal Marks the lock as no longer held. */
-  protected end(reason: LeaseError): void {
+  #reason(): LeaseError {
+    if (!(this.#ended instanceof LeaseError)) this.#ended = new LeaseError('not_held', 'the lock was released');
+    return this.#ended;
+  }
+
+  #end(reason: LeaseError | 'released'): void {
+    if (this.#ended !== undefined) return;
+    this.#ended = reason;
     heldKeysOf(this.context.core).delete(this.acquired.key);
     this.#unsubscribe();
     this.#watchTimer?.cancel();
-    if (this.#lost.signal.aborted) return;
-    this.#lost.abort(reason);
+    this.#abort?.abort(this.#reason());
     if (this.#lock === undefined || this.#acquiredAt === undefined) return;
     const duration = elapsedMs(this.context.core.clock, this.#acquiredAt);
     channels.hold.publish({ ...this.#lock, token: this.token, duration });
   }
 
   #lose(cause: LockLossMessage['cause'], error: LeaseError): void {
-    if (this.#lost.signal.aborted) return;
-    this.end(error);
+    if (this.#ended !== undefined) return;
+    this.#end(error);
     this.#publishLoss(cause, error);
   }
 
@@ -270,11 +286,11 @@ export class Held implements AsyncDisposable {
   }
 
   async #release(settings: CallSettings): Promise<void> {
-    const lost = this.held() ? undefined : lostError(this.lost());
+    const lost = this.held() ? undefined : this.#reason();
     const { core, cleanup } = this.context;
     const start = readClocks(core.clock);
     const { remaining } = this.acquired.handle.session.lease;
-    this.end(new LeaseError('not_held', 'the lock was released'));
+    this.#end('released');
     if (lost !== undefined) {
       const removal = cleanup.remove({ ...this.acquired, lastValue: this.#lostValue() }).catch(() => {});
       // After any other loss, the key is gone or the cluster is out of reach.
@@ -302,7 +318,7 @@ export class Held implements AsyncDisposable {
 
   /** Notices when the key is deleted by an operator or another client, including before this call. */
   async #watchKey(): Promise<void> {
-    const options = { from: this.acquired.revision + 1n, only: 'delete', signal: this.#lost.signal } as const;
+    const options = { from: this.acquired.revision + 1n, only: 'delete', signal: this.lossSignal() } as const;
     try {
       for await (const event of new Watch(this.context.watchPool, this.key, options)) {
         if (event.type === 'delete') this.#deletionCause = event.cause;

@@ -7,7 +7,7 @@ import { onAbort, unlessAborted } from '../abort.ts';
 import { elapsedMs, type Timer } from '../clock.ts';
 import { invalidArgument } from '../errors.ts';
 import { keepAliveOnce } from '../lease/keep-alive.ts';
-import { createLease, Lease, type LeaseContext } from '../lease/lease.ts';
+import { createLease, type LeaseContext } from '../lease/lease.ts';
 import type { Granted } from '../lease/lease-calls.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import { type Duration, durationMs } from '../values.ts';
@@ -37,14 +37,14 @@ interface ActiveSession {
   readonly ready: Promise<Session>;
   readonly isReused: boolean;
   renewal: Promise<void> | undefined;
+  stopRenewal?: AbortController;
   session: Session | undefined;
   refCount: number;
 }
 
 interface IdleLease {
-  /** Its `sent` is that of the last renewal. */
-  readonly granted: Granted;
-  readonly lastSerial: bigint;
+  /** Its lease is suspended. */
+  readonly session: Session;
   readonly revokeTimer: Timer;
 }
 
@@ -75,7 +75,7 @@ export class ImplicitSessions {
 
   /** The IDs of the leases that have no keys, and that the client revokes when it is closed. */
   get idleLeases(): readonly bigint[] {
-    return [...this.#idle.values()].map(({ granted }) => granted.id);
+    return [...this.#idle.values()].map(({ session }) => session.id);
   }
 
   /**
@@ -105,11 +105,6 @@ export class ImplicitSessions {
     }
   }
 
-  /** Whether a session for this TTL is in use or is being created. */
-  isActive(ttl: Duration): boolean {
-    return this.#findActive(durationMs(ttl, 'ttl')) !== undefined;
-  }
-
   #findActive(ttlMs: number): ActiveSession | undefined {
     const found = this.#active.get(ttlMs);
     return found?.session?.held() === false ? undefined : found;
@@ -119,12 +114,13 @@ export class ImplicitSessions {
     const idle = this.#idle.get(ttlMs);
     if (idle === undefined) return undefined;
     const { core, renewer } = this.#context;
-    const { granted, lastSerial } = idle;
+    const { session } = idle;
+    const granted = session.lease.lastConfirmation;
     // The timer is late if the process was paused.
     if (this.#remainingIdleMs(granted) <= 0) return void this.#revokeIdle(ttlMs);
     idle.revokeTimer.cancel();
     this.#idle.delete(ttlMs);
-    const session = new Session(new Lease(this.#context, granted), lastSerial);
+    session.lease.resume();
     const ready = Promise.resolve(session);
     const entry: ActiveSession = { ttlMs, ready, isReused: true, renewal: undefined, session, refCount: 0 };
     if (elapsedMs(core.clock, granted.sent) > freshTtlFraction * granted.ttlMs) {
@@ -132,7 +128,11 @@ export class ImplicitSessions {
       const onSettled = (): void => {
         entry.renewal = undefined;
       };
-      entry.renewal = keepAliveOnce(core, renewer, granted.id, { signal: session.signal }).then(onSettled, onSettled);
+      entry.stopRenewal = new AbortController();
+      entry.renewal = keepAliveOnce(core, renewer, granted.id, { signal: entry.stopRenewal.signal }).then(
+        onSettled,
+        onSettled,
+      );
     }
     return entry;
   }
@@ -170,12 +170,13 @@ export class ImplicitSessions {
 
   async #release(entry: ActiveSession, session: Session, settings?: CallSettings): Promise<void> {
     if (--entry.refCount > 0) return;
+    if (entry.renewal !== undefined) entry.stopRenewal?.abort();
     const granted = session.lease.lastConfirmation;
     const idleMs = this.#remainingIdleMs(granted);
     if (!this.#forget(entry) || !session.held() || idleMs <= 0) return await session.close(settings);
     const revokeTimer = this.#context.core.clock.after(idleMs, () => this.#revokeIdle(entry.ttlMs), 'background');
-    this.#idle.set(entry.ttlMs, { granted, lastSerial: session.lastSerial, revokeTimer });
-    void session.lease.detach();
+    this.#idle.set(entry.ttlMs, { session, revokeTimer });
+    session.lease.suspend();
   }
 
   #remainingIdleMs({ sent, ttlMs }: Granted): number {
@@ -188,6 +189,6 @@ export class ImplicitSessions {
     idle.revokeTimer.cancel();
     this.#idle.delete(ttlMs);
     // If this fails, the lease expires.
-    this.#context.calls.revoke(idle.granted.id).catch(() => {});
+    this.#context.calls.revoke(idle.session.id).catch(() => {});
   }
 }

@@ -1,24 +1,24 @@
 /** Acquires locks of every mode, with or without waiting, and runs callbacks under them. */
 
 import { hostname } from 'node:os';
+import { Deadline } from '../deadline.ts';
 import { channels, type LockMessage } from '../diagnostics.ts';
-import { cancelledError, closedError, hasCode, invalidArgument, LeaseError, withFlags, wrapError } from '../errors.ts';
+import { hasCode, invalidArgument, LeaseError, withFlags, wrapError } from '../errors.ts';
 import { isResponse, Limiter } from '../limiter.ts';
 import { encodeIdentity, type Identity, labelLengthMax } from '../listing/identity.ts';
 import { decodeUtf8 } from '../listing/text.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import { type Duration, durationMs, type KeyLike, toBytes, type WireRange } from '../values.ts';
 import { type CallbackScope, runInScopes } from './callback-scope.ts';
-import type { TryLockFastPath } from './fast-path.ts';
 import { Held } from './held.ts';
 import { type HeldFor, HeldLocks } from './held-locks.ts';
 import type { ImplicitSessions } from './implicit-sessions.ts';
 import { exclusive, type Mode, semaphoreMode, shared } from './mode.ts';
 import { type AcquiredKey, Candidate, type QueueContext } from './queue.ts';
 import { queueRange } from './queue-txns.ts';
-import { defaultSessionTtl, type Session } from './session.ts';
+import type { Session } from './session.ts';
 import { acquireInOrder, sortNames } from './several-names.ts';
-import { endsAtFailure, Wait, type WaitOptions, waitTimedOutError } from './wait.ts';
+import { Wait, type WaitOptions } from './wait.ts';
 
 export interface LockOptions extends CallSettings {
   /** The session for the lock. By default the client creates one, and closes it a few seconds after its last use. */
@@ -59,24 +59,22 @@ export type LocksCallback<T, Names extends readonly string[] = string[]> = (held
 
 type LockKind = LockMessage['kind'];
 
-/** The arguments of a lock method that follow the name. */
-interface LockArguments {
+/** One call of a lock method. */
+export interface LockCall {
+  readonly kind: LockKind;
+  /** Whether it returns undefined if the lock is not free. */
+  readonly isTry: boolean;
   readonly options: LockOptions;
-  readonly timeoutMs: number | undefined;
-  readonly maxHoldMs: number | undefined;
-  readonly callback: ((held: Held | HeldLocks) => unknown) | undefined;
 }
 
 /** A request for one name. */
-interface LockRequest {
+interface LockRequest extends LockCall {
   readonly lock: LockMessage;
+  readonly subject: string;
   readonly queue: WireRange;
   readonly mode: Mode;
-  readonly subject: string;
-  readonly options: LockOptions;
-  readonly timeoutMs: number | undefined;
-  /** The part of `timeoutMs` that the call has spent on other names. */
-  readonly waitedMs: number;
+  /** Shared by all names of the call. Undefined if the wait is unlimited. */
+  readonly deadline: Deadline | undefined;
   /** Set while the call holds other names. */
   readonly onGiveUp?: (() => void) | undefined;
 }
@@ -89,35 +87,43 @@ const watchDelayMs = 250;
  */
 const enteringMax = 128;
 
-/** One attempt at a request. It calls `onEntered` when the cluster has responded. */
-type Attempt<T> = (wait: Wait, onEntered: () => void) => Promise<T>;
-
 export class Locks {
   readonly #context: QueueContext;
   readonly #sessions: ImplicitSessions;
-  readonly #fastPath: TryLockFastPath;
   readonly #identity: Identity;
+  /** The value of a key without a label of its own. */
+  readonly #value: Uint8Array;
   readonly #entering: Limiter;
 
-  constructor(context: QueueContext, sessions: ImplicitSessions, fastPath: TryLockFastPath, label?: string) {
+  constructor(context: QueueContext, sessions: ImplicitSessions, label?: string) {
     this.#context = context;
     this.#sessions = sessions;
-    this.#fastPath = fastPath;
     this.#identity = { host: hostname(), pid: process.pid, label };
+    this.#value = encodeIdentity(this.identify({}));
     this.#entering = new Limiter(context.core.clock, enteringMax);
   }
 
-  /**
-   * `args` are the caller's options and callback, both optional. Resolves to the callback's result, or else to the
-   * `Held` or `HeldLocks`.
-   */
-  acquire(kind: LockKind, name: KeyLike | readonly string[], args: readonly unknown[]): Promise<unknown> {
-    return this.#acquireAndHold(kind, name, args, 'wait');
+  /** Resolves to the callback's result, or else to the `Held` or `HeldLocks`. */
+  async run<T>(
+    call: LockCall,
+    names: KeyLike | readonly string[],
+    callback?: (held: Held | HeldLocks) => T | Promise<T>,
+  ): Promise<T | Held | HeldLocks | undefined> {
+    const maxHoldMs = parseMaxHoldMs(call.options.maxHold);
+    const isOne = typeof names === 'string' || names instanceof Uint8Array;
+    const held = await (isOne ? this.acquire(call, names) : this.#acquireSeveral(call, names));
+    if (held === undefined) return undefined;
+    const locks = held instanceof Held ? [held] : held.locks;
+    if (maxHoldMs !== undefined) for (const lock of locks) lock.startMaxHold(maxHoldMs);
+    if (callback === undefined) return held;
+    const { core } = this.#context;
+    const scopes = locks.map((lock): CallbackScope => ({ core, key: lock.acquired.key, isHolding: () => lock.held() }));
+    return await runInScopes(scopes, () => held.run(callback));
   }
 
-  /** Like `acquire`, but resolves to undefined if the lock is not free. */
-  tryAcquire(kind: LockKind, name: KeyLike | readonly string[], args: readonly unknown[]): Promise<unknown> {
-    return this.#acquireAndHold(kind, name, args, 'try');
+  /** Acquires one name, and ignores `maxHold`. */
+  acquire(call: LockCall, name: KeyLike): Promise<Held | undefined> {
+    return this.#acquireOne(this.#createRequest(call, name, this.#startDeadline(call)));
   }
 
   /** Describes this process as the holder of a lock with these options. */
@@ -125,36 +131,38 @@ export class Locks {
     return { ...this.#identity, label: typeof label === 'string' ? label.slice(0, labelLengthMax) : undefined };
   }
 
-  async #acquireAndHold(
-    kind: LockKind,
-    names: KeyLike | readonly string[],
-    args: readonly unknown[],
-    method: 'wait' | 'try',
-  ): Promise<unknown> {
-    const { clock, namespace } = this.#context.core;
-    const parsed = parseLockArguments(args);
-    if (typeof names === 'string' || names instanceof Uint8Array) {
-      const held = await this.#acquireOne(createRequest(kind, names, parsed, namespace), method);
-      return held && (await this.#hold(held, [held], parsed));
-    }
-    const startMs = clock.monotonicMs();
-    const locks = await acquireInOrder(this.#context, sortNames(names), parsed.options.signal, (name, step) => {
-      const { signal, onGiveUp } = step;
-      const request = createRequest(kind, name, parsed, namespace);
-      const waitedMs = clock.monotonicMs() - startMs;
-      return this.#acquireOne({ ...request, options: { ...parsed.options, signal }, waitedMs, onGiveUp }, method);
-    });
-    return locks && (await this.#hold(new HeldLocks(locks), [...locks.values()], parsed));
+  async #acquireSeveral(call: LockCall, names: readonly string[]): Promise<HeldLocks | undefined> {
+    const { options } = call;
+    const deadline = this.#startDeadline(call);
+    const locks = await acquireInOrder(this.#context, sortNames(names), options.signal, (name, { signal, onGiveUp }) =>
+      this.#acquireOne({ ...this.#createRequest(call, name, deadline), options: { ...options, signal }, onGiveUp }),
+    );
+    return locks && new HeldLocks(locks);
   }
 
-  async #acquireOne(request: LockRequest, method: 'wait' | 'try'): Promise<Held | undefined> {
-    const { lock, options, subject, timeoutMs } = request;
-    const pending = method === 'try' || timeoutMs === 0 ? this.#try(request) : this.#waitFor(request);
+  #startDeadline({ options: { timeout, signal } }: LockCall): Deadline | undefined {
+    const timeoutMs = parseTimeoutMs(timeout);
+    return timeoutMs === undefined ? undefined : new Deadline(this.#context.core.clock, timeoutMs, signal);
+  }
+
+  /** Throws `invalid_argument`. */
+  #createRequest({ kind, isTry, options }: LockCall, key: KeyLike, deadline: Deadline | undefined): LockRequest {
+    const { limit }: Partial<SemaphoreOptions> = options;
+    const name = decodeUtf8(toBytes(key));
+    const queue = queueRange(key, this.#context.core.namespace);
+    const mode = kind === 'semaphore' ? semaphoreMode(limit) : kind === 'lock' ? exclusive : shared;
+    const subject = `${kind} ${JSON.stringify(name)}`;
+    return { kind, isTry, options, lock: { name, kind }, subject, queue, mode, deadline };
+  }
+
+  async #acquireOne(request: LockRequest): Promise<Held | undefined> {
+    const { lock, options, subject, isTry } = request;
+    const pending = this.#waitFor(request);
     const acquired = await (channels.wait.hasSubscribers ? this.#observeWait(lock, pending) : pending);
     if (acquired !== undefined) {
       return new Held(this.#context, acquired, { watchDelayMs, identity: this.identify(options), lock });
     }
-    if (method === 'try') return undefined;
+    if (isTry) return undefined;
     throw new LeaseError('timeout', `${subject} is not free, and the timeout is 0`, { retryable: true });
   }
 
@@ -168,115 +176,58 @@ export class Locks {
     return await pending;
   }
 
-  /** `held` consists of `locks`. */
-  #hold(held: Held | HeldLocks, locks: readonly Held[], { callback, maxHoldMs }: LockArguments): unknown {
-    if (maxHoldMs !== undefined) for (const lock of locks) lock.startMaxHold(maxHoldMs);
-    if (callback === undefined) return held;
-    const { core } = this.#context;
-    const scopes = locks.map((lock): CallbackScope => ({ core, key: lock.acquired.key, isHolding: () => lock.held() }));
-    return runInScopes(scopes, () => held.run(callback));
-  }
-
-  #waitFor(request: LockRequest): Promise<AcquiredKey> {
-    const { timeoutMs = Number.POSITIVE_INFINITY } = request;
-    return this.#runWithinWait(timeoutMs, request, (wait, onEntered) =>
-      this.#withCandidate(request, wait, onEntered, (candidate) => candidate.acquire()),
-    );
-  }
-
-  #try(request: LockRequest): Promise<AcquiredKey | undefined> {
-    const { queue, mode, timeoutMs } = request;
-    const { session, ttl = defaultSessionTtl } = request.options;
-    // A timeout of 0 means a single attempt, which gets the client's request timeout.
-    return this.#runWithinWait(timeoutMs === 0 ? undefined : timeoutMs, request, async (wait, onEntered) => {
-      // Without a session to reuse, one request can create both the lease and the key.
-      if (mode === exclusive && session === undefined && !this.#sessions.isActive(ttl)) {
-        const result = await this.#fastPath.try(queue, encodeIdentity(this.identify(request.options)), ttl, wait);
-        if (result !== 'undecided') return result === 'taken' ? undefined : result;
-      }
-      return await this.#withCandidate(request, wait, onEntered, (candidate) => candidate.tryAcquire());
-    });
-  }
-
-  async #withCandidate<T>(
-    { queue, mode, options, onGiveUp }: LockRequest,
-    wait: Wait,
-    onEntered: () => void,
-    action: (candidate: Candidate) => Promise<T>,
-  ): Promise<T> {
-    const value = encodeIdentity(this.identify(options));
-    for (;;) {
-      const handle = await this.#sessions.acquire(options.session, options.ttl, wait.signal);
-      const candidate = new Candidate(this.#context, { queue, mode, handle, value, onEntered, onGiveUp }, wait);
-      try {
-        return await action(candidate);
-      } catch (error) {
-        // Whoever revoked the idle lease did not mean this request.
-        if (handle.isReused !== true || candidate.hasEntered || !hasCode(error, 'lease_lost')) throw error;
-      }
-    }
-  }
-
-  /** Repeats `attempt` as the wait allows, once the request has a permit to enter a queue. */
-  async #runWithinWait<T>(timeoutMs: number | undefined, request: LockRequest, attempt: Attempt<T>): Promise<T> {
-    const { signal, session } = request.options;
-    const failsIfUnreached = signal === undefined && request.timeoutMs === undefined;
-    const options = { signal, timeoutMs, failsIfUnreached, subject: request.subject, waitedMs: request.waitedMs };
-    const entering = this.#entering;
-    const waitedMs = request.waitedMs + (entering.tryAcquire(1) ? 0 : await this.#waitForPermit(options));
-    let isEntering = true;
-    const finishEntering = (hasResponse = true): void => {
-      if (isEntering) entering.release(1, hasResponse);
-      isEntering = false;
-    };
+  async #waitFor(request: LockRequest): Promise<AcquiredKey | undefined> {
     try {
-      const result = await Wait.run(this.#context.core, { ...options, waitedMs }, (wait) =>
-        wait.retry(() => attempt(wait, finishEntering)),
+      return await Wait.run(this.#context.core, waitOptionsOf(request), (wait) =>
+        wait.retry(() => this.#attempt(request, wait)),
       );
-      finishEntering();
-      return result;
     } catch (error) {
-      finishEntering(isResponse(error));
       if (!(error instanceof LeaseError)) throw error;
       // The callback has not run and the key is being deleted, so nothing was applied. A lost lease is retryable if the
       // client created the session, because the next call gets a new one.
-      const retryable = error.retryable || (error.code === 'lease_lost' && session === undefined);
+      const retryable = error.retryable || (error.code === 'lease_lost' && request.options.session === undefined);
       throw withFlags(error, { retryable, mayHaveApplied: false });
     }
   }
 
-  /** Resolves with the time that it took. */
-  async #waitForPermit(options: WaitOptions): Promise<number> {
-    const { core } = this.#context;
-    const { signal, timeoutMs = Number.POSITIVE_INFINITY, waitedMs = 0 } = options;
-    const queuedMs = core.clock.monotonicMs();
-    const deadlineMs = (): number =>
-      endsAtFailure(core, options)
-        ? Math.max(queuedMs, this.#entering.progressMs) + core.timeoutMs
-        : queuedMs + timeoutMs - waitedMs;
-    if (await this.#entering.wait(1, { signal, deadlineMs })) {
-      const nowMs = core.clock.monotonicMs();
-      // The requests ahead fail shortly before their timeout, and this one must not then wait for another.
-      if (!endsAtFailure(core, options) || deadlineMs() - nowMs > core.timeoutMs / 4) return nowMs - queuedMs;
-      this.#entering.release(1, false);
-      if (core.closed.aborted) throw closedError('the client');
+  /** Gets a permit and a session, and enters the queue with a new key. */
+  async #attempt(request: LockRequest, wait: Wait): Promise<AcquiredKey | undefined> {
+    const { queue, mode, options, onGiveUp } = request;
+    if (!this.#entering.tryAcquire(1)) await this.#waitForPermit(wait);
+    let isEntering = true;
+    const onEntered = (hasResponse = true): void => {
+      if (isEntering) this.#entering.release(1, hasResponse);
+      isEntering = false;
+    };
+    let candidate: Candidate | undefined;
+    try {
+      const value = options.label === undefined ? this.#value : encodeIdentity(this.identify(options));
+      const handle = await this.#sessions.acquire(options.session, options.ttl, wait.signal);
+      candidate = new Candidate(this.#context, { queue, mode, handle, value, onEntered, onGiveUp }, wait);
+      return await (request.isTry || request.deadline?.totalMs === 0 ? candidate.tryAcquire() : candidate.acquire());
+    } catch (error) {
+      onEntered(isResponse(error));
+      // Whoever revoked the idle lease did not mean this request.
+      if (candidate?.reliesOnIdleLease !== true || !hasCode(error, 'lease_lost')) throw error;
+      return await this.#attempt(request, wait);
     }
-    if (signal?.aborted === true) throw cancelledError(signal);
-    const reason = core.explain('earlier lock requests of this client have got no response yet');
-    throw waitTimedOutError(Number.isFinite(timeoutMs) ? options : { ...options, timeoutMs: core.timeoutMs }, reason);
+  }
+
+  async #waitForPermit(wait: Wait): Promise<void> {
+    const { core } = this.#context;
+    const timeoutMs = wait.endsAtFailure ? core.timeoutMs : Number.POSITIVE_INFINITY;
+    const { blockedBy } = wait;
+    wait.blockedBy ??= () => core.explain('earlier lock requests of this client have got no response yet');
+    await core.calls.waitForPermit(this.#entering, 1, new Deadline(core.clock, timeoutMs, wait.signal, false));
+    wait.blockedBy = blockedBy;
   }
 }
 
-/** Validates the arguments of a lock method that follow the name. Throws `invalid_argument`. */
-function parseLockArguments(args: readonly unknown[]): LockArguments {
-  const [argument, callback] = typeof args[0] === 'function' ? [undefined, args[0]] : args;
-  const options: LockOptions = argument ?? {};
-  return {
-    options,
-    timeoutMs: parseTimeoutMs(options.timeout),
-    maxHoldMs: parseMaxHoldMs(options.maxHold),
-    callback: (callback ?? undefined) as LockArguments['callback'],
-  };
+function waitOptionsOf({ isTry, deadline, subject, options: { signal } }: LockRequest): WaitOptions {
+  // Each request of a single attempt gets the client's timeout.
+  if (deadline === undefined ? isTry : deadline.totalMs === 0) return { signal, subject, fails: 'always' };
+  const fails = signal === undefined && deadline === undefined ? 'ifUnreached' : undefined;
+  return { signal, subject, fails, deadline: Number.isFinite(deadline?.totalMs) ? deadline : undefined };
 }
 
 /** The result may be infinite. */
@@ -290,24 +241,4 @@ export function parseMaxHoldMs(maxHold: Duration | undefined): number | undefine
   const ms = durationMs(maxHold, 'maxHold');
   if (ms === 0) throw invalidArgument("maxHold is 0; omit it for no limit, or give a time, as in { maxHold: '5m' }");
   return ms;
-}
-
-/** Throws `invalid_argument`. */
-function createRequest(
-  kind: LockKind,
-  key: KeyLike,
-  { options, timeoutMs }: LockArguments,
-  namespace: Uint8Array,
-): LockRequest {
-  const { limit }: Partial<SemaphoreOptions> = options;
-  const name = decodeUtf8(toBytes(key));
-  return {
-    lock: { name, kind },
-    queue: queueRange(key, namespace),
-    mode: kind === 'semaphore' ? semaphoreMode(limit) : kind === 'lock' ? exclusive : shared,
-    subject: `${kind} ${JSON.stringify(name)}`,
-    options,
-    timeoutMs,
-    waitedMs: 0,
-  };
 }

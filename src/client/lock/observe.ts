@@ -5,7 +5,7 @@ import type { Core } from '../core.ts';
 import { hasCode, type LeaseError } from '../errors.ts';
 import { decodeOptions, KeyValue } from '../kv/results.ts';
 import { isTransient } from '../refusals.ts';
-import { retry } from '../retry.ts';
+import { retryOutages } from '../retry-outages.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import { keyId, type WireRange, withoutNamespace } from '../values.ts';
 import type { WatchEvent } from '../watch/events.ts';
@@ -46,7 +46,7 @@ export async function* observeLeaders(
   const candidates = new Candidates(queue, core.namespace);
   try {
     const options = { subject, signal: stop, shouldRetry: shouldListAgain };
-    const { kvs, revision } = await retry(core, options, () => listCandidates(core, queue, { signal: stop }));
+    const { kvs, revision } = await retryOutages(core, options, () => listCandidates(core, queue, { signal: stop }));
     candidates.reset(kvs.map((kv) => new KeyValue(kv, decodeOptions(core.namespace))));
     yield* candidates.takeUnread();
     await using watch = new Watch(watchPool, range, { from: revision + 1n, signal: stop });

@@ -13,7 +13,7 @@ import { onAbort } from '../abort.ts';
 import type { Core } from '../core.ts';
 import { LeaseError } from '../errors.ts';
 import { isTransient } from '../refusals.ts';
-import { retry } from '../retry.ts';
+import { retryOutages } from '../retry-outages.ts';
 import { type KeyRange, keyId, type WireRange, withoutNamespace } from '../values.ts';
 import type { WatchEvent } from '../watch/events.ts';
 import type { WatchStreamPool } from '../watch/stream-pool.ts';
@@ -193,7 +193,7 @@ export class QueueMonitor {
       if (isTransient(error)) this.failure = error;
       return isTransient(error);
     };
-    const view = await retry(core, { subject: oldest.subject, signal, shouldRetry }, () =>
+    const view = await retryOutages(core, { subject: oldest.subject, signal, shouldRetry }, () =>
       readQueue(core, oldest, length, signal),
     );
     this.failure = undefined;

@@ -89,9 +89,9 @@ export class Candidate {
     this.#queueKey = { queue, mode, key: candidateKey(queue, mode, handle.session.id, handle.session.nextSerial()) };
   }
 
-  /** Whether its key is known to have been in the queue. */
-  get hasEntered(): boolean {
-    return this.#queued;
+  /** Whether its lease was idle before, and has not yet been shown to exist. */
+  get reliesOnIdleLease(): boolean {
+    return this.#handle.isReused === true && !this.#queued;
   }
 
   /** Enters the queue and waits until it is admitted. */

@@ -93,11 +93,6 @@ export class Session implements AsyncDisposable {
     return this.#isSingleKey;
   }
 
-  /** @internal The last result of `nextSerial`. */
-  get lastSerial(): bigint {
-    return this.#lastSerial;
-  }
-
   /** @internal Returns a number that distinguishes the session's keys; never repeats. */
   nextSerial(): bigint {
     return ++this.#lastSerial;

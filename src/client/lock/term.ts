@@ -5,7 +5,7 @@
 
 import { checkOnRead, onAbort } from '../abort.ts';
 import { checkMethods } from '../arguments/check.ts';
-import { type Budget, createBudget } from '../budget.ts';
+import { Deadline } from '../deadline.ts';
 import { LeaseError } from '../errors.ts';
 import { keyHas } from '../kv/guard.ts';
 import type { CallSettings } from '../transport/calls.ts';
@@ -30,11 +30,12 @@ export class Term extends Held {
     super(context, acquired);
     this.#modRevision = acquired.modRevision;
     const unsubscribe = onAbort(stop, () => this.#abort.abort(stop.reason));
-    onAbort(this.lost(), () => {
+    const lost = this.lossSignal();
+    onAbort(lost, () => {
       unsubscribe();
-      this.#abort.abort(this.lost().reason);
+      this.#abort.abort(lost.reason);
     });
-    checkOnRead(this.#abort.signal, () => this.lost());
+    checkOnRead(this.#abort.signal, () => this.checkForLoss());
   }
 
   /**
@@ -42,7 +43,7 @@ export class Term extends Held {
    * iteration ends.
    */
   override get signal(): AbortSignal {
-    this.lost();
+    this.checkForLoss();
     return this.#abort.signal;
   }
 
@@ -64,17 +65,16 @@ export class Term extends Held {
 
   async #proclaimAfter(earlier: Promise<void>, value: Uint8Array, settings: CallSettings): Promise<void> {
     const { core } = this.context;
-    const budget = createBudget(core, settings);
-    const limit = { timeoutMs: budget().timeout, signal: settings.signal };
-    await waitWithLimit(core.clock, earlier, limit, () => 'an earlier call of proclaim has not completed');
-    await this.#proclaim(value, budget);
+    const deadline = Deadline.of(core, settings);
+    await waitWithLimit(core.clock, earlier, deadline, () => 'an earlier call of proclaim has not completed');
+    await this.#proclaim(value, deadline);
   }
 
   /**
    * Writes with a compare on the last known mod revision, so a delayed earlier attempt changes nothing. An attempt
    * whose response was lost is recognized by its value.
    */
-  async #proclaim(value: Uint8Array, budget: Budget): Promise<void> {
+  async #proclaim(value: Uint8Array, deadline: Deadline): Promise<void> {
     const { key, token, handle } = this.acquired;
     const put = { key, value, lease: handle.session.id };
     let mayHaveApplied = false;
@@ -88,7 +88,12 @@ export class Term extends Held {
         success: [{ requestPut: put }],
         failure: [{ requestRange: { key } }],
       };
-      const response = await this.context.core.calls.call('txn', request, { kind: 'repeatable', onAttempt }, budget());
+      const response = await this.context.core.calls.call(
+        'txn',
+        request,
+        { kind: 'repeatable', onAttempt },
+        { deadline },
+      );
       const found = firstKv(response, 0);
       if (response.succeeded) this.#modRevision = getHeader(response).revision;
       else if (found?.createRevision === token) this.#modRevision = found.modRevision;

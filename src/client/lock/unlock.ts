@@ -1,7 +1,7 @@
 /** Implements `client.unlock`, which deletes the keys of a lock's holders. */
 
 import { usageError } from '../arguments/check.ts';
-import { createBudget } from '../budget.ts';
+import { Deadline } from '../deadline.ts';
 import type { LeaseContext } from '../lease/lease.ts';
 import { encodeIdentity } from '../listing/identity.ts';
 import type { LockHolder } from '../listing/read.ts';
@@ -32,16 +32,16 @@ export async function unlock(
   }
   const token = options.token === undefined ? undefined : BigInt(options.token);
   const queue = queueRange(name, toBytes(''));
-  const budget = createBudget(core, options);
+  const deadline = Deadline.of(core, options);
   const released: LockHolder[] = [];
-  for await (const { holders } of scanLocks(context, { ...budget(), prefix: queue.key })) {
+  for await (const { holders } of scanLocks(context, { ...options, timeout: deadline.timeoutMs, prefix: queue.key })) {
     for (const holder of holders) {
       if (!isDirectlyUnder(queue, holder.key) || (token !== undefined && holder.token !== token)) continue;
       // The value of an election's key or of another client's lock is not ours to change.
       const { host, pid, label } = holder;
       const lastValue = host === undefined ? undefined : encodeIdentity({ host, pid, label, unlockedBy: caller });
       const key = concatBytes(core.namespace, holder.key);
-      if (await cleanup.delete({ key, token: holder.token, lastValue }, budget())) released.push(holder);
+      if (await cleanup.delete({ key, token: holder.token, lastValue }, { deadline })) released.push(holder);
     }
   }
   return released;

@@ -3,20 +3,18 @@
  * timeout elapses or the client is closed.
  */
 import { onAbort } from '../abort.ts';
-import { sleep } from '../clock.ts';
 import type { Core } from '../core.ts';
+import type { Deadline } from '../deadline.ts';
 import { cancelledError, closedError, LeaseError } from '../errors.ts';
-import { isAlarm, recordRetry } from '../refusals.ts';
-import { retryBackoffMs } from '../watch/stream-pool.ts';
+import { isTransient } from '../refusals.ts';
+import { retryOutages } from '../retry-outages.ts';
 
 export interface WaitOptions {
-  readonly signal?: AbortSignal | undefined;
-  /** May be infinite. If undefined, each request has the client's timeout, and the first failure ends the wait. */
-  readonly timeoutMs: number | undefined;
-  /** The part of `timeoutMs` that has passed already. */
-  readonly waitedMs?: number;
-  /** Ends the wait at a failure if the client has never reached the cluster. */
-  readonly failsIfUnreached?: boolean;
+  readonly signal: AbortSignal | undefined;
+  /** Undefined if the wait is unlimited. */
+  readonly deadline?: Deadline | undefined;
+  /** Whether the first failure ends the wait: always, or if the client has never reached the cluster. */
+  readonly fails?: 'always' | 'ifUnreached' | undefined;
   /** Names the lock or election in the timeout error and in warnings. */
   readonly subject: string;
   readonly isCampaign?: boolean;
@@ -47,7 +45,7 @@ export class Wait {
   }
 
   private constructor(core: Core, options: WaitOptions) {
-    const { signal, timeoutMs, subject, isCampaign = false, waitedMs = 0 } = options;
+    const { signal, deadline, subject, isCampaign = false } = options;
     const end = (reason: LeaseError): void => this.#controller.abort(reason);
     this.subject = subject;
     this.outlastsAlarms = isCampaign;
@@ -55,10 +53,12 @@ export class Wait {
     this.#options = options;
     this.#cleanups.push(onAbort(core.closed, () => end(closedError('the client'))));
     if (signal !== undefined) this.#cleanups.push(onAbort(signal, () => end(cancelledError(signal))));
-    if (timeoutMs === undefined || timeoutMs === Number.POSITIVE_INFINITY) return;
-    const timer = core.clock.after(Math.max(0, timeoutMs - waitedMs), () =>
-      end(waitTimedOutError(options, this.blockedBy?.() ?? core.explain('the cluster has not responded'))),
-    );
+    if (deadline === undefined) return;
+    const timer = core.clock.after(deadline.timeoutMs, () => {
+      const reason = this.blockedBy?.() ?? core.explain('the cluster has not responded');
+      const message = `timed out after ${deadline.totalMs} ms waiting for ${subject}: ${reason}`;
+      end(new LeaseError('timeout', message, { retryable: true }));
+    });
     this.#cleanups.push(() => timer.cancel());
   }
 
@@ -67,33 +67,28 @@ export class Wait {
     return this.#controller.signal;
   }
 
-  /** Repeats `action` after retryable errors, with backoff, until `signal` aborts. */
+  /** Whether an outage ends the wait now. */
+  get endsAtFailure(): boolean {
+    const { fails } = this.#options;
+    return fails === 'always' || (fails === 'ifUnreached' && !this.#core.calls.hasReachedCluster);
+  }
+
+  /** Repeats `action` after retryable errors until `signal` aborts, and then rejects with its reason. */
   async retry<T>(action: () => Promise<T>, signal: AbortSignal = this.signal): Promise<T> {
-    for (let failures = 0; ; failures++) {
-      signal.throwIfAborted();
-      try {
-        return await action();
-      } catch (error) {
+    const shouldRetry = (error: unknown): error is LeaseError => {
+      if (this.endsAtFailure || !isTransient(error) || !(error.retryable || this.outlastsAlarms)) return false;
+      this.blockedBy = () => error.message;
+      return true;
+    };
+    try {
+      return await retryOutages(this.#core, { subject: this.subject, signal, shouldRetry }, () => {
         signal.throwIfAborted();
-        if (endsAtFailure(this.#core, this.#options) || !(error instanceof LeaseError)) throw error;
-        if (!error.retryable && !(this.outlastsAlarms && isAlarm(error))) throw error;
-        this.blockedBy = () => error.message;
-        recordRetry(this.#core, this.subject, error);
-        await sleep(this.#core.clock, retryBackoffMs(this.#core, failures), signal);
-      }
+        return action();
+      });
+    } catch (error) {
+      throw signal.aborted ? signal.reason : error;
     }
   }
-}
-
-/** Whether an outage ends the wait now. */
-export function endsAtFailure({ calls }: Core, { timeoutMs, failsIfUnreached }: WaitOptions): boolean {
-  return timeoutMs === undefined || (failsIfUnreached === true && !calls.hasReachedCluster);
-}
-
-export function waitTimedOutError({ timeoutMs, subject }: WaitOptions, reason: string): LeaseError {
-  return new LeaseError('timeout', `timed out after ${timeoutMs} ms waiting for ${subject}: ${reason}`, {
-    retryable: true,
-  });
 }
 
 /** Returns the abort reason of the signal of a lease, lock or term as a `LeaseError`. */

@@ -163,7 +163,10 @@ export class OnceCall {
     if (isLocked) return this.#skip('busy', observation);
     const { ttl, session, label } = options;
     const lockOptions = { ttl, session, label, ...this.#settings() };
-    const held = (await this.#context.locks.tryAcquire('lock', jobLockName(name), [lockOptions])) as Held | undefined;
+    const held = await this.#context.locks.acquire(
+      { kind: 'lock', isTry: true, options: lockOptions },
+      jobLockName(name),
+    );
     if (held === undefined) return this.#skip('busy', observation);
     let started: Started | undefined;
     try {

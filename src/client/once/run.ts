@@ -10,7 +10,7 @@ import { runInScopes } from '../lock/callback-scope.ts';
 import { type Held, lostDuringCallbackError } from '../lock/held.ts';
 import { heldCompares } from '../lock/queue-txns.ts';
 import { lostError } from '../lock/wait.ts';
-import { retry } from '../retry.ts';
+import { retryOutages } from '../retry-outages.ts';
 import type { Job, JobContext, OnceRequest } from './options.ts';
 import type { RecordStore } from './record.ts';
 import { withNamed } from './schedule.ts';
@@ -97,7 +97,7 @@ export class StartedRun {
     const shouldRetry = (error: unknown): error is LeaseError =>
       error instanceof LeaseError && error.retryable && clock.monotonicMs() < endMs;
     const write = (): Promise<bigint | undefined> => this.#store.write(finished, modRevision, guard);
-    return await retry(this.#core, { subject, signal: held.signal, shouldRetry }, write).then(
+    return await retryOutages(this.#core, { subject, signal: held.signal, shouldRetry }, write).then(
       (written) => (written === undefined ? 'refused' : undefined),
       (error: Error) => error,
     );

@@ -37,10 +37,10 @@ const attemptsMax = 5;
 export async function putConditionally(
   { calls, namespace }: Core,
   { key, value, lease, canWrite }: ConditionalPut,
-  settings: () => CallSettings,
+  settings: CallSettings,
 ): Promise<ConditionalPutResult> {
   const fullKey = wireKey(key, namespace);
-  const initial = await calls.call('range', { key: fullKey }, { kind: 'read' }, settings());
+  const initial = await calls.call('range', { key: fullKey }, { kind: 'read' }, settings);
   let current = initial.kvs[0];
   let { revision } = getHeader(initial);
   const assertHeld = (): void => {
@@ -53,7 +53,7 @@ export async function putConditionally(
       success: [{ requestPut: { key: fullKey, value, lease: lease.id } }],
       failure: [{ requestRange: { key: fullKey } }],
     };
-    const response = await calls.call('txn', request, { kind: 'repeatable', onAttempt: assertHeld }, settings());
+    const response = await calls.call('txn', request, { kind: 'repeatable', onAttempt: assertHeld }, settings);
     ({ revision } = getHeader(response));
     if (response.succeeded) return { owned: true, exists: true, revision };
     current = response.responses[0]?.responseRange?.kvs[0];

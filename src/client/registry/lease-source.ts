@@ -24,7 +24,7 @@ export interface LeaseSource {
   /** True if no further lease will follow. */
   readonly exhausted: boolean;
   /** Writes the key; see `putConditionally`. */
-  put(put: ConditionalPut, settings: () => CallSettings): Promise<ConditionalPutResult>;
+  put(put: ConditionalPut, settings: CallSettings): Promise<ConditionalPutResult>;
   /** Deletes the key, directly or by revoking its lease. Never rejects. */
   release(): Promise<void>;
 }
@@ -77,7 +77,7 @@ class DedicatedLeaseSource implements LeaseSource {
     void this.#revokeFormer();
   }
 
-  put(put: ConditionalPut, settings: () => CallSettings): Promise<ConditionalPutResult> {
+  put(put: ConditionalPut, settings: CallSettings): Promise<ConditionalPutResult> {
     return putConditionally(this.#context.core, put, settings);
   }
 
@@ -122,7 +122,7 @@ class SessionLeaseSource implements LeaseSource {
 
   onRegistered(): void {}
 
-  put(put: ConditionalPut, settings: () => CallSettings): Promise<ConditionalPutResult> {
+  put(put: ConditionalPut, settings: CallSettings): Promise<ConditionalPutResult> {
     return this.#key.put(put, settings);
   }
 

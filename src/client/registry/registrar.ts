@@ -5,7 +5,6 @@
  */
 import { onAbort } from '../abort.ts';
 import { backoffMs } from '../backoff.ts';
-import { createBudget } from '../budget.ts';
 import { sleep } from '../clock.ts';
 import { closedError, type LeaseError, wrapError } from '../errors.ts';
 import type { Lease, LeaseContext } from '../lease/lease.ts';
@@ -74,7 +73,7 @@ export class Registrar {
   /** Resolves after the first put. If that fails, rejects and leaves no key behind. */
   async start(settings: CallSettings): Promise<void> {
     try {
-      const result = await this.#put(() => true, createBudget(this.#context.core, settings));
+      const result = await this.#put(() => true, settings);
       if ('lease' in result) this.#loop = this.#run(result);
     } catch (error) {
       void this.#options.leaseSource.release();
@@ -165,7 +164,7 @@ export class Registrar {
       if (write === undefined) return { reason: 'closed' };
       try {
         const put = { key, value: write.value, lease, canWrite };
-        const result = await this.#options.leaseSource.put(put, () => ({ signal }));
+        const result = await this.#options.leaseSource.put(put, { signal });
         if (!result.exists) return { reason: 'deleted' };
         if (!result.owned) return { reason: 'replaced', conflict: { key, revision: result.revision } };
         write.onWritten();
@@ -191,10 +190,9 @@ export class Registrar {
       if (!leaseSource.exhausted) await this.#backOff(failures, signal);
       if (signal.aborted || leaseSource.exhausted) return undefined;
       try {
-        const result = await this.#put(
-          (existing) => existing === undefined || leaseSource.owns(existing.lease),
-          () => ({ signal }),
-        );
+        const result = await this.#put((existing) => existing === undefined || leaseSource.owns(existing.lease), {
+          signal,
+        });
         if ('lease' in result) return result;
         blocker = result;
       } catch (error) {
@@ -205,9 +203,9 @@ export class Registrar {
   }
 
   /** Puts the key under a held lease, if `canWrite` allows it. */
-  async #put(canWrite: ConditionalPut['canWrite'], settings: () => CallSettings): Promise<RegisteredKey | Conflict> {
+  async #put(canWrite: ConditionalPut['canWrite'], settings: CallSettings): Promise<RegisteredKey | Conflict> {
     const { leaseSource, keyOf, desired } = this.#options;
-    const lease = await leaseSource.lease(settings());
+    const lease = await leaseSource.lease(settings);
     const key = keyOf(lease.id);
     const write = desired.latestWrite();
     try {

@@ -1,6 +1,6 @@
 /** The public interface of a registration: its key, value and events. `Registrar` does the work. */
 import { checkMethods } from '../arguments/check.ts';
-import { createBudget } from '../budget.ts';
+import { Deadline } from '../deadline.ts';
 import { closedError, invalidArgument, type LeaseError } from '../errors.ts';
 import { isResponse } from '../limiter.ts';
 import type { ListenOptions } from '../listen-options.ts';
@@ -73,13 +73,13 @@ export class Registration<T> extends EventTarget implements AsyncDisposable {
     }
     const { core, starting } = context;
     const desired = new DesiredValue(spec.encode(spec.value), core.clock);
-    const budget = createBudget(core, settings);
-    if (!starting.tryAcquire(1)) await core.calls.waitForPermit(starting, 1, budget());
+    const deadline = Deadline.of(core, settings);
+    if (!starting.tryAcquire(1)) await core.calls.waitForPermit(starting, 1, deadline);
     let hasResponse = true;
     try {
       const leaseSource = createLeaseSource(context, session ?? ttl ?? defaultSessionTtl);
       const registration = new Registration(context, spec, desired, leaseSource);
-      await registration.#registrar.start(budget());
+      await registration.#registrar.start({ deadline });
       return registration;
     } catch (error) {
       hasResponse = isResponse(error);

@@ -5,15 +5,14 @@
 
 import { onAbort } from '../abort.ts';
 import { checkCall, checkMethods } from '../arguments/check.ts';
-import { sleep } from '../clock.ts';
 import { closedError, invalidArgument, type LeaseError, wrapError } from '../errors.ts';
 import { listAll } from '../kv/pages.ts';
 import type { KeyValue } from '../kv/results.ts';
-import { recordRetry } from '../refusals.ts';
+import { retryOutages } from '../retry-outages.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import { type Duration, toBytes } from '../values.ts';
 import type { Change } from '../watch/changes.ts';
-import { isPermanentError, retryBackoffMs } from '../watch/stream-pool.ts';
+import { isPermanentError } from '../watch/stream-pool.ts';
 import { View } from '../watch/view.ts';
 import { type Instance, type InstanceInput, type Layout, type LayoutName, resolveLayout } from './layout.ts';
 import type { RegistrationContext } from './registrar.ts';
@@ -162,19 +161,19 @@ export class Registry {
   async #openView(service: string, signal: AbortSignal, onError: FollowOptions['onError']): Promise<View | undefined> {
     const { watchPool, core } = this.#context;
     const range = { prefix: this.#servicePrefix(service) };
-    for (let failures = 0; !signal.aborted; failures++) {
-      try {
-        return await View.open(watchPool, range, undefined, { signal });
-      } catch (cause) {
-        if (signal.aborted) return undefined;
-        const error = wrapError(cause);
-        if (isPermanentError(error)) throw error;
-        onError?.(error);
-        recordRetry(core, `the watch of service ${JSON.stringify(service)}`, error);
-        await sleep(core.clock, retryBackoffMs(core, failures), signal);
-      }
+    const shouldRetry = (cause: unknown): cause is LeaseError => {
+      const error = wrapError(cause);
+      if (isPermanentError(error)) return false;
+      onError?.(error);
+      return true;
+    };
+    const options = { subject: `the watch of service ${JSON.stringify(service)}`, signal, shouldRetry };
+    try {
+      return await retryOutages(core, options, () => View.open(watchPool, range, undefined, { signal }));
+    } catch (error) {
+      if (signal.aborted) return undefined;
+      throw wrapError(error);
     }
-    return undefined;
   }
 
   #servicePrefix(service: string): string {

@@ -38,7 +38,7 @@ export class SessionKey {
   }
 
   /** Runs `putConditionally`, and records what it wrote. */
-  async put(put: ConditionalPut, settings: () => CallSettings): Promise<ConditionalPutResult> {
+  async put(put: ConditionalPut, settings: CallSettings): Promise<ConditionalPutResult> {
     this.#key = wireKey(put.key, this.#core.namespace);
     this.#open.add(this);
     try {

@@ -3,16 +3,17 @@
  * so the clients of a dead member spread over the others. If a connection attempt is slow, other members are tried in
  * parallel.
  */
+
 import { onAbort } from '../abort.ts';
 import { backoffMs } from '../backoff.ts';
 import { type Clock, sleep } from '../clock.ts';
 import { closedError, isFromMember, LeaseError } from '../errors.ts';
 import type { Channel, Connect } from './channel.ts';
 import { ConnectedEvent, Connection, DisconnectedEvent } from './connection.ts';
+import { Features } from './features.ts';
+import { race } from './race.ts';
 import { type WaitLimit, waitWithLimit } from './wait-limit.ts';
 
-/** Delay before the next parallel attempt to connect. */
-const nextAttemptMs = 250;
 /** Bounds of the time for which a failed endpoint is avoided. It doubles with each consecutive failure. */
 const avoidMsMin = 100;
 const avoidMsMax = 5_000;
@@ -135,6 +136,10 @@ export class Balancer {
     return this.#current === undefined ? this.#withLastErrors(message) : message;
   }
 
+  features(channel: Channel): Features {
+    return Features.of(channel, this.#clock);
+  }
+
   get channels(): readonly Channel[] {
     return this.#endpoints.map(({ channel }) => channel);
   }
@@ -177,27 +182,16 @@ export class Balancer {
   async #connectToAny(): Promise<Endpoint> {
     const { signal } = this.#closed;
     for (;;) {
-      const attempts: Promise<boolean>[] = [];
       const done = new AbortController();
       const unsubscribe = onAbort(signal, () => done.abort());
-      let winner: Endpoint | undefined;
-      for (const endpoint of this.#connectionOrder()) {
-        if (signal.aborted) break;
-        attempts.push(
-          this.#tryConnect(endpoint, done.signal).then((reached) => {
-            if (reached) winner ??= endpoint;
-            return reached;
-          }),
-        );
-        await Promise.race([
-          sleep(this.#clock, nextAttemptMs, done.signal),
-          firstSuccess(attempts),
-          Promise.all(attempts),
-        ]);
-        if (winner !== undefined) break;
-      }
-      if (winner === undefined) await Promise.race([firstSuccess(attempts), Promise.all(attempts)]);
-      // Also ends the sleep and the slower attempts.
+      const endpoints = this.#connectionOrder()
+        .values()
+        .filter(() => !signal.aborted);
+      const winner = await race(
+        this.#clock,
+        endpoints.map((each) => this.#tryConnect(each, done.signal)),
+      );
+      // Ends the slower attempts.
       done.abort();
       unsubscribe();
       if (signal.aborted) throw closedError('the client');
@@ -211,17 +205,18 @@ export class Balancer {
     }
   }
 
-  async #tryConnect(endpoint: Endpoint, signal: AbortSignal): Promise<boolean> {
+  async #tryConnect(endpoint: Endpoint, signal: AbortSignal): Promise<Endpoint> {
     try {
       await endpoint.channel.ready(this.#connectTimeoutMs, signal);
-      endpoint.lastError = undefined;
-      return true;
     } catch (error) {
-      if (signal.aborted) return false;
+      if (signal.aborted) throw error;
       endpoint.lastError = (error as Error).message;
       this.#recordFailure(endpoint);
-      return false;
+      throw error;
     }
+    endpoint.lastError = undefined;
+    this.features(endpoint.channel).clear();
+    return endpoint;
   }
 
   /** Returns the endpoints in random order, with those that failed recently last. */
@@ -232,11 +227,4 @@ export class Balancer {
     const remainingAvoidMs = (endpoint: Endpoint): number => Math.max(0, endpoint.avoidedUntilMs - nowMs);
     return shuffled.map(({ endpoint }) => endpoint).sort((a, b) => remainingAvoidMs(a) - remainingAvoidMs(b));
   }
-}
-
-/** Resolves when one attempt succeeds; never if all fail. */
-function firstSuccess(attempts: readonly Promise<boolean>[]): Promise<void> {
-  return new Promise((resolve) => {
-    for (const each of attempts) void each.then((reached) => reached && resolve());
-  });
 }

@@ -1,27 +1,26 @@
 /**
  * Sends the small calls that are made in one iteration of the event loop in a single message of
  * `leasehold.v1.Batch/Call` (docs/decisions/0071). An occasional lone call is sent as an RPC of its own, and so are all
- * calls to a server without that service. Each call keeps its own result, timeout and signal.
+ * calls until the server has shown that it has that service. Each call keeps its own result, timeout and signal.
  */
+
 import { batchBytesMax, batchCallsMax, batchStreamMs } from '../../proto/batch-limits.ts';
 import type { Clock } from '../clock.ts';
+import { calls as paths } from '../wire/calls.ts';
 import { Batch, type BatchedCall } from './batch.ts';
 import { BatchStream } from './batch-stream.ts';
 import type { Channel, Metadata, StreamCall, StreamSink, UnaryOptions } from './channel.ts';
+import { Features } from './features.ts';
 
 /** With their other fields, the most requests of this size still fit into a batch. */
 const requestBytesMax = batchBytesMax / batchCallsMax - 64;
-/** How long a server counts as lacking the service. It may be upgraded, or the endpoint may reach another member. */
-const unsupportedMs = 60_000;
 /** A lone call opens a stream after this many requests in a row, each within `busyGapMs` of the last. */
 const busyRequestsMin = 8;
-const busyGapMs = batchStreamMs / 4;
+const busyGapMs = batchStreamMs / 2;
 
 export interface BatchingOptions {
   /** Runs the callback after the other work of this iteration of the event loop. */
   readonly defer?: (callback: () => void) => unknown;
-  /** Runs the callback after the pending promise callbacks. */
-  readonly nextTick?: (callback: () => void) => void;
   /** How long a stream takes further batches. */
   readonly reuseMs?: number;
 }
@@ -34,22 +33,20 @@ export class BatchingChannel implements Channel {
   readonly #channel: Channel;
   readonly #clock: Clock;
   readonly #defer: (callback: () => void) => unknown;
-  readonly #nextTick: (callback: () => void) => void;
+  readonly #features: Features;
   readonly #reuseMs: number;
   #streams: BatchStream[] = [];
   #busyRequests = 0;
   #lastSentMs = Number.NEGATIVE_INFINITY;
   #collected: BatchedCall[] = [];
-  /** The small calls without a result, including the collected ones. */
-  #openCalls = 0;
-  #unsupportedUntilMs = Number.NEGATIVE_INFINITY;
+  #isProbing = false;
 
-  constructor(channel: Channel, clock: Clock, { defer, nextTick, reuseMs = batchStreamMs }: BatchingOptions = {}) {
+  constructor(channel: Channel, clock: Clock, { defer, reuseMs = batchStreamMs }: BatchingOptions = {}) {
     this.endpoint = channel.endpoint;
     this.#channel = channel;
     this.#clock = clock;
     this.#defer = defer ?? ((callback) => realSetImmediate(callback));
-    this.#nextTick = nextTick ?? ((callback) => process.nextTick(callback));
+    this.#features = Features.of(this, clock);
     this.#reuseMs = reuseMs;
   }
 
@@ -64,16 +61,12 @@ export class BatchingChannel implements Channel {
   }
 
   unary(path: string, request: Uint8Array, options: UnaryOptions): Promise<Uint8Array> {
-    const startMs = this.#clock.monotonicMs();
-    if (options.isSmall !== true || request.length > requestBytesMax || startMs < this.#unsupportedUntilMs) {
+    if (options.isSmall !== true || request.length > requestBytesMax || this.#features.has(paths.batch) === false) {
       return this.#channel.unary(path, request, options);
     }
-    const result = new Promise<Uint8Array>((resolve, reject) => {
-      this.#collect({ path, request, options, startMs, resolve, reject });
+    return new Promise((resolve, reject) => {
+      this.#collect({ path, request, options, startMs: this.#clock.monotonicMs(), resolve, reject });
     });
-    this.#openCalls++;
-    result.then(this.#onSettled, this.#onSettled);
-    return result;
   }
 
   stream(path: string, metadata: Metadata, sink: StreamSink): StreamCall {
@@ -87,15 +80,9 @@ export class BatchingChannel implements Channel {
   #collect(call: BatchedCall): void {
     const [first] = this.#collected;
     if (first !== undefined && !isSameMetadata(first.options.metadata, call.options.metadata)) this.#flush();
-    // A lone call waits only for the pending promise callbacks. Under load, calls also come from separate callbacks.
-    if (this.#openCalls === 0) this.#nextTick(this.#flush);
-    else if (this.#collected.length === 0) this.#defer(this.#flush);
+    if (this.#collected.length === 0) this.#defer(this.#flush);
     if (this.#collected.push(call) === batchCallsMax) this.#flush();
   }
-
-  readonly #onSettled = (): void => {
-    this.#openCalls--;
-  };
 
   readonly #flush = (): void => {
     const calls = this.#collected;
@@ -112,12 +99,34 @@ export class BatchingChannel implements Channel {
     if (first === undefined) return;
     this.#busyRequests = nowMs - this.#lastSentMs < busyGapMs ? this.#busyRequests + 1 : 0;
     this.#lastSentMs = nowMs;
-    const isBusy = this.#reuseMs > 0 && this.#busyRequests >= busyRequestsMin;
     const { metadata } = first.options;
-    const stream = this.#findIdleStream(metadata) ?? (shared.length > 1 || isBusy ? this.#open(metadata) : undefined);
-    if (stream === undefined) this.#sendAlone(first);
-    else new Batch(this.#clock, stream, shared, this.#onUnsupported).send();
+    const needsStream = shared.length > 1 || (this.#reuseMs > 0 && this.#busyRequests >= busyRequestsMin);
+    const isServed = this.#features.has(paths.batch);
+    const stream = isServed && (this.#findIdleStream(metadata) ?? (needsStream && this.#open(metadata)));
+    if (stream) new Batch(this.#clock, stream, shared, this.#onUnsupported).send();
+    else for (const call of shared) this.#sendAlone(call);
+    if (isServed === undefined && needsStream && !this.#isProbing) this.#probe(metadata);
   };
+
+  /**
+   * Sends a batch whose only call has no method. A proxy that routes by path may pass it to another service, whose
+   * response would leave the outcome of real calls unknown.
+   */
+  #probe(metadata: Metadata): void {
+    const stream = this.#open(metadata);
+    const finish = (): void => {
+      this.#isProbing = false;
+      if (stream.hasResponded) this.#features.record(paths.batch, true);
+    };
+    const onUnsupported = (): void => {
+      this.#isProbing = false;
+      this.#features.record(paths.batch, false);
+    };
+    const options = { metadata, timeoutMs: batchStreamMs };
+    const call = { path: '', request: new Uint8Array(), options, resolve: finish, reject: finish };
+    this.#isProbing = true;
+    new Batch(this.#clock, stream, [{ ...call, startMs: this.#clock.monotonicMs() }], onUnsupported).send();
+  }
 
   #findIdleStream(metadata: Metadata): BatchStream | undefined {
     this.#streams = this.#streams.filter(({ isOpen }) => isOpen);
@@ -131,7 +140,7 @@ export class BatchingChannel implements Channel {
   }
 
   readonly #onUnsupported = (calls: Iterable<BatchedCall>): void => {
-    this.#unsupportedUntilMs = this.#clock.monotonicMs() + unsupportedMs;
+    this.#features.record(paths.batch, false);
     for (const call of calls) this.#sendAlone(call);
   };
 

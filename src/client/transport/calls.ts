@@ -3,21 +3,25 @@
  * timeout; other writes only if they are known not to have been applied. The number of calls in flight is bounded.
  * Invariants: K7 (each call has its own result).
  */
-import { withAnySignal } from '../abort.ts';
+
 import { backoffMs } from '../backoff.ts';
-import { type Clock, sleep } from '../clock.ts';
+import type { Clock } from '../clock.ts';
+import { Deadline } from '../deadline.ts';
 import {
   CallFailure,
   cancelledError,
   closedError,
   formatSeconds,
+  grpcCodes,
+  hasCode,
   LeaseError,
   needsNewToken,
   toLeaseError,
   withFlags,
 } from '../errors.ts';
 import { isResponse, Limiter } from '../limiter.ts';
-import { type Duration, durationMs } from '../values.ts';
+import { retry } from '../retry.ts';
+import type { Duration } from '../values.ts';
 import type { CallName } from '../wire/calls.ts';
 import { type RequestOf, type ResponseOf, type WireCall, wireCall } from '../wire/codec.ts';
 import type { Balancer } from './balancer.ts';
@@ -34,8 +38,8 @@ export interface CallSettings {
    * calls of this client while those get responses.
    */
   readonly timeout?: Duration | undefined;
-  /** @internal If set, `timeout` does not count that wait either, and this function receives its length in ms. */
-  readonly onQueued?: ((waitedMs: number) => void) | undefined;
+  /** @internal Replaces both, if the call is part of a longer operation. */
+  readonly deadline?: Deadline | undefined;
 }
 
 /**
@@ -50,6 +54,8 @@ export interface CallPlan {
   readonly withoutLeader?: boolean;
   /** The call frees or hands over a lock or lease, and waits only behind other such calls. */
   readonly isUrgent?: boolean;
+  /** The caller can do without this method of leasehold, so it fails at once if the server is known to lack it. */
+  readonly isOptional?: boolean;
   /** Added to the metadata of each attempt. */
   readonly metadata?: Metadata;
   /** Called right before each attempt is sent. `inDoubt`: an earlier attempt may have been applied, or may still be. */
@@ -59,9 +65,7 @@ export interface CallPlan {
 interface Attempt {
   readonly plan: CallPlan;
   readonly isSmall: boolean;
-  readonly deadlineMs: number;
-  readonly signal: AbortSignal | undefined;
-  readonly inDoubt: boolean;
+  readonly deadline: Deadline;
 }
 
 /** How long calls have waited for a member without any response, in monotonic ms. */
@@ -91,6 +95,7 @@ const bytesPerCall = 32 * 1024;
 const readsInFlightMin = 16;
 const initialReadBytes = 8 * bytesPerCall;
 const readBytesDecay = 0.75;
+const requireLeader: Metadata = { hasleader: 'true' };
 const smallCalls: readonly CallName[] = [
   'put',
   'deleteRange',
@@ -105,7 +110,7 @@ export class Calls {
   readonly #balancer: Balancer;
   readonly #clock: Clock;
   readonly #tokens: Tokens | undefined;
-  readonly #timeoutMs: number;
+  readonly #context: { readonly clock: Clock; readonly timeoutMs: number; readonly closed: AbortSignal };
   readonly #closed: AbortSignal;
   readonly #urgentLimiter: Limiter;
   readonly #writeLimiter: Limiter;
@@ -127,7 +132,7 @@ export class Calls {
     this.#balancer = balancer;
     this.#clock = clock;
     this.#tokens = tokens;
-    this.#timeoutMs = timeoutMs;
+    this.#context = { clock, timeoutMs, closed };
     this.#urgentLimiter = new Limiter(clock, callsInFlightMax);
     this.#writeLimiter = new Limiter(clock, callsInFlightMax);
     this.#readLimiter = new Limiter(clock, readsInFlightMax(initialReadBytes));
@@ -145,19 +150,18 @@ export class Calls {
     plan: CallPlan,
     settings: CallSettings = {},
   ): Promise<ResponseOf<N>> {
-    const { signal, timeout = this.#timeoutMs } = settings;
     const wire = wireCall(name);
     const body = wire.encode(request);
     const limiter = this.#limiterFor(plan);
     const weight = 1 + Math.floor(body.length / bytesPerCall);
-    let deadlineMs = this.#clock.monotonicMs() + durationMs(timeout, 'timeout');
-    if (!limiter.tryAcquire(weight)) deadlineMs += await this.waitForPermit(limiter, weight, settings);
+    const deadline = Deadline.of(this.#context, settings);
+    if (!limiter.tryAcquire(weight)) await this.waitForPermit(limiter, weight, deadline);
     // Large responses would share one stream's part of the bandwidth, and the last would be late.
     const expectsLarge = limiter === this.#readLimiter && this.#readBytes > bytesPerCall;
     const isSmall = !expectsLarge && isSmallCall(name, request);
     let hasResponse = true;
     try {
-      return await this.#send(wire, body, { plan, isSmall, deadlineMs, signal, inDoubt: false });
+      return await this.#send(wire, body, { plan, isSmall, deadline });
     } catch (error) {
       hasResponse = isResponse(error);
       throw error;
@@ -166,24 +170,29 @@ export class Calls {
     }
   }
 
-  /**
-   * Waits for the limiter's permit for a call, or an operation of several. Resolves with the part of the wait that does
-   * not count against its timeout.
-   */
-  async waitForPermit(limiter: Limiter, weight: number, settings: CallSettings): Promise<number> {
-    const { signal, timeout, onQueued } = settings;
-    const queuedMs = this.#clock.monotonicMs();
-    const deadlineMs = queuedMs + durationMs(timeout ?? this.#timeoutMs, 'timeout');
-    const isStrict = timeout !== undefined && onQueued === undefined;
-    const extensionMs = (): number => (isStrict ? 0 : Math.max(0, limiter.progressMs - queuedMs));
-    const hasPermit = await limiter.wait(weight, { signal, deadlineMs: () => deadlineMs + extensionMs() });
-    const extendedMs = extensionMs();
-    // A call that is sent with almost no time left would only get an unknown outcome.
-    const neededMs = Math.min(attemptMsMin, (deadlineMs - queuedMs) / 2);
-    if (hasPermit && !this.#closed.aborted && this.#clock.monotonicMs() + neededMs <= deadlineMs + extendedMs) {
-      onQueued?.(extendedMs);
-      return extendedMs;
+  /** Like `call`, for a method of leasehold. Resolves to undefined if the server lacks it, as etcd does. */
+  async callIfServed<N extends CallName>(
+    name: N,
+    request: RequestOf<N>,
+    plan: CallPlan,
+    settings: CallSettings,
+  ): Promise<ResponseOf<N> | undefined> {
+    try {
+      return await this.call(name, request, { ...plan, isOptional: true }, settings);
+    } catch (error) {
+      if (!hasCode(error, 'unimplemented') || error.mayHaveApplied) throw error;
+      return undefined;
     }
+  }
+
+  /** Waits for the limiter's permit for a call, or for an operation of several. */
+  async waitForPermit(limiter: Limiter, weight: number, deadline: Deadline): Promise<void> {
+    const { signal, isStrict, timeoutMs } = deadline;
+    const hasPermit = await limiter.wait(weight, deadline);
+    // A call that is sent with almost no time left would only get an unknown outcome. In an outage, the work ahead
+    // fails shortly before the default timeout ends.
+    const neededMs = isStrict ? Math.min(attemptMsMin, timeoutMs / 2) : timeoutMs / 4;
+    if (hasPermit && !this.#closed.aborted && deadline.timeoutMs >= neededMs) return;
     if (hasPermit) limiter.release(weight, false);
     if (this.#closed.aborted) throw closedError('the client');
     if (signal?.aborted === true) throw cancelledError(signal);
@@ -192,12 +201,10 @@ export class Calls {
   }
 
   /** Returns the metadata for a call or stream: etcd's require-leader flag and the auth token. */
-  async metadata(settings: WaitLimit & { readonly withoutLeader: boolean }): Promise<Metadata> {
-    const token = await this.#tokens?.current(settings);
-    return {
-      ...(settings.withoutLeader ? {} : { hasleader: 'true' }),
-      ...(token === undefined ? {} : { token }),
-    };
+  async metadata(limit: WaitLimit, withoutLeader = false): Promise<Metadata> {
+    const flag = withoutLeader ? {} : requireLeader;
+    const token = this.#tokens && (await this.#tokens.current(limit));
+    return token === undefined ? flag : { ...flag, token };
   }
 
   /** Marks the rejection of an auth token as permanent if the client has no password with which to get another. */
@@ -217,41 +224,41 @@ export class Calls {
     return kind === 'read' ? this.#readLimiter : this.#writeLimiter;
   }
 
-  async #send<N extends CallName>(wire: WireCall<N>, body: Uint8Array, first: Attempt): Promise<ResponseOf<N>> {
-    const { plan, deadlineMs, signal } = first;
-    let mayHaveApplied = false;
+  #send<N extends CallName>(wire: WireCall<N>, body: Uint8Array, attempt: Attempt): Promise<ResponseOf<N>> {
+    const { plan, deadline } = attempt;
+    const { signal } = deadline;
     let previous: LeaseError | undefined;
-    for (let attempt = 0; ; attempt++) {
-      try {
-        return wire.decode(await this.#attempt(wire.path, body, mayHaveApplied ? { ...first, inDoubt: true } : first));
-      } catch (cause) {
-        const error = this.#toCallerError(cause, plan.kind, signal, mayHaveApplied);
-        const nowMs = this.#clock.monotonicMs();
-        // A member without a leader may delay new connections, so the time can run out before a retry is sent.
-        const isTooLate = nowMs + attemptMsMin >= deadlineMs && !(cause instanceof CallFailure && cause.sent);
-        if (isTooLate && previous?.code === 'no_leader' && isOutOfTime(error)) throw previous;
-        previous = error;
-        mayHaveApplied = error.mayHaveApplied;
-        const delayMs = backoffMs(this.#clock, attempt, backoffMsMin, backoffMsMax);
-        const shouldRetry = this.#isRetryable(error) && (plan.kind !== 'once' || !mayHaveApplied);
-        if (!shouldRetry || nowMs + delayMs + attemptMsMin >= deadlineMs) throw withPause(error, nowMs - deadlineMs);
-        await withAnySignal([signal, this.#closed], (either) => sleep(this.#clock, delayMs, either));
-        if (signal?.aborted === true) throw cancelledError(signal, { mayHaveApplied });
-      }
-    }
+    const pauseMs = (cause: unknown, failures: number): number => {
+      const error = this.#toCallerError(cause, plan.kind, signal, previous?.mayHaveApplied === true);
+      const leftMs = deadline.atMs - this.#clock.monotonicMs();
+      // A member without a leader may delay new connections, so the time can run out before a retry is sent.
+      const isTooLate = leftMs <= attemptMsMin && !(cause instanceof CallFailure && cause.sent);
+      if (isTooLate && previous?.code === 'no_leader' && isOutOfTime(error)) throw previous;
+      previous = error;
+      const delayMs = backoffMs(this.#clock, failures, backoffMsMin, backoffMsMax);
+      const shouldRetry = this.#isRetryable(error) && (plan.kind !== 'once' || !error.mayHaveApplied);
+      if (!shouldRetry || delayMs + attemptMsMin >= leftMs) throw withPause(error, -leftMs);
+      return delayMs;
+    };
+    return retry(this.#context, { signal, pauseMs }, async () =>
+      wire.decode(await this.#attempt(wire.path, body, attempt, previous?.mayHaveApplied === true)),
+    );
   }
 
-  async #attempt(path: string, body: Uint8Array, attempt: Attempt): Promise<Uint8Array> {
-    const { plan, isSmall, deadlineMs, signal, inDoubt } = attempt;
-    const remaining = (): WaitLimit => ({ timeoutMs: Math.max(0, deadlineMs - this.#clock.monotonicMs()), signal });
-    const common = await this.metadata({ withoutLeader: plan.withoutLeader === true, ...remaining() });
+  async #attempt(path: string, body: Uint8Array, attempt: Attempt, inDoubt: boolean): Promise<Uint8Array> {
+    const { plan, isSmall, deadline } = attempt;
+    const { signal } = deadline;
+    if (deadline.signal?.aborted === true) throw cancelledError(deadline.signal);
+    const common = await this.metadata(deadline, plan.withoutLeader);
     const metadata = plan.metadata === undefined ? common : { ...common, ...plan.metadata };
-    const channel = await this.#balancer.choose(remaining());
+    const channel = await this.#balancer.choose(deadline);
+    const features = plan.isOptional === true ? this.#balancer.features(channel) : undefined;
+    if (features?.has(path) === false) throw new LeaseError('unimplemented', `${channel.endpoint} lacks ${path}`);
     const verifying = plan.kind === 'once' ? channel.verify?.() : undefined;
-    if (verifying !== undefined) await this.#awaitVerification(channel, verifying, remaining());
+    if (verifying !== undefined) await this.#awaitVerification(channel, verifying, deadline);
     if (this.#closed.aborted) throw closedError('the client');
     const canFailOver = plan.kind !== 'once' && this.#balancer.channels.length > 1;
-    const wholeMs = remaining().timeoutMs;
+    const wholeMs = deadline.timeoutMs;
     const timeoutMs = Math.min(wholeMs, canFailOver ? attemptMsMax : Number.POSITIVE_INFINITY);
     const sentMs = this.#clock.monotonicMs();
     plan.onAttempt?.(inDoubt);
@@ -267,6 +274,7 @@ export class Calls {
     } catch (failure) {
       if (failure instanceof CallFailure && signal?.aborted !== true) {
         const error = toLeaseError(failure, 'write');
+        if (failure.grpcCode === grpcCodes.unimplemented) features?.record(path, false);
         if (error.code === 'timeout') this.#recordTimeout(channel, sentMs, timeoutMs, error);
         else {
           this.#unresponsive.delete(channel);

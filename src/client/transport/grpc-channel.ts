@@ -192,7 +192,7 @@ class GrpcConnection implements MemberConnection {
     const { metadata, timeoutMs, wholeMs = timeoutMs, signal } = options;
     if (this.#isClosed) throw unsentFailure(grpcCodes.unavailable, 'the channel is closed');
     if (signal?.aborted === true) throw unsentFailure(grpcCodes.cancelled, 'cancelled');
-    const tracker = new SendTracker();
+    const tracker = new SendTracker(this.#diagnosis !== undefined);
     return await new Promise((resolve, reject) => {
       let timedOut = false;
       const call = this.#client.makeUnaryRequest(
@@ -224,7 +224,7 @@ class GrpcConnection implements MemberConnection {
 
   stream(path: string, metadata: Metadata, sink: StreamSink): StreamCall {
     if (this.#isClosed) return closedStream(sink);
-    const tracker = new SendTracker();
+    const tracker = new SendTracker(this.#diagnosis !== undefined);
     const { credentials } = tracker;
     const call = this.#client.makeBidiStreamRequest(path, serialize, deserialize, toGrpcMetadata(metadata), {
       credentials,
@@ -277,16 +277,29 @@ function closedStream(sink: StreamSink): StreamCall {
   };
 }
 
+/** Whether grpc-js has been seen to read the credentials of a call, without and with TLS. */
+const readsCredentials = { plain: false, secure: false };
+
 /**
- * Detects whether a call was handed to a connection and may have been sent. grpc-js does not report that, but it reads
- * a call's credentials at exactly that point.
+ * Detects whether a call may have been sent. Its credentials are among its headers, so it cannot be sent before grpc-js
+ * has read them. A version that ignored them would make every call count as sent.
  */
 class SendTracker {
-  maybeSent = false;
+  readonly #kind: keyof typeof readsCredentials;
+  #wasRead = false;
   readonly credentials = grpc.credentials.createFromMetadataGenerator((_options, done) => {
-    this.maybeSent = true;
+    this.#wasRead = true;
+    readsCredentials[this.#kind] = true;
     done(null, new grpc.Metadata());
   });
+
+  constructor(isSecure: boolean) {
+    this.#kind = isSecure ? 'secure' : 'plain';
+  }
+
+  get maybeSent(): boolean {
+    return this.#wasRead || !readsCredentials[this.#kind];
+  }
 }
 
 class GrpcStream implements StreamCall {

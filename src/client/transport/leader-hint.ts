@@ -42,7 +42,7 @@ export function preferLeader(clock: Clock, balancer: Balancer, calls: Calls): vo
 async function fetchStatus(channel: Channel, calls: Calls): Promise<MemberStatus | undefined> {
   const { path, encode, decode } = wireCall('status');
   try {
-    const metadata = await calls.metadata({ withoutLeader: true, timeoutMs: statusMsMax });
+    const metadata = await calls.metadata({ timeoutMs: statusMsMax }, true);
     const response = await channel.unary(path, encode({}), { metadata, timeoutMs: statusMsMax });
     return { channel, status: decode(response) };
   } catch {

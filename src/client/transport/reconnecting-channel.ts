@@ -3,9 +3,11 @@
  * replaces its connection when the member on it does not serve, because a new one may reach another member. The old
  * connection is given up only once the new one works, and stays open until its calls have ended.
  */
+
 import { elapsedMs, type Instant, readClocks, systemClock } from '../clock.ts';
 import { CallFailure, grpcCodes, learnerText } from '../errors.ts';
 import type { Channel, Metadata, StreamCall, StreamSink, UnaryOptions } from './channel.ts';
+import { race } from './race.ts';
 
 /** One connection, which is made again if it closes. `connect` and `probe` reject like `Channel.ready`. */
 export interface MemberConnection extends Pick<Channel, 'unary' | 'stream' | 'close'> {
@@ -22,8 +24,7 @@ export interface Dialer {
   close(): void;
 }
 
-/** How long a probe or a new connection may take before another connection is tried beside it, and how many are. */
-const slowAttemptMs = 250;
+/** How many new connections are tried at once. */
 const candidatesMax = 4;
 /** The first connection gets longer, because a member that is catching up delays it by a second. */
 const slowFirstConnectMs = 1_200;
@@ -59,17 +60,26 @@ export class ReconnectingChannel implements Channel {
     this.#current = this.#open();
   }
 
+  /**
+   * Opens further connections while the earlier ones are slow or have failed: a balancer may have given them to a
+   * member that hangs. Keeps the current one if its member serves, or if it responds and no other works.
+   */
   async ready(timeoutMs: number, signal?: AbortSignal): Promise<void> {
     const start = readClocks(systemClock);
-    const isNew = this.#isNew;
-    const isLearner = this.#learner === this.#current;
+    const [old, isNew, isLearner] = [this.#current, this.#isNew, this.#learner === this.#current];
     this.#isNew = false;
     this.#learner = undefined;
-    const probe = isNew
-      ? this.#current.connect(timeoutMs, signal).then(() => true)
-      : this.#current.probe(timeoutMs, signal).then((isServing) => isServing && !isLearner);
-    const isServing = await resultWithin(probe, isNew ? slowFirstConnectMs : slowAttemptMs);
-    if (isServing !== true) await this.#replace(probe, start.monotonicMs + timeoutMs, signal);
+    const probe = isNew ? old.connect(timeoutMs, signal).then(() => true) : old.probe(timeoutMs, signal);
+    const candidates: MemberConnection[] = [];
+    const keep = probe.then((isServing) => (isServing && !isLearner ? old : Promise.reject()));
+    const attempts = this.#attempts(keep, candidates, start.monotonicMs + timeoutMs, signal);
+    const chosen = await race(systemClock, attempts, isNew ? slowFirstConnectMs : undefined);
+    if (chosen !== undefined && chosen !== old && this.#current === old) {
+      this.#current = chosen;
+      old.whenIdle(() => this.#discard(old));
+    }
+    for (const candidate of candidates) if (candidate !== this.#current) this.#discard(candidate);
+    if (chosen === undefined) await probe;
     this.#verified = start;
   }
 
@@ -146,29 +156,19 @@ export class ReconnectingChannel implements Channel {
     return true;
   }
 
-  /**
-   * Opens connections until one works, a further one whenever the last is slow: a balancer may have given it to a
-   * member that hangs. Keeps the current one if its member turns out to serve, or if it responds and no other works.
-   */
-  async #replace(probe: Promise<boolean>, deadlineMs: number, signal: AbortSignal | undefined): Promise<void> {
-    const old = this.#current;
-    const candidates: MemberConnection[] = [];
-    const attempts = [probe.then((isServing) => (isServing ? old : Promise.reject()))];
-    const firstWorking = (): Promise<MemberConnection | false> => Promise.any(attempts).catch(() => false);
-    let chosen: MemberConnection | false | undefined;
-    while (chosen === undefined && candidates.length < candidatesMax && this.#mayReconnect()) {
+  /** Yields `first`, and then attempts with new connections, which it adds to `candidates`. */
+  *#attempts(
+    first: Promise<MemberConnection>,
+    candidates: MemberConnection[],
+    deadlineMs: number,
+    signal: AbortSignal | undefined,
+  ): Generator<Promise<MemberConnection>> {
+    yield first;
+    while (candidates.length < candidatesMax && this.#mayReconnect()) {
       const candidate = this.#open();
       candidates.push(candidate);
-      attempts.push(candidate.connect(deadlineMs - systemClock.monotonicMs(), signal).then(() => candidate));
-      chosen = await resultWithin(firstWorking(), slowAttemptMs);
+      yield candidate.connect(deadlineMs - systemClock.monotonicMs(), signal).then(() => candidate);
     }
-    chosen ??= await firstWorking();
-    if (chosen !== false && chosen !== old && this.#current === old) {
-      this.#current = chosen;
-      old.whenIdle(() => this.#discard(old));
-    }
-    for (const candidate of candidates) if (candidate !== this.#current) this.#discard(candidate);
-    if (chosen === false) await probe;
   }
 
   #open(): MemberConnection {
@@ -180,12 +180,4 @@ export class ReconnectingChannel implements Channel {
   #discard(connection: MemberConnection): void {
     if (this.#connections.delete(connection)) connection.close();
   }
-}
-
-/** Settles as `promise` does, or resolves with undefined after `ms`. */
-function resultWithin<T>(promise: Promise<T>, ms: number): Promise<T | undefined> {
-  return new Promise((resolve, reject) => {
-    const timer = systemClock.after(ms, () => resolve(undefined));
-    promise.then(resolve, reject).finally(() => timer.cancel());
-  });
 }

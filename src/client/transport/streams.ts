@@ -1,9 +1,11 @@
 /** Opens streams on the selected member, with the default metadata. The caller handles reconnection. */
-import { type LeaseError, needsNewToken } from '../errors.ts';
+
+import { type LeaseError, needsNewToken, toLeaseError } from '../errors.ts';
 import { type CallName, calls as table } from '../wire/calls.ts';
 import type { Balancer } from './balancer.ts';
 import type { Calls } from './calls.ts';
 import type { Channel, Metadata, StreamCall, StreamSink } from './channel.ts';
+import type { Features } from './features.ts';
 import type { WaitLimit } from './wait-limit.ts';
 
 export interface OpenStream {
@@ -23,23 +25,26 @@ export class Streams {
     this.#calls = calls;
   }
 
-  /** Rejects with a `LeaseError` if no member can be reached in time. */
-  open(name: CallName, sink: StreamSink, limit: WaitLimit): Promise<OpenStream> {
-    return this.openPath(table[name], sink, limit);
-  }
-
-  /** Like `open`, but by full method name, which may depend on the member. */
-  async openPath(
-    path: string | ((channel: Channel) => string),
+  /**
+   * `select` may choose the method by what the server has. Rejects with a `LeaseError` if no member can be reached in
+   * time.
+   */
+  async open(
+    select: CallName | ((features: Features) => CallName),
     sink: StreamSink,
-    { timeoutMs, signal }: WaitLimit,
+    limit: WaitLimit,
   ): Promise<OpenStream> {
     // A snapshot is needed most from a member that has no leader.
-    const withoutLeader = path === table.snapshot;
-    const metadata = await this.#calls.metadata({ withoutLeader, timeoutMs, signal });
-    const channel = await this.#balancer.choose({ timeoutMs, signal });
+    const metadata = await this.#calls.metadata(limit, select === 'snapshot');
+    const channel = await this.#balancer.choose(limit);
+    const features = this.#balancer.features(channel);
+    const path = table[typeof select === 'string' ? select : select(features)];
+    const end: StreamSink['end'] = (failure) => {
+      if (failure !== undefined && toLeaseError(failure, 'read').code === 'unimplemented') features.record(path, false);
+      sink.end(failure);
+    };
     this.#lastMetadata.set(channel, metadata);
-    return { call: channel.stream(typeof path === 'string' ? path : path(channel), metadata, sink), channel };
+    return { call: channel.stream(path, metadata, { message: (bytes) => sink.message(bytes), end }), channel };
   }
 
   /** Whether a stream of this channel should move to the preferred member (`prefer: 'leader'`). */

@@ -3,13 +3,16 @@
  * necessary, and its watches resume where they were. Permanent errors are passed to the watches. No stream is open
  * while there are no watches.
  */
+
 import { onAbort } from '../abort.ts';
-import { backoffMs } from '../backoff.ts';
+import { retryBackoffMs } from '../backoff.ts';
 import type { Timer } from '../clock.ts';
 import type { Core } from '../core.ts';
 import { type CallFailure, closedError, LeaseError, toLeaseError, wrapError } from '../errors.ts';
 import { recordRetry } from '../refusals.ts';
 import type { Channel } from '../transport/channel.ts';
+import type { Features } from '../transport/features.ts';
+import { type CallName, calls } from '../wire/calls.ts';
 import { type Subscriber, WatchStream } from './stream.ts';
 
 /** The maximum number of watches per stream. Members reject more than 10,000. */
@@ -18,13 +21,6 @@ const watchesPerStreamMax = 5_000;
 const busyBacklog = 2;
 /** Maximum time to reach a member, per attempt. Attempts continue while the client is open. */
 const openTimeoutMs = 5_000;
-const backoffMsMin = 50;
-const backoffMsMax = 2_000;
-
-/** Returns the exponential backoff after this many consecutive failures, with a jitter of ±50%. */
-export function retryBackoffMs({ clock }: Core, failures: number): number {
-  return backoffMs(clock, failures, backoffMsMin, backoffMsMax);
-}
 
 /** Errors that no retry, on any member, would fix. */
 export function isPermanentError({ code, retryable }: LeaseError): boolean {
@@ -104,11 +100,6 @@ export class WatchStreamPool {
 /** A group of watches that share one stream, which is reopened when it breaks. */
 class WatchGroup {
   readonly #core: Core;
-  /**
-   * Whether to use `leasehold.v1.Watch`, which also reports why keys were deleted. If a member lacks it, etcd's Watch
-   * is used until that stream is lost.
-   */
-  #requestsCauses = true;
   readonly #subscribers = new Set<Subscriber>();
   #stream: WatchStream | undefined;
   #channel: Channel | undefined;
@@ -162,11 +153,15 @@ class WatchGroup {
     const { streams, closed } = this.#core;
     let channel: Channel | undefined;
     let streamFailure: LeaseError | undefined;
-    const requestsCauses = this.#requestsCauses;
+    // `leasehold.v1.Watch` also reports why keys were deleted.
+    let requestsCauses = false;
+    const select = (features: Features): CallName => {
+      requestsCauses = features.has(calls.watchCauses) !== false;
+      return requestsCauses ? 'watchCauses' : 'watch';
+    };
     const onEnd = (failure: CallFailure | undefined): void => {
       const error = this.#core.calls.classify(streamError(failure));
       if (error.code === 'unimplemented' && requestsCauses) {
-        this.#requestsCauses = false;
         if (this.#stream === stream) this.#open();
         return;
       }
@@ -178,7 +173,7 @@ class WatchGroup {
     this.#stream = stream;
     this.#channel = undefined;
     for (const subscriber of this.#subscribers) stream.create(subscriber);
-    streams.open(requestsCauses ? 'watchCauses' : 'watch', stream, { timeoutMs: openTimeoutMs, signal: closed }).then(
+    streams.open(select, stream, { timeoutMs: openTimeoutMs, signal: closed }).then(
       (opened) => {
         channel = opened.channel;
         if (this.#stream === stream) this.#channel = channel;
@@ -192,7 +187,6 @@ class WatchGroup {
   #onStreamLost(stream: WatchStream, error: LeaseError): void {
     if (this.#stream !== stream) return;
     this.#stream = undefined;
-    this.#requestsCauses = true;
     stream.close();
     if (isPermanentError(error)) {
       for (const subscriber of [...this.#subscribers]) subscriber.cancelled(error, false);
@@ -200,7 +194,7 @@ class WatchGroup {
     }
     recordRetry(this.#core, 'a watch', error);
     this.#failures = stream.hasResponded ? 0 : this.#failures + 1;
-    this.#timer = this.#core.clock.after(retryBackoffMs(this.#core, this.#failures), () => {
+    this.#timer = this.#core.clock.after(retryBackoffMs(this.#core.clock, this.#failures), () => {
       this.#timer = undefined;
       if (this.#subscribers.size > 0 && !this.#core.closed.aborted) this.#open();
     });

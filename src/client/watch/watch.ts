@@ -3,9 +3,11 @@
  * After a compaction it lists the current keys and yields them as a `resync`. Memory is bounded: if the consumer lags,
  * the watch leaves the stream and resumes once the consumer has caught up.
  */
+
 import { FilterType } from '../../proto/generated/enums.ts';
 import type { WatchCreateRequest, WatchResponse } from '../../proto/generated/messages.ts';
 import { onAbort } from '../abort.ts';
+import { retryBackoffMs } from '../backoff.ts';
 import { sleep } from '../clock.ts';
 import { closedError, type LeaseError, needsNewToken, wrapError } from '../errors.ts';
 import { listAll } from '../kv/pages.ts';
@@ -17,7 +19,7 @@ import type { Sparse } from '../wire/codec.ts';
 import { EventBuffer } from './event-buffer.ts';
 import { estimateBytes, toWatchEvent, type WatchEvent } from './events.ts';
 import { Position, type WatchServer } from './position.ts';
-import { isPermanentError, retryBackoffMs, type WatchStreamPool } from './stream-pool.ts';
+import { isPermanentError, type WatchStreamPool } from './stream-pool.ts';
 
 /** Options of `client.watch`. */
 export interface WatchOptions<T = Uint8Array> {
@@ -215,7 +217,7 @@ export class Watch<T = Uint8Array> implements AsyncIterable<WatchEvent<T>>, Asyn
   async #backOff(error: LeaseError): Promise<void> {
     const { core } = this.#pool;
     recordRetry(core, 'a watch', error);
-    await sleep(core.clock, retryBackoffMs(core, this.#failures++), this.#closed.signal);
+    await sleep(core.clock, retryBackoffMs(core.clock, this.#failures++), this.#closed.signal);
   }
 
   #resumeIfDrained(): void {

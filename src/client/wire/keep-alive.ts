@@ -1,12 +1,12 @@
 /** The two protocols for renewals. `leasehold.v1.Lease` takes many ids per message, etcd's takes one. */
 import protobuf from 'protobufjs/light.js';
 import { CallFailure, grpcCodes } from '../errors.ts';
-import { calls } from './calls.ts';
+import type { CallName } from './calls.ts';
 import { decode, encode, toLong } from './codec.ts';
 
 export interface RenewalProtocol {
-  /** Full name of the streaming method. */
-  readonly path: string;
+  /** The streaming method. */
+  readonly name: CallName;
   /** The maximum number of ids passed to one `encode` call. Their TTLs all count from the same send time. */
   readonly batchSizeMax: number;
   /**
@@ -25,7 +25,7 @@ const packedIdsTag = (1 << 3) | 2;
 
 /** leasehold's protocol: many ids per message, up to the server's maximum. */
 export const batchProtocol: RenewalProtocol = {
-  path: calls.keepAlive,
+  name: 'keepAlive',
   batchSizeMax: 1_000,
   inFlightMax: 10_000,
   encode(ids) {
@@ -45,7 +45,7 @@ export const batchProtocol: RenewalProtocol = {
 
 /** etcd's protocol: one id per message. */
 export const etcdProtocol: RenewalProtocol = {
-  path: calls.leaseKeepAlive,
+  name: 'leaseKeepAlive',
   batchSizeMax: 100,
   inFlightMax: 500,
   encode: (ids) => ids.map((ID) => encode('LeaseKeepAliveRequest', { ID })),

@@ -37,6 +37,8 @@ export class BackendWriter {
   #writing = false;
   /** When the last backend write began or, while idle, when the log was last compacted. */
   #writtenAtMs: ActiveTime = TIME_ZERO;
+  /** The size of the next batch at an applied index. Adding it up in every turn would be slow. */
+  #pending = { index: -1, bytes: 0 };
   /** Size of the state at the last write. */
   #stateBytes = 0;
   /** Whether the last compaction retained extra entries for a lagging member. */
@@ -90,18 +92,22 @@ export class BackendWriter {
       this.#ports.backend.write(invalidationBatch(this.#backendIndex));
     }
     if (this.#invalidation !== 'none') return;
-    if (machine.pendingBackendBytes === 0) {
+    if (machine.appliedIndex !== this.#pending.index) {
+      this.#pending = { index: machine.appliedIndex, bytes: machine.pendingBackendBytes };
+    }
+    if (this.#pending.bytes === 0) {
       this.#compactWhileIdle(nowMs, diskLow);
       return;
     }
     const due =
       this.#waiters.length > 0 ||
       diskLow ||
-      machine.pendingBackendBytes >= backendFlushBytesMax ||
+      this.#pending.bytes >= backendFlushBytesMax ||
       nowMs - this.#writtenAtMs >= backendFlushMsMax;
     if (!due) return;
     if (machine.appliedIndex > this.#raft.persistedIndex) return;
     const batch = machine.takeBackendBatch();
+    this.#pending.bytes = 0;
     if (batch === undefined) return;
     this.#writing = true;
     this.#writtenAtMs = nowMs;
@@ -147,6 +153,7 @@ export class BackendWriter {
   /** Resets the writer after a snapshot has replaced the backend and the log. */
   onSnapshotInstalled(index: Index): void {
     this.#backendIndex = index;
+    this.#pending.index = -1;
     this.#invalidation = 'none';
     this.#pins.clear();
     this.#delivered.clear();

@@ -156,6 +156,8 @@ export interface Member {
   readonly suspendReason: 'corrupt' | 'noLeader' | undefined;
   /** Calls `listener` each time `suspendReason` becomes set. It runs inside a turn, so it must defer any real work. */
   onSuspended(listener: () => void): void;
+  /** Whether this member has begun to shut down. */
+  readonly isStopping: boolean;
   /** Whether broken peer links or a hung disk keep this member from serving, so its clients should use another one. */
   readonly isCutOff: boolean;
   /** Whether this member is short of disk space or memory while a majority is not, so clients should use another. */

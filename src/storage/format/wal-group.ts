@@ -14,8 +14,8 @@
  */
 
 import { assert } from '../../base/assert.ts';
+import { toDataView } from '../../base/binary/buffer-view.ts';
 import { crc32Range } from '../../base/binary/crc.ts';
-import { write64LE } from '../../base/binary/int64.ts';
 import { defineLayout } from '../../base/binary/layout.ts';
 import type { ScratchBuffer } from '../../base/binary/scratch-buffer.ts';
 import { asBuffer } from '../../base/bytes.ts';
@@ -134,30 +134,31 @@ export function encodeGroup(fields: GroupFields, entries: readonly Entry[], buff
   assert(sizeBytes < 0x1_0000_0000, 'a group must be below 4 GiB');
   const writeBytes = fields.filled ? roundUpToPage(fields.offset + sizeBytes) - fields.offset : sizeBytes;
   const bytes = buffer?.take(writeBytes) ?? Buffer.allocUnsafe(writeBytes);
-  encodeHeader(bytes, 0, fields);
-  bytes.writeUInt32LE(entries.length, groupHeader.entryCount);
+  const view = toDataView(bytes);
+  encodeHeader(view, 0, fields);
+  view.setUint32(groupHeader.entryCount, entries.length, true);
 
   let end = groupHeader.size;
   for (const entry of entries) {
-    bytes.writeUInt32LE(entry.payload.length, end + recordHeader.payloadBytes);
-    writeUint53(bytes, entry.index, end + recordHeader.index);
-    writeUint53(bytes, entry.term, end + recordHeader.term);
-    bytes.writeUInt32LE(ENTRY_KINDS.indexOf(entry.kind) + 1, end + recordHeader.kind);
+    view.setUint32(end + recordHeader.payloadBytes, entry.payload.length, true);
+    writeUint53(view, entry.index, end + recordHeader.index);
+    writeUint53(view, entry.term, end + recordHeader.term);
+    view.setUint32(end + recordHeader.kind, ENTRY_KINDS.indexOf(entry.kind) + 1, true);
     bytes.set(entry.payload, end + recordHeader.size);
     end += recordHeader.size + entry.payload.length;
   }
   bytes.fill(0, end);
-  bytes.writeUInt32LE(end - groupHeader.size, groupHeader.recordBytes);
+  view.setUint32(groupHeader.recordBytes, end - groupHeader.size, true);
 
   let chain = crc32Range(bytes, groupHeader.crcStart, groupHeader.chainEnd, fields.chainBefore);
   let start = groupHeader.size;
   for (const entry of entries) {
     const next = start + recordHeader.size + entry.payload.length;
     chain = crc32Range(bytes, start + recordHeader.crcStart, next, chain);
-    bytes.writeUInt32LE(chain, start + recordHeader.crc);
+    view.setUint32(start + recordHeader.crc, chain, true);
     start = next;
   }
-  writeHeaderChecksums(bytes, 0, chain, fields.key);
+  writeHeaderChecksums(bytes, view, 0, chain, fields.key);
   if (fields.voteCopy) encodeVoteCopy(bytes, sizeBytes - SECTOR_BYTES, fields);
   const base = entries.at(-1) ?? fields.base;
   const fillerFields = { ...fields, number: fields.number + 1, chainBefore: chain, base };
@@ -170,49 +171,51 @@ export function encodeGroup(fields: GroupFields, entries: readonly Entry[], buff
  * group with a vote copy, so that fewer are needed.
  */
 export function encodeFillers(bytes: Buffer, start: number, fields: GroupFields, offset: number): EncodedWrite {
+  const view = toDataView(bytes);
   let { number, chainBefore: chain } = fields;
   for (let next = start; start < bytes.length; start = next) {
     next = Math.min(start + 2 * SECTOR_BYTES, bytes.length);
-    if (number === fields.number) encodeHeader(bytes, start, fields);
+    if (number === fields.number) encodeHeader(view, start, fields);
     else bytes.copyWithin(start, start - 2 * SECTOR_BYTES, start - 2 * SECTOR_BYTES + groupHeader.size);
     const voteCopy = next - start > SECTOR_BYTES ? FLAG_VOTE_COPY : 0;
-    bytes.writeUInt32LE(voteCopy + (start / SECTOR_BYTES) * 2 ** FILLER_DISTANCE_SHIFT, start + groupHeader.flags);
-    writeUint53(bytes, number, start + groupHeader.number);
-    bytes.writeUInt32LE(chain, start + groupHeader.chainBefore);
-    bytes.writeUInt32LE(offset + start, start + groupHeader.offset);
+    view.setUint32(start + groupHeader.flags, voteCopy + (start / SECTOR_BYTES) * 2 ** FILLER_DISTANCE_SHIFT, true);
+    writeUint53(view, number, start + groupHeader.number);
+    view.setUint32(start + groupHeader.chainBefore, chain, true);
+    view.setUint32(start + groupHeader.offset, offset + start, true);
     chain = crc32Range(bytes, start + groupHeader.crcStart, start + groupHeader.chainEnd, chain);
-    writeHeaderChecksums(bytes, start, chain, fields.key);
+    writeHeaderChecksums(bytes, view, start, chain, fields.key);
     number += 1;
   }
   return { bytes, chainAfter: chain, nextNumber: number };
 }
 
 /** Writes the header of a group without records, except for its checksums. */
-function encodeHeader(bytes: Buffer, start: number, fields: GroupFields): void {
+function encodeHeader(view: DataView, start: number, fields: GroupFields): void {
   const { seal, voteCopy, filled, hardState, base } = fields;
-  bytes.writeUInt32LE(GROUP_MAGIC, start + groupHeader.magic);
-  bytes.writeUInt32LE(0, start + groupHeader.recordBytes);
+  view.setUint32(start + groupHeader.magic, GROUP_MAGIC, true);
+  view.setUint32(start + groupHeader.recordBytes, 0, true);
   const flags = (seal ? FLAG_SEAL : 0) | (voteCopy ? FLAG_VOTE_COPY : 0) | (filled ? FLAG_FILLED : 0);
-  bytes.writeUInt32LE(flags, start + groupHeader.flags);
-  writeUint53(bytes, fields.number, start + groupHeader.number);
-  bytes.writeUInt32LE(fields.segment, start + groupHeader.segment);
-  bytes.writeUInt32LE(fields.firstSegment, start + groupHeader.firstSegment);
-  bytes.writeUInt32LE(0, start + groupHeader.entryCount);
-  bytes.writeUInt32LE(fields.chainBefore, start + groupHeader.chainBefore);
-  writeUint53(bytes, hardState.term, start + groupHeader.term);
-  write64LE(bytes, hardState.vote, start + groupHeader.vote);
-  writeUint53(bytes, hardState.commit, start + groupHeader.commit);
-  writeUint53(bytes, base.index, start + groupHeader.baseIndex);
-  writeUint53(bytes, base.term, start + groupHeader.baseTerm);
-  bytes.writeUInt32LE(fields.offset, start + groupHeader.offset);
+  view.setUint32(start + groupHeader.flags, flags, true);
+  writeUint53(view, fields.number, start + groupHeader.number);
+  view.setUint32(start + groupHeader.segment, fields.segment, true);
+  view.setUint32(start + groupHeader.firstSegment, fields.firstSegment, true);
+  view.setUint32(start + groupHeader.entryCount, 0, true);
+  view.setUint32(start + groupHeader.chainBefore, fields.chainBefore, true);
+  writeUint53(view, hardState.term, start + groupHeader.term);
+  view.setBigUint64(start + groupHeader.vote, hardState.vote, true);
+  writeUint53(view, hardState.commit, start + groupHeader.commit);
+  writeUint53(view, base.index, start + groupHeader.baseIndex);
+  writeUint53(view, base.term, start + groupHeader.baseTerm);
+  view.setUint32(start + groupHeader.offset, fields.offset, true);
 }
 
 /** Writes the two checksums of a header, after the rest of the group. */
-function writeHeaderChecksums(bytes: Buffer, start: number, chainAfter: number, key: number): void {
-  bytes.writeUInt32LE(chainAfter, start + groupHeader.chainAfter);
-  bytes.writeUInt32LE(
-    crc32Range(bytes, start + groupHeader.crcStart, start + groupHeader.size, key),
+function writeHeaderChecksums(bytes: Buffer, view: DataView, start: number, chainAfter: number, key: number): void {
+  view.setUint32(start + groupHeader.chainAfter, chainAfter, true);
+  view.setUint32(
     start + groupHeader.crc,
+    crc32Range(bytes, start + groupHeader.crcStart, start + groupHeader.size, key),
+    true,
   );
 }
 
@@ -309,13 +312,15 @@ export function decodeVoteCopy(file: Uint8Array, start: number, key: number): Vo
 
 /** Writes the vote copy of a group into the otherwise empty sector at `start`. */
 export function encodeVoteCopy(bytes: Buffer, start: number, fields: GroupFields): void {
-  bytes.writeUInt32LE(VOTE_MAGIC, start + voteRecord.magic);
-  writeUint53(bytes, fields.number, start + voteRecord.number);
-  bytes.writeUInt32LE(fields.chainBefore, start + voteRecord.chainBefore);
-  writeUint53(bytes, fields.hardState.term, start + voteRecord.term);
-  bytes.writeBigUInt64LE(fields.hardState.vote, start + voteRecord.vote);
-  bytes.writeUInt32LE(
-    crc32Range(bytes, start + voteRecord.crcStart, start + voteRecord.size, fields.key),
+  const view = toDataView(bytes);
+  view.setUint32(start + voteRecord.magic, VOTE_MAGIC, true);
+  writeUint53(view, fields.number, start + voteRecord.number);
+  view.setUint32(start + voteRecord.chainBefore, fields.chainBefore, true);
+  writeUint53(view, fields.hardState.term, start + voteRecord.term);
+  view.setBigUint64(start + voteRecord.vote, fields.hardState.vote, true);
+  view.setUint32(
     start + voteRecord.crc,
+    crc32Range(bytes, start + voteRecord.crcStart, start + voteRecord.size, fields.key),
+    true,
   );
 }

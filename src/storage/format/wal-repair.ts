@@ -9,6 +9,7 @@
  * reports a missing segment, instead of mistaking an interrupted repair for a torn write.
  */
 
+import { toDataView } from '../../base/binary/buffer-view.ts';
 import { crc32 } from '../../base/binary/crc.ts';
 import { defineLayout } from '../../base/binary/layout.ts';
 import type { HardState } from '../../core/raft/entry.ts';
@@ -128,9 +129,10 @@ function planJournal(writes: readonly WriteStep[]): WalStep {
   const parts: Buffer[] = [JOURNAL_MAGIC, Buffer.alloc(journalHeader.size - JOURNAL_MAGIC.length)];
   for (const { segment, offset, bytes } of writes) {
     const header = Buffer.alloc(writeHeader.size);
-    writeUint53(header, segment, writeHeader.segment);
-    writeUint53(header, offset, writeHeader.offset);
-    writeUint53(header, bytes.length, writeHeader.length);
+    const view = toDataView(header);
+    writeUint53(view, segment, writeHeader.segment);
+    writeUint53(view, offset, writeHeader.offset);
+    writeUint53(view, bytes.length, writeHeader.length);
     parts.push(header, bytes);
   }
   const file = Buffer.concat(parts);

@@ -14,6 +14,7 @@
  */
 
 import { assert } from '../../base/assert.ts';
+import { toDataView } from '../../base/binary/buffer-view.ts';
 import { crc32 } from '../../base/binary/crc.ts';
 import { defineLayout } from '../../base/binary/layout.ts';
 import { asBuffer } from '../../base/bytes.ts';
@@ -109,14 +110,15 @@ export function encodeSegmentHeader(header: SegmentHeader): Buffer {
     'a segment must consist of at least four whole sectors',
   );
   const sector = Buffer.alloc(SECTOR_BYTES);
+  const view = toDataView(sector);
   HEADER_MAGIC.copy(sector);
   sector.writeUInt32LE(WAL_FORMAT, segmentHeader.format);
   sector.writeBigUInt64LE(header.clusterId, segmentHeader.clusterId);
   sector.writeBigUInt64LE(header.memberId, segmentHeader.memberId);
-  writeUint53(sector, header.generation, segmentHeader.generation);
+  writeUint53(view, header.generation, segmentHeader.generation);
   sector.writeBigUInt64LE(header.salt, segmentHeader.salt);
-  writeUint53(sector, header.number, segmentHeader.number);
-  writeUint53(sector, header.sizeBytes, segmentHeader.sizeBytes);
+  writeUint53(view, header.number, segmentHeader.number);
+  writeUint53(view, header.sizeBytes, segmentHeader.sizeBytes);
   sector.writeUInt32LE(segmentKey(sector), segmentHeader.crc);
   return sector;
 }
@@ -174,10 +176,10 @@ export function segmentKey(header: Uint8Array): number {
 }
 
 /** A safe integer as a little-endian uint64. */
-export function writeUint53(buffer: Buffer, value: number, offset: number): void {
+export function writeUint53(view: DataView, value: number, offset: number): void {
   assert(Number.isSafeInteger(value) && value >= 0, 'a stored number must be a non-negative safe integer');
-  buffer.writeUInt32LE(value >>> 0, offset);
-  buffer.writeUInt32LE(Math.floor(value / 0x1_0000_0000), offset + 4);
+  view.setUint32(offset, value >>> 0, true);
+  view.setUint32(offset + 4, Math.floor(value / 0x1_0000_0000), true);
 }
 
 /** Undoes `writeUint53`. A number beyond the safe integers loses its lowest bits; callers compare it and reject it. */

@@ -7,7 +7,7 @@
 import type { Core } from '../../client/core.ts';
 import { hasCode, type LeaseError } from '../../client/errors.ts';
 import { isRefusal } from '../../client/refusals.ts';
-import { retry } from '../../client/retry.ts';
+import { retryOutages } from '../../client/retry-outages.ts';
 import { getHeader, type Sparse } from '../../client/wire/codec.ts';
 import { CompareResult, CompareTarget } from '../../proto/generated/enums.ts';
 import type { RequestOp } from '../../proto/generated/messages.ts';
@@ -34,7 +34,7 @@ export class MirrorWriter {
   write(success: Operations): Promise<void> {
     const shouldRetry = (error: unknown): error is LeaseError => isRefusal(error) && !error.mayHaveApplied;
     const options = { subject: 'a write to the destination', signal: this.#signal, shouldRetry };
-    return retry(this.#core, options, () => this.#write(success));
+    return retryOutages(this.#core, options, () => this.#write(success));
   }
 
   /** If compares cannot be used, a txn without a response is not repeated. */

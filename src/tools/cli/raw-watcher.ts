@@ -2,11 +2,12 @@
  * A watcher that yields raw responses with their headers. Each event is delivered once and in order, even if members
  * fail. Unlike the client library's watch, it stops when its revision has been compacted, as etcdctl does.
  */
+import { retryBackoffMs } from '../../client/backoff.ts';
 import type { LeaseError } from '../../client/errors.ts';
 import { isRefusal, recordRetry } from '../../client/refusals.ts';
 import { Position, type WatchServer } from '../../client/watch/position.ts';
 import type { Subscriber } from '../../client/watch/stream.ts';
-import { retryBackoffMs, type WatchStreamPool } from '../../client/watch/stream-pool.ts';
+import type { WatchStreamPool } from '../../client/watch/stream-pool.ts';
 import { getHeader, type RequestOf } from '../../client/wire/codec.ts';
 import type { WatchResponse } from '../../proto/generated/messages.ts';
 
@@ -109,7 +110,7 @@ export class RawWatcher implements Subscriber {
     const { core } = this.#streams;
     recordRetry(core, 'a watch', error);
     this.#streams.leave(this);
-    await new Promise<void>((resolve) => void core.clock.after(retryBackoffMs(core, this.#failures++), resolve));
+    await new Promise<void>((resolve) => void core.clock.after(retryBackoffMs(core.clock, this.#failures++), resolve));
     if (this.#end === undefined) this.#streams.join(this);
   }
 

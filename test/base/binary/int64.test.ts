@@ -1,11 +1,10 @@
 import { expect, test } from 'vitest';
-import { high32, int64From, low32, uint64From, write64LE } from '../../../src/base/binary/int64.ts';
+import { high32, int64From, low32, uint64From } from '../../../src/base/binary/int64.ts';
 
 const edges = [0n, 1n, 2n ** 31n, 2n ** 32n, 2n ** 53n, 2n ** 63n, 2n ** 64n, 0x0123_4567_89ab_cdefn];
 const values = edges.flatMap((edge) => [edge, edge - 1n, -edge, -edge - 1n]);
 
 test('conversions match those of a DataView', () => {
-  const bytes = Buffer.alloc(10);
   const view = new DataView(new ArrayBuffer(8));
   for (const value of values) {
     view.setBigInt64(0, value, true);
@@ -13,7 +12,5 @@ test('conversions match those of a DataView', () => {
     expect([high32(value), low32(value)]).toEqual([hi, lo]);
     expect(int64From(hi, lo)).toBe(BigInt.asIntN(64, value));
     expect(uint64From(hi >>> 0, lo >>> 0)).toBe(BigInt.asUintN(64, value));
-    expect(write64LE(bytes, value, 1)).toBe(9);
-    expect(bytes.subarray(1, 9)).toEqual(Buffer.from(view.buffer));
   }
 });

@@ -1,8 +1,8 @@
 /** Tests `put` with a TTL and `claim`, with the combined RPC and with the fallback. */
 import { expect, test } from 'vitest';
-import type { Client } from '../../../src/client/client.ts';
-import { CallFailure, grpcCodes, toLeaseError } from '../../../src/client/errors.ts';
-import type { CallName } from '../../../src/client/wire/calls.ts';
+import { Client } from '../../../src/client/client.ts';
+import { CallFailure, grpcCodes } from '../../../src/client/errors.ts';
+import { calls } from '../../../src/client/wire/calls.ts';
 import { TestCluster } from '../../../src/testing/test-cluster.ts';
 
 async function check(cluster: TestCluster, client: Client): Promise<void> {
@@ -59,18 +59,25 @@ test('a put with a TTL and a claim are one call each, and leave no lease behind'
   });
 });
 
-test('falls back to grant, txn and revoke on a server without the combined RPC', async () => {
+test('falls back to grant, txn and revoke on a server without the combined RPC, for a minute', async () => {
   await using cluster = await TestCluster.start({ members: 1 });
-  const client = cluster.client();
-  const { calls: unary } = client.core;
-  const call = unary.call.bind(unary);
-  const sent: string[] = [];
-  unary.call = ((name: CallName, ...rest: [never, never, never]) => {
-    sent.push(name);
-    if (name !== 'leasedTxn') return call(name, ...rest);
-    const failure = new CallFailure(grpcCodes.unimplemented, 'unknown service leasehold.v1.KV', true);
-    return Promise.reject(toLeaseError(failure, 'write'));
-  }) as typeof unary.call;
+  const host = cluster.process();
+  let [isEtcd, attempts] = [true, 0];
+  const connect = (endpoint: string) => {
+    const channel = host.connect(endpoint);
+    const unary = channel.unary.bind(channel);
+    channel.unary = (path, ...rest) => {
+      if (path !== calls.leasedTxn) return unary(path, ...rest);
+      attempts++;
+      return isEtcd ? Promise.reject(new CallFailure(grpcCodes.unimplemented, path, true)) : unary(path, ...rest);
+    };
+    return channel;
+  };
+  const client = new Client({ endpoints: cluster.endpoints, clock: host.clock, connect });
   await cluster.until(() => check(cluster, client));
-  expect(sent.filter((name) => name === 'leasedTxn')).toHaveLength(1);
+  expect(attempts).toBe(1);
+  isEtcd = false;
+  await cluster.advance('1m');
+  await cluster.until(client.put('migrated', '', { ttl: '5s' }));
+  expect(attempts).toBe(2);
 });

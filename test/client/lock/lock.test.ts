@@ -129,6 +129,7 @@ describe('tryLock', () => {
     const won = tries.filter((held) => held !== undefined);
     expect(won).toHaveLength(1);
     await won[0]?.release();
+    await Promise.all(clients.map((client) => client.close()));
     await fixture.expectNoNewLeases(before);
   });
 
@@ -142,7 +143,8 @@ describe('tryLock', () => {
     });
     const held = await client.tryLock('again');
     expect(held?.held()).toBe(true);
-    expect(txns).toBe(2);
+    // The second finds the key, and the third reads its position.
+    expect(txns).toBe(3);
     await held?.release();
     expect(await fixture.keys('again')).toEqual([]);
   });

@@ -170,7 +170,7 @@ describe('with authentication enabled and one-second tokens', () => {
     const put = () => calls.call('put', { key: Buffer.from('k') }, { kind: 'once' });
     /** Sends an authenticated Auth RPC. */
     const call = async (path: string, request: Uint8Array) => {
-      const metadata = await calls.metadata({ withoutLeader: true, timeoutMs: 10_000 });
+      const metadata = await calls.metadata({ timeoutMs: 10_000 }, true);
       const channel = await balancer.choose({ timeoutMs: 10_000 });
       await channel.unary(`/etcdserverpb.Auth/${path}`, request, { metadata, timeoutMs: 10_000 });
     };

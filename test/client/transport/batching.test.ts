@@ -4,14 +4,15 @@ import { Client } from '../../../src/client/client.ts';
 import { CallFailure, grpcCodes } from '../../../src/client/errors.ts';
 import { BatchingChannel } from '../../../src/client/transport/batching-channel.ts';
 import type { Channel, StreamSink } from '../../../src/client/transport/channel.ts';
+import { Features } from '../../../src/client/transport/features.ts';
 import { calls } from '../../../src/client/wire/calls.ts';
 import { decode, encode } from '../../../src/client/wire/codec.ts';
 import type { ClientProcess, TestCluster } from '../../../src/testing/test-cluster.ts';
 import { FakeTime, flush } from '../lease/fake-time.ts';
 import { simulated } from '../simulated.ts';
 
-/** Returns a client, and the number of calls in each of its requests. `refusal` ends every batch. */
-function countingClient(cluster: TestCluster, host: ClientProcess, refusal?: CallFailure) {
+/** Returns a client, and the number of calls in each of its requests. `getRefusal` may return how a batch ends. */
+function countingClient(cluster: TestCluster, host: ClientProcess, getRefusal?: () => CallFailure | undefined) {
   const rpcs: number[] = [];
   const streams: number[] = [];
   const connect = (endpoint: string): Channel => {
@@ -26,6 +27,7 @@ function countingClient(cluster: TestCluster, host: ClientProcess, refusal?: Cal
       },
       stream: (path, metadata, sink) => {
         if (path !== calls.batch) return channel.stream(path, metadata, sink);
+        const refusal = getRefusal?.();
         const refused = { message: () => {}, end: () => sink.end(refusal) };
         const call = refusal
           ? channel.stream('/unknown/Method', metadata, refused)
@@ -49,8 +51,10 @@ const times = <T>(count: number, make: (index: number) => T): T[] => Array.from(
 const codesOf = async (promises: Promise<unknown>[]) =>
   (await Promise.allSettled(promises)).map((each) => (each.status === 'fulfilled' ? 'ok' : each.reason.code));
 
-async function showThatReadsAreSmall(client: Client, rpcs: number[]): Promise<void> {
+/** Shows the client that reads are small, and that the member serves batches. */
+async function warmUp(client: Client, rpcs: number[]): Promise<void> {
   await Promise.all(times(10, () => client.get('a')));
+  await Promise.all(times(2, () => client.put('warm', '')));
   rpcs.length = 0;
 }
 
@@ -59,7 +63,7 @@ describe('concurrent calls', () => {
     simulated(async ({ cluster, host }) => {
       const { client, rpcs } = countingClient(cluster, host);
       await client.put('old', 'value');
-      await showThatReadsAreSmall(client, rpcs);
+      await warmUp(client, rpcs);
       const puts = times(100, (i) => client.put(`k${i}`, ''));
       const read = client.get('old');
       expect(await codesOf([client.put('x', '', { lease: 7n }), read])).toEqual(['lease_not_found', 'ok']);
@@ -72,7 +76,7 @@ describe('concurrent calls', () => {
     simulated(async ({ cluster, host }) => {
       const { client, rpcs } = countingClient(cluster, host);
       await client.lock('first', () => {});
-      rpcs.length = 0;
+      await warmUp(client, rpcs);
       const held = await Promise.all(times(100, (i) => client.lock(`name-${i}`)));
       await Promise.all(held.map((each) => each.release()));
       expect(rpcs).toEqual([100, 100]);
@@ -81,7 +85,7 @@ describe('concurrent calls', () => {
   test('a list and a large value are sent alone', () =>
     simulated(async ({ cluster, host }) => {
       const { client, rpcs } = countingClient(cluster, host);
-      await showThatReadsAreSmall(client, rpcs);
+      await warmUp(client, rpcs);
       await Promise.all([
         client.list({ prefix: '' }),
         client.put('a', 'x'.repeat(2_000)),
@@ -91,27 +95,35 @@ describe('concurrent calls', () => {
       expect(rpcs).toEqual([1, 1, 2]);
     }));
 
-  test.each([grpcCodes.unimplemented, grpcCodes.permissionDenied])(
-    'are sent alone after status %i, for a minute',
+  test.each([grpcCodes.unimplemented, grpcCodes.permissionDenied, grpcCodes.unknown])(
+    'all succeed alone if batches end with status %i, which is tried once a minute',
     (code) =>
       simulated(async ({ cluster, host }) => {
-        const { client, rpcs } = countingClient(cluster, host, new CallFailure(code, 'refused', true));
+        const { client, streams } = countingClient(cluster, host, () => new CallFailure(code, 'refused', true));
         const putThree = () => codesOf(times(3, (i) => client.put(`k${i}`, '')));
-        expect([await putThree(), await putThree()].flat()).toEqual(Array(6).fill('ok'));
+        const codes = [await putThree(), await putThree()];
+        expect(streams).toEqual([1]);
         await cluster.advance('61s');
-        await putThree();
-        expect(rpcs.join('')).toBe('3111' + '111' + '3111');
+        codes.push(await putThree());
+        expect([codes.flat(), streams]).toEqual([Array(9).fill('ok'), [1, 1]]);
       }),
   );
 
-  test('are sent alone after a batch that no member has answered, whose calls are not repeated', () =>
+  test.each([
+    [grpcCodes.unimplemented, 'ok'],
+    [grpcCodes.unknown, 'unknown'],
+  ])('end with status %i on a connection that used to serve batches: %s', (code, outcome) =>
     simulated(async ({ cluster, host }) => {
-      const { client, rpcs } = countingClient(cluster, host, new CallFailure(grpcCodes.unknown, 'HTTP 405', true));
-      const putThree = () => codesOf(times(3, (i) => client.put(`k${i}`, '')));
-      expect(await putThree()).not.toContain('ok');
-      expect(await putThree()).toEqual(['ok', 'ok', 'ok']);
-      expect(rpcs.join('')).toBe('3111');
-    }));
+      let refusal: CallFailure | undefined;
+      const { client, rpcs } = countingClient(cluster, host, () => refusal);
+      await warmUp(client, rpcs);
+      await cluster.advance('2s');
+      refusal = new CallFailure(code, 'refused', true);
+      const codes = await codesOf(times(3, (i) => client.put(`k${i}`, '')));
+      expect(codes).toEqual(Array(3).fill(outcome));
+      expect(rpcs.join('')).toBe(outcome === 'ok' ? '3111' : '3');
+    }),
+  );
 
   test('have their own timeouts and signals', () =>
     simulated(async ({ host, client, timed }) => {
@@ -129,21 +141,21 @@ describe('concurrent calls', () => {
 });
 
 describe('consecutive calls', () => {
-  test('share a stream for 100 ms, which then ends, and occasional ones open none', () =>
+  test('share a stream for a second, which then ends, and occasional ones open none', () =>
     simulated(async ({ cluster, host, timed }) => {
       const { client, streams } = countingClient(cluster, host);
-      for (let i = 0; i < 12; i++) await Promise.all([client.put('a', ''), cluster.advance(200)]);
+      for (let i = 0; i < 12; i++) await Promise.all([client.put('a', ''), cluster.advance(600)]);
       expect(streams).toEqual([]);
       const pendingWhenIdle = host.pending;
       const { ms } = await timed(
         (async () => {
-          for (let i = 0; i < 200; i++) await client.put('a', `${i}`);
+          for (let i = 0; i < 800; i++) await client.put('a', `${i}`);
         })(),
       );
-      expect(streams.reduce((sum, count) => sum + count)).toBe(192);
-      expect(streams.length).toBeGreaterThanOrEqual(Math.floor(ms / 120));
-      expect(streams.length).toBeLessThanOrEqual(Math.ceil(ms / 100));
-      await cluster.advance(150);
+      expect(streams.reduce((sum, count) => sum + count)).toBe(792);
+      expect(streams.length).toBeGreaterThanOrEqual(Math.floor(ms / 1_100));
+      expect(streams.length).toBeLessThanOrEqual(Math.ceil(ms / 1_000));
+      await cluster.advance(1_050);
       expect(host.pending).toBe(pendingWhenIdle);
     }));
 
@@ -153,7 +165,9 @@ describe('consecutive calls', () => {
       sinks.push(sink);
       return { write: () => true, end: () => {}, cancel: () => {} };
     };
-    const channel = new BatchingChannel({ stream } as Channel, new FakeTime());
+    const clock = new FakeTime();
+    const channel = new BatchingChannel({ stream } as Channel, clock);
+    Features.of(channel, clock).record(calls.batch, true);
     const send = (signal?: AbortSignal) =>
       channel.unary(calls.put, Buffer.of(), { metadata: {}, timeoutMs: 1_000, isSmall: true, signal });
     const respond = (sink: StreamSink, index: number, text: string) =>
@@ -206,6 +220,7 @@ describe('a burst', () => {
       expect(await sentAtOnce('large', 60)).toEqual(Array(32).fill(1));
       expect(await sentAtOnce('large', 60)).toEqual(Array(16).fill(1));
       await sentAtOnce('small', 20);
+      await warmUp(client, rpcs);
       expect(await sentAtOnce('small', 1_000)).toEqual([128, 128]);
     }));
 

@@ -171,7 +171,7 @@ describe('an unresponsive member', () => {
     await Promise.all([put('read'), put('repeatable'), put('repeatable')]);
     const tookMs = performance.now() - fromMs;
     expect(tookMs).toBeGreaterThan(2_500);
-    expect(member.calls.toSorted()).toEqual(['/etcdserverpb.KV/Put', batchPath]);
+    expect(member.calls.filter((path) => path !== batchPath)).toHaveLength(3);
     await put('once');
     expect(other.calls.filter((path) => path !== batchPath)).toHaveLength(4);
   });

@@ -3,7 +3,7 @@
  * @module-tag slow
  */
 import { constants } from 'node:http2';
-import { afterEach, describe, expect, test } from 'vitest';
+import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { CallFailure, grpcCodes } from '../../../src/client/errors.ts';
 import type { Channel } from '../../../src/client/transport/channel.ts';
 import { grpcConnect, toCallFailure } from '../../../src/client/transport/grpc-channel.ts';
@@ -44,7 +44,25 @@ async function catchFailure(promise: Promise<unknown>): Promise<{ code: number; 
   return { code: failure.grpcCode, sent: failure.sent, text: failure.message };
 }
 
+test('a call counts as sent if grpc-js does not read its credentials', async () => {
+  vi.resetModules();
+  const { credentials } = await import('@grpc/grpc-js');
+  const ignored = vi.spyOn(credentials, 'createFromMetadataGenerator').mockReturnValue(credentials.createEmpty());
+  onTestFinished(() => ignored.mockRestore());
+  const fresh = await import('../../../src/client/transport/grpc-channel.ts');
+  const member = await startMember((stream) => afterRequest(stream, () => stream.session.destroy()));
+  const channel = fresh.grpcConnect({ pingMs: 60_000 })(member.endpoint);
+  onTestFinished(() => channel.close());
+  await expect(call(channel)).rejects.toMatchObject({ sent: true });
+});
+
 describe('failures before sending', () => {
+  // Until a call has been sent, every failure counts as possibly sent.
+  beforeEach(async () => {
+    const member = await startMember((stream) => afterRequest(stream, () => respond(stream, request)));
+    await call(openChannel(member.endpoint));
+  });
+
   test('a refused connection', async () => {
     const stopped = await startTcpServer();
     stopped.stop();

@@ -13,6 +13,7 @@ import { afterEach, beforeAll, expect, test } from 'vitest';
 import { type ClusterSettings, ProcessCluster } from '../../../cluster/launcher/cluster.ts';
 import type { MemberProcess } from '../../../cluster/launcher/member-process.ts';
 import { retry, until } from '../../../cluster/launcher/poll.ts';
+import { Client } from '../../../src/client/client.ts';
 import { tempDir } from '../../support/temp.ts';
 import { type GrpcConnection, openConnection, settledDigests, TestClient } from '../support/helpers.ts';
 
@@ -59,6 +60,29 @@ async function terminate(member: MemberProcess): Promise<string | undefined> {
 }
 
 const countLogged = (member: MemberProcess, text: string): number => member.logTail(100_000).split(text).length - 1;
+
+test('no write of a busy client fails while the followers stop and start in turn', async () => {
+  const cluster = await start({});
+  await cluster.ready(60_000);
+  const endpoints = cluster.members.map(({ endpoint }) => endpoint);
+  const clients = Array.from({ length: 12 }, () => new Client({ endpoints, timeout: '30s' }));
+  const leader = await cluster.leader();
+  const errors: string[] = [];
+  let isDone = false;
+  const writers = clients.map(async (client, index) => {
+    for (; !isDone; await pause(20)) await client.put(`k${index}`, '').catch(({ message }) => errors.push(message));
+    await client.close();
+  });
+  for (const member of cluster.members.filter((each) => each !== leader)) {
+    await pause(1_500);
+    await terminate(member);
+    member.start();
+    await cluster.ready(60_000);
+  }
+  isDone = true;
+  await Promise.all(writers);
+  expect(errors).toEqual([]);
+}, 180_000);
 
 test('SIGTERM while querying peers at bootstrap exits with 0 and leaves no data directory', async () => {
   const cluster = await start({});

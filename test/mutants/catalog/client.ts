@@ -78,13 +78,7 @@ export const clientMutants: readonly Mutant[] = [
   {
     id: 'H6',
     what: 'a grant counts from the arrival of its response',
-    edits: [
-      edit(
-        'src/client/lease/lease-calls.ts',
-        'sent: sent ?? readClocks(this.#core.clock) };',
-        'sent: readClocks(this.#core.clock) };',
-      ),
-    ],
+    edits: [edit('src/client/lease/lease-calls.ts', 'ttlMs, sent };', 'ttlMs, sent: readClocks(clock) };')],
     caughtBy: staleHolderInvariants,
     searches,
   },
@@ -179,7 +173,7 @@ export const clientMutants: readonly Mutant[] = [
   {
     id: 'H17',
     what: 'a key is left in its queue after a permanent error, although another lock keeps its lease alive',
-    edits: [edit(cleanup, '    let retriesLeft =', '    if (!isTransient(failure)) return;\n    let retriesLeft =')],
+    edits: [edit(cleanup, '    let retriesLeft =', '    if (!mayPass(failure)) return;\n    let retriesLeft =')],
     caughtBy: ['V14'],
     searches: ['scenario:locks-in-corrupt-alarm'],
   },
@@ -242,7 +236,7 @@ export const clientMutants: readonly Mutant[] = [
   {
     id: 'H24',
     what: 'a reused lease begins the names of its keys anew',
-    edits: [edit(sessions, 'granted), lastSerial)', 'granted), 0n * lastSerial)')],
+    edits: [edit(sessions, 'const { session } = idle;', 'const session = new Session(idle.session.lease);')],
     caughtBy: ['F10'],
     searches: busySearches,
   },
@@ -251,9 +245,9 @@ export const clientMutants: readonly Mutant[] = [
     what: 'a reused lease counts its TTL from its reuse',
     edits: [
       edit(
-        sessions,
-        'new Lease(this.#context, granted)',
-        'new Lease(this.#context, { ...granted, sent: { monotonicMs: core.clock.monotonicMs(), wallMs: core.clock.wallMs() } })',
+        lease,
+        'this.#track(this.lastConfirmation.sent)',
+        'this.#track({ monotonicMs: this.#context.core.clock.monotonicMs(), wallMs: this.#context.core.clock.wallMs() })',
       ),
       edit(sessions, 'const freshTtlFraction = 0.01', 'const freshTtlFraction = 1'),
     ],

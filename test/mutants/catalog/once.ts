@@ -70,7 +70,11 @@ export const onceMutants: readonly Mutant[] = [
     'J11',
     'each period has a lock of its own',
     ['F12'],
-    edit(once, "'lock', jobLockName(name),", "'lock', jobLockName(name) + occurrence.name,"),
+    edit(
+      once,
+      'lockOptions },\n      jobLockName(name),',
+      'lockOptions },\n      jobLockName(name) + occurrence.name,',
+    ),
   ),
   mutant(
     'J12',

@@ -101,6 +101,7 @@ export class FakeMember implements Member {
     };
   }
 
+  isStopping = false;
   isCutOff = false;
   lacksSpace = false;
   problems = () => [];

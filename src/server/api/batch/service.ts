@@ -89,9 +89,12 @@ class BatchRunner implements Sink {
     const arrivedMs = api.member.clock.nowMs();
     const weight = requestWeight(request.length);
     const client = api.admission.getClient(this.#ctx);
-    if (!client.tryReserve('request_bytes', weight)) {
+    // GOAWAY stops only new RPCs, so batches still arrive at a member that is stopping.
+    const { isStopping } = api.member;
+    if (isStopping || !client.tryReserve('request_bytes', weight)) {
       // Each call is refused, because a client must assume that the calls of a failed batch were applied.
-      for (const { call } of this.#createCalls(request, arrivedMs)) call.failed(rpcError('tooManyRequests'));
+      const refusal = isStopping ? 'noLeader' : 'tooManyRequests';
+      for (const { call } of this.#createCalls(request, arrivedMs)) call.failed(rpcError(refusal));
       return;
     }
     const release = await slots.take(this.#ctx);

@@ -6,7 +6,7 @@ import { onAbort } from '../../../client/abort.ts';
 import type { Client, Held, Session } from '../../../client/client.ts';
 import { LeaseError } from '../../../client/errors.ts';
 import { isRefusal } from '../../../client/refusals.ts';
-import { retry } from '../../../client/retry.ts';
+import { retryOutages } from '../../../client/retry-outages.ts';
 import type { RangeResponse } from '../../../proto/generated/messages.ts';
 import type { Command, Context } from '../context.ts';
 import { badArgs, Exit, exitCodes, generalError } from '../exit.ts';
@@ -172,7 +172,7 @@ async function readLeaderKey(
 ): Promise<RangeResponse | undefined> {
   const { core } = await context.client();
   try {
-    return await retry(core, { subject: 'the election', signal }, () =>
+    return await retryOutages(core, { subject: 'the election', signal }, () =>
       context.call('range', { key }, 'read', { signal }),
     );
   } catch (error) {
@@ -198,7 +198,7 @@ async function withSession(
   const ttl = `${seconds > 0n ? seconds : defaultTtlSeconds}s`;
   const open = (): Promise<Session> => client.session({ ttl, signal: interrupted, timeout });
   const retrying = { subject: 'the election', signal: interrupted, shouldRetry: isRefusal };
-  const session = await (isCampaign ? retry(client.core, retrying, open) : open());
+  const session = await (isCampaign ? retryOutages(client.core, retrying, open) : open());
   // Name the key as etcd does, because scripts parse the lease ID from it.
   session.nameAsEtcd();
   let acquired: Held | undefined;

@@ -5,6 +5,7 @@
  */
 
 import { uint64From } from '../../../base/binary/int64.ts';
+import { readInt32LE } from '../../../base/bytes.ts';
 import { peerListElementsMax } from '../../../base/limits.ts';
 
 const noBytes = Buffer.alloc(0);
@@ -88,7 +89,7 @@ export class ByteReader {
       return 0n;
     }
     this.#offset += 8;
-    return uint64From(this.#bytes.readInt32LE(this.#offset - 4), this.#bytes.readInt32LE(this.#offset - 8));
+    return uint64From(readInt32LE(this.#bytes, this.#offset - 4), readInt32LE(this.#bytes, this.#offset - 8));
   }
 
   i64(): bigint {

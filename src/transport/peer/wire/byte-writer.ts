@@ -5,7 +5,8 @@
  */
 
 import { assert } from '../../../base/assert.ts';
-import { write64LE } from '../../../base/binary/int64.ts';
+import { toDataView } from '../../../base/binary/buffer-view.ts';
+import { high32, low32 } from '../../../base/binary/int64.ts';
 
 /** Larger byte arrays are cheaper to reference than to copy. */
 const referenceBytesMin = 8 * 1024;
@@ -17,6 +18,7 @@ export class ByteWriter {
   readonly #slabBytes: number;
   /** Slabs are never reused, because a socket may reference a piece indefinitely. */
   #slab: Buffer;
+  #view: DataView;
   /** Start and current end of the piece being written. */
   #start = 0;
   #offset = 0;
@@ -26,6 +28,7 @@ export class ByteWriter {
   constructor(slabBytes = 64 * 1024) {
     this.#slabBytes = slabBytes;
     this.#slab = Buffer.allocUnsafeSlow(slabBytes);
+    this.#view = toDataView(this.#slab);
   }
 
   /** Starts a message, leaving `headerBytes` free at the front of its first piece for the caller to fill. */
@@ -72,7 +75,9 @@ export class ByteWriter {
   /** A member id, or any uint64. */
   u64(value: bigint): void {
     this.#ensureCapacity(8);
-    this.#offset = write64LE(this.#slab, value, this.#offset);
+    this.#view.setInt32(this.#offset, low32(value), true);
+    this.#view.setInt32(this.#offset + 4, high32(value), true);
+    this.#offset += 8;
   }
 
   /** A lease id, or any int64. */
@@ -118,6 +123,7 @@ export class ByteWriter {
     if (this.#slab.byteLength - this.#offset >= count) return;
     this.#finishPiece();
     this.#slab = Buffer.allocUnsafeSlow(Math.max(this.#slabBytes, count));
+    this.#view = toDataView(this.#slab);
     this.#start = 0;
     this.#offset = 0;
   }

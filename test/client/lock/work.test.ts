@@ -1,0 +1,19 @@
+/**
+ * Bounds the code that a free lock runs, which decides its latency at an ordinary load.
+ * @module-tag slow
+ * @module-tag replayable
+ */
+import { execFile } from 'node:child_process';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { expect, test } from 'vitest';
+
+/** Lower it when a change removes work. */
+const callsPerLockMax = 14_000;
+
+test('a free lock takes a bounded number of function calls', async () => {
+  const script = join(import.meta.dirname, 'work-process.ts');
+  const { stdout } = await promisify(execFile)(process.execPath, ['--import', 'tsx', script]);
+  expect(Number(stdout)).toBeGreaterThan(1_000);
+  expect(Number(stdout)).toBeLessThanOrEqual(callsPerLockMax);
+});
