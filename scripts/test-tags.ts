@@ -27,6 +27,7 @@ export const replayablePrefixes: readonly string[] = [
   'client/guide.',
   'client/lease/renewer.',
   'client/lease/safety.',
+  'client/lock/work.',
   'client/package.',
   'client/registry/registration-faults.',
   'client/registry/registry-faults.',

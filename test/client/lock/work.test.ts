@@ -1,7 +1,6 @@
 /**
  * Bounds the code that a free lock runs, which decides its latency at an ordinary load.
  * @module-tag slow
- * @module-tag replayable
  */
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
