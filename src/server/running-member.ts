@@ -67,8 +67,8 @@ const totalsIntervalMs = 5_000;
 /** How long open client requests may continue during shutdown. It outlasts every stream of batches. */
 const drainMsMax = batchStreamMs + 100;
 /**
- * During shutdown, the longest time between closing the listeners and stopping the node, which fails the requests that are
- * still pending.
+ * During shutdown, the longest time between closing the listeners and stopping the node, which fails the requests
+ * that are still pending.
  */
 const nodeStopDelayMs = 120;
 const transferTimeoutMs = 2_000;
