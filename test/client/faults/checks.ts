@@ -137,7 +137,10 @@ function exclusionInvariant({ sharing }: Hold): string {
 /** Returns whether the hold appears to be held when checked with this method. */
 export function appearsHeld(hold: Hold, method: CheckMethod): boolean {
   if (method === 'held' || method === 'naive') return hold.held();
-  if (method === 'signal') return !hold.cachedSignal.aborted;
+  // `AbortSignal.any` bypasses the check in `aborted`, and so depends on the one in the getter.
+  if (method === 'signal') {
+    return !(hold.token % 2n === 0n ? hold.cachedSignal : AbortSignal.any([hold.readSignal()])).aborted;
+  }
   if (method === 'timer') return !hold.hasFired();
   try {
     return hold.guard !== undefined;

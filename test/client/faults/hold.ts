@@ -13,6 +13,7 @@ export interface Hold {
   /** The granted TTL. */
   readonly ttlMs: number;
   held(): boolean;
+  readonly readSignal: () => AbortSignal;
   /** The signal as read at acquisition. */
   readonly cachedSignal: AbortSignal;
   /** Whether the signal's listeners have been called. It reads no clock. */
@@ -127,6 +128,7 @@ function wrapHeld(held: Held, ttlMs: number, release: (choice: number) => Promis
     token: held.token,
     ttlMs,
     held: () => held.held(),
+    readSignal: () => held.signal,
     ...keep(held.signal),
     get guard() {
       return held.guard;
@@ -140,6 +142,7 @@ export function wrapLease(lease: Lease, token: bigint, key: string): Hold {
     token,
     ttlMs: lease.ttl,
     held: () => lease.held(),
+    readSignal: () => lease.signal,
     ...keep(lease.signal),
     get guard() {
       return lease.guard(key);

@@ -42,6 +42,7 @@ export async function acquireNaively({ client, clock, ttlMs, stop }: HoldRequest
           token: result.revision,
           ttlMs,
           held,
+          readSignal: () => signal,
           cachedSignal: signal,
           hasFired: () => signal.aborted,
           guard: undefined,
