@@ -139,7 +139,7 @@ export function appearsHeld(hold: Hold, method: CheckMethod): boolean {
   if (method === 'held' || method === 'naive') return hold.held();
   // `AbortSignal.any` bypasses the check in `aborted`, and so depends on the one in the getter.
   if (method === 'signal') {
-    return !(hold.token % 2n === 0n ? hold.cachedSignal : AbortSignal.any([hold.readSignal()])).aborted;
+    return !(hold.token % 4n < 2n ? hold.cachedSignal : AbortSignal.any([hold.readSignal()])).aborted;
   }
   if (method === 'timer') return !hold.hasFired();
   try {
