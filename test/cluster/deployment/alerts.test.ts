@@ -160,7 +160,7 @@ describe('alerts fire for', { timeout: 180_000, tags: ['linux'] }, () => {
     const closeAll = () => sockets.splice(0).map((socket) => socket.destroy());
     onTestFinished(closeAll);
     await expectAlerts([member], { LeaseholdClientsTurnedAway: {}, LeaseholdOpenFiles: {} }, async () => {
-      while (sockets.length < 3_750) {
+      while (sockets.length < 2_750) {
         const batch = Array.from({ length: 250 }, () => idleClient(member.clientPort));
         sockets.push(...batch);
         await Promise.all(batch.map((socket) => new Promise((done) => socket.on('data', done).on('close', done))));
@@ -178,7 +178,7 @@ function idleClient(port) {
   return socket;
 }
 
-/** A member that may open 4,000 files, and fills its heap on SIGUSR2. */
+/** A member that may open 3,000 files, which is fewer connections than its heap allows. It fills its heap on SIGUSR2. */
 async function startWithLowLimits() {
   const directory = mkdtempSync(join(tmpdir(), 'leasehold-alerts-'));
   onTestFinished(() => rmSync(directory, { recursive: true }));
@@ -194,7 +194,7 @@ async function startWithLowLimits() {
   ];
   const node = [process.execPath, ...heapFlags, `--import=data:text/javascript,${encodeURIComponent(ballast)}`];
   const [spec] = await freeLayout(1, directory);
-  const child = spawn('prlimit', ['--nofile=4000', ...node, defaultProgram, ...buildMemberFlags(spec, [spec])], {
+  const child = spawn('prlimit', ['--nofile=3000', ...node, defaultProgram, ...buildMemberFlags(spec, [spec])], {
     stdio: 'ignore',
   });
   onTestFinished(() => child.kill('SIGKILL') && once(child, 'exit'));
