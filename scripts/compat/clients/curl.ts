@@ -70,6 +70,7 @@ interface CurlResponse {
 
 /** Removes ids, revisions, tokens, the patch version, and fields that etcd 3.7 does not have. */
 function normalize({ status, text }: CurlResponse): string {
+  const masked = text.replace(/("etcdserver":"\d+\.\d+)\.\d+/, '$1').replaceAll(/(revision":")\d+/g, '$1');
   try {
     const {
       header: _,
@@ -77,7 +78,7 @@ function normalize({ status, text }: CurlResponse): string {
       error: __,
       leasehold: ___,
       ...rest
-    } = JSON.parse(text.replace(/("etcdserver":"\d+\.\d+)\.\d+/, '$1')) as Readonly<Record<string, unknown>>;
+    } = JSON.parse(masked) as Readonly<Record<string, unknown>>;
     const sorted = Object.fromEntries(Object.entries(rest).sort());
     return `${status} ${JSON.stringify(sorted)}${token === undefined ? '' : ' and a token'}`;
   } catch {
