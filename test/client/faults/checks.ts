@@ -137,7 +137,8 @@ function exclusionInvariant({ sharing }: Hold): string {
 /** Returns whether the hold appears to be held when checked with this method. */
 export function appearsHeld(hold: Hold, method: CheckMethod): boolean {
   if (method === 'held' || method === 'naive') return hold.held();
-  // `AbortSignal.any` bypasses the check in `aborted`, and so depends on the one in the getter.
+  // `AbortSignal.any` bypasses the check in `aborted`, and so depends on the one in the getter. The token
+  // selects the way, by its second bit, because all tokens of a bare key can have the same parity.
   if (method === 'signal') {
     return !(hold.token % 4n < 2n ? hold.cachedSignal : AbortSignal.any([hold.readSignal()])).aborted;
   }

@@ -178,7 +178,7 @@ function idleClient(port) {
   return socket;
 }
 
-/** A member that may open 3,000 files, fewer than its heap allows. It fills its heap on SIGUSR2. */
+/** A member whose connections are limited by its 3,000 files, not by its small heap. It fills that on SIGUSR2. */
 async function startWithLowLimits() {
   const directory = mkdtempSync(join(tmpdir(), 'leasehold-alerts-'));
   onTestFinished(() => rmSync(directory, { recursive: true }));
