@@ -13,6 +13,7 @@ import { power } from './bench/late/power.ts';
 import { locks } from './bench/locks/locks.ts';
 import { massExpiry } from './bench/mass-expiry.ts';
 import { names } from './bench/names.ts';
+import { operations } from './bench/operations.ts';
 import { type Benchmark, flagNames, flagsHelp, parseOptions, UsageError } from './bench/options.ts';
 import { machineLine } from './bench/report.ts';
 import { waiters } from './bench/waiters.ts';
@@ -22,6 +23,7 @@ import { EtcdUnavailableError } from './etcd/program.ts';
 const benchmarks = new Map<string, Benchmark>(
   Object.entries({
     locks,
+    operations,
     stock,
     'round-trips': roundTrips,
     freshness,

@@ -1,11 +1,12 @@
 /**
- * One round of `npm run bench -- locks`: takes locks through one library, and prints the rate as JSON. Each library is
- * called as its README shows. Exits with 1 if a lock has two holders, or a token does not rise.
+ * One round of `npm run bench -- locks`: takes locks through one library, and prints the rate and the median duration
+ * as JSON. Each library is called as its README shows. Exits with 1 if a lock has two holders, or a token does not rise.
  */
 import { createRequire } from 'node:module';
 import { setImmediate as nextIteration, setTimeout as sleep } from 'node:timers/promises';
 
-const { system, endpoints, packages, prefix, clients, callers, names, millis } = JSON.parse(process.argv[2]);
+const load = JSON.parse(process.argv[2]);
+const { system, endpoints, packages, prefix, clients, callers, isOneName, pauseMs, millis } = load;
 const requireOwn = createRequire(import.meta.url);
 const requirePeer = createRequire(`${packages}/`);
 
@@ -55,28 +56,34 @@ const connected = Array.from({ length: clients }, connectors[system]);
 const lockers = await Promise.all(Array.from({ length: callers }, (_, index) => connected[index % clients]()));
 const held = new Set();
 const tokens = new Map();
-let count = 0;
+let durationsMs = [];
+let serial = 0;
 
 async function hold(name, token) {
   if (held.has(name)) throw new Error(`${name} has two holders`);
   if (token !== undefined && token <= tokens.get(name)) throw new Error(`the token ${token} of ${name} does not rise`);
-  tokens.set(name, token);
+  if (isOneName) tokens.set(name, token);
   held.add(name);
   await nextIteration();
   held.delete(name);
-  count++;
 }
 
-for (const [index, withLock] of lockers.entries()) {
-  const name = `${prefix}-${index % names}`;
-  void (async () => {
-    for (;;) await withLock(name, (token) => hold(name, token));
-  })();
+async function lockRepeatedly(withLock) {
+  for (;;) {
+    const name = isOneName ? prefix : `${prefix}-${serial++}`;
+    const startMs = performance.now();
+    await withLock(name, (token) => hold(name, token));
+    durationsMs.push(performance.now() - startMs);
+    if (pauseMs !== undefined) await sleep(pauseMs);
+  }
 }
+
 // The warm-up is as long as the measurement. Callers are not awaited, because those of Redlock may never finish.
+for (const withLock of lockers) void lockRepeatedly(withLock);
 await sleep(millis);
-const [startMs, startCount] = [performance.now(), count];
+durationsMs = [];
+const startMs = performance.now();
 await sleep(millis);
-process.stdout.write(JSON.stringify((1_000 * (count - startCount)) / (performance.now() - startMs)), () =>
-  process.exit(0),
-);
+const rate = (1_000 * durationsMs.length) / (performance.now() - startMs);
+const medianMs = durationsMs.sort((a, b) => a - b)[durationsMs.length >> 1];
+process.stdout.write(JSON.stringify({ rate, medianMs }), () => process.exit(0));

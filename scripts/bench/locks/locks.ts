@@ -1,4 +1,4 @@
-/** `npm run bench -- locks`: locks per second from one Node.js process, beside the libraries that its users know. */
+/** `npm run bench -- locks`: the duration and rate of locks in Node.js, beside the libraries that its users know. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -7,39 +7,79 @@ import { TcpProxy } from '../../../src/platform/tcp-proxy.ts';
 import { cachedBuild, runCommand } from '../../compat/build-cache.ts';
 import { withFreshClusters } from '../clusters.ts';
 import { prepareTargets } from '../etcd-program.ts';
-import { type Benchmark, type Options, select } from '../options.ts';
+import { type Benchmark, select } from '../options.ts';
 import { medianWithRange, progress, type Row, table } from '../report.ts';
 import { withClusters } from '../with-clusters.ts';
 import { type Servers, startPostgres, startRedis } from './servers.ts';
 
-const workloads = {
-  '1 caller': { clients: 1, callers: 1, names: 1 },
-  '100 callers, a name each': { clients: 1, callers: 100, names: 100 },
-  '10 callers, one name': { clients: 1, callers: 10, names: 1 },
-  '10 clients, one name': { clients: 10, callers: 10, names: 1 },
-} as const;
+interface Workload {
+  readonly clients: number;
+  readonly callers: number;
+  /** Otherwise each lock has a new name. */
+  readonly isOneName?: boolean;
+  /** The pause after each lock. With one, the figure is a lock's duration instead of the rate. */
+  readonly pauseMs?: number;
+  /** Each round starts new servers. Otherwise they have served the earlier rows. */
+  readonly isCold?: boolean;
+}
+
+const workloads: Readonly<Record<string, Workload>> = {
+  '20 locks a second, new servers': { clients: 1, callers: 1, pauseMs: 50, isCold: true },
+  '1 caller': { clients: 1, callers: 1 },
+  '100 callers': { clients: 1, callers: 100 },
+  '10 callers, one name': { clients: 1, callers: 10, isOneName: true },
+  '10 clients, one name': { clients: 10, callers: 10, isOneName: true },
+  '20 locks a second, warm servers': { clients: 1, callers: 1, pauseMs: 50 },
+};
 
 const systems = ['leasehold', 'etcd3', 'Redlock', 'PostgreSQL'] as const;
-type System = (typeof systems)[number];
+
+interface Result {
+  /** Locks per second. */
+  readonly rate: number;
+  readonly medianMs: number;
+}
+
+/** The results of one round, in the order of `systems`. */
+type Round = readonly Result[];
 
 const peerPackages = ['ioredis@6.2.0', 'redlock@5.0.0-beta.2', 'pg@8.23.1'];
 const loadProgram = fileURLToPath(new URL('load-process.mjs', import.meta.url));
 
 export const locks: Benchmark = {
-  summary: 'locks per second from Node.js, beside etcd3, Redlock and PostgreSQL (needs Go, Redis and PostgreSQL)',
+  summary: 'locks from Node.js, beside etcd3, Redlock and PostgreSQL (needs Go, Redis and PostgreSQL)',
   defaults: { delay: 0, rounds: 3, millis: 3_000, only: '' },
   async run(options) {
-    const { targets } = prepareTargets('both');
+    prepareTargets('both');
     const packages = await installPeerPackages();
-    return await withClusters([startRedis, startPostgres], (...others) =>
-      withFreshClusters(targets, { delayMs: options.delay }, (clusters) => {
-        // In the order of `systems`.
-        const starts = [...clusters, ...others].map((each) => () => behindDelay(each.endpoints, options.delay));
-        return withClusters(starts, (...servers) => compare(servers, packages, options));
-      }),
-    );
+    const selected = select(Object.keys(workloads), options.only);
+    const rounds = selected.flatMap((name) => Array.from({ length: options.rounds }, (_, index) => ({ name, index })));
+    const results = new Map(selected.map((name): [string, Round[]] => [name, []]));
+    const run = async (servers: readonly Servers[], { name, index }: (typeof rounds)[number]): Promise<void> => {
+      progress(`${name}: round ${index + 1} of ${options.rounds}`);
+      const load = { ...workloads[name], packages, prefix: `${selected.indexOf(name)}-${index}` };
+      results.get(name)?.push(await measure(servers, { ...load, millis: options.millis }));
+    };
+    const { cold = [], warm } = Object.groupBy(rounds, ({ name }) => (workloads[name]?.isCold ? 'cold' : 'warm'));
+    for (const round of cold) await withServers(options.delay, (servers) => run(servers, round));
+    if (warm !== undefined) {
+      await withServers(options.delay, async (servers) => {
+        for (const round of warm) await run(servers, round);
+      });
+    }
+    return report(results);
   },
 };
+
+/** `work` receives the servers in the order of `systems`. */
+function withServers(delayMs: number, work: (servers: readonly Servers[]) => Promise<void>): Promise<void> {
+  return withClusters([startRedis, startPostgres], (...others) =>
+    withFreshClusters(['leasehold', 'etcd'], { delayMs }, (clusters) => {
+      const starts = [...clusters, ...others].map((each) => () => behindDelay(each.endpoints, delayMs));
+      return withClusters(starts, (...servers) => work(servers));
+    }),
+  );
+}
 
 function installPeerPackages(): Promise<string> {
   return cachedBuild('lock-peers', peerPackages, async (folder) => {
@@ -64,24 +104,35 @@ async function behindDelay(endpoints: readonly string[], delayMs: number): Promi
   return { endpoints: proxies.map(({ port }) => `127.0.0.1:${port}`), stop };
 }
 
-async function compare(
-  servers: readonly Servers[],
-  packages: string,
-  { only, rounds, millis }: Options,
-): Promise<string> {
-  const rows: Row[] = [];
-  for (const name of select(Object.keys(workloads) as (keyof typeof workloads)[], only)) {
-    const rates: Record<System, number[]> = { leasehold: [], etcd3: [], Redlock: [], PostgreSQL: [] };
-    for (let round = 1; round <= rounds; round++) {
-      progress(`${name}: round ${round} of ${rounds}`);
-      for (const [index, system] of systems.entries()) {
-        const prefix = `${rows.length}-${round}`;
-        const load = { ...workloads[name], system, endpoints: servers[index]?.endpoints, packages, prefix, millis };
-        rates[system].push(Number(await runCommand(process.execPath, [loadProgram, JSON.stringify(load)])));
-      }
-    }
-    const ratios = rates.leasehold.map((rate, i) => rate / Math.max(rates.etcd3[i] ?? 0, rates.Redlock[i] ?? 0));
-    rows.push([name, ...systems.map((system) => Math.round(median(rates[system]))), medianWithRange(ratios)]);
+/** `load` is the argument of load-process.mjs, without the system. */
+async function measure(servers: readonly Servers[], load: object): Promise<Round> {
+  const round: Result[] = [];
+  for (const [index, system] of systems.entries()) {
+    const argument = JSON.stringify({ ...load, system, endpoints: servers[index]?.endpoints });
+    round.push(JSON.parse(await runCommand(process.execPath, [loadProgram, argument])) as Result);
   }
-  return table(['Locks/s', ...systems, 'Ratio'], rows);
+  return round;
+}
+
+function report(results: ReadonlyMap<string, readonly Round[]>): string {
+  const durations: Row[] = [];
+  const rates: Row[] = [];
+  for (const [name, rounds] of results) {
+    const isPaced = workloads[name]?.pauseMs !== undefined;
+    const figures = rounds.map((round) => round.map(({ rate, medianMs }) => (isPaced ? medianMs : rate)));
+    const ratios = figures.map((round) => {
+      const [ours = 0, etcd3 = 0, redlock = 0] = round.map((figure) => (isPaced ? 1 / figure : figure));
+      return ours / Math.max(etcd3, redlock);
+    });
+    const medians = systems.map((_, index) => median(figures.map((round) => round[index] ?? 0)));
+    (isPaced ? durations : rates).push([
+      name,
+      ...(isPaced ? medians : medians.map(Math.round)),
+      medianWithRange(ratios),
+    ]);
+  }
+  return [
+    ...(durations.length > 0 ? [table(['Lock and release, ms', ...systems, 'Ratio'], durations)] : []),
+    ...(rates.length > 0 ? [table(['Locks/s', ...systems, 'Ratio'], rates)] : []),
+  ].join('\n');
 }
