@@ -90,7 +90,8 @@ async function buildTools() {
     ...programOptions,
     entryPoints: { leasectl: 'src/bin/main/leasectl.ts', cluster: 'cluster/launcher/program.ts' },
     packages: 'bundle',
-    external: ['yaml', 'msgpackr'],
+    // grpc-js loads proto-loader only for services that the tools never use.
+    external: ['yaml', 'msgpackr', '@grpc/proto-loader'],
     metafile: true,
   });
   writeFileSync(join(dist, 'THIRD-PARTY-LICENSES.txt'), embeddedLicenses(root, Object.keys(metafile.inputs)));
