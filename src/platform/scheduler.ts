@@ -44,10 +44,13 @@ export class Scheduler {
     this.#nowMs = nowMs;
   }
 
-  /** Starts this iteration's budget, unless it has started. Call it before work that cannot wait, so that it counts. */
-  startBudget(): number {
+  /**
+   * Starts this iteration's budget, unless it has started. Call it for work that cannot wait, so that it counts: before
+   * the work, or after it with its duration.
+   */
+  startBudget(spentMs = 0): number {
     if (this.#endMs === undefined) {
-      this.#endMs = this.#nowMs() + stepsMsMax;
+      this.#endMs = this.#nowMs() - spentMs + stepsMsMax;
       this.#defer(this.#nextIteration);
     }
     return this.#endMs;

@@ -118,6 +118,10 @@ export class LocalMember implements Member {
     return membership?.change?.autoPromote.includes(raft.id) !== true;
   }
 
+  get leader(): MemberId {
+    return this.#node.raft.leader;
+  }
+
   get leadingTerm(): number | undefined {
     const { role, term } = this.#node.raft;
     return role === 'leader' ? term : undefined;

@@ -10,6 +10,9 @@ import { stepsMsMax } from '../base/steps.ts';
 import type { Node } from '../core/node/node.ts';
 import type { Scheduler } from '../platform/scheduler.ts';
 
+/** A shorter turn starts no budget of the scheduler, which would need another iteration of the event loop to end. */
+const uncountedTurnMsMax = stepsMsMax / 3;
+
 export class TurnLoop {
   readonly #tickMs: number;
   readonly #scheduler: Scheduler;
@@ -101,10 +104,11 @@ export class TurnLoop {
     if (node === undefined) return;
     this.#turnStartMs = nowMs;
     this.#wakeAtMs = Number.POSITIVE_INFINITY;
-    this.#scheduler.startBudget();
     try {
       node.turn(nowMs);
       this.#afterTurn(node, nowMs);
+      const spentMs = performance.now() - nowMs;
+      if (spentMs > uncountedTurnMsMax) this.#scheduler.startBudget(spentMs);
     } catch (error) {
       this.stop();
       this.#fatal(error);

@@ -93,12 +93,23 @@ test.each([
   [stepsMsMax, true],
 ])('after a turn of %d ms, other work waits: %s', (tookMs, waits) => {
   let nowMs = 0;
-  const scheduler = new Scheduler(() => nowMs);
+  using _now = vi.spyOn(performance, 'now').mockImplementation(() => nowMs);
+  const scheduler = new Scheduler();
   const { loop } = startLoop(() => (nowMs += tookMs), scheduler);
   loop.wake();
   vi.advanceTimersByTime(0);
   expect(scheduler.isSpent()).toBe(waits);
   vi.advanceTimersByTime(checkMs);
   expect(scheduler.isSpent()).toBe(false);
+  loop.stop();
+});
+
+test('a short turn needs no further iteration of the event loop', () => {
+  const defer = vi.fn();
+  const { loop, turns } = startLoop(undefined, new Scheduler(undefined, defer));
+  loop.wake();
+  vi.advanceTimersByTime(0);
+  expect(turns).toHaveLength(1);
+  expect(defer).not.toHaveBeenCalled();
   loop.stop();
 });

@@ -9,11 +9,12 @@ import { isVoter } from './quorum.ts';
 
 export function assertInvariants(core: Core): void {
   const { log } = core;
-  assert(core.commit <= log.lastIndex, 'R7: the commit index must be within the log');
+  const { lastIndex, written, persisted } = log;
+  assert(core.commit <= lastIndex, 'R7: the commit index must be within the log');
   assert(core.applying <= core.commit, 'R7: applied entries must be committed');
-  assert(core.applying <= log.persisted, 'S1: applied entries must be durable');
+  assert(core.applying <= persisted, 'S1: applied entries must be durable');
   assert(core.needsSnapshot || core.applying >= log.base.index, 'R11: the log must hold all unapplied entries');
-  assert(log.persisted <= log.written && log.written <= log.lastIndex, 'R6: persisted <= written <= last must hold');
+  assert(persisted <= written && written <= lastIndex, 'R6: persisted <= written <= last must hold');
   assert(log.lastTerm <= core.term, 'R3: an entry must not be of a future term');
   assert((core.role === 'leader') === (core.leadership !== undefined), 'R1: role and leadership state must agree');
   assert((core.role === 'leader') === (core.leader === core.id), 'R1: role and leader id must agree');
@@ -31,9 +32,9 @@ export function assertInvariants(core: Core): void {
     core.leadership.followers.size === voters.length + learners.length - 1,
     'R15: the followers must be those of the latest configuration',
   );
-  for (const progress of core.leadership.followers.values()) {
-    assert(progress.next > progress.match, 'R9: next must be above match');
-    assert(progress.match <= log.lastIndex, 'R9: match must be within the log');
-    assert(progress.next <= log.lastIndex + 1, 'R9: next must be at most one past the end of the log');
+  for (const { match, next } of core.leadership.followers.values()) {
+    assert(next > match, 'R9: next must be above match');
+    assert(match <= lastIndex, 'R9: match must be within the log');
+    assert(next <= lastIndex + 1, 'R9: next must be at most one past the end of the log');
   }
 }

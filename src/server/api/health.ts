@@ -18,10 +18,7 @@ const pollMs = 500;
 
 export function healthService({ member }: Api): ServiceMethods {
   const status = (): number =>
-    member.status().leader === NO_MEMBER ||
-    member.isCutOff ||
-    member.catchUp.isInProgress ||
-    member.suspendReason !== undefined
+    member.leader === NO_MEMBER || member.isCutOff || member.catchUp.isInProgress || member.suspendReason !== undefined
       ? notServing
       : serving;
   return {

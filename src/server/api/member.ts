@@ -158,6 +158,8 @@ export interface Member {
   onSuspended(listener: () => void): void;
   /** Whether this member has begun to shut down. */
   readonly isStopping: boolean;
+  /** The known leader, or `NO_MEMBER`. */
+  readonly leader: MemberId;
   /** Whether broken peer links or a hung disk keep this member from serving, so its clients should use another one. */
   readonly isCutOff: boolean;
   /** Whether this member is short of disk space or memory while a majority is not, so clients should use another. */

@@ -90,6 +90,7 @@ export function* checkResponseSize(
 }
 
 function* measureRange(kv: KvStore, range: Range, defaultRevision: number): Steps<number> {
+  if (range.countOnly) return 0;
   const { versions } = yield* selectRange(kv, range, range.revision > 0 ? range.revision : defaultRevision);
   return yield* measureVersions(kv, { versions, withValues: !range.keysOnly });
 }

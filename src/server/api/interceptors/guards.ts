@@ -141,7 +141,7 @@ const leaderlessChecksMax = 3;
  * leasehold's streams even if it still knows a leader.
  */
 export function guardLeader(member: Member): Interceptor {
-  const isLeaderless = (): boolean => member.status().leader === NO_MEMBER;
+  const isLeaderless = (): boolean => member.leader === NO_MEMBER;
   const streams: OpenStreams = new OpenStreams(() => {
     let leaderlessChecks = 0;
     return member.clock.every(member.options.electionTimeoutMs, () => {

@@ -234,9 +234,9 @@ function mayBeLarge(result: TxnOpResult): boolean {
       case 'put':
         return !isPlainPut(each);
       case 'deleteRange':
-        return each.deleted > 0;
+        return each.found !== undefined || each.prevKvs.length > 0;
       case 'range':
-        return each.count > 0;
+        return each.found !== undefined || each.kvs.length > 0;
       case 'txn':
         return each.responses.some((inner) => ++inspected > inspectedResponsesMax || visit(inner));
     }

@@ -41,18 +41,25 @@ const keyLookupCost = 1 / 4;
 export function* checkTxn(message: TxnRequest, opsMax: number): Steps<void> {
   const pauses = new PauseCounter(txnOpsPerStep);
   yield* checkOps(message, opsMax, 1, pauses);
-  for (const ops of [message.success, message.failure]) {
-    // A single operation cannot overlap with another.
-    if (ops.length > 1 || ops[0]?.request === 'requestTxn') yield* collectWrites(ops, pauses);
-  }
+  for (const ops of [message.success, message.failure]) if (mayOverlap(ops)) yield* collectWrites(ops, pauses);
 }
 
 /**
- * Whether a txn has at most one operation per branch and no nested txn. Most txns do, and `checkSimpleTxn` checks them
- * without steps.
+ * Whether a txn fits in one step, and has no nested txn and at most one write per branch. Most txns do, including those
+ * of locks, and `checkSimpleTxn` checks them without steps.
  */
 export function isSimpleTxn(flat: FlatTxnRequest): flat is FlatTxnRequest & TxnRequest {
-  return flat.success.length <= 1 && flat.failure.length <= 1 && isFullyDecoded(flat);
+  if (flat.success.length + flat.failure.length > txnOpsPerStep || !isFullyDecoded(flat)) return false;
+  return !mayOverlap(flat.success) && !mayOverlap(flat.failure);
+}
+
+/** Whether a branch has several writes, or a nested txn. */
+function mayOverlap(ops: readonly RequestOp[]): boolean {
+  let writes = 0;
+  for (const { request } of ops) {
+    if (request === 'requestTxn' || (request !== 'requestRange' && ++writes > 1)) return true;
+  }
+  return false;
 }
 
 export function checkSimpleTxn(message: TxnRequest, opsMax: number): void {
