@@ -64,6 +64,8 @@ export class Checks {
     if (this.hadTwin && machine.name === founderName) return;
     for (const other of machines) {
       if (this.hadTwin && other.name === founderName) continue;
+      // A rejected copy on a machine that no file lists can neither be found nor serve.
+      if (other.isUnusable && !other.hasAddress) continue;
       if (other.data !== undefined && other.data.plan.clusterId !== clusterId) {
         throw new Violation(
           'S13',
