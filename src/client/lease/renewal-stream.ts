@@ -6,6 +6,7 @@
  */
 
 import { onAbort } from '../abort.ts';
+import { inBackground } from '../background.ts';
 import { readClocks, sleep } from '../clock.ts';
 import type { Core } from '../core.ts';
 import { type CallFailure, LeaseError, toLeaseError } from '../errors.ts';
@@ -103,7 +104,8 @@ export class RenewalStream {
   start(): void {
     if (this.#stop !== undefined) return;
     this.#stop = new AbortController();
-    void this.#run(this.#stop.signal);
+    const { signal } = this.#stop;
+    void inBackground(() => this.#run(signal));
   }
 
   /** Closes the stream without notifying the listener. `start` opens a new one. */

@@ -1,4 +1,5 @@
 /** A timer that fires at the earliest of the requested times, and detects process pauses from its own lateness. */
+import { inBackground } from '../background.ts';
 import type { Clock, Timer } from '../clock.ts';
 
 /** If the timer fires later than this, the process is assumed to have been paused. */
@@ -7,15 +8,17 @@ export const pauseThresholdMs = 200;
 export class WakeTimer {
   readonly #clock: Clock;
   readonly #onFire: (lateMs: number) => void;
+  readonly #background: 'background' | undefined;
   #timer: Timer | undefined;
   #atMs = Number.POSITIVE_INFINITY;
   /** The last time that the timer was found overdue, on firing or on cancellation. */
   #lastPause = { ms: 0, detectedMs: 0 };
 
   /** `onFire` receives the delay past the requested time, in ms. It must not throw. */
-  constructor(clock: Clock, onFire: (lateMs: number) => void) {
+  constructor(clock: Clock, onFire: (lateMs: number) => void, background?: 'background') {
     this.#clock = clock;
     this.#onFire = onFire;
+    this.#background = background;
   }
 
   /** Schedules the timer for `atMs` on the monotonic clock, unless it is already set to fire earlier. */
@@ -23,12 +26,8 @@ export class WakeTimer {
     if (this.#atMs <= atMs) return;
     this.#timer?.cancel();
     this.#atMs = atMs;
-    this.#timer = this.#clock.after(Math.max(0, atMs - this.#clock.monotonicMs()), () => {
-      this.#timer = undefined;
-      const lateMs = this.#recordLateness();
-      this.#atMs = Number.POSITIVE_INFINITY;
-      this.#onFire(lateMs);
-    });
+    const delayMs = Math.max(0, atMs - this.#clock.monotonicMs());
+    this.#timer = inBackground(() => this.#clock.after(delayMs, () => this.#fire(), this.#background));
   }
 
   /** The length of the current pause or of the last one after `sinceMs`, whichever is longer; 0 if there was none. */
@@ -43,6 +42,13 @@ export class WakeTimer {
     this.#timer?.cancel();
     this.#timer = undefined;
     this.#atMs = Number.POSITIVE_INFINITY;
+  }
+
+  #fire(): void {
+    this.#timer = undefined;
+    const lateMs = this.#recordLateness();
+    this.#atMs = Number.POSITIVE_INFINITY;
+    this.#onFire(lateMs);
   }
 
   /** Returns how overdue the timer is, and records it if that indicates a pause. */

@@ -4,6 +4,7 @@
  * does not keep the process running.
  */
 import { onAbort, unlessAborted } from '../abort.ts';
+import { inBackground } from '../background.ts';
 import { elapsedMs, type Timer } from '../clock.ts';
 import { invalidArgument } from '../errors.ts';
 import { keepAliveOnce } from '../lease/keep-alive.ts';
@@ -138,7 +139,7 @@ export class ImplicitSessions {
   }
 
   #grant(ttlMs: number): ActiveSession {
-    const ready = createLease(this.#context, { ttl: ttlMs }).then((lease) => {
+    const ready = inBackground(() => createLease(this.#context, { ttl: ttlMs })).then((lease) => {
       entry.session = new Session(lease);
       return entry.session;
     });
@@ -189,6 +190,6 @@ export class ImplicitSessions {
     idle.revokeTimer.cancel();
     this.#idle.delete(ttlMs);
     // If this fails, the lease expires.
-    this.#context.calls.revoke(idle.session.id).catch(() => {});
+    inBackground(() => this.#context.calls.revoke(idle.session.id)).catch(() => {});
   }
 }

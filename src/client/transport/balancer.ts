@@ -5,6 +5,7 @@
  */
 
 import { onAbort } from '../abort.ts';
+import { inBackground } from '../background.ts';
 import { backoffMs } from '../backoff.ts';
 import { type Clock, sleep } from '../clock.ts';
 import { closedError, isFromMember, LeaseError } from '../errors.ts';
@@ -73,7 +74,7 @@ export class Balancer {
   async choose(limit: WaitLimit): Promise<Channel> {
     if (this.#closed.signal.aborted) throw closedError('the client');
     if (this.#current !== undefined) return this.#current.channel;
-    this.#pendingChoice ??= this.#connectToAny().finally(() => {
+    this.#pendingChoice ??= inBackground(() => this.#connectToAny()).finally(() => {
       this.#pendingChoice = undefined;
     });
     const explain = (): string => this.explain('no member could be reached in time');

@@ -1,4 +1,5 @@
 /** Calls that are sent in one message. Each is settled as its own RPC would have been. */
+import type { AsyncResource } from 'node:async_hooks';
 import { onAbort } from '../abort.ts';
 import type { Clock, Timer } from '../clock.ts';
 import { CallFailure, grpcCodes, toLeaseError } from '../errors.ts';
@@ -12,6 +13,8 @@ export interface BatchedCall {
   readonly options: UnaryOptions;
   /** When its timeouts began, in monotonic ms. */
   readonly startMs: number;
+  /** The caller's context, in which it is sent if it gets an RPC of its own. */
+  readonly caller?: AsyncResource;
   readonly resolve: (response: Uint8Array) => void;
   readonly reject: (failure: unknown) => void;
 }

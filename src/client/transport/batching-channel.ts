@@ -4,7 +4,9 @@
  * calls until the server has shown that it has that service. Each call keeps its own result, timeout and signal.
  */
 
+import { AsyncResource } from 'node:async_hooks';
 import { batchBytesMax, batchCallsMax, batchStreamMs } from '../../proto/batch-limits.ts';
+import { inBackground } from '../background.ts';
 import type { Clock } from '../clock.ts';
 import { calls as paths } from '../wire/calls.ts';
 import { Batch, type BatchedCall } from './batch.ts';
@@ -64,8 +66,9 @@ export class BatchingChannel implements Channel {
     if (options.isSmall !== true || request.length > requestBytesMax || this.#features.has(paths.batch) === false) {
       return this.#channel.unary(path, request, options);
     }
+    const caller = new AsyncResource('leasehold');
     return new Promise((resolve, reject) => {
-      this.#collect({ path, request, options, startMs: this.#clock.monotonicMs(), resolve, reject });
+      this.#collect({ path, request, options, startMs: this.#clock.monotonicMs(), caller, resolve, reject });
     });
   }
 
@@ -84,7 +87,9 @@ export class BatchingChannel implements Channel {
     if (this.#collected.push(call) === batchCallsMax) this.#flush();
   }
 
-  readonly #flush = (): void => {
+  readonly #flush = (): void => inBackground(() => this.#sendCollected());
+
+  #sendCollected(): void {
     const calls = this.#collected;
     this.#collected = [];
     const nowMs = this.#clock.monotonicMs();
@@ -106,7 +111,7 @@ export class BatchingChannel implements Channel {
     if (stream) new Batch(this.#clock, stream, shared, this.#onUnsupported).send();
     else for (const call of shared) this.#sendAlone(call);
     if (isServed === undefined && needsStream && !this.#isProbing) this.#probe(metadata);
-  };
+  }
 
   /**
    * Sends a batch whose only call has no method. A proxy that routes by path may pass it to another service, whose
@@ -144,11 +149,12 @@ export class BatchingChannel implements Channel {
     for (const call of calls) this.#sendAlone(call);
   };
 
-  #sendAlone({ path, request, options, startMs, resolve, reject }: BatchedCall): void {
+  #sendAlone({ path, request, options, startMs, caller, resolve, reject }: BatchedCall): void {
     const waitedMs = this.#clock.monotonicMs() - startMs;
     const timeoutMs = Math.max(0, options.timeoutMs - waitedMs);
     const wholeMs = Math.max(0, (options.wholeMs ?? options.timeoutMs) - waitedMs);
-    this.#channel.unary(path, request, { ...options, timeoutMs, wholeMs }).then(resolve, reject);
+    const send = (): Promise<Uint8Array> => this.#channel.unary(path, request, { ...options, timeoutMs, wholeMs });
+    (caller?.runInAsyncScope(send) ?? send()).then(resolve, reject);
   }
 }
 

@@ -3,6 +3,7 @@
  * overlap, and none runs before the client is first used or after it is closed.
  */
 import { onAbort } from '../abort.ts';
+import { inBackground } from '../background.ts';
 import type { Clock, Timer } from '../clock.ts';
 import type { Balancer } from './balancer.ts';
 
@@ -19,7 +20,7 @@ export function startPolling(clock: Clock, balancer: Balancer, intervalMs: numbe
   let failures = 0;
   const schedule = (delayMs: number): void => {
     timer?.cancel();
-    if (!balancer.closed.aborted) timer = clock.after(delayMs, () => void run(), 'background');
+    if (!balancer.closed.aborted) timer = clock.after(delayMs, () => void inBackground(run), 'background');
   };
   const run = async (): Promise<void> => {
     isPolling = true;

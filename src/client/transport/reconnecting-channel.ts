@@ -4,6 +4,7 @@
  * connection is given up only once the new one works, and stays open until its calls have ended.
  */
 
+import { inBackground } from '../background.ts';
 import { elapsedMs, type Instant, readClocks, systemClock } from '../clock.ts';
 import { CallFailure, grpcCodes, learnerText } from '../errors.ts';
 import type { Channel, Metadata, StreamCall, StreamSink, UnaryOptions } from './channel.ts';
@@ -85,7 +86,7 @@ export class ReconnectingChannel implements Channel {
 
   verify(): Promise<void> | undefined {
     if (this.#verified !== undefined && elapsedMs(systemClock, this.#verified) < unverifiedMsMax) return undefined;
-    this.#verifying ??= this.#probeBeforeWrite().finally(() => {
+    this.#verifying ??= inBackground(() => this.#probeBeforeWrite()).finally(() => {
       this.#verifying = undefined;
     });
     return this.#verifying;

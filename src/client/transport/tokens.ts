@@ -2,6 +2,7 @@
  * Caches the auth token. It is fetched on first use, once for all waiting calls, and again after a member rejects it.
  * Callers handle retries.
  */
+import { inBackground } from '../background.ts';
 import type { Clock } from '../clock.ts';
 import { CallFailure, toLeaseError } from '../errors.ts';
 import { wireCall } from '../wire/codec.ts';
@@ -43,7 +44,7 @@ export class Tokens {
   /** The token to send; undefined if authentication is disabled. Rejects with a `LeaseError`. */
   async current(limit: WaitLimit): Promise<string | undefined> {
     if (this.#cached !== undefined) return this.#cached.token;
-    this.#pendingFetch ??= this.#fetch().finally(() => {
+    this.#pendingFetch ??= inBackground(() => this.#fetch()).finally(() => {
       this.#pendingFetch = undefined;
     });
     return await waitWithLimit(this.#clock, this.#pendingFetch, limit, () =>

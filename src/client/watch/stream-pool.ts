@@ -5,6 +5,7 @@
  */
 
 import { onAbort } from '../abort.ts';
+import { inBackground } from '../background.ts';
 import { retryBackoffMs } from '../backoff.ts';
 import type { Timer } from '../clock.ts';
 import type { Core } from '../core.ts';
@@ -121,7 +122,7 @@ class WatchGroup {
   join(subscriber: Subscriber): void {
     this.#subscribers.add(subscriber);
     if (this.#stream !== undefined) this.#stream.create(subscriber);
-    else if (this.#timer === undefined) this.#open();
+    else if (this.#timer === undefined) inBackground(() => this.#open());
   }
 
   leave(subscriber: Subscriber): void {
