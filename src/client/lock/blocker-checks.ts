@@ -6,6 +6,7 @@
  * Invariants: V14 (unused locks are granted).
  */
 
+import { inBackground } from '../background.ts';
 import { retryBackoffMs } from '../backoff.ts';
 import { sleep } from '../clock.ts';
 import type { Core } from '../core.ts';
@@ -42,7 +43,8 @@ export class BlockerChecks {
     this.#waiters.add(waiter);
     if (this.#stop === undefined) {
       this.#stop = new AbortController();
-      void this.#run(this.#stop.signal);
+      const { signal } = this.#stop;
+      void inBackground(() => this.#run(signal));
     }
     return () => {
       this.#waiters.delete(waiter);

@@ -10,6 +10,7 @@
  */
 import type { KeyValue } from '../../proto/generated/messages.ts';
 import { onAbort } from '../abort.ts';
+import { inBackground } from '../background.ts';
 import type { Core } from '../core.ts';
 import { LeaseError } from '../errors.ts';
 import { isTransient } from '../refusals.ts';
@@ -111,7 +112,7 @@ export class QueueMonitor {
       const id = this.#id(request.key);
       const waiter: Waiter = { ...request, id, resolve, reject, unsubscribe: () => {}, ownWatch: undefined };
       this.#waiters.set(id, waiter);
-      if (!this.#isRunning) void this.#run();
+      if (!this.#isRunning) void inBackground(() => this.#run());
       // The round was planned without a key that its read had already seen.
       else if (waiter.token <= (this.#round?.revision ?? 0n)) this.#endRound();
       else if (this.#round?.phase === 'far') this.#watchOwnKey(waiter);
