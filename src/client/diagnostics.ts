@@ -1,8 +1,8 @@
 /**
- * The channels of `node:diagnostics_channel` on which locks and jobs report (docs/develop/locks.md#observing-locks).
- * Callers check `hasSubscribers` before they do any work for a message.
+ * The channels of `node:diagnostics_channel` on which locks, elections, jobs and partitions report
+ * (docs/develop/observing.md). Callers check `hasSubscribers` before they do any work for a message.
  */
-import { channel } from 'node:diagnostics_channel';
+import { channel, type TracingChannel, tracingChannel } from 'node:diagnostics_channel';
 import type { LeaseError } from './errors.ts';
 import type { JobRun } from './listing/jobs.ts';
 import type { Skipped } from './once/result.ts';
@@ -51,6 +51,44 @@ export interface JobSkipMessage extends Skipped {
   readonly name: string;
 }
 
+/** The events of one trace share one message. Node adds these fields when the traced work ends. */
+export interface TraceMessage {
+  readonly result?: unknown;
+  readonly error?: unknown;
+}
+
+/** A call of a lock method: its wait and, if it has a callback, that callback and the release. */
+export interface LockTraceMessage extends TraceMessage {
+  /** Without the client's namespace. */
+  readonly names: readonly string[];
+  readonly kind: LockMessage['kind'];
+  /** The token of each name, in the same order. Undefined until the call holds them all. */
+  tokens: readonly bigint[] | undefined;
+}
+
+/** A term of a candidate in an election. */
+export interface ElectionTraceMessage extends TraceMessage {
+  readonly name: string;
+  readonly token: bigint;
+  /** Set at the end, if the term was lost. */
+  loss: LeaseError | undefined;
+}
+
+/** A run of a job's callback. */
+export interface JobTraceMessage extends TraceMessage {
+  readonly name: string;
+  readonly occurrence: string;
+  readonly attempt: number;
+  readonly token: bigint;
+}
+
+/** A run of a partition's callback. */
+export interface PartitionTraceMessage extends TraceMessage {
+  readonly name: string;
+  readonly partition: number;
+  readonly token: bigint;
+}
+
 interface Channel<Message> {
   readonly hasSubscribers: boolean;
   publish(message: Message): void;
@@ -69,3 +107,24 @@ export const channels: {
   jobRun: channel('leasehold:job:run'),
   jobSkip: channel('leasehold:job:skip'),
 };
+
+export const traces: {
+  readonly lock: TracingChannel<LockTraceMessage>;
+  readonly election: TracingChannel<ElectionTraceMessage>;
+  readonly job: TracingChannel<JobTraceMessage>;
+  readonly partition: TracingChannel<PartitionTraceMessage>;
+} = {
+  lock: tracingChannel('leasehold:lock'),
+  election: tracingChannel('leasehold:election'),
+  job: tracingChannel('leasehold:job'),
+  partition: tracingChannel('leasehold:partition'),
+};
+
+/** Runs `work` as one trace, in the stores that subscribers have bound. Without subscribers, it only calls `work`. */
+export function trace<Message extends TraceMessage, T>(
+  tracing: TracingChannel<Message>,
+  createMessage: () => NoInfer<Message>,
+  work: () => T | Promise<T>,
+): T | Promise<T> {
+  return tracing.hasSubscribers ? tracing.tracePromise(async () => await work(), createMessage()) : work();
+}

@@ -4,6 +4,7 @@
  */
 
 import { checkMethods } from '../arguments/check.ts';
+import { type ElectionTraceMessage, traces } from '../diagnostics.ts';
 import { hasCode, type LeaseError } from '../errors.ts';
 import { decodeUtf8 } from '../listing/text.ts';
 import { isTransient } from '../refusals.ts';
@@ -32,11 +33,15 @@ export interface CampaignOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
+/** A callback that runs during one term. */
+export type TermCallback = (term: Term) => unknown;
+
 /** A named election. Created by `client.election()`; sends no request until it is used. */
 export class Election {
   readonly #context: QueueContext;
   readonly #sessions: ImplicitSessions;
   readonly #queue: WireRange;
+  readonly #name: string;
   /** Names the election in warnings. */
   readonly #subject: string;
   readonly #options: ElectionOptions;
@@ -46,7 +51,8 @@ export class Election {
     this.#context = context;
     this.#sessions = sessions;
     this.#queue = queueRange(name, context.core.namespace);
-    this.#subject = `election ${JSON.stringify(decodeUtf8(toBytes(name)))}`;
+    this.#name = decodeUtf8(toBytes(name));
+    this.#subject = `election ${JSON.stringify(this.#name)}`;
     this.#options = options;
   }
 
@@ -60,7 +66,19 @@ export class Election {
    */
   campaign(value: ValueLike, { signal }: CampaignOptions = {}): Stoppable<Term> {
     const bytes = toBytes(value);
-    return stoppable(signal, (stop) => this.#terms(bytes, stop));
+    return stoppable(signal, (stop) => this.#terms(bytes, stop, 'campaign'));
+  }
+
+  /**
+   * Like a loop over `campaign` with `callback` as its body, but the callback's work belongs to the term's trace.
+   * Resolves when `signal` has aborted and the last term is over. Rejects if the campaign or the callback throws.
+   * @example await client.election('scheduler').lead('host-7', { signal: stop }, ({ signal }) => schedule(signal));
+   */
+  async lead(value: ValueLike, { signal }: CampaignOptions, callback: TermCallback): Promise<void> {
+    const bytes = toBytes(value);
+    for await (const term of stoppable(signal, (stop) => this.#terms(bytes, stop, 'lead'))) {
+      await this.#trace(term, () => callback(term));
+    }
   }
 
   /**
@@ -77,7 +95,11 @@ export class Election {
     return readLeader(this.#context.core, this.#queue, settings);
   }
 
-  async *#terms(value: Uint8Array, stop: AbortSignal): AsyncGenerator<Term, void, undefined> {
+  async *#terms(
+    value: Uint8Array,
+    stop: AbortSignal,
+    method: 'campaign' | 'lead',
+  ): AsyncGenerator<Term, void, undefined> {
     const shouldRetry = (error: unknown): error is LeaseError => this.#shouldRetry(error);
     const options = { subject: this.#subject, signal: stop, shouldRetry };
     while (!stop.aborted) {
@@ -88,12 +110,28 @@ export class Election {
         if (stop.aborted) return;
         throw error;
       }
+      // The body of a loop runs in the loop's own context, so this trace only shows the term's duration and its loss.
+      const iteration = Promise.withResolvers<void>();
+      if (method === 'campaign') void this.#trace(term, () => iteration.promise);
       try {
         yield term;
       } finally {
+        iteration.resolve();
         await term[Symbol.asyncDispose]();
       }
     }
+  }
+
+  #trace(term: Term, work: () => unknown): unknown {
+    if (!traces.election.hasSubscribers) return work();
+    const message: ElectionTraceMessage = { name: this.#name, token: term.token, loss: undefined };
+    return traces.election.tracePromise(async () => {
+      try {
+        return await work();
+      } finally {
+        message.loss = term.loss;
+      }
+    }, message);
   }
 
   #acquireTerm(value: Uint8Array, stop: AbortSignal): Promise<Term> {
@@ -115,6 +153,7 @@ export class Election {
 
 checkMethods(Election.prototype, [
   'for await (const term of election.campaign(value, { signal }?))',
+  'await election.lead(value, { signal }, callback)',
   'for await (const leader of election.observe({ signal }?))',
   'await election.leader({ timeout, signal }?)',
 ]);

@@ -54,6 +54,7 @@ export class Held implements AsyncDisposable {
   readonly acquired: AcquiredKey;
   /** Why it is no longer held. The error of a release is created only if someone asks for it. */
   #ended: LeaseError | 'released' | undefined;
+  #loss: LeaseError | undefined;
   #abort: AbortController | undefined;
   /** Stops listening to the session's signal. */
   readonly #unsubscribe: () => void = () => {};
@@ -107,6 +108,12 @@ export class Held implements AsyncDisposable {
   /** @internal */
   get hasExceededMaxHold(): boolean {
     return this.#exceededValue !== undefined;
+  }
+
+  /** @internal Why it was lost; undefined if it is held or was released. */
+  get loss(): LeaseError | undefined {
+    this.checkForLoss();
+    return this.#loss;
   }
 
   /** @internal Why the lock's key was deleted, if a delete event reported that. */
@@ -269,6 +276,7 @@ export class Held implements AsyncDisposable {
 
   #lose(cause: LockLossMessage['cause'], error: LeaseError): void {
     if (this.#ended !== undefined) return;
+    this.#loss = error;
     this.#end(error);
     this.#publishLoss(cause, error);
   }

@@ -2,7 +2,7 @@
 
 import { hostname } from 'node:os';
 import { Deadline } from '../deadline.ts';
-import { channels, type LockMessage } from '../diagnostics.ts';
+import { channels, type LockMessage, type LockTraceMessage, traces } from '../diagnostics.ts';
 import { hasCode, invalidArgument, LeaseError, withFlags, wrapError } from '../errors.ts';
 import { isResponse, Limiter } from '../limiter.ts';
 import { encodeIdentity, type Identity, labelLengthMax } from '../listing/identity.ts';
@@ -104,21 +104,15 @@ export class Locks {
   }
 
   /** Resolves to the callback's result, or else to the `Held` or `HeldLocks`. */
-  async run<T>(
+  run<T>(
     call: LockCall,
     names: KeyLike | readonly string[],
     callback?: (held: Held | HeldLocks) => T | Promise<T>,
   ): Promise<T | Held | HeldLocks | undefined> {
-    const maxHoldMs = parseMaxHoldMs(call.options.maxHold);
-    const isOne = typeof names === 'string' || names instanceof Uint8Array;
-    const held = await (isOne ? this.acquire(call, names) : this.#acquireSeveral(call, names));
-    if (held === undefined) return undefined;
-    const locks = held instanceof Held ? [held] : held.locks;
-    if (maxHoldMs !== undefined) for (const lock of locks) lock.startMaxHold(maxHoldMs);
-    if (callback === undefined) return held;
-    const { core } = this.#context;
-    const scopes = locks.map((lock): CallbackScope => ({ core, key: lock.acquired.key, isHolding: () => lock.held() }));
-    return await runInScopes(scopes, () => held.run(callback));
+    if (!traces.lock.hasSubscribers) return this.#run(call, names, callback);
+    const texts = isOneName(names) ? [decodeUtf8(toBytes(names))] : [...names];
+    const message: LockTraceMessage = { names: texts, kind: call.kind, tokens: undefined };
+    return traces.lock.tracePromise(() => this.#run(call, names, callback, message), message);
   }
 
   /** Acquires one name, and ignores `maxHold`. */
@@ -129,6 +123,26 @@ export class Locks {
   /** Describes this process as the holder of a lock with these options. */
   identify({ label = this.#identity.label }: LockOptions): Identity {
     return { ...this.#identity, label: typeof label === 'string' ? label.slice(0, labelLengthMax) : undefined };
+  }
+
+  async #run<T>(
+    call: LockCall,
+    names: KeyLike | readonly string[],
+    callback: ((held: Held | HeldLocks) => T | Promise<T>) | undefined,
+    message?: LockTraceMessage,
+  ): Promise<T | Held | HeldLocks | undefined> {
+    const maxHoldMs = parseMaxHoldMs(call.options.maxHold);
+    const held = await (isOneName(names) ? this.acquire(call, names) : this.#acquireSeveral(call, names));
+    if (held === undefined) return undefined;
+    if (message !== undefined) {
+      message.tokens = message.names.map((name) => (held instanceof Held ? held.token : (held.tokens[name] as bigint)));
+    }
+    const locks = held instanceof Held ? [held] : held.locks;
+    if (maxHoldMs !== undefined) for (const lock of locks) lock.startMaxHold(maxHoldMs);
+    if (callback === undefined) return held;
+    const { core } = this.#context;
+    const scopes = locks.map((lock): CallbackScope => ({ core, key: lock.acquired.key, isHolding: () => lock.held() }));
+    return await runInScopes(scopes, () => held.run(callback));
   }
 
   async #acquireSeveral(call: LockCall, names: readonly string[]): Promise<HeldLocks | undefined> {
@@ -221,6 +235,10 @@ export class Locks {
     await core.calls.waitForPermit(this.#entering, 1, new Deadline(core.clock, timeoutMs, wait.signal, false));
     wait.blockedBy = blockedBy;
   }
+}
+
+function isOneName(names: KeyLike | readonly string[]): names is KeyLike {
+  return typeof names === 'string' || names instanceof Uint8Array;
 }
 
 function waitOptionsOf({ isTry, deadline, subject, options: { signal } }: LockRequest): WaitOptions {
