@@ -2,7 +2,7 @@
 
 import { elapsedMs, readClocks } from '../clock.ts';
 import type { Core } from '../core.ts';
-import { channels, type JobRunMessage } from '../diagnostics.ts';
+import { channels, type JobRunMessage, trace, traces } from '../diagnostics.ts';
 import { hasCode, LeaseError } from '../errors.ts';
 import type { Guard } from '../kv/guard.ts';
 import type { JobRecord, JobRun } from '../listing/jobs.ts';
@@ -48,7 +48,14 @@ export class StartedRun {
     const context = createJobContext(held, record.lastRun);
     if (maxHoldMs !== undefined) held.startMaxHold(maxHoldMs);
     const scope = { core: this.#core, key: held.acquired.key, isHolding: () => held.held() };
-    const runJob = (): Promise<T> => runInScopes([scope], async () => await job(context));
+    const { occurrence, attempt, token } = context;
+    const traceJob = async (): Promise<T> =>
+      await trace(
+        traces.job,
+        () => ({ name, occurrence, attempt, token }),
+        () => job(context),
+      );
+    const runJob = (): Promise<T> => runInScopes([scope], traceJob);
     const [outcome] = await Promise.allSettled([held.withinMaxHold(runJob)]);
     let loss = held.held() ? undefined : lostError(held.signal);
     held.stopMaxHold();
