@@ -3,7 +3,7 @@
  * runner and bundler loads. The ES module entry points re-export it, so `require` and `import` return the same classes
  * and the same types.
  */
-import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join, relative, sep } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
@@ -61,6 +61,11 @@ const memberFiles = `module.traceFiles = () => {
   } catch {}
 };`;
 
+/** Stands in for `thread/start.js`, so that a client without `maxBlocked` loads none of the thread's code. */
+const lazyStart = `'use strict';
+exports.startThread = (...args) => require('../../../load.js')(() => require('./start-loaded.js')).startThread(...args);
+`;
+
 /** `common` holds esbuild's options for CommonJS. */
 export async function buildLibrary(common) {
   rmSync(library, { recursive: true, force: true });
@@ -77,9 +82,31 @@ export async function buildLibrary(common) {
 }
 
 /** One file per module, because the test cluster shares the client's internal classes. */
-function buildClient(common) {
+async function buildClient(common) {
   const entryPoints = clientFolders.map((folder) => `dist/${folder}/**/*.js`);
-  return build({ ...common, bundle: false, entryPoints, outbase: 'dist', outdir: library });
+  // Only `thread/program.js`, which is replaced, uses `import.meta`.
+  const define = { 'import.meta.url': '__filename' };
+  await build({ ...common, bundle: false, entryPoints, outbase: 'dist', outdir: library, define });
+  await buildThread(common);
+}
+
+/**
+ * The worker thread's program is a string with all of its dependencies. Bundlers and file tracers then carry it along
+ * like any other module (docs/decisions/0077).
+ */
+async function buildThread(common) {
+  const folder = 'client/lease/thread';
+  const { outputFiles } = await build({
+    ...common,
+    entryPoints: [`src/${folder}/worker.ts`],
+    minify: true,
+    write: false,
+    define: { 'import.meta.url': '__filename' },
+  });
+  write(`${folder}/program.js`, `exports.threadProgram = () => ${JSON.stringify(outputFiles[0].text)};\n`);
+  renameSync(join(library, folder, 'start.js'), join(library, folder, 'start-loaded.js'));
+  write(`${folder}/start.js`, lazyStart);
+  for (const name of ['worker', 'keeper']) rmSync(join(library, folder, `${name}.js`));
 }
 
 function buildTestCluster(common) {

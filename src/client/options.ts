@@ -44,6 +44,11 @@ export interface ClientOptions {
   readonly pingTimeout?: Duration;
   /** Maximum time for one attempt to connect; then the next member is tried. 3 s by default. */
   readonly connectTimeout?: Duration;
+  /**
+   * Keeps the client's leases and locks while synchronous work blocks the event loop for up to this long. A worker
+   * thread renews them meanwhile. Off by default.
+   */
+  readonly maxBlocked?: Duration | undefined;
   /** For tests: `clock` and `connect` replace the system clock and the gRPC transport. */
   readonly clock?: Clock;
   readonly connect?: Connect;
@@ -63,7 +68,7 @@ export interface ClusterFileOptions extends Omit<ClientOptions, 'endpoints'> {
 /** The names in `ClusterFileOptions`, for usages. */
 export const clientOptions =
   'endpoints, clusterFile, tls, auth, namespace, label, timeout, prefer, discover, ' +
-  'ping, pingTimeout, connectTimeout, clock, connect';
+  'ping, pingTimeout, connectTimeout, maxBlocked, clock, connect';
 
 /** The default of `ClientOptions.ping`. */
 export const pingMsDefault = 6_000;
@@ -105,7 +110,52 @@ export function resolveOptions(given: ClusterFileOptions | undefined) {
     connect: options.connect ?? grpcConnect({ tls, currentTls, pingMs, pingTimeoutMs }),
     /** The file from which the endpoints come, if they do. */
     endpointsFile: options.endpoints ? undefined : file,
+    thread: resolveThread(options, { endpoints, tls, clusterFile: file }),
   };
+}
+
+/** The thread that `maxBlocked` starts. */
+export interface ThreadSettings {
+  readonly maxBlockedMs: number;
+  /** The options of its client, with what the cluster file has now. They can be copied to another thread. */
+  readonly fixedOptions: ClientOptions;
+  /** Preferred to `fixedOptions`, so that the thread follows the cluster file. */
+  readonly fileOptions: ClusterFileOptions | undefined;
+}
+
+function resolveThread(
+  options: ClusterFileOptions,
+  resolved: { endpoints: readonly string[]; tls: TlsOptions | undefined; clusterFile: ClusterFileSource | undefined },
+): ThreadSettings | undefined {
+  const { maxBlocked, clock, connect } = options;
+  if (maxBlocked === undefined) return undefined;
+  const maxBlockedMs = durationMs(maxBlocked, 'maxBlocked');
+  if (maxBlockedMs === 0) {
+    throw invalidArgument("maxBlocked is 0; omit it, or give a time, as in { maxBlocked: '60s' }");
+  }
+  // Simulated time stands still while the event loop is blocked.
+  if (clock?.advanceUntil !== undefined) return undefined;
+  if (clock !== undefined || connect !== undefined) {
+    throw invalidArgument('maxBlocked cannot be combined with clock or connect, which a worker thread cannot call');
+  }
+  const { auth, prefer, discover, ping, pingTimeout, connectTimeout } = options;
+  const credentials = auth && { user: auth.user, password: auth.password, token: auth.token };
+  const common = { auth: credentials, prefer, discover, ping, pingTimeout, connectTimeout };
+  const clusterFile = resolved.clusterFile?.path;
+  const fileOptions = { ...common, clusterFile, endpoints: options.endpoints, tls: copyTls(options.tls) };
+  return {
+    maxBlockedMs,
+    fixedOptions: { ...common, endpoints: resolved.endpoints, tls: copyTls(resolved.tls) } as ClientOptions,
+    fileOptions: clusterFile === undefined ? undefined : (fileOptions as ClusterFileOptions),
+  };
+}
+
+/** Leaves out the callback. An absent field stays absent, because it would override that of a cluster file. */
+function copyTls(tls: TlsOptions | undefined): TlsOptions | undefined {
+  if (tls === undefined) return undefined;
+  const { ca, cert, key, serverName, verify } = tls;
+  const entries = Object.entries({ ca, cert, key, serverName, verify });
+  return Object.fromEntries(entries.filter(([name]) => name in tls));
 }
 
 /** Missing fields are accepted: they often come from environment variables that are unset without authentication. */

@@ -30,7 +30,20 @@ export interface TrackOptions {
   readonly timeoutMs: number;
 }
 
+/** Connects a `Renewer` to that of another thread, which renews the same leases (`maxBlocked`). */
+export interface RenewalPartner {
+  /** Applies what the other thread has reported. Called before a deadline is checked, and so before each renewal. */
+  receive(): void;
+  /** A member has acknowledged a grant or renewal of this thread. */
+  onConfirmed?(lease: TrackedLease, sent: Instant, ttlMs: number): void;
+  /** Called before any listener learns that the lease is lost. */
+  onRemoved?(lease: TrackedLease): void;
+  /** Says why a pause of this length has cost a lease. */
+  explainPause?(pausedMs: number): string;
+}
+
 export class Renewer {
+  partner: RenewalPartner | undefined;
   readonly #core: Core;
   readonly #stream: RenewalStream;
   readonly #leases = new Map<bigint, TrackedLease>();
@@ -92,6 +105,7 @@ export class Renewer {
     this.#stream.start();
     if (confirmation !== undefined) {
       this.#extend(lease, confirmation.sent, confirmation.ttlMs);
+      this.partner?.onConfirmed?.(lease, confirmation.sent, confirmation.ttlMs);
     } else if (existing === undefined) {
       this.#enqueue(lease);
     } else {
@@ -111,6 +125,7 @@ export class Renewer {
 
   /** Whether the lease is held. Marks it lost if its safe deadline has passed on the monotonic or the wall clock. */
   held(lease: TrackedLease): boolean {
+    this.partner?.receive();
     if (!lease.removed && lease.remainingMs(this.#core.clock) <= 0) this.#markLost(lease, 'unreachable');
     return !lease.removed;
   }
@@ -128,6 +143,11 @@ export class Renewer {
     if (lease.removed) return;
     lease.awaitedBatch = this.#stream.batchCount + 1;
     this.#enqueue(lease);
+  }
+
+  /** Counts a renewal that a member has acknowledged to the partner. */
+  confirm(lease: TrackedLease, sent: Instant, ttlMs: number): void {
+    if (!lease.removed) this.#extend(lease, sent, ttlMs);
   }
 
   /** Marks a lease lost because another RPC returned `lease_not_found`. */
@@ -163,6 +183,7 @@ export class Renewer {
     }
     this.#extend(lease, batch.sent, ttlMs);
     if (!this.held(lease)) return;
+    this.partner?.onConfirmed?.(lease, batch.sent, ttlMs);
     for (const listener of [...lease.listeners]) listener.onRenewed({ id, ttlMs }, batch);
   }
 
@@ -242,6 +263,7 @@ export class Renewer {
   }
 
   #tick(lateMs: number): void {
+    this.partner?.receive();
     const { monotonicMs: nowMs, wallMs } = readClocks(this.#core.clock);
     this.#checkWallClock(wallMs - nowMs);
     this.#schedule.takeExpired(nowMs, (lease) => this.#markLost(lease, 'unreachable'));
@@ -290,7 +312,8 @@ export class Renewer {
 
   #markLost(lease: TrackedLease, reason: LostReason): void {
     const cause = reason === 'unreachable' ? this.#lastError : undefined;
-    const loss: LeaseLoss = { reason, cause, pause: this.#findPause(lease, reason) };
+    const pause = this.#findPause(lease, reason);
+    const loss: LeaseLoss = { reason, cause, pause, pauseAdvice: pause && this.partner?.explainPause?.(pause.ms) };
     const listeners = lease.listeners.splice(0);
     this.#remove(lease);
     for (const listener of listeners) listener.onLost(loss);
@@ -305,6 +328,7 @@ export class Renewer {
   #remove(lease: TrackedLease): void {
     if (lease.removed) return;
     lease.removed = true;
+    this.partner?.onRemoved?.(lease);
     if (this.#leases.get(lease.id) === lease) this.#leases.delete(lease.id);
     this.#ready.delete(lease);
     this.#schedule.remove(lease);

@@ -35,6 +35,8 @@ export interface LeaseLoss {
   readonly cause?: LeaseError | undefined;
   /** Set if a pause of this process made it miss the deadline. */
   readonly pause?: { readonly ms: number; readonly ttlMs: number } | undefined;
+  /** What `maxBlocked` did about that pause, if it is set. */
+  readonly pauseAdvice?: string | undefined;
 }
 
 /** Receives the events of a tracked lease. Its methods must not throw. */
@@ -110,8 +112,11 @@ export class TrackedLease {
   }
 }
 
+const defaultPauseAdvice =
+  "Use a TTL that outlasts such pauses or, if synchronous work blocked the event loop, new Client({ maxBlocked: '60s' })";
+
 /** Creates the `lease_lost` error. `name` comes from `formatLeaseName`. */
-export function leaseLostError(name: string, { reason, cause, pause }: LeaseLoss): LeaseError {
+export function leaseLostError(name: string, { reason, cause, pause, pauseAdvice }: LeaseLoss): LeaseError {
   const description = {
     expired: 'it expired',
     revoked: 'it was revoked',
@@ -121,7 +126,7 @@ export function leaseLostError(name: string, { reason, cause, pause }: LeaseLoss
   const text =
     pause === undefined
       ? `${description}${cause === undefined ? '' : `: ${cause.message}`}`
-      : `${formatPause(pause.ms, pause.ttlMs)}. Use a TTL that outlasts synchronous work and suspensions`;
+      : `${formatPause(pause.ms, pause.ttlMs)}. ${pauseAdvice ?? defaultPauseAdvice}`;
   return new LeaseError('lease_lost', `${name} is lost: ${text}`, cause === undefined ? {} : { cause });
 }
 

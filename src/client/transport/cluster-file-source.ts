@@ -1,4 +1,5 @@
 /** Follows a client's cluster file, so that a running client gets rotated credentials and new addresses. */
+import { statSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { type ClusterFile, describeExposure, isFileContents, readClusterFile } from '../../credentials/cluster-file.ts';
 import type { Clock } from '../clock.ts';
@@ -27,6 +28,12 @@ export class ClusterFileSource {
       warnedPaths.add(this.#source);
       process.emitWarning(exposure, 'LeaseholdWarning');
     }
+  }
+
+  /** The file's path, unless it cannot be read again, as a pipe cannot. */
+  get path(): string | undefined {
+    const source = this.#source;
+    return !isFileContents(source) && statSync(source, { throwIfNoEntry: false })?.isFile() ? source : undefined;
   }
 
   get endpoints(): readonly string[] {

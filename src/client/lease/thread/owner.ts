@@ -1,0 +1,137 @@
+/**
+ * The side of `maxBlocked` in the client's own thread. It tells the worker thread which leases to renew and for how
+ * long, and counts the renewals that members have acknowledged to it. Only this side decides whether a lease is held.
+ * Invariants: F16 (leases are kept during a blocked event loop).
+ */
+import { onAbort } from '../../abort.ts';
+import type { Clock, Instant } from '../../clock.ts';
+import { formatSeconds } from '../../errors.ts';
+import { escapeControls } from '../../listing/escape.ts';
+import type { LeaseContext } from '../lease.ts';
+import type { RenewalPartner, Renewer } from '../renewer.ts';
+import type { TrackedLease } from '../tracked-lease.ts';
+import { WakeTimer } from '../wake-timer.ts';
+import type { FromWorker, Port, ToWorker } from './messages.ts';
+
+/** Why the worker thread has renewed nothing since. */
+interface Failure {
+  readonly reason: string;
+  /** Its first and last report, in monotonic ms. */
+  readonly sinceMs: number;
+  readonly lastMs: number;
+  /** When this thread sent its first successful request after that, which shows that the cluster was available. */
+  servedMs?: number;
+  hasWarned?: boolean;
+}
+
+const heartbeatMsMin = 10;
+const heartbeatMsMax = 1_000;
+/** After an outage, the worker thread may need this much longer than this one to reach a member. */
+const recoveryMsMax = 5_000;
+/** A worker thread that reports nothing for this long has a stream again, even if no renewal was due. */
+const retryMsMax = 15_000;
+
+export class LeaseOwner implements RenewalPartner {
+  readonly #clock: Clock;
+  readonly #renewer: Renewer;
+  readonly #port: Port<FromWorker, ToWorker>;
+  readonly #maxBlockedMs: number;
+  readonly #heartbeatMs: number;
+  readonly #timer: WakeTimer;
+  readonly #serials = new Map<TrackedLease, number>();
+  readonly #leases = new Map<number, TrackedLease>();
+  #lastSerial = 0;
+  #failure: Failure | undefined;
+
+  constructor({ core, renewer }: LeaseContext, port: Port<FromWorker, ToWorker>, maxBlockedMs: number) {
+    this.#clock = core.clock;
+    this.#renewer = renewer;
+    this.#port = port;
+    this.#maxBlockedMs = maxBlockedMs;
+    this.#heartbeatMs = Math.min(heartbeatMsMax, Math.max(heartbeatMsMin, maxBlockedMs / 10));
+    this.#timer = new WakeTimer(core.clock, () => this.#sendHeartbeat(), 'background');
+    renewer.partner = this;
+    port.listen(() => this.receive());
+    onAbort(core.closed, () => this.#timer.cancel());
+  }
+
+  receive(): void {
+    const missing: TrackedLease[] = [];
+    for (const message of this.#port.take()) {
+      if (message.type === 'failed') {
+        this.#onFailed(message.reason);
+        continue;
+      }
+      this.#failure = undefined;
+      const lease = this.#leases.get(message.serial);
+      if (lease === undefined) continue;
+      if (message.type === 'renewed') this.#renewer.confirm(lease, message.sent, message.ttlMs);
+      else missing.push(lease);
+    }
+    // Their listeners may check other leases, whose renewals must have been counted by then.
+    for (const lease of missing) this.#renewer.reportNotFound(lease);
+  }
+
+  onConfirmed(lease: TrackedLease, sent: Instant, ttlMs: number): void {
+    const serial = this.#serials.getOrInsertComputed(lease, () => ++this.#lastSerial);
+    this.#leases.set(serial, lease);
+    this.#port.send({ type: 'keep', serial, id: lease.id, sent, ttlMs, untilMs: this.#scheduleHeartbeat() });
+    const failure = this.#failure;
+    if (failure !== undefined && sent.monotonicMs > failure.sinceMs) failure.servedMs ??= sent.monotonicMs;
+  }
+
+  onRemoved(lease: TrackedLease): void {
+    const serial = this.#serials.get(lease);
+    if (serial === undefined) return;
+    this.#serials.delete(lease);
+    this.#leases.delete(serial);
+    this.#port.send({ type: 'drop', serial });
+  }
+
+  explainPause(pausedMs: number): string {
+    const failure = this.#failure;
+    if (failure !== undefined) return describeFailure(failure.reason);
+    const setting = `maxBlocked is ${formatSeconds(this.#maxBlockedMs)}`;
+    if (pausedMs > this.#maxBlockedMs) return `${setting}; raise it if synchronous work takes longer`;
+    return `${setting}, but its thread renewed nothing either: the whole process was stopped, or no member responded`;
+  }
+
+  /** Reports that the worker thread has ended although the client is open. */
+  onStopped(reason: string): void {
+    this.receive();
+    const nowMs = this.#clock.monotonicMs();
+    this.#failure = { reason, sinceMs: nowMs, lastMs: nowMs };
+    warn(this.#failure);
+  }
+
+  /** An outage is no fault of the thread, and has its own events and errors. */
+  #onFailed(reason: string): void {
+    const nowMs = this.#clock.monotonicMs();
+    const last = this.#failure;
+    const isOngoing = last !== undefined && nowMs - last.lastMs <= retryMsMax;
+    this.#failure = { ...(isOngoing ? last : { sinceMs: nowMs }), reason, lastMs: nowMs };
+    if (nowMs - (this.#failure.servedMs ?? nowMs) > recoveryMsMax) warn(this.#failure);
+  }
+
+  #sendHeartbeat(): void {
+    if (this.#leases.size > 0) this.#port.send({ type: 'heartbeat', untilMs: this.#scheduleHeartbeat() });
+  }
+
+  /** Returns until when the worker thread may renew. A block can begin just before the next heartbeat is due. */
+  #scheduleHeartbeat(): number {
+    const nextMs = this.#clock.monotonicMs() + this.#heartbeatMs;
+    this.#timer.schedule(nextMs);
+    return nextMs + this.#maxBlockedMs;
+  }
+}
+
+function describeFailure(reason: string): string {
+  return `The thread of maxBlocked cannot renew leases: ${reason}`;
+}
+
+function warn(failure: Failure): void {
+  if (failure.hasWarned === true) return;
+  failure.hasWarned = true;
+  const message = `${describeFailure(failure.reason)}. A blocked event loop would lose them`;
+  process.emitWarning(escapeControls(message), 'LeaseholdWarning');
+}
