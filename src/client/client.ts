@@ -13,6 +13,7 @@ import type { ScanOptions } from './kv/pages.ts';
 import type { Deleted, KeyValue, Listing, Written } from './kv/results.ts';
 import { Txn } from './kv/txn.ts';
 import { LeaseClient } from './lease/lease-client.ts';
+import { startThread } from './lease/thread/start.ts';
 import { Limiter } from './limiter.ts';
 import { formatIdentity } from './listing/identity.ts';
 import type { LockHolder, LockInfo } from './listing/read.ts';
@@ -57,12 +58,17 @@ import { Watch, type WatchOptions } from './watch/watch.ts';
 
 export type { Instant } from './clock.ts';
 export type {
+  ElectionTraceMessage,
   JobRunMessage,
   JobSkipMessage,
+  JobTraceMessage,
   LockHoldMessage,
   LockLossMessage,
   LockMessage,
+  LockTraceMessage,
   LockWaitMessage,
+  PartitionTraceMessage,
+  TraceMessage,
 } from './diagnostics.ts';
 export { type ErrorCode, LeaseError, type LeaseErrorOptions } from './errors.ts';
 export type { Comparable, Comparables, Compares } from './kv/compare.ts';
@@ -92,7 +98,7 @@ export type { LostReason, Renewed } from './lease/tracked-lease.ts';
 export type { JobRun } from './listing/jobs.ts';
 export type { LockParticipant, LockQueue } from './listing/queues.ts';
 export type { LockHolder, LockInfo } from './listing/read.ts';
-export type { CampaignOptions, Election, ElectionOptions } from './lock/election.ts';
+export type { CampaignOptions, Election, ElectionOptions, TermCallback } from './lock/election.ts';
 export type { Held } from './lock/held.ts';
 export type { HeldFor, HeldLocks } from './lock/held-locks.ts';
 export type { LockCallback, LockOptions, LocksCallback, SemaphoreOptions } from './lock/locks.ts';
@@ -200,6 +206,7 @@ export class Client extends LeaseClient implements AsyncDisposable {
       locks: this.#locks,
       leaseTimings: new Map(),
     };
+    if (routing.thread !== undefined) startThread(this.leaseParts, routing.thread);
   }
 
   /** Reads one key. Returns undefined if it does not exist. */

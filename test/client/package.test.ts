@@ -3,9 +3,9 @@
  * @module-tag slow
  */
 import { execSync, spawnSync } from 'node:child_process';
-import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
+import { fileURLToPath, pathToFileURL } from 'node:url';
 import { build } from 'esbuild';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { installPacked } from '../support/packed.ts';
@@ -25,18 +25,20 @@ afterAll(async () => {
   await target?.stop();
 });
 
-/** Installs Jest beside the application, where the application cannot resolve its packages. */
-function installJest() {
-  const cwd = join(home, 'jest');
-  const program = join(cwd, 'node_modules/jest/bin/jest.js');
+/** Installs a tool beside the application, where the application cannot resolve its packages. */
+function installTool(name, version, file) {
+  const cwd = join(home, 'tools', name);
+  const program = join(cwd, 'node_modules', name, file);
   if (existsSync(program)) return program;
   mkdirSync(cwd, { recursive: true });
-  execSync('npm install jest@30.5.2 --prefix . --prefer-offline --ignore-scripts --no-audit --no-fund', {
+  execSync(`npm install ${name}@${version} --prefix . --prefer-offline --ignore-scripts --no-audit --no-fund`, {
     cwd,
     stdio: 'pipe',
   });
   return program;
 }
+
+const installJest = () => installTool('jest', '30.5.2', 'bin/jest.js');
 
 function write(name, text) {
   writeFileSync(join(app, name), text);
@@ -284,6 +286,37 @@ test.each([
   });
   expect(warnings).toEqual([]);
   expect(node(outfile)).toBe(`${expected}\n`);
+});
+
+/** Holds a lock through a block that is longer than its TTL. */
+const blockingProgram = `import { Client } from 'leasehold/client';
+  const client = new Client({ endpoints: [process.env.ENDPOINT], maxBlocked: '60s' });
+  const block = () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 8000);
+  client.lock('blocked', { ttl: '6s' }, block).then(() => console.log('kept'));`;
+
+test.each([
+  ['cjs', 'cjs'],
+  ['esm', 'mjs'],
+])('maxBlocked works in a minified esbuild bundle (%s)', async (format, extension) => {
+  const outfile = join(home, `blocking.${extension}`);
+  const stdin = { contents: blockingProgram, resolveDir: app };
+  const { warnings } = await build({ stdin, bundle: true, platform: 'node', format, minify: true, outfile });
+  expect([warnings, node(outfile)]).toEqual([[], 'kept\n']);
+});
+
+test('maxBlocked works with only the files that @vercel/nft finds', async () => {
+  write('blocking.mjs', blockingProgram);
+  const { nodeFileTrace } = await import(pathToFileURL(installTool('@vercel/nft', '1.11.36', 'out/index.js')).href);
+  const { fileList } = await nodeFileTrace([join(app, 'blocking.mjs')], { base: app });
+  for (const file of fileList) cpSync(join(app, file), join(home, 'traced', file));
+  expect(node(join(home, 'traced/blocking.mjs'))).toBe('kept\n');
+});
+
+test('a client without maxBlocked starts no thread, and loads none of its code', () => {
+  const program = `const client = new (require('leasehold').Client)({ endpoints: [process.env.ENDPOINT] });
+    process.on('worker', () => console.log('thread'));
+    client.lock('plain', () => console.log(Object.keys(require.cache).flatMap((path) => /lease.thread.(.+js)$/.exec(path)?.[1] ?? []).join()));`;
+  expect(node('-e', program)).toBe('start.js\n');
 });
 
 test('the installed leasectl finds its lock supervisor', () => {

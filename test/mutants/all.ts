@@ -21,6 +21,7 @@ import { recoveryMutants } from './catalog/recovery.ts';
 import { regressionMutants } from './catalog/regressions.ts';
 import { remainingTtlMutants } from './catalog/remaining-ttl.ts';
 import { renewalMutants } from './catalog/renewal.ts';
+import { renewalThreadMutants } from './catalog/renewal-thread.ts';
 import { stepMutants } from './catalog/steps.ts';
 import { storageMutants } from './catalog/storage.ts';
 import { walMutants } from './catalog/wal.ts';
@@ -47,6 +48,7 @@ export const mutants: readonly Mutant[] = [
   ...modelMutants,
   ...rareMutants,
   ...clientMutants,
+  ...renewalThreadMutants,
   ...onceMutants,
   ...corruptionMutants,
   ...authMutants,

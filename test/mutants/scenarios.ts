@@ -2,6 +2,7 @@
  * Scripted scenarios by name. Each targets one kind of bug: it passes on the unmodified code and fails with the mutant.
  */
 
+import { threadScenarios } from '../client/lease/thread-scenarios.ts';
 import { checkConflictingAppends } from '../core/raft/support/conflicting-appends.ts';
 import { checkFollowerCommits, checkWithheldAnnouncements } from '../core/raft/support/follower-commits.ts';
 import { shorterAppend } from '../core/raft/support/shorter-append.ts';
@@ -156,5 +157,6 @@ export const scenarios: Readonly<Record<string, Scenario>> = {
   'auth-reenabled': authReenabled,
   'forged-removal': forgedRemoval,
   'forged-boot': forgedBoot,
+  ...threadScenarios,
   ...Object.fromEntries(modelCases.map((one) => [`model-${one.number}`, () => runModelCase(one)])),
 };

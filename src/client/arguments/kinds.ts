@@ -78,6 +78,7 @@ export const kinds: Readonly<Record<string, Kind>> = {
   ttl: duration,
   timeout: duration,
   maxHold: duration,
+  maxBlocked: duration,
   every: duration,
   occurrence: ofType("a string, such as '2027-01-04'", 'string'),
   retry: ofType('true or false', 'boolean'),
