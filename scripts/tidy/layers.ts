@@ -138,6 +138,9 @@ export function checkCluster(sources: readonly Source[]): readonly Problem[] {
 /** The dependencies of examples/jobs, which is a project of its own. */
 const jobPackages = /^(@nestjs\/(common|core|schedule)|node-cron|prom-client)$/;
 
+/** The imports of examples/opentelemetry, which is one too. */
+const tracingImports = /^(@opentelemetry\/.+|\.\/spans\.ts)$/;
+
 /** Examples may import only what users have: the package by its name, gRPC and Node. */
 export function checkExamples(sources: readonly Source[]): readonly Problem[] {
   return sources
@@ -149,6 +152,9 @@ export function checkExamples(sources: readonly Source[]): readonly Problem[] {
             !/^(leasehold(\/server|\/client(\/(testing|msgpack))?)?|@grpc\/grpc-js|node:.+)$/.test(specifier),
         )
         .filter(({ specifier }) => !(source.path.startsWith('examples/jobs/') && jobPackages.test(specifier)))
+        .filter(
+          ({ specifier }) => !(source.path.startsWith('examples/opentelemetry/') && tracingImports.test(specifier)),
+        )
         .map(({ specifier, line }) => ({
           file: source.path,
           line,
