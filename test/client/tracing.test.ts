@@ -125,8 +125,8 @@ test("a request of one caller is in that caller's context, and a shared one in n
   const callers = ['caller-1', 'caller-2', 'caller-3'];
   const asEach = (call) => Promise.all(callers.map((caller) => spans.run(caller, call, caller)));
   // The first calls are collected together, but sent separately.
-  await asEach((caller) => client.get(caller));
-  expect(requests.filter(({ method }) => method === 'KV/Range').map(({ caller }) => caller)).toEqual(callers);
+  await asEach((caller) => client.delete(caller));
+  expect(requests.filter(({ method }) => method === 'KV/DeleteRange').map(({ caller }) => caller)).toEqual(callers);
   // The last waiter is checked after 5 s.
   await asEach((caller) => client.lock('shared', { label: caller, ttl: '2s' }, () => pause(3_000)));
   await asEach((caller) => client.put(caller, ''));
