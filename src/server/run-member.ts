@@ -43,7 +43,7 @@ import { loadCredentials } from './network/credentials.ts';
 import { checkAllPorts, checkClientPorts } from './network/listen.ts';
 import { openPeerPort } from './network/peer-port.ts';
 import { exitImmediately } from './process/exit.ts';
-import { setMemoryFlags } from './process/v8-flags.ts';
+import { setCompilerFlags, setMemoryFlags } from './process/v8-flags.ts';
 import { RunningMember, type RunningMemberDeps } from './running-member.ts';
 import { StartupError } from './startup-error.ts';
 
@@ -228,6 +228,7 @@ async function loadMember(
     stop.throwIfAborted();
   }
   setMemoryFlags();
+  setCompilerFlags();
   checkCanParticipate(paths.root, booted);
   const file = options.credentials.currentFile();
   if (file !== undefined) {

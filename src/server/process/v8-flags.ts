@@ -1,7 +1,4 @@
-/**
- * Sets V8's memory flags. Call it late in the startup, because the code cache of Node's built-in modules requires the
- * default flags.
- */
+/** Sets V8's flags. Do so late in the startup, because the code cache of Node's built-in modules needs the defaults. */
 import { setFlagsFromString } from 'node:v8';
 
 /** Other flags keep their defaults. Smaller semi-spaces and `--no-parallel-scavenge` do not shorten pauses. */
@@ -14,4 +11,13 @@ export function setMemoryFlags(): void {
   // After a burst, V8 may treat request objects as long-lived and allocate them in old space, where they retain
   // everything they reference until the next full GC. The data that really is long-lived is off-heap.
   setFlagsFromString('--no-allocation-site-pretenuring');
+}
+
+/**
+ * By default, a function is optimized after 400 calls, and 500 more after each new type that it meets. At a few
+ * requests a second, a member would interpret most of its code for many minutes.
+ */
+export function setCompilerFlags(): void {
+  setFlagsFromString('--invocation-count-for-maglev=50');
+  setFlagsFromString('--minimum-invocations-after-ic-update=50');
 }
