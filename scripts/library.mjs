@@ -1,9 +1,9 @@
 /**
- * Builds `dist/library/`, the package's exports, from the compiled modules. The code is CommonJS, which every test
+ * Builds `dist/library/`, the package's exports, with one bundle each. The code is CommonJS, which every test
  * runner and bundler loads. The ES module entry points re-export it, so `require` and `import` return the same classes
  * and the same types.
  */
-import { mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join, relative, sep } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
@@ -20,9 +20,6 @@ const entries = {
   testing: 'testing/test-cluster',
   server: 'embed/embed',
 };
-
-/** The client and the folders that it imports. */
-const clientFolders = ['client', 'credentials', 'proto'];
 
 /**
  * An ES module bundle has no `require`, but gRPC and other CommonJS dependencies need it for Node's built-in modules.
@@ -61,11 +58,6 @@ const memberFiles = `module.traceFiles = () => {
   } catch {}
 };`;
 
-/** Stands in for `thread/start.js`, so that a client without `maxBlocked` loads none of the thread's code. */
-const lazyStart = `'use strict';
-exports.startThread = (...args) => require('../../../load.js')(() => require('./start-loaded.js')).startThread(...args);
-`;
-
 /** `common` holds esbuild's options for CommonJS. */
 export async function buildLibrary(common) {
   rmSync(library, { recursive: true, force: true });
@@ -73,21 +65,35 @@ export async function buildLibrary(common) {
   write('load.js', loader);
   // TypeScript reads these as CommonJS.
   for (const [module, text] of publicDeclarations(dist, Object.values(entries))) write(`${module}.d.ts`, text);
+  const shared = new Set([entries.client]);
+  const options = { ...common, packages: 'external', outdir: library, outbase: 'src', plugins: [sharedClient(shared)] };
   await Promise.all([
-    buildClient(common),
-    buildTestCluster(common),
-    buildServer(common),
+    build({ ...options, entryPoints: [`src/${entries.msgpack}.ts`] }),
+    buildTestCluster(options),
+    buildServer(options),
+    buildThread(common),
     ...Object.entries(entries).map(([name, module]) => writeEntry(name, module)),
   ]);
+  await buildClient(common, [...shared].sort());
 }
 
-/** One file per module, because the test cluster shares the client's internal classes. */
-async function buildClient(common) {
-  const entryPoints = clientFolders.map((folder) => `dist/${folder}/**/*.js`);
-  // Only `thread/program.js`, which is replaced, uses `import.meta`.
-  const define = { 'import.meta.url': '__filename' };
-  await build({ ...common, bundle: false, entryPoints, outbase: 'dist', outdir: library, define });
-  await buildThread(common);
+/** `client/modules.js` exports, by their paths, the modules whose classes and state the other bundles share. */
+async function buildClient(common, modules) {
+  const contents = modules.map((module) => `export * as '${module}' from './src/${module}.ts';`).join('\n');
+  const { outputFiles } = await build({
+    ...common,
+    stdin: { contents, resolveDir: root },
+    packages: 'external',
+    write: false,
+    plugins: [threadProgramFromFile()],
+  });
+  const { text } = outputFiles[0];
+  // esbuild renames some classes. Its `keepNames` would also name every closure, each time that one is created.
+  const names = [...text.matchAll(/^var (([A-Za-z]+)\d*) = class /gm)].map(
+    ([, variable, name]) => `Object.defineProperty(${variable}, 'name', { value: '${name}' });\n`,
+  );
+  write('client/modules.js', `${text}${names.join('')}`);
+  write(`${entries.client}.js`, `module.exports = require('./modules.js')['${entries.client}'];\n`);
 }
 
 /**
@@ -95,40 +101,44 @@ async function buildClient(common) {
  * like any other module (docs/decisions/0077).
  */
 async function buildThread(common) {
-  const folder = 'client/lease/thread';
   const { outputFiles } = await build({
     ...common,
-    entryPoints: [`src/${folder}/worker.ts`],
+    entryPoints: ['src/client/lease/thread/worker.ts'],
     minify: true,
     write: false,
     define: { 'import.meta.url': '__filename' },
   });
-  write(`${folder}/program.js`, `exports.threadProgram = () => ${JSON.stringify(outputFiles[0].text)};\n`);
-  renameSync(join(library, folder, 'start.js'), join(library, folder, 'start-loaded.js'));
-  write(`${folder}/start.js`, lazyStart);
-  for (const name of ['worker', 'keeper']) rmSync(join(library, folder, `${name}.js`));
+  write('client/thread-program.js', `module.exports = ${JSON.stringify(outputFiles[0].text)};\n`);
 }
 
-function buildTestCluster(common) {
+/** Makes `threadProgram` load that string on first use. */
+function threadProgramFromFile() {
+  return {
+    name: 'thread program',
+    setup({ onLoad, onResolve }) {
+      onLoad({ filter: /thread.program\.ts$/ }, () => ({
+        contents: "export const threadProgram = () => require('./thread-program.js');",
+      }));
+      onResolve({ filter: /thread-program\.js$/ }, () => ({ external: true }));
+    },
+  };
+}
+
+function buildTestCluster(options) {
   return build({
-    ...common,
+    ...options,
     entryPoints: [`src/${entries.testing}.ts`],
-    outfile: join(library, `${entries.testing}.js`),
-    packages: 'external',
     // Its only use there is `createRequire`, which also accepts a path.
     define: { 'import.meta.url': '__filename' },
     // Its exports replace the globals of the same names, which a test's fake timers would stop.
     inject: ['src/testing/real-timers.ts'],
-    plugins: [sharedClient()],
   });
 }
 
-function buildServer(common) {
+function buildServer(options) {
   return build({
-    ...common,
+    ...options,
     entryPoints: [`src/${entries.server}.ts`],
-    outfile: join(library, `${entries.server}.js`),
-    packages: 'external',
     // `packageUrl` expects a file two levels below the package, as the bundle's folder is. An application's own bundle
     // may lack `__dirname`.
     define: { 'import.meta.url': 'folderUrl' },
@@ -136,26 +146,26 @@ function buildServer(common) {
       js: `'use strict'; const folderUrl = require('node:url').pathToFileURL(typeof __dirname === 'string' ? __dirname : '.').href;`,
     },
     footer: { js: memberFiles },
-    plugins: [sharedClient()],
   });
 }
 
-/** Leaves the client's modules out of a bundle. */
-function sharedClient() {
+/** Makes a bundle take the client's modules from `client/modules.js`, and adds their paths to `shared`. */
+function sharedClient(shared) {
   return {
     name: 'shared client',
-    setup({ onResolve }) {
-      onResolve({ filter: /^\.\.\// }, ({ path, resolveDir }) => {
-        const module = siblingModule(join(resolveDir, path));
-        return clientFolders.includes(module.split('/')[1]) ? { path: module, external: true } : undefined;
+    setup({ onResolve, onLoad }) {
+      const namespace = 'shared';
+      onResolve({ filter: /^\./ }, ({ path, resolveDir, kind, namespace: from }) => {
+        if (from === namespace) return { path, external: true };
+        const module = relative(join(root, 'src'), join(resolveDir, path)).replaceAll(sep, '/').replace(/\.ts$/, '');
+        return kind !== 'entry-point' && module.startsWith('client/') ? { path: module, namespace } : undefined;
+      });
+      onLoad({ filter: /./, namespace }, ({ path }) => {
+        shared.add(path);
+        return { contents: `module.exports = require('../client/modules.js')['${path}'];` };
       });
     },
   };
-}
-
-/** The specifier of a source file's compiled module, relative to another top-level folder. Uses `/` on Windows too. */
-function siblingModule(sourceFile) {
-  return `../${relative(join(root, 'src'), sourceFile).replaceAll(sep, '/').replace(/\.ts$/, '.js')}`;
 }
 
 async function writeEntry(name, module) {

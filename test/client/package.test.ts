@@ -312,11 +312,17 @@ test('maxBlocked works with only the files that @vercel/nft finds', async () => 
   expect(node(join(home, 'traced/blocking.mjs'))).toBe('kept\n');
 });
 
-test('a client without maxBlocked starts no thread, and loads none of its code', () => {
+test('a client without maxBlocked starts no thread, and does not load its program', () => {
   const program = `const client = new (require('leasehold').Client)({ endpoints: [process.env.ENDPOINT] });
     process.on('worker', () => console.log('thread'));
-    client.lock('plain', () => console.log(Object.keys(require.cache).flatMap((path) => /lease.thread.(.+js)$/.exec(path)?.[1] ?? []).join()));`;
-  expect(node('-e', program)).toBe('start.js\n');
+    client.lock('plain', () => console.log(Object.keys(require.cache).flatMap((path) => /library.client.(.+js)$/.exec(path)?.[1] ?? []).join()));`;
+  expect(node('-e', program)).toBe('client.js,modules.js\n');
+});
+
+test('the bundled classes keep their names', () => {
+  const program = `const client = new (require('leasehold').Client)({ endpoints: [process.env.ENDPOINT] });
+    console.log(client.constructor.name, client.txn().constructor.name);`;
+  expect(node('-e', program)).toBe('Client Txn\n');
 });
 
 test('the installed leasectl finds its lock supervisor', () => {

@@ -1,7 +1,4 @@
-/**
- * Starts the worker thread of `maxBlocked`, which ends with the client and does not keep the process running. The
- * client imports nothing else from this folder, and the package loads this module on first use (`scripts/library.mjs`).
- */
+/** Starts the worker thread of `maxBlocked`, which ends with the client and does not keep the process running. */
 import { getDefaultResultOrder } from 'node:dns';
 import { MessageChannel, type MessagePort, Worker } from 'node:worker_threads';
 import { onAbort } from '../../abort.ts';
