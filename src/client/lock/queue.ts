@@ -29,6 +29,7 @@ import {
   type Refusal,
   type Revisions,
 } from './queue-txns.ts';
+import { claimSlot } from './slot.ts';
 import { lostError, type Wait } from './wait.ts';
 
 /** Shared by all locks and elections of a client. */
@@ -47,12 +48,16 @@ export interface AcquiredKey extends Revisions {
   /** An unanswered request to create the key may still arrive, and create it again after its deletion. */
   readonly createInDoubt: boolean;
   readonly handle: SessionHandle;
+  /** Set if the holder of a semaphore has asked for it. */
+  readonly slot: number | undefined;
 }
 
 export interface CandidateOptions {
   readonly queue: WireRange;
   readonly mode: Mode;
   readonly value: Uint8Array;
+  /** Whether it claims a slot of its semaphore once it is admitted. */
+  readonly claimsSlot?: boolean;
   /** Passed on to the `AcquiredKey`, or released if the candidate is not admitted. */
   readonly handle: SessionHandle;
   /** Called when the request to enter the queue has got its response. */
@@ -68,22 +73,25 @@ export class Candidate {
   readonly #handle: SessionHandle;
   readonly #value: Uint8Array;
   readonly #queueKey: QueueKey;
+  readonly #claimsSlot: boolean;
   readonly #onEntered: (() => void) | undefined;
   readonly #onGiveUp: (() => void) | undefined;
   /** A request to create the key got no response, and may still be applied. */
   #createInDoubt = false;
   #queued = false;
+  #slot: number | undefined;
   /** Aborts when the wait or the session ends, or the candidate has not learned its position for too long. */
   readonly #stop = new AbortController();
   #monitor: QueueMonitor | undefined;
   #giveUpTimer: Timer | undefined;
 
   constructor(context: QueueContext, options: CandidateOptions, wait: Wait) {
-    const { queue, mode, value, handle, onEntered, onGiveUp } = options;
+    const { queue, mode, value, handle, claimsSlot = false, onEntered, onGiveUp } = options;
     this.#context = context;
     this.#wait = wait;
     this.#handle = handle;
     this.#value = value;
+    this.#claimsSlot = claimsSlot;
     this.#onEntered = onEntered;
     this.#onGiveUp = onGiveUp;
     this.#queueKey = { queue, mode, key: candidateKey(queue, mode, handle.session.id, handle.session.nextSerial()) };
@@ -128,8 +136,11 @@ export class Candidate {
     return undefined;
   }
 
-  /** Runs `action` until the wait or the session ends, or the candidate gives up. Leaves the queue if it fails. */
-  async #underSession<T>(action: (signal: AbortSignal) => Promise<T>): Promise<T> {
+  /**
+   * Runs `action`, which resolves to the key's revisions if it is admitted, until the wait or the session ends, or the
+   * candidate gives up. Leaves the queue if it fails.
+   */
+  async #underSession<T extends Revisions | undefined>(action: (signal: AbortSignal) => Promise<T>): Promise<T> {
     const { session, renewal } = this.#handle;
     const stop = this.#stop;
     const unsubscribes = [this.#wait.signal, session.signal].map((each) =>
@@ -137,6 +148,10 @@ export class Candidate {
     );
     try {
       const result = await action(stop.signal);
+      if (this.#claimsSlot && result !== undefined) {
+        const holder = { ...this.#queueKey, ...result, value: this.#value };
+        this.#slot = await claimSlot(this.#context.core, holder, this.#wait, stop.signal);
+      }
       if (renewal !== undefined && result !== undefined) await unlessAborted(renewal, stop.signal);
       return result;
     } catch (error) {
@@ -192,7 +207,7 @@ export class Candidate {
       throw lostError(ended);
     }
     this.#context.cleanup.untrack(key);
-    return { key, token, modRevision, revision, createInDoubt: this.#createInDoubt, handle };
+    return { key, token, modRevision, revision, createInDoubt: this.#createInDoubt, handle, slot: this.#slot };
   }
 
   /** Leaves the queue and releases the session handle. Never rejects. */
