@@ -5,6 +5,8 @@ export interface Identity {
   readonly host?: string | undefined;
   readonly pid?: number | undefined;
   readonly label?: string | undefined;
+  /** The slot that the holder of a semaphore has claimed. */
+  readonly slot?: number | undefined;
   /** The holder could not renew its lease in time, and is about to delete the key. */
   readonly lost?: boolean;
   /** The holder has exceeded this maximum hold time, and is about to delete the key. */
@@ -28,7 +30,7 @@ export function encodeIdentity({ label, ...rest }: Identity): Uint8Array {
 export function decodeIdentity(value: Uint8Array): Identity {
   if (value.length === 0) return {};
   const text = utf8Decoder.decode(value);
-  const { client: writer, host, pid, label, lost, maxHoldMs, unlockedBy } = parseObject(text);
+  const { client: writer, host, pid, label, slot, lost, maxHoldMs, unlockedBy } = parseObject(text);
   if (writer !== client || typeof host !== 'string' || typeof pid !== 'number') {
     return { label: text.slice(0, labelLengthMax) };
   }
@@ -37,6 +39,7 @@ export function decodeIdentity(value: Uint8Array): Identity {
     pid,
     label: typeof label === 'string' ? label.slice(0, labelLengthMax) : undefined,
     lost: lost === true,
+    ...(typeof slot === 'number' && { slot }),
     ...(typeof maxHoldMs === 'number' && { maxHoldMs }),
     ...(typeof unlockedBy === 'string' && { unlockedBy: unlockedBy.slice(0, labelLengthMax) }),
   };

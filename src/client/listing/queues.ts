@@ -19,6 +19,8 @@ export interface LockParticipant {
   readonly pid: number | undefined;
   /** The lock's `label`, or the start of an election candidate's value. */
   readonly label: string | undefined;
+  /** The `slot` of a semaphore's holder that has asked for one. */
+  readonly slot?: number | undefined;
 }
 
 /** A lock, semaphore or election that is in use. */
@@ -88,8 +90,8 @@ export class QueueBuilder {
     const mode = parseLockKey(decodeUtf8(key), lease, stored.modRevision > token);
     if (mode === undefined) name.oldestOther = older(name.oldestOther, stored);
     else {
-      const { host, pid, label } = decodeIdentity(value);
-      name.requests.push({ mode, participant: { key, token, lease, host, pid, label } });
+      const { host, pid, label, slot } = decodeIdentity(value);
+      name.requests.push({ mode, participant: { key, token, lease, host, pid, label, slot } });
     }
     return ended;
   }

@@ -8,7 +8,7 @@ import { checkOnRead, onAbort, unlessAborted } from '../abort.ts';
 import { checkMethods } from '../arguments/check.ts';
 import { type Clock, elapsedMs, type Instant, readClocks, type Timer } from '../clock.ts';
 import { channels, type LockLossMessage, type LockMessage } from '../diagnostics.ts';
-import { LeaseError } from '../errors.ts';
+import { invalidArgument, LeaseError } from '../errors.ts';
 import type { Guard } from '../kv/guard.ts';
 import { heldKeysOf } from '../kv/held-keys.ts';
 import { encodeIdentity, type Identity } from '../listing/identity.ts';
@@ -98,6 +98,15 @@ export class Held implements AsyncDisposable {
    */
   get signal(): AbortSignal {
     return this.lossSignal();
+  }
+
+  /**
+   * A number from 0 to `limit - 1` that no other present holder of the semaphore has. Reading it throws
+   * `invalid_argument` unless the semaphore was acquired with `slot: true`.
+   */
+  get slot(): number {
+    if (this.acquired.slot !== undefined) return this.acquired.slot;
+    throw invalidArgument('this lock has no slot; ask for one with client.semaphore(name, { limit, slot: true })');
   }
 
   /** @internal The revision at which it was acquired. */

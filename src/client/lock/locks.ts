@@ -49,6 +49,8 @@ export interface LockOptions extends CallSettings {
 export interface SemaphoreOptions extends LockOptions {
   /** Maximum number of concurrent holders. All holders and waiters of a name must use the same limit. */
   readonly limit: number;
+  /** Gives the holder a `slot`, a number below `limit` that no other holder has. It costs a write and a read. */
+  readonly slot?: boolean | undefined;
 }
 
 /** A callback that runs while a lock is held. */
@@ -217,7 +219,8 @@ export class Locks {
     try {
       const value = options.label === undefined ? this.#value : encodeIdentity(this.identify(options));
       const handle = await this.#sessions.acquire(options.session, options.ttl, wait.signal);
-      candidate = new Candidate(this.#context, { queue, mode, handle, value, onEntered, onGiveUp }, wait);
+      const claimsSlot = request.kind === 'semaphore' && (options as SemaphoreOptions).slot === true;
+      candidate = new Candidate(this.#context, { queue, mode, handle, value, claimsSlot, onEntered, onGiveUp }, wait);
       return await (request.isTry || request.deadline?.totalMs === 0 ? candidate.tryAcquire() : candidate.acquire());
     } catch (error) {
       onEntered(isResponse(error));

@@ -38,8 +38,9 @@ export async function unlock(
     for (const holder of holders) {
       if (!isDirectlyUnder(queue, holder.key) || (token !== undefined && holder.token !== token)) continue;
       // The value of an election's key or of another client's lock is not ours to change.
-      const { host, pid, label } = holder;
-      const lastValue = host === undefined ? undefined : encodeIdentity({ host, pid, label, unlockedBy: caller });
+      const { host, pid, label, slot } = holder;
+      // The slot stays claimed if the deletion fails.
+      const lastValue = host === undefined ? undefined : encodeIdentity({ host, pid, label, slot, unlockedBy: caller });
       const key = concatBytes(core.namespace, holder.key);
       if (await cleanup.delete({ key, token: holder.token, lastValue }, { deadline })) released.push(holder);
     }

@@ -68,6 +68,23 @@ function defineTests({ library, start, reportsCause, missing }: (typeof pairs)[n
 
   test('tryLock leaves no lease behind', () => checkTryLock(Client, cluster.endpoints));
 
+  test("a semaphore's slots do not change how it excludes the holders of this library", async () => {
+    await using ourClient = new OurClient({ endpoints: cluster.endpoints });
+    const options = { limit: 2, slot: true };
+    await using first = await ourClient.semaphore('slots', options);
+    await using second = await client.semaphore('slots', { limit: 2 });
+    expect(await client.trySemaphore('slots', { limit: 2 })).toBeUndefined();
+    expect(await ourClient.trySemaphore('slots', options)).toBeUndefined();
+    await expect(client.semaphore('slots', { limit: 3 })).rejects.toThrow('in use with limit 2');
+    await second.release();
+    await using third = await ourClient.semaphore('slots', options);
+    expect([first.slot, third.slot].sort()).toEqual([0, 1]);
+    const waiting = client.semaphore('slots', { limit: 2 }, () => first.held());
+    await expect.poll(() => client.count({ prefix: 'slots/' }), soon).toBe(3);
+    await first.release();
+    expect(await waiting).toBe(false);
+  });
+
   test('a key with a TTL expires, and delete events have a cause if the server supports it', async () => {
     const { revision } = await client.put('cause/expired', '', { ttl: '2s' });
     await client.put('cause/deleted', '');
