@@ -216,7 +216,7 @@ test('sharded-workers: shards are rebalanced as workers join, leave and die, and
         const shares = {};
         for await (const {
           holders: [{ label }],
-        } of client.scanLocks({ prefix: 'shard/' })) {
+        } of client.scanLocks({ prefix: 'partitions:shards/' })) {
           shares[label] = (shares[label] ?? 0) + 1;
         }
         return shares;

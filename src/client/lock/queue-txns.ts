@@ -59,7 +59,7 @@ export function tagRange(queue: WireRange, tag: string): WireRange {
 }
 
 /** The parts of `outer` before and after `inner`. */
-function subtractRange(inner: WireRange, outer: WireRange): readonly WireRange[] {
+export function subtractRange(inner: WireRange, outer: WireRange): readonly WireRange[] {
   return [
     { key: outer.key, rangeEnd: inner.key },
     { key: inner.rangeEnd, rangeEnd: outer.rangeEnd },

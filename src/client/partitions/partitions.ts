@@ -1,0 +1,174 @@
+/**
+ * Implements `client.partitions`: joins the group, joins it again after each loss, and leaves it on `close`.
+ * Invariants: V19 (all partitions are owned, in equal shares).
+ */
+import { inspect } from 'node:util';
+import { onAbort, withAnySignal } from '../abort.ts';
+import { retryBackoffMs } from '../backoff.ts';
+import { sleep } from '../clock.ts';
+import { Deadline } from '../deadline.ts';
+import { closedError, hasCode, withFlags, wrapError } from '../errors.ts';
+import type { LeaseContext } from '../lease/lease.ts';
+import type { Locks } from '../lock/locks.ts';
+import { leaveTxn } from '../lock/queue-txns.ts';
+import { openSession, type Session } from '../lock/session.ts';
+import { Wait, type WaitOptions } from '../lock/wait.ts';
+import { warn } from '../once/warnings.ts';
+import type { WatchStreamPool } from '../watch/stream-pool.ts';
+import { countConflictError, deniedError, instanceKey, joinTxn } from './layout.ts';
+import { type Instance, Membership } from './membership.ts';
+import type { PartitionCallback, PartitionsRequest } from './options.ts';
+import { Planner } from './plan.ts';
+import { Workers } from './workers.ts';
+
+export interface PartitionsContext extends LeaseContext {
+  readonly watchPool: WatchStreamPool;
+  readonly locks: Locks;
+}
+
+/** This instance's part in a group of partitions. Created by `client.partitions`. */
+export class Partitions implements AsyncDisposable {
+  readonly #context: PartitionsContext;
+  readonly #request: PartitionsRequest;
+  readonly #instance: Instance;
+  readonly #workers: Workers;
+  readonly #closed = new AbortController();
+  /** `#run`, and the departures that wait for callbacks. None rejects. */
+  readonly #tasks = new Set<Promise<void>>();
+
+  private constructor(context: PartitionsContext, request: PartitionsRequest, callback: PartitionCallback) {
+    const { core, watchPool, locks } = context;
+    const planner = new Planner(request.count, request.rebalanceDelayMs);
+    const report = (error: unknown, partition: number): void => this.#report(error, partition);
+    this.#context = context;
+    this.#request = request;
+    this.#instance = { core, watchPool, request, planner, plan: new Map() };
+    this.#workers = new Workers({ core, locks, request, callback, report });
+  }
+
+  /** @internal Use `client.partitions`. */
+  static async open(
+    context: PartitionsContext,
+    request: PartitionsRequest,
+    callback: PartitionCallback,
+  ): Promise<Partitions> {
+    const { timeoutMs, options } = request;
+    const partitions = new Partitions(context, request, callback);
+    const session = await partitions.#join(undefined, {
+      signal: options.signal,
+      fails: timeoutMs === undefined ? 'ifUnreached' : undefined,
+      deadline: Number.isFinite(timeoutMs) ? Deadline.of(context.core, options) : undefined,
+    });
+    partitions.#track(partitions.#run(session));
+    return partitions;
+  }
+
+  /**
+   * Aborts the signals of all callbacks, and resolves when they have ended. Each partition passes on as soon as its own
+   * callback has. Never rejects: if no member can be reached, the partitions pass on after the TTL.
+   */
+  async close(): Promise<void> {
+    this.#closed.abort(closedError('this instance'));
+    while (this.#tasks.size > 0) await Promise.all(this.#tasks);
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
+  #track(task: Promise<void>): void {
+    const tracked = task.then(() => void this.#tasks.delete(tracked));
+    this.#tasks.add(tracked);
+  }
+
+  async #run(first: Session): Promise<void> {
+    const { clock, closed: clientClosed } = this.#context.core;
+    const { signal } = this.#closed;
+    const unsubscribes = [clientClosed, this.#request.options.signal].map((each) =>
+      onAbort(each, () => void this.close()),
+    );
+    let session: Session | undefined = first;
+    let lastLease = first.id;
+    let lastMessage: string | undefined;
+    for (let failures = 0; session !== undefined || !signal.aborted; failures++) {
+      try {
+        session ??= await this.#join(lastLease, { signal });
+        lastLease = session.id;
+        await this.#takePart(session);
+      } catch (error) {
+        // An error that prevents joining is reported once for as long as it lasts.
+        const { message } = wrapError(error);
+        if (!signal.aborted && (session !== undefined || message !== lastMessage)) this.#report(error, undefined);
+        lastMessage = message;
+      }
+      session = undefined;
+      await sleep(clock, retryBackoffMs(clock, failures), signal);
+    }
+    for (const unsubscribe of unsubscribes) unsubscribe();
+  }
+
+  /** Puts the instance's key under a new session. Rejects with `invalid_argument` if another count is in use. */
+  #join(lastLease: bigint | undefined, options: Omit<WaitOptions, 'subject'>): Promise<Session> {
+    const { core } = this.#context;
+    const request = this.#request;
+    const attempt = async (signal: AbortSignal): Promise<Session> => {
+      const session = await openSession(this.#context, { ttl: request.ttlMs, signal });
+      try {
+        const txn = joinTxn(request, core.namespace, session.id, lastLease);
+        const response = await core.calls.call('txn', txn, { kind: 'repeatable' }, { signal });
+        if (!response.succeeded) throw countConflictError(request, core.namespace, response);
+        return session;
+      } catch (error) {
+        void session.close();
+        if (hasCode(error, 'permission_denied')) throw deniedError(request, core.namespace, error);
+        throw hasCode(error, 'lease_not_found') ? withFlags(error, { retryable: true }) : error;
+      }
+    };
+    const waitOptions = { ...options, subject: request.subject, isCampaign: true };
+    return Wait.run(core, waitOptions, (wait) => wait.retry(() => attempt(wait.signal)));
+  }
+
+  /** Works on the instance's share until it is closed or cannot continue, and then rejects with the reason. */
+  #takePart(session: Session): Promise<never> {
+    return withAnySignal([this.#closed.signal, session.signal], async (signal) => {
+      const onShare = (share: readonly number[]): void => this.#workers.assign(share, session);
+      // The callbacks learn of it at once, and not only after a pending call has been cancelled.
+      const unsubscribe = onAbort(signal, () => void this.#workers.stopAll(signal.reason));
+      try {
+        return await new Membership(this.#instance, session, signal, onShare).follow();
+      } catch (error) {
+        const reason = signal.aborted ? signal.reason : error;
+        this.#track(this.#leave(session, reason));
+        throw reason;
+      } finally {
+        unsubscribe();
+      }
+    });
+  }
+
+  /** Deletes the key at once, so that the next owners queue for the locks, and ends the lease after the callbacks. */
+  async #leave(session: Session, reason: unknown): Promise<void> {
+    const { calls, namespace } = this.#context.core;
+    const txn = leaveTxn(instanceKey(this.#request, namespace, session.id), undefined);
+    await Promise.allSettled([
+      this.#workers.stopAll(reason),
+      calls.call('txn', txn, { kind: 'repeatable', isUrgent: true }, {}),
+    ]);
+    await session.close();
+  }
+
+  #report(error: unknown, partition: number | undefined): void {
+    const { subject, options } = this.#request;
+    const source = partition === undefined ? `this instance joins ${subject} again` : `${subject}, number ${partition}`;
+    try {
+      if (options.onError === undefined) warn(`${source}: ${describe(error)}`);
+      else options.onError(error, partition);
+    } catch (thrown) {
+      warn(`${source}: ${describe(error)}; onError threw ${describe(thrown)}`);
+    }
+  }
+}
+
+function describe(error: unknown): string {
+  return Error.isError(error) ? error.message : inspect(error);
+}

@@ -1,0 +1,142 @@
+/**
+ * Runs the callback for each partition of an instance's share, under the partition's lock. The lock alone excludes
+ * other owners, so it is held until the callback has ended.
+ * Invariants: F15 (no partition has two owners), V19 (all partitions are owned, in equal shares).
+ */
+import { checkOnRead, onAbort } from '../abort.ts';
+import { backoffMs } from '../backoff.ts';
+import { sleep } from '../clock.ts';
+import type { Core } from '../core.ts';
+import { formatSeconds, hasCode, invalidArgument, LeaseError } from '../errors.ts';
+import type { Guard } from '../kv/guard.ts';
+import type { Held } from '../lock/held.ts';
+import type { Locks } from '../lock/locks.ts';
+import type { Session } from '../lock/session.ts';
+import { retryOutages } from '../retry-outages.ts';
+import { lockName } from './layout.ts';
+import type { PartitionCallback, PartitionContext, PartitionsRequest } from './options.ts';
+
+export interface WorkersContext {
+  readonly core: Core;
+  readonly locks: Locks;
+  readonly request: PartitionsRequest;
+  readonly callback: PartitionCallback;
+  /** Never throws. */
+  readonly report: (error: unknown, partition: number) => void;
+}
+
+const restartMsMin = 1_000;
+const restartMsMax = 30_000;
+/** After a run of this length, the backoff begins again at its minimum. */
+const stableMs = 60_000;
+/** A callback that runs this long after its signal has aborted is reported. */
+const slowStopMs = 30_000;
+
+export class Workers {
+  readonly #context: WorkersContext;
+  /** Stops the worker of each partition in the share. */
+  readonly #share = new Map<number, AbortController>();
+  /** The last worker of each partition, until it has ended. None rejects. */
+  readonly #running = new Map<number, Promise<void>>();
+
+  constructor(context: WorkersContext) {
+    this.#context = context;
+  }
+
+  /** Starts the workers of new partitions, and stops those of all that are not listed. */
+  assign(partitions: readonly number[], session: Session): void {
+    const wanted = new Set(partitions);
+    const moved = [...this.#share.keys()].filter((partition) => !wanted.has(partition));
+    this.#stop(moved, new LeaseError('cancelled', 'the partition moves to another instance'));
+    for (const partition of wanted.difference(this.#share)) this.#start(partition, session);
+  }
+
+  /** Stops all workers. Resolves when their callbacks have ended, and their locks are released. */
+  async stopAll(reason: unknown): Promise<void> {
+    this.#stop([...this.#share.keys()], reason);
+    await Promise.all(this.#running.values());
+  }
+
+  #stop(partitions: readonly number[], reason: unknown): void {
+    for (const partition of partitions) {
+      this.#share.get(partition)?.abort(reason);
+      this.#share.delete(partition);
+    }
+  }
+
+  /** A callback that has lost its lock may still be running. The next one in this process waits for it. */
+  #start(partition: number, session: Session): void {
+    const stop = new AbortController();
+    const previous = this.#running.get(partition) ?? Promise.resolve();
+    const running = previous.then(async () => {
+      await this.#work(partition, session, stop.signal);
+      if (this.#running.get(partition) === running) this.#running.delete(partition);
+    });
+    this.#share.set(partition, stop);
+    this.#running.set(partition, running);
+  }
+
+  /** Each run has a lock of its own, so that a failed run's signal aborts and its token becomes stale. */
+  async #work(partition: number, session: Session, signal: AbortSignal): Promise<void> {
+    const { core, locks, request, report } = this.#context;
+    const call = { kind: 'lock', isTry: false, options: { session, signal, label: request.options.label } } as const;
+    const run = (): Promise<unknown> =>
+      locks.run(call, lockName(request, partition), (held) => this.#call(partition, held as Held, signal));
+    for (let failures = 0; !signal.aborted; failures++) {
+      const startMs = core.clock.monotonicMs();
+      await retryOutages(core, { subject: request.subject, signal }, run).catch((error) => {
+        // The callback's signal has told of a loss.
+        if (!signal.aborted && !hasCode(error, 'lease_lost') && !hasCode(error, 'not_held')) report(error, partition);
+      });
+      if (core.clock.monotonicMs() - startMs >= stableMs) failures = 0;
+      await sleep(core.clock, backoffMs(core.clock, failures, restartMsMin, restartMsMax), signal);
+    }
+  }
+
+  /** Never rejects. */
+  async #call(partition: number, held: Held, stop: AbortSignal): Promise<void> {
+    const { core, callback, report } = this.#context;
+    const ended = new AbortController();
+    const { signal } = ended;
+    const unsubscribe = onAbort(stop, () => ended.abort(stop.reason));
+    onAbort(held.signal, () => ended.abort(held.signal.reason));
+    checkOnRead(signal, () => held.held());
+    let cancelReport = (): void => {};
+    const stopTiming = onAbort(signal, () => {
+      const timer = core.clock.after(slowStopMs, () => report(slowStopError(), partition), 'background');
+      cancelReport = () => timer.cancel();
+    });
+    try {
+      if (!signal.aborted) await callback(createContext(partition, held, signal));
+      if (!signal.aborted) throw invalidArgument('the callback returned, but must run until its signal aborts');
+    } catch (error) {
+      if (!isAbortOf(signal, error)) report(error, partition);
+    } finally {
+      for (const cleanup of [unsubscribe, stopTiming, cancelReport]) cleanup();
+    }
+  }
+}
+
+function createContext(partition: number, held: Held, signal: AbortSignal): PartitionContext {
+  return {
+    partition,
+    signal,
+    token: held.token,
+    held: () => held.held(),
+    get guard(): Guard {
+      return held.guard;
+    },
+  };
+}
+
+/** Whether the error only says that the signal has aborted, as those of Node's functions and of this library do. */
+function isAbortOf(signal: AbortSignal, error: unknown): boolean {
+  if (!signal.aborted) return false;
+  const { name, cause } = Object(error) as Partial<Error>;
+  return error === signal.reason || cause === signal.reason || name === 'AbortError';
+}
+
+function slowStopError(): LeaseError {
+  const message = `the callback is still running ${formatSeconds(slowStopMs)} after its signal aborted`;
+  return new LeaseError('timeout', `${message}, and delays the next owner; make it end when the signal aborts`);
+}

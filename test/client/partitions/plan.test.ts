@@ -1,0 +1,66 @@
+/** The planner and the hash, without a cluster. */
+import { expect, test } from 'vitest';
+import { Prng } from '../../../src/base/prng.ts';
+import { partitionOf } from '../../../src/client/client.ts';
+import { decodePlan, encodePlan, type Plan, Planner } from '../../../src/client/partitions/plan.ts';
+import { toBytes } from '../../../src/client/values.ts';
+
+/** Tries every choice of the instances that get one partition more. */
+function fewestMoves(sizes: readonly number[], count: number): number {
+  const base = Math.floor(count / sizes.length);
+  let fewest = count;
+  for (let choice = 0; choice < 2 ** sizes.length; choice++) {
+    const targets = sizes.map((_, index) => base + ((choice >> index) & 1));
+    if (targets.reduce((a, b) => a + b) !== count) continue;
+    fewest = Math.min(fewest, count - sizes.reduce((kept, size, index) => kept + Math.min(size, targets[index]), 0));
+  }
+  return fewest;
+}
+
+test('V19: after any joins and departures, shares differ by at most one, with the fewest moves', () => {
+  const random = new Prng(1n);
+  for (const count of [1, 2, 5, 7, 64, 101]) {
+    const planner = new Planner(count, 0);
+    let [last, instances, serial]: [Plan, string[], number] = [new Map(), [], 0];
+    for (let step = 0; step < 300; step++) {
+      instances = instances.filter(() => random.chance(0.8));
+      for (let n = random.between(instances.length === 0 ? 1 : 0, 3); n > 0 && instances.length < 8; n--) {
+        instances.push(`i${serial++}`);
+      }
+      const { plan } = planner.next(last, instances, step);
+      const shares = instances.map((id) => plan.get(id) ?? []);
+      const sizes = shares.map(({ length }) => length);
+      const moved = instances.flatMap((id, index) => shares[index].filter((each) => !last.get(id)?.includes(each)));
+      const sizesBefore = instances.map((id) => last.get(id)?.length ?? 0);
+      expect(shares.flat().sort((a, b) => a - b)).toEqual([...Array(count).keys()]);
+      expect(Math.max(...sizes) - Math.min(...sizes)).toBeLessThanOrEqual(1);
+      expect(moved.length).toBe(fewestMoves(sizesBefore, count));
+      expect(planner.next(plan, instances, step).plan).toBe(plan);
+      last = decodePlan(encodePlan(plan), count);
+    }
+  }
+});
+
+test('a value that does not list each partition once is no plan', () => {
+  const values = ['', 'null', '{}', '{"shares":{"a":2}}', '{"shares":{"a":[0]}}', '{"shares":{"a":[0],"b":[0]}}'];
+  expect(values.map((value) => decodePlan(toBytes(value), 2))).toEqual(values.map(() => undefined));
+});
+
+test('partitionOf is the CRC-32 of the UTF-8 bytes modulo the count', () => {
+  // The check value of CRC-32, and the result of Python's zlib.crc32('Zürich'.encode()).
+  expect(partitionOf('123456789', 10_000)).toBe(0xcbf43926 % 10_000);
+  expect([partitionOf('Zürich', 1_000), partitionOf(toBytes('Zürich'), 1_000)]).toEqual([798, 798]);
+});
+
+test('partitionOf spreads consecutive keys evenly', () => {
+  for (const count of [10, 64]) {
+    const keys = Array.from({ length: 1_000 * count }, (_, n) => `tenant-${n}`);
+    const sizes = [...Map.groupBy(keys, (key) => partitionOf(key, count)).values()].map(({ length }) => length);
+    expect(sizes.filter((size) => size > 880 && size < 1_120)).toHaveLength(count);
+  }
+});
+
+test('partitionOf rejects a numeric key and a wrong count', () => {
+  expect(() => partitionOf(42, 64)).toThrow('key must be a string or bytes. Usage: partitionOf(key, count)');
+  expect(() => partitionOf('a', 0)).toThrow("count is 0, but must be an integer from 1 to 16384. Usage: partitionOf('");
+});
