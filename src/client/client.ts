@@ -41,6 +41,13 @@ import { OnceCall, type OnceContext } from './once/once.ts';
 import { type Job, type OnceOptions, onceUsage, parseOnceRequest } from './once/options.ts';
 import type { OnceResult } from './once/result.ts';
 import { type ClientOptions, type ClusterFileOptions, resolveOptions } from './options.ts';
+import {
+  type PartitionCallback,
+  type PartitionsOptions,
+  parsePartitionsRequest,
+  partitionsUsage,
+} from './partitions/options.ts';
+import { Partitions } from './partitions/partitions.ts';
 import type { RegistrationContext } from './registry/registrar.ts';
 import { type RegisterSettings, Registration } from './registry/registration.ts';
 import { Registry, type RegistryOptions } from './registry/registry.ts';
@@ -110,6 +117,9 @@ export type { UnlockOptions } from './lock/unlock.ts';
 export type { Job, JobContext, OnceOptions, OnceSettings } from './once/options.ts';
 export type { OnceResult, Skipped } from './once/result.ts';
 export type { ClientOptions, ClusterFileOptions } from './options.ts';
+export { partitionOf } from './partitions/hash.ts';
+export type { PartitionCallback, PartitionContext, PartitionsOptions } from './partitions/options.ts';
+export type { Partitions } from './partitions/partitions.ts';
 export type { RegisteredEvent, RegistrationLostEvent, RegistrationLostReason } from './registry/events.ts';
 export { type GrpcResolverOptions, type HasRegistry, registerGrpcResolver } from './registry/grpc-resolver.ts';
 export type { Instance, InstanceInput, Layout, LayoutName, Read } from './registry/layout.ts';
@@ -405,6 +415,19 @@ export class Client extends LeaseClient implements AsyncDisposable {
   }
 
   /**
+   * Divides `count` partitions evenly among the instances that call this with the same name, and runs `callback` for
+   * each that this instance owns, until its signal aborts. A callback that fails is started again. Resolves when the
+   * instance has joined. Rejects with `invalid_argument` if the name is in use with another count.
+   * @example
+   * await using tenants = await client.partitions('tenants', { count: 64 }, ({ partition, token, signal }) =>
+   *   serveTenants(partition, { fence: token, signal }));
+   */
+  async partitions(name: string, options: PartitionsOptions, callback: PartitionCallback): Promise<Partitions> {
+    const context = { ...this.leaseParts, watchPool: this.watchPool, locks: this.#locks };
+    return await Partitions.open(context, parsePartitionsRequest(name, options), callback);
+  }
+
+  /**
    * Iterates over the locks, semaphores and elections in use, including those of etcd's clients. It reads page by page
    * at one revision, and throws `compacted` if that revision is compacted meanwhile.
    * @example
@@ -504,11 +527,13 @@ checkMethods(Client.prototype, [
   'client.registry({ format, prefix, ttl }?)',
   unlockUsage,
   onceUsage,
+  partitionsUsage,
   ...['lock(names', 'tryLock(names', 'readLock(name', 'tryReadLock(name'].flatMap((start) => [
     `await client.${start}, { ttl, timeout, signal, session, label, maxHold }?, callback?)`,
     `await client.${start}, callback)`,
   ]),
   ...['semaphore', 'trySemaphore'].map(
-    (method) => `await client.${method}(name, { limit, ttl, timeout, signal, session, label, maxHold }, callback?)`,
+    (method) =>
+      `await client.${method}(name, { limit, slot, ttl, timeout, signal, session, label, maxHold }, callback?)`,
   ),
 ]);

@@ -9,6 +9,7 @@ import { fileURLToPath } from 'node:url';
 import ts from 'typescript';
 import { expect, test } from 'vitest';
 import * as library from '../../src/client/client.ts';
+import { sleep } from '../../src/client/clock.ts';
 import * as msgpack from '../../src/client/msgpack.ts';
 import * as testing from '../../src/testing/test-cluster.ts';
 
@@ -43,6 +44,7 @@ declare global {
   const db: { query(sql: string, values: readonly unknown[]): Promise<void> };
   function doWork(options: { readonly signal: AbortSignal }): Promise<void>;
   function runScheduler(options: { readonly signal: AbortSignal; readonly fence: bigint }): Promise<void>;
+  function serveTenants(options: { partition: number; fence: bigint; signal: AbortSignal }): Promise<void>;
 }
 `;
 
@@ -124,6 +126,7 @@ test.each(examples.filter(({ runs }) => runs))('runs as documented: $name', asyn
     db: { query: noop },
     doWork: noop,
     runScheduler: noop,
+    serveTenants: () => sleep(clock, 100),
   };
   const { outputText } = ts.transpileModule(code, { compilerOptions });
   const run = new AsyncFunction(...Object.keys(values), `{\n${outputText}\n}`);

@@ -49,6 +49,7 @@ export const kinds: Readonly<Record<string, Kind>> = {
     accepts: (value) => isText(value) || Array.isArray(value),
   },
   job: ofType("a string, such as 'report'", 'string'),
+  group: ofType("a string, such as 'tenants'", 'string'),
   prefix: text,
   value: {
     expected: 'a string or bytes, unless there is a codec',
@@ -79,6 +80,9 @@ export const kinds: Readonly<Record<string, Kind>> = {
   timeout: duration,
   maxHold: duration,
   maxBlocked: duration,
+  rebalanceDelay: duration,
+  count: ofType('a number, such as 64', 'number'),
+  slot: ofType('true or false', 'boolean'),
   every: duration,
   occurrence: ofType("a string, such as '2027-01-04'", 'string'),
   retry: ofType('true or false', 'boolean'),
