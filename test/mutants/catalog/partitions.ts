@@ -1,0 +1,97 @@
+/** Planted bugs in `client.partitions`, which the simulation in `test/sim/partitions` finds. */
+import { edit, type Mutant } from '../mutant.ts';
+
+const layout = 'src/client/partitions/layout.ts';
+const membership = 'src/client/partitions/membership.ts';
+const partitions = 'src/client/partitions/partitions.ts';
+const plan = 'src/client/partitions/plan.ts';
+const workers = 'src/client/partitions/workers.ts';
+
+function mutant(id: string, what: string, caughtBy: readonly string[], ...edits: Mutant['edits']): Mutant {
+  return { id, what, edits, caughtBy, searches: ['partitions'] };
+}
+
+export const partitionMutants: readonly Mutant[] = [
+  mutant(
+    'PT1',
+    "a partition's lock is released when its signal aborts, and not when its callback has ended",
+    ['F15'],
+    edit(
+      workers,
+      'checkOnRead(signal, () => held.held());',
+      'onAbort(signal, () => void held[Symbol.asyncDispose]());',
+    ),
+  ),
+  mutant(
+    'PT2',
+    'the plan is trusted, and the locks of partitions are shared',
+    ['F15'],
+    edit(workers, "kind: 'lock'", "kind: 'read lock'"),
+  ),
+  mutant(
+    'PT3',
+    'an instance that leaves revokes its lease before its callbacks have ended',
+    ['F15'],
+    edit(partitions, '      this.#workers.stopAll(reason),\n', '      void this.#workers.stopAll(reason),\n'),
+  ),
+  mutant(
+    'PT4',
+    'an instance with another count is admitted',
+    ['F15'],
+    edit(layout, 'compare: otherCounts.map(', 'compare: otherCounts.slice(2).map('),
+  ),
+  mutant(
+    'PT5',
+    'a callback starts while the last one for its partition is still running in the same process',
+    ['F15'],
+    edit(workers, 'this.#running.get(partition) ?? Promise.resolve()', 'Promise.resolve()'),
+  ),
+  mutant(
+    'PT6',
+    'an instance that has lost its lease does not join again',
+    ['V19'],
+    edit(partitions, 'session !== undefined || !signal.aborted; failures++', 'session !== undefined; failures++'),
+  ),
+  mutant(
+    'PT7',
+    'a callback that has failed is not started again',
+    ['V19'],
+    edit(workers, '!signal.aborted; failures++', '!signal.aborted && failures === 0; failures++'),
+  ),
+  mutant(
+    'PT8',
+    'a silent watch is trusted',
+    ['V19'],
+    edit(membership, 'return kvs.length === 0 && Number(count) === size;', 'return true;'),
+  ),
+  mutant(
+    'PT9',
+    'an instance that can only renew its lease keeps its share',
+    ['V19'],
+    edit(membership, '(isAlarm(error) || core.clock.monotonicMs() < endMs)', 'true'),
+  ),
+  mutant(
+    'PT10',
+    'the plan is forgotten when the oldest instance leaves',
+    ['V19'],
+    edit(membership, 'stored ?? instance.plan', 'stored ?? new Map()'),
+  ),
+  mutant(
+    'PT11',
+    'the instances that have the least get the remainder',
+    ['V19'],
+    edit(plan, 'shareOf(b).length - shareOf(a).length', 'shareOf(a).length - shareOf(b).length'),
+  ),
+  mutant(
+    'PT12',
+    'a new instance does not take the share of one that has left',
+    ['V19'],
+    edit(plan, 'plan: replace(last, departed, idle)', 'plan: last'),
+  ),
+  mutant(
+    'PT13',
+    'the delay starts again whenever the plan is considered',
+    ['V19'],
+    edit(plan, 'this.#mismatchedSinceMs.get(id) ?? nowMs', 'nowMs'),
+  ),
+];
