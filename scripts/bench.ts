@@ -15,6 +15,7 @@ import { massExpiry } from './bench/mass-expiry.ts';
 import { names } from './bench/names.ts';
 import { operations } from './bench/operations.ts';
 import { type Benchmark, flagNames, flagsHelp, parseOptions, UsageError } from './bench/options.ts';
+import { partitions } from './bench/partitions.ts';
 import { machineLine } from './bench/report.ts';
 import { waiters } from './bench/waiters.ts';
 import { MissingPrerequisite } from './compat/client.ts';
@@ -34,6 +35,7 @@ const benchmarks = new Map<string, Benchmark>(
     capacity,
     waiters,
     names,
+    partitions,
     'busy-client': busyClient,
   }),
 );

@@ -14,7 +14,8 @@ fault, and checks that the clients of that member leave no lock unused. See docs
 
   --enrollment  instead, simulate members with a cluster file, under wiped disks, moves, clones, partitions and crashes
   --once        instead, simulate five instances that call client.once for 1,000 periods, with skewed clocks and faults
-  --seeds=N     number of seeds (default 50; 8 with --once)
+  --partitions  instead, simulate instances that call client.partitions, through 100 episodes of changes or faults
+  --seeds=N     number of seeds (default 50; 8 with --once or --partitions)
   --seed=0x…    run this seed and print its faults; with --seeds, the first seed (default: random)
   --jobs=N      parallel processes (default 1; this machine has ${availableParallelism()} cores)
   --help
@@ -26,15 +27,16 @@ const commandLine: CommandLine = new CommandLine({
   name: 'sim:api',
   help,
   values: ['seeds', 'seed', 'jobs'],
-  switches: ['enrollment', 'once'],
+  switches: ['enrollment', 'once', 'partitions'],
 });
 const { flags } = commandLine;
-const variant = ['enrollment', 'once'].find((name) => flags.has(name));
+const variant = ['enrollment', 'once', 'partitions'].find((name) => flags.has(name));
+const hasLongSeeds = variant === 'once' || variant === 'partitions';
 process.exitCode = await main();
 
 async function main(): Promise<number> {
   const first = commandLine.seed();
-  const count = commandLine.count('seeds', flags.has('seed') ? 1 : variant === 'once' ? 8 : 50);
+  const count = commandLine.count('seeds', flags.has('seed') ? 1 : hasLongSeeds ? 8 : 50);
   const jobs = commandLine.count('jobs', 1);
   const commit = currentCommit();
   const startMs = performance.now();
@@ -43,7 +45,7 @@ async function main(): Promise<number> {
   const onPassed = (result: ApiSeedPassed): undefined => {
     simulatedMs += result.simulatedMs;
     for (const [name, number] of Object.entries(result.counts)) totals.set(name, (totals.get(name) ?? 0) + number);
-    if (++passed % 25 === 0 || variant === 'once') printLine(`${passed}/${count} seeds`);
+    if (++passed % 25 === 0 || hasLongSeeds) printLine(`${passed}/${count} seeds`);
   };
   printLine(`${count} ${count === 1 ? 'seed' : 'seeds'} from 0x${first.toString(16)}`);
   const worker = `test/sim/${variant ?? 'api'}/seeds-process.ts`;

@@ -66,7 +66,8 @@ export async function trafficPerHandOff(
   }
 }
 
-function countTraffic(connect: Connect, traffic: Traffic): Connect {
+/** Calls for which `isIgnored` returns true are not counted. */
+export function countTraffic(connect: Connect, traffic: Traffic, isIgnored = isBlockerCheck): Connect {
   const countResponse = (bytes: Uint8Array): void => {
     const { created, events } = decodeWatchResponse(bytes);
     traffic.watches += Number(created);
@@ -79,7 +80,7 @@ function countTraffic(connect: Connect, traffic: Traffic): Connect {
       ready: (...args) => channel.ready(...args),
       close: () => channel.close(),
       unary: (path, request, options) => {
-        if (!isBlockerCheck(path, request)) traffic.calls++;
+        if (!isIgnored(path, request)) traffic.calls++;
         return channel.unary(path, request, options);
       },
       stream: (path, metadata, sink) =>

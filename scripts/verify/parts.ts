@@ -77,6 +77,7 @@ function deterministicParts(seed: number, jobs: number): readonly Part[] {
     ...simParts(Object.keys(profiles), 20, seed, jobs),
     npmPart('api-sim', 'sim:api', `--seeds=1000 ${seedFlags}`),
     npmPart('once-sim', 'sim:api', `--once --seeds=8 ${seedFlags}`),
+    npmPart('partitions-sim', 'sim:api', `--partitions --seeds=16 ${seedFlags}`),
     npmPart('enrollment-sim', 'sim:api', `--enrollment --seeds=2000 ${seedFlags}`),
     npmPart('holders:simulated', 'holders', `--rounds=2000 ${seedFlags}`),
     { ...replayable, command: `PROPERTY_SEED=${seed % 2 ** 31} ${replayable.command}`, ignoresPages: true },

@@ -15,6 +15,7 @@ import { lockMutants } from './catalog/lock.ts';
 import { membershipMutants } from './catalog/membership.ts';
 import { modelMutants } from './catalog/model.ts';
 import { onceMutants } from './catalog/once.ts';
+import { partitionMutants } from './catalog/partitions.ts';
 import { raftMutants } from './catalog/raft.ts';
 import { rareMutants } from './catalog/rare.ts';
 import { recoveryMutants } from './catalog/recovery.ts';
@@ -50,6 +51,7 @@ export const mutants: readonly Mutant[] = [
   ...clientMutants,
   ...renewalThreadMutants,
   ...onceMutants,
+  ...partitionMutants,
   ...corruptionMutants,
   ...authMutants,
   ...healthMutants,

@@ -13,8 +13,9 @@ export interface Edit {
 /**
  * The simulation to run: a simulator profile (`sim:usual`), Raft alone (`raft`, or `changes` with membership changes),
  * three primaries over one log (`primary`), the client library (`holders`, or `busy-holders` with concurrent calls),
- * clients of the API layer (`api`), members with a cluster file (`enrollment`), instances that call `once` (`once`), a
- * scripted scenario (`scenario:cut-at-every-stage`), or a stored input that once failed (`regression:V2-60`).
+ * clients of the API layer (`api`), members with a cluster file (`enrollment`), instances that call `once` or
+ * `partitions` (by those names), a scripted scenario (`scenario:cut-at-every-stage`), or a stored input that once
+ * failed (`regression:V2-60`).
  */
 export type SearchName =
   | 'raft'
@@ -25,6 +26,7 @@ export type SearchName =
   | 'api'
   | 'enrollment'
   | 'once'
+  | 'partitions'
   | `${'sim' | 'scenario' | 'regression'}:${string}`;
 
 export interface Mutant {
@@ -32,7 +34,7 @@ export interface Mutant {
    * For example `M22`. A variant adds a letter. Prefixes: O etcd's bugs, C model checker cases, T remaining TTLs, Y
    * locks, Z compaction and nested transactions, Q corruption detection, H client library, U authentication, X rare
    * cases, P partial failures, BL apply backlog, E expiry under load, N recovery, FC follower commit, CF cluster
-   * files, HT renewal thread, J jobs, G bugs that a regression input found, M all others.
+   * files, HT renewal thread, J jobs, PT partitions, G bugs that a regression input found, M all others.
    */
   readonly id: string;
   /** What the change does, in one line. */

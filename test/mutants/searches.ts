@@ -9,6 +9,7 @@ import { PrimarySimulation } from '../core/lessor/primary/simulation.ts';
 import { runApiSimulation } from '../sim/api/run.ts';
 import { runEnrollment } from '../sim/enrollment/run.ts';
 import { runJobs } from '../sim/once/run.ts';
+import { runPartitions } from '../sim/partitions/run.ts';
 import { runRaftSimulation } from '../sim/raft/simulation.ts';
 import { runSchedule } from '../sim/run.ts';
 import { generateSchedule } from '../sim/schedule/generate.ts';
@@ -33,6 +34,8 @@ export async function runSearch(name: SearchName, seed: number): Promise<void> {
     await runEnrollment(BigInt(seed));
   } else if (name === 'once') {
     await runJobs(BigInt(seed), 100);
+  } else if (name === 'partitions') {
+    await runPartitions(BigInt(seed), 20);
   } else if (name.startsWith('scenario:')) {
     const scenario = scenarios[name.slice('scenario:'.length)];
     if (scenario === undefined) throw new Error(`no scenario is called ${name}`);
