@@ -107,6 +107,21 @@ test("a job's callback is a trace, and a skipped call is none", () =>
     ]);
   }));
 
+test("a partition's callback is a trace under its lock", () =>
+  simulated(async ({ cluster, client }) => {
+    follow('lock');
+    const ended = follow('partition');
+    const started = Promise.withResolvers();
+    const work = ({ signal }) => {
+      started.resolve(spans.getStore());
+      return sleep(cluster.clock, 60_000, signal);
+    };
+    const tenants = await spans.run('x', () => client.partitions('tenants', { count: 1 }, work));
+    expect(await started.promise).toBe('x > lock > partition');
+    await tenants.close();
+    expect(ended).toMatchObject([{ name: 'tenants', partition: 0, token: expect.any(BigInt) }]);
+  }));
+
 test("a request of one caller is in that caller's context, and a shared one in none", { tags: ['slow'] }, async () => {
   const target = await startTarget();
   onTestFinished(() => target.stop());

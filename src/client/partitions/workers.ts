@@ -7,6 +7,7 @@ import { checkOnRead, onAbort } from '../abort.ts';
 import { backoffMs } from '../backoff.ts';
 import { sleep } from '../clock.ts';
 import type { Core } from '../core.ts';
+import { type PartitionTraceMessage, trace, traces } from '../diagnostics.ts';
 import { formatSeconds, hasCode, invalidArgument, LeaseError } from '../errors.ts';
 import type { Guard } from '../kv/guard.ts';
 import type { Held } from '../lock/held.ts';
@@ -95,7 +96,7 @@ export class Workers {
 
   /** Never rejects. */
   async #call(partition: number, held: Held, stop: AbortSignal): Promise<void> {
-    const { core, callback, report } = this.#context;
+    const { core, request, callback, report } = this.#context;
     const ended = new AbortController();
     const { signal } = ended;
     const unsubscribe = onAbort(stop, () => ended.abort(stop.reason));
@@ -106,8 +107,10 @@ export class Workers {
       const timer = core.clock.after(slowStopMs, () => report(slowStopError(), partition), 'background');
       cancelReport = () => timer.cancel();
     });
+    const message = (): PartitionTraceMessage => ({ name: request.name, partition, token: held.token });
     try {
-      if (!signal.aborted) await callback(createContext(partition, held, signal));
+      if (!signal.aborted)
+        await trace(traces.partition, message, () => callback(createContext(partition, held, signal)));
       if (!signal.aborted) throw invalidArgument('the callback returned, but must run until its signal aborts');
     } catch (error) {
       if (!isAbortOf(signal, error)) report(error, partition);
