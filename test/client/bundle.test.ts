@@ -1,5 +1,5 @@
 /**
- * Tests that `leasehold/client` depends only on grpc-js and protobufjs, and on no server code.
+ * Tests that `leasehold/client` depends only on grpc-js, protobufjs and croner, and on no server code.
  * @module-tag slow
  */
 import { spawnSync } from 'node:child_process';
@@ -28,11 +28,11 @@ async function listBundleInputs(
   return { own: inputs.filter((path) => !path.includes('node_modules')), packages: new Set(packages) };
 }
 
-test('the client imports no server code and only two direct dependencies', async () => {
+test('the client imports no server code and only three direct dependencies', async () => {
   const { own, packages } = await listBundleInputs('src/client/client.ts');
   expect(own).toContain('src/client/client.ts');
   expect(own.filter((path) => !/^src\/(client|credentials|proto)\//.test(path))).toEqual([]);
-  const needed = ['@grpc/grpc-js', 'protobufjs'];
+  const needed = ['@grpc/grpc-js', 'protobufjs', 'croner'];
   expect(needed.filter((name) => !packages.has(name))).toEqual([]);
   const transitive = ['@grpc/proto-loader', 'lodash.camelcase', 'long', 'yargs'];
   const others = [...packages].filter((name) => !needed.includes(name) && !transitive.includes(name));
