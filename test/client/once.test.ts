@@ -1,5 +1,5 @@
 /** `client.once` in scripted cases. Random faults are in test/sim/once. */
-import { afterEach, beforeEach, expect, test, vi } from 'vitest';
+import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
 import { sleep } from '../../src/client/clock.ts';
 import { asOnEtcd } from './as-on-etcd.ts';
 import { simulated } from './simulated.ts';
@@ -103,6 +103,75 @@ test.each([
     expect(runs).toEqual(expected);
   }),
 );
+
+test("with every alone, a late host's first call is the same as the call after a run by hand; with cron it is not", () =>
+  simulated(async ({ cluster: { clock }, client, other }) => {
+    // Calls at 00:09:00 and 00:10:00. Either the schedule is at :09 and the second host is late, or it is at :10.
+    const jobs = {
+      every: { every: '10m' },
+      late: { cron: '9-59/10 * * * *', timeZone: 'UTC' },
+      byHand: { cron: '*/10 * * * *', timeZone: 'UTC' },
+    };
+    const runs = { every: 0, late: 0, byHand: 0 };
+    for (const [caller, minute] of [
+      [client, 9],
+      [other, 10],
+    ]) {
+      await sleep(clock, Date.UTC(2026, 0, 1, 0, minute) - clock.wallMs());
+      for (const [name, options] of Object.entries(jobs)) await caller.once(name, options, () => runs[name]++);
+    }
+    expect(runs).toEqual({ every: 2, late: 1, byHand: 2 });
+  }));
+
+test.each(['61m', '6h', '1d', '7d', '30d', '1M', 'month'])('every %s is refused, and the error names cron', (every) =>
+  simulated(async ({ client }) => {
+    await expect(client.once('a', { every }, hang)).rejects.toMatchObject({
+      code: 'invalid_argument',
+      message: expect.stringMatching(/^every .*cron.*Usage: .*\{ cron: '30 2 \* \* \*', timeZone: /),
+    });
+  }),
+);
+
+test('with cron, calls at midnight in London and on the first of each month each run once', () =>
+  onEtcd(async ({ cluster: { clock }, host, client }) => {
+    const runs = [];
+    const callAt = async (time, errorMs, name, cron) => {
+      host.jumpWall(Date.parse(time) + errorMs - host.clock.wallMs());
+      const options = { cron, timeZone: 'Europe/London' };
+      for (const _ of [1, 2]) await client.once(name, options, (job) => runs.push(job.occurrence.slice(0, 16)));
+      await sleep(clock, 10);
+    };
+    const months = ['2027-01-01T03:00', '2027-02-01T03:00', '2027-03-01T03:00'];
+    const days = ['2027-03-27T00:00', '2027-03-28T00:00', '2027-03-28T23:00', '2027-03-29T23:00'];
+    for (const time of months) await callAt(`${time}Z`, 0, 'monthly', '0 3 1 * *');
+    for (const [i, time] of days.entries()) await callAt(`${time}Z`, i % 2 ? -5_000 : 90_000, 'daily', '0 0 * * *');
+    expect(runs).toEqual([...months, ...days]);
+  }));
+
+test("with cron, the cluster's time decides, and a time without a call is recorded as missed", () =>
+  simulated(async ({ cluster: { clock }, host, client }) => {
+    host.jumpWall(365 * 86_400_000);
+    const call = () => client.once('a', { cron: '*/20 * * * * *', timeZone: 'UTC' }, () => {});
+    await untilNextPeriod({ clock });
+    expect((await call()).occurrence).toBe('2026-01-01T00:00:20.000Z');
+    await sleep(clock, 3 * everyMs);
+    expect((await call()).occurrence).toBe('2026-01-01T00:01:20.000Z');
+    const at = (second) => Date.UTC(2026, 0, 1, 0, 0, second);
+    expect((await client.get('once:a%schedule')).json()).toMatchObject({
+      nextMs: at(100),
+      missed: { fromMs: at(40), toMs: at(60) },
+    });
+  }));
+
+test('with cron, a host whose zone has summer time must name the zone', () =>
+  simulated(async ({ client }) => {
+    onTestFinished(() => vi.unstubAllEnvs());
+    const call = () => client.once('a', { cron: '0 0 * * *' }, () => {});
+    vi.stubEnv('TZ', 'Europe/London');
+    await expect(call()).rejects.toThrow('give the time zone of its scheduler: Europe/London or UTC');
+    vi.stubEnv('TZ', 'Asia/Tokyo');
+    expect((await call()).occurrence).toBe('2026-01-01T00:00:00.000Z');
+  }));
 
 test.each([{ occurrence: 'b' }, { occurrence: 'a', retry: true }])(
   'a job that waits for itself is rejected: %o',

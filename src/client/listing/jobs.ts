@@ -1,18 +1,12 @@
-/**
- * The keys and the record of a job that runs once per occurrence (docs/develop/jobs.md#key-layout), and the table of
- * jobs that `leasectl jobs` and the console show.
- */
+/** The keys of a job, and the records in them (docs/develop/jobs.md#key-layout). */
 
-import { escapeControls } from './escape.ts';
-import { formatIdentity } from './identity.ts';
-import type { StoredKey } from './queues.ts';
 import { decodeUtf8 } from './text.ts';
 
 /** One run of a job. */
 export interface JobRun {
-  /** The caller's `occurrence`, or the start of the period in UTC, such as `2027-01-04T03:00:00.000Z`. */
+  /** The caller's `occurrence`, or the scheduled time in UTC, such as `2027-01-04T03:00:00.000Z`. */
   readonly occurrence: string;
-  /** 1, or more if `retry` repeated the occurrence. */
+  /** 1, or more if the occurrence was repeated. */
   readonly attempt: number;
   /** `lost`: the process crashed, or lost the job's lock, before it recorded a result. */
   readonly result: 'running' | 'succeeded' | 'failed' | 'lost';
@@ -39,7 +33,7 @@ export interface NamedOccurrence extends StartedOccurrence {
   readonly occurrence: string;
 }
 
-/** The latest period that was started. */
+/** The latest period or scheduled time that was started. */
 export interface PeriodRecord extends StartedOccurrence {
   /** Milliseconds since 1970, like `timeMs`. */
   readonly startMs: number;
@@ -62,19 +56,31 @@ export interface PeriodRecord extends StartedOccurrence {
 
 export interface JobRecord {
   readonly lastRun: JobRun;
+  /** The runs before it, latest first. */
+  readonly earlier: readonly JobRun[];
   readonly period?: PeriodRecord | undefined;
   /** The latest named occurrences that were started, oldest first. Each earlier one has a key of its own. */
   readonly named: readonly NamedOccurrence[];
 }
 
-export interface JobInfo {
-  readonly name: string;
-  readonly lastRun: JobRun;
+/** What the cluster expects of a job that has a cron expression. Times are in milliseconds since 1970. */
+export interface ScheduleRecord {
+  readonly cron: string;
+  readonly timeZone: string;
+  /** Each time up to this one has been started or missed, or precedes the schedule. */
+  readonly afterMs: number;
+  /** The expression's first time after `afterMs`. */
+  readonly nextMs: number;
+  /** The first and last of the latest consecutive times that were missed. */
+  readonly missed?: { readonly fromMs: number; readonly toMs: number } | undefined;
 }
 
+export const earlierRunsMax = 4;
 /** The start of every job's keys. */
 export const jobKeyPrefix = 'once:';
 const recordSuffix = ':last';
+/** No escaped name contains `%s`. */
+const scheduleSuffix = '%schedule';
 const results: readonly unknown[] = ['running', 'succeeded', 'failed', 'lost'];
 
 /** Slashes are escaped, so that the keys of the job `a/b` are not under the lock of `a`. */
@@ -86,13 +92,41 @@ export function jobRecordKey(name: string): string {
   return jobLockName(name) + recordSuffix;
 }
 
+export function jobScheduleKey(name: string): string {
+  return jobLockName(name) + scheduleSuffix;
+}
+
+/** The parts of the key of a job's record or schedule. */
+export interface JobKey {
+  readonly namespace: string;
+  /** The job's lock, with the namespace. */
+  readonly lock: string;
+  readonly name: string;
+  readonly isSchedule: boolean;
+}
+
+/** Returns undefined for any other key. Any text may be a namespace, so only the value shows that it is a job's. */
+export function parseJobKey(key: string): JobKey | undefined {
+  const isSchedule = key.endsWith(scheduleSuffix);
+  if (!isSchedule && !key.endsWith(recordSuffix)) return undefined;
+  const lock = key.slice(0, -(isSchedule ? scheduleSuffix : recordSuffix).length);
+  const start = lock.indexOf(jobKeyPrefix, lock.lastIndexOf('/') + 1);
+  if (start < 0) return undefined;
+  const name = lock
+    .slice(start + jobKeyPrefix.length)
+    .replaceAll('%2F', '/')
+    .replaceAll('%25', '%');
+  return { namespace: lock.slice(0, start), lock, name, isSchedule };
+}
+
 /** Precedes the names of the occurrences that have left the record. No escaped name contains `%r`. */
 export function jobArchivePrefix(name: string): string {
   return `${jobLockName(name)}%ran/`;
 }
 
-export function encodeJobRecord({ lastRun, ...rest }: JobRecord): string {
-  return JSON.stringify({ client: 'leasehold', lastRun: { ...lastRun, token: String(lastRun.token) }, ...rest });
+export function encodeJobRecord({ lastRun, earlier, ...rest }: JobRecord): string {
+  const stored = (run: JobRun): object => ({ ...run, token: String(run.token) });
+  return JSON.stringify({ client: 'leasehold', lastRun: stored(lastRun), ...rest, earlier: earlier.map(stored) });
 }
 
 /**
@@ -101,57 +135,62 @@ export function encodeJobRecord({ lastRun, ...rest }: JobRecord): string {
  */
 export function decodeJobRecord(value: Uint8Array, lockTokens: readonly bigint[]): JobRecord | undefined {
   try {
-    const { client, lastRun, period, named } = JSON.parse(decodeUtf8(value));
-    const { occurrence, attempt, result, error = '', host, pid, label = '', startedAt, duration = 0 } = lastRun;
+    const { client, lastRun, earlier = [], period, named } = JSON.parse(decodeUtf8(value));
     const { startMs = 0, timeMs = 0, lease = '0', clockHost = '', calledMs = 0, succeededMs = 0 } = period ?? {};
     const isValid =
       client === 'leasehold' &&
-      results.includes(result) &&
-      [occurrence, error, host, label, clockHost].every((text) => typeof text === 'string') &&
-      [attempt, pid, duration, calledMs, succeededMs].every(Number.isFinite) &&
-      [startedAt, startMs, timeMs].every((ms) => Number.isFinite(ms) && !Number.isNaN(new Date(ms).getTime())) &&
+      [lastRun, ...earlier].every(isRun) &&
+      typeof clockHost === 'string' &&
+      [calledMs, succeededMs].every(Number.isFinite) &&
+      [startMs, timeMs].every(isTime) &&
       /^\d+$/.test(lease) &&
       named.every((each: { readonly occurrence: unknown }) => typeof each.occurrence === 'string');
     if (!isValid) return undefined;
-    const token = BigInt(lastRun.token);
-    const isLost = result === 'running' && !lockTokens.includes(token);
-    return { lastRun: { ...lastRun, token, result: isLost ? 'lost' : result }, period: period ?? undefined, named };
+    const decodeRun = (run: JobRun): JobRun => {
+      const token = BigInt(run.token);
+      const isLost = run.result === 'running' && !lockTokens.includes(token);
+      return { ...run, token, result: isLost ? 'lost' : run.result };
+    };
+    return { lastRun: decodeRun(lastRun), earlier: earlier.map(decodeRun), period: period ?? undefined, named };
   } catch {
     return undefined;
   }
 }
 
-/** Finds the jobs among the keys that begin with `namespace` and `jobKeyPrefix`, read at one revision. */
-export function listJobs(keys: readonly StoredKey[], namespace: string): readonly JobInfo[] {
-  const texts = keys.map(({ key, value, createRevision }) => ({
-    value,
-    createRevision,
-    text: decodeUtf8(key).slice(namespace.length),
-  }));
-  const lockTokens = new Map<string, bigint[]>();
-  for (const { text, createRevision } of texts) {
-    const [lock = '', suffix] = text.split('/');
-    if (suffix !== undefined && !lock.endsWith('%ran')) {
-      lockTokens.set(lock, [...(lockTokens.get(lock) ?? []), createRevision]);
-    }
-  }
-  return texts.flatMap(({ text, value }) => {
-    const lock = text.slice(0, -recordSuffix.length);
-    const record = text.endsWith(recordSuffix) ? decodeJobRecord(value, lockTokens.get(lock) ?? []) : undefined;
-    const name = lock.slice(jobKeyPrefix.length).replaceAll('%2F', '/').replaceAll('%25', '%');
-    return record === undefined ? [] : [{ name, lastRun: record.lastRun }];
-  });
+function isRun(run: Readonly<Record<string, unknown>>): boolean {
+  const { occurrence, attempt, result, error = '', host, pid, label = '', startedAt, duration = 0 } = run;
+  return (
+    results.includes(result) &&
+    [occurrence, error, host, label].every((text) => typeof text === 'string') &&
+    [attempt, pid, duration].every(Number.isFinite) &&
+    isTime(startedAt)
+  );
 }
 
-/** The cells are the name, occurrence, start in UTC, duration, process and result. */
-export function jobRow({ name, lastRun }: JobInfo, formatDuration: (ms: number) => string): readonly string[] {
-  const { occurrence, attempt, result, error, startedAt, duration } = lastRun;
-  return [
-    name,
-    occurrence.replace(/\.000Z$/, 'Z') + (attempt > 1 ? ` (attempt ${attempt})` : ''),
-    new Date(startedAt).toISOString().replace(/\.\d+Z$/, 'Z'),
-    duration === undefined ? '-' : formatDuration(duration),
-    formatIdentity(lastRun),
-    error === undefined ? result : `${result}: ${error}`,
-  ].map((cell) => escapeControls(cell));
+function isTime(ms: unknown): boolean {
+  return typeof ms === 'number' && !Number.isNaN(new Date(ms).getTime());
+}
+
+export function encodeScheduleRecord(record: ScheduleRecord): string {
+  return JSON.stringify({ client: 'leasehold', ...record });
+}
+
+/** Returns undefined if the value is not a job's schedule. */
+export function decodeScheduleRecord(value: Uint8Array): ScheduleRecord | undefined {
+  try {
+    const { client, cron, timeZone, afterMs, nextMs, missed } = JSON.parse(decodeUtf8(value));
+    const isValid =
+      client === 'leasehold' &&
+      [cron, timeZone].every((text) => typeof text === 'string') &&
+      [afterMs, nextMs, ...(missed === undefined ? [] : [missed.fromMs, missed.toMs])].every(isTime);
+    return isValid ? { cron, timeZone, afterMs, nextMs, missed } : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+/** The median of the members' clocks. The caller's decides between the middle two, or stands in if there are none. */
+export function clusterTimeMs(clocksMs: readonly number[], ownMs: number): number {
+  const all = clocksMs.length % 2 === 0 ? [...clocksMs, ownMs] : clocksMs;
+  return all.toSorted((a, b) => a - b)[all.length >> 1] as number;
 }

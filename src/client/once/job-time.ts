@@ -7,15 +7,13 @@
 import { elapsedMs, type Instant } from '../clock.ts';
 import { invalidArgument } from '../errors.ts';
 import type { LeaseContext } from '../lease/lease.ts';
-import type { PeriodRecord } from '../listing/jobs.ts';
+import { clusterTimeMs, type PeriodRecord } from '../listing/jobs.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import { getHeader } from '../wire/codec.ts';
-import { clusterTimeMs, type JobState } from './record.ts';
-import { tolerance, toleranceMs } from './schedule.ts';
+import { tolerance, toleranceMs } from './occurrences.ts';
+import { clockPrecisionMs, type JobState } from './record.ts';
 import { warn } from './warnings.ts';
 
-/** The members learn each other's clocks only this precisely. */
-const precisionMs = 1_000;
 /** The lease lasts this many periods, within these bounds. */
 const leasePeriods = 100;
 const leaseMsMin = 60_000;
@@ -35,9 +33,9 @@ export interface TimingContext extends LeaseContext {
 
 /** The time of one call. */
 export class JobTime {
+  readonly everyMs: number;
   readonly #context: TimingContext;
   readonly #job: { readonly subject: string; readonly keyText: string };
-  readonly #everyMs: number;
   readonly #called: Instant;
   #correctionMs = 0;
   #isFromCluster = false;
@@ -50,7 +48,7 @@ export class JobTime {
   ) {
     this.#context = context;
     this.#job = job;
-    this.#everyMs = everyMs;
+    this.everyMs = everyMs;
     this.#called = called;
   }
 
@@ -82,7 +80,7 @@ export class JobTime {
     const clusterMs = clusterTimeMs(clocksMs, ownMs);
     // The scheduler fires by the caller's clock, so that is preferred if it is about right.
     this.#correctionMs = Math.abs(clusterMs - ownMs) <= this.#agreementMs() ? 0 : Math.floor(clusterMs - ownMs);
-    if (period !== undefined && period.startMs > clusterMs + this.#everyMs + 2 * this.#agreementMs()) {
+    if (period !== undefined && period.startMs > clusterMs + this.everyMs + 2 * this.#agreementMs()) {
       const [last, now] = [period.startMs, clusterMs].map((ms) => new Date(ms).toISOString());
       throw invalidArgument(
         `${this.#job.subject} last ran for ${last}, but the cluster's time is ${now}; correct the members' clocks or, ` +
@@ -97,12 +95,12 @@ export class JobTime {
   }
 
   #agreementMs(): number {
-    return Math.max(precisionMs, toleranceMs(this.#everyMs));
+    return Math.max(clockPrecisionMs, toleranceMs(this.everyMs));
   }
 
   /** Returns the whole periods by which the caller's clock is behind the job's time, in milliseconds. */
   async #measureByLease(period: PeriodRecord, modRevision: bigint, settings: CallSettings): Promise<number> {
-    const everyMs = this.#everyMs;
+    const everyMs = this.everyMs;
     if (period.lease === '0') return 0;
     const ageMs = await this.#readAgeMs(period.lease, modRevision, settings);
     // An upper bound, so that a step back during the call does not count as being behind.
@@ -132,7 +130,7 @@ export class JobTime {
   ): Promise<Pick<PeriodRecord, 'timeMs' | 'lease' | 'clockHost'>> {
     const timeMs = this.#nowMs();
     if (this.#isFromCluster) return { timeMs, lease: '0', clockHost: host };
-    const ttlMs = Math.min(leaseMsMax, Math.max(leaseMsMin, leasePeriods * this.#everyMs));
+    const ttlMs = Math.min(leaseMsMax, Math.max(leaseMsMin, leasePeriods * this.everyMs));
     const lease = String((await this.#context.calls.grant(ttlMs, settings)).id);
     this.#timing().leases.add(lease);
     return { timeMs, lease, clockHost: this.#correctionMs > 0 ? (last?.clockHost ?? host) : host };

@@ -11,25 +11,21 @@ import { channels } from '../diagnostics.ts';
 import { invalidArgument, LeaseError, withFlags } from '../errors.ts';
 import { escapeControls } from '../listing/escape.ts';
 import { formatIdentity } from '../listing/identity.ts';
-import { type JobRun, jobLockName, type NamedOccurrence, type PeriodRecord } from '../listing/jobs.ts';
-import { enclosingScopes } from '../lock/callback-scope.ts';
-import type { Held } from '../lock/held.ts';
-import type { Locks } from '../lock/locks.ts';
+import type { ScheduleRecord } from '../listing/jobs.ts';
 import { callbackGraceMs } from '../lock/own-lock-waits.ts';
-import { isDirectlyUnder, queueRange } from '../lock/queue-txns.ts';
 import { recordRetry } from '../refusals.ts';
 import type { CallSettings } from '../transport/calls.ts';
-import { JobTime, type TimingContext } from './job-time.ts';
+import { readWithTime } from './cluster-time.ts';
+import { Cron } from './cron.ts';
+import { agreementMsOf, hasExpression, missedBetween, scheduleRecord, timeOfCall } from './due.ts';
+import { JobTime } from './job-time.ts';
+import { type Occurrence, occurrenceAt, periodOf, stateOf } from './occurrences.ts';
 import type { Job, OnceRequest } from './options.ts';
 import { type JobState, RecordStore } from './record.ts';
 import type { OnceResult, Skipped } from './result.ts';
-import { type Started, StartedRun } from './run.ts';
-import { lastAttempt, type Occurrence, periodHistory, periodOf, stateOf, withNamed } from './schedule.ts';
+import { isInOwnRun, type Started, StartedRun } from './run.ts';
+import { type OnceContext, Starter } from './start.ts';
 import { warn } from './warnings.ts';
-
-export interface OnceContext extends TimingContext {
-  readonly locks: Locks;
-}
 
 /** What one read has shown. */
 interface Observation extends JobState {
@@ -52,10 +48,12 @@ export class OnceCall {
   readonly #request: OnceRequest;
   readonly #store: RecordStore;
   readonly #called: Instant;
-  /** The tokens with which this call may have recorded a start. */
-  readonly #tokens = new Set<bigint>();
-  /** Set for a periodic job. */
+  readonly #starter: Starter;
+  /** Set for a job with `every`. */
   readonly #time: JobTime | undefined;
+  /** With a cron expression, how far the cluster's time is ahead of a caller's clock that is clearly wrong. */
+  #offsetMs = 0;
+  readonly #defaultTimeoutMs: number;
   #observation: Observation | undefined;
   /** The default timeout counts from here: the call, or the last time that its occurrence was seen running. */
   #waitStart: Instant;
@@ -65,10 +63,12 @@ export class OnceCall {
     this.#context = context;
     this.#request = request;
     this.#store = new RecordStore(context.core, name);
+    this.#starter = new Starter(context, request, this.#store);
     this.#called = readClocks(context.core.clock);
     this.#waitStart = this.#called;
     const job = { subject, keyText: this.#store.keyText };
     this.#time = typeof schedule === 'number' ? new JobTime(context, job, schedule, this.#called) : undefined;
+    this.#defaultTimeoutMs = defaultTimeoutMs(schedule, this.#called.wallMs);
   }
 
   async run<T>(job: Job<T>): Promise<OnceResult<T>> {
@@ -102,7 +102,7 @@ export class OnceCall {
         const isOver = this.#remainingMs() <= 0;
         // The timeout has cut short the last of several reads.
         if (isOver && error.retryable && pending !== undefined) return pending;
-        if (isOver || !error.retryable) throw this.#explain(error);
+        if (isOver || !error.retryable) throw this.#store.explain(subject, withFlags(error, { mayHaveApplied: false }));
         pending = undefined;
         recordRetry(core, subject, error);
         if (round === 0 && timeoutMs === undefined && !core.calls.hasReachedCluster) {
@@ -125,17 +125,16 @@ export class OnceCall {
     const { core } = this.#context;
     const { name, subject } = this.#request;
     if (elapsedMs(core.clock, this.#called) < callbackGraceMs) return;
-    const queue = queueRange(jobLockName(name), core.namespace);
-    if (enclosingScopes().some((scope) => scope.core === core && isDirectlyUnder(queue, scope.key))) {
+    if (isInOwnRun(core, name)) {
       throw invalidArgument(`${subject} was called by its own run, for whose end it would wait; call it after the run`);
     }
   }
 
   #remainingMs(): number {
     const { clock, calls } = this.#context.core;
-    const { schedule, timeoutMs } = this.#request;
+    const { timeoutMs } = this.#request;
     if (timeoutMs !== undefined) return timeoutMs - elapsedMs(clock, this.#called);
-    const fullMs = typeof schedule === 'string' ? namedTimeoutMs : schedule;
+    const fullMs = this.#defaultTimeoutMs;
     return (calls.hasReachedCluster ? fullMs : Math.min(fullMs, unreachedMsMax)) - elapsedMs(clock, this.#waitStart);
   }
 
@@ -147,44 +146,34 @@ export class OnceCall {
     return { signal: options.signal, timeout: isBound ? remainingMs : undefined };
   }
 
-  #explain(error: LeaseError): LeaseError {
-    // The job has not run.
-    if (error.code !== 'permission_denied') return withFlags(error, { mayHaveApplied: false });
-    const remedy = `grant the user access to the prefix ${this.#store.prefixText}, or use a namespace that it may write`;
-    return new LeaseError(error.code, `${this.#request.subject}: ${error.message}; ${remedy}`, { cause: error });
-  }
-
   async #attempt(): Promise<Started | Skipped> {
-    const { name, options } = this.#request;
+    const { options } = this.#request;
     const observation = await this.#observe();
     const { occurrence, isLocked, isOwnStart } = observation;
     const state = isOwnStart ? 'new' : stateOf(occurrence, observation);
     if (state !== 'new' && !(state === 'failed' && options.retry === true)) return this.#skip(state, observation);
     if (isLocked) return this.#skip('busy', observation);
-    const { ttl, session, label } = options;
-    const lockOptions = { ttl, session, label, ...this.#settings() };
-    const held = await this.#context.locks.acquire(
-      { kind: 'lock', isTry: true, options: lockOptions },
-      jobLockName(name),
-    );
-    if (held === undefined) return this.#skip('busy', observation);
-    let started: Started | undefined;
-    try {
-      started = await this.#recordStart(held, observation);
-    } finally {
-      if (started === undefined) await held[Symbol.asyncDispose]();
-    }
+    const [time, scheduled] = [this.#time, this.#scheduleAfter(observation)];
+    const request = {
+      state: observation,
+      occurrence,
+      offsetMs: time?.clusterOffsetMs ?? this.#offsetMs,
+      time,
+      scheduled,
+    };
+    const started = await this.#starter.start(request, () => this.#settings());
     return started ?? this.#skip('busy', observation);
   }
 
   async #observe(): Promise<Observation> {
     const { schedule } = this.#request;
-    const read = (): Promise<JobState> =>
-      this.#store.read(typeof schedule === 'string' ? schedule : undefined, this.#settings());
+    if (schedule instanceof Cron) return await this.#observeScheduled(schedule);
+    const keys = { occurrence: typeof schedule === 'string' ? schedule : undefined, isScheduled: false };
+    const read = (): Promise<JobState> => this.#store.read(keys, this.#settings());
     const last = this.#observation;
     let state = await read();
     if (last === undefined && this.#time?.isImprecise(state)) state = await read();
-    const isOwnStart = state.record !== undefined && this.#tokens.has(state.record.lastRun.token);
+    const isOwnStart = this.#starter.isOwnStart(state);
     if (typeof schedule === 'string') return { ...state, occurrence: { name: schedule }, isOwnStart };
     // A call keeps its period, unless it has only a lease for the time, and another call has changed the record.
     const keepsPeriod =
@@ -196,55 +185,33 @@ export class OnceCall {
     return this.#observation;
   }
 
-  /** Resolves to undefined if the record has changed, or the lock was lost. */
-  async #recordStart(held: Held, observation: Observation): Promise<Started | undefined> {
-    const { record: previous, occurrence, isOwnStart } = observation;
-    const { schedule, options } = this.#request;
-    const { host = '', pid = 0, label } = this.#context.locks.identify(options);
-    const lastRun: JobRun = {
-      occurrence: occurrence.name,
-      attempt: lastAttempt(occurrence, observation) + (isOwnStart ? 0 : 1),
-      result: 'running',
-      error: undefined,
-      token: held.token,
-      host,
-      pid,
-      label,
-      startedAt: this.#context.core.clock.wallMs() + (this.#time?.clusterOffsetMs ?? 0),
-      duration: undefined,
+  async #observeScheduled(cron: Cron): Promise<Observation> {
+    const { core } = this.#context;
+    const agreementMs = agreementMsOf(cron, this.#called.wallMs);
+    const read = {
+      core,
+      store: this.#store,
+      subject: this.#request.subject,
+      lastOffsetMs: this.#offsetMs,
+      agreementMs,
     };
-    let { period, named = [] } = previous ?? {};
-    let evicted: NamedOccurrence | undefined;
-    if (typeof schedule === 'number') period = await this.#beginPeriod(observation, schedule, lastRun);
-    else ({ named, evicted } = withNamed(named, lastRun, false));
-    const ops = evicted === undefined ? [] : await this.#store.archiveOps(evicted, this.#settings());
-    const record = { lastRun, period, named };
-    this.#tokens.add(held.token);
-    let [modRevision, mayHaveApplied]: [bigint | undefined, boolean] = [undefined, false];
-    try {
-      // Without the caller's timeout and signal: a start whose outcome stays unknown would cost the occurrence its run.
-      if (held.held()) modRevision = await this.#store.write(record, observation.modRevision, held.guard, ops);
-    } catch (error) {
-      mayHaveApplied = error instanceof LeaseError && error.mayHaveApplied;
-      throw error;
-    } finally {
-      if (modRevision === undefined && !mayHaveApplied) {
-        await this.#time?.revokeLeases((each) => each === period?.lease);
-      }
-    }
-    return modRevision !== undefined && held.held() ? { held, record, modRevision } : undefined;
+    const { state, offsetMs } = await readWithTime(read, this.#settings());
+    this.#offsetMs = offsetMs;
+    // Measured back from now, because the caller's clock may have been corrected since the call.
+    const calledMs = core.clock.wallMs() + offsetMs - (core.clock.monotonicMs() - this.#called.monotonicMs);
+    const occurrence = this.#observation?.occurrence ?? occurrenceAt(timeOfCall(cron, Math.floor(calledMs)));
+    this.#observation = { ...state, occurrence, isOwnStart: this.#starter.isOwnStart(state) };
+    return this.#observation;
   }
 
-  async #beginPeriod({ record, occurrence }: Observation, everyMs: number, run: JobRun): Promise<PeriodRecord> {
-    const time = this.#time as JobTime;
-    const startMs = occurrence.startMs as number;
-    return {
-      startMs,
-      attempt: run.attempt,
-      succeeded: false,
-      ...(await time.stamp(run.host, record?.period, this.#settings())),
-      ...periodHistory({ startMs, calledMs: time.calledMs }, everyMs, record?.period),
-    };
+  /** With a cron expression, tells operators when the job is due next, and whether times have passed without a call. */
+  #scheduleAfter({ occurrence, scheduled }: Observation): ScheduleRecord | undefined {
+    const { schedule } = this.#request;
+    if (!(schedule instanceof Cron)) return undefined;
+    const timeMs = occurrence.startMs as number;
+    const isSame = scheduled !== undefined && hasExpression(scheduled, schedule);
+    const missed = isSame ? missedBetween(schedule, scheduled.afterMs, timeMs) : undefined;
+    return scheduleRecord(schedule, timeMs, missed ?? scheduled?.missed);
   }
 
   #skip(reason: Skipped['reason'], { occurrence, record }: Observation): Skipped {
@@ -261,4 +228,11 @@ export class OnceCall {
     const message = escapeControls(`${this.#request.subject} did not run for ${occurrence.name}: ${text}`);
     return { ran: false, occurrence: occurrence.name, reason, message, lastRun };
   }
+}
+
+/** One period, which for a cron expression is the interval after the call's time. */
+function defaultTimeoutMs(schedule: OnceRequest['schedule'], calledMs: number): number {
+  if (!(schedule instanceof Cron)) return typeof schedule === 'string' ? namedTimeoutMs : schedule;
+  const timeMs = timeOfCall(schedule, calledMs);
+  return schedule.next(timeMs) - timeMs;
 }

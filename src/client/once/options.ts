@@ -1,12 +1,13 @@
-/** The arguments of `client.once`. */
+/** The arguments of `client.once` and `client.schedule`. */
 
 import { usageError } from '../arguments/check.ts';
 import type { JobRun } from '../listing/jobs.ts';
 import type { Held } from '../lock/held.ts';
 import { type LockOptions, parseMaxHoldMs, parseTimeoutMs } from '../lock/locks.ts';
 import { type Duration, durationMs } from '../values.ts';
+import { Cron, hostZoneWithSummerTime } from './cron.ts';
 
-/** The options of `client.once` besides `every` and `occurrence`. */
+/** The options of `client.once` besides those that say what is to run once. */
 export interface OnceSettings extends Omit<LockOptions, 'timeout'> {
   /**
    * Whether this call repeats a run of its occurrence that failed or crashed. It then waits for the result of a run in
@@ -21,20 +22,63 @@ export interface OnceSettings extends Omit<LockOptions, 'timeout'> {
   readonly timeout?: Duration | undefined;
 }
 
-/** Options of `client.once`, with either `every` or `occurrence`. */
+/** Options of `client.once`, with one of `cron`, `every` and `occurrence`. */
 export type OnceOptions = OnceSettings &
   (
     | {
-        /** The length of a period. Periods are counted from 1970 in UTC, so `'1h'` means each hour of the clock. */
+        /** The cron expression by which your scheduler calls. A call belongs to the latest of its times. */
+        readonly cron: string;
+        /** The time zone of `cron`. UTC by default, but required on a host whose own zone has summer time. */
+        readonly timeZone?: string | undefined;
+        readonly every?: undefined;
+        readonly occurrence?: undefined;
+      }
+    | {
+        /** The length of a period, up to an hour. Periods are counted from 1970, so `'1h'` means each hour of the clock. */
         readonly every: string;
+        readonly cron?: undefined;
+        readonly timeZone?: undefined;
         readonly occurrence?: undefined;
       }
     | {
         /** Names what is to run once, such as a local date, in up to 100 characters. It is remembered for 400 days. */
         readonly occurrence: string;
+        readonly cron?: undefined;
+        readonly timeZone?: undefined;
         readonly every?: undefined;
       }
   );
+
+/** Options of `client.schedule`. */
+export interface ScheduleOptions extends Omit<LockOptions, 'timeout' | 'signal' | 'session'> {
+  /** `[second] minute hour day month weekday`, such as `'30 2 * * *'`, or a name such as `'@daily'`. */
+  readonly cron: string;
+  /** A name such as `'Europe/Berlin'`; UTC by default. */
+  readonly timeZone?: string | undefined;
+  /**
+   * How late a run may start. All times that were missed for less than this are made up, oldest first. By default, a
+   * run may start until the next is due, so only the latest is made up.
+   */
+  readonly catchUp?: Duration | undefined;
+  /**
+   * How often an occurrence starts, on all instances together, until it succeeds; 1 by default. The delay between
+   * attempts doubles from a second to five minutes.
+   */
+  readonly attempts?: number | undefined;
+  /** Receives the errors of this instance's runs and of the schedule. By default, each is a process warning. */
+  readonly onError?: ((error: unknown, failure: ScheduleFailure) => unknown) | undefined;
+}
+
+/**
+ * What an error of a schedule is about.
+ * - `failed`: the job has thrown, or has lost its lock.
+ * - `missed`: it is too late for one or more times, of which `occurrence` is the last.
+ * - `stuck`: nothing can run until an operator acts, for example on a permission. The schedule keeps trying.
+ */
+export type ScheduleFailure =
+  | { readonly kind: 'failed'; readonly occurrence: string; readonly attempt: number }
+  | { readonly kind: 'missed'; readonly occurrence: string }
+  | { readonly kind: 'stuck' };
 
 /** What a job receives: its occurrence, and the signal, token and guard of its lock. */
 export interface JobContext
@@ -44,48 +88,125 @@ export interface JobContext
   readonly lock?: Held;
 }
 
-/** The function that `client.once` runs. */
+/** The function that `client.once` or `client.schedule` runs. */
 export type Job<T> = (context: JobContext) => T | Promise<T>;
 
 export const onceUsage =
-  'await client.once(job, { every, occurrence, retry, maxHold, ttl, timeout, signal, session, label }, callback)';
+  'await client.once(job, { cron, timeZone, every, occurrence, retry, maxHold, ttl, timeout, signal, session, label }, callback)';
+export const scheduleUsage =
+  'await client.schedule(job, { cron, timeZone, catchUp, attempts, onError, maxHold, ttl, label }, callback)';
 
-export interface OnceRequest {
+/** What starting and running a job needs. */
+export interface JobRequest {
   readonly name: string;
-  /** The length of a period in milliseconds, or the name of an occurrence. */
-  readonly schedule: number | string;
   /** Names the job in messages. */
   readonly subject: string;
-  readonly timeoutMs: number | undefined;
+  /** Its occurrences are names, not times. */
+  readonly isNamed: boolean;
   readonly maxHoldMs: number | undefined;
+  readonly options: LockOptions;
+}
+
+export interface OnceRequest extends JobRequest {
+  /** The length of a period in milliseconds, the name of an occurrence, or a cron expression. */
+  readonly schedule: number | string | Cron;
+  readonly timeoutMs: number | undefined;
   readonly options: OnceSettings;
 }
 
+export interface ScheduleRequest extends JobRequest {
+  readonly cron: Cron;
+  readonly catchUpMs: number | undefined;
+  readonly attempts: number;
+  readonly options: ScheduleOptions;
+}
+
+/** Throws an error that adds the right call to the mistake. */
+type Reject = (mistake: string) => never;
+
 const occurrenceLengthMax = 100;
+/** When summer time starts, two calls of a scheduler in local time can fall into one longer period. */
+const everyMsMax = 3_600_000;
 
 /** Throws `invalid_argument`, also for options that only a call that runs the job would use. */
 export function parseOnceRequest(name: string, options: OnceOptions): OnceRequest {
-  const { every, occurrence, ttl, session } = options;
-  const reject = (mistake: string): never => {
+  const reject: Reject = (mistake) => {
     throw usageError(
       mistake,
-      "await client.once('report', { every: '1h' }, callback), or { occurrence: '2027-01-04' }",
+      "await client.once('report', { cron: '30 2 * * *', timeZone: 'Europe/Berlin' }, callback), " +
+        "or { every: '1h' }, or { occurrence: '2027-01-04' }",
     );
   };
-  if (name === '') reject('the name of a job must not be empty');
-  if ((every === undefined) === (occurrence === undefined)) reject('give either every or occurrence');
-  if (occurrence === '' || (occurrence ?? '').length > occurrenceLengthMax) {
+  const schedule = parseOnceSchedule(options, reject);
+  const job = parseJob(name, options, reject);
+  return {
+    ...job,
+    isNamed: typeof schedule === 'string',
+    schedule,
+    timeoutMs: parseTimeoutMs(options.timeout),
+    options,
+  };
+}
+
+/** Parses the options that say what is to run once. */
+export function parseOnceSchedule(options: OnceOptions, reject: Reject): OnceRequest['schedule'] {
+  const { cron, timeZone, every, occurrence } = options;
+  if ([cron, every, occurrence].filter((each) => each !== undefined).length !== 1) {
+    reject('give one of cron, every and occurrence');
+  }
+  if (cron !== undefined) {
+    const hostZone = timeZone === undefined ? hostZoneWithSummerTime(Date.now()) : undefined;
+    if (hostZone !== undefined) {
+      reject(`this host's clocks change with summer time, so give the time zone of its scheduler: ${hostZone} or UTC`);
+    }
+    return new Cron(cron, timeZone ?? 'UTC', reject);
+  }
+  if (timeZone !== undefined) reject('a time zone needs a cron expression');
+  if (occurrence === undefined) return parseEveryMs(every as string, reject);
+  if (occurrence === '' || occurrence.length > occurrenceLengthMax) {
     reject(`occurrence must have 1 to ${occurrenceLengthMax} characters`);
   }
+  return occurrence;
+}
+
+function parseEveryMs(every: string, reject: Reject): number {
   if (/^[\d.]+$/.test(String(every))) reject(`every needs a unit; write '${every}s' or '${every}ms'`);
-  if (/[ *]/.test(every ?? '')) {
-    reject(`every ${JSON.stringify(every)} is not a duration; give a cron expression to your scheduler`);
+  if (!/^[\d.]+(ms|s|m|h|d)$/.test(every)) {
+    reject(`every ${JSON.stringify(every)} is not a duration such as 15m; for days, weeks and months, use cron`);
   }
-  const schedule = occurrence ?? Math.round(durationMs(every as Duration, 'every'));
-  if (schedule === 0) reject('every must be at least 1 ms');
+  const everyMs = Math.round(durationMs(every, 'every'));
+  if (everyMs === 0) reject('every must be at least 1 ms');
+  if (everyMs > everyMsMax) {
+    reject(
+      'every must be at most 1h: days and months differ in length, so a longer period would lose runs; ' +
+        "give your scheduler's cron expression and time zone instead",
+    );
+  }
+  return everyMs;
+}
+
+/** Throws `invalid_argument`. */
+export function parseScheduleRequest(name: string, options: ScheduleOptions): ScheduleRequest {
+  const reject: Reject = (mistake) => {
+    throw usageError(
+      mistake,
+      "await client.schedule('nightly', { cron: '30 2 * * *', timeZone: 'Europe/Berlin' }, callback)",
+    );
+  };
+  const { cron, timeZone = 'UTC', catchUp, attempts = 1 } = options;
+  if (cron === undefined) reject('the option cron is missing');
+  if (!(attempts >= 1 && Math.floor(attempts) === attempts))
+    reject(`attempts is ${attempts}, not a whole number from 1`);
+  const catchUpMs =
+    catchUp === undefined || catchUp === Number.POSITIVE_INFINITY ? catchUp : durationMs(catchUp, 'catchUp');
+  const job = parseJob(name, options, reject);
+  return { ...job, isNamed: false, cron: new Cron(cron, timeZone, reject), catchUpMs, attempts, options };
+}
+
+function parseJob(name: string, options: LockOptions, reject: Reject): Omit<JobRequest, 'isNamed' | 'options'> {
+  const { ttl, session, maxHold } = options;
+  if (name === '') reject('the name of a job must not be empty');
   if (ttl !== undefined && session !== undefined) reject('session and ttl cannot be combined');
   if (ttl !== undefined && durationMs(ttl, 'ttl') === 0) reject('ttl must be positive');
-  const subject = `job ${JSON.stringify(name)}`;
-  const [timeoutMs, maxHoldMs] = [parseTimeoutMs(options.timeout), parseMaxHoldMs(options.maxHold)];
-  return { name, subject, schedule, timeoutMs, maxHoldMs, options };
+  return { name, subject: `job ${JSON.stringify(name)}`, maxHoldMs: parseMaxHoldMs(maxHold) };
 }

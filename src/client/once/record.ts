@@ -1,19 +1,24 @@
-/** Reads and writes the record of one job, and the keys of the named occurrences that have left it. */
+/** Reads and writes the record and the schedule of one job, and the keys of the named occurrences that have left it. */
 
 import type { KeyValue } from '../../proto/generated/messages.ts';
 import { elapsedMs, readClocks } from '../clock.ts';
 import type { Core } from '../core.ts';
-import { invalidArgument, type LeaseError } from '../errors.ts';
+import { invalidArgument, LeaseError } from '../errors.ts';
 import { type Guard, keyHas } from '../kv/guard.ts';
 import { sortFields } from '../kv/operations.ts';
 import {
+  clusterTimeMs,
   decodeJobRecord,
+  decodeScheduleRecord,
   encodeJobRecord,
+  encodeScheduleRecord,
   type JobRecord,
   jobArchivePrefix,
   jobLockName,
   jobRecordKey,
+  jobScheduleKey,
   type NamedOccurrence,
+  type ScheduleRecord,
   type StartedOccurrence,
 } from '../listing/jobs.ts';
 import { decodeUtf8 } from '../listing/text.ts';
@@ -29,6 +34,10 @@ export interface JobState {
   readonly modRevision: bigint;
   /** The state of the caller's named occurrence when it left the record, if it has. */
   readonly archived: StartedOccurrence | undefined;
+  /** Read only for a cron expression. */
+  readonly scheduled: ScheduleRecord | undefined;
+  /** The mod revision of `scheduled`, or 0. */
+  readonly scheduleRevision: bigint;
   readonly isLocked: boolean;
   /** The members' Unix times during the read. etcd reports none. */
   readonly clocksMs: readonly number[];
@@ -38,18 +47,25 @@ export interface JobState {
 
 type Ops = NonNullable<RequestOf<'txn'>['success']>;
 
+/** Further conditions and operations of a write. */
+type Change = Pick<RequestOf<'txn'>, 'compare' | 'success'>;
+
+/** The members learn each other's clocks only this precisely. */
+export const clockPrecisionMs = 1_000;
 /** How long an occurrence is remembered after it has left the record. */
 const archiveMs = 400 * 86_400_000;
 
 export class RecordStore {
   readonly #core: Core;
   readonly #key: Uint8Array;
+  readonly #scheduleKey: Uint8Array;
   readonly #queue: WireRange;
   readonly #archive: WireRange;
 
   constructor(core: Core, name: string) {
     this.#core = core;
     this.#key = wireKey(jobRecordKey(name), core.namespace);
+    this.#scheduleKey = wireKey(jobScheduleKey(name), core.namespace);
     this.#queue = queueRange(jobLockName(name), core.namespace);
     this.#archive = wireRange({ prefix: jobArchivePrefix(name) }, core.namespace);
   }
@@ -59,25 +75,42 @@ export class RecordStore {
     return decodeUtf8(this.#key);
   }
 
-  /** The start of all the job's keys, for messages. */
-  get prefixText(): string {
-    return JSON.stringify(decodeUtf8(this.#queue.key.subarray(0, -1)));
+  get scheduleKeyText(): string {
+    return decodeUtf8(this.#scheduleKey);
+  }
+
+  /** Adds the remedy to `permission_denied`. */
+  explain<E>(subject: string, error: E): E | LeaseError {
+    if (!(error instanceof LeaseError && error.code === 'permission_denied')) return error;
+    const prefix = JSON.stringify(decodeUtf8(this.#queue.key.subarray(0, -1)));
+    const remedy = `grant the user access to the prefix ${prefix}, or use a namespace that it may write`;
+    return new LeaseError(error.code, `${subject}: ${error.message}; ${remedy}`, { cause: error });
   }
 
   /** Rejects with `invalid_argument` if the key has another value than a record, which must not be overwritten. */
-  async read(occurrence: string | undefined, settings: CallSettings): Promise<JobState> {
+  async read(
+    { occurrence, isScheduled }: { readonly occurrence?: string | undefined; readonly isScheduled: boolean },
+    settings: CallSettings,
+  ): Promise<JobState> {
     const { calls, clock } = this.#core;
     const archiveKey = occurrence === undefined ? [] : [{ key: this.#archiveKey(occurrence) }];
-    const success = [{ key: this.#key }, this.#queue, ...archiveKey].map(toRangeOp);
+    const success = [{ key: this.#key }, this.#queue, ...(isScheduled ? [{ key: this.#scheduleKey }] : archiveKey)].map(
+      toRangeOp,
+    );
     const sent = readClocks(clock);
     const response = await calls.call('txn', { success, withClocks: true }, { kind: 'read' }, settings);
-    const [kv, archived] = [firstKv(response, 0), firstKv(response, 2)];
+    const [kv, third] = [firstKv(response, 0), firstKv(response, 2)];
+    const [scheduleKv, archived] = isScheduled ? [third] : [undefined, third];
     const candidates = response.responses[1]?.responseRange?.kvs.filter((each) => isCandidate(this.#queue, each)) ?? [];
     const lockTokens = candidates.map(({ createRevision }) => createRevision);
     const record = kv && decodeJobRecord(kv.value, lockTokens);
     if (kv !== undefined && record === undefined) throw noRecordError(kv.key);
+    const scheduled = scheduleKv && decodeScheduleRecord(scheduleKv.value);
+    if (scheduleKv !== undefined && scheduled === undefined) throw noRecordError(scheduleKv.key);
     return {
       record,
+      scheduled,
+      scheduleRevision: scheduleKv?.modRevision ?? 0n,
       modRevision: kv?.modRevision ?? 0n,
       archived: archived && this.#decodeArchived(archived),
       isLocked: lockTokens.length > 0,
@@ -87,19 +120,19 @@ export class RecordStore {
   }
 
   /**
-   * Replaces the record and applies `ops`, if the record has this mod revision and `guard` holds. Resolves to the new
+   * Replaces the record and applies `also`, if the record has this mod revision and `guard` holds. Resolves to the new
    * mod revision, or to undefined if another value is stored.
    */
   async write(
     record: JobRecord,
     modRevision: bigint,
     guard: Guard | undefined,
-    ops: Ops = [],
+    also: Change = {},
   ): Promise<bigint | undefined> {
     const [key, text] = [this.#key, encodeJobRecord(record)];
     const request = {
-      compare: [keyHas(key, 'modRevision', modRevision), ...(guard?.compare ?? [])],
-      success: [{ requestPut: { key, value: toBytes(text) } }, ...ops],
+      compare: [keyHas(key, 'modRevision', modRevision), ...(guard?.compare ?? []), ...(also.compare ?? [])],
+      success: [{ requestPut: { key, value: toBytes(text) } }, ...(also.success ?? [])],
       failure: [{ requestRange: { key } }],
     };
     const response = await this.#core.calls.call('txn', request, { kind: 'repeatable' });
@@ -107,6 +140,27 @@ export class RecordStore {
     // An earlier attempt of this call may have succeeded.
     const kv = firstKv(response, 0);
     return kv !== undefined && decodeUtf8(kv.value) === text ? kv.modRevision : undefined;
+  }
+
+  /** Replaces the schedule that `state` has. */
+  scheduleChange(scheduled: ScheduleRecord, { scheduleRevision }: JobState): Required<Change> {
+    const key = this.#scheduleKey;
+    return {
+      compare: [keyHas(key, 'modRevision', scheduleRevision)],
+      success: [{ requestPut: { key, value: toBytes(encodeScheduleRecord(scheduled)) } }],
+    };
+  }
+
+  /** Resolves to whether the schedule now has this value. It is replaced only if it is as in `state`. */
+  async writeSchedule(scheduled: ScheduleRecord, state: JobState, settings: CallSettings): Promise<boolean> {
+    const request = {
+      ...this.scheduleChange(scheduled, state),
+      failure: [{ requestRange: { key: this.#scheduleKey } }],
+    };
+    const response = await this.#core.calls.call('txn', request, { kind: 'repeatable' }, settings);
+    // An earlier attempt of this call may have succeeded.
+    const kv = response.succeeded ? undefined : firstKv(response, 0);
+    return response.succeeded || (kv !== undefined && decodeUtf8(kv.value) === encodeScheduleRecord(scheduled));
   }
 
   /** Returns the operations that give an occurrence its own key, and delete the oldest such key if its time is over. */
@@ -140,12 +194,6 @@ export class RecordStore {
     } catch {}
     throw noRecordError(key);
   }
-}
-
-/** The median of the members' clocks. The caller's decides between the middle two, or stands in if there are none. */
-export function clusterTimeMs(clocksMs: readonly number[], ownMs: number): number {
-  const all = clocksMs.length % 2 === 0 ? [...clocksMs, ownMs] : clocksMs;
-  return all.toSorted((a, b) => a - b)[all.length >> 1] as number;
 }
 
 function noRecordError(key: Uint8Array): LeaseError {

@@ -5,15 +5,15 @@ import type { Core } from '../core.ts';
 import { channels, type JobRunMessage, trace, traces } from '../diagnostics.ts';
 import { hasCode, LeaseError } from '../errors.ts';
 import type { Guard } from '../kv/guard.ts';
-import type { JobRecord, JobRun } from '../listing/jobs.ts';
-import { runInScopes } from '../lock/callback-scope.ts';
+import { type JobRecord, type JobRun, jobLockName } from '../listing/jobs.ts';
+import { enclosingScopes, runInScopes } from '../lock/callback-scope.ts';
 import { type Held, lostDuringCallbackError } from '../lock/held.ts';
-import { heldCompares } from '../lock/queue-txns.ts';
+import { heldCompares, isDirectlyUnder, queueRange } from '../lock/queue-txns.ts';
 import { lostError } from '../lock/wait.ts';
 import { retryOutages } from '../retry-outages.ts';
-import type { Job, JobContext, OnceRequest } from './options.ts';
+import { withNamed } from './occurrences.ts';
+import type { Job, JobContext, JobRequest } from './options.ts';
 import type { RecordStore } from './record.ts';
-import { withNamed } from './schedule.ts';
 import { warn } from './warnings.ts';
 
 /** A start that has been recorded. */
@@ -29,11 +29,11 @@ const errorLengthMax = 200;
 
 export class StartedRun {
   readonly #core: Core;
-  readonly #request: OnceRequest;
+  readonly #request: JobRequest;
   readonly #store: RecordStore;
   readonly #started: Started;
 
-  constructor(core: Core, request: OnceRequest, store: RecordStore, started: Started) {
+  constructor(core: Core, request: JobRequest, store: RecordStore, started: Started) {
     this.#core = core;
     this.#request = request;
     this.#store = store;
@@ -81,7 +81,7 @@ export class StartedRun {
     if (loss !== undefined) throw lostDuringCallbackError(loss);
     if (problem !== undefined) {
       const cause = problem === 'refused' ? 'its record has changed' : problem.message;
-      warn(`${subject} succeeded, but could not record that, so a call with retry may repeat it: ${cause}`);
+      warn(`${subject} succeeded, but could not record that, so it may be repeated as a failure is: ${cause}`);
     }
     return outcome.value;
   }
@@ -92,13 +92,12 @@ export class StartedRun {
    */
   async #record(lastRun: JobRun, guard?: Guard): Promise<Error | 'refused' | undefined> {
     const { held, record, modRevision } = this.#started;
-    const { schedule, subject } = this.#request;
+    const { subject, isNamed } = this.#request;
     const { period, named } = record;
     const succeeded = lastRun.result === 'succeeded';
-    const finished: JobRecord =
-      typeof schedule === 'number'
-        ? { lastRun, period: period && { ...period, succeeded }, named }
-        : { lastRun, period, named: withNamed(named, lastRun, succeeded).named };
+    const finished: JobRecord = isNamed
+      ? { ...record, lastRun, named: withNamed(named, lastRun, succeeded).named }
+      : { ...record, lastRun, period: period && { ...period, succeeded } };
     const { clock } = this.#core;
     const endMs = clock.monotonicMs() + held.acquired.handle.session.ttl;
     const shouldRetry = (error: unknown): error is LeaseError =>
@@ -109,6 +108,12 @@ export class StartedRun {
       (error: Error) => error,
     );
   }
+}
+
+/** Whether the caller is part of a run of this job. */
+export function isInOwnRun(core: Core, name: string): boolean {
+  const queue = queueRange(jobLockName(name), core.namespace);
+  return enclosingScopes().some((scope) => scope.core === core && isDirectlyUnder(queue, scope.key));
 }
 
 /** Unlike `held.guard`, it does not throw once the lock is lost. */

@@ -1,109 +1,234 @@
 /**
- * Decides which period a call of `once` belongs to, and whether its occurrence has been started. Periods start in
- * increasing order, so none is repeated.
- * Invariants: F11 (an occurrence runs once), V16 (no period is skipped).
+ * Implements `client.schedule`. Each instance sleeps until its expression's next time, reads the job's keys, and starts
+ * what is due as `once` does. The keys alone say what has run, so an instance can do anything that another has left.
+ * Invariants: F14 (a scheduled time runs once), V18 (no scheduled time is lost unnoticed).
  */
-import type { JobRecord, JobRun, NamedOccurrence, PeriodRecord, StartedOccurrence } from '../listing/jobs.ts';
-import type { JobState } from './record.ts';
+import { inspect } from 'node:util';
+import { onAbort } from '../abort.ts';
+import { backoffMs } from '../backoff.ts';
+import { elapsedMs, type Instant, readClocks, sleep } from '../clock.ts';
+import { LeaseError } from '../errors.ts';
+import { formatMissed, overdueMs } from '../listing/job-status.ts';
+import type { ScheduleRecord } from '../listing/jobs.ts';
+import { isTransient, recordRetry } from '../refusals.ts';
+import { retryOutages } from '../retry-outages.ts';
+import { readWithTime } from './cluster-time.ts';
+import { firstUnmissedMs, hasExpression, missedBetween, resumeAfterMs, scheduleRecord } from './due.ts';
+import { occurrenceAt } from './occurrences.ts';
+import type { Job, ScheduleFailure, ScheduleRequest } from './options.ts';
+import { clockPrecisionMs, type JobState, RecordStore } from './record.ts';
+import { isInOwnRun, StartedRun } from './run.ts';
+import { type OnceContext, Starter } from './start.ts';
+import { warn } from './warnings.ts';
 
-/** What a call is to run. `startMs` is set for a period. */
-export interface Occurrence {
-  readonly name: string;
-  readonly startMs?: number;
+/** One read of the job's keys. */
+interface Observation {
+  readonly state: JobState;
+  readonly at: Instant;
+  /** The cluster's time at `at`. */
+  readonly nowMs: number;
+  /** The times of the expression after this one are still to run. */
+  readonly afterMs: number;
 }
 
-/** `superseded`: a later period has been started, and this one is not known to have succeeded. */
-export type OccurrenceState = 'new' | 'running' | 'succeeded' | 'failed' | 'superseded';
+/** An idle schedule reads this often, to notice that its key was deleted or the members' clocks were corrected. */
+const idleMsMax = 3_600_000;
+/** Timers stop while a machine is suspended, so a wait compares the clocks this often. */
+const sleepMsMax = 60_000;
+/** Bounds of the interval between reads while another instance runs the job, or the cluster does not respond. */
+const pollMsMin = 20;
+const pollMsMax = 2_000;
+/** Bounds of the delay before another attempt. */
+const retryMsMin = 1_000;
+const retryMsMax = 300_000;
+/** The pause after an error that only an operator can end. */
+const stuckMs = 60_000;
 
-/** Errors of clocks and timers up to this part of a period are ignored. */
-export const tolerance = 1 / 8;
-const toleranceMsMax = 300_000;
-/** Schedules fire on whole minutes, so this keeps each of them as far as possible from the end of a period. */
-const earlyMsMax = 30_000;
-/** The most that a scheduler's call is late when nothing delays it. */
-const punctualMsMax = 2_000;
-/** The number of named occurrences that a record keeps. */
-const namedMax = 100;
+/** A job that runs at the times of a cron expression, until it is closed. Created by `client.schedule`. */
+export class Schedule implements AsyncDisposable {
+  readonly #context: OnceContext;
+  readonly #request: ScheduleRequest;
+  readonly #job: Job<unknown>;
+  readonly #store: RecordStore;
+  readonly #starter: Starter;
+  readonly #stop = new AbortController();
+  #done: Promise<void> | undefined;
+  /** `afterMs` at the last read. The instance resumes there if the schedule's key is deleted or replaced. */
+  #sinceMs: number | undefined;
+  #offsetMs = 0;
+  /** When this instance first saw that the run with this token had failed. */
+  #failure: { readonly token: bigint; readonly seenMs: number } | undefined;
+  /** When to see whether the instances with another expression are gone, and have left theirs in the cluster. */
+  #replaceAtMs = 0;
+  /** The consecutive steps that had to wait for another instance or for the cluster. */
+  #polls = 0;
 
-export function toleranceMs(everyMs: number): number {
-  return Math.min(toleranceMsMax, everyMs * tolerance);
-}
-
-/**
- * Periods are counted from 1970 in UTC. Each includes the calls that are slightly too early for it. If the job's
- * schedule lies near the end of its periods, the last call decides on which side of that boundary this one belongs.
- */
-export function periodOf(calledMs: number, everyMs: number, last: PeriodRecord | undefined): Required<Occurrence> {
-  const earlyMs = Math.min(earlyMsMax, everyMs * tolerance);
-  let startMs = Math.floor((calledMs + earlyMs) / everyMs) * everyMs;
-  if (last?.calledMs !== undefined) {
-    const periodsAfter = (startMs - last.startMs) / everyMs;
-    const isNextFiring = comesAfter(last, 1, calledMs, everyMs);
-    // A single call may have been made by hand, but hardly on the minute and followed by one that is not punctual.
-    const isScheduled = last.isRegular || (isPunctual(last.calledMs, 60_000) && !isPunctual(calledMs, everyMs));
-    const isLate = periodsAfter === 2 ? isNextFiring : isScheduled && comesAfter(last, 0, calledMs, everyMs);
-    // The bound keeps callers that try continually from starting each period earlier than the last.
-    const isAsEarly = last.calledMs < last.startMs && calledMs >= startMs + everyMs - 2.5 * earlyMs;
-    if ((periodsAfter === 1 || periodsAfter === 2) && isLate) startMs -= everyMs;
-    if (periodsAfter === 0 && isNextFiring && isAsEarly) startMs += everyMs;
+  private constructor(context: OnceContext, request: ScheduleRequest, job: Job<unknown>) {
+    this.#context = context;
+    this.#request = request;
+    this.#job = job;
+    this.#store = new RecordStore(context.core, request.name);
+    this.#starter = new Starter(context, request, this.#store);
   }
-  return { name: new Date(startMs).toISOString(), startMs };
-}
 
-function isPunctual(calledMs: number, intervalMs: number): boolean {
-  return (calledMs + punctualMsMax) % intervalMs <= 2 * punctualMsMax;
-}
-
-/** Whether a call comes about this many periods after the one that started `last`. */
-function comesAfter(last: PeriodRecord, periods: number, calledMs: number, everyMs: number): boolean {
-  return last.calledMs !== undefined && Math.abs(calledMs - last.calledMs - periods * everyMs) <= toleranceMs(everyMs);
-}
-
-/** What the record of the period that begins at `startMs` says about its call and the period before. */
-export function periodHistory(
-  { startMs, calledMs }: { readonly startMs: number; readonly calledMs: number },
-  everyMs: number,
-  last: PeriodRecord | undefined,
-): Pick<PeriodRecord, 'calledMs' | 'isRegular' | 'succeededMs'> {
-  if (last?.startMs === startMs) {
-    return { calledMs: last.calledMs, isRegular: last.isRegular, succeededMs: last.succeededMs };
+  /** @internal Resolves once the cluster has the expression. */
+  static async open(context: OnceContext, request: ScheduleRequest, job: Job<unknown>): Promise<Schedule> {
+    const { core } = context;
+    const schedule = new Schedule(context, request, job);
+    const shouldRetry = (error: unknown): error is LeaseError => isTransient(error) && core.calls.hasReachedCluster;
+    await retryOutages(core, { subject: request.subject, signal: core.closed, shouldRetry }, () =>
+      schedule.#register(),
+    ).catch((error) => Promise.reject(schedule.#store.explain(request.subject, error)));
+    schedule.#done = schedule.#loop();
+    return schedule;
   }
-  return {
-    calledMs,
-    isRegular: last !== undefined && comesAfter(last, 1, calledMs, everyMs),
-    succeededMs: last?.succeeded ? last.startMs : last?.succeededMs,
-  };
-}
 
-function findStarted({ name, startMs }: Occurrence, { record, archived }: JobState): StartedOccurrence | undefined {
-  if (startMs === undefined) return record?.named.find(({ occurrence }) => occurrence === name) ?? archived;
-  return record?.period?.startMs === startMs ? record.period : undefined;
-}
-
-/** 0 if it has not been started. */
-export function lastAttempt(occurrence: Occurrence, state: JobState): number {
-  return findStarted(occurrence, state)?.attempt ?? 0;
-}
-
-export function stateOf(occurrence: Occurrence, state: JobState): OccurrenceState {
-  const { name, startMs } = occurrence;
-  const { lastRun, period } = state.record ?? {};
-  if (startMs !== undefined && period !== undefined && startMs < period.startMs) {
-    return startMs === period.succeededMs ? 'succeeded' : 'superseded';
+  /** The next scheduled time, such as `2027-01-05T01:30:00.000Z`. */
+  get next(): string {
+    return new Date(this.#request.cron.next(this.#context.core.clock.wallMs() + this.#offsetMs)).toISOString();
   }
-  const started = findStarted(occurrence, state);
-  if (started === undefined) return 'new';
-  if (started.succeeded) return 'succeeded';
-  return lastRun?.occurrence === name && lastRun.result === 'running' ? 'running' : 'failed';
-}
 
-/** Returns the list of named occurrences with this one as its latest, and the one that no longer fits. */
-export function withNamed(
-  named: JobRecord['named'],
-  { occurrence, attempt }: JobRun,
-  succeeded: boolean,
-): { readonly named: JobRecord['named']; readonly evicted: NamedOccurrence | undefined } {
-  const all = [...named.filter((each) => each.occurrence !== occurrence), { occurrence, attempt, succeeded }];
-  const evicted = all.length > namedMax ? all.shift() : undefined;
-  return { named: all, evicted };
+  /**
+   * Stops this instance's schedule, and waits for its run, if any; called from that run, it does not wait. The cluster
+   * still expects the job to run. Never rejects.
+   */
+  async close(): Promise<void> {
+    this.#stop.abort();
+    if (!isInOwnRun(this.#context.core, this.#request.name)) await this.#done;
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
+  async #register(): Promise<void> {
+    for (let isStored = false; !isStored;) {
+      const { state, afterMs } = await this.#observe();
+      isStored = hasExpression(state.scheduled, this.#request.cron) || (await this.#advance(state, afterMs));
+    }
+  }
+
+  async #loop(): Promise<void> {
+    const { core } = this.#context;
+    const { signal } = this.#stop;
+    const unsubscribe = onAbort(core.closed, () => this.#stop.abort());
+    let isStuck = false;
+    while (!signal.aborted) {
+      let waitMs: number;
+      try {
+        waitMs = await this.#step();
+        isStuck = false;
+      } catch (thrown) {
+        if (signal.aborted) break;
+        const error = this.#store.explain(this.#request.subject, thrown as Error);
+        if (isTransient(error)) recordRetry(core, this.#request.subject, error);
+        else if (!isStuck) this.#report(error, { kind: 'stuck' });
+        isStuck ||= !isTransient(error);
+        waitMs = isTransient(error) ? this.#pollMs() : stuckMs;
+      }
+      const start = readClocks(core.clock);
+      for (let leftMs = waitMs; leftMs > 0 && !signal.aborted; leftMs = waitMs - elapsedMs(core.clock, start)) {
+        await sleep(core.clock, Math.min(leftMs, sleepMsMax), signal);
+      }
+    }
+    unsubscribe();
+  }
+
+  /** Does the next thing that the job needs. Resolves to the time until the next step. */
+  async #step(): Promise<number> {
+    const { cron, catchUpMs, attempts } = this.#request;
+    const observation = await this.#observe();
+    const { state, nowMs, afterMs } = observation;
+    const { period, lastRun } = state.record ?? {};
+    const dueMs = firstUnmissedMs(cron, afterMs, nowMs, catchUpMs);
+    const isOwnStart = this.#starter.isOwnStart(state);
+    const mayRepeat =
+      period?.succeeded === false &&
+      (period.attempt < attempts || isOwnStart) &&
+      nowMs < Math.max(cron.next(period.startMs), period.startMs + (catchUpMs ?? 0));
+    if (state.isLocked && (mayRepeat || dueMs <= nowMs)) return this.#pollMs();
+    if (mayRepeat) {
+      const delayMs = isOwnStart ? 0 : this.#retryDelayMs(lastRun?.token ?? 0n, period.attempt);
+      const untilDueMs = dueMs > nowMs ? dueMs - nowMs : delayMs;
+      return delayMs > 0 ? Math.min(delayMs, untilDueMs) : await this.#run(state, period.startMs);
+    }
+    const missed = missedBetween(cron, afterMs, dueMs);
+    if (missed !== undefined) return (await this.#advance(state, missed.toMs, missed)) ? 0 : this.#pollMs();
+    if (dueMs <= nowMs) return await this.#run(state, dueMs, scheduleRecord(cron, dueMs, state.scheduled?.missed));
+    return await this.#idle(observation, dueMs);
+  }
+
+  async #observe(): Promise<Observation> {
+    const { cron, subject } = this.#request;
+    const { core } = this.#context;
+    const read = { core, store: this.#store, subject, lastOffsetMs: this.#offsetMs, agreementMs: clockPrecisionMs };
+    const { state, offsetMs } = await readWithTime(read, { signal: this.#stop.signal });
+    const at = readClocks(core.clock);
+    const nowMs = at.wallMs + offsetMs;
+    this.#offsetMs = offsetMs;
+    const afterMs = resumeAfterMs(cron, state, Math.min(nowMs, this.#sinceMs ?? nowMs));
+    this.#sinceMs = afterMs;
+    if (state.scheduled !== undefined && !hasExpression(state.scheduled, cron)) {
+      this.#replaceAtMs = state.scheduled.nextMs + overdueMs / 2;
+    }
+    return { state, at, nowMs, afterMs };
+  }
+
+  /** Stores the expression if no live instance has stored another. Resolves to the time until the next step. */
+  async #idle({ state, at, nowMs, afterMs }: Observation, dueMs: number): Promise<number> {
+    const isAbandoned = !hasExpression(state.scheduled, this.#request.cron) && nowMs >= this.#replaceAtMs;
+    if (state.scheduled === undefined || isAbandoned) return (await this.#advance(state, afterMs)) ? 0 : this.#pollMs();
+    this.#polls = 0;
+    const wakeMs = Math.min(dueMs, nowMs + idleMsMax, this.#replaceAtMs > nowMs ? this.#replaceAtMs : dueMs);
+    return wakeMs - nowMs - elapsedMs(this.#context.core.clock, at);
+  }
+
+  /** Stores that the times up to `afterMs` are not to run, and reports those that were missed. False after a race. */
+  async #advance(state: JobState, afterMs: number, missed?: ScheduleRecord['missed']): Promise<boolean> {
+    const { cron, subject } = this.#request;
+    const next = scheduleRecord(cron, afterMs, missed ?? state.scheduled?.missed);
+    const isStored = await this.#store.writeSchedule(next, state, { signal: this.#stop.signal });
+    if (isStored && missed !== undefined) {
+      const cause = 'no instance or no quorum was up, or an earlier run had not ended';
+      const message = `${subject} ${formatMissed(missed)}: ${cause}; to make up such runs, give a longer catchUp`;
+      this.#report(new LeaseError('timeout', message), { kind: 'missed', occurrence: occurrenceAt(missed.toMs).name });
+    }
+    return isStored;
+  }
+
+  async #run(state: JobState, timeMs: number, scheduled?: ScheduleRecord): Promise<number> {
+    const request = { state, occurrence: occurrenceAt(timeMs), offsetMs: this.#offsetMs, scheduled };
+    const started = await this.#starter.start(request, () => ({ signal: this.#stop.signal }));
+    if (started === undefined) return this.#pollMs();
+    const { occurrence, attempt } = started.record.lastRun;
+    const run = new StartedRun(this.#context.core, this.#request, this.#store, started);
+    await run.run(this.#job).catch((error) => this.#report(error, { kind: 'failed', occurrence, attempt }));
+    this.#polls = 0;
+    return 0;
+  }
+
+  /** What is left of the delay after a failed attempt. Each instance counts it on its own clock. */
+  #retryDelayMs(token: bigint, attempt: number): number {
+    const nowMs = this.#context.core.clock.monotonicMs();
+    if (this.#failure?.token !== token) this.#failure = { token, seenMs: nowMs };
+    this.#polls = 0;
+    return this.#failure.seenMs + Math.min(retryMsMax, retryMsMin * 2 ** (attempt - 1)) - nowMs;
+  }
+
+  #pollMs(): number {
+    return backoffMs(this.#context.core.clock, this.#polls++, pollMsMin, pollMsMax);
+  }
+
+  #report(error: unknown, failure: ScheduleFailure): void {
+    const { subject, attempts, options } = this.#request;
+    const warnOfFailure = (): void => {
+      if (failure.kind === 'failed') {
+        warn(`${subject} failed for ${failure.occurrence}, attempt ${failure.attempt} of ${attempts}`, inspect(error));
+      } else warn((error as Error).message);
+    };
+    Promise.try(options.onError ?? warnOfFailure, error, failure).catch((thrown) => {
+      warnOfFailure();
+      warn(`the onError of ${subject} has thrown`, inspect(thrown));
+    });
+  }
 }

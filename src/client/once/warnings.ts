@@ -1,6 +1,8 @@
 /** Warnings about jobs, which contain users' text. */
 import { escapeControls } from '../listing/escape.ts';
 
-export function warn(message: string): void {
-  process.emitWarning(escapeControls(message), 'LeaseholdWarning');
+/** `detail` may have several lines. */
+export function warn(message: string, detail?: string): void {
+  const lines = [message, ...(detail?.split('\n') ?? [])];
+  process.emitWarning(lines.map((line) => escapeControls(line)).join('\n'), 'LeaseholdWarning');
 }

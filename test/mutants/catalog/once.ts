@@ -1,13 +1,21 @@
-/** Planted bugs in `client.once`, which the simulation in `test/sim/once` finds. */
+/** Planted bugs in `client.once` and `client.schedule`, which the simulations in `test/sim/once` find. */
 import { edit, type Mutant } from '../mutant.ts';
 
 const once = 'src/client/once/once.ts';
 const jobTime = 'src/client/once/job-time.ts';
 const record = 'src/client/once/record.ts';
+const occurrences = 'src/client/once/occurrences.ts';
 const schedule = 'src/client/once/schedule.ts';
+const cron = 'src/client/once/cron.ts';
+const due = 'src/client/once/due.ts';
+const clusterTime = 'src/client/once/cluster-time.ts';
 
 function mutant(id: string, what: string, caughtBy: readonly string[], ...edits: Mutant['edits']): Mutant {
   return { id, what, edits, caughtBy, searches: ['once'] };
+}
+
+function scheduleMutant(id: string, what: string, caughtBy: readonly string[], ...edits: Mutant['edits']): Mutant {
+  return { id, what, edits, caughtBy, searches: ['schedule'] };
 }
 
 export const onceMutants: readonly Mutant[] = [
@@ -15,13 +23,13 @@ export const onceMutants: readonly Mutant[] = [
     'J1',
     'only the last period is remembered, so a call for an earlier one runs it again',
     ['F11'],
-    edit(schedule, "'succeeded' : 'superseded';", "'succeeded' : 'new';"),
+    edit(occurrences, "'succeeded' : 'superseded';", "'succeeded' : 'new';"),
   ),
   mutant(
     'J2',
     'a timer that fires early belongs to the period before',
     ['V16'],
-    edit(schedule, 'Math.min(earlyMsMax, everyMs * tolerance)', '0 * earlyMsMax'),
+    edit(occurrences, 'Math.min(earlyMsMax, intervalMs * tolerance)', '0 * earlyMsMax'),
   ),
   mutant(
     'J3',
@@ -71,9 +79,9 @@ export const onceMutants: readonly Mutant[] = [
     'each period has a lock of its own',
     ['F12'],
     edit(
-      once,
+      'src/client/once/start.ts',
       'lockOptions },\n      jobLockName(name),',
-      'lockOptions },\n      jobLockName(name) + occurrence.name,',
+      'lockOptions },\n      jobLockName(name) + request.occurrence.name,',
     ),
   ),
   mutant(
@@ -81,5 +89,93 @@ export const onceMutants: readonly Mutant[] = [
     'a success is not remembered',
     ['F11'],
     edit('src/client/once/run.ts', 'period && { ...period, succeeded }', 'period'),
+  ),
+  scheduleMutant(
+    'J13',
+    'a time that summer time skips does not run',
+    ['V18'],
+    edit(cron, 'change.equals(from) ? reachedMs : Math.max(localMs, reachedMs)', 'Math.max(localMs, reachedMs)'),
+  ),
+  scheduleMutant(
+    'J14',
+    'a time that the end of summer time repeats runs twice',
+    ['F14'],
+    edit(
+      cron,
+      'change.equals(from) ? reachedMs : Math.max(localMs, reachedMs)',
+      'change.equals(from) ? Math.min(localMs, reachedMs) : localMs',
+    ),
+  ),
+  scheduleMutant(
+    'J15',
+    'a missed time is skipped without a record',
+    ['V18'],
+    edit(
+      schedule,
+      'const missed = missedBetween(cron, afterMs, dueMs);',
+      'const missed = missedBetween(cron, dueMs, dueMs);',
+    ),
+  ),
+  scheduleMutant(
+    'J16',
+    'catchUp makes up only the latest time',
+    ['V18'],
+    edit(
+      due,
+      'if (catchUpMs === undefined) return latestMs;',
+      'if (catchUpMs === undefined || nowMs - latestMs < catchUpMs) return latestMs;',
+    ),
+  ),
+  scheduleMutant(
+    'J17',
+    'a run starts however late it is',
+    ['F14'],
+    edit(due, 'Math.max(afterMs, nowMs - catchUpMs)', 'afterMs'),
+  ),
+  scheduleMutant(
+    'J18',
+    'a new instance forgets what was due before its start',
+    ['V18'],
+    edit(due, 'return Math.max(startedMs, afterMs);', 'return Math.max(startedMs, afterMs, sinceMs);'),
+  ),
+  scheduleMutant(
+    'J19',
+    'a changed expression forgets what the old one owed',
+    ['V18'],
+    edit(due, 'Math.min(sinceMs, Math.floor(owedMs))', 'sinceMs'),
+  ),
+  scheduleMutant(
+    'J20',
+    'an occurrence gets one attempt too many',
+    ['F14'],
+    edit(schedule, 'period.attempt < attempts', 'period.attempt <= attempts'),
+  ),
+  scheduleMutant(
+    'J21',
+    'a success is repeated while attempts are left',
+    ['F14'],
+    edit(schedule, 'period?.succeeded === false &&', 'period !== undefined &&'),
+  ),
+  scheduleMutant(
+    'J22',
+    'the delay between attempts does not grow',
+    ['F14'],
+    edit(schedule, 'retryMsMin * 2 ** (attempt - 1)', 'retryMsMin'),
+  ),
+  scheduleMutant(
+    'J23',
+    'only the instance whose run has failed repeats it',
+    ['V18'],
+    edit(
+      schedule,
+      'state.isLocked && (mayRepeat || dueMs <= nowMs)) return this.#pollMs();',
+      'state.isLocked) return dueMs <= nowMs ? this.#pollMs() : dueMs - nowMs;',
+    ),
+  ),
+  scheduleMutant(
+    'J24',
+    "an instance's own clock decides",
+    ['F14', 'V18'],
+    edit(clusterTime, 'Math.abs(nowMs - ownMs) <= agreementMs', 'nowMs - ownMs <= agreementMs'),
   ),
 ];

@@ -1,0 +1,63 @@
+/**
+ * Reads the keys of a job with a cron expression together with the cluster's time. A time that is far ahead would give
+ * up every run before it, so one wrong clock must not decide, even while a member is down or has just started.
+ * Invariants: F14 (a scheduled time runs once), V18 (no scheduled time is lost unnoticed).
+ */
+import { withAnySignal } from '../abort.ts';
+import { sleep } from '../clock.ts';
+import type { Core } from '../core.ts';
+import { invalidArgument, LeaseError } from '../errors.ts';
+import { clusterTimeMs } from '../listing/jobs.ts';
+import type { CallSettings } from '../transport/calls.ts';
+import type { JobState, RecordStore } from './record.ts';
+
+/** Clocks that differ by more do not confirm each other. */
+const disagreementMsMax = 300_000;
+/** A member that has just started reports only its own clock, for less than this long. */
+const learningMsMax = 3_000;
+
+export interface TimedRead {
+  readonly core: Core;
+  readonly store: RecordStore;
+  readonly subject: string;
+  /** The offset that the caller's last read found, or 0. */
+  readonly lastOffsetMs: number;
+  /** The caller's clock is preferred if it is this close to the cluster's. */
+  readonly agreementMs: number;
+}
+
+/**
+ * `offsetMs` turns the caller's clock into the cluster's time; on etcd it is 0. Rejects with `unavailable` if the clocks
+ * have no majority, and with `invalid_argument` if the job has got so far ahead that nothing would run for long.
+ */
+export async function readWithTime(
+  { core, store, subject, lastOffsetMs, agreementMs }: TimedRead,
+  settings: CallSettings,
+): Promise<{ readonly state: JobState; readonly offsetMs: number }> {
+  const { clock } = core;
+  const agree = (oneMs: number, otherMs: number): boolean => Math.abs(oneMs - otherMs) <= disagreementMsMax;
+  let state = await store.read({ isScheduled: true }, settings);
+  // A slow response has old clocks.
+  if (state.readMs > agreementMs) state = await store.read({ isScheduled: true }, settings);
+  if (state.clocksMs.length === 1 && !agree(state.clocksMs[0] as number, clock.wallMs() + lastOffsetMs)) {
+    await withAnySignal([settings.signal, core.closed], (either) => sleep(clock, learningMsMax, either));
+    state = await store.read({ isScheduled: true }, settings);
+  }
+  const { clocksMs, record, scheduled } = state;
+  const ownMs = clock.wallMs();
+  const nowMs = clusterTimeMs(clocksMs, ownMs);
+  const isTied = clocksMs.length > 0 && clocksMs.length % 2 === 0;
+  if (isTied && [...clocksMs, ownMs].filter((ms) => agree(ms, nowMs)).length < 2) {
+    const message = `${subject} cannot tell the time: the clocks of the members and of this host all differ; correct them`;
+    throw new LeaseError('unavailable', message, { retryable: true });
+  }
+  const reachedMs = Math.max(record?.period?.startMs ?? 0, scheduled?.afterMs ?? 0);
+  if (reachedMs > nowMs + 2 * disagreementMsMax) {
+    const [reached, now] = [reachedMs, nowMs].map((ms) => new Date(ms).toISOString());
+    throw invalidArgument(
+      `${subject} has reached ${reached}, but ${clocksMs.length > 0 ? "the cluster's" : "this host's"} time is ${now}; ` +
+        `correct the wrong clock and, if it was ahead, delete the keys ${store.keyText} and ${store.scheduleKeyText}`,
+    );
+  }
+  return { state, offsetMs: Math.abs(nowMs - ownMs) <= agreementMs ? 0 : Math.floor(nowMs - ownMs) };
+}

@@ -1,0 +1,132 @@
+/**
+ * Starts a run of a job: takes the job's lock, and records the start on condition that the job's keys are as they were
+ * read.
+ * Invariants: F11 (an occurrence runs once), F12 (runs do not overlap), F14 (a scheduled time runs once).
+ */
+import { LeaseError } from '../errors.ts';
+import {
+  earlierRunsMax,
+  type JobRun,
+  jobLockName,
+  type NamedOccurrence,
+  type PeriodRecord,
+  type ScheduleRecord,
+} from '../listing/jobs.ts';
+import type { Held } from '../lock/held.ts';
+import type { Locks } from '../lock/locks.ts';
+import type { CallSettings } from '../transport/calls.ts';
+import type { JobTime, TimingContext } from './job-time.ts';
+import { lastAttempt, type Occurrence, periodHistory, withNamed } from './occurrences.ts';
+import type { JobRequest } from './options.ts';
+import type { JobState, RecordStore } from './record.ts';
+import type { Started } from './run.ts';
+
+export interface OnceContext extends TimingContext {
+  readonly locks: Locks;
+}
+
+/** The run to start. */
+export interface StartRequest {
+  readonly state: JobState;
+  readonly occurrence: Occurrence;
+  /** How far the cluster's time is ahead of the caller's clock. */
+  readonly offsetMs: number;
+  /** Set for a job with `every`. */
+  readonly time?: JobTime | undefined;
+  /** Stored together with the start. */
+  readonly scheduled?: ScheduleRecord | undefined;
+}
+
+/** Makes the starts of one call of `once`, or of one schedule. */
+export class Starter {
+  readonly #context: OnceContext;
+  readonly #request: JobRequest;
+  readonly #store: RecordStore;
+  /** The tokens with which it may have recorded a start, although it has not run the job. */
+  readonly #tokens = new Set<bigint>();
+
+  constructor(context: OnceContext, request: JobRequest, store: RecordStore) {
+    this.#context = context;
+    this.#request = request;
+    this.#store = store;
+  }
+
+  /** Whether the last start is this one's, which then could not run the job. */
+  isOwnStart({ record }: JobState): boolean {
+    return record !== undefined && this.#tokens.has(record.lastRun.token);
+  }
+
+  /** Resolves to undefined if the lock is not free or was lost, or if the job's keys have changed. */
+  async start(request: StartRequest, settings: () => CallSettings): Promise<Started | undefined> {
+    const { name, options } = this.#request;
+    const { ttl, session, label } = options;
+    const lockOptions = { ttl, session, label, ...settings() };
+    const held = await this.#context.locks.acquire(
+      { kind: 'lock', isTry: true, options: lockOptions },
+      jobLockName(name),
+    );
+    if (held === undefined) return undefined;
+    let started: Started | undefined;
+    try {
+      started = await this.#record(held, request, settings);
+    } finally {
+      if (started === undefined) await held[Symbol.asyncDispose]();
+      else this.#tokens.clear();
+    }
+    return started;
+  }
+
+  async #record(held: Held, request: StartRequest, settings: () => CallSettings): Promise<Started | undefined> {
+    const { state, occurrence, time, scheduled } = request;
+    const isOwnStart = this.isOwnStart(state) && state.record?.lastRun.occurrence === occurrence.name;
+    const { host = '', pid = 0, label } = this.#context.locks.identify(this.#request.options);
+    const lastRun: JobRun = {
+      occurrence: occurrence.name,
+      attempt: lastAttempt(occurrence, state) + (isOwnStart ? 0 : 1),
+      result: 'running',
+      error: undefined,
+      token: held.token,
+      host,
+      pid,
+      label,
+      startedAt: this.#context.core.clock.wallMs() + request.offsetMs,
+      duration: undefined,
+    };
+    let { period, named = [], earlier = [] } = state.record ?? {};
+    if (state.record !== undefined && !isOwnStart) earlier = [state.record.lastRun, ...earlier];
+    let evicted: NamedOccurrence | undefined;
+    if (occurrence.startMs === undefined) ({ named, evicted } = withNamed(named, lastRun, false));
+    else period = await beginPeriod(request, lastRun, settings());
+    const ops = evicted === undefined ? [] : await this.#store.archiveOps(evicted, settings());
+    const record = { lastRun, earlier: earlier.slice(0, earlierRunsMax), period, named };
+    const also = scheduled === undefined ? { success: ops } : this.#store.scheduleChange(scheduled, state);
+    this.#tokens.add(held.token);
+    let [modRevision, mayHaveApplied]: [bigint | undefined, boolean] = [undefined, false];
+    try {
+      // Without the caller's timeout and signal: a start whose outcome stays unknown would cost the occurrence its run.
+      if (held.held()) modRevision = await this.#store.write(record, state.modRevision, held.guard, also);
+    } catch (error) {
+      mayHaveApplied = error instanceof LeaseError && error.mayHaveApplied;
+      throw error;
+    } finally {
+      if (modRevision === undefined && !mayHaveApplied) {
+        this.#tokens.delete(held.token);
+        await time?.revokeLeases((each) => each === period?.lease);
+      }
+    }
+    return modRevision !== undefined && held.held() ? { held, record, modRevision } : undefined;
+  }
+}
+
+async function beginPeriod(request: StartRequest, run: JobRun, settings: CallSettings): Promise<PeriodRecord> {
+  const { time, state } = request;
+  const [startMs, last] = [request.occurrence.startMs as number, state.record?.period];
+  const stamp = await time?.stamp(run.host, last, settings);
+  return {
+    startMs,
+    attempt: run.attempt,
+    succeeded: false,
+    ...(stamp ?? { timeMs: run.startedAt, lease: '0', clockHost: run.host }),
+    ...periodHistory(startMs, time, last),
+  };
+}
