@@ -37,9 +37,19 @@ import { QueueMonitors } from './lock/queue-monitor.ts';
 import { type ScanLocksOptions, scanLocks } from './lock/scan.ts';
 import { openSession, type Session, type SessionOptions } from './lock/session.ts';
 import { type UnlockOptions, unlock, unlockUsage } from './lock/unlock.ts';
-import { OnceCall, type OnceContext } from './once/once.ts';
-import { type Job, type OnceOptions, onceUsage, parseOnceRequest } from './once/options.ts';
+import { OnceCall } from './once/once.ts';
+import {
+  type Job,
+  type OnceOptions,
+  onceUsage,
+  parseOnceRequest,
+  parseScheduleRequest,
+  type ScheduleOptions,
+  scheduleUsage,
+} from './once/options.ts';
 import type { OnceResult } from './once/result.ts';
+import { Schedule } from './once/schedule.ts';
+import type { OnceContext } from './once/start.ts';
 import { type ClientOptions, type ClusterFileOptions, resolveOptions } from './options.ts';
 import {
   type PartitionCallback,
@@ -114,8 +124,9 @@ export type { ScanLocksOptions } from './lock/scan.ts';
 export type { Session, SessionOptions } from './lock/session.ts';
 export type { Term } from './lock/term.ts';
 export type { UnlockOptions } from './lock/unlock.ts';
-export type { Job, JobContext, OnceOptions, OnceSettings } from './once/options.ts';
+export type { Job, JobContext, OnceOptions, OnceSettings, ScheduleFailure, ScheduleOptions } from './once/options.ts';
 export type { OnceResult, Skipped } from './once/result.ts';
+export type { Schedule } from './once/schedule.ts';
 export type { ClientOptions, ClusterFileOptions } from './options.ts';
 export { partitionOf } from './partitions/hash.ts';
 export type { PartitionCallback, PartitionContext, PartitionsOptions } from './partitions/options.ts';
@@ -402,7 +413,19 @@ export class Client extends LeaseClient implements AsyncDisposable {
   }
 
   /**
-   * Runs `job` once per period or named occurrence, however many processes call this. Call it from your scheduler. Runs
+   * Runs `job` at each time of a cron expression, on one of the instances that call this. Runs do not overlap, and one
+   * that was missed is made up. An error of the job goes to `onError`, and does not end the schedule.
+   *
+   * Resolves once the cluster expects the job. Rejects if the client has never reached the cluster.
+   * @example
+   * await using job = await client.schedule('nightly', { cron: '30 2 * * *', timeZone: 'Europe/Berlin' }, sendReport);
+   */
+  async schedule(name: string, options: ScheduleOptions, job: Job<unknown>): Promise<Schedule> {
+    return await Schedule.open(this.#onceContext, parseScheduleRequest(name, options), job);
+  }
+
+  /**
+   * Runs `job` once per occurrence, however many processes call this. Use it if you have a scheduler of your own. Runs
    * of one job do not overlap. By default an occurrence starts at most once, even if its run fails; see `retry`.
    *
    * Resolves to the job's result, or to the reason why it did not run here. Rejects as `lock` with a callback does.
@@ -528,6 +551,7 @@ checkMethods(Client.prototype, [
   unlockUsage,
   onceUsage,
   partitionsUsage,
+  scheduleUsage,
   ...['lock(names', 'tryLock(names', 'readLock(name', 'tryReadLock(name'].flatMap((start) => [
     `await client.${start}, { ttl, timeout, signal, session, label, maxHold }?, callback?)`,
     `await client.${start}, callback)`,

@@ -1,4 +1,4 @@
-/** Tests of `once`, several names, `maxHold` and `unlock` that must pass on any server: leasehold's and etcd's. */
+/** Tests of `once`, `schedule`, several names, `maxHold` and `unlock` that must pass on any server: leasehold's and etcd's. */
 import { once } from 'node:events';
 import { hostname } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -14,11 +14,25 @@ export function testLockCalls(fixture: () => LockFixture): void {
       results.push(
         await fixture()
           .client({ label })
-          .once('report', { every: '1000d' }, () => label),
+          .once('report', { cron: '@yearly', timeZone: 'UTC' }, () => label),
       );
     }
     expect(results.map((result) => result.value ?? result.reason)).toEqual(['a', 'succeeded', 'succeeded']);
     expect(results[2].lastRun).toMatchObject({ result: 'succeeded', host: hostname(), pid: process.pid, label: 'a' });
+  });
+
+  test('three instances with a schedule run each time once, and repeat a failure', async () => {
+    const runs = [];
+    const job = ({ occurrence, attempt }) => {
+      runs.push([Date.parse(occurrence), attempt]);
+      if (runs.length === 1) throw new Error('disk full');
+    };
+    const options = { cron: '* * * * * *', catchUp: '1h', attempts: 2, onError: () => {} };
+    const schedules = await Promise.all([1, 2, 3].map(() => fixture().client().schedule('ticks', options, job)));
+    await vi.waitUntil(() => runs.length >= 4, { timeout: 30_000 });
+    await Promise.all(schedules.map((schedule) => schedule.close()));
+    const [[firstMs]] = runs;
+    expect(runs).toEqual(runs.map((_, i) => [firstMs + Math.max(0, i - 1) * 1_000, i === 1 ? 2 : 1]));
   });
 
   test('a clock that is behind neither repeats a period nor misses the next', async () => {
