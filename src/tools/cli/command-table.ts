@@ -6,6 +6,7 @@ import { cert } from './commands/cert.ts';
 import { checkCommands } from './commands/check.ts';
 import { doctor } from './commands/doctor.ts';
 import { endpointCommands } from './commands/endpoint.ts';
+import { jobs, unschedule } from './commands/jobs.ts';
 import { keyCommands } from './commands/kv.ts';
 import { leaseCommands } from './commands/lease.ts';
 import { lockCommands } from './commands/lock.ts';
@@ -14,7 +15,7 @@ import { log } from './commands/log.ts';
 import { maintenanceCommands } from './commands/maintenance.ts';
 import { memberCommands } from './commands/member.ts';
 import { makeMirror } from './commands/mirror.ts';
-import { jobs, once } from './commands/once.ts';
+import { once } from './commands/once.ts';
 import { roleCommands } from './commands/role.ts';
 import { snapshotCommands } from './commands/snapshot.ts';
 import { toolCommands } from './commands/tool.ts';
@@ -29,7 +30,7 @@ import { type Exit, generalError } from './exit.ts';
 export const groups: readonly CommandGroup[] = [
   { title: 'Keys', commands: [...keyCommands, txn, watch] },
   { title: 'Leases', commands: [...leaseCommands, why] },
-  { title: 'Locks, elections and jobs', commands: [...lockCommands, locks, unlock, once, jobs] },
+  { title: 'Locks, elections and jobs', commands: [...lockCommands, locks, unlock, once, jobs, unschedule] },
   {
     title: 'The cluster',
     commands: [

@@ -99,6 +99,7 @@ export interface ExpiringLeases {
 const requestTimeoutMs = 8_000;
 const streamTimeoutMs = 30_000;
 let token: string | undefined;
+let user: string | undefined;
 
 async function post(url: string, requests: readonly object[], timeoutMs: number): Promise<Response> {
   const headers = token === undefined ? {} : { Authorization: token };
@@ -142,12 +143,15 @@ export async function* callStream<T>(path: string, requests: readonly object[]):
 /** Throws an `ApiError` if the password is wrong. */
 export async function signIn(name: string, password: string): Promise<void> {
   token = (await callUnary<{ readonly token: string }>('/v3/auth/authenticate', { name, password })).token;
+  user = name;
 }
 
 export function signOut(): void {
-  token = undefined;
+  [token, user] = [undefined, undefined];
 }
 
+/** Undefined if the user has not signed in with a password. */
+export const signedInUser = (): string | undefined => user;
 export const isSignedIn = (): boolean => token !== undefined;
 /** `history` adds the counter samples of the last few minutes. */
 export const fetchStatus = ({ history = false } = {}): Promise<ClusterStatus> =>

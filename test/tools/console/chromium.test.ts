@@ -127,22 +127,25 @@ describe('the console', () => {
     await listLocks('');
   });
 
-  test("shows each job's last run as text, also in a namespace", async () => {
+  test("shows each job's status and last run as text, in every namespace", async () => {
     await using client = new Client({ endpoints: cluster.endpoints, label: 'worker' });
     await using shop = new Client({ endpoints: cluster.endpoints, namespace: 'shop/' });
     await client.once('backup/db', { occurrence: 'monday' }, () => Promise.reject(new Error(key))).catch(() => {});
     await client.once('report', { every: '1h' }, () => {});
-    await shop.once('invoices', { every: '1d' }, () => {});
-    await expectText('#jobs', 'succeeded');
-    const [name, occurrence, started, took, where, result] = await page.locator('#jobs td').allTextContents();
-    expect([name, occurrence, result]).toEqual(['backup/db', 'monday', `failed: ${key}`]);
+    await (await shop.schedule('invoices', { cron: '0 0 1 1 *' }, () => {})).close();
+    await expectText('#jobs', `${new Date().getUTCFullYear() + 1}-01-01T00:00:00Z`);
+    await expectText('#jobs-note', '1 of 3 overdue, missed or failed');
+    const [name, status, , , occurrence, started, took, where, result] = await page
+      .locator('#jobs td')
+      .allTextContents();
+    expect([name, status, occurrence, result]).toEqual(['backup/db', 'failed', 'monday', `failed: ${key}`]);
     expect(where).toBe(`${hostname()} pid ${process.pid} (worker)`);
     expect(Math.abs(Date.parse(started) - Date.now())).toBeLessThan(60_000);
     expect(took).toMatch(/^\d+ ms$/);
     await checkLayout('jobs');
     await page.locator('#jobs-namespace').fill('shop/');
     await page.locator('#jobs-namespace').press('Enter');
-    await expect.poll(() => page.locator('#jobs td:first-child').allTextContents()).toEqual(['invoices']);
+    await expect.poll(() => page.locator('#jobs td:first-child').allTextContents()).toEqual(['shop/invoices']);
   });
 
   test('lists a lock with thousands of readers', async () => {
@@ -250,6 +253,8 @@ describe('the console', () => {
     await post('/v3/auth/user/grant', { user: 'app', role: 'app' });
     await post('/v3/lease/grant', { TTL: 600, ID: 0xa4 });
     await post('/v3/kv/put', { key: btoa('app/own'), lease: 0xa4 });
+    await using app = new Client({ endpoints: cluster.endpoints, namespace: 'app/' });
+    await app.once('own', { occurrence: 'x' }, () => {});
     await post('/v3/auth/enable', {});
     await page.locator('#sign-in').waitFor();
     await signIn('app', 'wrong');
@@ -257,6 +262,7 @@ describe('the console', () => {
     await signIn('app', 'app-secret');
     await expectText('#leases', 'app/own');
     expect(await page.locator('#leases').textContent()).not.toContain('workers/');
+    await expect.poll(() => page.locator('#jobs td:first-child').allTextContents()).toEqual(['app/own']);
     await expectText('#events-note', 'only to root');
     await expectText('#locks-note', 'Enter a prefix whose keys you may read');
     expect(await page.locator('#locks td').count()).toBe(0);

@@ -51,7 +51,7 @@ describe('the console during an incident', () => {
     await enqueue('invoice/42', 0x229e557376b1, 900, { host: 'web-2', label: 'billing' });
     await enqueue('scheduler', 0x1528eccb8a43, 600, 'worker-7');
     await using client = new Client({ endpoints: cluster.endpoints });
-    await client.once('reports/daily', { every: '1d' }, () => {});
+    await client.once('reports/daily', { every: '1h' }, () => {});
     page = await browser.newPage({ viewport: { width: 1280, height: 844 }, locale: 'en' });
     page.setDefaultTimeout(10_000);
     page.on('pageerror', (error) => uncaught.push(error.message));
@@ -84,7 +84,7 @@ describe('the console during an incident', () => {
   test("the keyboard explains a job's lock, and the focus survives a refresh that adds a row", async () => {
     await page.locator('#jobs button').focus();
     await using client = new Client({ endpoints: cluster.endpoints });
-    await client.once('backup', { every: '1d' }, () => {});
+    await client.once('backup', { every: '1h' }, () => {});
     await expectText('#jobs', 'backup');
     await page.keyboard.press('Enter');
     await expectText('#why', 'once:reports%2Fdaily/');

@@ -1,38 +1,36 @@
-/** `leasectl once` runs a command once per period across hosts, and `leasectl jobs` shows the last run of each job. */
+/** `leasectl once` runs a command once per occurrence, on one of the hosts that call it. */
 import type { Held, JobContext, OnceOptions } from '../../../client/client.ts';
 import { hasCode } from '../../../client/errors.ts';
-import { jobLockName, jobRow, listJobs } from '../../../client/listing/jobs.ts';
-import type { StoredKey } from '../../../client/listing/queues.ts';
-import { formatDuration } from '../../diagnosis/rows.ts';
-import type { Command, Context } from '../context.ts';
-import { badArgs, Exit, exitCodes, formatError, generalError } from '../exit.ts';
+import { parseOnceSchedule } from '../../../client/once/options.ts';
+import type { Command } from '../context.ts';
+import { badArgs, Exit, exitCodes, generalError } from '../exit.ts';
 import { parsePeriodMs, parseSeconds, switchFlag, valueFlag } from '../flags.ts';
 import type { FlagValues } from '../global-flags.ts';
 import { commandFlags, parseMaxHoldMs, runJob } from '../lock/job.ts';
-import { alignColumns, formatTable } from '../output/table.ts';
 
-const titles = ['NAME', 'OCCURRENCE', 'STARTED', 'TOOK', 'WHERE', 'RESULT'];
-const namespaceFlag = valueFlag('namespace', '', "Prefix of the job's keys, as the library's option `namespace`");
+const example = "leasectl once report --cron='30 2 * * *' --time-zone=Europe/Berlin -- ./report.sh";
 
 export const once: Command = {
   name: 'once',
   usage: '<name> -- <command> [args...]',
-  summary: 'Run a command once per period, on one of the hosts that call this',
-  about: `Call it from the scheduler of every host, with --every or --occurrence. If the command has already run, it prints
-nothing and exits with 0. If another run was in the way, it exits with 75. Otherwise the exit code is the command's.
-Runs never overlap: the command runs under a lock as with "leasectl lock", and also gets LEASEHOLD_OCCURRENCE and
-LEASEHOLD_ATTEMPT. See docs/develop/jobs.md.`,
+  summary: 'Run a command once per scheduled time, on one of the hosts that call this',
+  about: `Call it from the scheduler of every host, with --cron, --every or --occurrence. If the command has already
+run, it prints nothing and exits with 0. If another run was in the way, it exits with 75. Otherwise the exit code is the
+command's. Runs never overlap: the command runs under a lock as with "leasectl lock", and also gets LEASEHOLD_OCCURRENCE
+and LEASEHOLD_ATTEMPT. See docs/develop/jobs.md.`,
   examples: [
     'once report --every=1h -- ./report.sh  # at most once per hour',
-    'once backup --occurrence="$(date +%F)" --retry -- ./backup.sh  # per local day; another host repeats a failure',
+    "once backup --cron='30 4 * * *' --time-zone=Europe/Berlin --retry -- ./backup.sh  # another host repeats a failure",
   ],
   flags: [
-    valueFlag('every', '0', 'Length of a period, such as 15m, 1h or 1d', 'period'),
-    valueFlag('occurrence', '', 'Names what is to run once, such as a local date'),
+    valueFlag('cron', '', 'The cron expression by which the hosts call; a call belongs to the latest of its times'),
+    valueFlag('time-zone', '', "Time zone of --cron; UTC by default, but required if the host's zone has summer time"),
+    valueFlag('every', '0', 'Length of a period of up to an hour, such as 15m', 'period'),
+    valueFlag('occurrence', '', 'Names what is to run once, such as a release'),
     switchFlag('retry', 'Repeat a run that failed or crashed, and wait for the result of a run in progress'),
     valueFlag('wait', '0', 'Maximum wait for another run; by default one period, or 1h', 'duration'),
     switchFlag('verbose', 'Say why the command did not run'),
-    namespaceFlag,
+    valueFlag('namespace', '', "Prefix of the job's keys, as the library's option `namespace`"),
     ...commandFlags,
   ],
   handlesInterrupt: true,
@@ -74,65 +72,31 @@ LEASEHOLD_ATTEMPT. See docs/develop/jobs.md.`,
 };
 
 function usageError(missing: string): Exit {
-  return badArgs(`once needs ${missing}, as in: leasectl once report --every=1h -- ./report.sh`);
+  return badArgs(`once needs ${missing}, as in: ${example}`);
 }
 
 function parseOnceOptions(values: FlagValues): OnceOptions {
-  if (values.isGiven('every') === values.isGiven('occurrence')) throw usageError('either --every or --occurrence');
-  const [every, occurrence] = [parsePeriodMs(values.text('every')) ?? 0, values.text('occurrence')];
-  if (values.isGiven('every') ? every < 1 : !/^.{1,100}$/s.test(occurrence)) {
-    throw usageError('a positive --every, or an --occurrence of 1 to 100 characters');
+  if (['cron', 'every', 'occurrence'].filter((flag) => values.isGiven(flag)).length !== 1) {
+    throw usageError('one of --cron, --every and --occurrence');
   }
+  const given = (flag: string): string | undefined => (values.isGiven(flag) ? values.text(flag) : undefined);
+  const every = values.isGiven('every') ? `${Math.max(0, parsePeriodMs(values.text('every')) ?? 0)}ms` : undefined;
+  const schedule = {
+    cron: given('cron'),
+    timeZone: given('time-zone'),
+    every,
+    occurrence: given('occurrence'),
+  } as OnceOptions;
+  parseOnceSchedule(schedule, (mistake) => {
+    throw badArgs(`${mistake}. Usage: ${example}`);
+  });
   const seconds = parseSeconds(values.text('ttl'));
   if (seconds <= 0n) throw badArgs('--ttl must be positive, as in --ttl=30s');
   return {
-    ...(values.isGiven('every') ? { every: `${every}ms` } : { occurrence }),
+    ...schedule,
     retry: values.isOn('retry'),
     timeout: values.isGiven('wait') ? values.ms('wait') : undefined,
     ttl: `${seconds}s`,
     label: values.text('label') || undefined,
   };
-}
-
-export const jobs: Command = {
-  name: 'jobs',
-  usage: '[prefix]',
-  summary: 'List the jobs of "once" with their last run',
-  about: `Prints when, where and for how long each job last ran, and its result. The result "lost" means that the process crashed
-or lost the job's lock. Times are in UTC. See docs/develop/jobs.md.`,
-  examples: ['jobs', 'jobs --namespace=shop/ -w json'],
-  flags: [namespaceFlag],
-  prints: 'rows',
-  noAbbreviation: true,
-  async run(context) {
-    if (context.args.length > 1) throw badArgs('jobs takes at most one argument, a prefix of the names');
-    const found = listJobs(await readKeys(context, jobLockName(context.args[0] ?? '')), '');
-    const rows = found.map((job) => jobRow(job, formatDuration));
-    context.output.rows({
-      simple: () => alignColumns([titles, ...rows], { leftAligned: titles.length }).map((line) => `${line}\n`),
-      table: () => formatTable(titles, rows),
-      json: () => ({ jobs: found.map(({ name, lastRun }) => ({ name, ...lastRun })) }),
-      fields: (lines) => {
-        for (const { name, lastRun } of found) {
-          const { occurrence, attempt, result, error = '', token, host, pid, label = '', startedAt } = lastRun;
-          lines.quoted('Name', name).quoted('Occurrence', occurrence).plain('Attempt', attempt);
-          lines.quoted('Result', result).quoted('Error', error).plain('Token', token);
-          lines.quoted('Host', host).plain('Pid', pid).quoted('Label', label).plain('StartedAt', startedAt);
-          if (lastRun.duration !== undefined) lines.plain('Duration', lastRun.duration);
-          lines.blankLine();
-        }
-      },
-    });
-  },
-};
-
-async function readKeys({ client, interrupted }: Context, prefix: string): Promise<readonly StoredKey[]> {
-  const keys: StoredKey[] = [];
-  try {
-    for await (const kv of (await client()).scan({ prefix }, { pageSize: 100, signal: interrupted })) keys.push(kv);
-  } catch (error) {
-    if (!hasCode(error, 'permission_denied')) throw error;
-    throw generalError(`${formatError(error)}; give a prefix or a --namespace that the user may read`);
-  }
-  return keys;
 }

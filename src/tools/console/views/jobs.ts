@@ -1,21 +1,33 @@
 /** Shows the table of `leasectl jobs`. */
-import { type JobInfo, jobKeyPrefix, jobLockName, jobRow, listJobs } from '../../../client/listing/jobs.ts';
+import { JobScan } from '../../../client/listing/job-scan.ts';
+import { type JobInfo, jobRow, jobStatus } from '../../../client/listing/job-status.ts';
+import { jobLockName } from '../../../client/listing/jobs.ts';
 import { ApiError } from '../api.ts';
 import { byId, setText } from '../dom.ts';
 import { formatDelay, formatError } from '../format.ts';
-import { parseKeyValue, prefixEnd, readRange } from '../keys.ts';
+import { jobSource } from '../jobs.ts';
 import { markStale } from './availability.ts';
 import { showRows } from './table.ts';
 
 const refreshIntervalMs = 3_000;
-const keysMax = 200;
+const keysMax = 1_000;
+/** Finding the namespaces reads the names of up to this many keys, and may take this part of the time. */
+const namesMax = 50_000;
+const searchTimeFraction = 0.02;
 const table = byId<HTMLTableElement>('jobs');
 const note = byId('jobs-note');
 let namespace = '';
+let searched: Search | undefined;
 let isLocal = false;
 /** The result of any other request is discarded. */
 let request: object | undefined;
 let refreshAtMs = 0;
+
+interface Search {
+  readonly namespaces: readonly string[];
+  readonly isComplete: boolean;
+  readonly repeatAtMs: number;
+}
 
 /** Call at every poll. During an outage, the table shows the member's own copy. */
 export function refreshJobs(isOutage: boolean): void {
@@ -26,13 +38,25 @@ export function refreshJobs(isOutage: boolean): void {
 
 /** Call when the user changes, because the next one may have other permissions. */
 export function clearJobs(): void {
-  [request, refreshAtMs, namespace] = [undefined, 0, ''];
-  render([], '');
+  [request, refreshAtMs, namespace, searched] = [undefined, 0, '', undefined];
+  render([], 0, '');
+}
+
+async function read(scan: JobScan): Promise<{ readonly jobs: readonly JobInfo[]; readonly search?: Search }> {
+  if (namespace !== '') return { jobs: await scan.readJobs([namespace], '', keysMax) };
+  let search = searched;
+  const startMs = performance.now();
+  if (search === undefined || startMs >= search.repeatAtMs) {
+    const namespaces = await scan.findNamespaces(namesMax);
+    const repeatAtMs = startMs + (performance.now() - startMs) / searchTimeFraction;
+    search = { namespaces, isComplete: scan.isComplete, repeatAtMs };
+  }
+  return { jobs: await scan.readJobs(search.namespaces, '', keysMax), search };
 }
 
 async function load(): Promise<void> {
-  const prefix = new TextEncoder().encode(namespace + jobKeyPrefix);
-  const current = readRange(prefix, prefixEnd(prefix), 0n, { limit: keysMax, serializable: isLocal });
+  const scan = new JobScan(jobSource(isLocal));
+  const current = read(scan);
   request = current;
   const [result] = await Promise.allSettled([current]);
   if (current !== request) return;
@@ -43,25 +67,29 @@ async function load(): Promise<void> {
       return setText(note, formatError(result.reason));
     }
     const isDenied = result.reason instanceof ApiError && result.reason.status === 403;
-    return render([], isDenied ? 'Enter a namespace whose keys you may read.' : formatError(result.reason));
+    return render([], 0, isDenied ? 'Enter a namespace whose keys you may read.' : formatError(result.reason));
   }
   markStale('job-list', isLocal);
-  const { kvs = [], more } = result.value;
-  const jobs = listJobs(kvs.map(parseKeyValue), namespace);
-  const count = jobs.length === 0 ? 'None' : 'The last run of each, in UTC';
-  render(jobs, more === true ? `The first ${jobs.length}; "leasectl jobs" lists all` : count);
+  const { jobs, search } = result.value;
+  searched = search;
+  const troubled = jobs.filter((job) => jobStatus(job, scan.nowMs) !== 'ok');
+  const summary =
+    jobs.length === 0 ? 'None' : `${troubled.length} of ${jobs.length} overdue, missed or failed; times in UTC`;
+  const isComplete = scan.isComplete && search?.isComplete !== false;
+  const rest = isComplete ? '' : '. There may be more: enter a namespace, or run "leasectl jobs"';
+  render([...new Set([...troubled, ...jobs])], scan.nowMs, summary + rest);
 }
 
-function render(jobs: readonly JobInfo[], text: string): void {
+function render(jobs: readonly JobInfo[], nowMs: number, text: string): void {
   showRows(
     table,
-    jobs.map((job) => ({ lock: namespace + jobLockName(job.name), cells: jobRow(job, formatDelay) })),
+    jobs.map((job) => ({ lock: job.namespace + jobLockName(job.name), cells: jobRow(job, nowMs, formatDelay) })),
   );
   setText(note, text);
 }
 
 byId('jobs-form').addEventListener('submit', (event) => {
   event.preventDefault();
-  namespace = byId<HTMLInputElement>('jobs-namespace').value;
+  [namespace, searched] = [byId<HTMLInputElement>('jobs-namespace').value, undefined];
   void load();
 });

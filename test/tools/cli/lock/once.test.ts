@@ -20,10 +20,14 @@ const once = (name, flags, script) => run('once', name, ...flags, '--', 'sh', '-
 
 test('one of several calls runs the command, and the others are quiet', async () => {
   const call = (...flags) =>
-    once('report', ['--every=1000d', ...flags], 'echo $LEASEHOLD_ATTEMPT $LEASEHOLD_OCCURRENCE >> runs');
+    once(
+      'report',
+      ['--cron=0 0 1 1 *', '--time-zone=Asia/Tokyo', ...flags],
+      'echo $LEASEHOLD_ATTEMPT $LEASEHOLD_OCCURRENCE >> runs',
+    );
   const results = [...(await Promise.all([call(), call(), call()])), await call()];
   expect(results).toEqual(results.map(() => ({ code: 0, out: '', err: '' })));
-  expect(host.read('runs')).toMatch(/^1 \d{4}-\d\d-\d\dT00:00:00.000Z\n$/);
+  expect(host.read('runs')).toMatch(/^1 \d{4}-12-31T15:00:00.000Z\n$/);
   expect((await call('--verbose')).err).toContain(`it has already succeeded on ${hostname()} pid`);
 });
 
@@ -37,7 +41,7 @@ test('the exit status is that of the command, and jobs shows it', async () => {
   expect((await once('a/75', ['--occurrence=x'], 'exit 1')).code).toBe(0);
   expect((await once('a/75', ['--occurrence=x', '--retry'], 'exit $((LEASEHOLD_ATTEMPT + 1))')).code).toBe(3);
   expect((await run('jobs', 'a/')).out).toMatch(
-    /^NAME .*\na\/75 +x \(attempt 2\) +20.*Z +\S+ m?s +\S+ pid \d+ +failed: exit status 3\n/,
+    /^NAME .*\na\/75 +failed +- +failed +x \(attempt 2\) +20.*Z +\S+ m?s +\S+ pid \d+ +failed: exit status 3\n/,
   );
   const { jobs } = JSON.parse((await run('jobs', 'a/', '-w', 'json')).out);
   expect(jobs.map(({ name, result }) => `${name} ${result}`)).toEqual([
@@ -130,9 +134,13 @@ test('unlock names the holder, whose command stops, and why names the caller', a
 });
 
 test.each([
-  [['once', 'a', '--', 'true'], 'either --every or --occurrence'],
+  [['once', 'a', '--', 'true'], 'one of --cron, --every and --occurrence'],
+  [['once', 'a', '--every=1d', '--', 'true'], "Usage: leasectl once report --cron='30 2 * * *' --time-zone="],
+  [['once', 'a', '--cron=30 2', '--time-zone=UTC', '--', 'true'], 'is not a cron expression'],
+  [['once', 'a', '--cron=@daily', '--time-zone=Berlin', '--', 'true'], 'the time zone "Berlin" is unknown'],
+  [['once', 'a', '--every=1h', '--time-zone=UTC', '--', 'true'], 'a time zone needs a cron expression'],
   [['once', '--every=1h', '--', 'echo', 'hello'], 'a name and a command'],
-  [['once', 'a', '--every=hourly', '--', 'true'], 'such as 15m, 1h or 1d'],
+  [['once', 'a', '--every=hourly', '--', 'true'], 'such as 15m or 1h; for days, weeks and months, use --cron'],
   [['once', 'a', '--occurrence=', '--', 'true'], '1 to 100 characters'],
   [['once', 'a', '--every=1h', 'ls', '-l'], 'put -- before the command'],
   [['unlock', 'a', '--token='], 'as in --token=731'],

@@ -1,0 +1,153 @@
+/** `leasectl jobs` shows how each job is doing, and `leasectl unschedule` stops expecting one. */
+import { X509Certificate } from 'node:crypto';
+import { hasCode } from '../../../client/errors.ts';
+import { escapeControls } from '../../../client/listing/escape.ts';
+import { type ByteRange, JobScan, type JobSource } from '../../../client/listing/job-scan.ts';
+import { type JobInfo, jobHistory, jobRow, jobStatus, runCells } from '../../../client/listing/job-status.ts';
+import { jobScheduleKey } from '../../../client/listing/jobs.ts';
+import { toBytes } from '../../../client/values.ts';
+import { getHeader } from '../../../client/wire/codec.ts';
+import { PermissionType } from '../../../proto/generated/enums.ts';
+import { formatDuration } from '../../diagnosis/rows.ts';
+import { type Command, type Context, requireOneArgument } from '../context.ts';
+import { badArgs, formatError, generalError } from '../exit.ts';
+import { switchFlag, valueFlag } from '../flags.ts';
+import type { FlagValues } from '../global-flags.ts';
+import { alignColumns, formatTable } from '../output/table.ts';
+import { loadTlsOptions } from '../tls.ts';
+
+const runTitles = ['OCCURRENCE', 'STARTED', 'TOOK', 'WHERE', 'RESULT'];
+const namespaceFlag = valueFlag('namespace', '', 'Look only in this namespace, without reading the names of all keys');
+
+export const jobs: Command = {
+  name: 'jobs',
+  usage: '[prefix]',
+  summary: 'List jobs with their status, their next run and their last runs',
+  about: `Lists the jobs of "schedule" and "once" in every namespace that the user may read. The status is ok, overdue, missed or
+failed. The result "lost" means that the process crashed or lost the job's lock. Times are in UTC. See docs/develop/jobs.md.`,
+  examples: ['jobs', 'jobs shop/invoices --runs', 'jobs --namespace=shop/ -w json'],
+  flags: [namespaceFlag, switchFlag('runs', 'Print a line for each of the last five runs')],
+  prints: 'rows',
+  noAbbreviation: true,
+  async run(context) {
+    if (context.args.length > 1) throw badArgs('jobs takes at most one argument, a prefix of the names');
+    const { found, nowMs } = await readJobs(context, context.args[0] ?? '');
+    const showsRuns = context.values.isOn('runs');
+    const titles = ['NAME', ...(showsRuns ? [] : ['STATUS', 'NEXT', 'EARLIER']), ...runTitles];
+    const runRows = (job: JobInfo): (readonly string[])[] =>
+      jobHistory(job).map((run) => [escapeControls(job.namespace + job.name), ...runCells(run, formatDuration)]);
+    const rows = found.flatMap((job) => (showsRuns ? runRows(job) : [jobRow(job, nowMs, formatDuration)]));
+    context.output.rows({
+      simple: () => alignColumns([titles, ...rows], { leftAligned: titles.length }).map((line) => `${line}\n`),
+      table: () => formatTable(titles, rows),
+      json: () => ({
+        jobs: found.map((job) => {
+          const { namespace, name, runs, schedule } = job;
+          const earlier = runs.slice(1).map((run) => ({ ...run }));
+          const { cron, timeZone, nextMs: nextAt, missed } = schedule ?? {};
+          return {
+            namespace,
+            name,
+            status: jobStatus(job, nowMs),
+            cron,
+            timeZone,
+            nextAt,
+            missed,
+            ...runs[0],
+            earlier,
+          };
+        }),
+      }),
+      fields: (lines) => {
+        for (const job of found) {
+          const {
+            namespace,
+            name,
+            runs: [lastRun],
+            schedule,
+          } = job;
+          lines.quoted('Namespace', namespace).quoted('Name', name).quoted('Status', jobStatus(job, nowMs));
+          if (schedule !== undefined) {
+            lines.quoted('Cron', schedule.cron).quoted('TimeZone', schedule.timeZone).plain('NextAt', schedule.nextMs);
+          }
+          if (lastRun !== undefined) {
+            const { occurrence, attempt, result, error = '', token, host, pid, label = '', startedAt } = lastRun;
+            lines.quoted('Occurrence', occurrence).plain('Attempt', attempt);
+            lines.quoted('Result', result).quoted('Error', error).plain('Token', token);
+            lines.quoted('Host', host).plain('Pid', pid).quoted('Label', label).plain('StartedAt', startedAt);
+            if (lastRun.duration !== undefined) lines.plain('Duration', lastRun.duration);
+          }
+          lines.blankLine();
+        }
+      },
+    });
+  },
+};
+
+export const unschedule: Command = {
+  name: 'unschedule',
+  usage: '<name>',
+  summary: 'Stop expecting a job that was removed, so that it is no longer overdue',
+  about: `Takes the name as "leasectl jobs" shows it. The job's last runs are kept. An instance that still has the schedule keeps
+running it, and the cluster then expects it again. See docs/develop/jobs.md.`,
+  examples: ['unschedule shop/invoices'],
+  flags: [namespaceFlag],
+  noAbbreviation: true,
+  async run(context) {
+    const name = requireOneArgument(context, 'unschedule needs the name of a job, as in: leasectl unschedule nightly');
+    const fullName = context.values.text('namespace') + name;
+    const { found } = await readJobs(context, name);
+    const [job, other] = found.filter((each) => each.schedule !== undefined && each.namespace + each.name === fullName);
+    const quoted = JSON.stringify(fullName);
+    if (job === undefined) throw generalError(`no job named ${quoted} has a schedule; see "leasectl jobs"`);
+    if (other !== undefined)
+      throw badArgs(`several namespaces have a job that is shown as ${quoted}; give --namespace`);
+    await context.call('deleteRange', { key: toBytes(job.namespace + jobScheduleKey(job.name)) }, 'once');
+    context.sink.out(`${escapeControls(quoted)} is no longer expected to run\n`);
+  },
+};
+
+async function readJobs(context: Context, prefix: string): Promise<{ found: readonly JobInfo[]; nowMs: number }> {
+  const scan = new JobScan(jobSource(context));
+  const namespace = context.values.text('namespace');
+  try {
+    const namespaces = context.values.isGiven('namespace') ? [namespace] : await scan.findNamespaces();
+    return { found: await scan.readJobs(namespaces, namespace + prefix), nowMs: scan.nowMs };
+  } catch (error) {
+    if (!hasCode(error, 'permission_denied')) throw error;
+    throw generalError(
+      `${formatError(error)}; give a --namespace, or --namespace= and a prefix, that the user may read`,
+    );
+  }
+}
+
+function jobSource({ call, values, interrupted }: Context): JobSource {
+  const settings = { signal: interrupted };
+  return {
+    async read(requestRange) {
+      const response = await call('txn', { success: [{ requestRange }], withClocks: true }, 'read', settings);
+      const { kvs = [], more = false } = response.responses[0]?.responseRange ?? {};
+      return { kvs, more, revision: getHeader(response).revision, clocksMs: response.clocksMs.map(Number) };
+    },
+    isDenied: (error) => hasCode(error, 'permission_denied'),
+    async readableRanges() {
+      const name = userName(values);
+      if (name === undefined) return undefined;
+      const ranges: ByteRange[] = [];
+      for (const role of (await call('userGet', { name }, 'read', settings)).roles) {
+        const { perm } = await call('roleGet', { role }, 'read', settings);
+        ranges.push(...perm.filter(({ permType }) => permType !== PermissionType.WRITE));
+      }
+      return ranges;
+    },
+  };
+}
+
+/** Undefined with a token, which need not show it. */
+function userName(values: FlagValues): string | undefined {
+  if (values.text('auth-jwt-token') !== '') return undefined;
+  const user = values.text('user');
+  if (user !== '') return values.text('password') === '' ? user.split(':')[0] : user;
+  const cert = loadTlsOptions(values)?.cert;
+  return cert === undefined ? undefined : /^CN=(.*)$/m.exec(new X509Certificate(cert).subject)?.[1];
+}

@@ -1,0 +1,108 @@
+/**
+ * `leasectl jobs` and `leasectl unschedule`, with a real member.
+ * @module-tag slow
+ */
+import { expect, test } from 'vitest';
+import { Client } from '../../../../src/client/client.ts';
+import { until, useCluster } from '../lock/harness.ts';
+import { runLeasectl } from '../run-leasectl.ts';
+
+const host = useCluster();
+const leasectl = (line) => runLeasectl([...line.split(' '), `--endpoints=${host.cluster.endpoints}`]);
+const rows = async (line) =>
+  (await leasectl(line)).out
+    .trim()
+    .split('\n')
+    .slice(1)
+    .map((row) => row.split(/ {2,}/));
+const names = async (line) => (await rows(line)).map(([name]) => name);
+const connect = (namespace) => new Client({ endpoints: host.cluster.endpoints, namespace });
+
+/** Leaves a yearly schedule as if its last instance had stopped in 2020. */
+async function abandon(client, name) {
+  await (await client.schedule(name, { cron: '@yearly' }, () => {})).close();
+  const key = `once:${name}%schedule`;
+  const times = { afterMs: Date.UTC(2020, 0), nextMs: Date.UTC(2021, 0) };
+  await client.put(key, JSON.stringify({ ...(await client.get(key)).json(), ...times }));
+}
+
+test('shows the last five runs of a job in any namespace, behind many other keys', async () => {
+  await using shop = connect('shop/');
+  for (let first = 0; first < 6_000; first += 100) {
+    const puts = (t) => Array.from({ length: 100 }, (_, i) => t.put(`data/${first + i}`, ''));
+    await host.client.txn().then(puts).commit();
+  }
+  for (const day of [1, 2, 3, 4, 5, 6]) {
+    const job = () => (day % 3 === 0 ? Promise.reject(new Error(`error ${day}`)) : undefined);
+    await shop.once('a/b', { occurrence: `day ${day}` }, job).catch(() => {});
+  }
+  const [row] = await rows('jobs');
+  expect([...row.slice(0, 5), row.at(-1)]).toEqual([
+    'shop/a/b',
+    'failed',
+    '-',
+    'ok ok failed ok',
+    'day 6',
+    'failed: error 6',
+  ]);
+  expect((await rows('jobs shop/a/ --runs')).map((run) => `${run[1]} ${run.at(-1)}`)).toEqual([
+    'day 6 failed: error 6',
+    'day 5 succeeded',
+    'day 4 succeeded',
+    'day 3 failed: error 3',
+    'day 2 succeeded',
+  ]);
+  const [job] = JSON.parse((await leasectl('jobs a --namespace=shop/ -w json')).out).jobs;
+  expect(job).toMatchObject({ namespace: 'shop/', name: 'a/b', status: 'failed', earlier: { length: 4 } });
+});
+
+test('a job without instances is overdue, until it is unscheduled', async () => {
+  await using team = connect('team-');
+  await abandon(team, 'gone');
+  expect(await rows('jobs team-')).toEqual([
+    ['team-gone', 'overdue', '2021-01-01T00:00:00Z', '-', '-', '-', '-', '-', 'not run yet'],
+  ]);
+  expect((await leasectl('jobs team- -w fields')).out).toContain('"Cron" : "@yearly"');
+  expect(await leasectl('unschedule gone')).toMatchObject({ code: 1, err: expect.stringContaining('no job named') });
+  expect(await leasectl('unschedule team-gone')).toMatchObject({ code: 0 });
+  expect(await rows('jobs team-')).toEqual([]);
+});
+
+test('a job that came back too late shows what it missed', async () => {
+  await abandon(host.client, 'late');
+  await using _ = await host.client.schedule('late', { cron: '@yearly', catchUp: 0, onError: () => {} }, () => {});
+  await until(async () => (await rows('jobs late'))[0][1] === 'missed');
+  const year = new Date().getUTCFullYear();
+  const [row] = await rows('jobs late');
+  expect([row[2], row.at(-1)]).toEqual([
+    `${year + 1}-01-01T00:00:00Z`,
+    `missed 2021-01-01T00:00:00Z to ${year}-01-01T00:00:00Z`,
+  ]);
+});
+
+test('a user sees the jobs that it may read, and no others', async () => {
+  await using billing = connect('billing/');
+  await using hidden = connect('hidden/');
+  await hidden.once('secret', { occurrence: 'x' }, () => {});
+  await billing.once('invoices', { occurrence: 'x' }, () => {});
+  for (const line of [
+    'user add root:secret',
+    'user grant-role root root',
+    'user add app:secret',
+    'role add app',
+    'role grant-permission app read billing/ --prefix',
+    'role grant-permission app read once:late --prefix',
+    'role grant-permission app write hidden/ --prefix',
+    'user grant-role app app',
+    'auth enable',
+  ]) {
+    expect(await leasectl(line)).toMatchObject({ code: 0 });
+  }
+  expect(await names('jobs --user=app:secret')).toEqual(['billing/invoices', 'late']);
+  expect(await names('jobs --user=root:secret')).toEqual(['billing/invoices', 'hidden/secret', 'late', 'shop/a/b']);
+  expect((await leasectl('unschedule late --user=app:secret')).err).toContain('permission denied');
+  await using app = new Client({ endpoints: host.cluster.endpoints, auth: { user: 'app', password: 'secret' } });
+  await expect(app.schedule('other', { cron: '@daily' }, () => {})).rejects.toThrow(
+    'access to the prefix "once:other"',
+  );
+});
