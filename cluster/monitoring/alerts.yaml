@@ -173,3 +173,20 @@ groups:
         annotations:
           summary: "The certificate in --{{ $labels.flag }} of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}. Renew it."
           runbook_url: cluster/monitoring/README.md#leaseholdcertificateends
+      # The median ignores a member that is cut off or has a wrong clock.
+      - alert: LeaseholdJobOverdue
+        expr: quantile by (job) (0.5, leasehold_jobs{job="leasehold",status="overdue"}) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A scheduled job has not started. Run leasectl jobs, and check that an instance of it is up."
+          runbook_url: cluster/monitoring/README.md#leaseholdjoboverdue
+      - alert: LeaseholdJobFailed
+        expr: quantile by (job, status) (0.5, leasehold_jobs{job="leasehold",status=~"failed|missed"}) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The last run of a job has the status {{ $labels.status }}. Run leasectl jobs to see which."
+          runbook_url: cluster/monitoring/README.md#leaseholdjobfailed

@@ -15,6 +15,7 @@ import { buildMemberFlags, freeLayout } from '../../../cluster/launcher/layout.t
 import { defaultProgram } from '../../../cluster/launcher/member-process.ts';
 import { retry } from '../../../cluster/launcher/poll.ts';
 import { root } from '../../../scripts/steps.ts';
+import { Client } from '../../../src/client/client.ts';
 import { TcpProxy } from '../../../src/platform/tcp-proxy.ts';
 import { tempDir } from '../../support/temp.ts';
 import { runLeasectl } from '../../tools/cli/run-leasectl.ts';
@@ -143,6 +144,22 @@ describe('alerts fire for', { timeout: 180_000, tags: ['linux'] }, () => {
       }),
     );
     await expectAlerts(members, { LeaseholdDiskRepaired: {} }, () => rmSync(file, { recursive: true }));
+  });
+
+  test('a job that has failed, and one whose instances are all down, but not once it is unscheduled', async () => {
+    const { members } = await start({ members: 1 });
+    await using client = new Client({ endpoints: [members[0].endpoint], namespace: 'shop/' });
+    await expectAlerts(members, { LeaseholdJobOverdue: {} }, async () => {
+      await (await client.schedule('nightly', { cron: '@yearly' }, () => {})).close();
+      const stored = (await client.get('once:nightly%schedule')).json();
+      await client.put('once:nightly%schedule', JSON.stringify({ ...stored, nextMs: Date.now() - 61_000 }));
+    });
+    expect(await (await fetch(`http://${members[0].endpoint}/metrics`)).text()).not.toMatch(/nightly|shop/);
+    await leasectl(members[0], 'unschedule', 'shop/nightly');
+    await expectNoAlerts(members);
+    await expectAlerts(members, { LeaseholdJobFailed: { status: 'failed' } }, () =>
+      client.once('report', { every: '1h' }, () => Promise.reject(new Error('disk full'))).catch(() => {}),
+    );
   });
 
   test('a full disk', async () => {

@@ -1,0 +1,132 @@
+/**
+ * Counts the jobs of `client.schedule` and `client.once` by status, so that an alert fires even if all their instances
+ * are down. Any prefix can be a namespace, so it passes over all keys, a bounded part at each scrape. Writes do nothing
+ * for it, and the metric has no names.
+ */
+import { byteString, emptyBytes, toBytes } from '../../base/bytes.ts';
+import { type JobStatus, jobStatus, jobStatuses } from '../../client/listing/job-status.ts';
+import {
+  clusterTimeMs,
+  decodeJobRecord,
+  decodeScheduleRecord,
+  type JobKey,
+  jobRecordKey,
+  jobScheduleKey,
+  parseJobKey,
+} from '../../client/listing/jobs.ts';
+import type { StateMachine } from '../../core/state/state-machine.ts';
+import type { KeyValue } from '../../core/store/commands/outcome.ts';
+import { defaultRange } from '../../core/store/mvcc/range.ts';
+import type { Scheduler } from '../../platform/scheduler.ts';
+
+export interface JobMetricsDeps {
+  /** Installing a snapshot replaces it. */
+  readonly machine: () => StateMachine;
+  readonly clocksMs: () => readonly number[];
+  readonly scheduler: Scheduler;
+  readonly monotonicMs: () => number;
+}
+
+type Counts = Record<JobStatus, number>;
+
+/** The work of one scrape, in keys. A job's key counts as `jobKeyCost` of them for each 2 KiB that it reads. */
+export const keysPerScrapeMax = 100_000;
+const jobKeyCost = 20;
+const keysPerStep = 256;
+/** Scrapes that come sooner after another do no work. */
+export const scanIntervalMsMin = 5_000;
+/** A longer value is not a job's. The client's records are shorter, even with all their texts escaped. */
+const valueBytesMax = 128 * 1_024;
+const lockKeysMax = 64;
+const zero = Uint8Array.of(0);
+
+export class JobMetrics {
+  readonly name = 'leasehold_jobs';
+  readonly #deps: JobMetricsDeps;
+  /** Where the current pass continues. */
+  #from: Uint8Array = zero;
+  #counting = noCounts();
+  /** The result of the last complete pass. */
+  #counted: Counts | undefined;
+  #scanAtMs = Number.NEGATIVE_INFINITY;
+
+  constructor(deps: JobMetricsDeps) {
+    this.#deps = deps;
+  }
+
+  async get(): Promise<{ name: string; help: string; type: string; values: readonly object[] }> {
+    const { scheduler, monotonicMs } = this.#deps;
+    if (monotonicMs() >= this.#scanAtMs) {
+      this.#scanAtMs = Number.POSITIVE_INFINITY;
+      try {
+        await scheduler.runSteps('background', this.#scan());
+      } finally {
+        this.#scanAtMs = monotonicMs() + scanIntervalMsMin;
+      }
+    }
+    const help = `Jobs by status: ${jobStatuses.join(', ')}. A scrape looks at up to ${keysPerScrapeMax} keys, and the counts change after all.`;
+    const values = Object.entries(this.#counted ?? {}).map(([status, value]) => ({ labels: { status }, value }));
+    return { name: this.name, help, type: 'gauge', values };
+  }
+
+  /** Continues the pass until it is complete, or has done the work of one scrape. */
+  *#scan(): Generator<void, void, undefined> {
+    const nowMs = clusterTimeMs(this.#deps.clocksMs(), Date.now());
+    for (let work = 0; work < keysPerScrapeMax;) {
+      yield;
+      const keys = this.#read(this.#from, zero, keysPerStep);
+      for (const { key } of keys) {
+        work++;
+        this.#from = key;
+        // One character for each byte, so that the related keys can be derived from any key.
+        const job = parseJobKey(byteString(key));
+        if (job === undefined) continue;
+        const { status, bytes } = this.#judge(job, nowMs);
+        if (status !== undefined) this.#counting[status]++;
+        work += jobKeyCost * (1 + Math.floor(bytes / 2_048));
+        if (work >= keysPerScrapeMax) break;
+        yield;
+      }
+      this.#from = Buffer.concat([this.#from, zero]);
+      if (keys.length < keysPerStep && work < keysPerScrapeMax) {
+        [this.#counted, this.#counting, this.#from] = [this.#counting, noCounts(), zero];
+        return;
+      }
+    }
+  }
+
+  /** A job that has both keys counts at its schedule. `bytes` is the size of what was read. */
+  #judge({ namespace, name, lock, isSchedule }: JobKey, nowMs: number): { status?: JobStatus; bytes: number } {
+    const scheduleValue = this.#value(namespace + jobScheduleKey(name));
+    const schedule = decodeScheduleRecord(scheduleValue);
+    if (isSchedule !== (schedule !== undefined)) return { bytes: scheduleValue.length };
+    const recordValue = this.#value(namespace + jobRecordKey(name));
+    const bytes = scheduleValue.length + recordValue.length;
+    const lockKeys = this.#read(toBytes(`${lock}/`), toBytes(`${lock}0`), lockKeysMax);
+    const record = decodeJobRecord(
+      recordValue,
+      lockKeys.map(({ createRevision }) => BigInt(createRevision)),
+    );
+    if (record === undefined && schedule === undefined) return { bytes };
+    return { status: jobStatus({ runs: record === undefined ? [] : [record.lastRun], schedule }, nowMs), bytes };
+  }
+
+  /** Empty if the key does not exist, or has a value that is too long. */
+  #value(key: string): Uint8Array {
+    const [machine, range] = [this.#deps.machine(), defaultRange(toBytes(key))];
+    const found = machine.findKey(range);
+    if ('reason' in found || (found.versions.at(0)?.valueLength ?? 0) > valueBytesMax) return emptyBytes;
+    const result = machine.range(range);
+    return 'reason' in result ? emptyBytes : (result.kvs[0]?.value ?? emptyBytes);
+  }
+
+  /** Without values. */
+  #read(from: Uint8Array, to: Uint8Array, limit: number): readonly KeyValue[] {
+    const result = this.#deps.machine().range({ ...defaultRange(from, to), limit, keysOnly: true });
+    return 'reason' in result ? [] : result.kvs;
+  }
+}
+
+function noCounts(): Counts {
+  return { ok: 0, overdue: 0, missed: 0, failed: 0 };
+}
