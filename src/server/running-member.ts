@@ -47,6 +47,7 @@ import { Metrics } from './metrics/metrics.ts';
 import { monitorCatchUp } from './monitoring/catch-up-monitor.ts';
 import { logDivergedHistory } from './monitoring/diagnostics.ts';
 import { HealthLog } from './monitoring/health-log.ts';
+import { JobMetrics } from './monitoring/job-metrics.ts';
 import { LeaderLog } from './monitoring/leader-log.ts';
 import { createLostLeaseLog } from './monitoring/lost-lease-log.ts';
 import { NodeMetrics } from './monitoring/node-metrics.ts';
@@ -181,6 +182,14 @@ export class RunningMember {
     });
     monitorCatchUp(this.#member.catchUp, metrics.registry, log);
     this.#nodeMetrics = new NodeMetrics(metrics.registry, this.#node, this.#member, turnMonitor, this.space);
+    metrics.registry.add(
+      new JobMetrics({
+        machine: () => this.#node.machine,
+        clocksMs: () => this.#member.clocksMs(),
+        monotonicMs: () => performance.now(),
+        scheduler: deps.scheduler,
+      }),
+    );
     this.#loop.every(lostLeasePollMs, createLostLeaseLog(this.#member, log.child('lease')));
     this.#logins = new Logins(this.#member, {
       ...config,
