@@ -2,16 +2,28 @@
  * A worker process that prints one JSON line for each seed, and stops at the first failure. Arguments: first seed,
  * number of seeds, stride, and optionally `trace`.
  */
+
+import type { RunReport } from '../api/run.ts';
 import { toSeedResult } from '../api/seed-result.ts';
 import { runJobs } from './run.ts';
+import { runYear } from './year.ts';
 
 const periods = 1_000;
 const [first = '1', count, stride = '1', option] = process.argv.slice(2);
 const trace = option === 'trace' ? (line: string): void => void process.stderr.write(`${line}\n`) : undefined;
 
+async function runBoth(seed: bigint): Promise<RunReport> {
+  const report = await runJobs(seed, periods, trace);
+  const year = Object.entries((await runYear(seed, {}, trace)).counts).map(([name, count]) => [
+    `schedule: ${name}`,
+    count,
+  ]);
+  return { ...report, counts: { ...report.counts, ...Object.fromEntries(year) } };
+}
+
 for (let i = 0n; i < Number(count); i++) {
   const seed = BigInt(first) + i * BigInt(stride);
-  const result = await toSeedResult(seed, runJobs(seed, periods, trace));
+  const result = await toSeedResult(seed, runBoth(seed));
   process.stdout.write(`${JSON.stringify(result)}\n`);
   if (result.type === 'failed') break;
 }
