@@ -1,9 +1,15 @@
-/** An hourly job with NestJS's scheduler. Every instance has the schedule, and one of them runs the job. */
+/** A nightly job in a NestJS service. Every instance has the schedule, and one of them runs the job. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Injectable, Logger, Module, type OnApplicationShutdown } from '@nestjs/common';
+import {
+  Injectable,
+  Logger,
+  Module,
+  type OnApplicationBootstrap,
+  type OnApplicationShutdown,
+  type OnModuleDestroy,
+} from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
-import { Cron, ScheduleModule } from '@nestjs/schedule';
-import { Client } from 'leasehold/client';
+import { Client, type Schedule } from 'leasehold/client';
 
 @Injectable()
 class Leasehold extends Client implements OnApplicationShutdown {
@@ -11,30 +17,36 @@ class Leasehold extends Client implements OnApplicationShutdown {
     super({ endpoints: (process.env.ENDPOINTS ?? '127.0.0.1:2379').split(',') });
   }
 
-  // The scheduler stops before this hook, but after onModuleDestroy.
+  // This hook runs after onModuleDestroy.
   async onApplicationShutdown() {
     await this.close();
   }
 }
 
 @Injectable()
-class Reports {
+class Reports implements OnApplicationBootstrap, OnModuleDestroy {
   private readonly logger = new Logger(Reports.name);
+  private schedule?: Schedule;
 
   constructor(private readonly client: Leasehold) {}
 
-  // NestJS logs a rejection, and keeps the schedule. With waitForCompletion, a shutdown lets a run finish.
-  @Cron('0 * * * *', { waitForCompletion: true })
-  async report() {
-    const result = await this.client.once('report', { every: '1h', maxHold: '30m' }, async ({ occurrence, signal }) => {
+  async onApplicationBootstrap() {
+    const onError = (error: unknown) => this.logger.error(error);
+    const options = { cron: '30 2 * * *', timeZone: 'Europe/Berlin', attempts: 3, maxHold: '30m', onError };
+    this.schedule = await this.client.schedule('report', options, async ({ occurrence, signal }) => {
       this.logger.log(`making the report for ${occurrence}`);
       await sleep(1_000, undefined, { signal }); // Your work. The signal aborts if the job's lock is lost.
     });
-    if (!result.ran) this.logger.log(result.message);
+    this.logger.log(`the next report is due at ${this.schedule.next}`);
+  }
+
+  // Lets a run finish.
+  async onModuleDestroy() {
+    await this.schedule?.close();
   }
 }
 
-@Module({ imports: [ScheduleModule.forRoot()], providers: [Leasehold, Reports] })
+@Module({ providers: [Leasehold, Reports] })
 class AppModule {}
 
 const app = await NestFactory.createApplicationContext(AppModule);

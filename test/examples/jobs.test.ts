@@ -43,8 +43,8 @@ beforeAll(async () => {
   cpSync(join(root, 'examples/jobs'), app, { recursive: true });
   const tarball = await npm(root, 'pack', '--ignore-scripts', '--silent', '--pack-destination', app);
   await npm(app, 'install', `./${tarball}`, '--prefer-offline', '--ignore-scripts', '--no-audit', '--no-fund');
-  for (const name of ['node-cron.ts', 'nestjs.ts']) {
-    edit(name, { "'0 * * * *'": `'*/${periodMs / 1_000} * * * * *'`, "every: '1h'": `every: '${periodMs}ms'` });
+  for (const name of ['schedule.ts', 'nestjs.ts']) {
+    edit(name, { "'30 2 * * *'": `'*/${periodMs / 1_000} * * * * *', catchUp: '1h'` });
   }
   await npm(app, 'run', 'build');
   target = await startTarget();
@@ -75,14 +75,15 @@ function expectOneRunPerPeriod(runs) {
   expect(runs.toSorted((a, b) => a - b)).toEqual(runs.map((_, i) => Math.min(...runs) + i * periodMs));
 }
 
-test.each(['node-cron', 'nestjs'])(
+test.each(['schedule', 'nestjs'])(
   '%s: three instances run the job once per period, and SIGTERM lets a run finish',
   async (name) => {
     const instances = [name, name, name].map(startInstance);
     const ofAll = (prefix) => instances.flatMap(({ out }) => periodsIn(out, prefix));
     const runs = () => ofAll('making the report for');
-    const skips = () => ofAll('did not run for');
-    await until(() => runs().filter((run) => skips().filter((skip) => skip === run).length === 2).length >= 3);
+    await until(() => ofAll('is due at').length === 3);
+    const runsBefore = runs().length;
+    await until(() => runs().length >= runsBefore + 3);
     // The last run has just begun.
     for (const { child } of instances) child.kill('SIGTERM');
     await Promise.all(instances.map(({ closed }) => closed));
@@ -138,8 +139,8 @@ test('crontab: three hosts run the report once per period, and repeat the backup
   const backups = await Promise.all([1, 2, 3].map(() => backup().catch((error) => error)));
   expect(backups.map(({ code = 0, stdout, stderr }) => `${code} ${stdout}${stderr}`.trim()).sort()).toEqual([
     '0',
-    expect.stringMatching(/^0 \d{4}-\d\d-\d\d$/),
-    expect.stringMatching(/^3 \d{4}-\d\d-\d\d$/),
+    expect.stringMatching(/^0 \S+T0[23]:30:00.000Z$/),
+    expect.stringMatching(/^3 \S+T0[23]:30:00.000Z$/),
   ]);
 });
 
