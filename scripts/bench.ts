@@ -17,6 +17,7 @@ import { operations } from './bench/operations.ts';
 import { type Benchmark, flagNames, flagsHelp, parseOptions, UsageError } from './bench/options.ts';
 import { partitions } from './bench/partitions.ts';
 import { machineLine } from './bench/report.ts';
+import { schedules } from './bench/schedules.ts';
 import { waiters } from './bench/waiters.ts';
 import { MissingPrerequisite } from './compat/client.ts';
 import { EtcdUnavailableError } from './etcd/program.ts';
@@ -36,6 +37,7 @@ const benchmarks = new Map<string, Benchmark>(
     waiters,
     names,
     partitions,
+    schedules,
     'busy-client': busyClient,
   }),
 );

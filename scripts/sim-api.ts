@@ -13,7 +13,7 @@ saw is checked for mutual exclusion, rising tokens and the lease guarantees. Eve
 fault, and checks that the clients of that member leave no lock unused. See docs/internals/testing.md.
 
   --enrollment  instead, simulate members with a cluster file, under wiped disks, moves, clones, partitions and crashes
-  --once        instead, simulate five instances that call client.once for 1,000 periods, with skewed clocks and faults
+  --once        instead, simulate five instances that call client.once for 1,000 periods, and a year of client.schedule
   --partitions  instead, simulate instances that call client.partitions, through 100 episodes of changes or faults
   --seeds=N     number of seeds (default 50; 8 with --once or --partitions)
   --seed=0x…    run this seed and print its faults; with --seeds, the first seed (default: random)

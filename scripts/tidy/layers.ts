@@ -136,7 +136,7 @@ export function checkCluster(sources: readonly Source[]): readonly Problem[] {
 }
 
 /** The dependencies of examples/jobs, which is a project of its own. */
-const jobPackages = /^(@nestjs\/(common|core|schedule)|node-cron|prom-client)$/;
+const jobPackages = /^(@nestjs\/(common|core)|prom-client)$/;
 
 /** The imports of examples/opentelemetry, which is one too. */
 const tracingImports = /^(@opentelemetry\/.+|\.\/spans\.ts)$/;

@@ -13,9 +13,9 @@ export interface Edit {
 /**
  * The simulation to run: a simulator profile (`sim:usual`), Raft alone (`raft`, or `changes` with membership changes),
  * three primaries over one log (`primary`), the client library (`holders`, or `busy-holders` with concurrent calls),
- * clients of the API layer (`api`), members with a cluster file (`enrollment`), instances that call `once` or
- * `partitions` (by those names), a scripted scenario (`scenario:cut-at-every-stage`), or a stored input that once
- * failed (`regression:V2-60`).
+ * clients of the API layer (`api`), members with a cluster file (`enrollment`), instances that call `once`,
+ * `schedule` or `partitions` (by those names), a scripted scenario (`scenario:cut-at-every-stage`), or a stored input
+ * that once failed (`regression:V2-60`).
  */
 export type SearchName =
   | 'raft'
@@ -26,6 +26,7 @@ export type SearchName =
   | 'api'
   | 'enrollment'
   | 'once'
+  | 'schedule'
   | 'partitions'
   | `${'sim' | 'scenario' | 'regression'}:${string}`;
 

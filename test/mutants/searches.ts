@@ -9,6 +9,7 @@ import { PrimarySimulation } from '../core/lessor/primary/simulation.ts';
 import { runApiSimulation } from '../sim/api/run.ts';
 import { runEnrollment } from '../sim/enrollment/run.ts';
 import { runJobs } from '../sim/once/run.ts';
+import { runYear } from '../sim/once/year.ts';
 import { runPartitions } from '../sim/partitions/run.ts';
 import { runRaftSimulation } from '../sim/raft/simulation.ts';
 import { runSchedule } from '../sim/run.ts';
@@ -34,6 +35,9 @@ export async function runSearch(name: SearchName, seed: number): Promise<void> {
     await runEnrollment(BigInt(seed));
   } else if (name === 'once') {
     await runJobs(BigInt(seed), 100);
+  } else if (name === 'schedule') {
+    // The weeks in which the clocks change.
+    await runYear(BigInt(seed), { firstDay: seed % 4 < 2 ? 84 : 290, days: 20 });
   } else if (name === 'partitions') {
     await runPartitions(BigInt(seed), 20);
   } else if (name.startsWith('scenario:')) {
