@@ -15,7 +15,7 @@ export interface JobInfo {
 /**
  * - `overdue`: a scheduled time has passed, and no instance has started it.
  * - `missed`: it is too late for the latest scheduled time.
- * - `failed`: the last run has failed or was lost.
+ * - `failed`: the last run that has ended failed or was lost. A job that always fails therefore keeps this status.
  */
 export type JobStatus = 'ok' | 'overdue' | 'missed' | 'failed';
 
@@ -25,10 +25,11 @@ export const overdueMs = 60_000;
 /** A job without a schedule may never run again, so its failure counts only this long. */
 const failureMsMax = 86_400_000;
 
-export function jobStatus({ runs: [last], schedule }: Pick<JobInfo, 'runs' | 'schedule'>, nowMs: number): JobStatus {
+export function jobStatus({ runs, schedule }: Pick<JobInfo, 'runs' | 'schedule'>, nowMs: number): JobStatus {
   if (schedule !== undefined && nowMs > schedule.nextMs + overdueMs) return 'overdue';
-  if (schedule?.missed !== undefined && !isAfterMissed(last, schedule.missed)) return 'missed';
-  if (last === undefined || last.result === 'succeeded' || last.result === 'running') return 'ok';
+  if (schedule?.missed !== undefined && !isAfterMissed(runs[0], schedule.missed)) return 'missed';
+  const last = runs.find(({ result }) => result !== 'running');
+  if (last === undefined || last.result === 'succeeded') return 'ok';
   return schedule !== undefined || nowMs < last.startedAt + (last.duration ?? 0) + failureMsMax ? 'failed' : 'ok';
 }
 

@@ -76,7 +76,7 @@ export class JobMetrics {
       yield;
       const keys = this.#read(this.#from, zero, keysPerStep);
       for (const { key } of keys) {
-        work++;
+        work += 1 + Math.floor(key.length / 256);
         this.#from = key;
         // One character for each byte, so that the related keys can be derived from any key.
         const job = parseJobKey(byteString(key));
@@ -108,7 +108,10 @@ export class JobMetrics {
       lockKeys.map(({ createRevision }) => BigInt(createRevision)),
     );
     if (record === undefined && schedule === undefined) return { bytes };
-    return { status: jobStatus({ runs: record === undefined ? [] : [record.lastRun], schedule }, nowMs), bytes };
+    return {
+      status: jobStatus({ runs: record === undefined ? [] : [record.lastRun, ...record.earlier], schedule }, nowMs),
+      bytes,
+    };
   }
 
   /** Empty if the key does not exist, or has a value that is too long. */

@@ -48,6 +48,20 @@ test('counts the jobs of all namespaces by status, without any instance', async 
   expect(await scrape()).toEqual({ ok: 1, failed: 2, overdue: 0, missed: 0 });
 });
 
+test('a job that has failed counts as failed during its next run, so that its alert can fire', async () => {
+  await using setup = await start();
+  const { cluster, scrape } = setup;
+  const client = cluster.client();
+  await cluster.until(client.once('a', { occurrence: 'x' }, fail).catch(() => {}));
+  const run = Promise.withResolvers();
+  const call = client.once('a', { occurrence: 'y' }, () => run.promise);
+  await cluster.advance('1s');
+  expect(await scrape()).toMatchObject({ ok: 0, failed: 1 });
+  run.resolve();
+  await cluster.until(call);
+  expect(await scrape()).toMatchObject({ ok: 1, failed: 0 });
+});
+
 test('a scrape does bounded work, a pass spans several, and frequent scrapes do none', async () => {
   await using setup = await start();
   const { cluster, machine, scrape } = setup;

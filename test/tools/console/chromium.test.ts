@@ -133,14 +133,14 @@ describe('the console', () => {
     await client.once('backup/db', { occurrence: 'monday' }, () => Promise.reject(new Error(key))).catch(() => {});
     await client.once('report', { every: '1h' }, () => {});
     await (await shop.schedule('invoices', { cron: '0 0 1 1 *' }, () => {})).close();
-    await expectText('#jobs', `${new Date().getUTCFullYear() + 1}-01-01T00:00:00Z`);
+    await expectText('#jobs', `${new Date().getUTCFullYear() + 1}-01-01 00:00:00`);
     await expectText('#jobs-note', '1 of 3 overdue, missed or failed');
     const [name, status, , , occurrence, started, took, where, result] = await page
       .locator('#jobs td')
       .allTextContents();
     expect([name, status, occurrence, result]).toEqual(['backup/db', 'failed', 'monday', `failed: ${key}`]);
     expect(where).toBe(`${hostname()} pid ${process.pid} (worker)`);
-    expect(Math.abs(Date.parse(started) - Date.now())).toBeLessThan(60_000);
+    expect(Math.abs(Date.parse(`${started}Z`) - Date.now())).toBeLessThan(60_000);
     expect(took).toMatch(/^\d+ ms$/);
     await checkLayout('jobs');
     await page.locator('#jobs-namespace').fill('shop/');

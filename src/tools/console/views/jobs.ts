@@ -83,9 +83,17 @@ async function load(): Promise<void> {
 function render(jobs: readonly JobInfo[], nowMs: number, text: string): void {
   showRows(
     table,
-    jobs.map((job) => ({ lock: job.namespace + jobLockName(job.name), cells: jobRow(job, nowMs, formatDelay) })),
+    jobs.map((job) => ({
+      lock: job.namespace + jobLockName(job.name),
+      cells: jobRow(job, nowMs, formatDelay).map(splitTime),
+    })),
   );
   setText(note, text);
+}
+
+/** Lets a time wrap after its date. The first cell is the job's name. */
+function splitTime(cell: string, column: number): string {
+  return column === 0 ? cell : cell.replace(/^(\d{4}-\d\d-\d\d)T([\d:]{8})Z/, '$1 $2');
 }
 
 byId('jobs-form').addEventListener('submit', (event) => {
