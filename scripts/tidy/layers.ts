@@ -44,10 +44,7 @@ const layers: ReadonlyMap<string, Layer> = new Map([
   ['server/process', impure('platform', 'server/log')],
   ['server/api', impure(...core, 'transport/http2', 'proto', 'platform', 'client/listing', 'transport', ...operation)],
   // A new member uses the client to query a discovery service.
-  [
-    'server',
-    impure(...core, 'proto', 'platform', 'credentials', 'client', ...storage, 'transport', ...operation, 'server/api'),
-  ],
+  ['server', impure(...core, 'proto', 'platform', ...client, ...storage, 'transport', ...operation, 'server/api')],
   ['testing', impure(...core, 'platform', 'client', ...storage, 'transport', ...operation, 'server/api', 'server')],
   // `leasectl log` and `leasectl snapshot` read a member's files, and `leasectl cert` writes its certificates.
   [

@@ -1,4 +1,4 @@
-/** Tests of `once`, `schedule`, several names, `maxHold` and `unlock` that must pass on any server: leasehold's and etcd's. */
+/** Tests of jobs, several names, `maxHold` and `unlock` that must pass on any server: leasehold's and etcd's. */
 import { once } from 'node:events';
 import { hostname } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
