@@ -46,8 +46,9 @@ async function measure(endpoints: readonly string[], idleMs: number): Promise<st
 
 /** Resolves when the calls have stopped. */
 async function settle(endpoints: readonly string[]): Promise<void> {
-  for (let before = -1, calls = 0; calls !== before; [before, calls] = [calls, await countCalls(endpoints)])
+  for (let before = -1, calls = 0; calls !== before; [before, calls] = [calls, await countCalls(endpoints)]) {
     await sleep(500);
+  }
 }
 
 /** The calls that the members have handled, also within batches. */

@@ -51,7 +51,7 @@ export function jobHistory({ runs, schedule }: JobInfo): readonly (JobRun | Miss
   return laterCount > earlierRunsMax ? runs : [...runs.slice(0, laterCount), missed, ...runs.slice(laterCount)];
 }
 
-/** The cells are the name with its namespace, the status, the next time, the earlier results, and those of `runCells`. */
+/** The cells are the name with its namespace, the status, next time and earlier results, and those of `runCells`. */
 export function jobRow(job: JobInfo, nowMs: number, formatDuration: (ms: number) => string): readonly string[] {
   const [last, ...earlier] = jobHistory(job);
   return [

@@ -27,8 +27,8 @@ export interface TimedRead {
 }
 
 /**
- * `offsetMs` turns the caller's clock into the cluster's time; on etcd it is 0. Rejects with `unavailable` if the clocks
- * have no majority, and with `invalid_argument` if the job has got so far ahead that nothing would run for long.
+ * `offsetMs` turns the caller's clock into the cluster's time; on etcd it is 0. Rejects with `unavailable` if no two
+ * clocks agree, and with `invalid_argument` if the job has got so far ahead that nothing would run for long.
  */
 export async function readWithTime(
   { core, store, subject, lastOffsetMs, agreementMs }: TimedRead,

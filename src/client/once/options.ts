@@ -34,7 +34,7 @@ export type OnceOptions = OnceSettings &
         readonly occurrence?: undefined;
       }
     | {
-        /** The length of a period, up to an hour. Periods are counted from 1970, so `'1h'` means each hour of the clock. */
+        /** A period of up to an hour. Periods are counted from 1970, so `'1h'` means each hour of the clock. */
         readonly every: string;
         readonly cron?: undefined;
         readonly timeZone?: undefined;
@@ -195,8 +195,9 @@ export function parseScheduleRequest(name: string, options: ScheduleOptions): Sc
   };
   const { cron, timeZone = 'UTC', catchUp, attempts = 1 } = options;
   if (cron === undefined) reject('the option cron is missing');
-  if (!(attempts >= 1 && Math.floor(attempts) === attempts))
+  if (!(attempts >= 1 && Math.floor(attempts) === attempts)) {
     reject(`attempts is ${attempts}, not a whole number from 1`);
+  }
   const catchUpMs =
     catchUp === undefined || catchUp === Number.POSITIVE_INFINITY ? catchUp : durationMs(catchUp, 'catchUp');
   const job = parseJob(name, options, reject);

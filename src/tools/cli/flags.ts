@@ -80,8 +80,9 @@ export function parsePeriodMs(text: string): number | undefined {
 function describeInvalidValue(kind: FlagKind, text: string): string | undefined {
   if (kind === 'switch' && parseBool(text) === undefined) return 'use true or false';
   if (kind === 'duration' && parseDurationMs(text) === undefined) return 'use a duration such as 5s or 300ms';
-  if (kind === 'period' && parsePeriodMs(text) === undefined)
+  if (kind === 'period' && parsePeriodMs(text) === undefined) {
     return 'use a duration such as 15m or 1h; for days, weeks and months, use --cron';
+  }
   const needsNumber = kind === 'number' || (kind === 'seconds' && parseDurationMs(text) === undefined);
   if (!needsNumber) return undefined;
   const parsed = parseInt64(text, 10);

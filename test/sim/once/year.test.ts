@@ -10,6 +10,7 @@ test('F14, V18: ten schedules run each time once in the week in which summer tim
 test.each([0n, 1n])('F14, V18: a year, seed %i', { tags: ['slow'], timeout: 600_000 }, async (seed) => {
   const { counts } = await runYear(seed);
   expect(counts['times run']).toBeGreaterThan(1_200);
-  for (const name of ['times missed', 'further attempts', 'instance crash in a run'])
+  for (const name of ['times missed', 'further attempts', 'instance crash in a run']) {
     expect(counts[name]).toBeGreaterThan(5);
+  }
 });

@@ -100,8 +100,9 @@ running it, and the cluster then expects it again. See docs/develop/jobs.md.`,
     const [job, other] = found.filter((each) => each.schedule !== undefined && each.namespace + each.name === fullName);
     const quoted = JSON.stringify(fullName);
     if (job === undefined) throw generalError(`no job named ${quoted} has a schedule; see "leasectl jobs"`);
-    if (other !== undefined)
+    if (other !== undefined) {
       throw badArgs(`several namespaces have a job that is shown as ${quoted}; give --namespace`);
+    }
     await context.call('deleteRange', { key: toBytes(job.namespace + jobScheduleKey(job.name)) }, 'once');
     context.sink.out(`${escapeControls(quoted)} is no longer expected to run\n`);
   },
