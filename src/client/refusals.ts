@@ -6,7 +6,7 @@
 
 import type { Core } from './core.ts';
 import { LeaseError } from './errors.ts';
-import { escapeControls } from './listing/escape.ts';
+import { warn } from './warnings.ts';
 
 /** A refusal that ends sooner, for example because the retry went to another member, causes no warning. */
 const warningDelayMs = 2_000;
@@ -57,7 +57,7 @@ export function recordRetry(core: Core, subject: string, error: LeaseError): voi
   if (refusal.hasWarned || nowMs - refusal.firstMs < warningDelayMs) return;
   refusal.hasWarned = true;
   const message = `${subject} is delayed and keeps retrying: ${error.message}; if this lasts, ${remedies[kind]}`;
-  process.emitWarning(escapeControls(message), 'LeaseholdWarning');
+  warn(message);
 }
 
 function refusalKind({ code, message }: LeaseError): RefusalKind | undefined {

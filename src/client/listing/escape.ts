@@ -1,4 +1,4 @@
-/** Makes users' text safe to show in a terminal, a log or the console. */
+/** Makes users' text safe to show in a terminal, a log or the console, and to use in a key. */
 
 const controls = /[\p{Cc}\p{Bidi_Control}\u2028\u2029]/gu;
 const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
@@ -20,4 +20,9 @@ function decode(bytes: Uint8Array): string {
   } catch {
     return Array.from(bytes, (byte) => (byte < 0x80 ? String.fromCharCode(byte) : `\\x${byte.toString(16)}`)).join('');
   }
+}
+
+/** Makes a name one segment of a key, so that the keys of `a/b` are not among those of `a`. */
+export function escapeSlashes(name: string): string {
+  return name.replaceAll('%', '%25').replaceAll('/', '%2F');
 }

@@ -1,5 +1,6 @@
 /** The keys of a job, and the records in them (docs/develop/jobs.md#key-layout). */
 
+import { escapeSlashes } from './escape.ts';
 import { decodeUtf8 } from './text.ts';
 
 /** One run of a job. */
@@ -85,7 +86,7 @@ const results: readonly unknown[] = ['running', 'succeeded', 'failed', 'lost'];
 
 /** Slashes are escaped, so that the keys of the job `a/b` are not under the lock of `a`. */
 export function jobLockName(name: string): string {
-  return jobKeyPrefix + name.replaceAll('%', '%25').replaceAll('/', '%2F');
+  return jobKeyPrefix + escapeSlashes(name);
 }
 
 export function jobRecordKey(name: string): string {

@@ -9,10 +9,10 @@ import { invalidArgument } from '../errors.ts';
 import type { LeaseContext } from '../lease/lease.ts';
 import { clusterTimeMs, type PeriodRecord } from '../listing/jobs.ts';
 import type { CallSettings } from '../transport/calls.ts';
+import { warn } from '../warnings.ts';
 import { getHeader } from '../wire/codec.ts';
 import { tolerance, toleranceMs } from './occurrences.ts';
 import { clockPrecisionMs, type JobState } from './record.ts';
-import { warn } from './warnings.ts';
 
 /** The lease lasts this many periods, within these bounds. */
 const leasePeriods = 100;

@@ -15,6 +15,7 @@ import type { ScheduleRecord } from '../listing/jobs.ts';
 import { callbackGraceMs } from '../lock/own-lock-waits.ts';
 import { recordRetry } from '../refusals.ts';
 import type { CallSettings } from '../transport/calls.ts';
+import { warn } from '../warnings.ts';
 import { readWithTime } from './cluster-time.ts';
 import { Cron } from './cron.ts';
 import { agreementMsOf, hasExpression, missedBetween, scheduleRecord, timeOfCall } from './due.ts';
@@ -25,7 +26,6 @@ import { type JobState, RecordStore } from './record.ts';
 import type { OnceResult, Skipped } from './result.ts';
 import { isInOwnRun, type Started, StartedRun } from './run.ts';
 import { type OnceContext, Starter } from './start.ts';
-import { warn } from './warnings.ts';
 
 /** What one read has shown. */
 interface Observation extends JobState {

@@ -11,10 +11,10 @@ import { type Held, lostDuringCallbackError } from '../lock/held.ts';
 import { heldCompares, isDirectlyUnder, queueRange } from '../lock/queue-txns.ts';
 import { lostError } from '../lock/wait.ts';
 import { retryOutages } from '../retry-outages.ts';
+import { warn } from '../warnings.ts';
 import { withNamed } from './occurrences.ts';
 import type { Job, JobContext, JobRequest } from './options.ts';
 import type { RecordStore } from './record.ts';
-import { warn } from './warnings.ts';
 
 /** A start that has been recorded. */
 export interface Started {

@@ -12,6 +12,7 @@ import { formatMissed, overdueMs } from '../listing/job-status.ts';
 import type { ScheduleRecord } from '../listing/jobs.ts';
 import { isTransient, recordRetry } from '../refusals.ts';
 import { retryOutages } from '../retry-outages.ts';
+import { warn } from '../warnings.ts';
 import { readWithTime } from './cluster-time.ts';
 import { firstUnmissedMs, hasExpression, missedBetween, resumeAfterMs, scheduleRecord } from './due.ts';
 import { occurrenceAt } from './occurrences.ts';
@@ -19,7 +20,6 @@ import type { Job, ScheduleFailure, ScheduleRequest } from './options.ts';
 import { clockPrecisionMs, type JobState, RecordStore } from './record.ts';
 import { isInOwnRun, StartedRun } from './run.ts';
 import { type OnceContext, Starter } from './start.ts';
-import { warn } from './warnings.ts';
 
 /** One read of the job's keys. */
 interface Observation {

@@ -5,15 +5,15 @@
  */
 import { invalidArgument, LeaseError } from '../errors.ts';
 import { keyHas } from '../kv/guard.ts';
+import { escapeSlashes } from '../listing/escape.ts';
 import { decodeUtf8 } from '../listing/text.ts';
 import { subtractRange, toRangeOp } from '../lock/queue-txns.ts';
 import { wireKey, wireRange } from '../values.ts';
 import type { RequestOf, ResponseOf } from '../wire/codec.ts';
 import type { PartitionsRequest } from './options.ts';
 
-/** Slashes are escaped, so that the keys of the group `a/b` are not among those of `a`. */
 function groupPrefix({ name }: PartitionsRequest): string {
-  return `partitions:${name.replaceAll('%', '%25').replaceAll('/', '%2F')}/`;
+  return `partitions:${escapeSlashes(name)}/`;
 }
 
 function countPrefix(request: PartitionsRequest): string {

@@ -30,7 +30,7 @@ export interface PartitionsOptions {
    * Receives the errors of callbacks with their partition, and the errors of the instance as a whole without one. All
    * are followed by another attempt. By default they are emitted as process warnings.
    */
-  readonly onError?: ((error: unknown, partition: number | undefined) => void) | undefined;
+  readonly onError?: ((error: unknown, failure: { readonly partition: number | undefined }) => void) | undefined;
 }
 
 /**

@@ -13,7 +13,7 @@ import type { Locks } from '../lock/locks.ts';
 import { leaveTxn } from '../lock/queue-txns.ts';
 import { openSession, type Session } from '../lock/session.ts';
 import { Wait, type WaitOptions } from '../lock/wait.ts';
-import { warn } from '../once/warnings.ts';
+import { warn } from '../warnings.ts';
 import type { WatchStreamPool } from '../watch/stream-pool.ts';
 import { countConflictError, deniedError, instanceKey, joinTxn } from './layout.ts';
 import { type Instance, Membership } from './membership.ts';
@@ -160,12 +160,10 @@ export class Partitions implements AsyncDisposable {
   #report(error: unknown, partition: number | undefined): void {
     const { subject, options } = this.#request;
     const source = partition === undefined ? `this instance joins ${subject} again` : `${subject}, number ${partition}`;
-    try {
-      if (options.onError === undefined) warn(`${source}: ${describe(error)}`);
-      else options.onError(error, partition);
-    } catch (thrown) {
-      warn(`${source}: ${describe(error)}; onError threw ${describe(thrown)}`);
-    }
+    const warnOfError = (): void => warn(`${source}: ${describe(error)}`);
+    Promise.try(options.onError ?? warnOfError, error, { partition }).catch((thrown) =>
+      warn(`${source}: ${describe(error)}; onError threw ${describe(thrown)}`),
+    );
   }
 }
 

@@ -4,6 +4,7 @@ import { resolve } from 'node:path';
 import { type ClusterFile, describeExposure, isFileContents, readClusterFile } from '../../credentials/cluster-file.ts';
 import type { Clock } from '../clock.ts';
 import { invalidArgument } from '../errors.ts';
+import { warn } from '../warnings.ts';
 import type { Balancer } from './balancer.ts';
 import { startPolling } from './poller.ts';
 import { clusterTls, type TlsOptions } from './tls.ts';
@@ -26,7 +27,7 @@ export class ClusterFileSource {
     const exposure = describeExposure(this.#source);
     if (exposure !== undefined && !warnedPaths.has(this.#source)) {
       warnedPaths.add(this.#source);
-      process.emitWarning(exposure, 'LeaseholdWarning');
+      warn(exposure);
     }
   }
 

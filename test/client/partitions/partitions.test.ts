@@ -71,7 +71,7 @@ test('the delay does not start again when the oldest instance leaves', () =>
 test('a callback that throws or returns is reported, and restarted with a growing delay and a new token', () =>
   simulated(async ({ cluster, client }) => {
     const [runs, errors] = [[], []];
-    const onError = (error, partition) => errors.push(`${partition}: ${error.message}`);
+    const onError = (error, { partition }) => errors.push(`${partition}: ${error.message}`);
     await client.partitions('tenants', { count: 1, onError }, ({ token, signal }) => {
       runs.push({ token, signal, atMs: cluster.clock.monotonicMs() });
       if (runs.length === 8) return aborted(signal);
@@ -98,7 +98,7 @@ test('errors are warnings by default and if onError throws, but an abort is no e
       () => AbortSignal.abort().throwIfAborted(),
       () => Promise.reject(new Error('flush failed')),
     ];
-    const onError = () => expect.unreachable('broken');
+    const onError = async () => expect.unreachable('broken');
     for (const options of [{ count: 4 }, { count: 4, onError }]) {
       await using _ = await new Owners().join(client, 'a', options, (each) => endings[each.partition](each.signal));
       await cluster.advance('1s');
@@ -117,7 +117,9 @@ test('a callback that ignores its signal keeps its partition, and is reported', 
     await owners.join(other, 'b', { count: 2 });
     await cluster.advance('1m');
     expect(owners.shares).toBe('aa');
-    expect(onError.mock.calls).toMatchObject([[{ message: expect.stringContaining('still running 30 s after') }, 1]]);
+    expect(onError.mock.calls).toMatchObject([
+      [{ message: expect.stringContaining('still running 30 s after') }, { partition: 1 }],
+    ]);
   }));
 
 test('after a pause, the signal has aborted before any timer runs, and the instance joins again', () =>
@@ -132,7 +134,7 @@ test('after a pause, the signal has aborted before any timer runs, and the insta
     host.resume();
     await cluster.advance('1s');
     expect([...owners.running.keys()].map(({ token }) => token > before.token)).toEqual([true]);
-    expect(onError.mock.calls).toMatchObject([[{ code: 'lease_lost' }, undefined]]);
+    expect(onError.mock.calls).toMatchObject([[{ code: 'lease_lost' }, { partition: undefined }]]);
   }));
 
 test('an unlocked partition, and those of an instance whose key is deleted, are acquired again', () =>

@@ -60,7 +60,7 @@ class Run {
       count: [16, 23, 4, 9][Number((seed >> 2n) & 3n)] as number,
       rebalanceDelay: (seed & 1n) === 0n ? 0 : rebalanceDelayMs,
       ttl: ttlMs,
-      onError: (error, partition) => this.#count('reported errors', `${partition ?? ''} ${error}`),
+      onError: (error, { partition }) => this.#count('reported errors', `${partition ?? ''} ${error}`),
     };
   }
 

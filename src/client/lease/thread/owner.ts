@@ -6,7 +6,7 @@
 import { onAbort } from '../../abort.ts';
 import type { Clock, Instant } from '../../clock.ts';
 import { formatSeconds } from '../../errors.ts';
-import { escapeControls } from '../../listing/escape.ts';
+import { warn } from '../../warnings.ts';
 import type { LeaseContext } from '../lease.ts';
 import type { RenewalPartner, Renewer } from '../renewer.ts';
 import type { TrackedLease } from '../tracked-lease.ts';
@@ -101,7 +101,7 @@ export class LeaseOwner implements RenewalPartner {
     this.receive();
     const nowMs = this.#clock.monotonicMs();
     this.#failure = { reason, sinceMs: nowMs, lastMs: nowMs };
-    warn(this.#failure);
+    warnOnce(this.#failure);
   }
 
   /** An outage is no fault of the thread, and has its own events and errors. */
@@ -110,7 +110,7 @@ export class LeaseOwner implements RenewalPartner {
     const last = this.#failure;
     const isOngoing = last !== undefined && nowMs - last.lastMs <= retryMsMax;
     this.#failure = { ...(isOngoing ? last : { sinceMs: nowMs }), reason, lastMs: nowMs };
-    if (nowMs - (this.#failure.servedMs ?? nowMs) > recoveryMsMax) warn(this.#failure);
+    if (nowMs - (this.#failure.servedMs ?? nowMs) > recoveryMsMax) warnOnce(this.#failure);
   }
 
   #sendHeartbeat(): void {
@@ -129,9 +129,8 @@ function describeFailure(reason: string): string {
   return `The thread of maxBlocked cannot renew leases: ${reason}`;
 }
 
-function warn(failure: Failure): void {
+function warnOnce(failure: Failure): void {
   if (failure.hasWarned === true) return;
   failure.hasWarned = true;
-  const message = `${describeFailure(failure.reason)}. A blocked event loop would lose them`;
-  process.emitWarning(escapeControls(message), 'LeaseholdWarning');
+  warn(`${describeFailure(failure.reason)}. A blocked event loop would lose them`);
 }

@@ -1,5 +1,5 @@
-/** Warnings about jobs, which contain users' text. */
-import { escapeControls } from '../listing/escape.ts';
+/** Emits process warnings, which may contain users' text. */
+import { escapeControls } from './listing/escape.ts';
 
 /** `detail` may have several lines. */
 export function warn(message: string, detail?: string): void {
