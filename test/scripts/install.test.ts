@@ -147,13 +147,15 @@ describe.skipIf(gitMissing !== undefined)('the quick start', () => {
     expect(output.trimEnd().replace(/token \d+/, 'token 3')).toBe(expected.replace(/token \d+/, 'token 3'));
   });
 
-  test('the job', { timeout }, async () => {
+  test('the schedule and the partitions', { timeout }, async () => {
     const file = join(clone, 'job.mjs');
-    const job = block('const result = await client.once');
+    const job = block('const job = await client.schedule');
     writeFileSync(file, block('import { Client }').replace(/await client\.lock.*?^}\);\n/ms, job));
     const result = await runShell('node job.mjs', clone);
     rmSync(file);
-    expect(result).toEqual({ code: 0, output: 'sending the report\n' });
+    expect(result).toEqual({ code: 0, output: '' });
+    const leasectl = `node dist/bin/leasectl.js --endpoints=${cluster.endpoints[0]}`;
+    expect((await runShell(`${leasectl} jobs`, clone)).output).toMatch(/^report +ok +\S+T0[01]:30:00Z/m);
   });
 
   test('npm pack produces a complete package and leaves the clone clean', {
