@@ -108,9 +108,9 @@ export class Workers {
       cancelReport = () => timer.cancel();
     });
     const message = (): PartitionTraceMessage => ({ name: request.name, partition, token: held.token });
+    const work = (): unknown => callback(createContext(partition, held, signal));
     try {
-      if (!signal.aborted)
-        await trace(traces.partition, message, () => callback(createContext(partition, held, signal)));
+      if (!signal.aborted) await trace(traces.partition, message, work);
       if (!signal.aborted) throw invalidArgument('the callback returned, but must run until its signal aborts');
     } catch (error) {
       if (!isAbortOf(signal, error)) report(error, partition);

@@ -23,8 +23,7 @@ async function connect(count: number, timeout = '20s') {
     port = await proxy.listen(port, address);
     onTestFinished(() => proxy.close().then(() => fixture.stop()));
     const loseLeader = (): void => {
-      const status = fixture.member.status();
-      fixture.member.status = () => ({ ...status, leader: NO_MEMBER });
+      fixture.member.leader = NO_MEMBER;
     };
     members.push({ address, proxy, loseLeader, member: fixture.member, id: String(index) });
     const direct = new Client({ endpoints: [`127.0.0.1:${fixture.port}`] });
