@@ -421,7 +421,8 @@ export class Client extends LeaseClient implements AsyncDisposable {
    * await using job = await client.schedule('nightly', { cron: '30 2 * * *', timeZone: 'Europe/Berlin' }, sendReport);
    */
   async schedule(name: string, options: ScheduleOptions, job: Job<unknown>): Promise<Schedule> {
-    return await Schedule.open(this.#onceContext, parseScheduleRequest(name, options), job);
+    const context = { ...this.#onceContext, watchPool: this.watchPool };
+    return await Schedule.open(context, parseScheduleRequest(name, options), job);
   }
 
   /**

@@ -66,7 +66,7 @@ export class Host implements Clock {
 
   /** Continues while the host is suspended. */
   wallMs(): number {
-    return Math.floor(wallStartMs + this.timeline.nowMs * this.#rate + this.#wallOffsetMs);
+    return Math.floor(wallStartMs + this.timeline.wallOffsetMs + this.timeline.nowMs * this.#rate + this.#wallOffsetMs);
   }
 
   random(): number {

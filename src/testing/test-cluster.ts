@@ -137,6 +137,20 @@ export class TestCluster implements AsyncDisposable {
   }
 
   /**
+   * Sets the wall clocks of all members and clients forward, without simulating the time in between. They start at
+   * 2026-01-01 in UTC. Schedules notice within a minute of `advance`. Clients give up their leases, as after a
+   * suspension.
+   */
+  setTime(time: string | Date): void {
+    const byMs = new Date(time).getTime() - this.clock.wallMs();
+    if (!(byMs >= 0)) {
+      const now = new Date(this.clock.wallMs()).toISOString();
+      throw invalidArgument(`setTime needs a later time than ${now}, as in cluster.setTime('2030-03-31T00:59:00Z')`);
+    }
+    this.#timeline.wallOffsetMs += byMs;
+  }
+
+  /**
    * Advances time until `work` settles, and returns its result. Rejects with a `LeaseError` (`timeout`) after `within`
    * of virtual time, five minutes by default. It does not wait for real I/O, so virtual time may run out before a file
    * or socket responds.

@@ -14,6 +14,8 @@ export interface Step {
 }
 
 export class Timeline {
+  /** Added to the wall clock of every host. */
+  wallOffsetMs = 0;
   #nowMs = 0;
   #seq = 0;
   #quiet = false;

@@ -163,13 +163,15 @@ test("with cron, the cluster's time decides, and a time without a call is record
     });
   }));
 
-test('with cron, a host whose zone has summer time must name the zone', () =>
+test('with cron, a host whose zone is not UTC must name the zone', () =>
   simulated(async ({ client }) => {
     onTestFinished(() => vi.unstubAllEnvs());
     const call = () => client.once('a', { cron: '0 0 * * *' }, () => {});
     vi.stubEnv('TZ', 'Europe/London');
     await expect(call()).rejects.toThrow('give the time zone of its scheduler: Europe/London or UTC');
     vi.stubEnv('TZ', 'Asia/Tokyo');
+    await expect(call()).rejects.toThrow('Asia/Tokyo or UTC');
+    vi.stubEnv('TZ', 'Africa/Abidjan');
     expect((await call()).occurrence).toBe('2026-01-01T00:00:00.000Z');
   }));
 

@@ -237,7 +237,7 @@ test.each([
   ['a later time, at noon', '30 2', '0 3', '02 12:00', '02 12:05', ['03 03:00']],
   ['an earlier time, at noon', '0 3', '30 2', '02 12:00', '02 12:05', ['03 02:30']],
   ['an earlier time, between the two', '0 3', '30 2', '02 02:40', '02 02:45', ['02 02:30', '03 02:30']],
-  ['a later time, with an outage over both', '30 2', '0 3', '02 01:00', '02 09:00', ['02 03:00', '03 03:00']],
+  ['a later time, with an outage over both', '30 2', '0 3', '02 01:00', '02 09:00', ['02 02:30', '03 03:00']],
 ])('a deploy to %s runs once each night', (_, before, after, stopAt, startAt, expected) =>
   scheduled(async ({ start, skipTo, runs, errors }) => {
     const old = await start({ cron: `${before} * * *`, catchUp: '2d' });
@@ -325,6 +325,7 @@ test.each([
   [{}, 'the option cron is missing'],
   [{ cron: '30 2 * *' }, '"30 2 * *" is not a cron expression, [second] minute hour day month weekday'],
   [{ cron: '0 0 0 1 1 * 2030' }, 'is not a cron expression'],
+  [{ cron: '* *' }, 'it needs five or six fields'],
   [{ cron: '2027-01-04T02:30:00' }, 'is not a cron expression'],
   [{ cron: '0 24 * * *' }, 'hour: 24'],
   [{ cron: '0 0 30 2 *' }, 'matches no date'],
@@ -341,3 +342,75 @@ test.each([
     expect(error.message).toMatch(/Usage: await client\.schedule\(.*cron.*timeZone/);
   }),
 );
+
+test.each([
+  [undefined, ['04 02:30'], [expect.stringContaining('missed 2026-01-01T02:30:00Z to 2026-01-03T02:30:00Z')]],
+  ['7d', ['01 02:30', '02 02:30', '03 02:30', '04 02:30'], []],
+])('V18: a new expression with catchUp %s first makes up what the old one owed: %j', (catchUp, made, reported) =>
+  scheduled(async ({ start, skipTo, runs, errors, stored }) => {
+    await (await start(nightly)).schedule.close();
+    await skipTo('04 03:00');
+    await start({ cron: '0 12 * * WED', catchUp });
+    await skipTo('04 03:05');
+    expect([runs, errors, (await stored()).cron]).toEqual([made, reported, '0 12 * * WED']);
+    await skipTo('05 02:30', '07 12:00');
+    expect(runs.slice(made.length)).toEqual(['07 12:00']);
+  }),
+);
+
+test('a deploy that is rolled back does not leave the job overdue', () =>
+  scheduled(async ({ start, wait, stored }) => {
+    await start(nightly);
+    await wait(5_000);
+    await (await start({ cron: '* * * * *' })).schedule.close();
+    await wait(100_000);
+    expect((await stored()).cron).toBe(nightly.cron);
+  }));
+
+test('once does not give up the times that a schedule is still to make up', () =>
+  scheduled(async ({ start, skipTo, runs, other }) => {
+    await (await start({ ...nightly, catchUp: '7d' })).schedule.close();
+    await skipTo('03 12:00');
+    const byHand = () => other.once('a', { ...nightly, timeZone: 'UTC', retry: true }, () => {});
+    await expect(byHand()).rejects.toThrow('is still to make up 2026-01-01T02:30:00.000Z');
+    await start({ ...nightly, catchUp: '7d' });
+    await skipTo('03 12:05');
+    expect([runs, (await byHand()).reason]).toEqual([['01 02:30', '02 02:30', '03 02:30'], 'succeeded']);
+  }));
+
+test('a call of once in another time zone than the schedule is told of that', () =>
+  scheduled(async ({ start, skipTo, other }) => {
+    await start({ ...nightly, timeZone: 'America/New_York' });
+    await skipTo('01 07:30');
+    const { message } = await other.once('a', { ...nightly, timeZone: 'UTC' }, () => {});
+    expect(message).toContain('by "30 2 * * *" in America/New_York');
+  }));
+
+test('with a timeout, it waits for a cluster that has yet to start, and its signal closes it', () =>
+  scheduled(async ({ start, newHost, wait, runs }) => {
+    const [host, stop] = [newHost(), new AbortController()];
+    host.isolate();
+    const started = start({ cron: '* * * * *', timeout: Infinity, signal: stop.signal }, undefined, host);
+    await wait(90_000);
+    host.heal();
+    await started;
+    await wait(60_000);
+    stop.abort();
+    await wait(120_000);
+    expect(runs).toEqual(['01 00:02']);
+  }));
+
+test("TestCluster's setTime reaches the start of summer time, also for a later process", async () => {
+  await using cluster = await TestCluster.start({ members: 1 });
+  cluster.setTime('2027-03-27T12:00:00Z');
+  const runs = [];
+  const options = { cron: '30 2 * * *', timeZone: 'Europe/Berlin' };
+  const client = cluster.process().client();
+  await using _ = await cluster.until(client.schedule('a', options, (job) => runs.push(job.occurrence)));
+  for (const time of ['2027-03-28T01:00:00Z', new Date('2027-03-29T00:30:00Z')]) {
+    cluster.setTime(time);
+    await cluster.advance('61s');
+  }
+  expect(runs).toEqual(['2027-03-28T01:00:00.000Z', '2027-03-29T00:30:00.000Z']);
+  for (const time of ['2027-03-01T00:00:00Z', 'tomorrow']) expect(() => cluster.setTime(time)).toThrow('a later time');
+});

@@ -72,6 +72,8 @@ export interface ScheduleRecord {
   readonly afterMs: number;
   /** The expression's first time after `afterMs`. */
   readonly nextMs: number;
+  /** The `catchUp` of `client.schedule`, if it has one. */
+  readonly catchUpMs?: number | undefined;
   /** The first and last of the latest consecutive times that were missed. */
   readonly missed?: { readonly fromMs: number; readonly toMs: number } | undefined;
 }
@@ -179,12 +181,13 @@ export function encodeScheduleRecord(record: ScheduleRecord): string {
 /** Returns undefined if the value is not a job's schedule. */
 export function decodeScheduleRecord(value: Uint8Array): ScheduleRecord | undefined {
   try {
-    const { client, cron, timeZone, afterMs, nextMs, missed } = JSON.parse(decodeUtf8(value));
+    const { client, cron, timeZone, afterMs, nextMs, catchUpMs, missed } = JSON.parse(decodeUtf8(value));
     const isValid =
       client === 'leasehold' &&
       [cron, timeZone].every((text) => typeof text === 'string') &&
+      (catchUpMs === undefined || catchUpMs >= 0) &&
       [afterMs, nextMs, ...(missed === undefined ? [] : [missed.fromMs, missed.toMs])].every(isTime);
-    return isValid ? { cron, timeZone, afterMs, nextMs, missed } : undefined;
+    return isValid ? { cron, timeZone, afterMs, nextMs, catchUpMs, missed } : undefined;
   } catch {
     return undefined;
   }

@@ -4,7 +4,7 @@
  */
 import { onAbort } from '../abort.ts';
 import type { Core } from '../core.ts';
-import type { Deadline } from '../deadline.ts';
+import { Deadline } from '../deadline.ts';
 import { cancelledError, closedError, LeaseError } from '../errors.ts';
 import { isTransient } from '../refusals.ts';
 import { retryOutages } from '../retry-outages.ts';
@@ -89,6 +89,18 @@ export class Wait {
       throw signal.aborted ? signal.reason : error;
     }
   }
+}
+
+/** The wait of a call that starts long-lived work, such as a schedule. It continues through alarms. */
+export function waitToOpen({ clock }: Core, { subject, timeoutMs, options: { signal } }: OpenRequest): WaitOptions {
+  const deadline = Number.isFinite(timeoutMs) ? new Deadline(clock, timeoutMs as number, signal) : undefined;
+  return { subject, signal, deadline, fails: timeoutMs === undefined ? 'ifUnreached' : undefined, isCampaign: true };
+}
+
+interface OpenRequest {
+  readonly subject: string;
+  readonly timeoutMs: number | undefined;
+  readonly options: { readonly signal?: AbortSignal | undefined };
 }
 
 /** Returns the abort reason of the signal of a lease, lock or term as a `LeaseError`. */

@@ -34,7 +34,9 @@ export class Cron {
       this.#local = new LocalCron(this.expression, { mode, utcOffset: 0 });
     } catch (error) {
       const cause = (error as Error).message.replace(/^CronPattern: |\.$/g, '');
-      reject(`${quoted} is not a cron expression, [second] minute hour day month weekday: ${cause}`);
+      // croner's message for a wrong number of fields offers a seventh.
+      const detail = cause.includes('space separated parts') ? 'it needs five or six fields' : cause;
+      reject(`${quoted} is not a cron expression, [second] minute hour day month weekday: ${detail}`);
     }
     if (this.#local.nextRun(new Date(firstMs)) === null) reject(`the cron expression ${quoted} matches no date`);
   }
@@ -87,9 +89,9 @@ function offsetMsOf({ offsetNanoseconds }: Temporal.ZonedDateTime): number {
   return offsetNanoseconds / 1e6;
 }
 
-/** This host's time zone if its clocks change within a year of `nowMs`. */
-export function hostZoneWithSummerTime(nowMs: number): string | undefined {
+/** This host's time zone if it differs from UTC within a year of `nowMs`. */
+export function hostZoneUnlessUtc(nowMs: number): string | undefined {
   const now = Temporal.Instant.fromEpochMilliseconds(nowMs).toZonedDateTimeISO(Temporal.Now.timeZoneId());
   const changeMs = now.getTimeZoneTransition('next')?.epochMilliseconds ?? Number.POSITIVE_INFINITY;
-  return changeMs < now.add({ years: 1 }).epochMilliseconds ? now.timeZoneId : undefined;
+  return now.offsetNanoseconds !== 0 || changeMs < now.add({ years: 1 }).epochMilliseconds ? now.timeZoneId : undefined;
 }

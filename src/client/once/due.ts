@@ -3,8 +3,9 @@
  * missed. Times start in increasing order, whatever expression they belong to, so none is repeated.
  * Invariants: F14 (a scheduled time runs once), V18 (no scheduled time is lost unnoticed).
  */
+import { invalidArgument } from '../errors.ts';
 import type { ScheduleRecord } from '../listing/jobs.ts';
-import type { Cron } from './cron.ts';
+import { Cron } from './cron.ts';
 import { earlyMsOf, toleranceMs } from './occurrences.ts';
 import { clockPrecisionMs, type JobState } from './record.ts';
 
@@ -41,6 +42,16 @@ export function resumeAfterMs(cron: Cron, { record, scheduled }: JobState, since
   return Math.max(startedMs, afterMs, Math.min(sinceMs, Math.floor(owedMs)));
 }
 
+/** The stored expression, if it is not `cron` and has a time up to `atMs` that is still to run. */
+export function owingCron(cron: Cron, state: JobState, atMs: number): Cron | undefined {
+  const { scheduled } = state;
+  if (scheduled === undefined || hasExpression(scheduled, cron) || scheduled.nextMs > atMs) return undefined;
+  const stored = new Cron(scheduled.cron, scheduled.timeZone, (mistake) => {
+    throw invalidArgument(`the job's stored schedule is invalid: ${mistake}; run "leasectl unschedule"`);
+  });
+  return stored.next(resumeAfterMs(stored, state, atMs)) <= atMs ? stored : undefined;
+}
+
 /** The first time after `afterMs` that has not been missed at `nowMs`. It may lie in the future. */
 export function firstUnmissedMs(cron: Cron, afterMs: number, nowMs: number, catchUpMs: number | undefined): number {
   const firstMs = cron.next(afterMs);
@@ -57,6 +68,10 @@ export function missedBetween(cron: Cron, afterMs: number, beforeMs: number): Sc
   return fromMs < beforeMs ? { fromMs, toMs: cron.latest(beforeMs - 1) } : undefined;
 }
 
-export function scheduleRecord(cron: Cron, afterMs: number, missed: ScheduleRecord['missed']): ScheduleRecord {
-  return { cron: cron.expression, timeZone: cron.timeZone, afterMs, nextMs: cron.next(afterMs), missed };
+export function scheduleRecord(
+  cron: Cron,
+  afterMs: number,
+  rest: Pick<ScheduleRecord, 'catchUpMs' | 'missed'>,
+): ScheduleRecord {
+  return { cron: cron.expression, timeZone: cron.timeZone, afterMs, nextMs: cron.next(afterMs), ...rest };
 }

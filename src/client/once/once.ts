@@ -18,7 +18,7 @@ import type { CallSettings } from '../transport/calls.ts';
 import { warn } from '../warnings.ts';
 import { readWithTime } from './cluster-time.ts';
 import { Cron } from './cron.ts';
-import { agreementMsOf, hasExpression, missedBetween, scheduleRecord, timeOfCall } from './due.ts';
+import { agreementMsOf, firstUnmissedMs, hasExpression, missedBetween, scheduleRecord, timeOfCall } from './due.ts';
 import { JobTime } from './job-time.ts';
 import { type Occurrence, occurrenceAt, periodOf, stateOf } from './occurrences.ts';
 import type { Job, OnceRequest } from './options.ts';
@@ -209,12 +209,21 @@ export class OnceCall {
     const { schedule } = this.#request;
     if (!(schedule instanceof Cron)) return undefined;
     const timeMs = occurrence.startMs as number;
-    const isSame = scheduled !== undefined && hasExpression(scheduled, schedule);
-    const missed = isSame ? missedBetween(schedule, scheduled.afterMs, timeMs) : undefined;
-    return scheduleRecord(schedule, timeMs, missed ?? scheduled?.missed);
+    if (scheduled === undefined || !hasExpression(scheduled, schedule)) {
+      return scheduleRecord(schedule, timeMs, { missed: scheduled?.missed });
+    }
+    const { afterMs, catchUpMs } = scheduled;
+    const owedMs = firstUnmissedMs(schedule, afterMs, timeMs, catchUpMs);
+    if (owedMs < timeMs) {
+      const remedy = 'start an instance with the schedule first, or give up its times with "leasectl unschedule"';
+      throw invalidArgument(`${this.#request.subject} is still to make up ${occurrenceAt(owedMs).name}; ${remedy}`);
+    }
+    const missed = missedBetween(schedule, afterMs, timeMs) ?? scheduled.missed;
+    return scheduleRecord(schedule, timeMs, { catchUpMs, missed });
   }
 
-  #skip(reason: Skipped['reason'], { occurrence, record }: Observation): Skipped {
+  #skip(reason: Skipped['reason'], { occurrence, record, scheduled }: Observation): Skipped {
+    const by = scheduled === undefined ? '' : ` by ${JSON.stringify(scheduled.cron)} in ${scheduled.timeZone}`;
     const lastRun = record?.lastRun;
     const where = lastRun === undefined ? '' : ` on ${formatIdentity(lastRun)}`;
     const whereIfSame = lastRun?.occurrence === occurrence.name ? where : '';
@@ -222,7 +231,7 @@ export class OnceCall {
       succeeded: `it has already succeeded${whereIfSame}`,
       failed: `it has already failed or crashed${whereIfSame}, and retry is not set`,
       running: `it is running${where}`,
-      superseded: `a later period, ${new Date(record?.period?.startMs ?? 0).toISOString()}, has been started`,
+      superseded: `a later period, ${new Date(record?.period?.startMs ?? 0).toISOString()}, has been started${by}`,
       busy: lastRun?.result === 'running' ? `${lastRun.occurrence} is still running${where}` : 'its lock is held',
     }[reason];
     const message = escapeControls(`${this.#request.subject} did not run for ${occurrence.name}: ${text}`);

@@ -5,7 +5,7 @@ import type { JobRun } from '../listing/jobs.ts';
 import type { Held } from '../lock/held.ts';
 import { type LockOptions, parseMaxHoldMs, parseTimeoutMs } from '../lock/locks.ts';
 import { type Duration, durationMs } from '../values.ts';
-import { Cron, hostZoneWithSummerTime } from './cron.ts';
+import { Cron, hostZoneUnlessUtc } from './cron.ts';
 
 /** The options of `client.once` besides those that say what is to run once. */
 export interface OnceSettings extends Omit<LockOptions, 'timeout'> {
@@ -28,7 +28,7 @@ export type OnceOptions = OnceSettings &
     | {
         /** The cron expression by which your scheduler calls. A call belongs to the latest of its times. */
         readonly cron: string;
-        /** The time zone of `cron`. UTC by default, but required on a host whose own zone has summer time. */
+        /** The time zone of `cron`. UTC by default, but required on a host that has another zone. */
         readonly timeZone?: string | undefined;
         readonly every?: undefined;
         readonly occurrence?: undefined;
@@ -67,6 +67,13 @@ export interface ScheduleOptions extends Omit<LockOptions, 'timeout' | 'signal' 
   readonly attempts?: number | undefined;
   /** Receives the errors of this instance's runs and of the schedule. By default, each is a process warning. */
   readonly onError?: ((error: unknown, failure: ScheduleFailure) => unknown) | undefined;
+  /**
+   * Maximum wait until the cluster has the schedule. By default the wait is unlimited, but fails if the client has
+   * never reached the cluster. `Infinity` waits then too.
+   */
+  readonly timeout?: Duration | undefined;
+  /** Cancels that wait. Afterwards, it has the effect of `close`. */
+  readonly signal?: AbortSignal | undefined;
 }
 
 /**
@@ -94,7 +101,7 @@ export type Job<T> = (context: JobContext) => T | Promise<T>;
 export const onceUsage =
   'await client.once(job, { cron, timeZone, every, occurrence, retry, maxHold, ttl, timeout, signal, session, label }, callback)';
 export const scheduleUsage =
-  'await client.schedule(job, { cron, timeZone, catchUp, attempts, onError, maxHold, ttl, label }, callback)';
+  'await client.schedule(job, { cron, timeZone, catchUp, attempts, onError, maxHold, ttl, label, timeout, signal }, callback)';
 
 /** What starting and running a job needs. */
 export interface JobRequest {
@@ -118,6 +125,7 @@ export interface ScheduleRequest extends JobRequest {
   readonly cron: Cron;
   readonly catchUpMs: number | undefined;
   readonly attempts: number;
+  readonly timeoutMs: number | undefined;
   readonly options: ScheduleOptions;
 }
 
@@ -155,9 +163,9 @@ export function parseOnceSchedule(options: OnceOptions, reject: Reject): OnceReq
     reject('give one of cron, every and occurrence');
   }
   if (cron !== undefined) {
-    const hostZone = timeZone === undefined ? hostZoneWithSummerTime(Date.now()) : undefined;
+    const hostZone = timeZone === undefined ? hostZoneUnlessUtc(Date.now()) : undefined;
     if (hostZone !== undefined) {
-      reject(`this host's clocks change with summer time, so give the time zone of its scheduler: ${hostZone} or UTC`);
+      reject(`this host's time is not UTC, so give the time zone of its scheduler: ${hostZone} or UTC`);
     }
     return new Cron(cron, timeZone ?? 'UTC', reject);
   }
@@ -199,9 +207,11 @@ export function parseScheduleRequest(name: string, options: ScheduleOptions): Sc
     reject(`attempts is ${attempts}, not a whole number from 1`);
   }
   const catchUpMs =
-    catchUp === undefined || catchUp === Number.POSITIVE_INFINITY ? catchUp : durationMs(catchUp, 'catchUp');
+    catchUp === undefined ? undefined : catchUp === Infinity ? Number.MAX_SAFE_INTEGER : durationMs(catchUp, 'catchUp');
   const job = parseJob(name, options, reject);
-  return { ...job, isNamed: false, cron: new Cron(cron, timeZone, reject), catchUpMs, attempts, options };
+  const timeoutMs = parseTimeoutMs(options.timeout);
+  if (timeoutMs === 0) reject('timeout must be positive');
+  return { ...job, isNamed: false, cron: new Cron(cron, timeZone, reject), catchUpMs, attempts, timeoutMs, options };
 }
 
 function parseJob(name: string, options: LockOptions, reject: Reject): Omit<JobRequest, 'isNamed' | 'options'> {

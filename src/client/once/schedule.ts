@@ -4,22 +4,29 @@
  * Invariants: F14 (a scheduled time runs once), V18 (no scheduled time is lost unnoticed).
  */
 import { inspect } from 'node:util';
-import { onAbort } from '../abort.ts';
+import { onAbort, withAnySignal } from '../abort.ts';
 import { backoffMs } from '../backoff.ts';
 import { elapsedMs, type Instant, readClocks, sleep } from '../clock.ts';
 import { LeaseError } from '../errors.ts';
 import { formatMissed, overdueMs } from '../listing/job-status.ts';
-import type { ScheduleRecord } from '../listing/jobs.ts';
+import { decodeScheduleRecord, jobScheduleKey, type ScheduleRecord } from '../listing/jobs.ts';
+import { Wait, waitToOpen } from '../lock/wait.ts';
 import { isTransient, recordRetry } from '../refusals.ts';
-import { retryOutages } from '../retry-outages.ts';
 import { warn } from '../warnings.ts';
+import type { WatchStreamPool } from '../watch/stream-pool.ts';
+import { Watch } from '../watch/watch.ts';
 import { readWithTime } from './cluster-time.ts';
-import { firstUnmissedMs, hasExpression, missedBetween, resumeAfterMs, scheduleRecord } from './due.ts';
+import type { Cron } from './cron.ts';
+import { firstUnmissedMs, hasExpression, missedBetween, owingCron, resumeAfterMs, scheduleRecord } from './due.ts';
 import { occurrenceAt } from './occurrences.ts';
 import type { Job, ScheduleFailure, ScheduleRequest } from './options.ts';
 import { clockPrecisionMs, type JobState, RecordStore } from './record.ts';
 import { isInOwnRun, StartedRun } from './run.ts';
 import { type OnceContext, Starter } from './start.ts';
+
+export interface ScheduleContext extends OnceContext {
+  readonly watchPool: WatchStreamPool;
+}
 
 /** One read of the job's keys. */
 interface Observation {
@@ -27,6 +34,8 @@ interface Observation {
   readonly at: Instant;
   /** The cluster's time at `at`. */
   readonly nowMs: number;
+  /** This instance's expression, or first the stored one while that owes a time from before the instance started. */
+  readonly cron: Cron;
   /** The times of the expression after this one are still to run. */
   readonly afterMs: number;
 }
@@ -46,13 +55,19 @@ const stuckMs = 60_000;
 
 /** A job that runs at the times of a cron expression, until it is closed. Created by `client.schedule`. */
 export class Schedule implements AsyncDisposable {
-  readonly #context: OnceContext;
+  readonly #context: ScheduleContext;
   readonly #request: ScheduleRequest;
   readonly #job: Job<unknown>;
   readonly #store: RecordStore;
   readonly #starter: Starter;
   readonly #stop = new AbortController();
+  /** Ends the current wait between two steps. */
+  #wake = new AbortController();
   #done: Promise<void> | undefined;
+  /** The cluster's time at the first read. */
+  #openedMs: number | undefined;
+  /** Whether the cluster has had this instance's expression. */
+  #wasStored = false;
   /** `afterMs` at the last read. The instance resumes there if the schedule's key is deleted or replaced. */
   #sinceMs: number | undefined;
   #offsetMs = 0;
@@ -63,7 +78,7 @@ export class Schedule implements AsyncDisposable {
   /** The consecutive steps that had to wait for another instance or for the cluster. */
   #polls = 0;
 
-  private constructor(context: OnceContext, request: ScheduleRequest, job: Job<unknown>) {
+  private constructor(context: ScheduleContext, request: ScheduleRequest, job: Job<unknown>) {
     this.#context = context;
     this.#request = request;
     this.#job = job;
@@ -72,14 +87,15 @@ export class Schedule implements AsyncDisposable {
   }
 
   /** @internal Resolves once the cluster has the expression. */
-  static async open(context: OnceContext, request: ScheduleRequest, job: Job<unknown>): Promise<Schedule> {
+  static async open(context: ScheduleContext, request: ScheduleRequest, job: Job<unknown>): Promise<Schedule> {
     const { core } = context;
     const schedule = new Schedule(context, request, job);
-    const shouldRetry = (error: unknown): error is LeaseError => isTransient(error) && core.calls.hasReachedCluster;
-    await retryOutages(core, { subject: request.subject, signal: core.closed, shouldRetry }, () =>
-      schedule.#register(),
-    ).catch((error) => Promise.reject(schedule.#store.explain(request.subject, error)));
+    const register = (wait: Wait): Promise<void> => wait.retry(() => schedule.#register(wait.signal));
+    await Wait.run(core, waitToOpen(core, request), register).catch((error) => {
+      throw schedule.#store.explain(request.subject, error);
+    });
     schedule.#done = schedule.#loop();
+    void schedule.#watchExpression();
     return schedule;
   }
 
@@ -101,20 +117,38 @@ export class Schedule implements AsyncDisposable {
     return this.close();
   }
 
-  async #register(): Promise<void> {
+  /** Leaves a stored expression in place until the times that it owes are made up. */
+  async #register(signal: AbortSignal): Promise<void> {
     for (let isStored = false; !isStored;) {
-      const { state, afterMs } = await this.#observe();
-      isStored = hasExpression(state.scheduled, this.#request.cron) || (await this.#advance(state, afterMs));
+      const observation = await this.#observe(signal);
+      const { state, cron, afterMs } = observation;
+      isStored = hasExpression(state.scheduled, cron) || (await this.#advance(observation, afterMs, { signal }));
+    }
+  }
+
+  /** Notices another instance's expression, which would make the job overdue if that instance stopped. */
+  async #watchExpression(): Promise<void> {
+    const { name, cron } = this.#request;
+    const options = { only: 'put', signal: this.#stop.signal } as const;
+    try {
+      for await (const event of new Watch(this.#context.watchPool, jobScheduleKey(name), options)) {
+        if (event.type !== 'put' || !hasExpression(decodeScheduleRecord(event.kv.bytes), cron)) this.#wake.abort(null);
+      }
+    } catch {
+      // The next idle read notices it too.
     }
   }
 
   async #loop(): Promise<void> {
     const { core } = this.#context;
     const { signal } = this.#stop;
-    const unsubscribe = onAbort(core.closed, () => this.#stop.abort());
+    const unsubscribes = [core.closed, this.#request.options.signal].map((each) =>
+      onAbort(each, () => this.#stop.abort()),
+    );
     let isStuck = false;
     while (!signal.aborted) {
       let waitMs: number;
+      this.#wake = new AbortController();
       try {
         waitMs = await this.#step();
         isStuck = false;
@@ -126,19 +160,24 @@ export class Schedule implements AsyncDisposable {
         isStuck ||= !isTransient(error);
         waitMs = isTransient(error) ? this.#pollMs() : stuckMs;
       }
-      const start = readClocks(core.clock);
-      for (let leftMs = waitMs; leftMs > 0 && !signal.aborted; leftMs = waitMs - elapsedMs(core.clock, start)) {
-        await sleep(core.clock, Math.min(leftMs, sleepMsMax), signal);
-      }
+      await withAnySignal([signal, this.#wake.signal], (either) => this.#sleep(waitMs, either));
     }
-    unsubscribe();
+    for (const unsubscribe of unsubscribes) unsubscribe();
+  }
+
+  async #sleep(ms: number, signal: AbortSignal): Promise<void> {
+    const { clock } = this.#context.core;
+    const start = readClocks(clock);
+    for (let leftMs = ms; leftMs > 0 && !signal.aborted; leftMs = ms - elapsedMs(clock, start)) {
+      await sleep(clock, Math.min(leftMs, sleepMsMax), signal);
+    }
   }
 
   /** Does the next thing that the job needs. Resolves to the time until the next step. */
   async #step(): Promise<number> {
-    const { cron, catchUpMs, attempts } = this.#request;
-    const observation = await this.#observe();
-    const { state, nowMs, afterMs } = observation;
+    const { catchUpMs, attempts } = this.#request;
+    const observation = await this.#observe(this.#stop.signal);
+    const { state, cron, nowMs, afterMs } = observation;
     const { period, lastRun } = state.record ?? {};
     const dueMs = firstUnmissedMs(cron, afterMs, nowMs, catchUpMs);
     const isOwnStart = this.#starter.isOwnStart(state);
@@ -153,41 +192,51 @@ export class Schedule implements AsyncDisposable {
       return delayMs > 0 ? Math.min(delayMs, untilDueMs) : await this.#run(state, period.startMs);
     }
     const missed = missedBetween(cron, afterMs, dueMs);
-    if (missed !== undefined) return (await this.#advance(state, missed.toMs, missed)) ? 0 : this.#pollMs();
-    if (dueMs <= nowMs) return await this.#run(state, dueMs, scheduleRecord(cron, dueMs, state.scheduled?.missed));
-    return await this.#idle(observation, dueMs);
+    if (missed !== undefined) return (await this.#advance(observation, missed.toMs, { missed })) ? 0 : this.#pollMs();
+    if (dueMs > nowMs) return await this.#idle(observation, dueMs);
+    return await this.#run(state, dueMs, scheduleRecord(cron, dueMs, { catchUpMs, missed: state.scheduled?.missed }));
   }
 
-  async #observe(): Promise<Observation> {
+  async #observe(signal: AbortSignal): Promise<Observation> {
     const { cron, subject } = this.#request;
     const { core } = this.#context;
     const read = { core, store: this.#store, subject, lastOffsetMs: this.#offsetMs, agreementMs: clockPrecisionMs };
-    const { state, offsetMs } = await readWithTime(read, { signal: this.#stop.signal });
+    const { state, offsetMs } = await readWithTime(read, { signal });
     const at = readClocks(core.clock);
     const nowMs = at.wallMs + offsetMs;
     this.#offsetMs = offsetMs;
-    const afterMs = resumeAfterMs(cron, state, Math.min(nowMs, this.#sinceMs ?? nowMs));
+    this.#openedMs ??= nowMs;
+    const owing = this.#wasStored ? undefined : owingCron(cron, state, Math.min(nowMs, this.#openedMs));
+    if (owing !== undefined) return { state, at, nowMs, cron: owing, afterMs: resumeAfterMs(owing, state, nowMs) };
+    const afterMs = resumeAfterMs(cron, state, Math.min(nowMs, this.#sinceMs ?? this.#openedMs));
     this.#sinceMs = afterMs;
-    if (state.scheduled !== undefined && !hasExpression(state.scheduled, cron)) {
+    if (hasExpression(state.scheduled, cron)) this.#wasStored = true;
+    else if (state.scheduled !== undefined && this.#wasStored)
       this.#replaceAtMs = state.scheduled.nextMs + overdueMs / 2;
-    }
-    return { state, at, nowMs, afterMs };
+    return { state, at, nowMs, cron, afterMs };
   }
 
   /** Stores the expression if no live instance has stored another. Resolves to the time until the next step. */
-  async #idle({ state, at, nowMs, afterMs }: Observation, dueMs: number): Promise<number> {
+  async #idle(observation: Observation, dueMs: number): Promise<number> {
+    const { state, at, nowMs, afterMs } = observation;
     const isAbandoned = !hasExpression(state.scheduled, this.#request.cron) && nowMs >= this.#replaceAtMs;
-    if (state.scheduled === undefined || isAbandoned) return (await this.#advance(state, afterMs)) ? 0 : this.#pollMs();
+    if (state.scheduled === undefined || isAbandoned)
+      return (await this.#advance(observation, afterMs)) ? 0 : this.#pollMs();
     this.#polls = 0;
     const wakeMs = Math.min(dueMs, nowMs + idleMsMax, this.#replaceAtMs > nowMs ? this.#replaceAtMs : dueMs);
     return wakeMs - nowMs - elapsedMs(this.#context.core.clock, at);
   }
 
   /** Stores that the times up to `afterMs` are not to run, and reports those that were missed. False after a race. */
-  async #advance(state: JobState, afterMs: number, missed?: ScheduleRecord['missed']): Promise<boolean> {
-    const { cron, subject } = this.#request;
-    const next = scheduleRecord(cron, afterMs, missed ?? state.scheduled?.missed);
-    const isStored = await this.#store.writeSchedule(next, state, { signal: this.#stop.signal });
+  async #advance(
+    { state, cron }: Observation,
+    afterMs: number,
+    { missed, signal = this.#stop.signal }: Pick<ScheduleRecord, 'missed'> & { readonly signal?: AbortSignal } = {},
+  ): Promise<boolean> {
+    const { catchUpMs, subject } = this.#request;
+    const next = scheduleRecord(cron, afterMs, { catchUpMs, missed: missed ?? state.scheduled?.missed });
+    const isStored = await this.#store.writeSchedule(next, state, { signal });
+    this.#wasStored ||= isStored && cron === this.#request.cron;
     if (isStored && missed !== undefined) {
       const cause = 'no instance or no quorum was up, or an earlier run had not ended';
       const message = `${subject} ${formatMissed(missed)}: ${cause}; to make up such runs, give a longer catchUp`;

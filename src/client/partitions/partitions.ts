@@ -6,13 +6,12 @@ import { inspect } from 'node:util';
 import { onAbort, withAnySignal } from '../abort.ts';
 import { retryBackoffMs } from '../backoff.ts';
 import { sleep } from '../clock.ts';
-import { Deadline } from '../deadline.ts';
 import { closedError, hasCode, withFlags, wrapError } from '../errors.ts';
 import type { LeaseContext } from '../lease/lease.ts';
 import type { Locks } from '../lock/locks.ts';
 import { leaveTxn } from '../lock/queue-txns.ts';
 import { openSession, type Session } from '../lock/session.ts';
-import { Wait, type WaitOptions } from '../lock/wait.ts';
+import { Wait, type WaitOptions, waitToOpen } from '../lock/wait.ts';
 import { warn } from '../warnings.ts';
 import type { WatchStreamPool } from '../watch/stream-pool.ts';
 import { countConflictError, deniedError, instanceKey, joinTxn } from './layout.ts';
@@ -52,13 +51,8 @@ export class Partitions implements AsyncDisposable {
     request: PartitionsRequest,
     callback: PartitionCallback,
   ): Promise<Partitions> {
-    const { timeoutMs, options } = request;
     const partitions = new Partitions(context, request, callback);
-    const session = await partitions.#join(undefined, {
-      signal: options.signal,
-      fails: timeoutMs === undefined ? 'ifUnreached' : undefined,
-      deadline: Number.isFinite(timeoutMs) ? Deadline.of(context.core, options) : undefined,
-    });
+    const session = await partitions.#join(undefined, waitToOpen(context.core, request));
     partitions.#track(partitions.#run(session));
     return partitions;
   }

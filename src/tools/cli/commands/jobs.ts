@@ -95,10 +95,12 @@ running it, and the cluster then expects it again. See docs/develop/jobs.md.`,
   noAbbreviation: true,
   async run(context) {
     const name = requireOneArgument(context, 'unschedule needs the name of a job, as in: leasectl unschedule nightly');
-    const fullName = context.values.text('namespace') + name;
-    const { found } = await readJobs(context, name);
-    const [job, other] = found.filter((each) => each.schedule !== undefined && each.namespace + each.name === fullName);
-    const quoted = JSON.stringify(fullName);
+    const scheduled = (await readJobs(context, '')).found.filter(({ schedule }) => schedule !== undefined);
+    const showAs = (text: string): readonly JobInfo[] =>
+      scheduled.filter((each) => escapeControls(each.namespace + each.name) === escapeControls(text));
+    const inNamespace = showAs(context.values.text('namespace') + name);
+    const [job, other] = inNamespace.length > 0 ? inNamespace : showAs(name);
+    const quoted = JSON.stringify(name);
     if (job === undefined) throw generalError(`no job named ${quoted} has a schedule; see "leasectl jobs"`);
     if (other !== undefined) {
       throw badArgs(`several namespaces have a job that is shown as ${quoted}; give --namespace`);
@@ -113,7 +115,10 @@ async function readJobs(context: Context, prefix: string): Promise<{ found: read
   const namespace = context.values.text('namespace');
   try {
     const namespaces = context.values.isGiven('namespace') ? [namespace] : await scan.findNamespaces();
-    return { found: await scan.readJobs(namespaces, namespace + prefix), nowMs: scan.nowMs };
+    let found = await scan.readJobs(namespaces, namespace + prefix);
+    // The prefix may include the namespace, as the names in the list do.
+    if (found.length === 0 && namespace !== '') found = await scan.readJobs(namespaces, prefix);
+    return { found, nowMs: scan.nowMs };
   } catch (error) {
     if (!hasCode(error, 'permission_denied')) throw error;
     throw generalError(

@@ -24,7 +24,7 @@ and LEASEHOLD_ATTEMPT. See docs/develop/jobs.md.`,
   ],
   flags: [
     valueFlag('cron', '', 'The cron expression by which the hosts call; a call belongs to the latest of its times'),
-    valueFlag('time-zone', '', "Time zone of --cron; UTC by default, but required if the host's zone has summer time"),
+    valueFlag('time-zone', '', 'Time zone of --cron; UTC by default, but required if the host has another zone'),
     valueFlag('every', '0', 'Length of a period of up to an hour, such as 15m', 'period'),
     valueFlag('occurrence', '', 'Names what is to run once, such as a release'),
     switchFlag('retry', 'Repeat a run that failed or crashed, and wait for the result of a run in progress'),

@@ -68,6 +68,15 @@ test('a job without instances is overdue, until it is unscheduled', async () => 
   expect(await rows('jobs team-')).toEqual([]);
 });
 
+test('a name is accepted as the list shows it, also beside --namespace', async () => {
+  await using shown = connect('shown/');
+  await abandon(shown, 'a\nb');
+  const [name] = await names('jobs shown/a --namespace=shown/');
+  expect(name).toBe('shown/a\\u000ab');
+  expect(await leasectl(`unschedule ${name} --namespace=shown/`)).toMatchObject({ code: 0 });
+  expect(await rows('jobs shown/')).toEqual([]);
+});
+
 test('a job that came back too late shows what it missed', async () => {
   await abandon(host.client, 'late');
   await using _ = await host.client.schedule('late', { cron: '@yearly', catchUp: 0, onError: () => {} }, () => {});
