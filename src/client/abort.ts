@@ -110,3 +110,10 @@ export async function withAnySignal<T>(
     for (const unsubscribe of unsubscribes) unsubscribe();
   }
 }
+
+/** Whether the error only says that the signal has aborted, as those of Node's functions and of this library do. */
+export function isAbortOf(signal: AbortSignal, error: unknown): boolean {
+  if (!signal.aborted) return false;
+  const { name, cause } = Object(error) as Partial<Error>;
+  return error === signal.reason || cause === signal.reason || name === 'AbortError';
+}

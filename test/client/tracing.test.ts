@@ -84,6 +84,19 @@ test("lead resigns and rejects with its callback's error, and shows the right ca
     await expect(election.lead('a', () => {})).rejects.toThrow('await election.lead(value, { signal }, callback)');
   }));
 
+test('lead campaigns again, and ends without an error, if its callback stops by throwing the abort', () =>
+  simulated(async ({ cluster, client, other }) => {
+    const stop = new AbortController();
+    let terms = 0;
+    await client.election('e').lead('a', { signal: stop.signal }, async ({ key, signal }) => {
+      if (++terms === 1) await other.delete(key);
+      else stop.abort();
+      await sleep(cluster.clock, 60_000, signal);
+      signal.throwIfAborted();
+    });
+    expect(terms).toBe(2);
+  }));
+
 test('each iteration of a campaign is a trace', () =>
   simulated(async ({ client, other }) => {
     const ended = follow('election');

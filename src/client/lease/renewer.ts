@@ -151,8 +151,8 @@ export class Renewer {
   }
 
   /** Marks a lease lost because another RPC returned `lease_not_found`. */
-  reportNotFound(lease: TrackedLease): void {
-    if (!lease.removed) this.#markLost(lease, this.#notFoundReason(lease));
+  reportNotFound(lease: TrackedLease, reason = this.#notFoundReason(lease)): void {
+    if (!lease.removed) this.#markLost(lease, reason);
   }
 
   #createStreamListener(): RenewalStreamListener {

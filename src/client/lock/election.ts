@@ -3,6 +3,7 @@
  * the leader, and its key holds the proclaimed value.
  */
 
+import { isAbortOf } from '../abort.ts';
 import { checkMethods } from '../arguments/check.ts';
 import { type ElectionTraceMessage, traces } from '../diagnostics.ts';
 import { hasCode, type LeaseError } from '../errors.ts';
@@ -71,13 +72,20 @@ export class Election {
 
   /**
    * Like a loop over `campaign` with `callback` as its body, but the callback's work belongs to the term's trace.
-   * Resolves when `signal` has aborted and the last term is over. Rejects if the campaign or the callback throws.
+   * Resolves when `signal` has aborted and the last term is over. Rejects if the campaign or the callback throws, except
+   * for the error of the term's aborted signal.
    * @example await client.election('scheduler').lead('host-7', { signal: stop }, ({ signal }) => schedule(signal));
    */
   async lead(value: ValueLike, { signal }: CampaignOptions, callback: TermCallback): Promise<void> {
     const bytes = toBytes(value);
     for await (const term of stoppable(signal, (stop) => this.#terms(bytes, stop, 'lead'))) {
-      await this.#trace(term, () => callback(term));
+      await this.#trace(term, async () => {
+        try {
+          await callback(term);
+        } catch (error) {
+          if (!isAbortOf(term.signal, error)) throw error;
+        }
+      });
     }
   }
 

@@ -6,6 +6,7 @@ import { onAbort } from '../abort.ts';
 import type { Core } from '../core.ts';
 import { Deadline } from '../deadline.ts';
 import { cancelledError, closedError, LeaseError } from '../errors.ts';
+import { PauseDetector } from '../pause-detector.ts';
 import { isTransient } from '../refusals.ts';
 import { retryOutages } from '../retry-outages.ts';
 
@@ -30,6 +31,8 @@ export class Wait {
   readonly #options: WaitOptions;
   readonly #controller = new AbortController();
   readonly #cleanups: (() => void)[] = [];
+  /** Set if a failure would end the wait because the client has never reached the cluster. */
+  readonly #pauses: PauseDetector | undefined;
 
   /** Runs `action` within a wait. If the wait is interrupted, rejects with the reason. */
   static async run<T>(core: Core, options: WaitOptions, action: (wait: Wait) => Promise<T>): Promise<T> {
@@ -53,6 +56,10 @@ export class Wait {
     this.#options = options;
     this.#cleanups.push(onAbort(core.closed, () => end(closedError('the client'))));
     if (signal !== undefined) this.#cleanups.push(onAbort(signal, () => end(cancelledError(signal))));
+    if (options.fails === 'ifUnreached' && !core.calls.hasReachedCluster) {
+      this.#pauses = new PauseDetector(core.clock);
+      this.#cleanups.push(() => this.#pauses?.stop());
+    }
     if (deadline === undefined) return;
     const timer = core.clock.after(deadline.timeoutMs, () => {
       const reason = this.blockedBy?.() ?? core.explain('the cluster has not responded');
@@ -76,7 +83,8 @@ export class Wait {
   /** Repeats `action` after retryable errors until `signal` aborts, and then rejects with its reason. */
   async retry<T>(action: () => Promise<T>, signal: AbortSignal = this.signal): Promise<T> {
     const shouldRetry = (error: unknown): error is LeaseError => {
-      if (this.endsAtFailure || !isTransient(error) || !(error.retryable || this.outlastsAlarms)) return false;
+      if (this.endsAtFailure && this.#pauses?.takePause() !== true) return false;
+      if (!isTransient(error) || !(error.retryable || this.outlastsAlarms)) return false;
       this.blockedBy = () => error.message;
       return true;
     };
@@ -94,7 +102,8 @@ export class Wait {
 /** The wait of a call that starts long-lived work, such as a schedule. It continues through alarms. */
 export function waitToOpen({ clock }: Core, { subject, timeoutMs, options: { signal } }: OpenRequest): WaitOptions {
   const deadline = Number.isFinite(timeoutMs) ? new Deadline(clock, timeoutMs as number, signal) : undefined;
-  return { subject, signal, deadline, fails: timeoutMs === undefined ? 'ifUnreached' : undefined, isCampaign: true };
+  const fails = signal === undefined && timeoutMs === undefined ? 'ifUnreached' : undefined;
+  return { subject, signal, deadline, fails, isCampaign: true };
 }
 
 interface OpenRequest {

@@ -69,7 +69,7 @@ export interface ScheduleOptions extends Omit<LockOptions, 'timeout' | 'signal' 
   readonly onError?: ((error: unknown, failure: ScheduleFailure) => unknown) | undefined;
   /**
    * Maximum wait until the cluster has the schedule. By default the wait is unlimited, but fails if the client has
-   * never reached the cluster. `Infinity` waits then too.
+   * never reached the cluster and there is no `signal`. `Infinity` waits then too.
    */
   readonly timeout?: Duration | undefined;
   /** Cancels that wait. Afterwards, it has the effect of `close`. */

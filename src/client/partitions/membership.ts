@@ -11,6 +11,7 @@ import { keyHas } from '../kv/guard.ts';
 import type { KeyValue } from '../kv/results.ts';
 import { checkIntervalMs } from '../lock/blocker-checks.ts';
 import type { Session } from '../lock/session.ts';
+import { PauseDetector } from '../pause-detector.ts';
 import { isAlarm, isTransient } from '../refusals.ts';
 import { retryOutages } from '../retry-outages.ts';
 import { wireRange } from '../values.ts';
@@ -132,13 +133,22 @@ export class Membership {
 
   /**
    * Retries for as long as any outage that the lease survives. An instance that can only renew its lease must leave, or
-   * it would keep a share that it cannot take. An alarm affects all instances alike, and is retried until it ends.
+   * it would keep a share that it cannot take. An alarm affects all instances alike, and is retried until it ends. A
+   * call that a blocked event loop has made time out says nothing about the cluster.
    */
-  #retry<T>(action: () => Promise<T>): Promise<T> {
+  async #retry<T>(action: () => Promise<T>): Promise<T> {
     const { core, request } = this.#instance;
-    const endMs = core.clock.monotonicMs() + Math.max(this.#session.ttl, core.timeoutMs);
-    const shouldRetry = (error: unknown): error is LeaseError =>
-      isTransient(error) && (isAlarm(error) || core.clock.monotonicMs() < endMs);
-    return retryOutages(core, { subject: request.subject, signal: this.#signal, shouldRetry }, action);
+    const limitMs = Math.max(this.#session.ttl, core.timeoutMs);
+    const pauses = new PauseDetector(core.clock);
+    let endMs = core.clock.monotonicMs() + limitMs;
+    const shouldRetry = (error: unknown): error is LeaseError => {
+      if (pauses.takePause()) endMs = core.clock.monotonicMs() + limitMs;
+      return isTransient(error) && (isAlarm(error) || core.clock.monotonicMs() < endMs);
+    };
+    try {
+      return await retryOutages(core, { subject: request.subject, signal: this.#signal, shouldRetry }, action);
+    } finally {
+      pauses.stop();
+    }
   }
 }

@@ -20,8 +20,8 @@ export interface PartitionsOptions {
   /** Text that lists of locks show beside the owner's host and process ID; by default the client's `label`. */
   readonly label?: string | undefined;
   /**
-   * Maximum wait to join. By default the wait is unlimited, but fails if the client has never reached the cluster.
-   * `Infinity` waits then too.
+   * Maximum wait to join. By default the wait is unlimited, but fails if the client has never reached the cluster and
+   * there is no `signal`. `Infinity` waits then too.
    */
   readonly timeout?: Duration | undefined;
   /** Cancels the wait to join. Afterwards, it has the effect of `close`. */
@@ -42,7 +42,7 @@ export interface PartitionContext extends Pick<Held, 'token' | 'guard' | 'held'>
   readonly partition: number;
   /**
    * Aborts when the callback must end. Its reason is a `LeaseError`: `cancelled` if the partition moves, `closed` after
-   * `close`, and `lease_lost` or `not_held` if it is lost.
+   * `close`, `lease_lost` or `not_held` if it is lost, and the last error if the instance's calls keep failing.
    */
   readonly signal: AbortSignal;
 }

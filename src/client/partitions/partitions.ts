@@ -59,10 +59,12 @@ export class Partitions implements AsyncDisposable {
 
   /**
    * Aborts the signals of all callbacks, and resolves when they have ended. Each partition passes on as soon as its own
-   * callback has. Never rejects: if no member can be reached, the partitions pass on after the TTL.
+   * callback has. Called from a callback, it does not wait. Never rejects: if no member can be reached, the partitions
+   * pass on after the TTL.
    */
   async close(): Promise<void> {
     this.#closed.abort(closedError('this instance'));
+    if (this.#workers.isInCallback) return;
     while (this.#tasks.size > 0) await Promise.all(this.#tasks);
   }
 

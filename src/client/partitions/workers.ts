@@ -3,7 +3,8 @@
  * other owners, so it is held until the callback has ended.
  * Invariants: F15 (no partition has two owners), V19 (all partitions are owned, in equal shares).
  */
-import { checkOnRead, onAbort } from '../abort.ts';
+import { AsyncLocalStorage } from 'node:async_hooks';
+import { checkOnRead, isAbortOf, onAbort } from '../abort.ts';
 import { backoffMs } from '../backoff.ts';
 import { sleep } from '../clock.ts';
 import type { Core } from '../core.ts';
@@ -37,8 +38,9 @@ export class Workers {
   readonly #context: WorkersContext;
   /** Stops the worker of each partition in the share. */
   readonly #share = new Map<number, AbortController>();
-  /** The last worker of each partition, until it has ended. None rejects. */
-  readonly #running = new Map<number, Promise<void>>();
+  /** The workers that have not ended. None rejects. */
+  readonly #running = new Set<Promise<void>>();
+  readonly #callbacks = new AsyncLocalStorage<true>();
 
   constructor(context: WorkersContext) {
     this.#context = context;
@@ -52,10 +54,15 @@ export class Workers {
     for (const partition of wanted.difference(this.#share)) this.#start(partition, session);
   }
 
+  /** Whether the caller is one of the callbacks. */
+  get isInCallback(): boolean {
+    return this.#callbacks.getStore() === true;
+  }
+
   /** Stops all workers. Resolves when their callbacks have ended, and their locks are released. */
   async stopAll(reason: unknown): Promise<void> {
     this.#stop([...this.#share.keys()], reason);
-    await Promise.all(this.#running.values());
+    await Promise.all(this.#running);
   }
 
   #stop(partitions: readonly number[], reason: unknown): void {
@@ -65,16 +72,11 @@ export class Workers {
     }
   }
 
-  /** A callback that has lost its lock may still be running. The next one in this process waits for it. */
   #start(partition: number, session: Session): void {
     const stop = new AbortController();
-    const previous = this.#running.get(partition) ?? Promise.resolve();
-    const running = previous.then(async () => {
-      await this.#work(partition, session, stop.signal);
-      if (this.#running.get(partition) === running) this.#running.delete(partition);
-    });
+    const running = this.#work(partition, session, stop.signal).then(() => void this.#running.delete(running));
     this.#share.set(partition, stop);
-    this.#running.set(partition, running);
+    this.#running.add(running);
   }
 
   /** Each run has a lock of its own, so that a failed run's signal aborts and its token becomes stale. */
@@ -108,7 +110,7 @@ export class Workers {
       cancelReport = () => timer.cancel();
     });
     const message = (): PartitionTraceMessage => ({ name: request.name, partition, token: held.token });
-    const work = (): unknown => callback(createContext(partition, held, signal));
+    const work = (): unknown => this.#callbacks.run(true, callback, createContext(partition, held, signal));
     try {
       if (!signal.aborted) await trace(traces.partition, message, work);
       if (!signal.aborted) throw invalidArgument('the callback returned, but must run until its signal aborts');
@@ -130,13 +132,6 @@ function createContext(partition: number, held: Held, signal: AbortSignal): Part
       return held.guard;
     },
   };
-}
-
-/** Whether the error only says that the signal has aborted, as those of Node's functions and of this library do. */
-function isAbortOf(signal: AbortSignal, error: unknown): boolean {
-  if (!signal.aborted) return false;
-  const { name, cause } = Object(error) as Partial<Error>;
-  return error === signal.reason || cause === signal.reason || name === 'AbortError';
 }
 
 function slowStopError(): LeaseError {

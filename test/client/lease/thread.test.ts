@@ -26,6 +26,7 @@ test('a revocation aborts the signal in the middle of a block, and no other leas
     await rival.revoke(revoked.id);
     await wait(20_000);
     expect([signal.aborted, isOtherHeld, kept.held()]).toEqual([true, true, true]);
+    expect(signal.reason.message).toMatch(/is lost: it was revoked$/);
     await rival.revoke(kept.id);
     await wait(2_000);
     expect(kept.lost).toBe('revoked');

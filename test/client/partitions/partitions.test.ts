@@ -3,6 +3,7 @@ import { afterEach, expect, test, vi } from 'vitest';
 import { countTraffic } from '../../../scripts/bench/hand-offs.ts';
 import { Client } from '../../../src/client/client.ts';
 import { sleep } from '../../../src/client/clock.ts';
+import { LeaseError } from '../../../src/client/errors.ts';
 import { TestCluster } from '../../../src/testing/test-cluster.ts';
 import { simulated } from '../simulated.ts';
 import { aborted, Owners } from './owners.ts';
@@ -303,3 +304,58 @@ test.each([
     });
   }),
 );
+
+test('V19: a callback that hangs after it has lost its partition does not leave that without an owner', () =>
+  simulated(async ({ cluster, host, client }) => {
+    const tokens = [];
+    const work = ({ token, signal }) => (tokens.push(token) === 1 ? new Promise(() => {}) : aborted(signal));
+    await client.partitions('tenants', { count: 1, ttl: '5s', onError() {} }, work);
+    await cluster.advance('1s');
+    host.isolate();
+    await cluster.advance('10s');
+    host.heal();
+    await cluster.advance('10s');
+    expect(tokens).toHaveLength(2);
+  }));
+
+test('an instance whose calls time out because its event loop is blocked again and again keeps its share', () =>
+  simulated(async ({ cluster, host, client }) => {
+    const [owners, onError] = [new Owners(), vi.fn()];
+    await owners.join(client, 'a', { count: 1, ttl: '60s', onError });
+    await cluster.advance('1s');
+    // Each pause begins while a request is in flight, and the timers run first after it.
+    const { call } = client.core.calls;
+    vi.spyOn(client.core.calls, 'call').mockImplementation(async function (name, ...rest) {
+      if (name !== 'range') return await call.call(this, name, ...rest);
+      host.pause();
+      cluster.clock.after(6_000, () => host.resume());
+      await sleep(host.clock, 5_000);
+      throw new LeaseError('timeout', 'no response in time', { retryable: true });
+    });
+    await cluster.advance('2m');
+    expect([owners.starts, owners.shares, onError.mock.calls]).toEqual([1, 'a', []]);
+    vi.restoreAllMocks();
+    await cluster.advance('7s');
+  }));
+
+test('a callback can close its own group', () =>
+  simulated(async ({ cluster, client, other }) => {
+    let isClosed = false;
+    const group = await client.partitions('tenants', { count: 2 }, async ({ partition, signal }) => {
+      if (partition === 1) return await aborted(signal);
+      await sleep(cluster.clock, 1_000);
+      await group.close();
+      isClosed = true;
+    });
+    await cluster.advance('2s');
+    expect([isClosed, await other.count({ all: true })]).toEqual([true, 0]);
+  }));
+
+test('with a signal, it waits for a cluster that has yet to start, as a lock does', () =>
+  simulated(async ({ cluster }) => {
+    const [host, owners] = [cluster.process(), new Owners()];
+    host.isolate();
+    const joined = owners.join(host.client(), 'a', { count: 1, signal: new AbortController().signal });
+    cluster.clock.after(30_000, () => host.heal());
+    await expect(joined).resolves.toBeDefined();
+  }));

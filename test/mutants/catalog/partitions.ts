@@ -41,12 +41,6 @@ export const partitionMutants: readonly Mutant[] = [
     edit(layout, 'compare: otherCounts.map(', 'compare: otherCounts.slice(2).map('),
   ),
   mutant(
-    'PT5',
-    'a callback starts while the last one for its partition is still running in the same process',
-    ['F15'],
-    edit(workers, 'this.#running.get(partition) ?? Promise.resolve()', 'Promise.resolve()'),
-  ),
-  mutant(
     'PT6',
     'an instance that has lost its lease does not join again',
     ['V19'],

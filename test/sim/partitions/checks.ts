@@ -28,7 +28,7 @@ export class PartitionChecks {
     for (const other of this.#running) {
       // With another count, any two partitions can have a key in common.
       if (other.count === count && other.context.partition !== context.partition) continue;
-      if (other.owner === owner || other.context.held() || !this.mayLoseLocks) {
+      if (other.context.held() || !this.mayLoseLocks) {
         throw new Violation('F15', `${owner} started ${subject} while ${other.owner} was running it`);
       }
     }

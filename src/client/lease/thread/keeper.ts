@@ -54,7 +54,7 @@ export class LeaseKeeper implements RenewalPartner {
       onRenewed: ({ ttlMs }, { sent }) => this.#port.send({ type: 'renewed', serial, sent, ttlMs }),
       onLost: ({ reason }) => {
         this.#kept.delete(serial);
-        if (reason === 'expired' || reason === 'revoked') this.#port.send({ type: 'notFound', serial });
+        if (reason === 'expired' || reason === 'revoked') this.#port.send({ type: 'notFound', serial, reason });
       },
     };
     const lease = this.#renewer.track(id, listener, { confirmation, timeoutMs: confirmation.ttlMs });

@@ -18,7 +18,7 @@ export type ToWorker =
 
 export type FromWorker =
   | ({ readonly type: 'renewed' } & Confirmation)
-  | { readonly type: 'notFound'; readonly serial: number }
+  | { readonly type: 'notFound'; readonly serial: number; readonly reason: 'expired' | 'revoked' }
   | { readonly type: 'failed'; readonly reason: string };
 
 /** One end of the connection. Sending and taking work while either event loop is blocked. */

@@ -9,7 +9,7 @@ import { formatSeconds } from '../../errors.ts';
 import { warn } from '../../warnings.ts';
 import type { LeaseContext } from '../lease.ts';
 import type { RenewalPartner, Renewer } from '../renewer.ts';
-import type { TrackedLease } from '../tracked-lease.ts';
+import type { LostReason, TrackedLease } from '../tracked-lease.ts';
 import { WakeTimer } from '../wake-timer.ts';
 import type { FromWorker, Port, ToWorker } from './messages.ts';
 
@@ -56,7 +56,7 @@ export class LeaseOwner implements RenewalPartner {
   }
 
   receive(): void {
-    const missing: TrackedLease[] = [];
+    const missing = new Map<TrackedLease, LostReason>();
     for (const message of this.#port.take()) {
       if (message.type === 'failed') {
         this.#onFailed(message.reason);
@@ -66,10 +66,10 @@ export class LeaseOwner implements RenewalPartner {
       const lease = this.#leases.get(message.serial);
       if (lease === undefined) continue;
       if (message.type === 'renewed') this.#renewer.confirm(lease, message.sent, message.ttlMs);
-      else missing.push(lease);
+      else missing.set(lease, message.reason);
     }
     // Their listeners may check other leases, whose renewals must have been counted by then.
-    for (const lease of missing) this.#renewer.reportNotFound(lease);
+    for (const [lease, reason] of missing) this.#renewer.reportNotFound(lease, reason);
   }
 
   onConfirmed(lease: TrackedLease, sent: Instant, ttlMs: number): void {
