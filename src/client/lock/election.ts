@@ -72,8 +72,8 @@ export class Election {
 
   /**
    * Like a loop over `campaign` with `callback` as its body, but the callback's work belongs to the term's trace.
-   * Resolves when `signal` has aborted and the last term is over. Rejects if the campaign or the callback throws, except
-   * for the error of the term's aborted signal.
+   * Resolves when `signal` has aborted and the last term is over. Rejects if the campaign or the callback throws,
+   * except for the error of the term's aborted signal.
    * @example await client.election('scheduler').lead('host-7', { signal: stop }, ({ signal }) => schedule(signal));
    */
   async lead(value: ValueLike, { signal }: CampaignOptions, callback: TermCallback): Promise<void> {

@@ -211,8 +211,9 @@ export class Schedule implements AsyncDisposable {
     const afterMs = resumeAfterMs(cron, state, Math.min(nowMs, this.#sinceMs ?? this.#openedMs));
     this.#sinceMs = afterMs;
     if (hasExpression(state.scheduled, cron)) this.#wasStored = true;
-    else if (state.scheduled !== undefined && this.#wasStored)
+    else if (state.scheduled !== undefined && this.#wasStored) {
       this.#replaceAtMs = state.scheduled.nextMs + overdueMs / 2;
+    }
     return { state, at, nowMs, cron, afterMs };
   }
 
@@ -220,8 +221,9 @@ export class Schedule implements AsyncDisposable {
   async #idle(observation: Observation, dueMs: number): Promise<number> {
     const { state, at, nowMs, afterMs } = observation;
     const isAbandoned = !hasExpression(state.scheduled, this.#request.cron) && nowMs >= this.#replaceAtMs;
-    if (state.scheduled === undefined || isAbandoned)
+    if (state.scheduled === undefined || isAbandoned) {
       return (await this.#advance(observation, afterMs)) ? 0 : this.#pollMs();
+    }
     this.#polls = 0;
     const wakeMs = Math.min(dueMs, nowMs + idleMsMax, this.#replaceAtMs > nowMs ? this.#replaceAtMs : dueMs);
     return wakeMs - nowMs - elapsedMs(this.#context.core.clock, at);
