@@ -39,7 +39,7 @@ export function soonestService({ member, headers, admission }: Api): ServiceMeth
   };
 }
 
-/** Describes the first `countMax` leases whose keys the caller may read. */
+/** Describes the first `countMax` leases that still exist and whose keys the caller may read. */
 function* describeReadable(
   { state }: Member,
   live: readonly LiveLease[],
@@ -51,7 +51,8 @@ function* describeReadable(
   for (const { id, grantedMs, remainingMs } of live) {
     if (leases.length === countMax) break;
     const slot = lessor.slotOf(id);
-    const [keys, keyCount] = [lessor.newestKeysOf(id, keysMax), slot === NO_SLOT ? 0 : lessor.keyCountAt(slot)];
+    if (slot === NO_SLOT) continue;
+    const [keys, keyCount] = [lessor.newestKeysOf(id, keysMax), lessor.keyCountAt(slot)];
     // The keys may move to other leases during the first check.
     const denial = (yield* authorizer.checkLease(caller, id, 'read')) ?? (yield* authorizer.checkKeys(caller, keys));
     if (denial !== undefined) continue;

@@ -40,6 +40,19 @@ test('a report has the longest pause of the last ten minutes', async () => {
   expect(await pauseAfter(...Array(20).fill(100))).toBe(0);
 });
 
+test('Soonest leaves out a lease that ends during the call, whose keys it no longer knows', async () => {
+  const { member } = fixture;
+  for (const id of [1n, 2n]) member.apply({ type: 'grant', id, ttlMs: 5_000 });
+  member.apply(put('k', 'v', { lease: 1n }));
+  const timeToLive = member.timeToLive.bind(member);
+  member.timeToLive = async (id) => {
+    const reply = await timeToLive(id);
+    if (id === 1n) member.apply({ type: 'revoke', id });
+    return reply;
+  };
+  expect((await soonest()).leases.map(({ id }) => toBigInt(id))).toEqual([2n]);
+});
+
 test('Soonest orders leases by remaining TTL, with some of their keys and the total count', async () => {
   const { member } = fixture;
   for (let id = 1n; id <= 300n; id++) member.apply({ type: 'grant', id, ttlMs: 1_000 * ((Number(id) * 8) % 301) });
