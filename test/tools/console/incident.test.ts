@@ -204,7 +204,8 @@ describe('the console during an incident', () => {
     await cluster.ready(60_000);
     await page.locator('#availability').waitFor({ state: 'hidden', timeout: 30_000 });
     await expectText('#locks td[data-title=Remaining]', 'min');
-    expect(await page.locator('.stale-mark:visible').count()).toBe(0);
+    // Each table loads by itself.
+    await expect.poll(() => page.locator('.stale-mark:visible').count(), { timeout: 20_000 }).toBe(0);
     expect([await page.title(), uncaught]).toEqual(['leasehold', []]);
   });
 });
