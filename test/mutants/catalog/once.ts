@@ -143,6 +143,7 @@ export const onceMutants: readonly Mutant[] = [
     'a changed expression forgets what the old one owed',
     ['V18'],
     edit(due, 'Math.min(sinceMs, Math.floor(owedMs))', 'sinceMs'),
+    edit(due, '<= atMs ? stored : undefined;', '<= atMs ? undefined : undefined;'),
   ),
   scheduleMutant(
     'J20',

@@ -181,13 +181,19 @@ class Year {
     for (const timeMs of times.filter((each) => each < endMs).sort((a, b) => a - b)) {
       if (timeMs < this.#nowMs) continue;
       await this.#skipTo(timeMs - 6_000);
-      await this.#sleep(Math.max(0, timeMs - this.#nowMs + random.between(0, 1_500) - 500));
       const hasFault = random.chance(0.3);
+      if (hasFault && random.chance(0.5)) await this.#waitForRun(timeMs + 4_000);
+      else await this.#sleep(Math.max(0, timeMs - this.#nowMs + random.between(0, 1_500) - 500));
       if (hasFault && random.chance(0.1)) await this.#stopEverything();
       else if (hasFault) await (random.chance(0.7) ? this.#faultInstance() : this.#faultMembers());
       await this.#sleep(timeMs + 1 - this.#nowMs);
       await this.#settle(hasFault);
     }
+  }
+
+  /** On etcd, a run starts by its instance's clock, so a fault at the scheduled time would rarely hit it. */
+  async #waitForRun(endMs: number): Promise<void> {
+    while (this.#nowMs < endMs && this.#instances.every(({ jobs }) => jobs.size === 0)) await this.#sleep(100);
   }
 
   async #settle(hadFault: boolean): Promise<void> {
