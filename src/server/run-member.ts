@@ -26,6 +26,7 @@ import { joinCluster } from './bootstrap/join.ts';
 import {
   checkBootstrapFlags,
   checkCanParticipate,
+  checkName,
   flagConflictWarnings,
   foundingMember,
   type NewMember,
@@ -230,9 +231,10 @@ async function loadMember(
   setMemoryFlags();
   setCompilerFlags();
   checkCanParticipate(paths.root, booted);
+  checkName(paths.root, config.name, booted);
   const file = options.credentials.currentFile();
   if (file !== undefined) {
-    await bindMember(paths, file.member, config.name, booted).catch((error: unknown) => {
+    await bindMember(paths, file.member, config.name).catch((error: unknown) => {
       throw isSyscallError(error) ? fileSystemError(paths.root, 'use the data directory', error) : error;
     });
   }

@@ -11,7 +11,7 @@ import { setImmediate as nextIteration, setTimeout as sleep } from 'node:timers/
 import { coldSteps } from '../base/steps.ts';
 import { readMembership } from '../core/node/join.ts';
 import { Node } from '../core/node/node.ts';
-import { type NodeOptions, tickOptions } from '../core/node/options.ts';
+import { type NodeOptions, type RevisionOptions, tickOptions } from '../core/node/options.ts';
 import { decodeMembership, membershipVersion } from '../core/raft/confchange/membership.ts';
 import { type Entry, type Index, NO_MEMBER } from '../core/raft/entry.ts';
 import type { AppliedCommand } from '../core/store/commands/outcome.ts';
@@ -27,6 +27,7 @@ import { steadyClockMs } from '../transport/peer/steady-clock.ts';
 import { Logins } from './api/auth/logins.ts';
 import { encodeLocalReport } from './api/cluster/look.ts';
 import type { ClientPortOptions } from './api/gateway/client-port.ts';
+import { EarlierCluster } from './bootstrap/earlier-cluster.ts';
 import { waitUntilAdded } from './bootstrap/join.ts';
 import { publishedNames } from './bootstrap/membership.ts';
 import { publish } from './bootstrap/publish.ts';
@@ -100,6 +101,7 @@ export class RunningMember {
   readonly #membershipTracker: MembershipTracker;
   readonly #integrity: DiskIntegrity;
   readonly #logins: Logins;
+  readonly #earlierCluster: EarlierCluster;
   readonly #portOptions: ClientPortOptions;
   readonly #listeners: ConfiguredListener[] = [];
   readonly #timers: NodeJS.Timeout[] = [];
@@ -117,7 +119,11 @@ export class RunningMember {
     const { clusterId, memberId } = booted.identity;
     const slowRequestLog = new SlowRequestLog(config.slowRequestMs, log.child('grpc'));
     const metrics = new Metrics({ processMetrics: true, slowRequestLog });
-    const options = buildNodeOptions(config, booted, metrics, () => deps.isCopy && !this.#member.isPublished);
+    this.#earlierCluster = new EarlierCluster(config, clusterId);
+    const options = buildNodeOptions(config, booted, metrics, {
+      waitsIfNew: this.#earlierCluster.mayHaveLocks,
+      isCopy: () => deps.isCopy && !this.#member.isPublished,
+    });
     this.#recoveryIndex = entries.findLast(isRecoveryEntry)?.index ?? 0;
     const turnMonitor = new TurnMonitor(config, log.child('pace'));
     this.#loop = new TurnLoop(options.tickMs, deps.scheduler, this.#fatal, (node, startMs) => {
@@ -297,6 +303,7 @@ export class RunningMember {
         leaderLog.poll();
         healthLog.update(performance.now());
         catchUp.update();
+        if (this.#node.machine.lessor.count > 0) this.#earlierCluster.recordLeases();
       });
       const isStopping = (): boolean => signal.aborted || this.#isStopping;
       const { clusterFile } = config;
@@ -440,7 +447,7 @@ function buildNodeOptions(
   config: MemberConfig,
   { identity }: BootResources,
   metrics: Metrics,
-  isCopy: () => boolean,
+  evidence: Pick<RevisionOptions, 'waitsIfNew' | 'isCopy'>,
 ): NodeOptions {
   return {
     member: identity.memberId,
@@ -453,7 +460,7 @@ function buildNodeOptions(
     revisions: {
       startsAtClock: config.bumpRevisionIfNew,
       recoveryWaitMs: config.recoveryWaitMs,
-      isCopy,
+      ...evidence,
     },
     seed: randomBytes(8).readBigUInt64LE(),
     quotaBytes: effectiveQuota(config.quotaBytes),

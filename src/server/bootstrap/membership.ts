@@ -3,6 +3,7 @@
  * members. Later it comes from the data directory, and conflicting flags only cause warnings.
  */
 import { baseDataFormat } from '../../base/data-format.ts';
+import { memberName } from '../../core/node/leader/membership-changes.ts';
 import {
   computeMemberId,
   type InitialMembership,
@@ -107,6 +108,15 @@ export function checkCanParticipate(
   throw new StartupError(
     `--data-dir: ${unlisted}; ${base.index > 0 || entries.length > 1 ? 'restore a backup' : empty}`,
   );
+}
+
+/** Throws if `name` is that of another member. The two would be dialed at each other's addresses. */
+export function checkName(root: string, name: string, { identity, membership, machine }: BootResult): void {
+  const names = new Map(membership.members.map((member) => [member.id, memberName(machine, member)]));
+  const ownName = names.get(identity.memberId);
+  if (!ownName || ownName === name || ![...names.values()].includes(name)) return;
+  const remedy = `use --name=${ownName}, or the --data-dir of ${name}`;
+  throw new StartupError(`--name: ${root} has the data of member ${ownName}, and ${name} is another member; ${remedy}`);
 }
 
 /** Derives the cluster ID and membership, or returns an error message if the list is invalid. */

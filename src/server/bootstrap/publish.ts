@@ -1,4 +1,4 @@
-/** Publishes this member's name and client URLs to the cluster, with retries. Warns if the name has changed. */
+/** Publishes this member's name and client URLs to the cluster, with retries. It never takes another's name. */
 
 import type { MemberId } from '../../core/raft/entry.ts';
 import type { MemberConfig } from '../config/config.ts';
@@ -21,7 +21,7 @@ export async function publish(
   { config, self, member, log, isCopy }: PublishOptions,
   isStopping: () => boolean,
 ): Promise<boolean> {
-  const { name, advertiseClientUrls: clientUrls, requestTimeoutMs } = config;
+  const { advertiseClientUrls: clientUrls, requestTimeoutMs } = config;
   while (!isStopping()) {
     const context = { timeoutMs: undefined, signal: AbortSignal.timeout(requestTimeoutMs) };
     try {
@@ -30,14 +30,14 @@ export async function publish(
       await member.barrier(context);
       const members = member.members();
       const published = members.find(({ id }) => id === self);
+      const ownName = published?.name ?? '';
+      // The name may have been given to another member while this one was stopped.
+      const isTaken = ownName !== '' && members.some(({ id, name }) => id !== self && name === config.name);
+      const name = isTaken ? ownName : config.name;
+      if (name !== config.name) log.warn(`--name: ${config.name} is another member, so this one remains ${name}`);
       if (!isCopy && published?.name === name && published.clientUrls.join() === clientUrls.join()) return true;
       await member.propose({ type: 'publish', member: self, name, clientUrls }, context);
-      if (published !== undefined && published.name !== '' && published.name !== name) {
-        const duplicateHint = members.some((one) => one !== published && one.name === name)
-          ? ', which another member also uses; is this the right --data-dir?'
-          : '';
-        log.warn(`--name: this member was renamed from ${published.name} to ${name}${duplicateHint}`);
-      }
+      if (ownName !== '' && ownName !== name) log.warn(`--name: this member was renamed from ${ownName} to ${name}`);
       log.info('published', { name, clientUrls });
       return true;
     } catch {

@@ -11,19 +11,23 @@ const pollMs = 20;
 
 /** `entryIndex` is that of the recovery entry in the log, or 0. Resolves early if `isStopping` returns true. */
 export async function waitForRecovery(
-  node: Pick<Node, 'machine' | 'raft'>,
+  node: Pick<Node, 'machine' | 'raft' | 'options'>,
   entryIndex: Index,
   log: Logger,
   isStopping: () => boolean,
   missingNames: () => readonly string[],
 ): Promise<void> {
-  const isRecovering = (): boolean =>
-    node.machine.appliedIndex < entryIndex || node.machine.scalars.get('recovery') > 0;
+  const isRecovering = (): boolean => {
+    const { appliedIndex, scalars, revision, memberAttributes } = node.machine;
+    const isNew = revision === 1 && memberAttributes.list().length === 0;
+    const waitsIfNew = node.options.revisions?.waitsIfNew === true;
+    return appliedIndex < entryIndex || scalars.get('recovery') > 0 || (isNew && waitsIfNew);
+  };
   for (let lastLogged = ''; isRecovering() && !isStopping(); await sleep(pollMs)) {
     const awaited =
       node.raft.leader === NO_MEMBER
         ? `a majority of the members has elected a leader; not connected: ${missingNames().join(', ') || 'none'}`
-        : 'the locks of the previous cluster have expired; the leader logs the time that is left';
+        : 'any locks of a previous cluster have expired; the leader logs the time that is left';
     if (awaited !== lastLogged) log.info(`recovery: client ports stay closed until ${awaited}`);
     lastLogged = awaited;
   }

@@ -65,9 +65,12 @@ export function logDiagnostic(log: Pick<Logger, 'error' | 'warn' | 'info'>, diag
       return;
     }
     case 'recoveryWait':
-      log.info('recovery: waiting until the holders of locks in the previous cluster have given them up', {
-        secondsLeft: Math.ceil(diagnostic.leftMs / 1_000),
-      });
+      log.info(
+        'recovery: waiting until the holders of any locks in a previous cluster have given them up; --recovery-wait sets the time',
+        {
+          secondsLeft: Math.ceil(diagnostic.leftMs / 1_000),
+        },
+      );
       return;
     case 'unusableClocks': {
       const problem = "the members' clocks are far behind the revision, or far in the future";

@@ -9,6 +9,7 @@ import { ProcessCluster } from '../../../cluster/launcher/cluster.ts';
 import { buildMemberFlags, etcdRevisions } from '../../../cluster/launcher/layout.ts';
 import { MemberProcess } from '../../../cluster/launcher/member-process.ts';
 import { retry } from '../../../cluster/launcher/poll.ts';
+import { Client } from '../../../src/client/client.ts';
 import { bytes } from '../../server/api/wire-client.ts';
 import { runLeasectl } from '../../tools/cli/run-leasectl.ts';
 import { openConnection } from '../support/helpers.ts';
@@ -170,6 +171,34 @@ test('S16: a restored cluster opens its ports after 15 s, and logs the time that
   await member.ready(60_000);
   expect(performance.now() - startMs).toBeGreaterThan(15_000);
   expect(member.logTail(40)).toMatch(/"secondsLeft":15,"msg":"recovery: waiting.*"secondsLeft":5,.*"started"/s);
+});
+
+test("S16: a cluster with etcd's flags that starts over waits for the locks of the earlier one", async () => {
+  const [machine] = await prepareMembers(1);
+  const first = machine.start(['--recovery-wait=']);
+  await first.ready(60_000);
+  expect(first.logTail(40)).not.toContain('recovery: waiting');
+  await using client = new Client({ endpoints: [first.endpoint] });
+  const held = await client.lock('ledger');
+  await new Promise((resolve) => setTimeout(resolve, 1_000));
+  await first.stop('SIGKILL');
+  rmSync(machine.dataDir, { recursive: true });
+  const second = machine.start(['--recovery-wait=']);
+  await second.ready(60_000);
+  await using rival = new Client({ endpoints: [second.endpoint] });
+  await using _ = await rival.lock('ledger');
+  expect(held.signal.aborted).toBe(true);
+  expect(second.logTail(40)).toMatch(/"secondsLeft":15,"msg":"recovery: waiting.*"secondsLeft":5,.*"started"/s);
+});
+
+test("a member with etcd's flags does not start under another member's name", async () => {
+  const machines = await prepareMembers(3);
+  const members = machines.map((machine) => machine.start());
+  await Promise.all(members.map((member) => member.ready(60_000)));
+  await members[2].stop('SIGTERM');
+  const misnamed = machines[2].start(['--name=n2']);
+  await expect.poll(() => misnamed.logTail(40)).toContain('has the data of member n3, and n2 is another member');
+  await machines[2].start().ready(60_000);
 });
 
 test('scheduled backups keep those of the cluster before a new founding', async () => {

@@ -45,10 +45,14 @@ it('retries until there is a leader, and does not warn at the first publication'
   expect(proposed).toEqual([{ type: 'publish', member: self, name: 'n1', clientUrls: urls }]);
 });
 
-it('warns about a changed name, with a hint if another member has it', async () => {
+it('warns about a changed name, and keeps the old one if another member has the new', async () => {
   const renamed = await runPublish([entry(self, 'old'), entry(8n, 'n2')]);
   expect(renamed.warned).toEqual(['--name: this member was renamed from old to n1']);
-  expect((await runPublish([entry(self, 'n2'), entry(8n, 'n1')])).warned[0]).toMatch(/is this the right --data-dir\?$/);
+  expect(await runPublish([entry(self, 'n2'), entry(8n, 'n1')])).toEqual({
+    known: true,
+    proposed: [],
+    warned: ['--name: n1 is another member, so this one remains n2'],
+  });
 });
 
 it('gives up when the member stops', async () => {

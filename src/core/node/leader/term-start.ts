@@ -1,7 +1,8 @@
 /**
  * Decides how a leader begins its term (docs/decisions/0053). History can be lost only together with a leader, and the
  * next one cannot always know that. Every leader therefore first moves the revision up to the clock. In a *recovery*,
- * after a restore or a forced start, it waits before that until the holders of lost locks have given them up.
+ * after a restore or a forced start, it waits before that until the holders of lost locks have given them up. So does
+ * that of a new cluster which may be taking the place of another.
  *
  * A cluster with small revisions keeps them until it has evidence of a loss.
  * Invariants: S15 (revisions rise after a loss of history), S16 (a recovery waits for the TTLs), D5 (formats are
@@ -68,8 +69,7 @@ export class TermStart {
     const isNew = revision === newRevision && options.startsAtClock;
     const hasLoss = recovery > 0 || isNew || (!followsClock && this.#hasEvidenceOfLoss(options));
     if (!(hasLoss || followsClock) || !this.#isSupported(machine, hasLoss)) return undefined;
-    // Only the operator knows whether a new cluster takes the place of another.
-    const mustWait = recovery > 0 || (isNew && options.recoveryWaitMs !== undefined);
+    const mustWait = recovery > 0 || (isNew && options.waitsIfNew === true);
     if (mustWait && this.#isWaiting(options.recoveryWaitMs, machine.lessor, hostMs)) return 'wait';
     if (recovery === recoveries.atChosenRevision) return { type: 'skip', revision };
     const clocksMs = this.#health.clocksMs();

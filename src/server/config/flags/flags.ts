@@ -45,7 +45,7 @@ const usedFlags: readonly MemberFlag[] = [
   used(
     'recovery-wait',
     '',
-    'How long a restored or forced cluster waits for lost locks to expire. By default the longest TTL in its data, from 15s to 60s. If set, a new cluster waits too',
+    'How long a restored, forced or new cluster waits for lost locks to expire. By default the longest TTL in its data, from 15s to 60s; a new cluster waits unless it can tell that it replaces none',
     { kind: 'duration', isExtension: true },
   ),
   usedSwitch(

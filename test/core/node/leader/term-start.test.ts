@@ -68,11 +68,14 @@ test.each([
   expect(harness.tick(3).ack().node.machine.leases()).toEqual([7n]);
 });
 
-test('a new cluster waits if a time is given', () => {
-  const harness = createMember([], { recoveryWaitMs: 5_000 }).lead().ack();
+test.each([
+  [5_000, 5_000],
+  [undefined, 15_000],
+])('a new cluster that may replace another waits (option: %s ms)', (recoveryWaitMs, waitMs) => {
+  const harness = createMember([], { waitsIfNew: true, recoveryWaitMs }).lead().ack();
   const startMs = harness.nowMs;
   while (harness.node.machine.revision === 1 && harness.nowMs < 100_000) harness.tick().ack();
-  expect(harness.nowMs - startMs).toBe(5_000);
+  expect(harness.nowMs - startMs).toBe(waitMs);
 });
 
 test('a recovery without a usable clock adds a billion, and says so', () => {
