@@ -91,6 +91,7 @@ test('a schedule at 23:59 runs once a day, although some calls are late', () =>
 
 test.each([
   ['a second host is late at the first firing', '10m', [540, 585, 1_140, 1_185, 1_740], [0, 2, 4]],
+  ['a second host is late after an outage', '10m', [545, 1_145, 2_945, 3_000, 3_545], [0, 1, 2, 4]],
   ['the first firing is late', '10m', [580, 1_140, 1_740, 2_340], [0, 1, 2, 3]],
   ['calls fall on either side of the start of a period', '1m', [52.7, 112.4, 172.7, 232.4], [0, 1, 2, 3]],
 ])('each firing runs once if %s', (_, every, seconds, expected) =>

@@ -68,6 +68,11 @@ function comesAfter(last: PeriodRecord, periods: number, calledMs: number, every
   return last.calledMs !== undefined && Math.abs(calledMs - last.calledMs - periods * everyMs) <= toleranceMs(everyMs);
 }
 
+function comesAfterWholePeriods(last: PeriodRecord, calledMs: number, everyMs: number): boolean {
+  const periods = Math.round((calledMs - (last.calledMs ?? calledMs)) / everyMs);
+  return periods > 0 && comesAfter(last, periods, calledMs, everyMs);
+}
+
 /** What the record of the period that begins at `startMs` says about its call and the period before. */
 export function periodHistory(
   startMs: number,
@@ -79,7 +84,7 @@ export function periodHistory(
   }
   return {
     calledMs: call?.calledMs,
-    isRegular: call && last && comesAfter(last, 1, call.calledMs, call.everyMs),
+    isRegular: call && last && comesAfterWholePeriods(last, call.calledMs, call.everyMs),
     succeededMs: last?.succeeded ? last.startMs : last?.succeededMs,
   };
 }
