@@ -3,7 +3,7 @@
  * under `/v1` are leasehold's own (proto/leasehold/v1): `look` returns the status of every member, and `soonest` the
  * leases that expire next.
  */
-import { currentOrigin } from './failover.ts';
+import { credentials, currentOrigin } from './failover.ts';
 
 /** A failed request. `status` is the HTTP status, or 0 if there was no response. */
 export class ApiError extends Error {
@@ -104,11 +104,10 @@ let user: string | undefined;
 async function post(url: string, requests: readonly object[], timeoutMs: number): Promise<Response> {
   const headers = token === undefined ? {} : { Authorization: token };
   const body = requests.map((request) => JSON.stringify(request)).join('\n');
-  const response = await fetch(url, { method: 'POST', body, headers, signal: AbortSignal.timeout(timeoutMs) }).catch(
-    () => {
-      throw new ApiError(0, 'the member is not responding');
-    },
-  );
+  const options = { method: 'POST', body, headers, credentials: credentials(), signal: AbortSignal.timeout(timeoutMs) };
+  const response = await fetch(url, options).catch(() => {
+    throw new ApiError(0, 'the member is not responding');
+  });
   if (response.ok) return response;
   const { message } = (await response.json().catch(() => ({}))) as { readonly message?: string };
   throw new ApiError(response.status, message ?? response.statusText);

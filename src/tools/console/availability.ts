@@ -78,7 +78,7 @@ export const disconnected: Notice = {
   title: 'This page cannot reach any member',
   cause: 'Either the members are down, or this browser has no connection to them. The cluster may be working.',
   steps: [
-    "Open another member's console. Firefox sends a client certificate only to the member that served the page.",
+    "Open another member's console, with the links below. In Firefox, a page that needs both a certificate and a password reaches only its own member.",
     'Check your connection, including any VPN or port forwarding. The page keeps trying.',
     'Run "leasectl doctor" on a machine that reaches the members, and start those that are down.',
   ],

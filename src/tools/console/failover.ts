@@ -10,6 +10,15 @@ type Check = 'readyz' | 'livez';
 
 let origin = '';
 let isProbing = false;
+let isListed = false;
+
+/** Call with the client URLs of all members. */
+export function recordClientUrls(urls: readonly string[]): void {
+  isListed = urls.some((url) => /^https?:/.test(url) && new URL(url).origin === location.origin);
+}
+
+/** Firefox sends a client certificate to other members only with `include`, which they allow for a listed URL. */
+export const credentials = (): RequestCredentials => (isListed ? 'include' : 'same-origin');
 
 /** The origin of the selected member, or an empty string for the member that served the page. */
 export const currentOrigin = (): string => origin;
@@ -35,7 +44,10 @@ export async function failBack(): Promise<void> {
 
 /** Rejects unless a member at this origin passes the check. */
 async function probe(target: string, check: Check, timeoutMs: number): Promise<string> {
-  const { ok } = await fetch(`${target}/${check}`, { signal: AbortSignal.timeout(timeoutMs) });
+  const { ok } = await fetch(`${target}/${check}`, {
+    credentials: credentials(),
+    signal: AbortSignal.timeout(timeoutMs),
+  });
   if (!ok) throw new Error(`the member fails /${check}`);
   return target;
 }

@@ -12,7 +12,7 @@ import {
 } from './api.ts';
 import { assessCluster, disconnected, findLeader } from './availability.ts';
 import { byId, element, setText } from './dom.ts';
-import { currentOrigin, failBack, failOver } from './failover.ts';
+import { currentOrigin, failBack, failOver, recordClientUrls } from './failover.ts';
 import { formatDuration, formatError, formatTime, memberName } from './format.ts';
 import { RateHistory } from './rates.ts';
 import { markStale, showNotice } from './views/availability.ts';
@@ -65,6 +65,7 @@ async function poll(): Promise<void> {
   try {
     const status = await inSession(fetchStatus({ history: lastStatus === undefined }));
     lastStatus = status;
+    recordClientUrls(status.members.flatMap(({ client_urls = [] }) => client_urls));
     ownMemberId ??= status.header.member_id;
     leaderlessPolls = findLeader(status) === undefined ? leaderlessPolls + 1 : 0;
     // This member may be cut off from a working majority.

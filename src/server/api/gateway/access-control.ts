@@ -37,11 +37,13 @@ export function checkAccess(rules: HttpAccessRules, request: HttpRequest, respon
   if (!isEncrypted && !isHostAllowed(rules, hostOf(authority), isFromBrowser(request))) {
     return reject(421, `${JSON.stringify(hostOf(authority))} is not among the names of --host-whitelist`);
   }
-  if (rules.refusesForeignOrigins === true && origin !== undefined && rules.origins?.has(origin) !== true) {
-    const own = [`${isEncrypted ? 'https' : 'http'}://${authority}`, ...(rules.clusterUrls?.() ?? [])];
-    if (!own.some((url) => sameUrl(url, origin))) {
-      return reject(403, `requests from pages of ${JSON.stringify(origin)} are refused; allow that origin with --cors`);
-    }
+  if (origin !== undefined && rules.clusterUrls?.().some((url) => sameUrl(url, origin)) === true) {
+    allowCredentials(response, origin);
+    return true;
+  }
+  const isForeign = origin !== undefined && !sameUrl(`${isEncrypted ? 'https' : 'http'}://${authority}`, origin);
+  if (isForeign && rules.refusesForeignOrigins === true && rules.origins?.has(origin) !== true) {
+    return reject(403, `requests from pages of ${JSON.stringify(origin)} are refused; allow that origin with --cors`);
   }
   if (rules.origins !== undefined) restrictCors(response, rules.origins.has(origin ?? ''));
   return true;
@@ -65,6 +67,13 @@ function hostOf(authority: string): string {
     .replace(/:\d*$/, '')
     .replace(/^\[|\]$/g, '')
     .toLowerCase();
+}
+
+/** Firefox sends a client certificate to another member only with credentials, which exclude the origin `*`. */
+function allowCredentials(response: HttpResponse, origin: string): void {
+  const send = response.writeHead.bind(response);
+  const allowed = { 'Access-Control-Allow-Origin': origin, 'Access-Control-Allow-Credentials': 'true', Vary: 'Origin' };
+  response.writeHead = (status, headers = {}) => send(status, { ...headers, ...allowed });
 }
 
 /** Responses allow all origins by default. This removes their CORS headers unless the origin is allowed. */

@@ -21,26 +21,23 @@ const files: ReadonlyMap<string | undefined, ConsoleFile> = new Map([
   ['icon.svg', { name: 'icon.svg', type: 'image/svg+xml' }],
 ]);
 
-/** Origins that a CSP source list can express, which excludes IPv6 addresses. */
-const originPattern = /^https?:\/\/[\w.-]+(:\d+)?$/;
-
-/** The console may also connect to the other members, so that it can fail over. */
-const buildCsp = (clientUrls: readonly string[]): string =>
-  [
-    "default-src 'none'",
-    "script-src 'self'",
-    "style-src 'self'",
-    "img-src 'self'",
-    ["connect-src 'self'", ...new Set(clientUrls.filter((url) => originPattern.test(url)))].join(' '),
-    "form-action 'none'",
-    "base-uri 'none'",
-    "frame-ancestors 'none'",
-    // Prevents strings from being interpreted as markup or script.
-    "require-trusted-types-for 'script'",
-    "trusted-types 'none'",
-  ].join('; ');
+const policy = [
+  "default-src 'none'",
+  "script-src 'self'",
+  "style-src 'self'",
+  "img-src 'self'",
+  // The page fails over to other members, which may be added or moved while it is open.
+  'connect-src http: https:',
+  "form-action 'none'",
+  "base-uri 'none'",
+  "frame-ancestors 'none'",
+  // Prevents strings from being interpreted as markup or script.
+  "require-trusted-types-for 'script'",
+  "trusted-types 'none'",
+].join('; ');
 
 const headers = {
+  'Content-Security-Policy': policy,
   'X-Frame-Options': 'DENY',
   'X-Content-Type-Options': 'nosniff',
   'Referrer-Policy': 'no-referrer',
@@ -59,13 +56,9 @@ function readCached(file: ConsoleFile): Promise<Uint8Array> {
   return content;
 }
 
-/** Returns undefined if there is no such file. `clientUrls` are the client URLs of all members. */
-export async function serveConsoleAsset(
-  path: string | undefined,
-  clientUrls: readonly string[],
-): Promise<Page | undefined> {
+/** Returns undefined if there is no such file. */
+export async function serveConsoleAsset(path: string | undefined): Promise<Page | undefined> {
   const file = files.get(path);
   if (file === undefined) return undefined;
-  const all = { ...headers, 'Content-Security-Policy': buildCsp(clientUrls) };
-  return { status: 200, type: file.type, body: await readCached(file), headers: all };
+  return { status: 200, type: file.type, body: await readCached(file), headers };
 }

@@ -113,8 +113,7 @@ async function renderPage(request: HttpRequest, url: URL | undefined, options: G
     return { status: 302, type: textType, body: '', headers: { Location: '/console' } };
   }
   if (section === 'console' && hasConsole === true) {
-    const urls = member.members().flatMap(({ clientUrls }) => clientUrls);
-    return isRead ? ((await serveConsoleAsset(subpath, urls)) ?? notFound) : notAllowed;
+    return isRead ? ((await serveConsoleAsset(subpath)) ?? notFound) : notAllowed;
   }
   switch (subpath === undefined ? section : `${section}/${subpath}`) {
     case 'health':

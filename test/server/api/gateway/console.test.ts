@@ -4,7 +4,6 @@ import { afterEach, describe, expect, test } from 'vitest';
 import { authChange } from '../../../../src/core/store/commands/auth-change.ts';
 import { internalCaller } from '../../../../src/core/store/commands/caller.ts';
 import { createMetricsListener } from '../../../../src/server/api/gateway/client-port.ts';
-import { serveConsoleAsset } from '../../../../src/server/api/gateway/console-assets.ts';
 import { Metrics } from '../../../../src/server/metrics/metrics.ts';
 import { FakeMember } from '../fake-member.ts';
 import { Fixture } from '../wire-client.ts';
@@ -25,7 +24,7 @@ test('the CSP of every file forbids other origins, inline code and framing', asy
     const { status, headers, body } = await get(fixture.port, path);
     expect([status, body.length > 100], path).toEqual([200, true]);
     const policy = String(headers['content-security-policy']).split('; ');
-    const members = "connect-src 'self' http://127.0.0.1:2379";
+    const members = 'connect-src http: https:';
     expect(policy).toEqual(expect.arrayContaining(["default-src 'none'", "frame-ancestors 'none'", members]));
     expect(policy.filter((rule) => rule !== members && /unsafe|http|\*|data:/.test(rule))).toEqual([]);
     expect(headers).toMatchObject({ 'x-frame-options': 'DENY', 'x-content-type-options': 'nosniff' });
@@ -49,14 +48,6 @@ test("/console/ leads to the console, and so does / for a browser; other clients
   expect(await answer('/', 'text/html,*/*;q=0.8')).toEqual([302, '/console']);
   expect(await answer('/', '*/*')).toEqual([404, undefined]);
   expect(await answer('/', 'text/html', 'POST')).toEqual([404, undefined]);
-});
-
-test('connect-src lists the member URLs that a CSP can express', async () => {
-  const urls = ['http://10.0.0.1:2379', 'https://n2.example', 'http://[::1]:2379', 'http://a;script-src', 'unix:///a'];
-  const page = await serveConsoleAsset(undefined, urls);
-  expect(page?.headers['Content-Security-Policy']).toContain(
-    "; connect-src 'self' http://10.0.0.1:2379 https://n2.example; form-action",
-  );
 });
 
 test('the page references only its own files, and has no inline script or style', () => {
