@@ -17,6 +17,11 @@ export function ensureCertificates(path: string, names: readonly string[]): Clie
   // A stored folder may lack the browser file.
   else if (!folder.has(join('client', browserFile))) folder.addBrowserFile('client');
   folder.write();
+  return readClientCertificate(path);
+}
+
+/** Reads the folder `client` in `path`, as `leasectl cert` writes it. */
+export function readClientCertificate(path: string): ClientCertificate {
   const file = (name: string): string => join(path, 'client', name);
   const paths = { ca: file('ca.crt'), cert: file('client.crt'), key: file('client.key'), browser: file(browserFile) };
   const text = (name: string): string => readFileSync(name, 'utf8');

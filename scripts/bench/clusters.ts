@@ -1,4 +1,5 @@
 /** Starts leasehold and etcd with identical flags: three members on free loopback ports, with temporary data. */
+import { execFileSync } from 'node:child_process';
 import { mkdtempSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -6,10 +7,12 @@ import {
   allCertificateFlags,
   type ClientCertificate,
   ensureCertificates,
+  readClientCertificate,
 } from '../../cluster/launcher/certificates.ts';
 import { ProcessCluster } from '../../cluster/launcher/cluster.ts';
-import { buildMemberFlags, freeLayout, type MemberSpec } from '../../cluster/launcher/layout.ts';
-import { MemberProcess } from '../../cluster/launcher/member-process.ts';
+import { buildMemberFlags, createMemberSpec, freeLayout, type MemberSpec } from '../../cluster/launcher/layout.ts';
+import { defaultProgram, MemberProcess } from '../../cluster/launcher/member-process.ts';
+import { freePorts } from '../../src/platform/free-ports.ts';
 import { TcpProxy } from '../../src/platform/tcp-proxy.ts';
 import type { Target } from './options.ts';
 import { withClusters } from './with-clusters.ts';
@@ -22,12 +25,16 @@ export interface Cluster {
   readonly pids: readonly number[];
   /** The client certificate, if TLS is enabled. */
   readonly certificate: ClientCertificate | undefined;
+  /** The clients' file, if the cluster runs from a cluster file. */
+  readonly clusterFile?: string;
   stop(): Promise<void>;
 }
 
 interface Network {
   /** Enables mutual TLS for clients and peers. */
   readonly tls?: boolean;
+  /** leasehold runs from a cluster file, which implies TLS. */
+  readonly usesClusterFile?: boolean;
   /** The one-way delay between members. */
   readonly delayMs?: number;
 }
@@ -57,13 +64,36 @@ async function start(target: Target, { tls = false, delayMs = 0 }: Network): Pro
     await processes.stop();
     await Promise.all(proxies.map((proxy) => proxy.close()));
   };
+  return await whenHealthy({ target, processes, certificate, stop });
+}
+
+async function startFromFile(): Promise<Cluster> {
+  const folder = mkdtempSync(join(tmpdir(), 'bench-leasehold-'));
+  const ports = await freePorts(3, 2);
+  const specs = ports.map((port, index) => createMemberSpec(`n${index}`, port, port + 1, join(folder, `n${index}`)));
+  const peers = specs.map(({ name, clientPort }) => `${name}=127.0.0.1:${clientPort}`);
+  const clusterFile = join(folder, 'keys/client.json');
+  execFileSync(process.execPath, [defaultProgram, 'init', `--peers=${peers.join()}`], { cwd: folder });
+  const leasectl = join(defaultProgram, '../leasectl.js');
+  execFileSync(process.execPath, [leasectl, 'cert', `--cluster-file=${clusterFile}`], { cwd: folder });
+  const certificate = readClientCertificate(join(folder, 'certs'));
+  const members = specs.map((spec) => {
+    const own = [`--cluster-file=${folder}/keys/member.json`, `--name=${spec.name}`, `--data-dir=${spec.dataDir}`];
+    return new MemberProcess(spec, [...own, ...flags, '--log-level=error'], { tls: certificate.pem });
+  });
+  const processes = new ProcessCluster(members, { directory: folder });
+  return await whenHealthy({ target: 'leasehold', processes, certificate, clusterFile, stop: () => processes.stop() });
+}
+
+async function whenHealthy(cluster: Omit<Cluster, 'endpoints' | 'pids'>): Promise<Cluster> {
+  const { processes } = cluster;
   try {
     await processes.healthy();
   } catch (error) {
-    await stop();
+    await cluster.stop();
     throw error;
   }
-  return { target, processes, endpoints: processes.endpoints, pids: members.map(({ pid }) => pid), certificate, stop };
+  return { ...cluster, endpoints: processes.endpoints, pids: processes.members.map(({ pid }) => pid) };
 }
 
 async function startDelayProxy({ peerPort }: MemberSpec, delayMs: number): Promise<TcpProxy> {
@@ -80,7 +110,8 @@ export function withFreshClusters<T>(
   network: Network,
   work: (clusters: readonly Cluster[]) => Promise<T>,
 ): Promise<T> {
-  const starts = targets.map((target) => () => start(target, network));
+  const usesFile = (target: Target): boolean => target === 'leasehold' && network.usesClusterFile === true;
+  const starts = targets.map((target) => () => (usesFile(target) ? startFromFile() : start(target, network)));
   return withClusters(starts, (...clusters) => work(clusters));
 }
 

@@ -7,6 +7,7 @@ import { dirname, join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
+import { isReady, type MemberProcess } from '../../cluster/launcher/member-process.ts';
 import { median } from '../../src/base/quantile.ts';
 import { Client } from '../../src/client/client.ts';
 import { builtEtcdPath, cacheDir } from '../etcd/program.ts';
@@ -44,22 +45,27 @@ const workloads: Readonly<Record<string, (subject: Subject, name: string) => Pro
   },
   'A put in JSON': putJson,
   '`leasectl put`, `etcdctl put`': putFromShell,
+  'Restart of a follower, until it is ready': restartFollower,
 };
 
 export const operations: Benchmark = {
   summary: 'the duration of each feature for one caller, with the same client on leasehold and etcd (needs Go)',
   defaults: { security: 'none', rounds: 3, millis: 500, only: '' },
-  run: (options) =>
-    withFreshClusters(prepareTargets('both').targets, { tls: options.security === 'tls' }, async (clusters) => {
+  run: (options) => {
+    const tls = options.security === 'tls';
+    return withFreshClusters(prepareTargets('both').targets, { tls, usesClusterFile: tls }, async (clusters) => {
       await using clients = new AsyncDisposableStack();
       const subjects: Subject[] = [];
       for (const cluster of clusters) {
-        const { endpoints, certificate } = cluster;
-        const client = clients.use(new Client({ endpoints, ...(certificate && { tls: certificate.pem }) }));
+        const { endpoints, certificate, clusterFile } = cluster;
+        const access =
+          clusterFile === undefined ? { endpoints, ...(certificate && { tls: certificate.pem }) } : { clusterFile };
+        const client = clients.use(new Client(access));
         subjects.push({ cluster, client, leader: await findLeader(cluster) });
       }
       return await compare(subjects, options);
-    }),
+    });
+  },
 };
 
 async function compare(subjects: readonly Subject[], { only, rounds, millis }: Options): Promise<string> {
@@ -100,10 +106,19 @@ async function putJson({ cluster: { certificate }, leader }: Subject, name: stri
   if (response.statusCode !== 200) throw new Error(`the put failed: ${body}`);
 }
 
-async function putFromShell({ cluster: { target, certificate }, leader }: Subject, name: string): Promise<void> {
+async function putFromShell({ cluster, leader }: Subject, name: string): Promise<void> {
+  const { target, certificate, clusterFile } = cluster;
   const paths = certificate?.paths;
   const tlsFlags = paths === undefined ? [] : [`--cacert=${paths.ca}`, `--cert=${paths.cert}`, `--key=${paths.key}`];
-  const args = [`--endpoints=${paths === undefined ? 'http' : 'https'}://${leader}`, ...tlsFlags, 'put', name, 'value'];
+  const access = clusterFile === undefined ? tlsFlags : [`--cluster-file=${clusterFile}`];
+  const args = [`--endpoints=${paths === undefined ? 'http' : 'https'}://${leader}`, ...access, 'put', name, 'value'];
   const run = promisify(execFile);
   await (target === 'etcd' ? run(etcdctl, args) : run(process.execPath, [leasectl, ...args]));
+}
+
+async function restartFollower({ cluster, leader }: Subject): Promise<void> {
+  const follower = cluster.processes.members.find(({ endpoint }) => endpoint !== leader) as MemberProcess;
+  await follower.stop('SIGKILL');
+  follower.start();
+  await follower.until(() => isReady(follower), 'readiness', 30_000, 10);
 }
