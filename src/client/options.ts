@@ -58,7 +58,8 @@ export interface ClientOptions {
 export interface ClusterFileOptions extends Omit<ClientOptions, 'endpoints'> {
   /**
    * The path or the contents of `client.json` from `leasehold init`. A file is read again when it changes. Without
-   * `endpoints`, the default is the variable `LEASEHOLD_CLUSTER_FILE`.
+   * `endpoints`, the default is the variable `LEASEHOLD_CLUSTER_FILE`, or else the comma-separated addresses in
+   * `LEASEHOLD_ENDPOINTS`. Under `leasehold-cluster --chaos`, the temporary cluster replaces any file and endpoints.
    */
   readonly clusterFile?: string | undefined;
   /** Replaces the addresses in the file, for example by that of a load balancer. */
@@ -70,19 +71,19 @@ export const clientOptions =
   'endpoints, clusterFile, tls, auth, namespace, label, timeout, prefer, discover, ' +
   'ping, pingTimeout, connectTimeout, maxBlocked, clock, connect';
 
+/** Only `leasehold-cluster --chaos` sets it, so an application's own settings, such as `.env`, cannot replace it. */
+export const chaosEndpointsVariable = 'LEASEHOLD_CHAOS_ENDPOINTS';
+
 /** The default of `ClientOptions.ping`. */
 export const pingMsDefault = 6_000;
 
 /** Checks the options and adds the defaults. Throws `invalid_argument`. */
-export function resolveOptions(given: ClusterFileOptions | undefined) {
-  const variable = process.env[clusterFileVariable];
-  const options = variable ? (given ?? {}) : (given as ClusterFileOptions);
-  checkCall(`new Client({ ${clientOptions} })`, [options]);
+export function resolveOptions(given: ClusterFileOptions | undefined, env: NodeJS.ProcessEnv = process.env) {
+  const options = applyEnvironment(given, env);
   const { auth, prefer = 'any' } = options;
   checkFields('auth', auth, 'user, password, token');
   checkFields('tls', { ...options.tls, names: undefined }, 'ca, cert, key, serverName, verify, onCertificateError');
-  const source = options.clusterFile || (options.endpoints ? undefined : variable);
-  const file = source ? new ClusterFileSource(source) : undefined;
+  const file = options.clusterFile ? new ClusterFileSource(options.clusterFile) : undefined;
   const currentTls = file && ((): TlsOptions => ({ ...file.tls, ...options.tls }));
   const tls = currentTls?.() ?? options.tls;
   const endpoints = options.endpoints ?? file?.endpoints ?? [];
@@ -112,6 +113,29 @@ export function resolveOptions(given: ClusterFileOptions | undefined) {
     endpointsFile: options.endpoints ? undefined : file,
     thread: resolveThread(options, { endpoints, tls, clusterFile: file }),
   };
+}
+
+/** Checks the names of the options, and decides which cluster they mean. */
+function applyEnvironment(given: ClusterFileOptions | undefined, env: NodeJS.ProcessEnv): ClusterFileOptions {
+  const { [chaosEndpointsVariable]: chaos, [clusterFileVariable]: clusterFile, LEASEHOLD_ENDPOINTS: list } = env;
+  const options = chaos || clusterFile || list ? (given ?? {}) : (given as ClusterFileOptions);
+  checkCall(`new Client({ ${clientOptions} })`, [options]);
+  if (chaos) return confineToChaosCluster(options, chaos.split(','));
+  if (options.clusterFile || options.endpoints) return options;
+  if (clusterFile) return { ...options, clusterFile };
+  return list ? { ...options, endpoints: list.split(',').map((endpoint) => endpoint.trim()) } : options;
+}
+
+/**
+ * A chaos test must not reach another cluster, whatever the application's code names. Its cluster has no TLS or
+ * authentication, and discovered addresses would bypass its proxies.
+ */
+function confineToChaosCluster(options: ClusterFileOptions, supplied: readonly string[]): ClusterFileOptions {
+  // A simulated cluster is not on the network.
+  if (options.clock?.advanceUntil !== undefined) return options;
+  const { clusterFile, tls, auth, discover, ...rest } = options;
+  const chosen = supplied.filter((each) => [each, `http://${each}`].some((form) => options.endpoints?.includes(form)));
+  return { ...rest, endpoints: chosen.length > 0 ? chosen : supplied };
 }
 
 /** The thread that `maxBlocked` starts. */

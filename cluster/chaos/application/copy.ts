@@ -1,4 +1,5 @@
 /** One copy of the application. It reaches each member through a proxy of its own, so that it can be cut off alone. */
+import { chaosEndpointsVariable } from '../../../src/client/options.ts';
 import { TcpProxy } from '../../../src/platform/tcp-proxy.ts';
 import type { MemberProcess } from '../../launcher/member-process.ts';
 import { type Exit, RunningCommand } from './command.ts';
@@ -76,5 +77,6 @@ export class Copy {
 }
 
 export function endpointVariables(endpoints: readonly string[]): NodeJS.ProcessEnv {
-  return { LEASEHOLD_ENDPOINTS: endpoints.join(), ETCDCTL_ENDPOINTS: endpoints.join() };
+  const list = endpoints.join();
+  return { LEASEHOLD_ENDPOINTS: list, ETCDCTL_ENDPOINTS: list, [chaosEndpointsVariable]: list };
 }
