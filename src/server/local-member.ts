@@ -24,6 +24,7 @@ import { CatchUp } from './api/catch-up.ts';
 import { type HostClock, hostClock } from './api/host-clock.ts';
 import { LeaseCallers } from './api/lease/callers.ts';
 import { LostLeases } from './api/lease/lost-leases.ts';
+import { HoldTimer } from './api/lock/hold-timer.ts';
 import type {
   Member,
   MemberEntry,
@@ -72,6 +73,7 @@ export class LocalMember implements Member {
   readonly leaseCallers = new LeaseCallers();
   readonly lostLeases: LostLeases;
   readonly catchUp: CatchUp = new CatchUp(this);
+  readonly holdTimer: HoldTimer = new HoldTimer(this);
   isPublished = false;
   isRemoved = false;
   readonly #node: Node;

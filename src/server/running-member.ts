@@ -27,6 +27,7 @@ import { steadyClockMs } from '../transport/peer/steady-clock.ts';
 import { Logins } from './api/auth/logins.ts';
 import { encodeLocalReport } from './api/cluster/look.ts';
 import type { ClientPortOptions } from './api/gateway/client-port.ts';
+import { sampleIntervalMs } from './api/lock/hold-timer.ts';
 import { EarlierCluster } from './bootstrap/earlier-cluster.ts';
 import { waitUntilAdded } from './bootstrap/join.ts';
 import { publishedNames } from './bootstrap/membership.ts';
@@ -317,6 +318,8 @@ export class RunningMember {
       if (signal.aborted) stop();
       if (this.#isStopping) return await this.#exitCode;
       catchUp.begin();
+      void this.#member.holdTimer.sample();
+      this.#every(sampleIntervalMs, () => void this.#member.holdTimer.sample());
       const clientUrls = await this.#listen();
       this.#clientUrls = clientUrls;
       if (signal.aborted) stop();

@@ -4,11 +4,12 @@
  */
 
 import { parseLockKey, parseSuffix } from '../../proto/lock-key.ts';
+import type { HeldTime } from './held.ts';
 import { type LockParticipant, type LockQueue, QueueBuilder, type StoredKey } from './queues.ts';
 import { decodeUtf8 } from './text.ts';
 
 /** A participant that holds its lock. */
-export interface LockHolder extends LockParticipant {
+export interface LockHolder extends LockParticipant, HeldTime {
   /** Its lease's remaining TTL in milliseconds, rounded down to seconds. Undefined if the user may not read it. */
   readonly remaining: number | undefined;
 }

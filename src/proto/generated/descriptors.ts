@@ -203,6 +203,13 @@ export const protoFiles: readonly { path: string; packageName: string; nested: R
   LeaseRenewals: {fields:{lastAgoMs:{type:"int64",id:1,protoName:"last_ago_ms"},address:{type:"string",id:2},user:{type:"string",id:3},client:{type:"Client",id:4},backAgoMs:{type:"int64",id:5,protoName:"back_ago_ms"},onlyGranted:{type:"bool",id:6,protoName:"only_granted"}},nested:{Client:{values:{UNKNOWN:0,THERE:1,CLOSED:2,STOPPED:3,CUT:4,SILENT:5}}}},
   Incident: {fields:{kind:{type:"Kind",id:1},agoMs:{type:"int64",id:2,protoName:"ago_ms"},member:{type:"uint64",id:3},lastedMs:{type:"int64",id:4,protoName:"lasted_ms"}},nested:{Kind:{values:{LEADER:0,STALLED:1,INSTALLED:2,FROZEN:3,THAWED:4}}}},
 } },
+{ path: 'leasehold/v1/lock.proto', packageName: 'leasehold.v1', nested: {
+  Lock: {methods:{HoldTimes:{requestType:"HoldTimesRequest",responseType:"HoldTimesResponse"}}},
+  HoldTimesRequest: {fields:{holders:{rule:"repeated",type:"HolderKey",id:1},serializable:{type:"bool",id:2}}},
+  HolderKey: {fields:{key:{type:"bytes",id:1},token:{type:"int64",id:2}}},
+  HoldTimesResponse: {fields:{header:{type:"etcdserverpb.ResponseHeader",id:1},times:{rule:"repeated",type:"HoldTime",id:2}}},
+  HoldTime: {fields:{isKnown:{type:"bool",id:1,protoName:"is_known"},heldMs:{type:"int64",id:2,protoName:"held_ms"},isLowerBound:{type:"bool",id:3,protoName:"is_lower_bound"}}},
+} },
 { path: 'leasehold/v1/watch.proto', packageName: 'leasehold.v1', nested: {
   Watch: {methods:{Watch:{requestType:"etcdserverpb.WatchRequest",requestStream:true,responseType:"WatchCausesResponse",responseStream:true}}},
   Cause: {values:{UNKNOWN:0,DELETED:1,EXPIRED:2,REVOKED:3}},

@@ -62,5 +62,6 @@ export const methods = {
   '/leasehold.v1.Lease/Soonest': { kind: 'unary', request: 'SoonestRequest', response: 'SoonestResponse', paths: [ '/v1/lease/soonest' ] },
   '/leasehold.v1.Lease/List': { kind: 'unary', request: 'ListRequest', response: 'ListResponse', paths: [ '/v1/lease/list' ] },
   '/leasehold.v1.Lease/Explain': { kind: 'unary', request: 'ExplainRequest', response: 'ExplainResponse', paths: [ '/v1/lease/explain' ] },
+  '/leasehold.v1.Lock/HoldTimes': { kind: 'unary', request: 'HoldTimesRequest', response: 'HoldTimesResponse', paths: [ '/v1/lock/holdtimes' ] },
   '/leasehold.v1.Watch/Watch': { kind: 'bidi_stream', request: 'WatchRequest', response: 'WatchCausesResponse', paths: [ '/v1/watch' ] },
 } as const;

@@ -37,6 +37,7 @@ const table = {
   '/leasehold.v1.Lease/Soonest': 'user',
   '/leasehold.v1.Lease/List': 'user',
   '/leasehold.v1.Lease/Explain': 'keys',
+  '/leasehold.v1.Lock/HoldTimes': 'keys',
   '/v3lockpb.Lock/Lock': 'keys',
   '/v3lockpb.Lock/Unlock': 'keys',
   '/v3electionpb.Election/Campaign': 'keys',

@@ -23,6 +23,7 @@ import type { CatchUp } from './catch-up.ts';
 import type { HostClock } from './host-clock.ts';
 import type { LeaseCallers } from './lease/callers.ts';
 import type { LostLeases } from './lease/lost-leases.ts';
+import type { HoldTimer } from './lock/hold-timer.ts';
 
 /** What the node needs of a request: its user, timeout, and a signal that aborts when the caller stops waiting. */
 export interface RequestContext {
@@ -47,7 +48,7 @@ export interface MemberEntry {
  */
 export type MemberState = Pick<StateMachine, StateProperties | KeyReads | LeaseReads> & {
   readonly lessor: Pick<StateMachine['lessor'], 'count' | 'slotOf' | 'keyCountAt' | 'newestKeysOf'>;
-  readonly history: Pick<StateMachine['history'], 'changeCount' | 'changeAt' | 'countAfter' | 'subtract'>;
+  readonly history: Pick<StateMachine['history'], 'changeCount' | 'changeAt' | 'countAfter' | 'subtract' | 'keys'>;
   readonly scalars: Pick<StateMachine['scalars'], 'get'>;
 };
 type StateProperties = 'revision' | 'compactRevision' | 'isBetweenEntries' | 'users' | 'authorizer';
@@ -176,6 +177,8 @@ export interface Member {
   readonly leaseHistory: LeaseHistory;
   readonly leaseCallers: LeaseCallers;
   readonly lostLeases: LostLeases;
+  /** Tells how long a lock has been held. */
+  readonly holdTimer: HoldTimer;
   /** Finds the leases that expire first. The result is exact on the leader, and estimated from the TTLs elsewhere. */
   findNextToExpire(countMax: number): Steps<readonly LeaseId[]>;
   /** Resolves at a point where no entry is partially applied. */

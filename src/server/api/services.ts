@@ -26,6 +26,7 @@ import { explainService } from './lease/explain.ts';
 import { leaseListService } from './lease/list.ts';
 import { leaseService } from './lease/service.ts';
 import { soonestService } from './lease/soonest.ts';
+import { holdTimesService } from './lock/hold-times.ts';
 import { LockQueues } from './lock/queues.ts';
 import { electionService, lockService } from './lock/service.ts';
 import { maintenanceService } from './maintenance/service.ts';
@@ -60,6 +61,7 @@ export function createServices(member: Member, { metrics, onBug, ...options }: S
     ...leaseListService(api),
     ...explainService(api),
     ...lockService(api, queues),
+    ...holdTimesService(api),
     ...electionService(api, queues),
   };
   const methods: ServiceTable = {

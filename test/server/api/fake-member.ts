@@ -19,6 +19,7 @@ import { CatchUp } from '../../../src/server/api/catch-up.ts';
 import { hostClock } from '../../../src/server/api/host-clock.ts';
 import { LeaseCallers } from '../../../src/server/api/lease/callers.ts';
 import { LostLeases } from '../../../src/server/api/lease/lost-leases.ts';
+import { HoldTimer } from '../../../src/server/api/lock/hold-timer.ts';
 import type {
   Member,
   MemberEntry,
@@ -52,6 +53,7 @@ export class FakeMember implements Member {
   quotaBytes = 512 * 1024 * 1024;
   isLearner = false;
   readonly catchUp: CatchUp = new CatchUp(this);
+  readonly holdTimer: HoldTimer = new HoldTimer(this);
   isPublished = true;
   isRemoved = false;
   leadingTerm: number | undefined;

@@ -66,6 +66,10 @@ const pages = [{}, { without_keys: true }, ...ranges].flatMap((range) => [
 function requestsFor(method) {
   if (method.endsWith('Lease/List')) return pages;
   if (method.endsWith('Soonest')) return [{}, { limit: 1 }, { limit: 2 }];
+  if (method.endsWith('HoldTimes')) {
+    const holders = ['b/1', 'y/1'].flatMap((key) => [2, 3, 4, 5, 6, 7].map((token) => ({ key: btoa(key), token })));
+    return holders.map((holder) => ({ holders: [holder] }));
+  }
   if (/Lease\/.*(Revoke|KeepAlive|TimeToLive|Explain)/.test(method)) {
     return ids.map((id) => ({ ID: id, id, ids: [id], keys: true }));
   }

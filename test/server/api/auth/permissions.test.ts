@@ -67,6 +67,7 @@ const table: Record<string, readonly [allowed: string[], request?: object, resul
   '/leasehold.v1.Lease/Soonest': [anyUser],
   '/leasehold.v1.Lease/List': [anyUser],
   '/leasehold.v1.Lease/Explain': [readers, { id: lease }],
+  '/leasehold.v1.Lock/HoldTimes': [readers, { holders: [{ key, token: 2 }] }],
   '/v3lockpb.Lock/Lock': [readWriters, { name, lease }],
   '/v3lockpb.Lock/Unlock': [writers, { key }],
   '/v3electionpb.Election/Campaign': [readWriters, { name, lease }],

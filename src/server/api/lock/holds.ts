@@ -1,0 +1,117 @@
+/**
+ * Finds in the history the revision at which a lock was granted. That is the creation of the holder's key, or the
+ * deletion of the last older key that it had to wait for.
+ */
+import { type ByteString, toBytes } from '../../../base/bytes.ts';
+import { keysPerStep, PauseCounter, type Steps } from '../../../base/steps.ts';
+import { prefixEnd } from '../../../core/state/lock/queue.ts';
+import type { KeySlot } from '../../../core/store/mvcc/memory/key-version.ts';
+import { defaultRange } from '../../../core/store/mvcc/range.ts';
+import { type LockMode, parseLockKey } from '../../../proto/lock-key.ts';
+import type { MemberState } from '../member.ts';
+import { bisect } from './bisect.ts';
+
+export interface Holder {
+  readonly key: ByteString;
+  readonly token: number;
+}
+
+/** The revisions during which a key held its lock. */
+export interface Hold {
+  /** The bounds of the grant's revision. They are equal if it is known. */
+  readonly earliest: number;
+  readonly latest: number;
+  /** The key's deletion; infinity if it still exists. */
+  readonly deleted: number;
+}
+
+/** A key from its creation to its deletion. */
+interface Lifetime {
+  readonly key: ByteString;
+  /** Undefined for data, and for the keys of longer names. */
+  readonly mode: LockMode | undefined;
+  readonly created: number;
+  readonly deleted: number;
+}
+
+const never = Number.POSITIVE_INFINITY;
+/** The end of a key of etcd's own clients, which has neither a mode nor a serial number. */
+const etcdKeyPattern = /\/-?[0-9a-f]+$/;
+
+/** `prefix` is the `NAME/` of all `holders`. The result is undefined for one that has not held the lock. */
+export function* findHolds(
+  state: MemberState,
+  prefix: ByteString,
+  holders: readonly Holder[],
+): Steps<readonly (Hold | undefined)[]> {
+  const tokens = holders.map(({ token }) => token).sort((a, b) => a - b);
+  const lifetimes: Lifetime[] = [];
+  const pauses = new PauseCounter(keysPerStep);
+  for (const slots of slotsUnder(state, prefix, tokens)) {
+    for (const slot of slots) lifetimes.push(...lifetimesAt(state, slot, prefix, tokens));
+    if (pauses.due(slots.length)) yield;
+  }
+  const holds: (Hold | undefined)[] = [];
+  for (const holder of holders) {
+    holds.push(toHold(state, holder, lifetimes));
+    if (pauses.due(1 + (lifetimes.length >>> 4))) yield;
+  }
+  return holds;
+}
+
+/** Yields the keys that existed at any of the revisions. A page is valid until the state changes. */
+function* slotsUnder(state: MemberState, prefix: ByteString, tokens: readonly number[]): Generator<readonly KeySlot[]> {
+  const seen = new Set<ByteString>();
+  const range = { ...defaultRange(toBytes(prefix), prefixEnd(toBytes(prefix))), keysOnly: true };
+  for (const token of tokens) {
+    const result = state.range({ ...range, revision: Math.max(token, state.compactRevision) });
+    const versions = 'reason' in result ? [] : [...(result.found?.versions ?? [])].filter(({ key }) => !seen.has(key));
+    for (const { key } of versions) seen.add(key);
+    yield versions.map(({ slot }) => slot);
+  }
+}
+
+/** Returns the lifetimes of a key that include one of the ascending `tokens`. */
+function lifetimesAt(state: MemberState, slot: KeySlot, prefix: ByteString, tokens: readonly number[]): Lifetime[] {
+  const { keys } = state.history;
+  const count = keys.count(slot);
+  const lifetimes: Lifetime[] = [];
+  for (let at = Math.max(0, keys.firstAfter(slot, tokens[0] as number) - 1); at < count; at++) {
+    const { createRevision: created } = keys.versionAt(slot, at);
+    if (created > (tokens.at(-1) as number)) break;
+    // A tombstone has no create revision.
+    if (created === 0) continue;
+    at = bisect(at, count, (index) => keys.versionAt(slot, index).createRevision !== created);
+    const deletion = at < count ? keys.versionAt(slot, at).modRevision : never;
+    // A command that is partly applied does not count yet.
+    const deleted = deletion > state.revision ? never : deletion;
+    const nextToken = tokens[bisect(0, tokens.length, (index) => (tokens[index] as number) >= created)] as number;
+    if (nextToken >= deleted) continue;
+    const { key, lease, version } = keys.versionAt(slot, at - 1);
+    const mode = key.includes('/', prefix.length) ? undefined : parseLockKey(key, lease, version > 1);
+    lifetimes.push({ key, mode, created, deleted });
+  }
+  return lifetimes;
+}
+
+function toHold(state: MemberState, { key, token }: Holder, lifetimes: readonly Lifetime[]): Hold | undefined {
+  const own = lifetimes.find((each) => each.created === token && each.key === key);
+  if (own?.mode === undefined) return undefined;
+  const { capacity } = own.mode;
+  let [earliest, lastUnrelated] = [token, token];
+  const sameMode: number[] = [];
+  for (const { mode, created, deleted } of lifetimes) {
+    if (created >= token) continue;
+    if (mode === undefined) lastUnrelated = Math.max(lastUnrelated, deleted);
+    else if (mode.capacity === capacity) sameMode.push(deleted);
+    else earliest = Math.max(earliest, deleted);
+  }
+  // It was admitted when fewer than `capacity` older keys of its mode remained.
+  if (sameMode.length >= capacity) {
+    earliest = Math.max(earliest, Float64Array.from(sameMode).sort().at(-capacity) as number);
+  }
+  if (earliest >= own.deleted) return undefined;
+  // Go's mutex waits for every older key under the prefix. The Lock service, whose keys look the same, does not.
+  const latest = Math.max(earliest, etcdKeyPattern.test(key) ? lastUnrelated : 0, state.compactRevision);
+  return { earliest, latest, deleted: own.deleted };
+}
