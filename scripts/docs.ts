@@ -1,7 +1,12 @@
 /** `npm run docs`: regenerates docs/reference from the code. Text outside the generated sections is kept. */
-import { writeFileSync } from 'node:fs';
-import { clientApiFolder, generateClientApi, generatePages } from './docs/reference.ts';
+import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { clientPages } from './docs/client.ts';
+import { clientApiFolder, generatePages } from './docs/reference.ts';
 
 for (const [path, text] of await generatePages()) writeFileSync(path, text);
 process.stdout.write('Updated docs/reference. Running TypeDoc for the client API …\n');
-generateClientApi(clientApiFolder);
+const pages = await clientPages();
+rmSync(clientApiFolder, { recursive: true, force: true });
+mkdirSync(clientApiFolder);
+for (const [name, text] of pages) writeFileSync(join(clientApiFolder, name), text);

@@ -1,6 +1,5 @@
 /** Generates the reference pages. Needs a build, because it runs the programs for their help and metrics. */
-import { execFileSync } from 'node:child_process';
-import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { root } from '../steps.ts';
 import { apiSections } from './api.ts';
@@ -30,13 +29,4 @@ export async function generatePages(): Promise<ReadonlyMap<string, string>> {
       return [path, fillSections(readFileSync(path, 'utf8'), sections)];
     }),
   );
-}
-
-/** Replaces the contents of `out`. Throws on a TypeDoc warning, such as a public type that is not exported. */
-export function generateClientApi(out: string): void {
-  execFileSync(process.execPath, ['node_modules/typedoc/bin/typedoc', '--out', out], { cwd: root });
-  // TypeDoc has no name for a destructured parameter. In the public API, these are always options.
-  for (const path of readdirSync(out).map((name) => join(out, name))) {
-    writeFileSync(path, readFileSync(path, 'utf8').replaceAll('__namedParameters', 'options'));
-  }
 }

@@ -8,8 +8,9 @@ import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { ProcessCluster } from '../../cluster/launcher/cluster.ts';
 import { etcdRevisions } from '../../cluster/launcher/layout.ts';
-import { clientApiFolder, generateClientApi, generatePages } from '../../scripts/docs/reference.ts';
-import { tempDir } from '../support/temp.ts';
+import { clientPages } from '../../scripts/docs/client.ts';
+import { clientApiFolder, generatePages } from '../../scripts/docs/reference.ts';
+import { Client } from '../../src/client/client.ts';
 
 const remedy = 'is out of date; run `npm run fix`';
 
@@ -19,15 +20,22 @@ test('the generated sections are up to date', async () => {
   }
 });
 
-test('the client API pages are up to date', () => {
-  const fresh = tempDir('leasehold-api-');
-  generateClientApi(fresh);
-  expect(readdirSync(clientApiFolder)).toEqual(readdirSync(fresh));
-  for (const name of readdirSync(fresh)) {
-    expect(readFileSync(join(clientApiFolder, name), 'utf8'), `${name} ${remedy}`).toBe(
-      readFileSync(join(fresh, name), 'utf8'),
-    );
+test('the client API pages are up to date', { timeout: 120_000 }, async () => {
+  const pages = await clientPages();
+  expect(readdirSync(clientApiFolder).sort()).toEqual([...pages.keys()].sort());
+  for (const [name, text] of pages) {
+    expect(readFileSync(join(clientApiFolder, name), 'utf8'), `${name} ${remedy}`).toBe(text);
   }
+});
+
+test('each method of a client has one section in the API pages', () => {
+  const text = readdirSync(clientApiFolder).map((name) => readFileSync(join(clientApiFolder, name), 'utf8'));
+  const methods = [Client.prototype, Object.getPrototypeOf(Client.prototype)]
+    .flatMap((prototype) => Object.entries(Object.getOwnPropertyDescriptors(prototype)))
+    .filter(([name, { value }]) => name !== 'constructor' && typeof value === 'function')
+    .map(([name]) => name);
+  const sections = text.join('').match(/(?<=^## client\.)\w+/gm);
+  expect(sections.sort()).toEqual(methods.sort());
 });
 
 test('every leasehold.v1 method has an example, and all examples work', async () => {
