@@ -3,14 +3,13 @@
  * @module-tag slow
  * @module-tag posix
  */
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
 import { existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { ProcessCluster } from '../../cluster/launcher/cluster.ts';
 import { root } from '../../scripts/steps.ts';
 import { tempDir } from '../support/temp.ts';
+import { openShell } from './shell.ts';
 
 const page = readFileSync(join(root, 'docs/learn/tutorial.md'), 'utf8');
 
@@ -24,21 +23,6 @@ function createFolder() {
   symlinkSync(root, join(folder, 'node_modules/leasehold'));
   for (const name of ['dist', 'examples']) symlinkSync(join(root, name), join(folder, name));
   return folder;
-}
-
-function openShell(cwd: string) {
-  const child = spawn('bash', [], { cwd, detached: true });
-  const shell = { output: '', type: (text: string) => child.stdin.write(text) };
-  for (const stream of [child.stdout, child.stderr]) {
-    stream.on('data', (chunk) => {
-      shell.output += chunk;
-    });
-  }
-  onTestFinished(async () => {
-    process.kill(-child.pid, 'SIGKILL');
-    await once(child, 'close');
-  });
-  return shell;
 }
 
 test('the tutorial works as written', { timeout: 300_000 }, async () => {
