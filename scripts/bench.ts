@@ -1,4 +1,4 @@
-/** `npm run bench`: measures the figures of docs/PERFORMANCE.md. */
+/** `npm run bench`: measures the figures of docs/PERFORMANCE.md and docs/internals/benchmarks.md. */
 
 import { CommandLine } from '../cluster/command-line.ts';
 import { busyClient } from './bench/busy-client.ts';
