@@ -61,13 +61,17 @@ export function* findHolds(
 
 /** Yields the keys that existed at any of the revisions. A page is valid until the state changes. */
 function* slotsUnder(state: MemberState, prefix: ByteString, tokens: readonly number[]): Generator<readonly KeySlot[]> {
-  const seen = new Set<ByteString>();
+  const seen = new Set<KeySlot>();
   const range = { ...defaultRange(toBytes(prefix), prefixEnd(toBytes(prefix))), keysOnly: true };
   for (const token of tokens) {
-    const result = state.range({ ...range, revision: Math.max(token, state.compactRevision) });
-    const versions = 'reason' in result ? [] : [...(result.found?.versions ?? [])].filter(({ key }) => !seen.has(key));
-    for (const { key } of versions) seen.add(key);
-    yield versions.map(({ slot }) => slot);
+    const revision = Math.max(token, state.compactRevision);
+    const result = state.range({ ...range, revision });
+    const found =
+      'reason' in result ? [] : result.kvs.map(({ key }) => state.findKey({ ...defaultRange(key), revision }));
+    const versions = found.flatMap((each) => ('reason' in each ? [] : [...each.versions]));
+    const slots = versions.map(({ slot }) => slot).filter((slot) => !seen.has(slot));
+    for (const slot of slots) seen.add(slot);
+    yield slots;
   }
 }
 

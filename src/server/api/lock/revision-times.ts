@@ -15,7 +15,7 @@ export interface RevisionSample {
 
 /** Thinning may widen the bounds of a revision to this share of its age. */
 export const thinningShare = 0.02;
-/** A year of continuous writes needs fewer than half as many. */
+/** A year of continuous writes needs about 1,400. */
 export const samplesMax = 2_048;
 
 export class RevisionTimes {
