@@ -190,3 +190,12 @@ groups:
         annotations:
           summary: "The last run of a job has the status {{ $labels.status }}. Run leasectl jobs to see which."
           runbook_url: cluster/monitoring/README.md#leaseholdjobfailed
+      # An election is left out, because its candidates are meant to wait.
+      - alert: LeaseholdLockHeldLong
+        expr: quantile by (job, kind) (0.5, leasehold_contended_lock_held_seconds{job="leasehold",kind!="election"}) > 600
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A {{ $labels.kind }} with waiters has been held for {{ $value | humanizeDuration }}. Run leasectl locks --held-over=10m."
+          runbook_url: cluster/monitoring/README.md#leaseholdlockheldlong

@@ -51,6 +51,7 @@ import { logDivergedHistory } from './monitoring/diagnostics.ts';
 import { HealthLog } from './monitoring/health-log.ts';
 import { JobMetrics } from './monitoring/job-metrics.ts';
 import { LeaderLog } from './monitoring/leader-log.ts';
+import { LockMetrics } from './monitoring/lock-metrics.ts';
 import { createLostLeaseLog } from './monitoring/lost-lease-log.ts';
 import { NodeMetrics } from './monitoring/node-metrics.ts';
 import { SpaceMonitor } from './monitoring/space-monitor.ts';
@@ -197,6 +198,7 @@ export class RunningMember {
         scheduler: deps.scheduler,
       }),
     );
+    metrics.registry.add(new LockMetrics(this.#member));
     this.#loop.every(lostLeasePollMs, createLostLeaseLog(this.#member, log.child('lease')));
     this.#logins = new Logins(this.#member, {
       ...config,

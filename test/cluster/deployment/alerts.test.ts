@@ -162,6 +162,21 @@ describe('alerts fire for', { timeout: 180_000, tags: ['linux'] }, () => {
     );
   });
 
+  test('a lock that others wait for, but not an election, and not once it is unlocked', async () => {
+    const { members } = await start({ members: 1 });
+    await using client = new Client({ endpoints: [members[0].endpoint], namespace: 'shop/' });
+    await client.election('leader').campaign('a').next();
+    const standby = client.election('leader').campaign('b');
+    standby.next().catch(() => {});
+    await expectAlerts(members, { LeaseholdLockHeldLong: { kind: 'lock' } }, async () => {
+      await client.lock('import');
+      client.lock('import').catch(() => {});
+    });
+    expect(await (await fetch(`http://${members[0].endpoint}/metrics`)).text()).not.toMatch(/import|shop/);
+    await leasectl(members[0], 'unlock', 'shop/import');
+    await expectNoAlerts(members);
+  });
+
   test('a full disk', async () => {
     const full = join(tempDir('leasehold-alerts-'), 'disk');
     const { members } = await start({ members: 1, faultEnv: { FAULT_DISK_FULL: full } });

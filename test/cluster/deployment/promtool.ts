@@ -37,7 +37,7 @@ export async function scrape(members) {
  */
 function extend(series, before, after) {
   if (/(_total|_bucket|_stalled_seconds)\{/.test(series)) return [before, Math.max(0, after - before)];
-  if (/_(frozen|pending)_seconds\{/.test(series) && after > 1) return [after, 60];
+  if (/_(frozen|pending|held)_seconds\{/.test(series) && after > 1) return [after, 60];
   // The clock of promtool starts at 0.
   return [series.includes('_timestamp_seconds{') ? after - Date.now() / 1_000 : after, 0];
 }
