@@ -1,9 +1,11 @@
 /** The table of locks that `leasectl locks` and the console show. */
 import { escapeControls } from './escape.ts';
 import type { HeldTime } from './held.ts';
-import { formatIdentity } from './identity.ts';
+import { formatIdentity, type Identity } from './identity.ts';
 import type { LockParticipant } from './queues.ts';
 import type { LockInfo } from './read.ts';
+
+type Identified = Identity & Pick<LockParticipant, 'lease'>;
 
 /**
  * Returns a row for each holder. Its cells are the name, kind, token, remaining TTL, waiters and holder.
@@ -20,12 +22,12 @@ export function lockRows(lock: LockInfo, formatDuration: (ms: number) => string)
   });
 }
 
-export function formatParticipant(participant: LockParticipant): string {
+export function formatParticipant(participant: Identified): string {
   return formatIdentity(participant) || `lease ${BigInt.asUintN(64, participant.lease).toString(16)}`;
 }
 
 /** Returns the first holders or waiters in one line, and the number of the others. */
-export function formatParticipants(participants: readonly LockParticipant[], shownMax = 3): string {
+export function formatParticipants(participants: readonly Identified[], shownMax = 3): string {
   const shown = participants.slice(0, shownMax).map(formatParticipant).join(', ');
   return participants.length > shownMax ? `${shown} and ${participants.length - shownMax} more` : shown;
 }

@@ -55,6 +55,8 @@ export class Held implements AsyncDisposable {
   /** Why it is no longer held. The error of a release is created only if someone asks for it. */
   #ended: LeaseError | 'released' | undefined;
   #loss: LeaseError | undefined;
+  /** The client was closed while the lock was held. */
+  #wasHeldAtClose = false;
   #abort: AbortController | undefined;
   /** Stops listening to the session's signal. */
   readonly #unsubscribe: () => void = () => {};
@@ -155,8 +157,9 @@ export class Held implements AsyncDisposable {
 
   /**
    * Releases the lock by deleting its key; a newer holder's key is never affected. Rejects with `lease_lost` or
-   * `not_held` if the lock was already lost. If the request fails, rejects with its error and retries in the
-   * background; calling `release` again then sends a new request. Otherwise further calls return the first result.
+   * `not_held` if the lock was already lost, and with `closed` after `client.close()`, which leaves it to expire. If the
+   * request fails, rejects with its error and retries in the background; calling `release` again then sends a new
+   * request. Otherwise further calls return the first result.
    */
   release(settings: CallSettings = {}): Promise<void> {
     if (this.#releaseFailed) this.#released = this.#retryRelease(settings);
@@ -189,7 +192,7 @@ export class Held implements AsyncDisposable {
       throw error;
     }
     await (this.#released ?? this.release()).catch((cause: LeaseError) => {
-      if (!this.#releaseFailed) throw lostDuringCallbackError(cause);
+      if (!this.#releaseFailed) throw lostDuringCallbackError(this.#loss ?? cause);
     });
     return result;
   }
@@ -286,6 +289,7 @@ export class Held implements AsyncDisposable {
   #lose(cause: LockLossMessage['cause'], error: LeaseError): void {
     if (this.#ended !== undefined) return;
     this.#loss = error;
+    this.#wasHeldAtClose = this.context.core.closed.aborted && this.acquired.handle.session.lease.lost === 'closed';
     this.#end(error);
     this.#publishLoss(cause, error);
   }
@@ -312,7 +316,7 @@ export class Held implements AsyncDisposable {
       const removal = cleanup.remove({ ...this.acquired, lastValue: this.#lostValue() }).catch(() => {});
       // After any other loss, the key is gone or the cluster is out of reach.
       if (this.hasExceededMaxHold) await withinMs(core.clock, exceededRemovalMsMax, removal);
-      throw lost;
+      throw this.#wasHeldAtClose ? releaseAfterCloseError(lost) : lost;
     }
     const found = await cleanup.remove(this.acquired, settings).catch((error) => this.#failRelease(error));
     // The key was already gone. If the lease cannot have expired yet, another client deleted it. Otherwise it may have
@@ -356,6 +360,11 @@ checkMethods(Held.prototype, ['await held.release(settings?)']);
 
 function keyDeletedError(): LeaseError {
   return new LeaseError('not_held', 'the lock key was deleted by another client');
+}
+
+function releaseAfterCloseError(cause: LeaseError): LeaseError {
+  const message = 'the client is closed, so the lock passes on only when its TTL expires; release it before close()';
+  return new LeaseError('closed', message, { cause });
 }
 
 /** The error of a call whose callback has run, given the reason why its lock was lost. */

@@ -13,6 +13,8 @@ import { onAbort } from '../abort.ts';
 import { inBackground } from '../background.ts';
 import type { Core } from '../core.ts';
 import { LeaseError } from '../errors.ts';
+import { formatParticipants } from '../listing/format.ts';
+import { decodeIdentity } from '../listing/identity.ts';
 import { isTransient } from '../refusals.ts';
 import { retryOutages } from '../retry-outages.ts';
 import { type KeyRange, keyId, type WireRange, withoutNamespace } from '../values.ts';
@@ -93,6 +95,8 @@ export class QueueMonitor {
   readonly #waiters = new Map<string, Waiter>();
   /** The oldest keys of the queue, in order, by `#id`. It has every key that is older than its last. */
   #front = new Map<string, KeyValue>();
+  /** When `#front` was read, in monotonic ms. */
+  #frontReadMs = 0;
   /** In a far round, the oldest waiter's key and those just ahead of it, oldest first. */
   #nearest: readonly Uint8Array[] = [];
   /** Extends the list while readers are admitted beyond its end, or each of them would need a read of its own. */
@@ -132,6 +136,21 @@ export class QueueMonitor {
     const older = (own < 0 ? known : known.slice(0, own)).toReversed();
     const hasOwnMode = (each: Uint8Array): boolean => mode.tag === '' || this.#mode(each).tag === mode.tag;
     return { sameMode: older.filter(hasOwnMode), otherMode: older.find((each) => !hasOwnMode(each)) };
+  }
+
+  /** Names the holders for a timeout's message, without a call. Only a near round knows that they still hold. */
+  describeHolders(): string {
+    const front = [...this.#front.values()];
+    const [first] = front;
+    if (first === undefined) return 'earlier requests were still in its queue';
+    const { tag, capacity } = this.#mode(first.key);
+    const end = front.findIndex(({ key }, index) => index >= capacity || this.#mode(key).tag !== tag);
+    const holders = formatParticipants(
+      front.slice(0, end < 0 ? undefined : end).map(({ value, lease }) => ({ ...decodeIdentity(value), lease })),
+    );
+    if (this.#round?.phase === 'near') return `it is held by ${holders}`;
+    const agoMs = Math.round(this.#context.core.clock.monotonicMs() - this.#frontReadMs);
+    return `earlier requests were still in its queue; ${agoMs} ms ago it was held by ${holders}`;
   }
 
   async #run(): Promise<void> {
@@ -205,6 +224,7 @@ export class QueueMonitor {
   /** Also ends the waits whose keys should be in the list, and are not. */
   #setFront({ kvs, completeThrough }: Front): void {
     this.#front = new Map(kvs.map((kv) => [this.#id(kv.key), kv]));
+    this.#frontReadMs = this.confirmedMs;
     this.#nearest = [];
     for (const waiter of this.#waiters.values()) {
       if (waiter.token > completeThrough || this.#front.get(waiter.id)?.createRevision === waiter.token) continue;

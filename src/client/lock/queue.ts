@@ -258,8 +258,7 @@ export class Candidate {
     );
     this.#monitor = monitor;
     wait.outlastsAlarms = true;
-    wait.blockedBy = () =>
-      monitor.failure?.message ?? ownLockWait?.explain() ?? 'earlier requests were still in its queue';
+    wait.blockedBy = () => monitor.failure?.message ?? ownLockWait?.explain() ?? monitor.describeHolders();
     try {
       return await monitor.waitForAdmission({ ...queueKey, token, subject: wait.subject }, signal);
     } finally {

@@ -147,7 +147,7 @@ export function testLockModes(fixture: () => LockFixture): void {
     await client.put('orders/total', '9');
     expect(await client.election('orders').leader()).toBeUndefined();
     const reader = await client.tryReadLock('orders');
-    await expect(client.lock('orders', { timeout: '1s' })).rejects.toThrow('earlier requests');
+    await expect(client.lock('orders', { timeout: '1s' })).rejects.toThrow('it is held by');
     await Promise.all([client.lock('orders'), reader.release()]);
   });
 }

@@ -102,7 +102,7 @@ describe('a request from a callback', () => {
         await client.lock('a', { timeout: '20s' }).catch(({ message }) => started.push(message));
       });
       await Promise.all([first, second]);
-      expect(await Promise.all(started)).toEqual(['acquired', expect.stringContaining('earlier requests')]);
+      expect(await Promise.all(started)).toEqual(['acquired', expect.stringContaining('it is held by')]);
       expect(warnings).toEqual([]);
     }));
 });
