@@ -1,4 +1,4 @@
-/** Writes the reference of the Node.js API, one page per topic, from the declarations and comments that TypeDoc reads. */
+/** Writes the reference of the Node.js API, one page per topic, from the declarations that TypeDoc reads. */
 import {
   Application,
   type Comment,
