@@ -161,11 +161,12 @@ const metricChecks: readonly MetricCheck[] = [
 
 function checkMembers(members: readonly MemberStatus[], unreachable: readonly UnreachableMember[]): Finding {
   const leader = members.find(({ isLeader }) => isLeader);
-  const failures = unreachable.map((member) =>
-    isCatchingUp(member)
-      ? `${member.name} accepts no login until it has caught up`
-      : `${member.name} is not responding (${member.error})`,
-  );
+  const failures = unreachable.map(describeFailure);
+  // A member that refuses the user is running, and may be the leader.
+  const refusal = unreachable.map(remedyForRefusal).find((remedy) => remedy !== undefined);
+  if (refusal !== undefined) {
+    return finding('members', false, ['could not be checked', ...failures].join('; '), refusal);
+  }
   const leaderText = leader === undefined ? 'no leader among them' : `${leader.name} is the leader`;
   const noLeader = 'a majority must run and reach one another: start members, check ports and --peer-* flags';
   const says = [`${members.length} responding`, leaderText, ...failures].join('; ');
@@ -173,16 +174,23 @@ function checkMembers(members: readonly MemberStatus[], unreachable: readonly Un
   return finding('members', leader !== undefined, says, noLeader);
 }
 
-/** A member that seems unreachable may only be rejecting the credentials. */
+function describeFailure(member: UnreachableMember): string {
+  if (isCatchingUp(member)) return `${member.name} accepts no login until it has caught up`;
+  return `${member.name} ${remedyForRefusal(member) === undefined ? 'is not responding' : 'refuses access'} (${member.error})`;
+}
+
+/** Returns undefined unless the member has rejected the user's credentials. */
+function remedyForRefusal({ error }: UnreachableMember): string | undefined {
+  if (/user name is empty|permission denied|invalid auth token/.test(error)) {
+    return "authenticate with --user=NAME, or with an existing user's cluster file or certificate";
+  }
+  return error.includes('authentication failed')
+    ? 'root can reset the password; for a lost root password, see docs/operate/authentication.md#recovering-a-lost-password'
+    : undefined;
+}
+
 function suggestRemedy(unreachable: readonly UnreachableMember[], isLeaderless: boolean): string {
   const hasError = (text: string): boolean => unreachable.some(({ error }) => error.includes(text));
-  if (hasError('user name is empty')) return 'authenticate with --user=NAME';
-  if (hasError('permission denied')) {
-    return 'authenticate with --user=NAME, or with the certificate of an existing user';
-  }
-  if (hasError('authentication failed')) {
-    return 'root can reset the password; for a lost root password, see docs/operate/authentication.md#recovering-a-lost-password';
-  }
   if (unreachable.every(isCatchingUp)) return 'wait; to examine the other members, list one of them in --endpoints';
   // Members that had ever formed a majority would have published their URLs.
   if (isLeaderless && unreachable.every(({ error }) => error === notStarted)) {

@@ -114,6 +114,17 @@ test.each([
   expect(diagnose([], [{ name: 'n1', error }], nowSeconds)[0]?.fix).toContain(fix);
 });
 
+test.each(['user name is empty', 'permission denied', 'authentication failed, invalid user ID or password'])(
+  'a user who is refused with "%s" is told of no outage',
+  (error) => {
+    const refusing = ['n1', 'n2'].map((name) => ({ name, error: `etcdserver: ${error}` }));
+    const [{ ok, says }] = diagnose([], [...refusing, { name: 'n3', error: 'connection refused' }], nowSeconds);
+    expect(ok).toBe(false);
+    expect(says).toMatch(/n1 refuses access.*n2 refuses access.*n3 is not responding/);
+    expect(says).not.toMatch(/0 responding|no leader/);
+  },
+);
+
 test('reports a member that is waiting for a snapshot', () => {
   const found = diagnose(
     [member('n1'), member('n2', 'etcd_server_snapshot_apply_in_progress_total 1')],
