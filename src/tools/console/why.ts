@@ -1,10 +1,11 @@
 /** Runs the queries of `leasectl why` through the JSON API. Reports the members that the browser cannot reach. */
 
+import type { HoldTimesReader } from '../../client/listing/held.ts';
 import { IncidentKind, LeaseEndCause, LeaseRenewalsClient } from '../../proto/generated/enums.ts';
-import type { ResponseHeader, WatchResponse } from '../../proto/generated/messages.ts';
-import { explain } from '../diagnosis/explain.ts';
+import type { Messages, ResponseHeader, WatchResponse } from '../../proto/generated/messages.ts';
+import { explain, type Replayed } from '../diagnosis/explain.ts';
 import type { ExplainResponse } from '../diagnosis/explain-response.ts';
-import { type HolderHistory, HolderTracker } from '../diagnosis/holders.ts';
+import type { HolderTracker } from '../diagnosis/holders.ts';
 import type { Row } from '../diagnosis/rows.ts';
 import type { MemberReport } from '../diagnosis/timeline.ts';
 import { ApiError, type ClusterStatus, callStream, callUnary, type MemberStatus } from './api.ts';
@@ -32,6 +33,7 @@ interface JsonWatchResponse
   extends Json<Pick<WatchResponse, 'created' | 'canceled' | 'compactRevision' | 'cancelReason'>> {
   readonly events?: readonly { readonly type?: string; readonly kv: JsonKey }[];
   readonly causes?: readonly string[];
+  readonly header: Json<ResponseHeader>;
 }
 
 /** These three lists are indexed by wire value. */
@@ -48,7 +50,7 @@ const causes: Readonly<Record<string, Cause>> = {
 
 const toBigInt = (text = '0'): bigint => BigInt(text);
 
-/** Returns the rows that explain a lease, key or lock. With `isLock`, the name is never read as a lease ID. */
+/** Returns the rows that explain a lease, key, lock or job. With `isLock`, the name is never read as a lease ID. */
 export async function fetchExplanation(
   name: string,
   { header, members }: ClusterStatus,
@@ -56,7 +58,12 @@ export async function fetchExplanation(
 ): Promise<readonly Row[]> {
   const fetchReports = (lease: bigint) =>
     Promise.all(members.map((member) => fetchReport(member, member.id === header.member_id, lease)));
-  return (await explain(name, { fetchReports, readHolderHistory }, { isLock })).rows;
+  const isLocal = members.find(({ id }) => id === header.member_id)?.report?.leader === undefined;
+  const replay = async (key: string, tracker: HolderTracker): Promise<Replayed> => {
+    const revision = await replayHistory(key, tracker);
+    return { isLocal, readValue: (other) => readValue(other, revision), readHoldTimes: holdTimesReader(isLocal) };
+  };
+  return (await explain(name, { nowMs: Date.now, fetchReports, replay }, { isLock })).rows;
 }
 
 /**
@@ -132,29 +139,63 @@ function parseExplainResponse(json: JsonExplainResponse): ExplainResponse {
   };
 }
 
-async function readHolderHistory(name: string, pastMax: number): Promise<HolderHistory> {
-  // The range covers the key itself and its lock queue, because `0` is the character after `/`.
-  const range = { key: encodeBase64(name), range_end: encodeBase64(`${name}0`) };
-  const tracker = new HolderTracker(name, pastMax);
-  for (let compactRevision = 0n; ;) {
-    compactRevision = await replay({ ...range, start_revision: String(compactRevision + 1n) }, tracker);
-    if (compactRevision === 0n) return tracker.history;
-    // Earlier events were compacted, so start from the keys that existed at the compaction revision.
-    const request = { ...range, revision: String(compactRevision), sort_target: 'CREATE', sort_order: 'ASCEND' };
-    const { kvs = [] } = await callUnary<{ readonly kvs?: readonly JsonKey[] }>('/v3/kv/range', request);
-    for (const kv of kvs) tracker.addExisting(parseKeyValue(kv));
+/** Reads the member's own copy, which needs no leader. */
+async function readRange(range: object, revision: bigint): Promise<readonly ReturnType<typeof parseKeyValue>[]> {
+  const request = { ...range, revision: String(revision), serializable: true };
+  const { kvs = [] } = await callUnary<{ readonly kvs?: readonly JsonKey[] }>('/v3/kv/range', request);
+  return kvs.map(parseKeyValue);
+}
+
+async function readValue(key: string, revision: bigint): Promise<Uint8Array | undefined> {
+  try {
+    return (await readRange({ key: encodeBase64(key) }, revision))[0]?.value;
+  } catch (error) {
+    if (error instanceof ApiError && error.status === 403) return undefined;
+    throw error;
   }
 }
 
-/** Replays history up to the present and returns 0. If the start was compacted, returns the compaction revision. */
-async function replay(create_request: object, tracker: HolderTracker): Promise<bigint> {
+/** With `serializable`, it reads the member's own copy. */
+export function holdTimesReader(serializable: boolean): HoldTimesReader {
+  return async (keys) => {
+    const holders = keys.map(({ key, token }) => ({ key: encodeBase64(key), token: String(token) }));
+    try {
+      const { times = [] } = await callUnary<Json<Messages['HoldTimesResponse']>>('/v1/lock/holdtimes', {
+        holders,
+        serializable,
+      });
+      return times.map((time) => ({ isKnown: time.is_known, heldMs: time.held_ms, isLowerBound: time.is_lower_bound }));
+    } catch (error) {
+      // A member of the previous release does not have the method, and the rest is of use without a leader.
+      if (error instanceof ApiError && (error.status === 404 || error.isUnavailable)) return [];
+      throw error;
+    }
+  };
+}
+
+/** Replays the events of a key and its queue since the last compaction, and returns the current revision. */
+async function replayHistory(name: string, tracker: HolderTracker): Promise<bigint> {
+  // The range covers the key itself and its lock queue, because `0` is the character after `/`.
+  const range = { key: encodeBase64(name), range_end: encodeBase64(`${name}0`) };
+  for (let compactRevision = 0n; ;) {
+    const last = await replayEvents({ ...range, start_revision: String(compactRevision + 1n) }, tracker);
+    if (last.compact_revision === undefined) return toBigInt(last.header.revision);
+    // Earlier events were compacted, so start from the keys that existed at the compaction revision.
+    compactRevision = toBigInt(last.compact_revision);
+    const oldestFirst = { sort_target: 'CREATE', sort_order: 'ASCEND' };
+    for (const kv of await readRange({ ...range, ...oldestFirst }, compactRevision)) tracker.addExisting(kv);
+  }
+}
+
+/** Returns the response that ends the replay: at the present, or because its start was compacted. */
+async function replayEvents(create_request: object, tracker: HolderTracker): Promise<JsonWatchResponse> {
   const requests = [{ create_request }, { progress_request: {} }];
   for await (const response of callStream<JsonWatchResponse>('/v1/watch', requests)) {
-    if (response.compact_revision !== undefined) return toBigInt(response.compact_revision);
+    if (response.compact_revision !== undefined) return response;
     if (response.canceled === true) throw new Error(response.cancel_reason);
     if (response.created === true) continue;
     // This is the progress response. A member sends it only after all pending events, so the history is complete.
-    if (response.events === undefined) return 0n;
+    if (response.events === undefined) return response;
     for (const [at, { type, kv }] of response.events.entries()) {
       tracker.apply({
         type: Number(type === 'DELETE'),

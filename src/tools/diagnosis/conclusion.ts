@@ -1,90 +1,120 @@
-/** Infers from a lease's timeline why it ended, and states the conclusion in words. A larger `agoMs` is earlier. */
-import { type Interval, type LeaseEnd, type LeaseTimeline, type Renewal, rewindLeaseClock } from './timeline.ts';
+/**
+ * States why a lease ended, if its timeline shows that. Otherwise it says that the cause is not known, and lists what
+ * may have contributed. A larger `agoMs` is earlier.
+ */
+import {
+  failoverMs,
+  type Interval,
+  type LeaseEnd,
+  type LeaseTimeline,
+  lengthMs,
+  type MissingMember,
+  type Renewal,
+  rewindLeaseClock,
+} from './timeline.ts';
 
 /** Formats the time `agoMs` milliseconds ago. */
 export type TimeFormatter = (agoMs: number) => string;
 
-/**
- * Clients renew after a third of the TTL, so only two thirds may remain when an outage starts. An outage of about that
- * length can therefore cost a healthy client its lease.
- */
-const leaderlessTtlFraction = 0.6;
-/** Without a leader change, a lease expires within this many TTLs of its last renewal, plus `expiryMarginMs`. */
+/** Clients renew after this part of the TTL. A shorter interruption leaves them time for another attempt. */
+const renewalTtlFraction = 1 / 3;
+/** If a lease expired within this many TTLs of a renewal, there was no later one. */
 const expiryTtlsMax = 1.2;
-const expiryMarginMs = 1_000;
 /** A lease with a shorter TTL may not survive a leader change. */
 const safeTtlMsMin = 2_000;
 
 export function inferCause(timeline: LeaseTimeline, formatTime: TimeFormatter): string {
-  const { end } = timeline;
+  const { end, renewal, outages } = timeline;
   if (end === undefined) return 'no member has a record of this lease';
-  if (end.cause === 'revoked') return describeRevocation(end, timeline);
   if (end.cause === 'emptied') return 'it ended with its last key, which was deleted or attached to another lease';
-  if (end.cause === 'unknown') return 'the members did not report a cause';
-  const { renewal, leaderless, isolation } = timeline;
-  // An incident is not the cause if the client still renewed one TTL later.
-  const couldBeCause = (agoMs: number): boolean => renewal === undefined || renewal.agoMs > agoMs - end.grantedMs;
-  const explainsExpiry = ({ fromAgoMs, toAgoMs }: Interval): boolean =>
-    fromAgoMs - toAgoMs >= leaderlessTtlFraction * end.grantedMs && couldBeCause(toAgoMs);
-  const failedLeader = findFailedLeader(timeline);
-  const leaderFailure =
-    failedLeader &&
-    `the leader failed: ${failedLeader.name} was the leader until ${formatTime(failedLeader.agoMs)} and ${failedLeader.reason}`;
-  const formatInterval = ({ fromAgoMs, toAgoMs }: Interval): string =>
-    `from ${formatTime(fromAgoMs)} to ${formatTime(toAgoMs)}`;
-  if (leaderless !== undefined && explainsExpiry(leaderless)) {
-    const opening = leaderFailure === undefined ? 'no' : `${leaderFailure}. No`;
-    return `${opening} leader was available ${formatInterval(leaderless)}, so it could not be renewed`;
+  if (end.cause === 'unknown') return 'not known: the members did not report a cause';
+  const fatal = outages.find((outage) => outage.isConfirmed && outlastsLease(outage, end, renewal));
+  if (fatal !== undefined) {
+    const outage = `no leader was available ${formatInterval(fatal, formatTime)}, so it could not be renewed in time`;
+    // A client revokes a lease that it has given up.
+    return end.cause === 'revoked' ? `${outage}; afterwards, ${describeRevocation(end, timeline)}` : outage;
   }
-  const isTtlShort = end.grantedMs < safeTtlMsMin;
-  const tooShort = 'gave up a lease whose TTL is too short for a leader change';
-  if (renewal === undefined || isSuperseded(renewal, end, timeline)) {
-    if (failedLeader === undefined) return describeMissingRenewal(timeline);
-    const client = `${isTtlShort ? `${tooShort}, ` : ''}knew only ${failedLeader.name}, or stopped with it`;
-    return `${leaderFailure}. No renewal reached another member after that: the client ${client}`;
-  }
-  if (isolation !== undefined && explainsExpiry(isolation)) {
-    return (
-      `${renewal.member}, which the client used, was cut off from the others ${formatInterval(isolation)}; ` +
-      'another member would have renewed it'
-    );
-  }
-  const wasAbandoned = !renewal.isGrant && renewal.client === 'responsive';
-  if (failedLeader !== undefined && isTtlShort && couldBeCause(failedLeader.agoMs) && wasAbandoned) {
-    return `${leaderFailure}. The client was reachable, but ${tooShort}`;
-  }
-  return describeClient(renewal, timeline.reappearedAgoMs, formatTime);
+  if (end.cause === 'revoked') return describeRevocation(end, timeline);
+  const client =
+    renewal !== undefined && couldHaveRenewed(renewal, end, timeline)
+      ? describeClient(renewal, timeline.reappearedAgoMs, formatTime)
+      : undefined;
+  return client ?? `not known: ${listCircumstances(end, timeline, formatTime).join('; ')}`;
 }
 
+/** Whether no client could have kept the lease through the outage. */
+function outlastsLease(outage: Interval, { grantedMs }: LeaseEnd, renewal: Renewal | undefined): boolean {
+  // A client that renews on time has used at most this much of the TTL when an outage begins.
+  const usedMs = Math.max(0, Math.min((renewal?.agoMs ?? 0) - outage.fromAgoMs, renewalTtlFraction * grantedMs));
+  const isRenewedLater =
+    renewal !== undefined && renewal.agoMs < outage.toAgoMs - Math.min(failoverMs, renewalTtlFraction * grantedMs);
+  return !isRenewedLater && usedMs + lengthMs(outage) >= grantedMs;
+}
+
+/** Whether this renewal was the client's last, although its member would have served the next one. */
+function couldHaveRenewed({ agoMs }: Renewal, end: LeaseEnd, timeline: LeaseTimeline): boolean {
+  const { missing, interruptions, outages, leaderChanges, freezes } = timeline;
+  const isLast = missing.length === 0 || agoMs <= rewindLeaseClock(end.agoMs, expiryTtlsMax * end.grantedMs, freezes);
+  const totalMs = (periods: readonly Interval[]): number => periods.reduce((sum, each) => sum + lengthMs(each), 0);
+  // A member notices a failed leader only after a while.
+  const unnoticedMs = leaderChanges.length + interruptions.length + outages.length > 0 ? failoverMs : 0;
+  const interruptedMs = Math.max(totalMs(interruptions), totalMs(outages)) + unnoticedMs;
+  return isLast && interruptedMs < renewalTtlFraction * end.grantedMs;
+}
+
+function listCircumstances(end: LeaseEnd, timeline: LeaseTimeline, formatTime: TimeFormatter): readonly string[] {
+  const { renewal, outages, interruptions, leaderChanges, missing } = timeline;
+  const longest = (periods: readonly Interval[]): Interval | undefined =>
+    [...periods].sort((a, b) => lengthMs(b) - lengthMs(a))[0];
+  const [outage, interruption] = [longest(outages), longest(interruptions)];
+  const circumstances = [
+    renewal === undefined && 'no member has a record of its last renewal',
+    outage && `no responding member had a leader ${formatInterval(outage, formatTime)}`,
+    interruption &&
+      lengthMs(interruption) > (outage === undefined ? 0 : lengthMs(outage)) + failoverMs &&
+      `${renewal?.member}, which the client used, was cut off or paused ${formatInterval(interruption, formatTime)}`,
+    ...missing.map((member) => `${member.name} ${describeMissing(member, formatTime)}`),
+    leaderChanges.length > 0 && end.grantedMs < safeTtlMsMin && 'its TTL is too short for a leader change',
+  ].filter((text) => typeof text === 'string');
+  return circumstances.length > 0 ? circumstances : ['its renewals stopped'];
+}
+
+export function describeMissing(member: MissingMember, formatTime: TimeFormatter): string {
+  return 'failure' in member
+    ? member.failure
+    : `has no records from before its start at ${formatTime(member.startedAgoMs)}`;
+}
+
+function formatInterval({ fromAgoMs, toAgoMs }: Interval, formatTime: TimeFormatter): string {
+  return `from ${formatTime(fromAgoMs)} to ${formatTime(toAgoMs)}`;
+}
+
+/** Whether the revocation came from the address of the last renewal. `revokedBy` may continue with a user. */
 export function isRevokedByHolder({ end, renewal }: LeaseTimeline): boolean {
   const address = renewal?.address ?? '';
-  return address !== '' && end?.cause === 'revoked' && end.revokedBy.startsWith(address);
+  return address !== '' && end?.cause === 'revoked' && end.revokedBy.split(',')[0] === address;
 }
 
 function describeRevocation({ revokedBy }: LeaseEnd, timeline: LeaseTimeline): string {
   if (isRevokedByHolder(timeline)) return 'the client that renewed it revoked it';
   if (revokedBy !== '') return `${revokedBy} revoked it`;
-  const [first] = timeline.missing;
-  const detail =
-    first === undefined
-      ? 'its identity is no longer recorded, or is visible only to root'
-      : `perhaps through ${first.name}, which ${first.reason}`;
-  return `a client revoked it; ${detail}`;
+  return 'a client revoked it; no responding member has a record of which one, or it is visible only to root';
 }
 
+/** Describes the result of the ping at the lease's expiry; undefined if there is none. */
 function describeClient(
   { client, member, isGrant }: Renewal,
   reappearedAgoMs: number,
   formatTime: TimeFormatter,
-): string {
+): string | undefined {
   const reappearance =
     reappearedAgoMs > 0 ? `; it reappeared at ${formatTime(reappearedAgoMs)}` : '; it has not reappeared';
   switch (client) {
     case 'closed':
-      return `the client closed its connection to ${member}, or its process ended, without revoking the lease`;
+      return `the client's connection to ${member} had closed: its process ended, it closed its client, or it lost the connection`;
     case 'responsive':
       if (isGrant) return `it was never renewed, although the client that created it was reachable from ${member}`;
-      return `the client was reachable from ${member}, but stopped renewing: it abandoned the lease or renewed too late`;
+      return `the client had stopped renewing, but was reachable from ${member} when the lease expired; only the client knows why`;
     case 'stopped':
       return (
         `the client was paused: its host acknowledged a ping from ${member}, ` +
@@ -95,42 +125,6 @@ function describeClient(
     case 'silent':
       return `the client did not respond to ${member}: it was paused or cut off, and ${member} cannot tell which${reappearance}`;
     default:
-      return isGrant
-        ? 'it was never renewed'
-        : `renewals through ${member} stopped; the state of the client is unknown`;
+      return isGrant ? 'it was never renewed' : undefined;
   }
-}
-
-type FailedLeader = LeaseTimeline['missing'][number] & { readonly agoMs: number };
-
-/** Finds the last member that lost leadership and is now unreachable or has restarted. */
-function findFailedLeader({ leaderChanges, missing }: LeaseTimeline): FailedLeader | undefined {
-  const failed = leaderChanges.flatMap(({ leader }, index) => {
-    const lost = missing.find(({ name }) => name === leader);
-    const next = leaderChanges[index + 1];
-    return lost === undefined || next === undefined ? [] : [{ ...lost, agoMs: next.agoMs }];
-  });
-  return failed.at(-1);
-}
-
-/** Covers the case in which no responding member received the last renewal, and no leader failed. */
-function describeMissingRenewal({ missing: [first], end }: LeaseTimeline): string {
-  if (first === undefined) {
-    return `it was never renewed${end?.predatesRecords === true ? ', according to the remaining records' : ''}`;
-  }
-  const { name, reason } = first;
-  const advice = `If ${name} was running at that time, its log shows the state of the client; if not, the client found no other member`;
-  return `${name} ${reason}, and no other member received a renewal. ${advice}`;
-}
-
-/**
- * Whether the lease outlived this renewal by more than its TTL allows, not counting freezes. With no leader change to
- * extend it, a later renewal must have gone through a member whose records are missing.
- */
-function isSuperseded({ agoMs }: Renewal, end: LeaseEnd, { leaderChanges, missing, freezes }: LeaseTimeline): boolean {
-  return (
-    missing.length > 0 &&
-    leaderChanges.length < 2 &&
-    agoMs > rewindLeaseClock(end.agoMs, expiryTtlsMax * end.grantedMs + expiryMarginMs, freezes)
-  );
 }

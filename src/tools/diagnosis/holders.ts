@@ -30,12 +30,16 @@ export interface Holder {
   readonly token: bigint;
   /** Undefined for the key `NAME` itself, whose value is arbitrary. */
   readonly identity: Identity | undefined;
-  /** The revisions of acquisition and release. `from` is 0 if it precedes the last compaction. */
+  /** The revisions of acquisition and release. `from` is 0 if it precedes the available history. */
   readonly from: bigint;
   readonly to: bigint | undefined;
+  /** It was not first in the queue when it entered. */
+  readonly hasWaited: boolean;
   /** Why the key was released, if known. */
   readonly cause?: DeletionCause | 'replaced' | undefined;
 }
+
+export type Waiter = Pick<Holder, 'key' | 'lease' | 'token' | 'identity'>;
 
 export interface HolderHistory {
   /** The most recent former holders, oldest first. */
@@ -43,8 +47,8 @@ export interface HolderHistory {
   /** The total number of former holders in the available history. */
   readonly pastCount: number;
   readonly present: readonly Holder[];
-  /** The keys of the waiters, in queue order. */
-  readonly waiting: readonly string[];
+  /** In queue order. */
+  readonly waiting: readonly Waiter[];
   /** The other keys under `NAME/`, oldest first. */
   readonly others: readonly string[];
 }
@@ -55,11 +59,13 @@ interface QueueEntry {
   identity: Identity | undefined;
   /** The revision at which the key acquired the lock; undefined while it waits. */
   from: bigint | undefined;
+  hasWaited: boolean;
 }
 
 export class HolderTracker {
   readonly #name: string;
   readonly #pastMax: number;
+  readonly #onlyKey: string | undefined;
   readonly #past: Holder[] = [];
   #pastCount = 0;
   /** Existing keys, in order of creation. */
@@ -69,12 +75,14 @@ export class HolderTracker {
   readonly #waiters = new Map<string, LockMode>();
   readonly #others = new Set<string>();
 
-  constructor(name: string, pastMax: number) {
+  /** With `onlyKey`, other former holders are omitted. */
+  constructor(name: string, pastMax: number, onlyKey?: string) {
+    this.#onlyKey = onlyKey;
     this.#name = name;
     this.#pastMax = pastMax;
   }
 
-  /** Adds a key that existed at the last compaction, so that its revision of acquisition is unknown. */
+  /** Adds a key that existed when the available history begins, so that its revision of acquisition is unknown. */
   addExisting(kv: KeyEvent['kv']): void {
     this.apply({ type: EventType.PUT, kv }, 0n);
   }
@@ -92,12 +100,14 @@ export class HolderTracker {
       previous.identity = identity;
       return;
     }
-    if (previous?.from !== undefined) {
+    // One revision may delete a holder and the waiters behind it, which then never held the lock.
+    if (previous?.from !== undefined && previous.from !== revision) {
       this.#recordRelease({ key, ...previous, from: previous.from, to: revision, cause: isPut ? 'replaced' : cause });
     }
     // Changing a key's lease does not change its position in the queue.
     if (isPut) {
-      this.#live.set(key, { lease, token, identity, from: previous?.from === undefined ? undefined : revision });
+      const from = previous?.from === undefined ? undefined : revision;
+      this.#live.set(key, { lease, token, identity, from, hasWaited: false });
       if (isInQueue && previous === undefined) this.#enqueue(key, lease, kv.modRevision > token);
     } else for (const keys of [this.#live, this.#holders, this.#waiters, this.#others]) keys.delete(key);
     this.#updateHolders(revision);
@@ -107,7 +117,10 @@ export class HolderTracker {
     const present = [...this.#live].flatMap(([key, { from, ...entry }]) =>
       from === undefined ? [] : [{ key, ...entry, from, to: undefined }],
     );
-    const waiting = [...this.#waiters.keys()];
+    const waiting = [...this.#waiters.keys()].map((key) => {
+      const { lease, token, identity } = this.#live.get(key) as QueueEntry;
+      return { key, lease, token, identity };
+    });
     return { past: [...this.#past], pastCount: this.#pastCount, present, waiting, others: [...this.#others] };
   }
 
@@ -118,6 +131,7 @@ export class HolderTracker {
   }
 
   #recordRelease(holder: Holder): void {
+    if (this.#onlyKey !== undefined && holder.key !== this.#onlyKey) return;
     this.#pastCount++;
     this.#past.push(holder);
     if (this.#past.length > this.#pastMax) this.#past.shift();
@@ -135,6 +149,7 @@ export class HolderTracker {
       const [holdersMode = mode] = this.#holders.values();
       if (!isAdmitted(mode, holdersMode, this.#holders.size)) return;
       waiter.from = revision;
+      waiter.hasWaited = revision > waiter.token;
       this.#waiters.delete(key);
       this.#holders.set(key, mode);
     }

@@ -1,8 +1,10 @@
 /** Formats lease timelines and lock holders as the rows that `leasectl why` prints. */
 
+import { formatHeld } from '../../client/listing/format.ts';
+import type { HeldTime } from '../../client/listing/held.ts';
 import { formatIdentity } from '../../client/listing/identity.ts';
 import { decodeUtf8 } from '../../client/listing/text.ts';
-import { isRevokedByHolder, type TimeFormatter } from './conclusion.ts';
+import { describeMissing, isRevokedByHolder, type TimeFormatter } from './conclusion.ts';
 import type { Holder } from './holders.ts';
 import type { Interval, LeaderChange, LeaseEnd, LeaseTimeline, Renewal } from './timeline.ts';
 
@@ -42,9 +44,9 @@ export function timelineRows(
   }
   const formatChange = ({ leader, agoMs }: LeaderChange): string =>
     `${formatTime(agoMs)} ${leader === undefined ? 'no leader' : `${leader} elected`}`;
-  if (leaderChanges.length > 1) rows.push(['  meanwhile', leaderChanges.slice(1).map(formatChange).join(', ')]);
+  if (leaderChanges.length > 0) rows.push(['  meanwhile', leaderChanges.map(formatChange).join(', ')]);
   for (const freeze of freezes) rows.push(['  frozen', formatFreeze(freeze, formatTime)]);
-  for (const { name, reason } of missing) rows.push([`  ${name}`, reason]);
+  for (const member of missing) rows.push([`  ${member.name}`, describeMissing(member, formatTime)]);
   if (conclusion !== '' && end !== undefined) rows.push(['  cause', conclusion]);
   return rows;
 }
@@ -59,57 +61,72 @@ function formatState({ live, end, recordedMs }: LeaseTimeline, formatTime: TimeF
   return `unknown: the members' records cover the last ${formatDuration(recordedMs)}`;
 }
 
+/** `isLocal`: it is from a member's local copy, which may come without history. */
+type ShownHolder = Holder & HeldTime & { readonly isLocal?: boolean };
+
 /** Describes a current or former holder. The rows of its lease follow if they are relevant. */
-export function holderRows(holder: Holder, timeline: LeaseTimeline | undefined, leaseRows: readonly Row[] = []): Row[] {
-  const rows = [...holdPeriodRows(holder, timeline, leaseRows), ['  token', String(holder.token)] as const];
+export function holderRows(
+  holder: ShownHolder,
+  timeline: LeaseTimeline | undefined,
+  leaseRows: readonly Row[] = [],
+): Row[] {
+  const { key, to } = holder;
+  const indented = leaseRows.map(([label, text], at): Row => [at === 0 ? `  ${label}` : label, text]);
+  // A holder that gives up may delete its key first. What happened to its lease afterwards may show why.
+  const end = timeline?.end;
+  const isLeaseRelevant =
+    to === undefined || end?.revision === to || end?.cause === 'expired' || (timeline?.outages.length ?? 0) > 0;
   const identity = formatIdentity(holder.identity ?? {});
-  return identity === '' ? rows : [...rows, ['  holder', identity]];
+  return [
+    [key, to === undefined ? describeHold(holder) : `${describePeriod(holder)}, ${describeEnd(holder, timeline)}`],
+    ...(holder.heldMs === undefined
+      ? []
+      : [[to === undefined ? '  held for' : '  lasted', formatHeld(holder)] as const]),
+    ...(isLeaseRelevant ? indented : []),
+    ['  token', String(holder.token)],
+    ...(identity === '' ? [] : [['  holder', identity] as const]),
+  ];
 }
 
-/** Says from when to when the key held the lock, and what ended that. */
-function holdPeriodRows(
-  { key, lease, from, to, cause, identity }: Holder,
-  timeline: LeaseTimeline | undefined,
-  leaseRows: readonly Row[],
-): Row[] {
-  const indented = leaseRows.map(([label, text], at): Row => [at === 0 ? `  ${label}` : label, text]);
-  if (to === undefined) {
-    const noLeaseNote = lease === 0n ? ', without a lease: it never expires' : '';
-    return [[key, `holds it since ${formatRevision(from)}${noLeaseNote}`], ...indented];
+function describeHold({ lease, from, isLocal }: ShownHolder): string {
+  const since = from === 0n && isLocal === true ? '' : ` since ${formatRevision(from)}`;
+  return `holds it${since}${lease === 0n ? ', without a lease: it never expires' : ''}`;
+}
+
+/** The cluster grants a lock to the next key, even if its client has stopped waiting. Only a holder records a loss. */
+function describePeriod({ from, to, identity, hasWaited }: Holder): string {
+  const period = `from ${formatRevision(from)} to revision ${to}`;
+  const mayNotHaveNoticed = hasWaited && identity?.lost !== true && identity?.maxHoldMs === undefined;
+  return `${mayNotHaveNoticed ? 'was next in line, and could hold it' : 'held it'} ${period}`;
+}
+
+/**
+ * Says what ended a hold. A holder that has lost its lock deletes its key just as one that releases it does, and may be
+ * unable to record the loss first. A deletion alone therefore never counts as a release.
+ */
+function describeEnd({ to, cause, identity = {} }: Holder, timeline: LeaseTimeline | undefined): string {
+  const { host, lost, maxHoldMs, unlockedBy } = identity;
+  if (maxHoldMs !== undefined) return `when it exceeded its maximum hold time of ${formatDuration(maxHoldMs)}`;
+  if (lost === true) return 'but had lost it before: an outage, a partition or a pause kept it from renewing its lease';
+  const leaseEnd = timeline?.end?.revision === to ? timeline?.end?.cause : undefined;
+  switch (cause ?? leaseEnd) {
+    case 'expired':
+      return 'when its lease expired';
+    case 'revoked':
+      return leaseEnd !== undefined && timeline !== undefined && isRevokedByHolder(timeline)
+        ? 'when its own client revoked its lease'
+        : 'when its lease was revoked';
+    case 'replaced':
+      return 'when a client replaced it';
+    case 'deleted':
+    case 'emptied':
+      if (unlockedBy !== undefined) return `when ${unlockedBy} unlocked it`;
+      return host === undefined
+        ? 'when a client deleted its key; it is not known whether it resigned, had lost its lease, or was removed'
+        : 'when a client deleted its key, as a release does; no loss or unlock was recorded';
+    default:
+      return `when it was deleted for an unknown reason${unlockedBy === undefined ? '' : `, after ${unlockedBy} had asked to unlock it`}`;
   }
-  const held = `held it from ${formatRevision(from)} to revision ${to}`;
-  if (identity?.unlockedBy !== undefined) return [[key, `${held}, when ${identity.unlockedBy} unlocked it`]];
-  if (identity?.maxHoldMs !== undefined) {
-    return [[key, `${held}, when it exceeded its maximum hold time of ${formatDuration(identity.maxHoldMs)}`]];
-  }
-  if (identity?.lost === true) {
-    return [
-      [key, `${held}, but had lost it before: an outage, a partition or a pause kept it from renewing its lease`],
-    ];
-  }
-  if (timeline?.end?.revision === to) {
-    return [
-      [key, `${held}, when its lease ended${isRevokedByHolder(timeline) ? ': the holder released it' : ''}`],
-      ...indented,
-    ];
-  }
-  if (cause === 'expired' || cause === 'revoked') {
-    const verb = cause === 'expired' ? 'expired' : 'was revoked';
-    return [[key, `${held}, when its lease ${verb}; the members have restarted since and have no details`]];
-  }
-  // An election's leader, or a client of etcd, deletes its key without recording that it was lost.
-  if (timeline?.end?.cause === 'expired') {
-    return [[key, `${held}, when a client deleted or replaced it; its lease expired later`], ...indented];
-  }
-  const isKnown = cause !== undefined || lease === 0n || timeline?.live !== undefined;
-  if (!isKnown) return [[key, `${held}, when it was deleted for an unknown reason`]];
-  const isRelease = identity?.lost === false && cause !== 'replaced';
-  return [
-    [
-      key,
-      `${held}, when ${isRelease ? 'it was released, or deleted by another client' : 'a client deleted or replaced it'}`,
-    ],
-  ];
 }
 
 function formatFreeze({ fromAgoMs, toAgoMs }: Interval, formatTime: TimeFormatter): string {

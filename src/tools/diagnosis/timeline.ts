@@ -11,7 +11,7 @@ export interface MemberReport {
   readonly id?: bigint;
   readonly name: string;
   readonly response?: ExplainResponse;
-  /** When the response arrived, according to `Date.now`. */
+  /** When the response arrived, in milliseconds since 1970. */
   readonly receivedAtMs?: number;
   readonly failure?: string;
 }
@@ -89,100 +89,77 @@ export interface LeaseTimeline {
   readonly renewal: Renewal | undefined;
   /** When the client responded to a ping again, or tried to renew, after the lease had ended; 0 if it did neither. */
   readonly reappearedAgoMs: number;
-  /** The leaders in the period before the lease ended, oldest first. */
+  /** The changes of leader from about the last renewal to the lease's end, oldest first. */
   readonly leaderChanges: readonly LeaderChange[];
-  /** The longest period without a leader before the lease ended. */
-  readonly leaderless: Interval | undefined;
-  /** Like `leaderless`, but as seen by the member that received the last renewal. */
-  readonly isolation: Interval | undefined;
+  /** The periods before the lease ended in which no responding member had a leader, oldest first. */
+  readonly outages: readonly Outage[];
+  /** The periods since about the last renewal in which the member that received it had no leader, or was paused. */
+  readonly interruptions: readonly Interval[];
   /** Oldest first. An active freeze ends at 0. */
   readonly freezes: readonly Interval[];
-  /** Members that may have received a renewal but cannot report it: they did not respond, or have restarted since. */
-  readonly missing: readonly { readonly name: string; readonly reason: string }[];
+  /** Members that may have received a later renewal, but cannot report it. */
+  readonly missing: readonly MissingMember[];
   /** How far back the records of the longest-running member reach. */
   readonly recordedMs: number;
 }
 
+export interface Outage extends Interval {
+  /** A majority of the members was running at its end. Otherwise the other members may have had a leader. */
+  readonly isConfirmed: boolean;
+}
+
+/** A member that did not respond, or that started too recently. */
+export type MissingMember = { readonly name: string } & (
+  | { readonly failure: string }
+  | { readonly startedAgoMs: number }
+);
+
 /** A new leader may restart the TTL, so a lease can outlive its last renewal by this many TTLs plus `failoverMs`. */
 const survivalTtlsMax = 2.5;
 /** The time allowed for electing a new leader. */
-const failoverMs = 1_000;
-/** A member that stalled for this long may have missed a period without a leader. */
-const stallMsMin = 1_000n;
+export const failoverMs = 1_000;
 
 /** Times in the result are relative to `nowMs`. */
 export function buildTimeline(reports: readonly MemberReport[], nowMs = 0): LeaseTimeline {
   const received = reports.flatMap(({ response, receivedAtMs = nowMs, ...member }) =>
     response === undefined ? [] : [{ ...member, response: ageResponse(response, nowMs - receivedAtMs) }],
   );
-  const liveStates = received.flatMap(({ response: { life } }) => life ?? []);
+  const responses = received.map(({ response }) => response);
+  const liveStates = responses.flatMap(({ life }) => life ?? []);
   const withTtl = liveStates.find(({ leftMs }) => leftMs > 0n);
-  const end = withTtl === undefined ? mergeEnds(received.map(({ response }) => response)) : undefined;
+  const end = withTtl === undefined ? mergeEnds(responses) : undefined;
   // Without a leader, the remaining TTL is unknown.
   const life = withTtl ?? (end === undefined ? liveStates[0] : undefined);
-  const memberName = (id: bigint): string => reports.find((each) => each.id === id)?.name ?? id.toString(16);
-  const { agoMs: toAgoMs = 0, grantedMs = 0 } = end ?? {};
+  const toAgoMs = end?.agoMs ?? 0;
+  const grantedMs = end?.grantedMs ?? Number(life?.grantedMs ?? 0n);
   const freezes = findFreezes(received);
-  const survivalMsMax = survivalTtlsMax * grantedMs + failoverMs;
-  // The earliest possible time of the last renewal.
-  const earliestAgoMs = rewindLeaseClock(toAgoMs, survivalMsMax, freezes);
+  const outages = findOutages(responses, reports.length);
+  // The earliest possible time of the last renewal. No lease expires during a freeze or an outage.
+  const suspensions = [...freezes, ...outages].sort((a, b) => b.toAgoMs - a.toAgoMs);
+  const earliestAgoMs = rewindLeaseClock(toAgoMs, survivalTtlsMax * grantedMs + failoverMs, suspensions);
   const renewal = findLastRenewal(received, end === undefined ? Number.POSITIVE_INFINITY : earliestAgoMs);
-  // One TTL before the lease ended, or before now if it still exists. Without a leader change, an expired lease was
-  // last renewed then.
-  const lastTtlAgoMs = rewindLeaseClock(toAgoMs, end?.grantedMs ?? Number(life?.grantedMs ?? 0n), freezes);
-  // A long freeze moves `earliestAgoMs` far back. Limit the interval, because events well before the last renewal did
-  // not cause the expiry.
-  const fromAgoMs = Math.min(earliestAgoMs, (renewal?.agoMs ?? earliestAgoMs) + survivalMsMax);
-  const views = (end === undefined ? [] : received).map((each) => {
-    const leaderChanges = findLeaderChanges(each.response, memberName, { fromAgoMs, toAgoMs });
-    return {
-      name: each.name,
-      leaderChanges,
-      outage: findLongestOutage(leaderChanges, toAgoMs),
-      mayHaveMissedEvents: mayHaveMissedEvents(each.response, { fromAgoMs, toAgoMs }, lastTtlAgoMs),
-    };
-  });
-  // Prefer the shortest outage, because an isolated member sees no leader even when there is one.
-  const [mostReliable] = [...views].sort(
-    (a, b) =>
-      Number(a.mayHaveMissedEvents) - Number(b.mayHaveMissedEvents) ||
-      lengthMs(a.outage) - lengthMs(b.outage) ||
-      b.leaderChanges.length - a.leaderChanges.length,
-  );
-  const unreachable = reports.flatMap(({ name, failure }) =>
-    failure === undefined ? [] : [{ name, reason: failure }],
-  );
-  const leaderChanges = mostReliable?.leaderChanges ?? [];
-  // The uptime below which a restart may have erased a member's record of the last renewal. The member must have been
-  // running since `lastTtlAgoMs`, or since a later renewal that is known. If it lost leadership earlier, it must have
-  // been running since that leader change, which its crash may have caused.
-  const requiredUptimeMs = (name: string): number =>
-    Math.max(
-      Math.min(lastTtlAgoMs, renewal?.agoMs ?? lastTtlAgoMs),
-      ...leaderChanges.flatMap(({ agoMs }, index) => (leaderChanges[index - 1]?.leader === name ? [agoMs] : [])),
-    );
-  const restarted = received.flatMap(({ name, response: { remembersMs } }) =>
-    end !== undefined && Number(remembersMs) < requiredUptimeMs(name) ? [{ name, reason: 'has restarted since' }] : [],
-  );
+  const renewedAgoMs = renewal?.agoMs ?? earliestAgoMs;
+  // A member also records a renewal that it cannot serve, or that arrives after its client has given up.
+  const recent: Interval = { fromAgoMs: Math.max(renewedAgoMs, toAgoMs) + failoverMs, toAgoMs };
+  const isRecent = (each: Interval): boolean => each.fromAgoMs > toAgoMs && each.toAgoMs <= recent.fromAgoMs;
+  const isUnexplained = end?.cause === 'expired' || (end?.cause === 'revoked' && end.revokedBy === '');
+  const renewing = received.find(({ name }) => name === renewal?.member)?.response;
   return {
-    live: life && {
-      grantedMs: Number(life.grantedMs),
-      leftMs: Number(life.leftMs),
-      keyCount: Number(life.keyCount),
-      key: life.key,
-    },
+    live: life && { grantedMs, leftMs: Number(life.leftMs), keyCount: Number(life.keyCount), key: life.key },
     end,
     renewal,
-    reappearedAgoMs: Math.max(0, ...received.map(({ response: { renewals } }) => Number(renewals?.backAgoMs ?? 0n))),
-    leaderChanges,
-    leaderless: mostReliable?.outage,
-    isolation: views.find(({ name }) => name === renewal?.member)?.outage,
-    freezes:
-      (life ?? end) === undefined
-        ? []
-        : freezes.filter((each) => each.fromAgoMs > toAgoMs && each.toAgoMs <= (renewal?.agoMs ?? lastTtlAgoMs)),
-    missing: [...unreachable, ...restarted],
-    recordedMs: Math.max(0, ...received.map(({ response: { remembersMs } }) => Number(remembersMs))),
+    reappearedAgoMs: Math.max(0, ...responses.map(({ renewals }) => Number(renewals?.backAgoMs ?? 0n))),
+    leaderChanges: end === undefined ? [] : findLeaderChanges(reports, responses, recent),
+    outages: end === undefined ? [] : outages.filter(isRecent),
+    interruptions: renewing === undefined ? [] : findGaps(findPeriodsWithLeader(renewing)).filter(isRecent),
+    freezes: (life ?? end) === undefined ? [] : freezes.filter(isRecent),
+    missing: [
+      ...reports.flatMap(({ name, failure }) => (failure === undefined ? [] : [{ name, failure }])),
+      ...received
+        .map(({ name, response }) => ({ name, startedAgoMs: Number(response.remembersMs) }))
+        .filter(({ startedAgoMs }) => isUnexplained && startedAgoMs < renewedAgoMs),
+    ],
+    recordedMs: Math.max(0, ...responses.map(({ remembersMs }) => Number(remembersMs))),
   };
 }
 
@@ -225,9 +202,9 @@ function findFreezes(reports: readonly SuccessfulReport[]): readonly Interval[] 
   });
 }
 
-/** Returns the time that is `leaseMs` before `agoMs`, not counting freezes. */
-export function rewindLeaseClock(agoMs: number, leaseMs: number, freezes: readonly Interval[]): number {
-  return freezes.reduceRight(
+/** Returns the time that is `leaseMs` before `agoMs`, not counting `suspensions`, which are oldest first. */
+export function rewindLeaseClock(agoMs: number, leaseMs: number, suspensions: readonly Interval[]): number {
+  return suspensions.reduceRight(
     (ms, { fromAgoMs, toAgoMs }) => (toAgoMs <= ms ? ms + Math.max(0, fromAgoMs - Math.max(toAgoMs, agoMs)) : ms),
     agoMs + leaseMs,
   );
@@ -246,41 +223,61 @@ function findLastRenewal(received: readonly SuccessfulReport[], earliestAgoMs: n
   return (last?.agoMs ?? 0) <= earliestAgoMs ? last : undefined;
 }
 
-/** Returns the longest period without a leader, up to `toAgoMs`. */
-function findLongestOutage(leaderChanges: readonly LeaderChange[], toAgoMs: number): Interval | undefined {
-  const outages = leaderChanges.flatMap(({ leader, agoMs }, index) =>
-    leader === undefined ? [{ fromAgoMs: agoMs, toAgoMs: leaderChanges[index + 1]?.agoMs ?? toAgoMs }] : [],
+export function lengthMs({ fromAgoMs, toAgoMs }: Interval): number {
+  return fromAgoMs - toAgoMs;
+}
+
+/** Returns the parts of `intervals` that are in none of `others`, in the same order. */
+function subtract(intervals: readonly Interval[], others: readonly Interval[]): readonly Interval[] {
+  return others.reduce(
+    (rest, other) =>
+      rest
+        .flatMap(({ fromAgoMs, toAgoMs }) => [
+          { fromAgoMs, toAgoMs: Math.max(toAgoMs, other.fromAgoMs) },
+          { fromAgoMs: Math.min(fromAgoMs, other.toAgoMs), toAgoMs },
+        ])
+        .filter((part) => lengthMs(part) > 0),
+    intervals,
   );
-  return outages.sort((a, b) => lengthMs(b) - lengthMs(a))[0];
 }
 
-function lengthMs(interval: Interval | undefined): number {
-  return interval === undefined ? 0 : interval.fromAgoMs - interval.toAgoMs;
+/** Returns the periods in which a member was running and knew a leader. */
+function findPeriodsWithLeader({ incidents }: ExplainResponse): readonly Interval[] {
+  const changes = incidents.filter(({ kind }) => kind === IncidentKind.LEADER);
+  const periods = changes.flatMap(({ member, agoMs }, index) =>
+    member === 0n ? [] : [{ fromAgoMs: Number(agoMs), toAgoMs: Number(changes[index + 1]?.agoMs ?? 0n) }],
+  );
+  const stalls = incidents
+    .filter(({ kind }) => kind === IncidentKind.STALLED)
+    .map(({ agoMs, lastedMs }) => ({ fromAgoMs: Number(agoMs + lastedMs), toAgoMs: Number(agoMs) }));
+  return subtract(periods, stalls);
 }
 
-/** Whether the member paused in the interval, or was not running one TTL plus `failoverMs` before the lease's end. */
-function mayHaveMissedEvents(
-  { remembersMs, incidents }: ExplainResponse,
-  { fromAgoMs, toAgoMs }: Interval,
-  lastTtlAgoMs: number,
-): boolean {
-  const stalled = incidents.some(({ kind, agoMs, lastedMs }) => {
-    const wokeAgoMs = Number(agoMs);
-    return kind === IncidentKind.STALLED && lastedMs >= stallMsMin && wokeAgoMs <= fromAgoMs && wokeAgoMs >= toAgoMs;
-  });
-  return stalled || Number(remembersMs) < lastTtlAgoMs + failoverMs;
+/** Returns the time between and after the periods, oldest first. What precedes them may not be on record. */
+function findGaps(periods: readonly Interval[]): readonly Interval[] {
+  return subtract([{ fromAgoMs: Math.max(0, ...periods.map(({ fromAgoMs }) => fromAgoMs)), toAgoMs: 0 }], periods);
 }
 
-/** Returns the leader changes that one member saw in the interval, preceded by the last change before it. */
+/** Returns the periods in which no responding member knew a leader. */
+function findOutages(responses: readonly ExplainResponse[], memberCount: number): readonly Outage[] {
+  return findGaps(responses.flatMap(findPeriodsWithLeader)).map((outage) => ({
+    ...outage,
+    isConfirmed: responses.filter(({ remembersMs }) => Number(remembersMs) >= outage.toAgoMs).length > memberCount / 2,
+  }));
+}
+
+/** Returns the leader changes in the interval, as seen by the member that had a leader for most of it. */
 function findLeaderChanges(
-  { incidents }: ExplainResponse,
-  memberName: (id: bigint) => string,
-  { fromAgoMs, toAgoMs }: Interval,
+  reports: readonly MemberReport[],
+  responses: readonly ExplainResponse[],
+  interval: Interval,
 ): readonly LeaderChange[] {
-  const leaderChanges = incidents
+  const leaderlessMs = (response: ExplainResponse): number =>
+    subtract([interval], findPeriodsWithLeader(response)).reduce((sum, each) => sum + lengthMs(each), 0);
+  const [witness] = [...responses].sort((a, b) => leaderlessMs(a) - leaderlessMs(b));
+  const memberName = (id: bigint): string => reports.find((each) => each.id === id)?.name ?? id.toString(16);
+  return (witness?.incidents ?? [])
     .filter(({ kind }) => kind === IncidentKind.LEADER)
-    .map(({ member, agoMs }) => ({ leader: member === 0n ? undefined : memberName(member), agoMs: Number(agoMs) }));
-  const initial = leaderChanges.findLast(({ agoMs }) => agoMs > fromAgoMs);
-  const since = leaderChanges.filter(({ agoMs }) => agoMs <= fromAgoMs && agoMs >= toAgoMs);
-  return initial === undefined ? since : [initial, ...since];
+    .map(({ member, agoMs }) => ({ leader: member === 0n ? undefined : memberName(member), agoMs: Number(agoMs) }))
+    .filter(({ agoMs }) => agoMs <= interval.fromAgoMs && agoMs >= interval.toAgoMs);
 }

@@ -33,10 +33,8 @@ test.skipIf(missing !== undefined)(
       / cause +the client was paused: its host acknowledged a ping from n\d, but the process did not respond/,
     );
     expect(cut).toMatch(/ cause +the client was cut off: packets from n\d did not reach its host/);
-    expect(ended).toMatch(/ cause +the client closed its connection to n\d, or its process ended/);
-    expect(leader).toMatch(
-      / cause +the leader failed: (n\d) was the leader until [\d:]+ and is not responding\..* the client knew only \1/,
-    );
+    expect(ended).toMatch(/ cause +the client's connection to n\d had closed: its process ended/);
+    expect(leader).toMatch(/ cause +not known: no member has a record of its last renewal;.* n\d is not responding/);
   },
   120_000,
 );

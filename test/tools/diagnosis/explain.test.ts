@@ -60,8 +60,8 @@ test.each([
   ['stopped', 4_000, /^the client was paused: its host acknowledged a ping from n2.*reappeared at -4\./],
   ['stopped', 0, /has not reappeared\. A paused proxy would look the same$/],
   ['cut', 0, /^the client was cut off: packets from n2 did not reach its host/],
-  ['closed', 0, /^the client closed its connection to n2, or its process ended/],
-  ['responsive', 0, /^the client was reachable.*it abandoned the lease or renewed too late$/],
+  ['closed', 0, /^the client's connection to n2 had closed: its process ended/],
+  ['responsive', 0, /^the client had stopped renewing, but was reachable from n2/],
   ['silent', 0, /was paused or cut off, and n2 cannot tell which/],
 ])('describes a client in the state %s', (state, backAgoMs, expected) => {
   const reports = [
@@ -73,17 +73,23 @@ test.each([
   expect(conclude(reports)).toMatch(expected);
 });
 
-test('detects a failed leader whose client knew no other member', () => {
+test('does not guess what became of a client whose member has failed', () => {
   const after = [
     [1, 90_000],
     [0, 31_000],
     [2, 30_000],
   ] as const;
   const others = [report(2, after, { end: expired }), report(3, after, { end: expired })];
-  const expected = /^the leader failed: n1 was the leader until -31 and is not responding.*knew only n1/;
-  expect(conclude([dead(1), ...others])).toMatch(expected);
+  expect(conclude([dead(1), ...others])).toMatch(
+    /^not known: no member has a record of its last.*n1 is not responding$/,
+  );
   const restarted = report(1, [[2, 5_000]], { end: { ...expired, agoMs: 5_000n }, remembersMs: 5_000n });
-  expect(conclude([restarted, ...others])).toMatch(/n1 was the leader until -31 and has restarted since/);
+  expect(conclude([restarted, ...others])).toMatch(/^not known: .*n1 has no records from before its start at -5$/);
+  // The client may have moved on from this member to the one that has failed.
+  const earlier = report(3, stableLeader, { end: expired, renewals: renewed(33_400, 'closed') });
+  expect(conclude([dead(1), report(2, stableLeader, { end: expired }), earlier])).toBe(
+    'not known: n1 is not responding',
+  );
   // Here another member received the last renewal.
   const withRenewal = report(3, after, { end: expired, renewals: renewed(30_500, 'stopped') });
   expect(conclude([dead(1), report(2, after, { end: expired }), withRenewal])).toMatch(/^the client was paused/);
@@ -97,31 +103,19 @@ test('a member that has run since the last renewal is not called restarted, howe
       report(2, [], { end, remembersMs }),
     ]).missing;
   expect(missing(9_000n)).toEqual([]);
-  expect(missing(3_000n)).toEqual([{ name: 'n2', reason: 'has restarted since' }]);
+  expect(missing(3_000n)).toEqual([{ name: 'n2', startedAgoMs: 3_000 }]);
 });
 
-test('detects a TTL that is too short for a leader change', () => {
+test('names a TTL that is too short for a leader change', () => {
   const end = { ...expired, grantedMs: 150n };
-  const change = (gapMs: number) => [[1, 90_000] as const, [0, 20_650] as const, [2, 20_650 - gapMs] as const];
-  const concludeWith = (gapMs: number, renewals: Renewals | null, first = dead(1)): string =>
-    conclude([first, report(2, change(gapMs), { end, renewals })]);
-  const leaderFailed = 'the leader failed: n1 was the leader until -20.65 and is not responding. ';
-  expect(concludeWith(25, null)).toContain(
-    `${leaderFailed}No renewal reached another member after that: the client gave up a lease`,
+  const change = [
+    [1, 90_000],
+    [0, 20_650],
+    [2, 20_625],
+  ] as const;
+  expect(conclude([dead(1), report(2, change, { end }), report(3, change, { end })])).toMatch(
+    /^not known: .*its TTL is too short for a leader change$/,
   );
-  expect(concludeWith(25, renewed(20_640, 'responsive'))).toContain(
-    `${leaderFailed}The client was reachable, but gave up a lease`,
-  );
-  expect(concludeWith(200, renewed(20_640, 'responsive'))).toContain(
-    `${leaderFailed}No leader was available from -20.65 to -20.45`,
-  );
-  const restarted = report(1, [[2, 20_300]], { end, remembersMs: 20_300n });
-  expect(concludeWith(25, null, restarted)).toContain(
-    'the leader failed: n1 was the leader until -20.65 and has restarted since',
-  );
-  // These clients kept renewing after the leader change.
-  expect(concludeWith(200, renewed(20_160, 'stopped'))).toMatch(/^the client was paused/);
-  expect(concludeWith(25, renewed(20_160, 'responsive'))).toMatch(/^the client was reachable/);
 });
 
 test('aligns the times of responses that arrive seconds apart', () => {
@@ -131,19 +125,12 @@ test('aligns the times of responses that arrive seconds apart', () => {
   expect([end?.agoMs, renewal?.agoMs, reappearedAgoMs]).toEqual([21_000, 31_100, 0]);
 });
 
-test('explains a holder that deleted its key before its lease expired, and accepts IDs with 0x', async () => {
-  const past = [{ key: 'lock/a/1', lease: 0xabn, token: 2n, from: 2n, to: 3n, cause: 'deleted' as const }];
-  const memberReport = report(1, stableLeader, { end: { ...expired, revision: 0n }, renewals: renewed(30_100, 'cut') });
+test('accepts lease IDs with and without 0x', async () => {
   const sources = {
-    fetchReports: async (lease: bigint) => [lease === 0xabn ? memberReport : report(1, stableLeader)],
-    readHolderHistory: async () => ({ past, pastCount: 1, present: [], waiting: [], others: [] }),
+    nowMs: () => 0,
+    fetchReports: async (lease: bigint) => [report(1, stableLeader, { end: lease === 0xabn ? expired : null })],
+    replay: () => Promise.reject(new Error('it is not a key')),
   };
-  const { rows } = await explain('lock/a', sources);
-  expect(rows[0]?.[1]).toMatch(/when a client deleted or replaced it; its lease expired later$/);
-  expect(rows.slice(-2)).toEqual([
-    ['  cause', expect.stringMatching(/^the client was cut off/)],
-    ['  token', '2'],
-  ]);
   expect([(await explain('ab', sources)).type, (await explain('0xab', sources)).type]).toEqual(['lease', 'lease']);
 });
 
@@ -151,21 +138,22 @@ test('explains a leaderless cluster, a failed follower, a revocation and an unkn
   const gap = [
     [1, 90_000],
     [0, 40_000],
-    [2, 30_500],
+    [2, 29_500],
   ] as const;
   expect(conclude([report(2, gap, { end: expired, renewals: renewed(40_100, 'responsive') })])).toBe(
-    'no leader was available from -40 to -30.5, so it could not be renewed',
+    'no leader was available from -40 to -29.5, so it could not be renewed in time',
   );
   // A stalled member did not observe the outage.
   const stalled = report(1, [[1, 90_000]], { end: expired });
-  const stall = { kind: 1, member: 0n, agoMs: 30_500n, lastedMs: 9_000n };
+  const stall = { kind: 1, member: 0n, agoMs: 29_500n, lastedMs: 11_000n };
   const incidents = [...(stalled.response?.incidents ?? []), stall];
   const stalledReport = { ...stalled, response: { ...(stalled.response as ExplainResponse), incidents } };
   expect(conclude([stalledReport, report(2, gap, { end: expired })])).toMatch(/^no leader was available from -40/);
-  expect(conclude([report(1, stableLeader, { end: expired }), dead(3)])).toMatch(
-    /^n3 is not responding, and no other member received/,
+  expect(conclude([report(1, stableLeader, { end: expired }), dead(3)])).toMatch(/^not known: .*n3 is not responding$/);
+  // One member of three may merely have been cut off.
+  expect(conclude([dead(1), report(2, gap, { end: expired }), dead(3)])).toMatch(
+    /^not known: .*no responding member had a leader from -40/,
   );
-  expect(conclude([report(1, stableLeader, { end: expired })])).toBe('it was never renewed');
   const revoked = { ...expired, cause: 2 };
   expect(
     conclude([
@@ -178,9 +166,11 @@ test('explains a leaderless cluster, a failed follower, a revocation and an unkn
   expect(conclude([report(1, stableLeader, { end: selfRevoked, renewals: renewed(21_000) })])).toBe(
     'the client that renewed it revoked it',
   );
-  expect(conclude([report(1, stableLeader, { end: revoked }), dead(3)])).toMatch(
-    /perhaps through n3, which is not responding$/,
+  const otherPort = { ...revoked, revokedBy: '10.0.0.7:43210' };
+  expect(conclude([report(1, stableLeader, { end: otherPort, renewals: renewed(21_000) })])).toBe(
+    '10.0.0.7:43210 revoked it',
   );
+  expect(conclude([report(1, stableLeader, { end: revoked }), dead(3)])).toMatch(/^a client revoked it; no responding/);
   expect(conclude([report(1, stableLeader)])).toBe('no member has a record of this lease');
 });
 
@@ -212,8 +202,8 @@ test('explains an isolated member, and a client that reappeared on another membe
     [0, 31_000],
     [2, 30_900],
   ] as const;
-  expect(conclude([isolated, report(2, others, { end: expired }), report(3, others, { end: expired })])).toBe(
-    'n1, which the client used, was cut off from the others from -30 to -20; another member would have renewed it',
+  expect(conclude([isolated, report(2, others, { end: expired }), report(3, others, { end: expired })])).toMatch(
+    /^not known: n1, which the client used, was cut off or paused from -30 to -2$/,
   );
   const stopped = report(2, stableLeader, { end: expired, renewals: renewed(30_100, 'stopped') });
   expect(
@@ -267,13 +257,30 @@ test('a lock passes from its oldest key to the next, a key from lease to lease',
   expect(tracker.history.past).toEqual([]);
   event(1, 'lock/a/1', 8);
   event(0, 'lock/a/4', 9, 4);
-  const currentHolder = { key: 'lock/a/3', lease: 3n, token: 4n, identity: {}, from: 8n, to: undefined };
-  const first = { key: 'lock/a/1', lease: 1n, token: 2n, identity: {}, from: 2n, to: 8n, cause: undefined };
+  const currentHolder = {
+    key: 'lock/a/3',
+    lease: 3n,
+    token: 4n,
+    identity: {},
+    from: 8n,
+    to: undefined,
+    hasWaited: true,
+  };
+  const first = {
+    key: 'lock/a/1',
+    lease: 1n,
+    token: 2n,
+    identity: {},
+    from: 2n,
+    to: 8n,
+    cause: undefined,
+    hasWaited: false,
+  };
   expect(tracker.history).toEqual({
     past: [first],
     pastCount: 1,
     present: [currentHolder],
-    waiting: ['lock/a/4'],
+    waiting: [{ key: 'lock/a/4', lease: 4n, token: 9n, identity: {} }],
     others: [],
   });
   const describeHolder = (cause?: 'expired' | 'deleted') => holderRows({ ...first, cause }, undefined)[0]?.[1];
@@ -281,22 +288,22 @@ test('a lock passes from its oldest key to the next, a key from lease to lease',
     /^held it from revision 2 to revision 8, when it was deleted for an unknown reason$/,
   );
   expect([describeHolder('expired'), describeHolder('deleted')]).toEqual([
-    expect.stringMatching(/when its lease expired; the members have restarted since/),
-    expect.stringMatching(/when a client deleted or replaced it$/),
+    expect.stringMatching(/when its lease expired$/),
+    expect.stringMatching(/when a client deleted its key; it is not known whether/),
   ]);
   // The key itself has no queue, so its last writer holds it.
   event(0, 'lock/a', 10, 5);
   event(0, 'lock/a', 11, 6, 10);
   event(1, 'lock/a', 12);
   const own = [
-    { key: 'lock/a', lease: 5n, token: 10n, from: 10n, to: 11n, cause: 'replaced' },
-    { key: 'lock/a', lease: 6n, token: 10n, from: 11n, to: 12n, cause: undefined },
+    { key: 'lock/a', lease: 5n, token: 10n, from: 10n, to: 11n, cause: 'replaced', hasWaited: false },
+    { key: 'lock/a', lease: 6n, token: 10n, from: 11n, to: 12n, cause: undefined, hasWaited: false },
   ];
   expect(tracker.history).toEqual({
     past: own,
     pastCount: 3,
     present: [currentHolder],
-    waiting: ['lock/a/4'],
+    waiting: [{ key: 'lock/a/4', lease: 4n, token: 9n, identity: {} }],
     others: [],
   });
 });
@@ -347,5 +354,5 @@ test.each([
   }
   const { present, waiting } = tracker.history;
   expect(present.map(({ key, from }) => `${key.slice(2)}@${from}`).join(' ')).toBe(holders);
-  expect(waiting.map((key) => key.slice(2)).join(' ')).toBe(waiters);
+  expect(waiting.map(({ key }) => key.slice(2)).join(' ')).toBe(waiters);
 });

@@ -128,9 +128,9 @@ test('why tells a lock that was lost in an outage from a released one', async ()
   await expect
     .poll(async () => (await leasectl('why interrupted', second)).out)
     .toContain('had lost it before: an outage');
-  expect((await leasectl('why released', second)).out).toContain('when it was released');
+  expect((await leasectl('why released', second)).out).toContain('as a release does');
   expect(await host.lock(['command', 'true']).closed).toBe(0);
-  expect((await leasectl('why command')).out).toContain('the holder released it');
+  expect((await leasectl('why command')).out).toContain('its own client revoked its lease');
 });
 
 test('why shows that a suspended leasectl lost its lock, although its lease still existed', {

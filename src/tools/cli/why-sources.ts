@@ -1,0 +1,165 @@
+/** Runs the queries of `leasectl why` over gRPC. Keys are relative to a namespace. */
+
+import type { Timer } from '../../client/clock.ts';
+import type { Core } from '../../client/core.ts';
+import { hasCode, LeaseError } from '../../client/errors.ts';
+import { hasPrefix, toBytes, withoutNamespace } from '../../client/values.ts';
+import { WatchStreamPool } from '../../client/watch/stream-pool.ts';
+import { getHeader, type ResponseOf } from '../../client/wire/codec.ts';
+import { SortOrder, SortTarget } from '../../proto/generated/enums.ts';
+import type { Replayed, Sources } from '../diagnosis/explain.ts';
+import type { HolderTracker } from '../diagnosis/holders.ts';
+import type { MemberReport } from '../diagnosis/timeline.ts';
+import { type Context, localRead } from './context.ts';
+import { formatError, generalError } from './exit.ts';
+import { listMemberEndpoints, type MemberEndpoint } from './member-endpoints.ts';
+import { isProgress, RawWatcher } from './raw-watcher.ts';
+
+/** Keeps the complete response, for JSON output. */
+export interface WireReport extends MemberReport {
+  readonly response?: ResponseOf<'explain'>;
+}
+
+interface KeyRange {
+  readonly key: Uint8Array;
+  readonly rangeEnd: Uint8Array;
+}
+
+const progressIntervalMs = 50;
+const oldestFirst = { sortTarget: SortTarget.CREATE, sortOrder: SortOrder.ASCEND };
+
+export async function openWhySources(context: Context, namespace: string): Promise<Sources<WireReport>> {
+  const members = await listMemberEndpoints(context);
+  return new WhySources(context, (await context.client()).core, members, namespace);
+}
+
+class WhySources implements Sources<WireReport> {
+  readonly #context: Context;
+  readonly #core: Core;
+  readonly #members: readonly MemberEndpoint[];
+  readonly #namespace: string;
+  /** Set when a read has found no leader, so that later ones do not wait for one again. */
+  #isLocal = false;
+
+  constructor(context: Context, core: Core, members: readonly MemberEndpoint[], namespace: string) {
+    this.#context = context;
+    this.#core = core;
+    this.#members = members;
+    this.#namespace = namespace;
+  }
+
+  nowMs(): number {
+    return this.#core.clock.wallMs();
+  }
+
+  fetchReports(lease: bigint): Promise<readonly WireReport[]> {
+    return Promise.all(this.#members.map((member) => this.#fetchReport(member, lease)));
+  }
+
+  async replay(name: string, tracker: HolderTracker): Promise<Replayed> {
+    // The range covers the key itself and its lock queue, because `0` is the character after `/`.
+    const range = { key: toBytes(this.#namespace + name), rangeEnd: toBytes(`${this.#namespace}${name}0`) };
+    const current = await this.#readRevision(range);
+    // The client opens a watch only on a member that has a leader, so the local copy has no history.
+    const revision =
+      current === undefined ? await this.#addExisting(range, 0n, tracker) : await this.#watch(range, current, tracker);
+    return {
+      isLocal: this.#isLocal,
+      readValue: (key) => this.#readValue(key, this.#isLocal ? 0n : revision),
+      readHoldTimes: async () => [],
+    };
+  }
+
+  async #fetchReport({ endpoint, ...member }: MemberEndpoint, lease: bigint): Promise<WireReport> {
+    if (endpoint === '') return { ...member, failure: 'has not started yet' };
+    try {
+      const { life, end, ...rest } = await this.#context.readFrom(endpoint, 'explain', { id: lease });
+      const response = { ...rest, life: life && this.#localize(life), end: end && this.#localize(end) };
+      return { ...member, response, receivedAtMs: this.nowMs() };
+    } catch (error) {
+      if (!(error instanceof LeaseError)) throw error;
+      if (error.code === 'permission_denied') {
+        const remedy = '"leasectl locks NAME" shows a lock\'s holder without its lease';
+        throw generalError(`${formatError(error)}; the lease has a key that the user may not read. ${remedy}`);
+      }
+      const failure = error.code === 'unimplemented' ? 'does not support this query' : 'is not responding';
+      return { ...member, failure };
+    }
+  }
+
+  /** Removes the namespace from a key that has it. */
+  #localize<T extends { readonly key: Uint8Array }>(item: T): T {
+    const namespace = toBytes(this.#namespace);
+    return hasPrefix(item.key, namespace) ? { ...item, key: withoutNamespace(item.key, namespace) } : item;
+  }
+
+  /** Returns the cluster's current revision, or undefined if no leader confirms it. */
+  async #readRevision(range: KeyRange): Promise<bigint | undefined> {
+    if (this.#isLocal) return undefined;
+    try {
+      return getHeader(await this.#context.call('range', { ...range, countOnly: true }, 'read')).revision;
+    } catch (error) {
+      if (!(error instanceof LeaseError && ['no_leader', 'timeout', 'unavailable'].includes(error.code))) throw error;
+      this.#isLocal = true;
+      return undefined;
+    }
+  }
+
+  #read(range: Partial<KeyRange>, revision: bigint): Promise<ResponseOf<'range'>> {
+    const request = { ...range, ...oldestFirst, revision, serializable: this.#isLocal };
+    return this.#context.call('range', request, this.#isLocal ? localRead : 'read');
+  }
+
+  async #readValue(key: string, revision: bigint): Promise<Uint8Array | undefined> {
+    try {
+      return (await this.#read({ key: toBytes(this.#namespace + key) }, revision)).kvs[0]?.value;
+    } catch (error) {
+      if (hasCode(error, 'permission_denied')) return undefined;
+      throw error;
+    }
+  }
+
+  /** Adds the keys that existed at the revision, or now if it is 0. Returns the member's current revision. */
+  async #addExisting(range: KeyRange, revision: bigint, tracker: HolderTracker): Promise<bigint> {
+    const response = await this.#read(range, revision);
+    for (const kv of response.kvs) tracker.addExisting(this.#localize(kv));
+    return getHeader(response).revision;
+  }
+
+  /** Replays the events from the last compaction to at least `revisionMin`, and returns the revision reached. */
+  async #watch(range: KeyRange, revisionMin: bigint, tracker: HolderTracker): Promise<bigint> {
+    const streams = new WatchStreamPool(this.#core);
+    // A member responds to a progress request only after it has sent all pending events, so that response marks the end
+    // of the history.
+    const requestProgress = (): Timer =>
+      this.#core.clock.after(progressIntervalMs, () => {
+        streams.requestProgress();
+        progressTimer = requestProgress();
+      });
+    let progressTimer = requestProgress();
+    try {
+      for (let startRevision = 1n; ;) {
+        const watcher = new RawWatcher(streams, { ...range, startRevision });
+        let compactRevision = 0n;
+        try {
+          for await (const response of watcher.responses()) {
+            for (const event of response.events) tracker.apply({ ...event, kv: event.kv && this.#localize(event.kv) });
+            if (isProgress(response) && getHeader(response).revision >= revisionMin) {
+              return getHeader(response).revision;
+            }
+            if (!response.canceled) continue;
+            compactRevision = response.compactRevision;
+            if (compactRevision === 0n) throw generalError(response.cancelReason);
+          }
+        } finally {
+          watcher.close();
+        }
+        // Earlier events were compacted, so start from the keys that existed at the compaction revision.
+        await this.#addExisting(range, compactRevision, tracker);
+        startRevision = compactRevision + 1n;
+      }
+    } finally {
+      progressTimer.cancel();
+    }
+  }
+}
