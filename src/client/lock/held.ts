@@ -157,8 +157,8 @@ export class Held implements AsyncDisposable {
 
   /**
    * Releases the lock by deleting its key; a newer holder's key is never affected. Rejects with `lease_lost` or
-   * `not_held` if the lock was already lost, and with `closed` after `client.close()`, which leaves it to expire. If the
-   * request fails, rejects with its error and retries in the background; calling `release` again then sends a new
+   * `not_held` if the lock was already lost, and with `closed` after `client.close()`, which leaves it to expire. If
+   * the request fails, rejects with its error and retries in the background; calling `release` again then sends a new
    * request. Otherwise further calls return the first result.
    */
   release(settings: CallSettings = {}): Promise<void> {

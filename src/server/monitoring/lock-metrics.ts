@@ -93,8 +93,9 @@ export class LockMetrics {
         const hold = yield* this.#findHold(state, holder);
         if (hold === undefined) continue;
         if (remembered.size < rememberedMax) remembered.set(holderId(holder), hold);
-        if (hold.latest < (oldest.get(kind)?.hold.latest ?? Number.POSITIVE_INFINITY))
+        if (hold.latest < (oldest.get(kind)?.hold.latest ?? Number.POSITIVE_INFINITY)) {
           oldest.set(kind, { holder, hold });
+        }
       }
       yield;
     }

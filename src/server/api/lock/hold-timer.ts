@@ -1,5 +1,5 @@
 /** Samples this member's revision over time, and converts the revisions of a hold to its duration. */
-import type { Member } from '../member.ts';
+import type { HostClock } from '../host-clock.ts';
 import { UnavailableError } from '../wire/errors.ts';
 import type { Hold, Holder } from './holds.ts';
 import { RevisionTimes, thinningShare } from './revision-times.ts';
@@ -14,14 +14,20 @@ export interface HoldTime {
   readonly isLowerBound: boolean;
 }
 
+interface SampledMember {
+  readonly clock: HostClock;
+  readonly state: { readonly revision: number };
+  barrier(ctx: { readonly timeoutMs: number; readonly signal: AbortSignal }): Promise<void>;
+}
+
 export class HoldTimer {
   readonly times = new RevisionTimes();
   /** The holds of contended locks at the last scrape, by `holderId`. They outlast a compaction of the history. */
   remembered: ReadonlyMap<string, Hold> = new Map();
-  readonly #member: Pick<Member, 'barrier' | 'clock' | 'state'>;
+  readonly #member: SampledMember;
   #isConfirming = false;
 
-  constructor(member: Pick<Member, 'barrier' | 'clock' | 'state'>) {
+  constructor(member: SampledMember) {
     this.#member = member;
   }
 

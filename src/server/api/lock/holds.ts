@@ -5,11 +5,15 @@
 import { type ByteString, toBytes } from '../../../base/bytes.ts';
 import { keysPerStep, PauseCounter, type Steps } from '../../../base/steps.ts';
 import { prefixEnd } from '../../../core/state/lock/queue.ts';
+import type { StateMachine } from '../../../core/state/state-machine.ts';
 import type { KeySlot } from '../../../core/store/mvcc/memory/key-version.ts';
 import { defaultRange } from '../../../core/store/mvcc/range.ts';
 import { type LockMode, parseLockKey } from '../../../proto/lock-key.ts';
-import type { MemberState } from '../member.ts';
 import { bisect } from './bisect.ts';
+
+type StoredState = Pick<StateMachine, 'revision' | 'compactRevision' | 'range' | 'findKey'> & {
+  readonly history: Pick<StateMachine['history'], 'keys'>;
+};
 
 export interface Holder {
   readonly key: ByteString;
@@ -40,7 +44,7 @@ const etcdKeyPattern = /\/-?[0-9a-f]+$/;
 
 /** `prefix` is the `NAME/` of all `holders`. The result is undefined for one that has not held the lock. */
 export function* findHolds(
-  state: MemberState,
+  state: StoredState,
   prefix: ByteString,
   holders: readonly Holder[],
 ): Steps<readonly (Hold | undefined)[]> {
@@ -60,7 +64,7 @@ export function* findHolds(
 }
 
 /** Yields the keys that existed at any of the revisions. A page is valid until the state changes. */
-function* slotsUnder(state: MemberState, prefix: ByteString, tokens: readonly number[]): Generator<readonly KeySlot[]> {
+function* slotsUnder(state: StoredState, prefix: ByteString, tokens: readonly number[]): Generator<readonly KeySlot[]> {
   const seen = new Set<KeySlot>();
   const range = { ...defaultRange(toBytes(prefix), prefixEnd(toBytes(prefix))), keysOnly: true };
   for (const token of tokens) {
@@ -76,7 +80,7 @@ function* slotsUnder(state: MemberState, prefix: ByteString, tokens: readonly nu
 }
 
 /** Returns the lifetimes of a key that include one of the ascending `tokens`. */
-function lifetimesAt(state: MemberState, slot: KeySlot, prefix: ByteString, tokens: readonly number[]): Lifetime[] {
+function lifetimesAt(state: StoredState, slot: KeySlot, prefix: ByteString, tokens: readonly number[]): Lifetime[] {
   const { keys } = state.history;
   const count = keys.count(slot);
   const lifetimes: Lifetime[] = [];
@@ -98,7 +102,7 @@ function lifetimesAt(state: MemberState, slot: KeySlot, prefix: ByteString, toke
   return lifetimes;
 }
 
-function toHold(state: MemberState, { key, token }: Holder, lifetimes: readonly Lifetime[]): Hold | undefined {
+function toHold(state: StoredState, { key, token }: Holder, lifetimes: readonly Lifetime[]): Hold | undefined {
   const own = lifetimes.find((each) => each.created === token && each.key === key);
   if (own?.mode === undefined) return undefined;
   const { capacity } = own.mode;

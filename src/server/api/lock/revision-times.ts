@@ -41,8 +41,9 @@ export class RevisionTimes {
     const kept: RevisionSample[] = [];
     for (const [index, sample] of merged.entries()) {
       const [previous, next] = [kept.at(-1), merged[index + 1]];
-      if (previous === undefined || next === undefined || !isRedundant(previous, sample, next, nowMs))
+      if (previous === undefined || next === undefined || !isRedundant(previous, sample, next, nowMs)) {
         kept.push(sample);
+      }
     }
     this.#samples = kept.slice(-samplesMax);
   }
