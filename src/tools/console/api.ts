@@ -79,6 +79,10 @@ export interface MemberStatus {
 export interface ClusterStatus {
   readonly header: { readonly member_id: string };
   readonly members: readonly MemberStatus[];
+  /** Absent without authentication. */
+  readonly user?: string;
+  /** Absent if the user may read all keys. */
+  readonly readable?: readonly { readonly key?: string; readonly range_end?: string }[];
 }
 export interface ExpiringLease {
   readonly id: string;
@@ -89,6 +93,7 @@ export interface ExpiringLease {
   readonly key_count?: string;
 }
 export interface ExpiringLeases {
+  readonly header?: { readonly revision?: string };
   readonly leases?: readonly ExpiringLease[];
   /** The number of all leases in the cluster. */
   readonly count?: string;
@@ -99,17 +104,20 @@ export interface ExpiringLeases {
 const requestTimeoutMs = 8_000;
 const streamTimeoutMs = 30_000;
 let token: string | undefined;
-let user: string | undefined;
+
+const noResponse = (): ApiError => new ApiError(0, 'the member is not responding');
 
 async function post(url: string, requests: readonly object[], timeoutMs: number): Promise<Response> {
   const headers = token === undefined ? {} : { Authorization: token };
   const body = requests.map((request) => JSON.stringify(request)).join('\n');
   const options = { method: 'POST', body, headers, credentials: credentials(), signal: AbortSignal.timeout(timeoutMs) };
   const response = await fetch(url, options).catch(() => {
-    throw new ApiError(0, 'the member is not responding');
+    throw noResponse();
   });
   if (response.ok) return response;
   const { message } = (await response.json().catch(() => ({}))) as { readonly message?: string };
+  // A member's errors have a message. This one is from a proxy that does not reach the member.
+  if (message === undefined && response.status >= 502) throw noResponse();
   throw new ApiError(response.status, message ?? response.statusText);
 }
 
@@ -142,19 +150,21 @@ export async function* callStream<T>(path: string, requests: readonly object[]):
 /** Throws an `ApiError` if the password is wrong. */
 export async function signIn(name: string, password: string): Promise<void> {
   token = (await callUnary<{ readonly token: string }>('/v3/auth/authenticate', { name, password })).token;
-  user = name;
 }
 
 export function signOut(): void {
-  [token, user] = [undefined, undefined];
+  token = undefined;
 }
 
-/** Undefined if the user has not signed in with a password. */
-export const signedInUser = (): string | undefined => user;
+/** Whether the user has signed in with a password. */
 export const isSignedIn = (): boolean => token !== undefined;
 /** `history` adds the counter samples of the last few minutes. */
 export const fetchStatus = ({ history = false } = {}): Promise<ClusterStatus> =>
   callUnary('/v1/cluster/look', { history });
+/** The members without their reports, from the one that served the page. It needs no user and no quorum. */
+export async function fetchMembers(): Promise<ClusterStatus> {
+  return await (await fetch('/console/members.json', { signal: AbortSignal.timeout(requestTimeoutMs) })).json();
+}
 /** Whether the lease no longer exists. */
 export const hasEnded = async (ID: string): Promise<boolean> =>
   (await callUnary<{ readonly TTL?: string }>('/v3/lease/timetolive', { ID })).TTL === '-1';

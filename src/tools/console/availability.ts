@@ -16,7 +16,7 @@ export interface Notice {
 const electionPollsMax = 5;
 
 const outageEffect =
-  'No lock can be acquired, renewed or released. Holders give up their locks when their own count of the TTL runs out. While no members have a quorum, no lease expires, so nobody else gets a lock.';
+  'While no members have a quorum, no lock can be acquired, renewed or released. Holders give up their locks when their own count of the TTL runs out. No lease expires, so nobody else gets a lock.';
 const checkLinks = 'check the network between the peer ports. "leasectl doctor" names the broken links.';
 
 /** Returns the leader that most members report, or undefined if none reports one. */
@@ -37,7 +37,16 @@ export function assessCluster(status: ClusterStatus, leaderlessPolls: number): N
   const absence = `${formatList(absent)} ${absent.length === 1 ? 'is' : 'are'} not responding`;
   if (findLeader(status) !== undefined) {
     if (absent.length === 0) return undefined;
-    return { severity: 'warning', title: absence, cause: describeMargin(responding - quorum) };
+    return {
+      severity: 'warning',
+      title: absence,
+      cause: describeMargin(responding - quorum),
+      steps: [
+        `Start ${formatList(absent)}, and do not stop another member until then. A member catches up by itself; if it exits, its log says why.`,
+        `If the process is running, ${checkLinks}`,
+        'If the data is lost, start the member with its cluster file and an empty data directory. Without a cluster file, follow "Replace a dead member" in docs/OPERATING.md.',
+      ],
+    };
   }
   if (responding < quorum) {
     const needed = quorum - responding;
@@ -72,6 +81,16 @@ function describeMargin(spare: number): string {
   if (spare === 0) return 'The cluster still has a quorum. One more failure would stop it.';
   return `The cluster still has a quorum, and tolerates ${spare} more ${spare === 1 ? 'failure' : 'failures'}.`;
 }
+
+/** For a user who has not signed in, and so cannot see the members' reports. */
+export const noneReady: Notice = {
+  severity: 'outage',
+  title: 'No member is ready',
+  cause:
+    'The cluster has no quorum, or this page reaches none of the members that have one. Signing in needs a quorum.',
+  effect: outageEffect,
+  steps: ['Start the members that are down. The cluster then recovers by itself.', `If all are running, ${checkLinks}`],
+};
 
 export const disconnected: Notice = {
   severity: 'outage',

@@ -6,7 +6,7 @@
 const failoverTimeoutMs = 2_000;
 const failbackTimeoutMs = 5_000;
 
-type Check = 'readyz' | 'livez';
+export type Check = 'readyz' | 'livez';
 
 let origin = '';
 let isProbing = false;
@@ -32,6 +32,14 @@ export async function failOver(urls: readonly string[], check: Check): Promise<b
   const first = await Promise.any(probes).catch(() => undefined);
   origin = first ?? origin;
   return first !== undefined;
+}
+
+/** Whether the selected member passes the check. */
+export function passes(check: Check): Promise<boolean> {
+  return probe(origin, check, failoverTimeoutMs).then(
+    () => true,
+    () => false,
+  );
 }
 
 /** Switches back to the member that served the page, if it is ready. Call this periodically. */

@@ -1,6 +1,8 @@
 /** Formats numbers, durations, IDs and keys for display. */
 import { escapeControls } from '../../client/listing/escape.ts';
 
+const nameLengthMax = 64;
+
 /** Formats a duration in at most two units: `0.4 s`, `12 s`, `3 min 20 s`, `2 h 5 min`, `4 d 3 h`. */
 export function formatDuration(ms: number): string {
   if (ms < 0) return '0 s';
@@ -55,6 +57,21 @@ export function formatId(id: string): string {
 /** Returns the member's name, or its ID if it has no name yet. */
 export function memberName({ id, name = '' }: { readonly id: string; readonly name?: string }): string {
   return name === '' ? formatId(id) : name;
+}
+
+/** Replaces the middle of a long name, and adds a checksum, so that different names do not look the same. */
+export function shorten(name: string): string {
+  const characters = [...name];
+  if (characters.length <= nameLengthMax) return name;
+  const checksum = characters.reduce((sum, each) => (sum * 257 + (each.codePointAt(0) as number)) % 65_521, 0);
+  const [start, end] = [characters.slice(0, 32).join(''), characters.slice(-16).join('')];
+  return `${start}…${end} #${checksum.toString(16).padStart(4, '0')}`;
+}
+
+/** Omits the end of a long text. */
+export function truncate(text: string, lengthMax: number): string {
+  const characters = [...text];
+  return characters.length > lengthMax ? `${characters.slice(0, lengthMax).join('')}…` : text;
 }
 
 export function formatError(error: unknown): string {

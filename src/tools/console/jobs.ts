@@ -1,8 +1,22 @@
-/** Reads the keys of jobs, and the user's permissions, through the JSON API. */
-import type { ByteRange, JobSource } from '../../client/listing/job-scan.ts';
-import { ApiError, callUnary, signedInUser } from './api.ts';
-import { decodeBase64 } from './format.ts';
-import { encodeBase64, type JsonKey, parseKeyValue } from './keys.ts';
+/** Lists jobs through the JSON API. */
+import { JobScan, type JobSource } from '../../client/listing/job-scan.ts';
+import { type JobInfo, type JobStatus, jobStatus } from '../../client/listing/job-status.ts';
+import { ApiError, callUnary } from './api.ts';
+import { encodeBase64, type Found, type JsonKey, namesMax, parseKeyValue } from './keys.ts';
+import { currentScope, type Scope } from './scope.ts';
+
+const jobKeysMax = 10_000;
+/** The search for namespaces may take this part of the time. */
+const searchTimeFraction = 0.02;
+
+export interface FoundJob {
+  /** With its namespace. */
+  readonly name: string;
+  readonly job: JobInfo;
+  readonly status: JobStatus;
+  /** The cluster's time when it was read. */
+  readonly nowMs: number;
+}
 
 interface JsonTxn {
   readonly header: { readonly revision: string };
@@ -12,12 +26,36 @@ interface JsonTxn {
   readonly clocks_ms?: readonly string[];
 }
 
-interface JsonRole {
-  readonly perm?: readonly Readonly<Partial<Record<'permType' | 'key' | 'range_end', string>>>[];
+/** The latest search for namespaces, which is valid only for its user. */
+let search: (Found<string> & { readonly scope: Scope; readonly repeatAtMs: number }) | undefined;
+
+/**
+ * Finds the jobs whose full name begins with the prefix, which may itself be a namespace. With `isLocal`, it reads the
+ * member's own copy.
+ */
+export async function findJobs(prefix: string, isLocal: boolean): Promise<Found<FoundJob>> {
+  const namespaces = await findNamespaces(isLocal);
+  const scan = new JobScan(jobSource(isLocal));
+  const candidates = new Set([...namespaces.items, currentScope().namespace, prefix]);
+  const jobs = await scan.readJobs([...candidates], prefix, jobKeysMax);
+  const { nowMs } = scan;
+  return {
+    items: jobs.map((job) => ({ name: job.namespace + job.name, job, status: jobStatus(job, nowMs), nowMs })),
+    isComplete: scan.isComplete && namespaces.isComplete,
+  };
 }
 
-/** With `serializable`, the member reads its own copy. */
-export function jobSource(serializable: boolean): JobSource {
+async function findNamespaces(isLocal: boolean): Promise<Found<string>> {
+  const [scope, startMs] = [currentScope(), performance.now()];
+  if (search?.scope === scope && startMs < search.repeatAtMs) return search;
+  const scan = new JobScan(jobSource(isLocal));
+  const items = await scan.findNamespaces(namesMax);
+  const repeatAtMs = startMs + (performance.now() - startMs) / searchTimeFraction;
+  search = { items, isComplete: scan.isComplete, scope, repeatAtMs };
+  return search;
+}
+
+function jobSource(serializable: boolean): JobSource {
   return {
     async read({ key, rangeEnd, keysOnly, limit, revision }) {
       const range = { key: encodeBase64(key), range_end: encodeBase64(rangeEnd), keys_only: keysOnly, serializable };
@@ -31,14 +69,6 @@ export function jobSource(serializable: boolean): JobSource {
       return { kvs: kvs.map(parseKeyValue), more, revision: BigInt(header.revision), clocksMs: clocks_ms.map(Number) };
     },
     isDenied: (error) => error instanceof ApiError && error.status === 403,
-    async readableRanges() {
-      const name = signedInUser();
-      if (name === undefined) return undefined;
-      const { roles = [] } = await callUnary<{ readonly roles?: readonly string[] }>('/v3/auth/user/get', { name });
-      const found = await Promise.all(roles.map((role) => callUnary<JsonRole>('/v3/auth/role/get', { role })));
-      return found
-        .flatMap(({ perm = [] }) => perm.filter(({ permType }) => permType !== 'WRITE'))
-        .map(({ key, range_end }): ByteRange => ({ key: decodeBase64(key), rangeEnd: decodeBase64(range_end) }));
-    },
+    readableRanges: () => Promise.resolve(currentScope().readable),
   };
 }

@@ -1,7 +1,17 @@
 /** Reads keys through the JSON API. */
+import type { ByteRange } from '../../client/listing/job-scan.ts';
 import type { StoredKey } from '../../client/listing/queues.ts';
 import { callUnary } from './api.ts';
 import { decodeBase64 } from './format.ts';
+
+/** A search for locks or jobs reads the names of about this many keys at most. */
+export const namesMax = 50_000;
+
+export interface Found<Item> {
+  readonly items: readonly Item[];
+  /** False if a limit has cut the search short. */
+  readonly isComplete: boolean;
+}
 
 export type JsonKey = Readonly<Partial<Record<'key' | 'value' | 'lease' | 'create_revision' | 'mod_revision', string>>>;
 
@@ -40,7 +50,9 @@ export function readRange(
   });
 }
 
-/** The end of the range of a prefix that is not empty. UTF-8 has no byte 0xff, so its last byte can be incremented. */
-export function prefixEnd(prefix: Uint8Array): Uint8Array {
-  return prefix.with(-1, (prefix.at(-1) as number) + 1);
+export function prefixRange(prefix: string): ByteRange {
+  if (prefix === '') return { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0) };
+  const key = new TextEncoder().encode(prefix);
+  // UTF-8 has no byte 0xff, so the last byte can be incremented.
+  return { key, rangeEnd: key.with(-1, (key.at(-1) as number) + 1) };
 }

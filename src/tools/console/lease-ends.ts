@@ -32,8 +32,8 @@ export class LeaseEnds {
     const merged = lease.renewer === undefined ? { ...lease, ...known } : lease;
     const all = [{ ...merged, keys, roles }, ...this.#ends.filter((each) => each !== known)];
     all.sort((a, b) => b.atMs - a.atMs);
-    const warnings = all.filter((each) => describeEnd(each).level === 'warn');
-    const routine = all.filter((each) => !warnings.includes(each));
+    const warnings = all.filter((each) => describeEnd(each)?.level === 'warn');
+    const routine = all.filter((each) => describeEnd(each)?.level === 'info');
     this.#ends = [...warnings.slice(0, warningsMax), ...routine.slice(0, routineMax)];
   }
 
@@ -76,7 +76,7 @@ export class LeaseEnds {
   }
 
   get events(): readonly ClusterEvent[] {
-    const events = this.#ends.map(describeEnd);
+    const events = this.#ends.flatMap((each) => describeEnd(each) ?? []);
     const merged = events.flatMap((event) => {
       const same = events.filter(({ text }) => text === event.text);
       if (same[0] !== event) return [];

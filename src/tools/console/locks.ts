@@ -1,70 +1,91 @@
-/** Lists locks through the JSON API, one screen at a time. */
-import type { LockQueue } from '../../client/listing/queues.ts';
+/** Lists locks through the JSON API. It finds them by the names of keys, and reads values only for those shown. */
+import { addHeld, type HoldTimesReader } from '../../client/listing/held.ts';
+import type { ByteRange } from '../../client/listing/job-scan.ts';
+import { type LockQueue, QueueBuilder, type StoredKey } from '../../client/listing/queues.ts';
 import { addRemaining, type LockInfo, type LockSource, readQueues } from '../../client/listing/read.ts';
+import { decodeUtf8 } from '../../client/listing/text.ts';
 import { ApiError, callUnary } from './api.ts';
-import { parseKeyValue, prefixEnd, readRange } from './keys.ts';
+import { encodeBase64, type Found, namesMax, parseKeyValue, prefixRange, readRange } from './keys.ts';
+import { currentScope } from './scope.ts';
 
-const locksPerScreen = 25;
-const keysPerPage = 250;
-/** Bounds the work for one screen if few keys are locks. Pages with locks do not count: one lock may fill many. */
-const pagesPerScreenMax = 8;
-export const holdersShownMax = 10;
+const namesPerPage = 5_000;
+export const holdersShownMax = 5;
 
-export class LockList {
-  readonly #pages: AsyncGenerator<readonly LockQueue[], void, undefined>;
-  readonly #unshown: LockQueue[] = [];
-  readonly #isLocal: boolean;
-  #isRead = false;
-  #hasReadLocks = false;
+/** A lock of which only the names of the keys have been read. */
+export interface FoundLock {
+  readonly name: string;
+  readonly isContended: boolean;
+  /** Reads its values, at the revision at which it was found. */
+  read(): Promise<readonly LockQueue[]>;
+}
 
-  /** With `isLocal`, it reads the member's own copy, which needs no quorum, but may be outdated and has no TTLs. */
-  constructor(prefix: string, isLocal: boolean) {
-    this.#isLocal = isLocal;
-    const bytes = new TextEncoder().encode(prefix);
-    this.#pages = readQueues({
-      pages: readPages(bytes, isLocal),
-      prefixLength: bytes.length,
-      read: async (from, to, revision) => {
-        this.#hasReadLocks = true;
-        return ((await readRange(from, to, revision, { serializable: isLocal })).kvs ?? []).map(parseKeyValue);
-      },
-    });
+/**
+ * Finds the locks under the prefix or, if it is empty, all that the user may read. With `isLocal`, it reads the
+ * member's own copy, which needs no quorum but may be outdated.
+ */
+export async function findLocks(prefix: string, isLocal: boolean): Promise<Found<FoundLock>> {
+  const ranges = (prefix === '' ? currentScope().readable : undefined) ?? [prefixRange(prefix)];
+  let items: readonly FoundLock[] = [];
+  let left = namesMax;
+  for (const range of ranges) {
+    const names = await readNames(range, left, isLocal);
+    left -= names.items.length;
+    // The range may lack the first keys of a lock.
+    items = items.concat(groupLocks(names, isLocal).filter(({ name }) => `${name}/` >= decodeUtf8(range.key)));
+    if (!names.isComplete) return { items, isComplete: false };
   }
+  return { items, isComplete: true };
+}
 
-  get hasMore(): boolean {
-    return !this.#isRead || this.#unshown.length > 0;
-  }
+/** Keys without their values. */
+interface Names extends Found<StoredKey> {
+  readonly revision: bigint;
+}
 
-  /** May return few locks, or none, although there are more. */
-  async next(): Promise<readonly LockInfo[]> {
-    for (let page = 0; page < pagesPerScreenMax && !this.#isRead && this.#unshown.length <= locksPerScreen;) {
-      this.#hasReadLocks = false;
-      const { done, value } = await this.#pages.next();
-      if (done) this.#isRead = true;
-      else this.#unshown.push(...value);
-      if (!this.#hasReadLocks) page++;
-    }
-    const queues = this.#unshown.splice(0, locksPerScreen);
-    const shown = new Set(queues.flatMap(({ holders }) => holders.slice(0, holdersShownMax).map(({ lease }) => lease)));
-    return await addRemaining(queues, async (lease) =>
-      !this.#isLocal && shown.has(lease) ? await readRemainingMs(lease) : undefined,
-    );
+async function readNames({ key, rangeEnd }: ByteRange, keysMax: number, serializable: boolean): Promise<Names> {
+  const items: StoredKey[] = [];
+  for (let [from, revision] = [key, 0n]; ;) {
+    const options = { keys_only: true, limit: namesPerPage, serializable };
+    const { header, kvs = [], more = false } = await readRange(from, rangeEnd, revision, options);
+    revision ||= BigInt(header.revision);
+    items.push(...kvs.map(parseKeyValue));
+    if (!more || items.length >= keysMax) return { items, revision, isComplete: !more };
+    from = Uint8Array.from([...(items.at(-1) as StoredKey).key, 0]);
   }
 }
 
-async function* readPages(prefix: Uint8Array, serializable: boolean): LockSource['pages'] {
-  const all = Uint8Array.of(0);
-  const end = prefix.length === 0 ? all : prefixEnd(prefix);
-  for (let [from, revision] = [prefix.length === 0 ? all : prefix, 0n]; ;) {
-    const options = { keys_only: true, limit: keysPerPage, serializable };
-    const { header, kvs = [], more } = await readRange(from, end, revision, options);
-    revision ||= BigInt(header.revision);
-    const items = kvs.map(parseKeyValue);
-    yield { items, revision };
-    const last = items.at(-1);
-    if (more !== true || last === undefined) return;
-    from = Uint8Array.from([...last.key, 0]);
+function groupLocks({ items, revision, isComplete }: Names, serializable: boolean): readonly FoundLock[] {
+  const builder = new QueueBuilder(0);
+  const queues = [...items.flatMap((key) => builder.add(key)), ...(isComplete ? builder.finish() : [])];
+  const texts = items.map(({ key }) => decodeUtf8(key));
+  async function* keysUnder(prefix: string): LockSource['pages'] {
+    yield { items: items.filter((_, index) => texts[index]?.startsWith(prefix)), revision };
   }
+  const readValues = async (from: Uint8Array, to: Uint8Array): Promise<readonly StoredKey[]> =>
+    ((await readRange(from, to, revision, { serializable })).kvs ?? []).map(parseKeyValue);
+  return queues.map(({ name, waiters }) => ({
+    name,
+    isContended: waiters.length > 0,
+    async read() {
+      const found: (readonly LockQueue[])[] = [];
+      for await (const each of readQueues({ pages: keysUnder(`${name}/`), prefixLength: 0, read: readValues })) {
+        found.push(each);
+      }
+      return found.flat().filter((queue) => queue.name === name);
+    },
+  }));
+}
+
+/** Reads who holds and awaits these locks, with the times of the holders shown. A member's own copy has no TTLs. */
+export async function readLocks(locks: readonly FoundLock[], isLocal: boolean): Promise<readonly LockInfo[]> {
+  const queues = (await Promise.all(locks.map((lock) => lock.read()))).flat();
+  const shown = queues.map((queue) => ({ ...queue, holders: queue.holders.slice(0, holdersShownMax) }));
+  const withTtls = await addRemaining(shown, async (lease) => (isLocal ? undefined : await readRemainingMs(lease)));
+  const withTimes = await addHeld(withTtls, holdTimesReader(isLocal));
+  return queues.map((queue, index) => ({
+    ...queue,
+    holders: queue.holders.map((holder, at) => withTimes[index]?.holders[at] ?? { ...holder, remaining: undefined }),
+  }));
 }
 
 async function readRemainingMs(lease: bigint): Promise<number | undefined> {
@@ -75,4 +96,26 @@ async function readRemainingMs(lease: bigint): Promise<number | undefined> {
     if (error instanceof ApiError && error.status === 403) return undefined;
     throw error;
   }
+}
+
+interface JsonHoldTimes {
+  readonly times?: readonly {
+    readonly is_known?: boolean;
+    readonly held_ms?: string;
+    readonly is_lower_bound?: boolean;
+  }[];
+}
+
+function holdTimesReader(serializable: boolean): HoldTimesReader {
+  return async (keys) => {
+    const holders = keys.map(({ key, token }) => ({ key: encodeBase64(key), token: String(token) }));
+    try {
+      const { times = [] } = await callUnary<JsonHoldTimes>('/v1/lock/holdtimes', { holders, serializable });
+      return times.map((time) => ({ isKnown: time.is_known, heldMs: time.held_ms, isLowerBound: time.is_lower_bound }));
+    } catch (error) {
+      // A member of the previous release does not have the method.
+      if (error instanceof ApiError && error.status === 404) return [];
+      throw error;
+    }
+  };
 }

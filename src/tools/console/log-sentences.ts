@@ -30,7 +30,7 @@ const always = Number.POSITIVE_INFINITY;
 
 /** Messages that another event already covers. */
 const routineMessages =
-  /^(serving|published|ready to serve|empty data directory|first formation|no member of the cluster|stopped$|transferred leadership|(sending|receiving) a snapshot|more previously renewed)/;
+  /^(serving|published|ready to serve|empty data directory|first formation|(the )?first start|no member of the cluster|stopped$|transferred leadership|(sending|receiving) a snapshot|more previously renewed)/;
 
 /** The words for the beginning and the end of each kind of problem. Those of a link are followed by its observers. */
 const problemTexts: ReadonlyMap<unknown, readonly [begun: string, ended: string, isLink?: true]> = new Map([

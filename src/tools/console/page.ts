@@ -4,49 +4,47 @@ import {
   ApiError,
   type ClusterStatus,
   fetchExpiringLeases,
+  fetchMembers,
   fetchStatus,
   isSignedIn,
-  type MemberStatus,
   signIn,
   signOut,
 } from './api.ts';
-import { assessCluster, disconnected, findLeader } from './availability.ts';
-import { byId, element, setText } from './dom.ts';
-import { currentOrigin, failBack, failOver, recordClientUrls } from './failover.ts';
-import { formatDuration, formatError, formatTime, memberName } from './format.ts';
+import { assessCluster, disconnected, findLeader, noneReady } from './availability.ts';
+import { byId, setText } from './dom.ts';
+import { currentOrigin, failBack, passes } from './failover.ts';
+import { formatDuration, formatError, formatTime, memberName, shorten } from './format.ts';
 import { RateHistory } from './rates.ts';
+import { currentScope, describeFailure, recordScope } from './scope.ts';
 import { markStale, showNotice } from './views/availability.ts';
 import { showCharts } from './views/charts.ts';
 import { showClients } from './views/clients.ts';
+import { leaveMember, recordMembers, showError, showFailover } from './views/connection.ts';
 import { clearEvents, recordEnds, showEvents } from './views/events.ts';
-import { clearJobs, refreshJobs } from './views/jobs.ts';
+import { jobListing } from './views/jobs.ts';
 import { countDown, showLeases } from './views/leases.ts';
-import { clearLocks, refreshLocks } from './views/locks.ts';
+import { lockListing } from './views/locks.ts';
 import { showMembers } from './views/members.ts';
-import { clearWhy } from './views/why.ts';
+import { clearWhy, pollWhy } from './views/why.ts';
 
 const pollIntervalMs = 1_000;
 const countdownIntervalMs = 100;
 const leasesMax = 25;
 /** The sections whose data needs a leader. */
-const replicatedSections = ['lock-list', 'job-list', 'lease-list'];
+const replicatedSections = ['lock-list', 'job-list', 'search', 'lease-list'];
 
 const summary = byId('summary');
-const errorBanner = byId('error-banner');
 const view = byId('view');
 const signInError = byId('sign-in-error');
 const form = byId<HTMLFormElement>('sign-in');
-const [pauseButton, signOutButton] = [byId<HTMLButtonElement>('pause'), byId<HTMLButtonElement>('sign-out')];
-let lastStatus: ClusterStatus | undefined;
-/** Id of the member that served the page. */
-let ownMemberId: string | undefined;
+const [pauseButton, signOutButton, changeUserButton] = [byId('pause'), byId('sign-out'), byId('change-user')];
 let lastPollTime: string | undefined;
 let paused = false;
 const history = new RateHistory();
 let leaderlessPolls = 0;
 let isLoadingLeases = false;
-/** Why the page last left the member that served it. */
-let failoverReason = '';
+/** Whether a user whom a certificate identifies has asked for the form. */
+let isChangingUser = false;
 
 /** Aborts when the user signs out, so that late responses are not shown to the next one. */
 let session = new AbortController();
@@ -63,10 +61,9 @@ async function poll(): Promise<void> {
   const { signal } = session;
   void failBack();
   try {
-    const status = await inSession(fetchStatus({ history: lastStatus === undefined }));
-    lastStatus = status;
-    recordClientUrls(status.members.flatMap(({ client_urls = [] }) => client_urls));
-    ownMemberId ??= status.header.member_id;
+    const status = await inSession(fetchStatus({ history: lastPollTime === undefined }));
+    recordMembers(status);
+    if (isChangingUser) return await awaitSignIn();
     leaderlessPolls = findLeader(status) === undefined ? leaderlessPolls + 1 : 0;
     // This member may be cut off from a working majority.
     const isOutage = assessCluster(status, leaderlessPolls)?.severity === 'outage';
@@ -76,40 +73,48 @@ async function poll(): Promise<void> {
     showStatus(status);
   } catch (error) {
     if (signal.aborted) return;
-    if (error instanceof ApiError && error.needsSignIn) return showSignIn();
-    for (const id of [...replicatedSections, 'member-list']) markStale(id, true);
-    const isUnreachable = error instanceof ApiError && error.isUnreachable;
-    showError(isUnreachable ? 'is not responding' : `returned an error: ${formatError(error)}`);
-    if (!isUnreachable) return showNotice(undefined);
-    // Without a quorum no member is ready, but a survivor can still report on the cluster.
-    for (const check of ['readyz', 'livez'] as const) if (await leaveMember('is not responding', check)) return;
-    showNotice(disconnected);
+    if (error instanceof ApiError && error.needsSignIn) return await awaitSignIn();
+    await showFailure(error);
   }
 }
 
-/** Returns whether a member passed the check. That may be the same member again. */
-async function leaveMember(reason: string, check: 'readyz' | 'livez'): Promise<boolean> {
-  const previous = currentOrigin();
-  const isFound = await failOver(
-    otherMembers().map(({ url }) => url),
-    check,
-  );
-  if (previous === '') failoverReason = reason;
-  return isFound;
+async function showFailure(error: unknown): Promise<void> {
+  for (const id of [...replicatedSections, 'member-list', 'event-list']) markStale(id, true);
+  const isUnreachable = error instanceof ApiError && error.isUnreachable;
+  setText(summary, lastPollTime === undefined || view.hidden ? '' : `As of ${lastPollTime}`);
+  showError(isUnreachable ? 'is not responding' : `returned an error: ${formatError(error)}`);
+  if (!isUnreachable) return showNotice(undefined);
+  // Without a quorum no member is ready, but a survivor can still report on the cluster.
+  for (const check of ['readyz', 'livez'] as const) if (await leaveMember('is not responding', check)) return;
+  showNotice(disconnected);
+}
+
+/** Shows the form, and finds a member that can check a password. It uses only requests that need no user. */
+async function awaitSignIn(): Promise<void> {
+  if (isSignedIn()) setText(signInError, 'You are signed out: the token is no longer valid.');
+  if (isSignedIn() || form.hidden) showSignIn();
+  setText(summary, 'Sign in to see more');
+  if (currentOrigin() === '') await fetchMembers().then(recordMembers, () => {});
+  const isReady = (await passes('readyz')) || (await leaveMember('is not ready', 'readyz'));
+  if (form.hidden) return;
+  showNotice(isReady ? undefined : noneReady);
+  showFailover('Signing in at');
 }
 
 function showStatus(status: ClusterStatus): void {
   lastPollTime = formatTime(Date.now());
+  if (recordScope(status)) clearUserData();
   const [leader, notice] = [findLeader(status), assessCluster(status, leaderlessPolls)];
   const isOutage = notice?.severity === 'outage';
   showNotice(notice);
   if (isOutage) for (const id of replicatedSections) markStale(id, true);
-  markStale('member-list', false);
+  for (const id of ['member-list', 'event-list']) markStale(id, false);
   showMembers(status);
   showClients(status);
   if (leader !== undefined || isOutage) {
-    refreshLocks(isOutage);
-    refreshJobs(isOutage);
+    lockListing.poll(isOutage);
+    jobListing.poll(isOutage);
+    pollWhy(isOutage);
   }
   if (leader !== undefined && !isLoadingLeases) void refreshLeases();
   const responding = status.members.filter(({ report }) => report !== undefined).length;
@@ -119,7 +124,7 @@ function showStatus(status: ClusterStatus): void {
   showCharts(history.rates);
   showEvents(status, expired);
   showPanel(view);
-  showFailover(status);
+  showFailover('Showing data from');
   showFreeze(status);
 }
 
@@ -133,45 +138,30 @@ async function refreshLeases(): Promise<void> {
   } catch (error) {
     if (signal.aborted) return;
     markStale('lease-list', true);
-    setText(byId('leases-note'), formatError(error));
+    setText(byId('leases-note'), describeFailure(error));
   } finally {
     isLoadingLeases = false;
   }
 }
 
 function showSignIn(): void {
-  const wasSignedIn = isSignedIn();
   signOut();
+  recordScope({});
   clearUserData();
-  if (wasSignedIn) setText(signInError, 'You are signed out: the token is no longer valid.');
-  setText(summary, 'Sign in to see more');
-  errorBanner.hidden = true;
   showNotice(undefined);
-  if (form.hidden) {
-    showPanel(form);
-    form.querySelector('input')?.focus();
-  }
+  showPanel(form);
 }
 
 /** Removes everything that depends on the user's permissions, and what the user typed. */
 function clearUserData(): void {
   session.abort();
   session = new AbortController();
-  for (const field of view.querySelectorAll('input')) field.value = '';
   clearWhy();
-  clearLocks();
-  clearJobs();
+  lockListing.clear();
+  jobListing.clear();
   clearEvents();
   showLeases({});
-  if (lastStatus !== undefined) showClients({ ...lastStatus, members: [] });
-}
-
-function showFailover({ header, members }: ClusterStatus): void {
-  errorBanner.hidden = currentOrigin() === '';
-  const queried = members.find(({ id }) => id === header.member_id);
-  if (!errorBanner.hidden && queried !== undefined) {
-    setText(errorBanner, `${ownName()} ${failoverReason}. Showing data from ${memberName(queried)}.`);
-  }
+  showClients({ members: [] });
 }
 
 /** Updates the banner that is shown during a freeze. */
@@ -185,58 +175,46 @@ function showFreeze({ members }: ClusterStatus): void {
   );
 }
 
-/** Shows the error, with links to the consoles of the other members. */
-function showError(problem: string): void {
-  setText(summary, lastPollTime === undefined ? '' : `As of ${lastPollTime}`);
-  const links = otherMembers().flatMap(({ member, url }) => {
-    const link = element('a', '', memberName(member));
-    link.href = new URL('/console', url).href;
-    return [' ', link];
-  });
-  errorBanner.replaceChildren(
-    element('span', '', `${ownName()} ${problem}.`),
-    ...(links.length > 0 ? [' Try'] : []),
-    ...links,
-  );
-  errorBanner.hidden = false;
-}
-
-function ownName(): string {
-  const member = lastStatus?.members.find(({ id }) => id === ownMemberId);
-  return member === undefined ? 'This member' : memberName(member);
-}
-
-/** Returns the other members that have an HTTP URL. */
-function otherMembers(): readonly { readonly member: MemberStatus; readonly url: string }[] {
-  return (lastStatus?.members ?? []).flatMap((member) => {
-    const url = member.client_urls?.find((each) => /^https?:/.test(each));
-    return member.id === ownMemberId || url === undefined ? [] : [{ member, url }];
-  });
-}
-
+/** Shows the data or the form, and who the user is. The focus moves along, because a hidden element cannot keep it. */
 function showPanel(panel: HTMLElement): void {
+  const isSwitch = panel.hidden && (panel === form || !form.hidden);
   for (const each of [view, form]) each.hidden = each !== panel;
+  if (isSwitch) (panel === form ? form.querySelector('input') : view)?.focus({ preventScroll: true });
+  const { user, namespace } = currentScope();
+  setText(byId('user'), `${shorten(user)}${namespace === '' ? '' : `, in the namespace ${shorten(namespace)}`}`);
   signOutButton.hidden = !isSignedIn();
+  changeUserButton.hidden = !isChangingUser && (user === '' || isSignedIn());
+  changeUserButton.setAttribute('aria-pressed', String(isChangingUser));
 }
 
-form.addEventListener('submit', (event) => {
+form.addEventListener('submit', async (event) => {
   event.preventDefault();
   const data = new FormData(form);
   setText(signInError, '');
-  signIn(String(data.get('name')), String(data.get('password')))
-    .then(() => {
-      form.reset();
-      return poll();
-    })
-    .catch((error: unknown) => setText(signInError, formatError(error)));
+  try {
+    await signIn(String(data.get('name')), String(data.get('password')));
+  } catch (error) {
+    const isUnavailable = error instanceof ApiError && error.isUnavailable;
+    const unavailable = 'No member could check the password. Signing in needs a quorum; try again.';
+    return setText(signInError, isUnavailable ? unavailable : formatError(error));
+  }
+  // A poll that began without the token must not sign the user out.
+  clearUserData();
+  isChangingUser = false;
+  form.reset();
+  await poll();
 });
-signOutButton.addEventListener('click', () => {
-  signOut();
+signOutButton.addEventListener('click', showSignIn);
+changeUserButton.addEventListener('click', () => {
+  isChangingUser = !isChangingUser;
   showSignIn();
 });
 pauseButton.addEventListener('click', () => {
   paused = !paused;
   pauseButton.setAttribute('aria-pressed', String(paused));
+  markStale('view', paused);
+  // After a pause, each section stays marked until it has been read again.
+  for (const id of replicatedSections) markStale(id, true);
 });
 
 setInterval(() => {
@@ -244,6 +222,6 @@ setInterval(() => {
 }, countdownIntervalMs);
 
 for (;;) {
-  if (!paused && !document.hidden && form.hidden) await poll();
+  if (!paused && !document.hidden) await poll();
   await new Promise((resolve) => setTimeout(resolve, pollIntervalMs));
 }

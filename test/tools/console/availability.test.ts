@@ -16,6 +16,7 @@ const status = (letters: string) => ({
 test.each([
   ['fff', 0, undefined, ''],
   ['ff-', 0, 'n3 is not responding', 'One more failure'],
+  ['ff-', 0, 'n3 is not responding', 'Start n3'],
   ['ffff-', 0, 'n5 is not responding', 'tolerates 1 more failure'],
   ['nn-', 1, 'Electing a leader', ''],
   ['nn-', 6, 'No leader', '2 of 3 voting members'],

@@ -55,9 +55,15 @@ describe('the console', () => {
     await page.locator('#why-name').press('Enter');
   };
 
-  const listLocks = async (prefix: string) => {
-    await page.locator('#locks-prefix').fill(prefix);
-    await page.locator('#locks-prefix').press('Enter');
+  const listLocks = (filter: string) => page.locator('#locks-filter').fill(filter);
+  const expectNames = (table: string, names: readonly string[]) =>
+    expect.poll(() => page.locator(`#${table} td:first-child`).allTextContents()).toEqual(names);
+  const focusedId = () => page.evaluate('document.activeElement.id');
+
+  const signIn = async (name: string, password: string) => {
+    await page.locator('#sign-in [name=name]').fill(name);
+    await page.locator('#sign-in [name=password]').fill(password);
+    await page.keyboard.press('Enter');
   };
 
   const checkLayout = (name: string) => checkLayouts(page, name);
@@ -76,7 +82,7 @@ describe('the console', () => {
     await post('/v3/kv/deleterange', { key: btoa('cache/42') });
     await expectText('#events', `The key ${key} expired after its TTL of 2 s.`);
     await expectText('#events li:has(.expired)', key);
-    await expectText('#events li:has(.revoked)', 'A client revoked the lease of the lock invoice.');
+    await expectText('#events li:not(:has(.cause)):has-text("invoice")', 'The lease of the lock invoice ended.');
     await expectText('#events li:has(.deleted)', 'cache/42');
   });
 
@@ -98,33 +104,68 @@ describe('the console', () => {
     await expectText('#why', `through ${leader.name}`);
   });
 
-  test('lists locks page by page, with their labels as text', async () => {
+  test('lists each lock with its holder, the time held and the waiters, with their labels as text', async () => {
     await using client = new Client({ endpoints: cluster.endpoints });
     await using session = await client.session({ ttl: '60s' });
     const { token } = await client.semaphore('exports', { session, limit: 3, label: key });
-    client.lock('exports', { session }).catch(() => {});
+    const heldSinceMs = performance.now();
+    client.lock('exports', { session, label: 'next' }).catch(() => {});
     const row = [
       'exports',
       'semaphore 1/3',
+      `${hostname()} pid ${process.pid} (${key})`,
+      expect.stringMatching(/^([4-9]|\d\d)s$/),
+      `${hostname()} pid ${process.pid} (next)`,
       `${token}`,
       expect.stringMatching(/^\d\d s$/),
-      '1',
-      `${hostname()} pid ${process.pid} (${key})`,
     ];
-    await expect.poll(() => page.locator('#locks tr:first-child td').allTextContents()).toEqual(row);
+    const readRow = () => page.locator('#locks tr:first-child td').allTextContents();
+    await expect.poll(readRow).toEqual(row);
+    expect(Number.parseInt((await readRow())[3], 10) * 1_000).toBeLessThan(performance.now() - heldSinceMs + 500);
     await expectText('#locks', 'lease a3');
     await checkLayout('locks');
-    const names = Array.from({ length: 260 }, (_, index) => `shard/${100 + index}`);
-    await Promise.all(names.map((name) => client.lock(name, { session })));
+  });
+
+  test('pages through locks in both directions, keeps each page current, and filters by any part of a name', async () => {
+    await using client = new Client({ endpoints: cluster.endpoints });
+    await using session = await client.session({ ttl: '60s' });
+    const names = Array.from({ length: 60 }, (_, index) => `shard/${100 + index}`);
+    const locks = await Promise.all(names.map((name) => client.lock(name, { session })));
     await listLocks('shard/');
-    for (let first = 0; first < names.length; first += 25) {
-      if (first > 0) await page.locator('#locks-next').click();
-      await expect
-        .poll(() => page.locator('#locks td:first-child').allTextContents())
-        .toEqual(names.slice(first, first + 25));
+    await expectNames('locks', names.slice(0, 25));
+    for (const [button, from] of [
+      ['next', 25],
+      ['next', 50],
+      ['previous', 25],
+      ['next', 50],
+    ]) {
+      await page.locator(`#locks-${button}`).press('Enter');
+      await expectNames('locks', names.slice(from, from + 25));
     }
-    expect(await page.locator('#locks-next').isHidden()).toBe(true);
-    await listLocks('');
+    await expectText('#locks-note', '51 to 60 of 60');
+    expect([await focusedId(), await page.locator('#locks-next').isDisabled()]).toEqual(['locks-next', true]);
+    await page.locator('#locks button', { hasText: 'shard/159' }).focus();
+    await locks[59].release();
+    await expectNames('locks', names.slice(50, 59));
+    expect(await focusedId()).toBe('lock-list');
+    await listLocks(' 42 ');
+    await expectNames('locks', ['shard/142']);
+    await page.locator('#locks-filter').press('Escape');
+    await expectText('#locks-note', '1 to 25 of 60');
+  });
+
+  test('an open explanation follows the holder, and a pause marks everything as not current', async () => {
+    await using client = new Client({ endpoints: cluster.endpoints });
+    const first = await client.lock('open', { label: 'first' });
+    await search('open');
+    await expectText('#why', '(first)');
+    await first.release();
+    await using _second = await client.lock('open', { label: 'second' });
+    await expectText('#why', '(second)');
+    await page.locator('#pause').click();
+    expect(await page.locator('.stale-mark:visible').count()).toBe(6);
+    await page.locator('#pause').click();
+    await expect.poll(() => page.locator('.stale-mark:visible').count()).toBe(0);
   });
 
   test("shows each job's status and last run as text, in every namespace", async () => {
@@ -134,7 +175,7 @@ describe('the console', () => {
     await client.once('report', { every: '1h' }, () => {});
     await (await shop.schedule('invoices', { cron: '0 0 1 1 *' }, () => {})).close();
     await expectText('#jobs', `${new Date().getUTCFullYear() + 1}-01-01 00:00:00`);
-    await expectText('#jobs-note', '1 of 3 overdue, missed or failed');
+    await expectText('#jobs-note', '3 in total, 1 overdue, missed or failed');
     const [name, status, , , occurrence, started, took, where, result] = await page
       .locator('#jobs td')
       .allTextContents();
@@ -143,9 +184,25 @@ describe('the console', () => {
     expect(Math.abs(Date.parse(`${started}Z`) - Date.now())).toBeLessThan(60_000);
     expect(took).toMatch(/^\d+ ms$/);
     await checkLayout('jobs');
-    await page.locator('#jobs-namespace').fill('shop/');
-    await page.locator('#jobs-namespace').press('Enter');
-    await expect.poll(() => page.locator('#jobs td:first-child').allTextContents()).toEqual(['shop/invoices']);
+    await page.locator('#jobs-filter').fill('shop/');
+    await expectNames('jobs', ['shop/invoices']);
+  });
+
+  test('among hundreds of jobs, failures come first and stand out, with their whole error', async () => {
+    await using client = new Client({ endpoints: cluster.endpoints });
+    const error = `${'The ledger does not balance. '.repeat(6)}See row 4711.`;
+    const run = (n) => client.once(`many/${100 + n}`, { occurrence: 'x' }, () => {});
+    await Promise.all(Array.from({ length: 203 }, (_, n) => run(n)));
+    await client.once('many/last', { occurrence: 'x' }, () => Promise.reject(new Error(error))).catch(() => {});
+    await page.locator('#jobs-filter').fill('many');
+    await expectText('#jobs-note', '1 to 25 of 204, 1 overdue, missed or failed');
+    expect(await page.locator('#jobs .troubled').allInnerTexts()).toEqual([expect.stringContaining(error)]);
+    await expectText('#jobs tbody tr', 'many/last');
+    await checkLayout('many-jobs');
+    await page.locator('#jobs-next').click();
+    await expectText('#jobs tbody tr', 'many/124');
+    await page.locator('#jobs-filter').fill('302');
+    await expectNames('jobs', ['many/302']);
   });
 
   test('lists a lock with thousands of readers', async () => {
@@ -164,17 +221,28 @@ describe('the console', () => {
         .commit();
     }
     await listLocks('readers');
-    await expectText('#locks', 'and 2\u202f991 more holders');
-    expect(await page.locator('#locks tbody tr').count()).toBe(11);
+    await expectText('#locks', 'and 2\u202f996 more holding');
+    expect(await page.locator('#locks tbody tr').count()).toBe(5);
     await listLocks('');
   });
 
-  test('shortens a long lock name', async () => {
+  test('long names keep rows short and look different, and a link leads past them', async () => {
     await using client = new Client({ endpoints: cluster.endpoints });
-    await using _held = await client.lock(`long/${'x'.repeat(10_000)}`);
+    await using session = await client.session({ ttl: '60s' });
+    const padding = 'x'.repeat(250);
+    for (const middle of 'abcde') await client.lock(`long/${padding}${middle}${padding}`, { session });
     await listLocks('long/');
-    await expectText('#locks', 'long/xxx');
-    expect((await page.locator('#locks').boundingBox()).height).toBeLessThan(300);
+    await expectText('#locks-note', '5 in total');
+    await expectText('#leases', 'long/xxx');
+    expect(new Set(await page.locator('#locks td:first-child').allInnerTexts()).size).toBe(5);
+    const heights = await page.locator('#locks tr, #leases tr').evaluateAll((rows) => rows.map((r) => r.offsetHeight));
+    expect(Math.max(...heights)).toBeLessThan(160);
+    await page.locator('#locks button').first().click();
+    await expectText('#why', 'long/xxx');
+    await checkLayout('long-names');
+    await page.locator('nav a', { hasText: 'Events' }).click();
+    expect(await focusedId()).toBe('event-list');
+    expect((await page.locator('#events-title').boundingBox()).y).toBeLessThan(844);
     await listLocks('');
   });
 
@@ -203,6 +271,8 @@ describe('the console', () => {
       const { ID } = await post<{ ID: string }>('/v3/lease/grant', { TTL });
       for (const name of ['a', 'b']) await post('/v3/kv/put', { key: btoa(`workers/${TTL}/${name}`), lease: ID });
     }
+    // An open explanation would query the dead member, which the browser logs as an error.
+    await search('');
     leader.signal('SIGKILL');
     await expectText('#summary', '2 of 3 members responding');
     await expect.poll(() => page.locator('#events').textContent()).toMatch(/the connection to (it|n\d) was lost/);
@@ -240,19 +310,17 @@ describe('the console', () => {
     await expectText('#summary', '3 of 3 members responding');
   });
 
-  test('with authentication, asks for a login and reports missing permissions', async () => {
-    const signIn = async (name: string, password: string) => {
-      await page.locator('#sign-in [name=name]').fill(name);
-      await page.locator('#sign-in [name=password]').fill(password);
-      await page.keyboard.press('Enter');
-    };
-    for (const name of ['root', 'app']) await post('/v3/auth/user/add', { name, password: `${name}-secret` });
+  test('with authentication, asks for a login, and shows the locks and jobs of a user without a prefix', async () => {
+    for (const name of ['root', 'app', 'both']) await post('/v3/auth/user/add', { name, password: `${name}-secret` });
     await post('/v3/auth/user/grant', { user: 'root', role: 'root' });
     await post('/v3/auth/role/add', { name: 'app' });
     await post('/v3/auth/role/grant', { name: 'app', perm: { key: btoa('app/'), range_end: btoa('app0') } });
     await post('/v3/auth/user/grant', { user: 'app', role: 'app' });
     await post('/v3/lease/grant', { TTL: 600, ID: 0xa4 });
-    await post('/v3/kv/put', { key: btoa('app/own'), lease: 0xa4 });
+    for (const name of ['app/mine/a4', 'app/app/twice/a4']) await post('/v3/kv/put', { key: btoa(name), lease: 0xa4 });
+    await post('/v3/auth/role/add', { name: 'ops' });
+    await post('/v3/auth/role/grant', { name: 'ops', perm: { key: btoa('ops/'), range_end: btoa('ops0') } });
+    for (const role of ['app', 'ops']) await post('/v3/auth/user/grant', { user: 'both', role });
     await using app = new Client({ endpoints: cluster.endpoints, namespace: 'app/' });
     await app.once('own', { occurrence: 'x' }, () => {});
     await post('/v3/auth/enable', {});
@@ -260,17 +328,34 @@ describe('the console', () => {
     await signIn('app', 'wrong');
     await expectText('#sign-in-error', 'authentication failed');
     await signIn('app', 'app-secret');
-    await expectText('#leases', 'app/own');
-    expect(await page.locator('#leases').textContent()).not.toContain('workers/');
-    await expect.poll(() => page.locator('#jobs td:first-child').allTextContents()).toEqual(['app/own']);
+    await expectText('#user', 'app, in the namespace app/');
+    expect(await focusedId()).toBe('view');
+    await expectText('#leases', 'mine');
+    expect(await page.locator('#leases').textContent()).not.toMatch(/workers\/|app\/mine/);
+    await expectNames('jobs', ['own']);
+    await expectNames('locks', ['app/twice', 'mine']);
     await expectText('#events-note', 'only to root');
-    await expectText('#locks-note', 'Enter a prefix whose keys you may read');
-    expect(await page.locator('#locks td').count()).toBe(0);
     expect(await page.locator('#why').textContent()).toBe('');
-    await search('invoice');
-    await expectText('#why-note', 'permission denied');
+    for (const [typed, text] of [
+      ['mine', 'mine/a4'],
+      ['app/twice', 'app/twice/a4'],
+      ['app/mine', 'mine/a4'],
+    ]) {
+      await search(typed);
+      await expectText('#why dt', text);
+      await listLocks(typed);
+      await expectNames('locks', [text.slice(0, -3)]);
+    }
+    await search('a4');
+    await expectText('#why dd', 'active');
+    await checkLayout('namespace');
     await page.locator('#sign-out').click();
     await page.locator('#sign-in').waitFor();
+    await signIn('both', 'both-secret');
+    await expectNames('locks', ['app/app/twice', 'app/mine']);
+    await search('invoice');
+    await expectText('#why-note', 'Your user may not read this. You may read the names that begin with app/ or ops/.');
+    await page.locator('#sign-out').click();
     await signIn('root', 'root-secret');
     await page.locator('#view').waitFor();
     await search('invoice');
@@ -297,5 +382,19 @@ describe('the console', () => {
     expect(await page.content()).not.toMatch(/secret\/|workers\/|invoice/);
     expect(await page.locator('#view input').evaluateAll((all) => all.map(({ value }) => value))).toEqual(['', '', '']);
     expect(await page.locator('#sign-in').isVisible()).toBe(true);
+  });
+
+  test('finds a lock by the beginning of its name if there are too many keys to search all', async () => {
+    await using client = new Client({ endpoints: cluster.endpoints, auth: { user: 'root', password: 'root-secret' } });
+    const fill = (batch) =>
+      client
+        .txn()
+        .then((t) => Array.from({ length: 100 }, (_, n) => t.put(`bulk/${batch}/${n}`, '')))
+        .commit();
+    for (let from = 0; from < 510; from += 30) await Promise.all(Array.from({ length: 30 }, (_, n) => fill(from + n)));
+    await signIn('root', 'root-secret');
+    await expectText('#locks-note', 'too many keys to search all');
+    await listLocks('inv');
+    await expectNames('locks', ['invoice']);
   });
 });

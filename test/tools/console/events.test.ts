@@ -186,3 +186,18 @@ test('each replacement of a member is an event, although its name stays', () => 
   const members = [{ id: '1', name: 'n1', report: { lines } }, ...['4', '5'].map((id) => ({ id, name: 'n3' }))];
   expect(mergeEvents({ header: { member_id: '1' }, members }, [])).toHaveLength(2);
 });
+
+const lost = { host: 'h', pid: 1, lost: true };
+
+test.each([
+  ['revoked', 'data', undefined, [['info', 'revoked', 'A client revoked the lease of the key data.']]],
+  [undefined, 'data', undefined, [['info', undefined, 'The lease of the key data ended.']]],
+  ['revoked', 'pay/ff', {}, [['info', undefined, 'The lease of the lock pay ended.']]],
+  ['deleted', 'pay/ff', lost, [['warn', undefined, 'h pid 1 lost the lock pay.']]],
+  ['deleted', 'once:report/ff', {}, []],
+  ['expired', 'shop/once:a%2Fb/ff', {}, [['warn', 'expired', 'A holder lost the lock of the job shop/a/b.']]],
+])('a lease that ends as %s with the key %s and the value %j gets only a known cause', (cause, key, identity, all) => {
+  const ends = new LeaseEnds();
+  ends.add({ ...expiry(255, key), cause, roles: new Map(identity && [[key, { role: 'holder', identity }]]) }, 0);
+  expect(ends.events.map((event) => [event.level, event.cause, event.text])).toEqual(all);
+});

@@ -67,6 +67,7 @@ describe('the console during an incident', () => {
 
   test('a healthy cluster shows its locks first, and no notice', async () => {
     await expectText('#locks', 'web-1 pid 4711 (billing)');
+    await expectText('#locks td[data-title=Waiters]', 'web-2 pid 4711 (billing)');
     await expectText('#jobs', 'succeeded');
     expect(await page.locator('h2:visible').first().textContent()).toContain('Locks and elections');
     expect(await page.locator('#availability, .stale-mark').locator('visible=true').count()).toBe(0);
@@ -90,6 +91,33 @@ describe('the console during an incident', () => {
     await expectText('#why', 'once:reports%2Fdaily/');
     expect(await page.evaluate('document.activeElement.id')).toBe('search');
     expect(await isOnScreen('#why dd')).toBe(true);
+    await page.setViewportSize({ width: 1280, height: 844 });
+  });
+
+  test("a job's ordinary run is no event, and its name explains the run", async () => {
+    await using client = new Client({ endpoints: cluster.endpoints });
+    await client.once('report', { occurrence: 'monday' }, () => expectText('#leases', 'once:report'));
+    await client.close();
+    await expect.poll(() => page.locator('#leases').textContent()).not.toContain('once:report');
+    await page.locator('#why-name').fill('report');
+    await page.locator('#why-name').press('Enter');
+    await expectText('#why', 'monday');
+    await expectText('#why', 'succeeded');
+    await checkLayouts(page, 'job-explained');
+    expect(await eventsWith('report')).toEqual([]);
+  });
+
+  test('a lease that outlasts its lock does not make the page report a lost lock', async () => {
+    await enqueue('brief', 0xb0, 6, { host: 'web-9' });
+    await expectText('#leases', 'brief/b0');
+    await page.locator('#pause').click();
+    await post('/v3/kv/deleterange', { key: btoa('brief/b0') });
+    await using client = new Client({ endpoints: cluster.endpoints });
+    await client.put('marker', '', { lease: 0xb0n });
+    await expect.poll(() => client.get('marker')).toBeUndefined();
+    await page.locator('#pause').click();
+    await expectText('#events', 'The lease b0 expired');
+    expect(await eventsWith('brief')).toEqual([]);
   });
 
   test('a planned expiry is no warning', async () => {
@@ -146,6 +174,7 @@ describe('the console during an incident', () => {
     await leader.stop('SIGKILL');
     await expectText('#availability', `${leader.name} is not responding`);
     await expectText('#availability', 'One more failure');
+    await expectText('#availability', `Start ${leader.name}`);
     await expectText('#events', `${leader.name} is unreachable from ${own.name} and ${survivor.name}.`);
     expect(await page.locator('.stale-mark:visible').count()).toBe(0);
     expect(await eventsWith(`${leader.name} is unreachable from ${own.name} and`)).toHaveLength(1);
@@ -207,5 +236,18 @@ describe('the console during an incident', () => {
     // Each table loads by itself.
     await expect.poll(() => page.locator('.stale-mark:visible').count(), { timeout: 20_000 }).toBe(0);
     expect([await page.title(), uncaught]).toEqual(['leasehold', []]);
+  });
+
+  test('the event for a lock that was lost in an outage says so, and blames no client', async () => {
+    await using client = new Client({ endpoints: cluster.endpoints });
+    const held = await client.lock('outage', { ttl: '8s' });
+    await expectText('#leases', 'outage/');
+    await Promise.all([leader, own].map((member) => member.stop('SIGKILL')));
+    await expect.poll(() => held.signal.aborted).toBe(true);
+    const released = held.release().catch(() => {});
+    for (const member of [leader, own]) member.start();
+    await released;
+    await expectText('#events', `pid ${process.pid} lost the lock outage.`);
+    expect(await eventsWith('outage')).toHaveLength(1);
   });
 });

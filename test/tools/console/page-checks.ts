@@ -15,6 +15,7 @@ export function expectPageText(page: Page, selector: string, text: string): Prom
 
 /** Checks for overflow and saves a screenshot in `.cache/console`, in both themes and widths. */
 export async function checkLayouts(page: Page, name: string): Promise<void> {
+  const size = page.viewportSize();
   for (const colorScheme of ['light', 'dark'] as const) {
     for (const width of [1280, 390]) {
       await page.emulateMedia({ colorScheme });
@@ -27,4 +28,5 @@ export async function checkLayouts(page: Page, name: string): Promise<void> {
       });
     }
   }
+  await page.setViewportSize(size);
 }

@@ -6,7 +6,7 @@ import { memberName } from '../format.ts';
 
 const clientsShown = 5;
 
-export function showClients({ members }: ClusterStatus): void {
+export function showClients({ members }: Pick<ClusterStatus, 'members'>): void {
   const clients = describeClients(
     members.map((member) => ({
       name: memberName(member),

@@ -26,10 +26,10 @@ export function recordEnds(leases: readonly RemovedLease[]): void {
   const current = ends;
   const rank = ({ id, keys, isDue }: RemovedLease): number =>
     2 * Number(isDue) + Number(keys.some((key) => lockOf(key, id) !== undefined));
-  for (const { isDue, ...lease } of leases.toSorted((a, b) => rank(b) - rank(a)).slice(0, lookupsMax - lookups)) {
+  for (const { isDue: _, ...lease } of leases.toSorted((a, b) => rank(b) - rank(a)).slice(0, lookupsMax - lookups)) {
     lookups++;
     // A lease whose lookup fails is still counted among the other expiries.
-    void lookUpEnd(lease, isDue)
+    void lookUpEnd(lease)
       .catch(() => undefined)
       .then((ended) => {
         lookups--;

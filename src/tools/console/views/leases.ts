@@ -3,31 +3,30 @@
 import { decodeUtf8 } from '../../../client/listing/text.ts';
 import type { ExpiringLease, ExpiringLeases } from '../api.ts';
 import { byId, element, setText } from '../dom.ts';
-import { decodeBase64, formatCount, formatDuration, formatId, formatKey, formatTtl } from '../format.ts';
+import { decodeBase64, formatCount, formatDuration, formatId, formatKey, formatTtl, truncate } from '../format.ts';
+import type { SeenLease } from '../lease-lookup.ts';
+import { lockOf } from '../lease-sentences.ts';
+import { withoutNamespace } from '../scope.ts';
 
 const table = byId('leases');
 const rows = table.querySelector('tbody') as HTMLTableSectionElement;
 const note = byId('leases-note');
 
 /** A lease that was removed from the table. */
-export interface RemovedLease {
-  readonly id: string;
-  readonly ttlMs: number;
-  /** Up to five of its `keyCount` keys. */
-  readonly keys: readonly string[];
-  readonly keyCount: number;
+export interface RemovedLease extends SeenLease {
   /** Whether its TTL had run out. */
   readonly isDue: boolean;
 }
 
-/** A removed lease counts as expired if its countdown was this close to zero. That covers the polling interval. */
+/** A removed lease is due if its countdown was this close to zero. That covers the polling interval. */
 const dueWithinMs = 1_500;
+const keysLengthMax = 64;
 
 interface Row {
   readonly row: HTMLTableRowElement;
   readonly remaining: HTMLElement;
   readonly bar: HTMLProgressElement;
-  lease: ExpiringLease;
+  seen: SeenLease;
   expiresAtMs: number;
 }
 
@@ -38,7 +37,8 @@ const rowsById = new Map<string, Row>();
  * Updates the table and returns the removed leases. A lease is removed when it ends or when others
  * expire sooner.
  */
-export function showLeases({ leases = [], count: all = '0', exact = false }: ExpiringLeases): readonly RemovedLease[] {
+export function showLeases(response: ExpiringLeases): readonly RemovedLease[] {
+  const { header, leases = [], count: all = '0', exact = false } = response;
   const total = Number(all);
   table.hidden = leases.length === 0;
   const selection = exact ? 'the next to expire' : 'others may expire sooner';
@@ -48,24 +48,21 @@ export function showLeases({ leases = [], count: all = '0', exact = false }: Exp
   const nowMs = performance.now();
   const ids = new Set(leases.map(({ id }) => id));
   const removed: RemovedLease[] = [];
-  for (const [id, { row, lease, expiresAtMs }] of rowsById) {
+  for (const [id, { row, seen, expiresAtMs }] of rowsById) {
     if (ids.has(id)) continue;
-    removed.push({
-      id,
-      ttlMs: Number(lease.granted_ttl_ms),
-      keys: (lease.keys ?? []).map((key) => decodeUtf8(decodeBase64(key))),
-      keyCount: Number(lease.key_count ?? 0),
-      isDue: expiresAtMs - nowMs < dueWithinMs,
-    });
+    removed.push({ ...seen, isDue: expiresAtMs - nowMs < dueWithinMs });
     row.remove();
     rowsById.delete(id);
   }
   leases.forEach((lease, index) => {
-    const entry = rowsById.get(lease.id) ?? newRow(lease);
+    const seen = parseLease(lease, BigInt(header?.revision ?? 0));
+    const entry = rowsById.get(lease.id) ?? newRow(seen);
     rowsById.set(lease.id, entry);
     entry.expiresAtMs = nowMs + Number(lease.ttl_ms ?? 0);
     entry.bar.max = Number(lease.granted_ttl_ms);
-    entry.lease = lease;
+    // A client that has lost its locks deletes their keys before its lease ends.
+    const hasLeftLocks = seen.keyCount === 0 && hasOnlyLocks(entry.seen);
+    if (!hasLeftLocks) entry.seen = seen;
     setText(entry.row.querySelector('.keys') as HTMLElement, formatKeys(lease) || 'none');
     if (rows.children[index] !== entry.row) rows.insertBefore(entry.row, rows.children[index] ?? null);
   });
@@ -83,19 +80,33 @@ export function countDown(): void {
   }
 }
 
-function newRow(lease: ExpiringLease): Row {
+function parseLease(
+  { id, granted_ttl_ms, keys = [], key_count = '0' }: ExpiringLease,
+  seenRevision: bigint,
+): SeenLease {
+  const texts = keys.map((key) => decodeUtf8(decodeBase64(key)));
+  return { id, ttlMs: Number(granted_ttl_ms), keys: texts, keyCount: Number(key_count), seenRevision };
+}
+
+function hasOnlyLocks({ id, keys, keyCount }: SeenLease): boolean {
+  return keys.filter((key) => lockOf(key, id) !== undefined).length === keyCount;
+}
+
+function newRow(seen: SeenLease): Row {
   const remaining = element('span');
   const bar = element('progress');
   bar.setAttribute('aria-hidden', 'true');
-  const ttl = formatTtl(Number(lease.granted_ttl_ms));
+  const ttl = formatTtl(seen.ttlMs);
   const row = element('tr');
-  row.append(element('td', 'remaining', remaining, bar), element('td', 'id', formatId(lease.id)));
+  row.append(element('td', 'remaining', remaining, bar), element('td', 'id', formatId(seen.id)));
   row.append(element('td', 'keys'), element('td', 'ttl', ttl));
-  return { row, remaining, bar, lease, expiresAtMs: 0 };
+  return { row, remaining, bar, seen, expiresAtMs: 0 };
 }
 
+/** Names only as many keys as fit a short row. A member may have truncated them, so their ends are not shown. */
 function formatKeys({ keys = [], key_count = '0' }: ExpiringLease): string {
-  const more = Number(key_count) - keys.length;
-  const texts = keys.map(formatKey);
+  const texts = keys.map((key) => truncate(withoutNamespace(formatKey(key)), keysLengthMax));
+  while (texts.length > 1 && texts.join(', ').length > keysLengthMax) texts.pop();
+  const more = Number(key_count) - texts.length;
   return texts.length === 0 ? '' : `${texts.join(', ')}${more > 0 ? ` and ${formatCount(more)} more` : ''}`;
 }

@@ -52,7 +52,7 @@ test("/console/ leads to the console, and so does / for a browser; other clients
 
 test('the page references only its own files, and has no inline script or style', () => {
   const page = readFileSync(new URL('../../../../src/tools/console/page.html', import.meta.url), 'utf8');
-  const named = [...page.matchAll(/(?:href|src)="([^"]*)"/g)].map(([, path]) => path);
+  const named = [...page.matchAll(/(?:href|src)="([^"#]*)"/g)].map(([, path]) => path);
   expect(named.sort()).toEqual(files.slice(1).sort());
   expect(page).not.toMatch(/style=|<style|\son\w+=|<script[^>]*>[^<]/);
 });

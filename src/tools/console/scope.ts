@@ -1,0 +1,66 @@
+/** Keeps who the user is and which keys they may read, and converts between full names and those in their namespace. */
+import type { ByteRange } from '../../client/listing/job-scan.ts';
+import { decodeUtf8 } from '../../client/listing/text.ts';
+import { ApiError, type ClusterStatus } from './api.ts';
+import { decodeBase64, formatError, formatList, shorten } from './format.ts';
+import { prefixRange } from './keys.ts';
+
+export interface Scope {
+  /** Empty without authentication. */
+  readonly user: string;
+  /** Undefined if the user may read all keys. */
+  readonly readable: readonly ByteRange[] | undefined;
+  /** Empty unless the user may read exactly one prefix. */
+  readonly namespace: string;
+}
+
+let scope: Scope = { user: '', readable: undefined, namespace: '' };
+
+export const currentScope = (): Scope => scope;
+
+/** Returns whether the user or their permissions have changed. */
+export function recordScope({ user = '', readable: json }: Pick<ClusterStatus, 'user' | 'readable'>): boolean {
+  const readable = json?.map(({ key, range_end }) => ({ key: decodeBase64(key), rangeEnd: decodeBase64(range_end) }));
+  const [only, ...others] = readable ?? [];
+  const next = { user, readable, namespace: only === undefined || others.length > 0 ? '' : (prefixOf(only) ?? '') };
+  const hasChanged = JSON.stringify(next) !== JSON.stringify(scope);
+  if (hasChanged) scope = next;
+  return hasChanged;
+}
+
+/** Returns undefined unless the range consists of the keys that begin with some text. */
+function prefixOf({ key, rangeEnd }: ByteRange): string | undefined {
+  const text = decodeUtf8(key);
+  const range = prefixRange(text);
+  return `${range.key} ${range.rangeEnd}` === `${key} ${rangeEnd}` ? text : undefined;
+}
+
+export function withoutNamespace(name: string): string {
+  return name.startsWith(scope.namespace) ? name.slice(scope.namespace.length) : name;
+}
+
+/** A full name as tables and events show it. */
+export function shownName(name: string): string {
+  return shorten(withoutNamespace(name));
+}
+
+/** The full names that the user may mean. A name in a namespace can itself begin with the namespace. */
+export function fullNames(typed: string): readonly [string, ...string[]] {
+  const { namespace } = scope;
+  return namespace !== '' && typed.startsWith(namespace) ? [namespace + typed, typed] : [namespace + typed];
+}
+
+/** Whether a full name contains the filter, in either case. The namespace counts only if the filter begins with it. */
+export function matchesFilter(name: string, filter: string): boolean {
+  const text = withoutNamespace(name).toLowerCase();
+  return text.includes(filter.toLowerCase()) || (filter.startsWith(scope.namespace) && name.startsWith(filter));
+}
+
+/** Like `formatError`, but a denial says what the user may read. */
+export function describeFailure(error: unknown): string {
+  const isDenied = error instanceof ApiError ? error.status === 403 : /permission denied/.test(formatError(error));
+  if (!isDenied) return formatError(error);
+  const prefixes = (scope.readable ?? []).flatMap((range) => prefixOf(range) ?? []).map((each) => shorten(each));
+  const allowed = prefixes.length === 0 ? '' : ` You may read the names that begin with ${formatList(prefixes, 'or')}.`;
+  return `Your user may not read this.${allowed}`;
+}

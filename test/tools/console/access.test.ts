@@ -1,0 +1,104 @@
+/**
+ * How the console in Chromium reaches a cluster: through a proxy, and before a user has signed in.
+ * @module-tag slow
+ */
+import { once } from 'node:events';
+import { createServer, request } from 'node:http';
+import { type Browser, chromium } from 'playwright-core';
+import { afterAll, beforeEach, onTestFinished, test } from 'vitest';
+import { ProcessCluster } from '../../../cluster/launcher/cluster.ts';
+import { Client } from '../../../src/client/client.ts';
+import { findChromium } from './browser.ts';
+import { checkLayouts, expectPageText } from './page-checks.ts';
+
+const program = findChromium();
+let browser: Browser;
+
+beforeEach(async (context) => {
+  if (program === undefined) context.skip('there is no chromium on the PATH, nor in CHROMIUM');
+  browser ??= await chromium.launch({ executablePath: program });
+});
+afterAll(() => browser?.close());
+
+async function startCluster(flags: readonly string[] = []) {
+  const cluster = await ProcessCluster.start({ proxied: false, flags });
+  onTestFinished(() => cluster.stop());
+  await cluster.ready(60_000);
+  return cluster;
+}
+
+async function openPage(url: string, options = {}) {
+  const page = await browser.newPage({ viewport: { width: 1280, height: 844 }, ...options });
+  onTestFinished(() => page.close());
+  await page.goto(url);
+  return { page, expectText: (selector, text) => expectPageText(page, selector, text) };
+}
+
+/** Sends each request to the next of its `targets`, and responds with 502 if that is down. */
+async function startProxy() {
+  const targets: string[] = [];
+  let count = 0;
+  const server = createServer((incoming, response) => {
+    const { method, headers, url } = incoming;
+    const outgoing = request(`http://${targets[count++ % targets.length]}${url}`, { method, headers }, (reply) => {
+      reply.on('error', () => response.destroy()).pipe(response.writeHead(reply.statusCode, reply.headers));
+    });
+    outgoing.on('error', () =>
+      response.headersSent ? response.destroy() : response.writeHead(502).end('Bad Gateway'),
+    );
+    response.on('close', () => outgoing.destroy());
+    incoming.pipe(outgoing);
+  }).listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  onTestFinished(() => void server.close().closeAllConnections());
+  return { targets, origin: `http://127.0.0.1:${server.address().port}` };
+}
+
+test('behind a load balancer, the page works without reaching any member directly', async () => {
+  const { targets, origin } = await startProxy();
+  const cluster = await startCluster([`--cors=${origin}`]);
+  targets.push(...cluster.endpoints);
+  await using client = new Client({ endpoints: cluster.endpoints });
+  await client.lock('invoice/42', { ttl: '60s', label: 'billing' });
+  const { page, expectText } = await openPage(origin);
+  await page.route(
+    (url) => url.origin !== origin,
+    (route) => route.abort(),
+  );
+  await expectText('#summary', '3 of 3 members responding');
+  await page.locator('#locks button').click();
+  await expectText('#why', '(billing)');
+  await expectText('#why', 'active');
+  await cluster.members[0].stop('SIGKILL');
+  targets.shift();
+  await expectText('#availability', `${cluster.members[0].name} is not responding`);
+  await client.lock('later');
+  await expectText('#locks', 'later');
+  targets.splice(0, 2, cluster.endpoints[0]);
+  await expectText('#availability', 'This page cannot reach any member');
+  await expectText('#lock-list .stale-mark:visible', 'Not current');
+  await page.unrouteAll();
+  await expectText('#error-banner', 'is not responding. Showing data from n');
+}, 120_000);
+
+test('the sign-in form reports an outage, and works after it', async () => {
+  const cluster = await startCluster();
+  const [own, second, third] = cluster.members;
+  for (const [path, body] of [
+    ['user/add', { name: 'root', password: 'secret' }],
+    ['user/grant', { user: 'root', role: 'root' }],
+    ['enable', {}],
+  ]) {
+    await fetch(`http://${own.endpoint}/v3/auth/${path}`, { method: 'POST', body: JSON.stringify(body) });
+  }
+  await Promise.all([second, third].map((member) => member.stop('SIGKILL')));
+  const { page, expectText } = await openPage(`http://${own.endpoint}/console`);
+  await page.locator('#sign-in [name=name]').fill('root');
+  await page.locator('#sign-in [name=password]').fill('secret');
+  await expectText('#availability.outage', 'Signing in needs a quorum');
+  await checkLayouts(page, 'sign-in-outage');
+  for (const member of [second, third]) member.start();
+  await page.locator('#availability').waitFor({ state: 'hidden' });
+  await page.keyboard.press('Enter');
+  await expectText('#summary', 'of 3 members responding');
+}, 120_000);
