@@ -64,18 +64,21 @@ class GrpcDialer implements Dialer {
   readonly #addresses = new KnownAddresses();
   readonly #diagnosis: TlsDiagnosis | undefined;
   readonly #endpoint: string;
-  readonly #createClient: () => grpc.Client;
+  readonly #createClient: (tls: ClientTls | undefined) => grpc.Client;
+  readonly #loadTls: (() => ClientTls) | undefined;
+  readonly #dialedWith = new WeakMap<MemberConnection, ClientTls | undefined>();
 
   constructor({ endpoint, target }: Endpoint, loadTls: (() => ClientTls) | undefined, options: GrpcChannelOptions) {
     const tls = loadTls?.();
     const { pingMs, pingTimeoutMs, onCertificateError = options.tls?.onCertificateError } = options;
     this.#endpoint = endpoint;
+    this.#loadTls = loadTls;
     this.#diagnosis =
       loadTls &&
       new TlsDiagnosis(target, loadTls, (reason) => onCertificateError?.(`no connection to ${endpoint}: ${reason}`));
     const host = socketPath(target) === undefined ? parseHost(target) : 'localhost';
-    const credentials = (): grpc.ChannelCredentials =>
-      loadTls === undefined ? grpc.credentials.createInsecure() : secureCredentials(loadTls(), host);
+    const credentials = (current: ClientTls | undefined): grpc.ChannelCredentials =>
+      current === undefined ? grpc.credentials.createInsecure() : secureCredentials(current, host);
     const channelOptions: grpc.ChannelOptions = {
       [addressesOption]: this.#addresses,
       'grpc.primary_user_agent': libraryUserAgent,
@@ -93,12 +96,19 @@ class GrpcDialer implements Dialer {
       'grpc.default_authority': socketPath(target) === undefined ? target : 'localhost',
       'grpc.ssl_target_name_override': sentServerName(host, tls?.serverName),
     };
-    this.#createClient = () => new grpc.Client(channelTarget(target), credentials(), channelOptions);
+    this.#createClient = (current) => new grpc.Client(channelTarget(target), credentials(current), channelOptions);
   }
 
   dial(): MemberConnection {
     this.#addresses.rotate();
-    return new GrpcConnection(this.#endpoint, this.#createClient(), this.#diagnosis);
+    const tls = this.#loadTls?.();
+    const connection = new GrpcConnection(this.#endpoint, this.#createClient(tls), this.#diagnosis);
+    this.#dialedWith.set(connection, tls);
+    return connection;
+  }
+
+  isOutdated(connection: MemberConnection): boolean {
+    return this.#dialedWith.get(connection) !== this.#loadTls?.();
   }
 
   close(): void {

@@ -22,6 +22,8 @@ export interface MemberConnection extends Pick<Channel, 'unary' | 'stream' | 'cl
 export interface Dialer {
   /** Creates a connection, which starts on first use. Each tries the endpoint's addresses in another order. */
   dial(): MemberConnection;
+  /** Whether the connection has credentials that have since been replaced. */
+  isOutdated?(connection: MemberConnection): boolean;
   close(): void;
 }
 
@@ -67,6 +69,7 @@ export class ReconnectingChannel implements Channel {
    */
   async ready(timeoutMs: number, signal?: AbortSignal): Promise<void> {
     const start = readClocks(systemClock);
+    if (this.#dialer.isOutdated?.(this.#current) === true && !this.#isClosed) this.#replaceOutdated();
     const [old, isNew, isLearner] = [this.#current, this.#isNew, this.#learner === this.#current];
     this.#isNew = false;
     this.#learner = undefined;
@@ -125,6 +128,14 @@ export class ReconnectingChannel implements Channel {
     this.#isClosed = true;
     for (const connection of this.#connections) this.#discard(connection);
     this.#dialer.close();
+  }
+
+  /** It would keep reconnecting in vain, and its error would hide that of the new connection. */
+  #replaceOutdated(): void {
+    const old = this.#current;
+    this.#current = this.#open();
+    this.#isNew = true;
+    old.whenIdle(() => this.#discard(old));
   }
 
   #recordResponse(sent: Instant): void {
