@@ -200,6 +200,7 @@ export class Client extends LeaseClient implements AsyncDisposable {
       streams,
       clock,
       namespace,
+      team: routing.team,
       timeoutMs,
       closed: closed.signal,
       explain: (message) => balancer.explain(message),

@@ -9,6 +9,8 @@ export interface Core {
   readonly clock: Clock;
   /** Prefix of every key; empty if none. */
   readonly namespace: Uint8Array;
+  /** The number of the client's team, if it has one. */
+  readonly team?: number | undefined;
   /** Timeout of calls that set none, in ms. */
   readonly timeoutMs: number;
   /** Fires when the client is closed. */

@@ -4,12 +4,13 @@ import { clusterFileVariable } from '../credentials/cluster-file.ts';
 import { checkCall, checkFields } from './arguments/check.ts';
 import { type Clock, systemClock } from './clock.ts';
 import { invalidArgument } from './errors.ts';
+import { resolveNamespace, teamOfCertificate } from './team.ts';
 import type { Connect } from './transport/channel.ts';
 import { ClusterFileSource } from './transport/cluster-file-source.ts';
 import { parseEndpoint } from './transport/endpoint.ts';
 import { grpcConnect, type TlsOptions } from './transport/grpc-channel.ts';
 import type { Credentials } from './transport/tokens.ts';
-import { type Duration, durationMs, type KeyLike, toBytes } from './values.ts';
+import { type Duration, durationMs, type KeyLike } from './values.ts';
 
 /** Options of a client; only `endpoints` is required. */
 export interface ClientOptions {
@@ -18,7 +19,7 @@ export interface ClientOptions {
    * to start.
    */
   readonly endpoints: readonly string[];
-  /** Prefix for every key of this client, added and removed automatically. */
+  /** Prefix for every key of this client, added and removed automatically. With a team's file, `TEAM/` by default. */
   readonly namespace?: KeyLike;
   /** Text that lists of locks show beside this client's host and process ID, such as the name of the service. */
   readonly label?: string | undefined;
@@ -97,9 +98,11 @@ export function resolveOptions(given: ClusterFileOptions | undefined, env: NodeJ
   if (prefer !== 'any' && prefer !== 'leader') {
     throw invalidArgument(`prefer is ${JSON.stringify(prefer)}; use 'any' or 'leader'`);
   }
+  const teamUser = teamOfCertificate(tls?.cert);
   return {
     endpoints: [...new Set(endpoints)],
-    namespace: toBytes(options.namespace ?? ''),
+    namespace: resolveNamespace(options.namespace, teamUser),
+    team: teamUser?.number,
     timeoutMs: durationMs(options.timeout ?? 5_000, 'timeout'),
     connectMs: durationMs(options.connectTimeout ?? 3_000, 'connectTimeout'),
     auth,

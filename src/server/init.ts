@@ -203,6 +203,7 @@ function nextSteps(action: Action, file: MemberFile, clientPath: string): readon
     case 'rotate':
       return [
         'Copy the files to all members and clients, and export any certificates again. Nothing needs a restart.',
+        'Give each team a new file, from `leasectl team rekey NAME --overlap`.',
         'Then run `leasehold init --finish-rotation`. Until that, the old files still work.',
       ];
     case 'finish-rotation':

@@ -24,6 +24,7 @@ import type { DataDirLock } from '../storage/datadir/lock.ts';
 import { disownMember } from '../storage/datadir/member.ts';
 import { dataPaths } from '../storage/datadir/paths.ts';
 import { steadyClockMs } from '../transport/peer/steady-clock.ts';
+import { AuditLog } from './api/audit/log.ts';
 import { Logins } from './api/auth/logins.ts';
 import { encodeLocalReport } from './api/cluster/look.ts';
 import type { ClientPortOptions } from './api/gateway/client-port.ts';
@@ -136,7 +137,10 @@ export class RunningMember {
     const { configuration } = booted.membership;
     this.#membershipTracker = new MembershipTracker(booted.membership, storage, log);
     this.#node = new Node(
-      { ...options, observe: createApplyObserver(metrics, this.#membershipTracker, log) },
+      {
+        ...options,
+        observe: createApplyObserver(metrics, this.#membershipTracker, log, () => this.#member.isPublished),
+      },
       {
         machine,
         raft: { hardState, base, entries, configuration, applied: machine.appliedIndex, needsSnapshot },
@@ -211,6 +215,7 @@ export class RunningMember {
       member: this.#member,
       metrics,
       log: log.child('client'),
+      audit: new AuditLog(log.child('audit'), steadyClockMs),
       onBug: this.#fatal,
       streamsPerConnection: config.streamsMax,
       keepalive: config.grpcKeepalive,
@@ -476,11 +481,12 @@ function buildNodeOptions(
   };
 }
 
-/** Reports applied entries to the metrics, the membership tracker and the log. */
+/** Reports applied entries to the metrics, the membership tracker and, unless they may be old, the log. */
 function createApplyObserver(
   metrics: Metrics,
   membershipTracker: Pick<MembershipTracker, 'applied'>,
   log: Logger,
+  isCurrent: () => boolean,
 ): (entry: Entry, commands: readonly AppliedCommand[]) => void {
   return (entry, commands) => {
     if (entry.kind === 'configuration') membershipTracker.applied(entry.payload);
@@ -490,7 +496,7 @@ function createApplyObserver(
       if (command.type === 'checkpoint') metrics.leasesCheckpointed(command.leases.length);
       if (command.type !== 'freeze' && command.type !== 'frozen') continue;
       const hadEffect = outcome.result.type === 'done' && outcome.result.touched > 0;
-      if (hadEffect) logFreeze(command, log);
+      if (hadEffect && isCurrent()) logFreeze(command, log);
     }
   };
 }

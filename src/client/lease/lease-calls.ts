@@ -2,6 +2,7 @@
  * The unary lease RPCs. The client chooses the id of a new lease, so a grant whose response was lost can be retried
  * without creating a second lease. (etcd's client leaks one lease per lost response.)
  */
+import { administrative } from '../../proto/administrative.ts';
 import { type Instant, readClocks } from '../clock.ts';
 import type { Core } from '../core.ts';
 import { hasCode } from '../errors.ts';
@@ -55,6 +56,8 @@ export interface TimeToLive {
 interface RevokeOptions {
   /** The ID will never be granted again. By default, `#isUnique` decides. */
   readonly isUnique?: boolean;
+  /** Another process may hold the lease, so the member writes an audit line. */
+  readonly isAdministrative?: boolean;
 }
 
 export class LeaseCalls {
@@ -65,7 +68,7 @@ export class LeaseCalls {
 
   constructor(core: Core) {
     this.#core = core;
-    this.#ids = new LeaseIds(core.clock);
+    this.#ids = new LeaseIds(core.clock, core.team);
   }
 
   async grant(ttl: Duration, { id, exact, ...settings }: GrantOptions = {}): Promise<Granted> {
@@ -102,15 +105,17 @@ export class LeaseCalls {
    * other ID may have been granted again by then. Ignores `lease_not_found` on such a retry, since an earlier attempt
    * may have succeeded.
    */
-  async revoke(id: LeaseIdLike, settings: CallSettings = {}, { isUnique }: RevokeOptions = {}): Promise<void> {
+  async revoke(id: LeaseIdLike, settings: CallSettings = {}, options: RevokeOptions = {}): Promise<void> {
+    const { isUnique, isAdministrative } = options;
     const ID = parseLeaseId(id);
     let inDoubt = false;
     const onAttempt = (mayHaveApplied: boolean): void => {
       inDoubt = mayHaveApplied;
     };
     const kind = (isUnique ?? this.#isUnique(ID)) ? 'repeatable' : 'once';
+    const plan = { kind, isUrgent: true, onAttempt, ...(isAdministrative && { metadata: administrative }) } as const;
     try {
-      await this.#core.calls.call('leaseRevoke', { ID }, { kind, isUrgent: true, onAttempt }, settings);
+      await this.#core.calls.call('leaseRevoke', { ID }, plan, settings);
     } catch (error) {
       if (!hasCode(error, 'lease_not_found') || !inDoubt) throw error;
     }

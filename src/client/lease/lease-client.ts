@@ -5,7 +5,7 @@
 import { checkMethods } from '../arguments/check.ts';
 import type { Core } from '../core.ts';
 import type { CallSettings } from '../transport/calls.ts';
-import type { Duration, KeyLike, LeaseIdLike, ValueLike } from '../values.ts';
+import { type Duration, type KeyLike, type LeaseIdLike, parseLeaseId, type ValueLike } from '../values.ts';
 import { WatchStreamPool } from '../watch/stream-pool.ts';
 import { type ClaimOptions, claimKey } from './claim.ts';
 import { keepAlive, keepAliveOnce } from './keep-alive.ts';
@@ -83,8 +83,9 @@ export class LeaseClient {
    * Revokes a lease and deletes its keys. If the ID looks chosen, as one below 2^44 does, the request is not repeated
    * if it may have been applied, because the ID may have been granted again.
    */
-  revoke(id: LeaseIdLike, settings?: CallSettings): Promise<void> {
-    return this.#leaseCalls.revoke(id, settings);
+  async revoke(id: LeaseIdLike, settings?: CallSettings): Promise<void> {
+    const isAdministrative = !this.#leaseCalls.isGenerated(parseLeaseId(id));
+    await this.#leaseCalls.revoke(id, settings, { isAdministrative });
   }
 
   /** Returns a lease's remaining TTL, and its keys if `keys` is true. A missing lease is no error: its `ttl` is -1. */

@@ -11,6 +11,7 @@ import type { Core } from '../core.ts';
 import { Deadline } from '../deadline.ts';
 import { LeaseError } from '../errors.ts';
 import type { CallSettings, Calls } from '../transport/calls.ts';
+import type { Metadata } from '../transport/channel.ts';
 import type { SessionHandle } from './implicit-sessions.ts';
 import { leaveTxn, rewriteTxn, txnOpsMax } from './queue-txns.ts';
 
@@ -77,7 +78,7 @@ export class Cleanup {
   }
 
   /** Like `remove`, but does not track the key, retry in the background or release a session. */
-  async delete({ key, token, lastValue }: Deletion, settings: CallSettings): Promise<boolean> {
+  async delete({ key, token, lastValue }: Deletion, settings: CallSettings, metadata?: Metadata): Promise<boolean> {
     if (token !== undefined && lastValue !== undefined) {
       // A member that refuses this write may still accept the deletion.
       await this.#core.calls
@@ -88,7 +89,7 @@ export class Cleanup {
     const onAttempt = (mayHaveApplied: boolean): void => {
       inDoubt = mayHaveApplied;
     };
-    const plan = { kind: 'repeatable', isUrgent: true, onAttempt } as const;
+    const plan = { kind: 'repeatable', isUrgent: true, onAttempt, metadata } as const;
     const response = await this.#core.calls.call('txn', leaveTxn(key, token), plan, settings);
     // A retry finds no key if an earlier, unanswered attempt has deleted it.
     return inDoubt || (response.responses[0]?.responseDeleteRange?.deleted ?? 0n) > 0n;

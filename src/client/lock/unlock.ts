@@ -1,5 +1,6 @@
 /** Implements `client.unlock`, which deletes the keys of a lock's holders. */
 
+import { administrative } from '../../proto/administrative.ts';
 import { usageError } from '../arguments/check.ts';
 import { Deadline } from '../deadline.ts';
 import type { LeaseContext } from '../lease/lease.ts';
@@ -42,7 +43,8 @@ export async function unlock(
       // The slot stays claimed if the deletion fails.
       const lastValue = host === undefined ? undefined : encodeIdentity({ host, pid, label, slot, unlockedBy: caller });
       const key = concatBytes(core.namespace, holder.key);
-      if (await cleanup.delete({ key, token: holder.token, lastValue }, { deadline })) released.push(holder);
+      const deletion = { key, token: holder.token, lastValue };
+      if (await cleanup.delete(deletion, { deadline }, administrative)) released.push(holder);
     }
   }
   return released;

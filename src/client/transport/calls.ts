@@ -57,7 +57,7 @@ export interface CallPlan {
   /** The caller can do without this method of leasehold, so it fails at once if the server is known to lack it. */
   readonly isOptional?: boolean;
   /** Added to the metadata of each attempt. */
-  readonly metadata?: Metadata;
+  readonly metadata?: Metadata | undefined;
   /** Called right before each attempt is sent. `inDoubt`: an earlier attempt may have been applied, or may still be. */
   readonly onAttempt?: (inDoubt: boolean) => void;
 }

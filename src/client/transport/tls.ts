@@ -85,7 +85,10 @@ export function sentServerName(host: string, serverName: string | undefined): st
 }
 
 /** The TLS options with which a client reaches the members of the file. */
-export function clusterTls({ label, client: { ca, cert, key, epoch } }: ClusterFile): NamedTlsOptions {
+export function clusterTls({
+  label,
+  client: { ca, cert, key, epoch },
+}: Pick<ClusterFile, 'label' | 'client'>): NamedTlsOptions {
   const name = `the cluster file (${label})`;
   return { ca, cert, key, serverName: serverNameOfEpoch(epoch), names: { ca: name, cert: name, key: name } };
 }

@@ -18,6 +18,8 @@ export interface LeaseSearch {
   readonly keys: Interval | undefined;
   /** Selects only leases whose keys are all in these ranges. The others affect neither the page nor its cursor. */
   readonly readable?: Ranges | undefined;
+  /** With `readable`, selects a lease without keys only if this accepts it. */
+  readonly isVisible?: (id: LeaseId) => boolean;
   /** Selects only ids greater than this one. 0 starts at the beginning. */
   readonly after: LeaseId;
   readonly countMax: number;
@@ -136,7 +138,7 @@ function* scanKeys(
 function* isSelected(lessor: Lessor, id: LeaseId, search: LeaseSearch): Steps<boolean> {
   const { keys: interval, readable } = search;
   const [newest, second] = lessor.newestKeysOf(id, 2);
-  if (newest === undefined) return interval === undefined;
+  if (newest === undefined) return interval === undefined && search.isVisible?.(id) !== false;
   if (readable !== undefined && !containsKey(readable, newest.key)) return false;
   const isInInterval = interval === undefined || covers(interval, newest.key);
   if (second === undefined || (isInInterval && readable === undefined)) return isInInterval;

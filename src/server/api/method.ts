@@ -9,6 +9,8 @@ import type { Method, Outgoing, UnaryResponse } from '../../transport/rpc/servic
 import { settle } from '../../transport/rpc/waiter.ts';
 import type { Metrics } from '../metrics/metrics.ts';
 import type { Admission } from './admission/admission.ts';
+import type { AuditLog } from './audit/log.ts';
+import { checkTeamCommand } from './auth/team-leases.ts';
 import type { CallContext } from './call-context.ts';
 import type { ResponseHeaders } from './header.ts';
 import type { Member } from './member.ts';
@@ -22,6 +24,7 @@ export interface Api {
   readonly headers: ResponseHeaders;
   readonly admission: Admission;
   readonly metrics: Metrics;
+  readonly audit: AuditLog;
   /** Called with unexpected errors. */
   readonly onBug: (error: unknown) => void;
 }
@@ -94,6 +97,7 @@ export async function write<Type extends Result['type']>(
   requestBytes: number,
 ): Promise<WriteResult<Type>> {
   if (requestBytes > member.options.maxRequestBytes) throw rpcError('requestTooLarge');
+  if (ctx.caller !== undefined) checkTeamCommand(member, ctx.caller, command);
   const outcome = await member.propose(command, ctx);
   if (!outcome.ok) throw rejectionError(outcome.reason);
   const { result, revision } = outcome;

@@ -10,6 +10,8 @@ import type { Method, ServiceTable } from '../../transport/rpc/service.ts';
 import type { Metrics } from '../metrics/metrics.ts';
 import { Admission } from './admission/admission.ts';
 import { admitMethod } from './admission/interceptor.ts';
+import { auditActs } from './audit/interceptor.ts';
+import { AuditLog } from './audit/log.ts';
 import { Logins } from './auth/logins.ts';
 import { authService } from './auth/service.ts';
 import { batchService } from './batch/service.ts';
@@ -46,12 +48,14 @@ export interface ServicesOptions {
   /** Shared by the client ports of a member. */
   readonly logins?: Logins;
   readonly admission?: Admission;
+  readonly audit?: AuditLog;
 }
 
 export function createServices(member: Member, { metrics, onBug, ...options }: ServicesOptions): ServiceTable {
   const logins = options.logins ?? new Logins(member);
   const admission = options.admission ?? new Admission(member, metrics.clients);
-  const api: Api = { member, headers: new ResponseHeaders(member), admission, metrics, onBug };
+  const audit = options.audit ?? new AuditLog(undefined, () => 0);
+  const api: Api = { member, headers: new ResponseHeaders(member), admission, metrics, audit, onBug };
   const queues = new LockQueues(api);
   const stateMethods: ServiceTable = {
     ...kvService(api),
@@ -87,6 +91,8 @@ export function createServices(member: Member, { metrics, onBug, ...options }: S
     (method, name) => admitMethod(method, name, admission),
     // Rejects access to keys and leases while this member's state is corrupt or missing.
     (method, name) => (name in stateMethods ? stateGuard(method, name) : method),
+    // Logs administrative acts.
+    auditActs(api),
   ];
   // The calls in a batch pass the interceptors, and the batch itself does not.
   const batchMethods = batchService(api, () => served);

@@ -6,12 +6,14 @@ export type AuthRejectionReason = (typeof rejectionReasons)[number];
 
 /** Maximum number of client addresses with their own series of anonymous requests. All further addresses share one. */
 const addressesMax = 100;
+const certificateNamesMax = 1_000;
 
 export class AccessMetrics {
   readonly #registry: MetricRegistry;
   readonly #rejected: ReadonlyMap<AuthRejectionReason, CounterSeries>;
   readonly #anonymous: CounterVec;
   readonly #byAddress = new Map<string, CounterSeries>();
+  readonly #certificateNames = new Set<string>();
   #others: CounterSeries | undefined;
 
   constructor(registry: MetricRegistry) {
@@ -28,6 +30,15 @@ export class AccessMetrics {
 
   countAnonymous(address: string): void {
     (this.#byAddress.get(address) ?? this.#addAddress(address)).add(1);
+  }
+
+  /** The names in the certificates of the clients that have called while authentication was disabled. */
+  get certificateNames(): readonly string[] {
+    return [...this.#certificateNames];
+  }
+
+  recordCertificate(name: string): void {
+    if (this.#certificateNames.size < certificateNamesMax) this.#certificateNames.add(name);
   }
 
   /** Registers the source of certificate expiry times, keyed by the flag that names the file. Call once. */

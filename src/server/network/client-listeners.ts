@@ -28,9 +28,10 @@ export function createListeners(
     ...config.advertiseClientUrls,
     ...options.member.members().flatMap(({ clientUrls }) => clientUrls),
   ];
+  const trustsCertificates = config.clusterFile !== undefined;
   const portOptions = {
     ...options,
-    guard: { hosts, origins, refusesForeignHosts, refusesForeignOrigins, clusterUrls },
+    guard: { hosts, origins, refusesForeignHosts, refusesForeignOrigins, clusterUrls, trustsCertificates },
     admission: new Admission(options.member, options.metrics.clients),
     gateway: config.jsonGateway,
     console: config.console,

@@ -18,6 +18,7 @@ import { makeMirror } from './commands/mirror.ts';
 import { once } from './commands/once.ts';
 import { roleCommands } from './commands/role.ts';
 import { snapshotCommands } from './commands/snapshot.ts';
+import { teamCommands } from './commands/team.ts';
 import { toolCommands } from './commands/tool.ts';
 import { top } from './commands/top.ts';
 import { txn } from './commands/txn.ts';
@@ -44,7 +45,7 @@ export const groups: readonly CommandGroup[] = [
       log,
     ],
   },
-  { title: 'Users and roles', commands: [...authCommands, ...roleCommands] },
+  { title: 'Teams, users and roles', commands: [...teamCommands, ...authCommands, ...roleCommands] },
   { title: 'More', commands: [cert, ...checkCommands, makeMirror, ...toolCommands] },
 ];
 

@@ -7,7 +7,9 @@ import { onAbort } from '../../client/abort.ts';
 import { Client } from '../../client/client.ts';
 import { LeaseError } from '../../client/errors.ts';
 import { escapeControls } from '../../client/listing/escape.ts';
+import { teamOfCertificate } from '../../client/team.ts';
 import type { Credentials } from '../../client/transport/tokens.ts';
+import { teamNamespace } from '../../proto/team.ts';
 import { allCommands, groups, resolveCommand } from './command-table.ts';
 import { formatCompletions } from './completion.ts';
 import { type Command, type Context, localRead } from './context.ts';
@@ -25,7 +27,7 @@ import { allGlobalFlags, FlagValues } from './global-flags.ts';
 import { commandHelp, familyHelp, overviewHelp } from './help.ts';
 import { Output } from './output/output.ts';
 import { createStyle, type Style } from './output/style.ts';
-import { loadSecurity, printReason } from './tls.ts';
+import { loadSecurity, loadTlsOptions, printReason } from './tls.ts';
 
 /** The part of a command's context that comes from the process. bin/main/leasectl.ts supplies it, except in tests. */
 export interface Host
@@ -97,8 +99,17 @@ function parseInvocation(argv: readonly string[], style: Style): Invocation | st
   return { command, flags, args: commandArgs, argsAfterDashes: Math.min(commandArgs.length, argsAfterDashes) };
 }
 
+/** A team's file supplies the default of --namespace. */
+function readFlags({ flags: specs = [] }: Command, given: CommandLine['flags'], { env }: Host): FlagValues {
+  const values = new FlagValues(specs, given, env);
+  if (given.has('namespace') || !specs.some(({ name }) => name === 'namespace')) return values;
+  const user = teamOfCertificate(loadTlsOptions(values)?.cert);
+  if (user === undefined) return values;
+  return new FlagValues(specs, new Map([...given, ['namespace', teamNamespace(user.team)]]), env);
+}
+
 function createContext({ command, flags, args, argsAfterDashes }: Invocation, host: Host, clients: Client[]): Context {
-  const values = new FlagValues(command.flags ?? [], flags, host.env);
+  const values = readFlags(command, flags, host);
   const { sink, env, interrupted } = host;
   let output: Output | undefined;
   let defaultClient: Promise<Client> | undefined;
@@ -125,7 +136,7 @@ function createContext({ command, flags, args, argsAfterDashes }: Invocation, ho
       security = { auth: await auth, ...loadSecurity(values, sink) };
     }
     const namespace = command.flags?.some(({ name }) => name === 'namespace') ? values.text('namespace') : '';
-    const client = new Client({ ...clientOptions(values, endpoints, security, sink), namespace });
+    const client = new Client({ ...clientOptions(values, endpoints, security, sink), ...(namespace && { namespace }) });
     clients.push(client);
     return client;
   };

@@ -2,11 +2,14 @@
 import { readFileSync } from 'node:fs';
 import { clusterTls, type NamedTlsOptions } from '../../client/transport/tls.ts';
 import {
+  type ClientCredentials,
   type ClusterFile,
   ClusterFileError,
   describeExposure,
   readClusterFile,
 } from '../../credentials/cluster-file.ts';
+import { ClusterAuthority } from '../../transport/tls/cluster-authority.ts';
+import { type MemberFile, toMemberFile } from '../../transport/tls/member-file.ts';
 import { badArgs } from './exit.ts';
 import type { FlagValues } from './global-flags.ts';
 import type { Sink } from './output/output.ts';
@@ -14,8 +17,31 @@ import type { Sink } from './output/output.ts';
 /** Reads --cluster-file, if it is given. Throws an `Exit` if it cannot be used. */
 export function loadClusterFile(values: FlagValues): ClusterFile | undefined {
   const source = values.text('cluster-file');
+  return source === '' ? undefined : withUsageError(() => readClusterFile(source));
+}
+
+/** Like `loadClusterFile`, but undefined unless it is a member's file. */
+export function loadMemberFile(values: FlagValues): MemberFile | undefined {
+  const file = loadClusterFile(values);
+  return file?.json['member'] === undefined ? undefined : withUsageError(() => toMemberFile(file));
+}
+
+/** By the secrets that have signed them. */
+const rootCredentials = new Map<string, ClientCredentials>();
+
+/** Whoever has a member's file can issue any certificate, so it stands for root, whom no change of users locks out. */
+function withRootCredentials(file: MemberFile): Pick<ClusterFile, 'label' | 'client'> {
+  const { secrets } = file.member;
+  const issue = (): ClientCredentials => ClusterAuthority.forClients(secrets).issueClient('root', undefined);
+  return {
+    label: file.label,
+    client: { ...file.client, ...rootCredentials.getOrInsertComputed(secrets.join(), issue) },
+  };
+}
+
+function withUsageError<T>(read: () => T): T {
   try {
-    return source === '' ? undefined : readClusterFile(source);
+    return read();
   } catch (error) {
     throw error instanceof ClusterFileError ? badArgs(`--cluster-file: ${error.message}`) : error;
   }
@@ -44,7 +70,9 @@ export function loadTlsOptions(values: FlagValues, prefix = ''): NamedTlsOptions
   }
   const file = prefix === '' && ca === undefined ? loadClusterFile(values) : undefined;
   if (file !== undefined) {
-    return { ...clusterTls(file), ...(cert === undefined || key === undefined ? {} : { cert, key }) };
+    const memberFile = loadMemberFile(values);
+    const tls = clusterTls(memberFile === undefined ? file : withRootCredentials(memberFile));
+    return { ...tls, ...(cert === undefined || key === undefined ? {} : { cert, key }) };
   }
   const skipVerify = prefix === '' && values.isOn('insecure-skip-tls-verify');
   const isEnabled = ca !== undefined || cert !== undefined || skipVerify || !values.isOn(`${prefix}insecure-transport`);

@@ -3,7 +3,6 @@
  * possible. `GrpcServer` decides when to write.
  */
 import type { Socket } from 'node:net';
-import { TLSSocket } from 'node:tls';
 import {
   clientSocketBytesMax,
   grpcGoawayMsMax,
@@ -22,6 +21,7 @@ import type { Stream } from '../http2/stream.ts';
 import type { ConnectionHost } from '../http2/streams.ts';
 import { remoteHost } from '../socket/remote-host.ts';
 import { distrustEvent } from '../tls/certificate-policy.ts';
+import { clientCommonName } from '../tls/common-name.ts';
 import type { Call, CallConnection, CallOptions } from './call.ts';
 import type { Deadlines } from './deadlines.ts';
 import { encodeStatusMessage } from './framing.ts';
@@ -318,13 +318,4 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
     this.#readyCalls = [];
     for (const call of calls) call.run();
   }
-}
-
-/** Returns the common name of a verified client certificate. */
-function clientCommonName(socket: Socket): string | undefined {
-  if (!(socket instanceof TLSSocket) || !socket.authorized) return undefined;
-  // The subject may have several common names, although Node's types declare one.
-  const names: unknown = socket.getPeerCertificate().subject?.CN;
-  const name: unknown = Array.isArray(names) ? names.at(-1) : names;
-  return typeof name === 'string' && name !== '' ? name : undefined;
 }

@@ -2,11 +2,13 @@
  * Checks a caller's permissions. Both branches of a txn are checked, including nested txns. Commands are checked at
  * apply time, so all members agree, and reads are checked when they execute. The `check` methods return undefined if
  * access is allowed.
- * Invariants: A1 (roles limit access), A2 (unauthorized commands change nothing).
+ * Invariants: A1 (roles limit access), A2 (unauthorized commands change nothing), A3 (teams are isolated).
  */
 import { unreachable } from '../../../base/assert.ts';
 import { emptyBytes } from '../../../base/bytes.ts';
+import { NO_SLOT } from '../../../base/collections/id-table.ts';
 import { keysPerStep, PauseCounter, runToCompletion, type Steps } from '../../../base/steps.ts';
+import { parseTeamUser, teamOfLease } from '../../../proto/team.ts';
 import type { Lessor } from '../../lessor/lessor.ts';
 import { type Keyed, listLeaseKeys } from '../../lessor/list.ts';
 import { type Caller, type Denial, internalCaller } from '../../store/commands/caller.ts';
@@ -39,9 +41,12 @@ export class Authorizer {
     return this.#users.enabled;
   }
 
-  /** Returns the caller to record in a proposal. With authentication disabled there is none. */
+  /**
+   * Returns the caller to record in a proposal. With authentication disabled, that is only an existing user, in case it
+   * is enabled before the command is applied.
+   */
   proposalCaller(caller: Caller | undefined): Caller | undefined {
-    return this.#users.enabled ? caller : undefined;
+    return this.#users.enabled || (caller !== undefined && caller.since > 0) ? caller : undefined;
   }
 
   /** Checks a command that is about to be applied. Only a member's own commands are allowed without a caller. */
@@ -86,10 +91,24 @@ export class Authorizer {
     return containsInterval(read, { from: '\0', to: undefined }) ? undefined : read;
   }
 
-  /** Checks access to all keys of a lease. The state may change between steps. */
+  /**
+   * Whether the caller may use the lease, apart from the permissions on its keys. A team has its own leases, and those
+   * of users outside the teams while they have keys. Applying a command never depends on this.
+   */
+  isVisible(caller: Caller | undefined, id: LeaseId): boolean {
+    const user = parseTeamUser(caller?.user);
+    if (user === undefined) return true;
+    const owner = teamOfLease(id);
+    if (owner !== undefined) return owner === user.number;
+    const slot = this.#lessor.slotOf(id);
+    return slot === NO_SLOT || this.#lessor.keyCountAt(slot) > 0;
+  }
+
+  /** Checks access to a lease and all its keys. The state may change between steps. */
   *checkLease(caller: Caller | undefined, id: LeaseId, access: 'read' | 'write'): Steps<Denial | undefined> {
     const user = this.#restrictedUser(caller);
     if (typeof user !== 'object') return user;
+    if (!this.isVisible(caller, id)) return 'permissionDenied';
     const ranges = this.#users.effectivePermissions(user)[access];
     return (yield* this.#coversLease(ranges, id)) ? undefined : 'permissionDenied';
   }

@@ -78,7 +78,7 @@ export class Admission {
 
   /** Returns the client that made the RPC, and registers it if it is new. Call it after authentication. */
   getClient(ctx: CallContext): Client {
-    const user = ctx.caller?.user ?? '';
+    const user = ctx.caller !== undefined && this.#member.state.users.enabled ? ctx.caller.user : '';
     // Connections on a Unix socket have the same address, so the `liveness` object, which is unique to a connection,
     // identifies it.
     const connection = ctx.connection?.liveness ?? ctx.peer;

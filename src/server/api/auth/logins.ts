@@ -39,6 +39,7 @@ export class Logins {
   readonly #loginAddresses = new Set<string>();
   /** The hosts of recent callers, by `host:port`. Otherwise each RPC would create and hash a substring. */
   readonly #addresses = new Map<string, string>();
+  readonly #certificateCallers = new Map<string, Caller>();
   /** Undefined if this member issues simple tokens. */
   readonly #jwt: Jwt | undefined;
 
@@ -61,6 +62,27 @@ export class Logins {
     if (ctx.certificateName === undefined) return undefined;
     const user = users.user(ctx.certificateName);
     return user === undefined ? 'permissionDenied' : { user: user.name, since: user.since };
+  }
+
+  /**
+   * The caller of an RPC that begins while authentication is disabled. It follows the user of that name, so that the
+   * RPC continues if the user is added and authentication is enabled meanwhile.
+   */
+  certificateCaller(name: string): Caller {
+    return this.#certificateCallers.get(name) ?? this.#cacheCertificateCaller(name);
+  }
+
+  #cacheCertificateCaller(user: string): Caller {
+    if (this.#certificateCallers.size >= cachedAddressesMax) this.#certificateCallers.clear();
+    const member = this.#member;
+    const caller = {
+      user,
+      get since(): number {
+        return member.state.users.user(user)?.since ?? 0;
+      },
+    };
+    this.#certificateCallers.set(user, caller);
+    return caller;
   }
 
   /**
@@ -101,7 +123,7 @@ export class Logins {
 
   /** Restarts the TTL of a stream's token; undefined unless the stream was authenticated by a simple token. */
   tokenRefresher(ctx: CallContext): (() => void) | undefined {
-    const token = ctx.caller === undefined ? undefined : extractToken(ctx);
+    const token = this.#member.state.users.enabled ? extractToken(ctx) : undefined;
     if (token === undefined || isJwt(token)) return undefined;
     return () => this.#tokens.refresh(this.#member.state.users.settings, token);
   }

@@ -3,7 +3,7 @@
  * its peers and caches them for about a second, so that the cost does not grow with the number of clients.
  * proto/leasehold/v1/cluster.proto documents the fields.
  */
-import { emptyBytes } from '../../../base/bytes.ts';
+import { emptyBytes, toBytes } from '../../../base/bytes.ts';
 import { lessorClockStepMsMax } from '../../../base/limits.ts';
 import { release } from '../../../base/release.ts';
 import type { MemberId } from '../../../core/raft/entry.ts';
@@ -18,6 +18,7 @@ import { toInt64 } from '../wire/int64.ts';
 import { type Message, wire } from '../wire/messages.ts';
 
 const cacheTtlMs = 900;
+const readableMax = 1_000;
 /** Maximum number of leases that Lease/Soonest returns. */
 export const soonestMax = 100;
 /**
@@ -45,10 +46,18 @@ export function lookService({ member, headers, metrics }: Api): ServiceMethods {
       }
       const members = await cached;
       // Log lines and the heaviest clients name addresses and users.
-      const isRoot = member.state.authorizer.checkRoot(ctx.caller) === undefined;
-      const hidden = { ...(isRoot ? {} : { lines: [], heaviestClients: [] }), ...(history ? {} : { history: [] }) };
+      const { authorizer } = member.state;
+      const isRoot = authorizer.checkRoot(ctx.caller) === undefined;
+      const hidden = {
+        ...(isRoot ? {} : { lines: [], heaviestClients: [], certificateNames: [] }),
+        ...(history ? {} : { history: [] }),
+      };
       const redacted = members.map((each) => (each.report ? { ...each, report: { ...each.report, ...hidden } } : each));
-      return { header: headers.now(), members: redacted };
+      const readable = (authorizer.readableRanges(ctx.caller) ?? []).slice(0, readableMax).map(({ from, to }) => ({
+        key: toBytes(from),
+        rangeEnd: toBytes(to ?? '\0'),
+      }));
+      return { header: headers.now(), members: redacted, user: authorizer.enabled ? ctx.caller?.user : '', readable };
     }),
   };
 }
@@ -109,6 +118,7 @@ function buildReport(member: Member, metrics: Metrics): Sparse<MemberReport> {
     errors: statusErrors(status, member),
     ...metrics.leaseTotals(),
     heaviestClients: metrics.clients.heaviest,
+    certificateNames: metrics.access.certificateNames,
     problems: member.problems().map(({ member: id, kind }) => ({ member: toInt64(id), kind })),
     longestPauseMs: longestPauseMs(member),
     // The lease counters as recorded every five seconds.

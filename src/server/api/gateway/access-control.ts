@@ -2,7 +2,8 @@
  * Keeps web pages of other origins from using a member, also through DNS rebinding. As in etcd, --cors lists further
  * origins, and --host-whitelist the host names of plaintext requests.
  */
-import { isIP } from 'node:net';
+import { isIP, type Socket } from 'node:net';
+import { clientCommonName } from '../../../transport/tls/common-name.ts';
 import { sameUrl } from '../../config/urls.ts';
 import type { HttpRequest, HttpResponse } from './exchange.ts';
 
@@ -14,6 +15,8 @@ export interface HttpAccessRules {
   readonly refusesForeignHosts?: boolean;
   /** Allows only `origins`, the request's own host and `clusterUrls`: each member's console queries the others. */
   readonly refusesForeignOrigins?: boolean;
+  /** Whether a client certificate names the user of a JSON request. In etcd it never does. */
+  readonly trustsCertificates?: boolean;
   /** The client URLs of all members. */
   readonly clusterUrls?: () => readonly string[];
 }
@@ -47,6 +50,18 @@ export function checkAccess(rules: HttpAccessRules, request: HttpRequest, respon
   }
   if (rules.origins !== undefined) restrictCors(response, rules.origins.has(origin ?? ''));
   return true;
+}
+
+/** Parsing a certificate is slow. */
+const namesBySocket = new WeakMap<Socket, string | undefined>();
+
+/** A browser presents its certificate on behalf of any page, so that counts only for the members' own. */
+export function certificateName(rules: HttpAccessRules, { headers, socket }: HttpRequest): string | undefined {
+  if (rules.trustsCertificates !== true) return undefined;
+  const origin = headers.origin?.toLowerCase();
+  const isOwn = (url: string): boolean => origin === undefined || sameUrl(url, origin);
+  if (!isOwn(`https://${headers.host}`) && rules.clusterUrls?.().some(isOwn) !== true) return undefined;
+  return namesBySocket.getOrInsertComputed(socket, clientCommonName);
 }
 
 /** A page cannot omit `Origin` from a POST, and no other method reaches a key or a lease. */

@@ -8,6 +8,7 @@ import { gzip } from 'node:zlib';
 import { release } from '../../../base/release.ts';
 import { etcdClusterVersion, etcdVersion } from '../../../base/version.ts';
 import type { Scheduler } from '../../../platform/scheduler.ts';
+import { parseTeamUser } from '../../../proto/team.ts';
 import { RpcError } from '../../../transport/rpc/status.ts';
 import { openFilesMax } from '../../../transport/socket/open-files.ts';
 import type { Metrics } from '../../metrics/metrics.ts';
@@ -16,7 +17,7 @@ import { authenticate } from '../interceptors/auth.ts';
 import type { Member } from '../member.ts';
 import type { Api } from '../method.ts';
 import { rpcError } from '../wire/errors.ts';
-import { checkAccess, type HttpAccessRules } from './access-control.ts';
+import { certificateName, checkAccess, type HttpAccessRules } from './access-control.ts';
 import { serveConsoleAsset } from './console-assets.ts';
 import { errorJson, httpStatus } from './errors.ts';
 import type { HttpConnections, HttpHandler, HttpRequest, HttpResponse, Page } from './exchange.ts';
@@ -58,7 +59,7 @@ async function handleRequest(
   const url = parseUrl(request);
   const route = url === undefined ? undefined : api?.find(decodePath(url), request.method);
   if (api !== undefined && typeof route === 'object' && request.method !== 'OPTIONS') {
-    api.serve(route, request, response, connections);
+    api.serve(route, request, response, connections, usableCertificate(request, options));
     return;
   }
   request.resume();
@@ -83,6 +84,14 @@ async function handleRequest(
     'Content-Length': Buffer.byteLength(page.body),
   });
   response.end(request.method === 'HEAD' ? undefined : page.body);
+}
+
+/** A certificate that names no user does not count, so that the client is asked for a password instead. */
+function usableCertificate(request: HttpRequest, { guard, member }: GatewayOptions): string | undefined {
+  const name = guard && certificateName(guard, request);
+  const { users } = member.state;
+  const isUnknown = name !== undefined && users.enabled && users.user(name) === undefined;
+  return isUnknown && parseTeamUser(name) === undefined ? undefined : name;
 }
 
 /** Only path and query matter. An invalid target is simply not found. */

@@ -47,6 +47,7 @@ export class HttpCall implements CallContext, Outgoing {
   readonly connections: HttpConnections;
   readonly upload: BodyUpload;
   timeoutMs: number | undefined;
+  certificateName: string | undefined;
   readonly metadata = { get: (name: string): string | undefined => this.#getMetadata(name) };
   readonly #response: HttpResponse;
   readonly #abort = new AbortController();

@@ -63,8 +63,15 @@ export class JsonApi {
     return method === 'POST' ? route : 'notAllowed';
   }
 
-  serve(route: Route, request: HttpRequest, response: HttpResponse, connections: HttpConnections): void {
+  serve(
+    route: Route,
+    request: HttpRequest,
+    response: HttpResponse,
+    connections: HttpConnections,
+    certificateName: string | undefined,
+  ): void {
     const call = new HttpCall(route, request, response, connections, this.#callOptions);
+    call.certificateName = certificateName;
     const body = new JsonBody(this.#callOptions.valueBytesMax);
     call.signal.addEventListener('abort', () => {
       body.close();

@@ -5,6 +5,7 @@
  * Invariants: A1 (roles limit access).
  */
 import { assert } from '../../../base/assert.ts';
+import { parseTeamUser } from '../../../proto/team.ts';
 import { deliver } from '../../../transport/rpc/framed-messages.ts';
 import {
   type BidiStream,
@@ -25,7 +26,7 @@ import { goErrorText, rpcError, toAuthError, unknownError } from '../wire/errors
 import { wire } from '../wire/messages.ts';
 import { withGuard } from './guards.ts';
 
-type AuthError = 'userEmpty' | 'badAuthToken' | 'permissionDenied';
+type AuthError = 'userEmpty' | 'badAuthToken' | 'permissionDenied' | 'teamWithdrawn';
 /** `noLeader` and `catchingUp` mean that the member cannot check credentials at the moment. */
 type AuthFailure = AuthError | 'noLeader' | 'catchingUp';
 
@@ -35,7 +36,12 @@ interface MethodGuard extends Api {
   readonly logins: Logins;
 }
 
-const metricReasons = { userEmpty: 'no_user', badAuthToken: 'bad_token', permissionDenied: 'not_permitted' } as const;
+const metricReasons = {
+  userEmpty: 'no_user',
+  badAuthToken: 'bad_token',
+  permissionDenied: 'not_permitted',
+  teamWithdrawn: 'not_permitted',
+} as const;
 
 /** Adds authentication to every method that requires it. */
 export function guardAuth(api: Api, logins: Logins): Interceptor {
@@ -80,7 +86,7 @@ function guardUnary(call: Unary, guard: MethodGuard): Unary {
 }
 
 function guardBidi(call: BidiStream, guard: MethodGuard): BidiStream {
-  const { name, logins, metrics } = guard;
+  const { name, logins, metrics, audit } = guard;
   return (incoming, outgoing, ctx) => {
     const error = authenticateCall(guard, ctx);
     if (error === undefined) {
@@ -90,6 +96,7 @@ function guardBidi(call: BidiStream, guard: MethodGuard): BidiStream {
       call(action === undefined ? incoming : beforeEachRequest(incoming, action), outgoing, ctx);
     } else if (name === '/etcdserverpb.Watch/Watch' && isAuthError(error)) {
       metrics.access.rejected(metricReasons[error]);
+      audit.refusal(name, metricReasons[error], ctx);
       rejectWatchers(guard, error, incoming, outgoing);
     } else outgoing.fail(rpcError(error));
   };
@@ -104,7 +111,7 @@ function rejectWatchers(api: Api, error: AuthError, incoming: Incoming, outgoing
   const rejection = { watchId: -1, created: true, canceled: true, cancelReason: goErrorText(error) };
   const message = (bytes: Uint8Array): void => {
     if (wire.WatchRequest.decode(bytes).requestUnion === 'createRequest') {
-      if (api.member.state.authorizer.enabled) {
+      if (api.member.state.authorizer.enabled || error === 'teamWithdrawn') {
         outgoing.write(wire.WatchResponse.encode({ header: api.headers.now(), ...rejection }));
       } else {
         outgoing.fail(rpcError('usersChanged'));
@@ -132,11 +139,13 @@ function beforeEachRequest(incoming: Incoming, action: () => void): Incoming {
 }
 
 function authenticateCall(guard: MethodGuard, ctx: CallContext): AuthFailure | undefined {
-  const { name, level, member, logins } = guard;
+  const { name, level, member, logins, metrics } = guard;
   // A member that still waits for a snapshot cannot know whether authentication is enabled. Status is still served: it
   // reports that condition, and reveals no more than the metrics.
   if (member.suspendReason === 'noLeader' && name !== '/etcdserverpb.Maintenance/Status') return 'noLeader';
   countIfAnonymous(guard, ctx);
+  const { certificateName } = ctx;
+  if (certificateName !== undefined && !member.state.users.enabled) metrics.access.recordCertificate(certificateName);
   return authenticate(member, logins, ctx, level);
 }
 
@@ -153,9 +162,17 @@ export function authenticate(
   level: AccessLevel,
 ): AuthFailure | undefined {
   const { authorizer } = member.state;
-  if (!authorizer.enabled) return undefined;
+  const { certificateName } = ctx;
+  if (!authorizer.enabled) {
+    if (certificateName === undefined) return undefined;
+    // Nothing would keep a team to its namespace, or tell that its file was withdrawn.
+    if (parseTeamUser(certificateName) !== undefined) return 'teamWithdrawn';
+    ctx.caller = logins.certificateCaller(certificateName);
+    return undefined;
+  }
   if (logins.isTokenAhead(ctx)) return 'catchingUp';
   const caller = logins.identifyCaller(ctx);
+  if (caller === 'permissionDenied' && parseTeamUser(certificateName) !== undefined) return 'teamWithdrawn';
   if (typeof caller === 'string') return caller;
   ctx.caller = caller;
   const denial = level === 'root' ? authorizer.checkRoot(caller) : authorizer.checkCaller(caller);

@@ -1,6 +1,6 @@
 /**
  * Records metrics for every RPC under the go-grpc-prometheus names that etcd's dashboards use. Also converts whatever a
- * service throws into an `RpcError`, so that no other error reaches a transport.
+ * service throws into an `RpcError`, so that no other error reaches a transport, and logs refusals.
  */
 
 import { deliver, sendFramed, sendLarge, totalLength } from '../../../transport/rpc/framed-messages.ts';
@@ -36,10 +36,12 @@ const authFailureReasons: ReadonlyMap<string, AuthRejectionReason> = new Map([
   [errorText('authOldRevision'), 'bad_token'],
   [errorText('authFailed'), 'wrong_password'],
   [errorText('permissionDenied'), 'not_permitted'],
+  [errorText('teamLeaseId'), 'not_permitted'],
+  [errorText('teamWithdrawn'), 'not_permitted'],
 ]);
 
 interface Meter extends RpcMeter {
-  failed(error: RpcError, startedMs: number): void;
+  failed(error: RpcError, startedMs: number, ctx: CallContext): void;
   readonly onBug: (error: unknown) => void;
 }
 
@@ -54,12 +56,14 @@ export function instrument(table: ServiceTable, api: Api): ServiceTable {
   return counted;
 }
 
-function createMeter(name: string, type: string, { metrics, onBug }: Api): Meter {
+function createMeter(name: string, type: string, { metrics, audit, onBug }: Api): Meter {
   const meter = metrics.rpc(...splitMethodName(name), type);
-  const failed = ({ code, message }: RpcError, startedMs: number): void => {
+  const failed = ({ code, message }: RpcError, startedMs: number, ctx: CallContext): void => {
     meter.handled(code, startedMs);
     const reason = authFailureReasons.get(message);
-    if (reason !== undefined) metrics.access.rejected(reason);
+    if (reason === undefined) return;
+    metrics.access.rejected(reason);
+    audit.refusal(name, reason, ctx);
   };
   // The messages in a batch are counted for their own methods.
   const messages = name === batchMethod ? { received: () => {}, sent: () => {} } : {};
@@ -95,7 +99,7 @@ function instrumentMethod(method: Method, meter: Meter): Method {
 
 function instrumentUnary(call: Unary, meter: Meter): Unary {
   return (request, ctx, reply) => {
-    const counted = new CountedReply(reply, meter);
+    const counted = new CountedReply(reply, ctx, meter);
     meter.started(ctx.metadata.get(clientVersionKey));
     meter.received(request.length);
     try {
@@ -108,11 +112,13 @@ function instrumentUnary(call: Unary, meter: Meter): Unary {
 
 class CountedReply implements Reply {
   readonly #reply: Reply;
+  readonly #ctx: CallContext;
   readonly #meter: Meter;
   readonly #startedMs = performance.now();
 
-  constructor(reply: Reply, meter: Meter) {
+  constructor(reply: Reply, ctx: CallContext, meter: Meter) {
     this.#reply = reply;
+    this.#ctx = ctx;
     this.#meter = meter;
   }
 
@@ -124,7 +130,7 @@ class CountedReply implements Reply {
 
   failed(error: unknown): void {
     const status = toRpcError(error, this.#meter.onBug);
-    this.#meter.failed(status, this.#startedMs);
+    this.#meter.failed(status, this.#startedMs, this.#ctx);
     this.#reply.failed(status);
   }
 }
@@ -161,12 +167,14 @@ class CountedSink implements Sink {
 
 class CountedOutgoing implements Outgoing {
   readonly #outgoing: Outgoing;
+  readonly #ctx: CallContext;
   readonly #meter: Meter;
   readonly #startedMs = performance.now();
   #ended = false;
 
   constructor(outgoing: Outgoing, ctx: CallContext, meter: Meter) {
     this.#outgoing = outgoing;
+    this.#ctx = ctx;
     this.#meter = meter;
     meter.started(ctx.metadata.get(clientVersionKey));
     // The transport may end the call before the service does, for example at its deadline.
@@ -219,7 +227,7 @@ class CountedOutgoing implements Outgoing {
   #recordEnd(end: RpcError | 'OK' | 'Canceled'): void {
     if (this.#ended) return;
     this.#ended = true;
-    if (end instanceof RpcError) this.#meter.failed(end, this.#startedMs);
+    if (end instanceof RpcError) this.#meter.failed(end, this.#startedMs, this.#ctx);
     else this.#meter.handled(end, this.#startedMs);
   }
 }

@@ -51,6 +51,7 @@ export function explainService({ member, headers }: Api): ServiceMethods {
   return {
     '/leasehold.v1.Lease/Explain': unary('Explain', async (request, ctx) => {
       const id = toBigInt(request.id);
+      if (!member.state.authorizer.isVisible(ctx.caller, id)) throwIfDenied('permissionDenied');
       const life = await describeLiveLease(member, id, ctx);
       member.lostLeases.poll();
       const lost = member.lostLeases.get(id);

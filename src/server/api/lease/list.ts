@@ -4,7 +4,7 @@
  */
 import { byteString } from '../../../base/bytes.ts';
 import { keysPerStep, PauseCounter, type Steps } from '../../../base/steps.ts';
-import type { FoundLease } from '../../../core/lessor/search.ts';
+import type { FoundLease, LeaseSearch } from '../../../core/lessor/search.ts';
 import type { Authorizer } from '../../../core/state/auth/authorizer.ts';
 import { toInterval } from '../../../core/store/mvcc/key-index.ts';
 import type { ServiceMethods } from '../access-levels.ts';
@@ -32,7 +32,7 @@ export function leaseListService(api: Api): ServiceMethods {
       await admission.admitLargeRead(ctx);
       await member.whenFullyApplied();
       const { authorizer } = member.state;
-      const finding = member.state.findLeases({ ...search, readable: authorizer.readableRanges(ctx.caller) });
+      const finding = member.state.findLeases({ ...search, ...searchScope(authorizer, ctx) });
       const { leases, next } = await member.scheduler.runSteps('bulk', finding, ctx.peer);
       throwIfDenied(authorizer.checkCaller(ctx.caller));
       const readable = await member.scheduler.runSteps('bulk', filterReadable(authorizer, leases, ctx), ctx.peer);
@@ -43,6 +43,14 @@ export function leaseListService(api: Api): ServiceMethods {
       return member.scheduler.runSteps('bulk', encoding, ctx.peer);
     }),
   };
+}
+
+/** Limits a search to the leases that the caller may read. */
+export function searchScope(
+  authorizer: Authorizer,
+  { caller }: CallContext,
+): Pick<LeaseSearch, 'readable' | 'isVisible'> {
+  return { readable: authorizer.readableRanges(caller), isVisible: (id) => authorizer.isVisible(caller, id) };
 }
 
 function clampLimit(requested: Int, { byDefault, max }: { byDefault: number; max: number }): number {

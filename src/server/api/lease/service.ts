@@ -5,8 +5,15 @@
  * Grants, revokes and freezes are commands in the Raft log. Keep-alives and TTL queries go to the primary lessor.
  */
 
+import type { Sequence } from '../../../base/collections/paged-list.ts';
+import { keysPerStep, PauseCounter, type Steps } from '../../../base/steps.ts';
 import { freezeMsMax } from '../../../core/lessor/freeze.ts';
+import type { LeaseId } from '../../../core/store/commands/command.ts';
+import { parseTeamUser } from '../../../proto/team.ts';
 import type { ServiceMethods } from '../access-levels.ts';
+import { newLeaseId } from '../auth/team-leases.ts';
+import type { CallContext } from '../call-context.ts';
+import type { Member } from '../member.ts';
 import { type Api, encodedUnary, unary, write } from '../method.ts';
 import { wholeSeconds } from '../wire/convert.ts';
 import { encodeLeasesResponse } from '../wire/encode/lease-lists.ts';
@@ -28,7 +35,7 @@ export function leaseService(api: Api, keepAlivesPerStream?: number): ServiceMet
     '/etcdserverpb.Lease/LeaseGrant': unary('LeaseGrant', async (message, ctx, bytes) => {
       // An excessive TTL is rejected at apply time, so that alarm errors take precedence, as in etcd.
       const ttlMs = Math.max(toNumber(message.TTL), options.minTtlSeconds) * 1000;
-      const id = toBigInt(message.ID) || options.newLeaseId();
+      const id = toBigInt(message.ID) || newLeaseId(member, ctx.caller);
       const { result, revision } = await write(member, { type: 'grant', id, ttlMs }, 'grant', ctx, bytes);
       const ttlSeconds = wholeSeconds(result.ttlMs);
       metrics.leaseGranted(ttlSeconds);
@@ -50,16 +57,12 @@ export function leaseService(api: Api, keepAlivesPerStream?: number): ServiceMet
       await admission.admitLargeRead(ctx);
       await member.whenFullyApplied();
       const header = headers.field().bytes;
-      const ids = await member.scheduler.runSteps('bulk', member.state.listLeasesInSteps(), ctx.peer);
-      const { authorizer } = member.state;
-      if (authorizer.enabled) {
-        throwIfDenied(await member.scheduler.runSteps('bulk', authorizer.checkLeases(ctx.caller, ids), ctx.peer));
-      }
+      const ids = await member.scheduler.runSteps('bulk', listReadable(member, ctx), ctx.peer);
       return member.scheduler.runSteps('bulk', encodeLeasesResponse(header, ids), ctx.peer);
     }),
     '/leasehold.v1.Lease/Grant': unary('Grant', async (message, ctx, bytes) => {
       const ttlMs = Math.max(toNumber(message.ttlMs), options.minTtlMs);
-      const id = toBigInt(message.id) || options.newLeaseId();
+      const id = toBigInt(message.id) || newLeaseId(member, ctx.caller);
       const { result, revision } = await write(member, { type: 'grant', id, ttlMs }, 'grant', ctx, bytes);
       metrics.leaseGranted(result.ttlMs / 1_000);
       member.leaseCallers.recordGrant(result.id, toLeaseCaller(ctx, 'grant'), member.clock.nowMs());
@@ -70,10 +73,28 @@ export function leaseService(api: Api, keepAlivesPerStream?: number): ServiceMet
     '/leasehold.v1.Lease/Freeze': unary('Freeze', async (message, ctx, bytes) => {
       const forMs = toNumber(message.forMs);
       if (forMs < 0 || forMs > freezeMsMax) throw rpcError('freezeTooLong');
-      const by = ctx.caller?.user ?? ctx.peer;
+      const by = (member.state.authorizer.enabled ? ctx.caller?.user : undefined) ?? ctx.peer;
       const command = { type: 'freeze', forMs, by, why: message.why.slice(0, freezeReasonLengthMax) } as const;
       const { revision } = await write(member, command, 'done', ctx, bytes);
       return { header: headers.at(revision) };
     }),
   };
+}
+
+/** As in etcd, throws unless the caller may read all leases. A team gets those that it may read. */
+function* listReadable({ state }: Member, { caller }: CallContext): Steps<Sequence<LeaseId>> {
+  const { authorizer } = state;
+  const ids = yield* state.listLeasesInSteps();
+  if (parseTeamUser(caller?.user) === undefined) {
+    throwIfDenied(yield* authorizer.checkLeases(caller, ids));
+    return ids;
+  }
+  const readable: LeaseId[] = [];
+  const pauses = new PauseCounter(keysPerStep);
+  for (const id of ids) {
+    const denial = yield* authorizer.checkLease(caller, id, 'read');
+    if (denial === undefined && state.lessor.slotOf(id) >= 0) readable.push(id);
+    if (pauses.due()) yield;
+  }
+  return readable;
 }

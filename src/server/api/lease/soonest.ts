@@ -15,6 +15,7 @@ import type { Sparse } from '../wire/codec.ts';
 import { throwIfDenied } from '../wire/errors.ts';
 import { toBigInt, toInt64, toNumber } from '../wire/int64.ts';
 import type { Message } from '../wire/messages.ts';
+import { searchScope } from './list.ts';
 import { type LeaseTtl, unwrapTtl } from './time-to-live.ts';
 
 const keysMax = 5;
@@ -81,10 +82,10 @@ interface Candidates {
  */
 async function findCandidates(member: Member, countMax: number, ctx: CallContext): Promise<Candidates> {
   const { state, scheduler } = member;
-  const readable = state.authorizer.readableRanges(ctx.caller);
-  if (readable === undefined) return await findAmongAll(member, ctx);
+  const scope = searchScope(state.authorizer, ctx);
+  if (scope.readable === undefined) return await findAmongAll(member, ctx);
   await member.whenFullyApplied();
-  const search = { keys: undefined, readable, after: 0n, countMax: candidatesMax, withoutKeys: false, keysMax: 0 };
+  const search = { keys: undefined, ...scope, after: 0n, countMax: candidatesMax, withoutKeys: false, keysMax: 0 };
   const { leases, next } = await scheduler.runSteps('bulk', state.findLeases(search), ctx.peer);
   const own = leases.map(({ id }) => id);
   if (next === 0n) return { ids: own, exact: true, count: own.length };

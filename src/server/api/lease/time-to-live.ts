@@ -14,7 +14,7 @@ import type { Member } from '../member.ts';
 import { type Api, encodedUnary } from '../method.ts';
 import { wholeSeconds } from '../wire/convert.ts';
 import { appendLeaseKeys } from '../wire/encode/lease-lists.ts';
-import { throwIfDenied, unavailableError } from '../wire/errors.ts';
+import { rpcError, throwIfDenied, unavailableError } from '../wire/errors.ts';
 import { toBigInt, toInt64 } from '../wire/int64.ts';
 import { wire } from '../wire/messages.ts';
 
@@ -47,6 +47,7 @@ export function timeToLiveMethod({ member, headers, admission }: Api): Method {
   };
   return encodedUnary(wire.LeaseTimeToLiveRequest, async ({ ID, keys }, ctx) => {
     const id = toBigInt(ID);
+    if (!member.state.authorizer.isVisible(ctx.caller, id)) throw rpcError('permissionDenied');
     const term = member.leadingTerm;
     const reply = member.timeToLive(id, ctx);
     if (keys && term === undefined) await member.barrier(ctx);

@@ -14,6 +14,7 @@ import { type Command, type LeaseId, NO_LEASE } from '../../../core/store/comman
 import { toPromise } from '../../../transport/rpc/waiter.ts';
 import type { Client } from '../admission/client.ts';
 import { lockCostUs, lockWaiterWeight } from '../admission/costs.ts';
+import { newLeaseId } from '../auth/team-leases.ts';
 import type { CallContext } from '../call-context.ts';
 import type { RequestContext } from '../member.ts';
 import { type Api, write } from '../method.ts';
@@ -79,7 +80,7 @@ export class LockQueues {
   async grant(ctx: CallContext): Promise<LeaseId> {
     const { options } = this.#api.member;
     const ttlSeconds = Math.max(sessionTtlSeconds, options.minTtlSeconds);
-    const command: Command = { type: 'grant', id: options.newLeaseId(), ttlMs: ttlSeconds * 1_000 };
+    const command: Command = { type: 'grant', id: newLeaseId(this.#api.member, ctx.caller), ttlMs: ttlSeconds * 1_000 };
     const { result } = await write(this.#api.member, command, 'grant', ctx, /* requestBytes */ 0);
     this.#api.metrics.leaseGranted(ttlSeconds);
     return result.id;

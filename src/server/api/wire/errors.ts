@@ -101,6 +101,14 @@ const errorsByName = {
   responseTooLarge: ['ResourceExhausted', 'leasehold: the answer is too large; ask for less at once'],
   responseStalled: ['ResourceExhausted', 'leasehold: nothing of the answer was taken for a minute'],
   invalidAlarm: ['InvalidArgument', 'etcdserver: invalid alarm request'],
+  teamLeaseId: [
+    'PermissionDenied',
+    "etcdserver: permission denied: a team cannot choose the ID of a lease; omit it, or use the team's client.json",
+  ],
+  teamWithdrawn: [
+    'PermissionDenied',
+    "etcdserver: permission denied: this team's file is no longer valid; ask for one from `leasectl team rekey`",
+  ],
   usersChanged: ['Unavailable', 'leasehold: users have changed; open the stream again'],
   badPassword: ['InvalidArgument', 'leasehold: a password has at most 72 bytes, and no zero byte'],
   tooManyUsers: ['ResourceExhausted', 'leasehold: too many users, roles or permissions, or a name is too long'],

@@ -3,11 +3,13 @@ import type { Client } from '../../../client/client.ts';
 import { LeaseError } from '../../../client/errors.ts';
 import { streamResponses } from '../../../client/transport/server-stream.ts';
 import type { RequestOf } from '../../../client/wire/codec.ts';
+import { administrative } from '../../../proto/administrative.ts';
 import type { KeyValue, RangeResponse } from '../../../proto/generated/messages.ts';
 import { type Command, requireOneArgument } from '../context.ts';
 import { badArgs, generalError } from '../exit.ts';
 import { switchFlag, valueFlag } from '../flags.ts';
 import { deleteFlags, deleteRequest, getFlags, getRequest, putFlags, putRequest } from '../kv-requests.ts';
+import { addNamespace, callOnKeys, removeNamespace } from '../namespace.ts';
 import { parseInt64 } from '../output/go-format.ts';
 import { deleteView, putView, rangeView } from '../output/kv.ts';
 
@@ -35,14 +37,16 @@ const put: Command = {
         throw badArgs('--ttl creates a lease and cannot be combined with --lease or --ignore-lease');
       }
       // `leasedTxns` runs a transaction with a new lease of this TTL.
-      const { leasedTxns } = await context.client();
-      const txnWith = (lease: bigint) => ({ success: [{ requestPut: { ...request, lease } }] });
+      const { leasedTxns, core } = await context.client();
+      const txnWith = (lease: bigint) => ({
+        success: [{ requestPut: { ...addNamespace(request, core.namespace), lease } }],
+      });
       const { response } = await leasedTxns.run(ttlMs, txnWith, { signal: context.interrupted });
       const prevKv = response.responses[0]?.responsePut?.prevKv ?? null;
-      context.output.show(putView({ header: response.header, prevKv }));
+      context.output.show(putView({ header: response.header, prevKv: removeNamespace(prevKv, core.namespace) }));
       return;
     }
-    context.output.show(putView(await context.call('put', request, 'once')));
+    context.output.show(putView(await callOnKeys(context, 'put', request, 'once')));
   },
 };
 
@@ -67,7 +71,7 @@ const get: Command = {
       ? await streamRange(await context.client(), request, context.interrupted)
       : undefined;
     const plan = { kind: 'read', withoutLeader: request.serializable === true } as const;
-    output.show(rangeView(streamed ?? (await context.call('range', request, plan))));
+    output.show(rangeView(streamed ?? (await callOnKeys(context, 'range', request, plan))));
   },
 };
 
@@ -77,10 +81,16 @@ async function streamRange(
   request: RequestOf<'range'>,
   signal: AbortSignal,
 ): Promise<RangeResponse | undefined> {
+  const { core } = client;
   const kvs: KeyValue[] = [];
   let last: RangeResponse | undefined;
   try {
-    for await (const { rangeResponse } of streamResponses(client.core, 'rangeStream', request, signal)) {
+    for await (const { rangeResponse } of streamResponses(
+      core,
+      'rangeStream',
+      addNamespace(request, core.namespace),
+      signal,
+    )) {
       if (!rangeResponse) continue;
       last = rangeResponse;
       for (const kv of rangeResponse.kvs) kvs.push(kv);
@@ -89,7 +99,7 @@ async function streamRange(
     if (error instanceof LeaseError && error.code === 'unimplemented') return undefined;
     throw error;
   }
-  return last === undefined ? undefined : { ...last, kvs };
+  return last === undefined ? undefined : { ...last, kvs: removeNamespace(kvs, core.namespace) };
 }
 
 const del: Command = {
@@ -100,7 +110,8 @@ const del: Command = {
   flags: deleteFlags,
   async run(context) {
     const request = deleteRequest(context.args, context.values);
-    context.output.show(deleteView(await context.call('deleteRange', request, 'once')));
+    const plan = { kind: 'once', metadata: administrative } as const;
+    context.output.show(deleteView(await callOnKeys(context, 'deleteRange', request, plan)));
   },
 };
 

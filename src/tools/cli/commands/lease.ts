@@ -4,6 +4,7 @@ import { parseDurationMs } from '../../../base/argv.ts';
 import type { Renewed } from '../../../client/client.ts';
 import { LeaseError } from '../../../client/errors.ts';
 import { isTransient, recordRetry } from '../../../client/refusals.ts';
+import { administrative } from '../../../proto/administrative.ts';
 import { type Command, type Context, parseLeaseId, requireNoArguments, requireOneArgument } from '../context.ts';
 import { badArgs, Exit, exitCodes, formatError, generalError } from '../exit.ts';
 import { parseSeconds, switchFlag, valueFlag } from '../flags.ts';
@@ -38,7 +39,9 @@ const revoke: Command = {
   summary: 'Revoke a lease and delete its keys',
   async run(context) {
     const id = parseLeaseId(requireOneArgument(context, 'lease revoke command needs 1 argument'));
-    const message = await context.call('leaseRevoke', { ID: id }, 'once').catch(failedTo('revoke'));
+    const message = await context
+      .call('leaseRevoke', { ID: id }, { kind: 'once', metadata: administrative })
+      .catch(failedTo('revoke'));
     context.output.confirm(message, `lease ${hex16(id)} revoked`);
   },
 };

@@ -14,6 +14,7 @@ import { parseSeconds, switchFlag, valueFlag } from '../flags.ts';
 import { acquire, type LockRequest, parseLockRequest } from '../lock/acquire.ts';
 import { commandFlags, parseMaxHoldMs, runJob } from '../lock/job.ts';
 import { type Holder, lossReason, maxHoldReason } from '../lock/loss.ts';
+import { callOnKeys } from '../namespace.ts';
 import { rangeView } from '../output/kv.ts';
 
 /** Time allowed for connecting, however short `--wait` is. */
@@ -161,7 +162,7 @@ async function observe(context: Context, name: string): Promise<void> {
 }
 
 function readKey(context: Context, key: Uint8Array): Promise<RangeResponse> {
-  return context.call('range', { key }, 'read');
+  return callOnKeys(context, 'range', { key }, 'read');
 }
 
 /** Retries through outages and alarms. Returns undefined if `signal` aborts first. */
@@ -173,7 +174,7 @@ async function readLeaderKey(
   const { core } = await context.client();
   try {
     return await retryOutages(core, { subject: 'the election', signal }, () =>
-      context.call('range', { key }, 'read', { signal }),
+      callOnKeys(context, 'range', { key }, 'read', { signal }),
     );
   } catch (error) {
     if (signal.aborted) return undefined;

@@ -2,6 +2,7 @@
 import { type Command, requireNoArguments } from '../context.ts';
 import { badInput } from '../exit.ts';
 import { switchFlag } from '../flags.ts';
+import { callOnKeys } from '../namespace.ts';
 import { txnView } from '../output/kv.ts';
 import { parseCompare, parseRequest } from '../txn-parser.ts';
 
@@ -46,6 +47,6 @@ and requests to run otherwise.
     const success = await readSection('success requests (get, put, del):', parseRequest);
     const failure = await readSection('failure requests (get, put, del):', parseRequest);
     const writes = [...success, ...failure].some(({ requestRange }) => !requestRange);
-    output.show(txnView(await context.call('txn', { compare, success, failure }, writes ? 'once' : 'read')));
+    output.show(txnView(await callOnKeys(context, 'txn', { compare, success, failure }, writes ? 'once' : 'read')));
   },
 };

@@ -1,0 +1,144 @@
+/** Decides which requests are administrative acts, and describes their objects. No description has a password. */
+import { administrativeKey } from '../../../proto/administrative.ts';
+import { leaseOfLockKey } from '../../../proto/lock-key.ts';
+import { parseTeamUser, teamOfLease } from '../../../proto/team.ts';
+import { libraryUserAgent } from '../../../proto/user-agent.ts';
+import type { LogFields } from '../../log/logger.ts';
+import type { CallContext } from '../call-context.ts';
+import type { Member } from '../member.ts';
+import type { WireType } from '../wire/codec.ts';
+import { toBigInt, toNumber } from '../wire/int64.ts';
+import { type Message, wire } from '../wire/messages.ts';
+
+export interface Act {
+  /** The message of the line. */
+  readonly action: string;
+  readonly object: LogFields;
+  /** Whether a successful response shows that the request had an effect; by default it does. */
+  readonly hadEffect?: (response: Uint8Array) => boolean;
+}
+
+/** Returns undefined for an ordinary request. */
+export type Describe = (request: Uint8Array, ctx: CallContext, member: Member) => Act | undefined;
+
+const text = (bytes: Uint8Array): string => Buffer.from(bytes).toString();
+const always =
+  <Request>(
+    action: string,
+    type: WireType<Request>,
+    toObject: (request: Request) => LogFields = () => ({}),
+  ): Describe =>
+  (request) => ({ action, object: toObject(type.decode(request)) });
+const ofMember = ({ ID }: Message<'MemberRemoveRequest'>): LogFields => ({ member: toBigInt(ID) });
+const ofAccount = ({ name }: { readonly name: string }): LogFields => ({ account: name });
+
+export const acts: Readonly<Record<string, Describe>> = {
+  '/etcdserverpb.KV/Txn': describeUnlock,
+  '/etcdserverpb.KV/DeleteRange': describeDeletion,
+  '/etcdserverpb.KV/Compact': always('compaction', wire.CompactionRequest, ({ revision }) => ({
+    revision: toNumber(revision),
+  })),
+  '/etcdserverpb.Lease/LeaseRevoke': describeRevoke,
+  '/leasehold.v1.Lease/Freeze': (request) => {
+    const { forMs, why } = wire.FreezeRequest.decode(request);
+    return { action: 'lease freeze', object: { seconds: toNumber(forMs) / 1_000, why } };
+  },
+  '/etcdserverpb.Cluster/MemberAdd': always('member add', wire.MemberAddRequest, ({ peerURLs }) => ({
+    urls: peerURLs.join(),
+  })),
+  '/etcdserverpb.Cluster/MemberRemove': always('member remove', wire.MemberRemoveRequest, ofMember),
+  '/etcdserverpb.Cluster/MemberUpdate': always('member update', wire.MemberUpdateRequest, (request) => ({
+    ...ofMember(request),
+    urls: request.peerURLs.join(),
+  })),
+  '/etcdserverpb.Cluster/MemberPromote': always('member promote', wire.MemberPromoteRequest, ofMember),
+  '/etcdserverpb.Maintenance/Alarm': (request) => {
+    const { action, memberID, alarm } = wire.AlarmRequest.decode(request);
+    const object = { member: toBigInt(memberID), alarm: ['NONE', 'NOSPACE', 'CORRUPT'][alarm] };
+    return action === 0 ? undefined : { action: action === 1 ? 'alarm activate' : 'alarm disarm', object };
+  },
+  '/etcdserverpb.Maintenance/Defragment': always('defrag', wire.DefragmentRequest),
+  '/etcdserverpb.Maintenance/Snapshot': (_request, _ctx, { state }) => ({
+    action: 'snapshot save',
+    object: { revision: state.revision },
+  }),
+  '/etcdserverpb.Maintenance/MoveLeader': always('move-leader', wire.MoveLeaderRequest, ({ targetID }) => ({
+    member: toBigInt(targetID),
+  })),
+  '/etcdserverpb.Auth/AuthEnable': always('auth enable', wire.AuthEnableRequest),
+  '/etcdserverpb.Auth/AuthDisable': always('auth disable', wire.AuthDisableRequest),
+  '/etcdserverpb.Auth/UserAdd': always('user add', wire.AuthUserAddRequest, ofAccount),
+  '/etcdserverpb.Auth/UserDelete': always('user delete', wire.AuthUserDeleteRequest, ofAccount),
+  '/etcdserverpb.Auth/UserChangePassword': always('user passwd', wire.AuthUserChangePasswordRequest, ofAccount),
+  '/etcdserverpb.Auth/UserGrantRole': always('user grant-role', wire.AuthUserGrantRoleRequest, ({ user, role }) => ({
+    account: user,
+    role,
+  })),
+  '/etcdserverpb.Auth/UserRevokeRole': always('user revoke-role', wire.AuthUserRevokeRoleRequest, ({ name, role }) => ({
+    account: name,
+    role,
+  })),
+  '/etcdserverpb.Auth/RoleAdd': always('role add', wire.AuthRoleAddRequest, ({ name }) => ({ role: name })),
+  '/etcdserverpb.Auth/RoleDelete': always('role delete', wire.AuthRoleDeleteRequest, ({ role }) => ({ role })),
+  '/etcdserverpb.Auth/RoleGrantPermission': always(
+    'role grant-permission',
+    wire.AuthRoleGrantPermissionRequest,
+    ({ name, perm }) => ({
+      role: name,
+      ...(perm && { access: ['read', 'write', 'readwrite'][perm.permType], ...ofRange(perm) }),
+    }),
+  ),
+  '/etcdserverpb.Auth/RoleRevokePermission': always(
+    'role revoke-permission',
+    wire.AuthRoleRevokePermissionRequest,
+    (request) => ({ role: request.role, ...ofRange(request) }),
+  ),
+};
+
+function ofRange({ key, rangeEnd }: { readonly key: Uint8Array; readonly rangeEnd: Uint8Array }): LogFields {
+  return { key: text(key), ...(rangeEnd.length > 0 && { rangeEnd: text(rangeEnd) }) };
+}
+
+/** `client.unlock` deletes a holder's key as the holder itself would. */
+function describeUnlock(request: Uint8Array, ctx: CallContext): Act | undefined {
+  if (ctx.metadata.get(administrativeKey) === undefined) return undefined;
+  const deletion = wire.TxnRequest.decode(request).success[0]?.requestDeleteRange;
+  const hadEffect = (response: Uint8Array): boolean => wire.TxnResponse.decode(response).succeeded;
+  return deletion ? { action: 'unlock', object: ofLockKey(text(deletion.key)), hadEffect } : undefined;
+}
+
+function describeDeletion(request: Uint8Array, ctx: CallContext, { state }: Member): Act | undefined {
+  const isDeclared = ctx.metadata.get(administrativeKey) !== undefined;
+  if (!isDeclared && !state.authorizer.enabled) return undefined;
+  const range = wire.DeleteRangeRequest.decode(request);
+  const hadEffect = (response: Uint8Array): boolean => toNumber(wire.DeleteRangeResponse.decode(response).deleted) > 0;
+  // A range may contain locks.
+  if (range.rangeEnd.length > 0) return isDeclared ? { action: 'del', object: ofRange(range), hadEffect } : undefined;
+  const key = text(range.key);
+  const lease = leaseOfLockKey(key);
+  const isUnlock = lease !== undefined && (isDeclared || isOfOtherTeam(lease, ctx));
+  return isUnlock ? { action: 'unlock', object: ofLockKey(key), hadEffect } : undefined;
+}
+
+function ofLockKey(key: string): LogFields {
+  return { lock: key.slice(0, key.lastIndexOf('/')), key };
+}
+
+/**
+ * The library declares it when it revokes another's lease. For other clients, a lease with keys counts as another's
+ * unless the same connection granted or renewed it last.
+ */
+function describeRevoke(request: Uint8Array, ctx: CallContext, { state, leaseCallers }: Member): Act | undefined {
+  const lease = toBigInt(wire.LeaseRevokeRequest.decode(request).ID);
+  const isKnown = ctx.metadata.get(administrativeKey) !== undefined || isOfOtherTeam(lease, ctx);
+  if (!isKnown && ctx.metadata.get('user-agent')?.startsWith(libraryUserAgent) === true) return undefined;
+  const [newest] = state.lessor.newestKeysOf(lease, 1);
+  const mayBeOthers = newest !== undefined && leaseCallers.getLastRenewal(lease)?.caller.address !== ctx.peer;
+  const key = newest && Buffer.from(newest.key, 'latin1').toString();
+  return isKnown || mayBeOthers ? { action: 'lease revoke', object: { lease, key } } : undefined;
+}
+
+function isOfOtherTeam(lease: bigint, { caller }: CallContext): boolean {
+  const team = teamOfLease(lease);
+  return caller !== undefined && team !== undefined && team !== parseTeamUser(caller.user)?.number;
+}

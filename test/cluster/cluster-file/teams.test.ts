@@ -1,0 +1,184 @@
+/**
+ * `leasectl team` and the audit log, on real members with running clients (A3).
+ * @module-tag slow
+ */
+import { existsSync, readFileSync } from 'node:fs';
+import { request } from 'node:https';
+import { join } from 'node:path';
+import { expect, test, vi } from 'vitest';
+import { probeOnce } from '../../support/rpc-probe.ts';
+import { runLeasectl } from '../../tools/cli/run-leasectl.ts';
+import { startLoad } from './file-cluster.ts';
+import { createCluster, startCluster } from './fixture.ts';
+
+vi.setConfig({ testTimeout: 180_000 });
+
+function tools(cluster) {
+  const path = (folder) => join(cluster.folder, folder, 'client.json');
+  const run = (file, ...args) => runLeasectl([`--cluster-file=${file}`, ...args]);
+  const succeed = async (...args) => {
+    const result = await run(...args);
+    expect(result, args.join(' ')).toMatchObject({ code: 0 });
+    return result.out;
+  };
+  const admin = (...args) => succeed(cluster.memberFile, ...args);
+  const issue = (verb, team, folder, ...flags) =>
+    admin('team', verb, team, `--out=${join(cluster.folder, folder)}`, ...flags);
+  const auditLines = () =>
+    Object.keys(cluster.addresses)
+      .flatMap((name) => cluster.log(name).split('\n'))
+      .filter((line) => line.includes('"caller":"audit"'))
+      .map((line) => JSON.parse(line))
+      .sort((a, b) => Date.parse(a.ts) - Date.parse(b.ts));
+  return { path, run, succeed, admin, issue, auditLines };
+}
+
+async function startSingle() {
+  const cluster = await createCluster(['a']);
+  await cluster.startAll();
+  return cluster;
+}
+
+test('the first team locks out no running client, and its file keeps every tool in its namespace', async () => {
+  const cluster = await startCluster();
+  const { path, run, succeed, admin, issue } = tools(cluster);
+  await admin('cert', '--client=reports', `--out=${cluster.folder}`);
+  const [shared, reports] = [cluster.client(), cluster.client({ clusterFile: path('reports') })];
+  const load = await startLoad(shared);
+  const exported = await reports.lock('exported', { ttl: '2s' });
+  const waiting = shared.lock('exported');
+  const output = await issue('add', 'billing', 'billing');
+  expect(output).toMatch(/Enabled authentication.*still reaches everything.*user delete client.*: reports\./s);
+  await new Promise((resolve) => setTimeout(resolve, 3_000));
+  expect((await load.finish()).failures).toEqual([]);
+  await exported.release();
+  await (await waiting).release();
+  await succeed(cluster.clientFile, 'snapshot', 'save', join(cluster.folder, 'shared.db'));
+
+  const billing = cluster.client({ clusterFile: path('billing'), maxBlocked: '5s' });
+  const held = await billing.lock('invoice/42');
+  await billing.put('cache', 'x', { ttl: '1m' });
+  await billing.once('report', { occurrence: 'first' }, () => {});
+  expect((await shared.get('billing/cache')).text).toBe('x');
+  const team = (...args) => succeed(path('billing'), ...args);
+  await team('put', 'config', 'y');
+  expect(await team('get', 'c', '--prefix')).toBe('cache\nx\nconfig\ny\n');
+  expect(await team('locks')).toMatch(/^invoice\/42 /m);
+  expect(await team('jobs')).toContain('report');
+  expect(await team('lock', 'cron', '--', 'true')).toBe('');
+  await team('unlock', 'invoice/42');
+  await expect.poll(() => held.signal.aborted).toBe(true);
+  expect(() => cluster.client({ clusterFile: path('billing'), namespace: 'shop/' })).toThrow(
+    'only keys under billing/',
+  );
+
+  const { ca, cert, key } = JSON.parse(readFileSync(path('billing'), 'utf8')).client;
+  const tls = { ca, cert, key, servername: 'member.leasehold.internal' };
+  const look = await probeOnce(
+    '/leasehold.v1.Cluster/Look',
+    {},
+    { transport: 'JSON', endpoint: cluster.addresses.a, tls },
+  );
+  expect(look.message).toMatchObject({ readable: [{ key: btoa('billing/'), range_end: btoa('billing0') }] });
+  const headers = { origin: 'https://app.example' };
+  const foreign = await new Promise((resolve) =>
+    request(`https://${cluster.addresses.a}/v1/cluster/look`, { method: 'POST', headers, ...tls }, resolve).end('{}'),
+  );
+  expect(foreign.resume().statusCode).toBe(403);
+
+  await admin('user', 'delete', 'client');
+  await issue('add', 'shop', 'shop');
+  expect((await run(cluster.clientFile, 'get', 'billing/cache')).err).toContain('permission denied');
+  await admin('snapshot', 'backup', join(cluster.folder, 'backups'));
+  expect(await admin('team', 'list')).toMatch(/^billing +billing\/ .*\nshop +shop\/ /m);
+});
+
+test('a withdrawn file stays withdrawn, and an overlap keeps both files working until it is finished', async () => {
+  const cluster = await startSingle();
+  const { path, run, admin, issue } = tools(cluster);
+  const works = async (...folders) =>
+    (await Promise.all(folders.map((folder) => run(path(folder), 'get', 'a')))).map(({ code }) => code === 0);
+  await issue('add', 'billing', 'v1');
+  const [old, lostSoon] = [cluster.client({ clusterFile: path('v1') }), { ttl: '2s' }];
+  const held = await old.lock('a', lostSoon);
+  await issue('rekey', 'billing', 'v2', '--overlap');
+  expect(await works('v1', 'v2')).toEqual([true, true]);
+  const next = cluster.client({ clusterFile: path('v2') });
+  expect(await next.tryLock('a')).toBeUndefined();
+  await admin('team', 'rekey', 'billing', '--finish');
+  expect(await works('v1', 'v2')).toEqual([false, true]);
+  await next.lock('a', () => expect(held.signal.aborted).toBe(true));
+  await issue('rekey', 'billing', 'v3');
+  expect(await works('v2', 'v3')).toEqual([false, true]);
+  await admin('team', 'remove', 'billing');
+  await issue('add', 'billing', 'v4');
+  expect(await works('v1', 'v2', 'v3', 'v4')).toEqual([false, false, false, true]);
+  expect((await run(path('v3'), 'get', 'a')).err).toContain("this team's file is no longer valid");
+  await admin('auth', 'disable');
+  expect(await works('v3', 'v4')).toEqual([false, false]);
+});
+
+test('a mistake in a team command names its remedy, and changes nothing', async () => {
+  const cluster = await startSingle();
+  const { path, run, admin, issue } = tools(cluster);
+  const failure = async (file, ...args) => (await run(file, 'team', ...args)).err;
+  const out = `--out=${join(cluster.folder, 'x')}`;
+  expect(await failure(cluster.clientFile, 'add', 'billing', out)).toContain('give --cluster-file=member.json');
+  expect(await failure(cluster.memberFile, 'add', 'billing/eu', out)).toContain('cannot name a team');
+  expect(await failure(cluster.memberFile, 'add', 'billing', `--out=${cluster.folder}/keys`)).toContain(
+    'already exists',
+  );
+  expect(await failure(cluster.memberFile, 'rekey', 'billing', out)).toContain('there is no team billing');
+  expect(await admin('auth', 'status')).toContain('false');
+  await issue('add', 'billing', 'v1');
+  expect(await failure(cluster.memberFile, 'add', 'billing', out)).toContain('team rekey billing');
+  expect(await failure(cluster.memberFile, 'rekey', 'billing', `--out=${path('v1')}/x`)).toContain('cannot write');
+  expect([existsSync(path('x')), (await run(path('v1'), 'get', 'a')).code]).toEqual([false, 0]);
+  expect(JSON.parse(await admin('team', 'list', '-w', 'json')).teams).toHaveLength(1);
+});
+
+test('administrative acts leave one audit line each, ordinary locks none, and a new member repeats none', async () => {
+  const cluster = await startCluster();
+  const { path, run, succeed, admin, issue, auditLines } = tools(cluster);
+  await issue('add', 'billing', 'billing');
+  const billing = cluster.client({ clusterFile: path('billing') });
+  await expect.poll(() => auditLines().at(-1)).toMatchObject({ msg: 'user grant-role', role: 'team-billing' });
+  const skipped = auditLines().length;
+  await billing.lock('a', () => {});
+  await (await billing.lease({ ttl: '5s' })).revoke();
+  await succeed(path('billing'), 'lock', 'b', '--', 'true');
+
+  await billing.lock('stuck');
+  const idle = await billing.lease({ ttl: '1m' });
+  await admin('unlock', 'billing/stuck');
+  await admin('lease', 'revoke', idle.id.toString(16));
+  await admin('lease', 'freeze', '1m', '--why=line\nbreak');
+  await admin('lease', 'thaw');
+  await admin('user', 'add', 'anna:secret-word');
+  await admin('snapshot', 'save', join(cluster.folder, 'audit.db'));
+  await expect
+    .poll(() => auditLines().slice(skipped))
+    .toMatchObject([
+      { msg: 'unlock', lock: 'billing/stuck', user: 'root', address: expect.stringMatching(/^127\.0\.0\.1:\d+$/) },
+      { msg: 'lease revoke', lease: idle.id.toString(16), user: 'root' },
+      { msg: 'lease freeze', seconds: 60, why: 'line\nbreak' },
+      { msg: 'lease freeze', seconds: 0 },
+      { msg: 'user add', account: 'anna' },
+      { msg: 'snapshot save' },
+    ]);
+  expect(JSON.stringify(auditLines())).not.toContain('secret-word');
+
+  for (let round = 0; round < 10; round++)
+    await run(path('billing'), `--endpoints=${cluster.addresses.a}`, 'user', 'list');
+  await expect
+    .poll(() => auditLines().slice(skipped + 6))
+    .toMatchObject([
+      { msg: 'refused a request', method: '/etcdserverpb.Auth/UserList', user: expect.stringMatching(/^billing@/) },
+    ]);
+
+  await cluster.wipe('c');
+  const logged = cluster.log('c').length;
+  cluster.start('c');
+  await cluster.complete();
+  expect(cluster.log('c').slice(logged)).not.toMatch(/"audit"|frozen/);
+});

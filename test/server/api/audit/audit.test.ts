@@ -1,0 +1,46 @@
+/** Which requests of clients other than the library leave an audit line, and the bound on refusals. */
+import { expect, onTestFinished, test } from 'vitest';
+import { accessLevels } from '../../../../src/server/api/access-levels.ts';
+import { acts } from '../../../../src/server/api/audit/acts.ts';
+import { AuditLog } from '../../../../src/server/api/audit/log.ts';
+import { probeOnce } from '../../../support/rpc-probe.ts';
+import { Fixture } from '../wire-client.ts';
+
+function createLog() {
+  const state = { lines: [], nowMs: 0 };
+  const audit = new AuditLog({ info: (msg, fields) => state.lines.push({ msg, ...fields }) }, () => state.nowMs);
+  return Object.assign(state, { audit });
+}
+
+test('every method that needs root is audited, unless it only reads', () => {
+  const unaudited = [...accessLevels].filter(([name, level]) => level === 'root' && acts[name] === undefined);
+  expect(unaudited.map(([name]) => name.split('/').at(-1))).toEqual([
+    'Hash',
+    'HashKV',
+    'Downgrade',
+    'UserList',
+    'RoleList',
+  ]);
+});
+
+test('a revoke is logged if it deletes keys and comes from another connection than the grant', async () => {
+  const { lines, audit } = createLog();
+  const fixture = await Fixture.start({ audit });
+  onTestFinished(() => fixture.stop());
+  const call = (transport, method, request) =>
+    probeOnce(`/etcdserverpb.${method}`, request, { transport, endpoint: `127.0.0.1:${fixture.port}` });
+  for (const ID of [1, 2, 3]) await call('gRPC', 'Lease/LeaseGrant', { ID, TTL: 60 });
+  for (const lease of [1, 2]) await call('gRPC', 'KV/Put', { key: btoa(`job/${lease}`), lease });
+  await call('gRPC', 'Lease/LeaseRevoke', { ID: 1 });
+  for (const ID of [2, 3, 4]) await call('JSON', 'Lease/LeaseRevoke', { ID });
+  expect(lines).toMatchObject([{ msg: 'lease revoke', lease: 2n, key: 'job/2' }]);
+});
+
+test('refusals are logged at a bounded rate, and the omitted ones are counted', () => {
+  const log = createLog();
+  const refuse = (host) => log.audit.refusal('/Put', 'not_permitted', { peer: `10.0.0.${host}:${log.nowMs}` });
+  for (; log.nowMs < 60_000; log.nowMs += 60) refuse(log.nowMs % 250);
+  expect(log.lines).toHaveLength(20);
+  refuse(1);
+  expect(log.lines.reduce((sum, { omittedBefore }) => sum + 1 + omittedBefore, 0)).toBe(1_001);
+});
