@@ -8,7 +8,9 @@ test('a connection with old credentials is closed instead of tried, and the erro
   const dial = () => {
     const connection = { credentials, isClosed: false, whenIdle: (callback) => callback() };
     const fail = () => Promise.reject(new Error(`no connection with the ${connection.credentials} credentials`));
-    connections.push(Object.assign(connection, { connect: fail, probe: fail, close: () => (connection.isClosed = true) }));
+    connections.push(
+      Object.assign(connection, { connect: fail, probe: fail, close: () => (connection.isClosed = true) }),
+    );
     return connection;
   };
   const isOutdated = (connection) => connection.credentials !== credentials;
