@@ -4,6 +4,7 @@
  */
 import {
   failoverMs,
+  findLongest,
   type Interval,
   type LeaseEnd,
   type LeaseTimeline,
@@ -64,9 +65,7 @@ function couldHaveRenewed({ agoMs }: Renewal, end: LeaseEnd, timeline: LeaseTime
 
 function listCircumstances(end: LeaseEnd, timeline: LeaseTimeline, formatTime: TimeFormatter): readonly string[] {
   const { renewal, outages, interruptions, leaderChanges, missing } = timeline;
-  const longest = (periods: readonly Interval[]): Interval | undefined =>
-    [...periods].sort((a, b) => lengthMs(b) - lengthMs(a))[0];
-  const [outage, interruption] = [longest(outages), longest(interruptions)];
+  const [outage, interruption] = [findLongest(outages), findLongest(interruptions)];
   const circumstances = [
     renewal === undefined && 'no member has a record of its last renewal',
     outage && `no responding member had a leader ${formatInterval(outage, formatTime)}`,
@@ -85,7 +84,7 @@ export function describeMissing(member: MissingMember, formatTime: TimeFormatter
     : `has no records from before its start at ${formatTime(member.startedAgoMs)}`;
 }
 
-function formatInterval({ fromAgoMs, toAgoMs }: Interval, formatTime: TimeFormatter): string {
+export function formatInterval({ fromAgoMs, toAgoMs }: Interval, formatTime: TimeFormatter): string {
   return `from ${formatTime(fromAgoMs)} to ${formatTime(toAgoMs)}`;
 }
 

@@ -4,9 +4,18 @@ import { formatHeld } from '../../client/listing/format.ts';
 import type { HeldTime } from '../../client/listing/held.ts';
 import { formatIdentity } from '../../client/listing/identity.ts';
 import { decodeUtf8 } from '../../client/listing/text.ts';
-import { describeMissing, isRevokedByHolder, type TimeFormatter } from './conclusion.ts';
+import { describeMissing, formatInterval, isRevokedByHolder, type TimeFormatter } from './conclusion.ts';
 import type { Holder } from './holders.ts';
-import type { Interval, LeaderChange, LeaseEnd, LeaseTimeline, Renewal } from './timeline.ts';
+import {
+  failoverMs,
+  findLongest,
+  type Interval,
+  type LeaderChange,
+  type LeaseEnd,
+  type LeaseTimeline,
+  lengthMs,
+  type Renewal,
+} from './timeline.ts';
 
 /** A label and its text. Both may contain users' text, which whoever shows them must escape. */
 export type Row = readonly [string, string];
@@ -35,7 +44,7 @@ export function timelineRows(
   conclusion: string,
   formatTime: TimeFormatter,
 ): readonly Row[] {
-  const { live, end, renewal, leaderChanges, freezes, missing } = timeline;
+  const { live, end, renewal, leaderChanges, outages, freezes, missing } = timeline;
   const rows: Row[] = [[`lease ${hex16(id)}`, formatState(timeline, formatTime)]];
   if (renewal !== undefined) {
     rows.push([renewal.isGrant ? '  granted' : '  last renewed', formatRenewal(renewal, formatTime)]);
@@ -45,6 +54,10 @@ export function timelineRows(
   const formatChange = ({ leader, agoMs }: LeaderChange): string =>
     `${formatTime(agoMs)} ${leader === undefined ? 'no leader' : `${leader} elected`}`;
   if (leaderChanges.length > 0) rows.push(['  meanwhile', leaderChanges.map(formatChange).join(', ')]);
+  const outage = findLongest(outages);
+  if (outage !== undefined && lengthMs(outage) > failoverMs) {
+    rows.push(['  outage', `no responding member had a leader ${formatInterval(outage, formatTime)}`]);
+  }
   for (const freeze of freezes) rows.push(['  frozen', formatFreeze(freeze, formatTime)]);
   for (const member of missing) rows.push([`  ${member.name}`, describeMissing(member, formatTime)]);
   if (conclusion !== '' && end !== undefined) rows.push(['  cause', conclusion]);
@@ -75,7 +88,10 @@ export function holderRows(
   // A holder that gives up may delete its key first. What happened to its lease afterwards may show why.
   const end = timeline?.end;
   const isLeaseRelevant =
-    to === undefined || end?.revision === to || end?.cause === 'expired' || (timeline?.outages.length ?? 0) > 0;
+    to === undefined ||
+    end?.revision === to ||
+    end?.cause === 'expired' ||
+    timeline?.outages.some((each) => lengthMs(each) > failoverMs);
   const identity = formatIdentity(holder.identity ?? {});
   return [
     [key, to === undefined ? describeHold(holder) : `${describePeriod(holder)}, ${describeEnd(holder, timeline)}`],

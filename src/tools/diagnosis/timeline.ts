@@ -227,6 +227,10 @@ export function lengthMs({ fromAgoMs, toAgoMs }: Interval): number {
   return fromAgoMs - toAgoMs;
 }
 
+export function findLongest(intervals: readonly Interval[]): Interval | undefined {
+  return [...intervals].sort((a, b) => lengthMs(b) - lengthMs(a))[0];
+}
+
 /** Returns the parts of `intervals` that are in none of `others`, in the same order. */
 function subtract(intervals: readonly Interval[], others: readonly Interval[]): readonly Interval[] {
   return others.reduce(

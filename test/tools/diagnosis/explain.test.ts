@@ -150,6 +150,11 @@ test('explains a leaderless cluster, a failed follower, a revocation and an unkn
   const stalledReport = { ...stalled, response: { ...(stalled.response as ExplainResponse), incidents } };
   expect(conclude([stalledReport, report(2, gap, { end: expired })])).toMatch(/^no leader was available from -40/);
   expect(conclude([report(1, stableLeader, { end: expired }), dead(3)])).toMatch(/^not known: .*n3 is not responding$/);
+  const revokedLater = buildTimeline([report(2, gap, { end: { ...expired, cause: 2, grantedMs: 60_000n } })]);
+  expect(timelineRows(5n, revokedLater, '', formatTime)).toContainEqual([
+    '  outage',
+    'no responding member had a leader from -40 to -29.5',
+  ]);
   // One member of three may merely have been cut off.
   expect(conclude([dead(1), report(2, gap, { end: expired }), dead(3)])).toMatch(
     /^not known: .*no responding member had a leader from -40/,
