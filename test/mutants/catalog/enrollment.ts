@@ -14,6 +14,7 @@ const scenarios: Readonly<Record<string, string>> = {
   CF7: 'power-loss-after-founding',
   CF17: 'stuck-learner',
   CF29: 'clock-steps-back',
+  CF30: 'new-cluster-waits',
   CF20: 'growth-before-deadline',
   CF21: 'growth-before-deadline',
 };
@@ -224,5 +225,11 @@ export const enrollmentMutants: readonly Mutant[] = [
     ['V15'],
     edit(newcomer, 'this.#startMs = options.monotonicMs();', 'this.#startMs = options.wallMs();'),
     edit(newcomer, 'monotonicMs() - Math.max(', 'wallMs() - Math.max('),
+  ),
+  mutant(
+    'CF30',
+    "a cluster that starts over with etcd's flags does not wait",
+    ['S16'],
+    edit(termStart, ' || (isNew && options.waitsIfNew === true)', ''),
   ),
 ];
