@@ -70,6 +70,7 @@ await Promise.all([
     entryPoints: {
       leasehold: 'src/bin/main/leasehold.ts',
       'lock-supervisor': 'src/tools/cli/lock/supervisor-process.ts',
+      'chaos-probe': 'cluster/chaos/application/probe-process.ts',
     },
     plugins: [...programOptions.plugins, clientFromLibrary()],
   }),
