@@ -56,8 +56,20 @@ export class Copy {
     void command.exited.then((exit) => this.#command === command && !this.#isStopped && onExit(this, exit));
   }
 
-  signal(signal: 'SIGSTOP' | 'SIGCONT'): void {
-    this.#command?.signal(signal);
+  /** Keeps it from sending anything. Windows cannot pause a process, so its links are stalled there. */
+  suspend(): void {
+    if (process.platform === 'win32') this.isolate();
+    else this.#command?.signal('SIGSTOP');
+  }
+
+  /** Ends `suspend`. A fault that is set on its links in the same turn of the event loop lets no data pass before. */
+  resume(): void {
+    if (process.platform === 'win32') this.heal();
+    else this.#command?.signal('SIGCONT');
+  }
+
+  isolate(): void {
+    for (const proxy of this.proxies) proxy.stall();
   }
 
   /** See `RunningCommand.stop`. */

@@ -1,48 +1,48 @@
-/** Injects one fault into the members or into the copy that holds a lock, and undoes it. */
+/** Injects one fault into the members or into the copy that holds a lock, undoes it, and records what it has hit. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Prng } from '../../../src/base/prng.ts';
 import type { ProcessCluster } from '../../launcher/cluster.ts';
 import { formatDuration } from '../chart.ts';
 import { whileIsolated, whileKilled, whilePaused, whileSlow } from '../member-faults.ts';
 import { nowMs } from '../now.ts';
 import { waitForLeader } from '../roles.ts';
+import { type AimContext, aim, type Target } from './aim.ts';
 import type { Copy } from './copy.ts';
+import { describeKind, type Kind } from './kinds.ts';
 import type { Request } from './locks.ts';
-import { describeLock, type Observer } from './observer.ts';
-import { type Fault, type HolderFault, holderFaults } from './options.ts';
+import { describeLock } from './losses.ts';
+import { isHolderFault } from './options.ts';
+import type { Plan, Turn } from './plan.ts';
 
-export interface FaultContext {
+export interface FaultContext extends AimContext {
   readonly cluster: ProcessCluster;
-  readonly copies: readonly Copy[];
-  readonly observer: Observer;
-  /** For this fault alone. Its choices must not depend on timing, so that a seed repeats them. */
-  readonly prng: Prng;
-  /** Ends the fault early. */
-  readonly stop: AbortSignal;
-  /** Called when the fault begins. */
+  readonly plan: Plan;
+  /** The time until `--minutes` has passed. */
+  readonly remainingMs: number;
+  /** Called when the fault begins. A required turn that finds no holder does not call it. */
   begin(text: string, copy?: Copy): void;
+  note(text: string): void;
   warn(text: string): void;
-}
-
-interface Target {
-  readonly copy: Copy;
-  /** Undefined if no copy was found to hold a lock. */
-  readonly request: Request | undefined;
-  readonly ttlMs: number;
 }
 
 /** Assumed if no lock is held. */
 const defaultTtlMs = 5_000;
 /** No fault lasts much longer than this, whatever the TTL. */
 const ttlMsMax = 90_000;
-/** How long to look for a holder. */
+/** How long to look for a holder. A required turn looks for longer, so that it finds a job that runs each minute. */
 const aimMsMax = 10_000;
-const pollMs = 5;
+const requiredAimMsMax = 65_000;
 
 /** Resolves with the time after which the leases that the fault has doomed will have expired. */
-export function injectFault(fault: Fault, context: FaultContext): Promise<number> {
-  const holderFault = holderFaults.find((each) => each === fault);
-  return holderFault === undefined ? injectIntoMembers(fault, context) : injectIntoHolder(holderFault, context);
+export async function injectFault(turn: Turn, context: FaultContext): Promise<number> {
+  if (!isHolderFault(turn.fault)) return await injectIntoMembers(turn, context);
+  const { plan, observer } = context;
+  const target = await findTarget(turn, context);
+  if (target === undefined) return 0;
+  const isHit = await injectIntoHolder(turn, target, context);
+  const kind = target.request && observer.kinds.of(target.request.subject);
+  if (kind !== undefined) plan.addAttempt(turn, kind);
+  if (kind !== undefined && isHit) plan.addHit(turn, kind);
+  return 0;
 }
 
 /** Resolves after `ms`, or as soon as `stop` aborts. */
@@ -62,16 +62,15 @@ export async function waitUntil(
   return true;
 }
 
-async function injectIntoMembers(
-  fault: Fault,
-  { cluster, observer, prng, stop, begin }: FaultContext,
-): Promise<number> {
+async function injectIntoMembers(turn: Turn, context: FaultContext): Promise<number> {
+  const { fault, prng } = turn;
+  const { cluster, observer, begin } = context;
   const leader = await waitForLeader(cluster.members);
   const follower = prng.pick(cluster.members.filter((member) => member !== leader));
   const member = prng.chance(0.6) ? leader : follower;
   const who = `${member.name}, ${member === leader ? 'the leader' : 'a follower'},`;
   const ms = prng.between(3_000, 6_000);
-  const during = (): Promise<void> => wait(ms, stop);
+  const during = (): Promise<void> => countHitsFor(ms, turn, context);
   const [holder] = observer.locks.holders;
   const ttlMs = Math.min(ttlMsMax, (holder && (await observer.ttlMs(holder))) ?? defaultTtlMs);
   if (fault === 'kill-member') {
@@ -93,7 +92,7 @@ async function injectIntoMembers(
       `${killed.map(({ name }) => name).join(' and ')} are killed for ${formatDuration(outageMs)}, so there is no quorum`,
     );
     await whileKilled(killed, async () => {
-      await wait(outageMs, stop);
+      await countHitsFor(outageMs, turn, context);
       observer.locks.markOutage();
     });
     // The new leader restarts the TTLs of the leases that their holders have given up.
@@ -102,81 +101,98 @@ async function injectIntoMembers(
   return 0;
 }
 
-async function injectIntoHolder(fault: HolderFault, context: FaultContext): Promise<number> {
-  const { prng, stop, begin, warn } = context;
-  const [extraMs, delayFactor] = [prng.between(1_000, 2_500), prng.between(50, 130) / 100];
-  const { copy, request, ttlMs } = await aim(context, fault === 'pause-holder' || fault === 'kill-holder');
-  const who = `${copy.name}, which holds ${request === undefined ? 'no known lock' : describeLock(request)},`;
-  const pastTtl = `past ${request === undefined ? 'an assumed' : 'its'} TTL of ${formatDuration(ttlMs)}`;
-  const waitForExpiry = async (): Promise<void> => {
-    // Without a known lock, the fault lasts for the assumed TTL.
-    const hasEnded = await waitUntil(() => request?.isEnded === true, Math.min(ttlMs, ttlMsMax) + 2_000, stop);
-    if (hasEnded || request === undefined || stop.aborted) return;
-    warn(
-      ttlMs > ttlMsMax
-        ? `a TTL of ${formatDuration(ttlMs)} outlasted a fault; use a shorter one for this test`
-        : `a holder kept its lock through ${fault}; it must run outside containers, and use only the given endpoints`,
-    );
-  };
-  const waitPastTtl = async (): Promise<void> => {
-    await waitForExpiry();
-    // The next holder works meanwhile.
-    await wait(extraMs, stop);
-  };
-  if (fault === 'pause-holder') {
-    begin(`${who} is paused ${pastTtl}`, copy);
-    await waitPastTtl();
-    copy.signal('SIGCONT');
-  } else if (fault === 'kill-holder') {
-    begin(`${who} is killed and started again`, copy);
-    await copy.stop(0);
-    await wait(extraMs, stop);
-    if (!stop.aborted) copy.start();
-    if (request !== undefined) await waitForExpiry();
-  } else if (fault === 'isolate-holder') {
-    begin(`${who} is cut off from the cluster ${pastTtl}`, copy);
-    for (const proxy of copy.proxies) proxy.stall();
-    await waitPastTtl();
-  } else {
-    const delayMs = Math.round(delayFactor * Math.min(ttlMs, ttlMsMax));
-    begin(`${who} has its requests delayed by ${formatDuration(delayMs)}`, copy);
-    for (const proxy of copy.proxies) proxy.delay('up', delayMs);
-    await wait(delayMs + extraMs, stop);
-    copy.heal();
-    // The requests on their way are still delayed.
-    await wait(delayMs, stop);
+/** Waits during a fault of members. If no fault of holders is selected, it hits the kinds that are held meanwhile. */
+async function countHitsFor(ms: number, turn: Turn, { plan, observer, stop }: FaultContext): Promise<void> {
+  const { locks, kinds } = observer;
+  const held = new Set<Kind | undefined>();
+  for (const endMs = nowMs() + ms; nowMs() < endMs && !stop.aborted;) {
+    await wait(plan.requiredFault === undefined ? 5 : ms, stop);
+    if (plan.requiredFault === undefined) for (const { subject } of locks.holders) held.add(kinds.of(subject));
   }
-  copy.heal();
-  return 0;
+  for (const kind of held) if (kind !== undefined) plan.addHit(turn, kind);
+}
+
+/** Suspends a copy. Unless the turn is required, it resorts to a holder of any kind, and then to a random copy. */
+async function findTarget(turn: Turn, context: FaultContext): Promise<Target | undefined> {
+  const { plan, observer, copies, remainingMs, stop, note } = context;
+  const fallback = turn.prng.pick(copies);
+  const targets = (): readonly Kind[] => plan.targets(turn);
+  const aimMs = observer.locks.acquisitions === 0 && !turn.isRequired ? 0 : aimMsMax;
+  let target = await aim(context, targets, aimMs);
+  const longerMs = Math.min(requiredAimMsMax, remainingMs) - aimMs;
+  if (target === undefined && turn.isRequired && longerMs > 0 && !stop.aborted) {
+    note(`waiting for a holder of ${targets().slice(0, 3).map(describeKind).join(' or ')}`);
+    target = await aim(context, targets, longerMs);
+  }
+  if (target !== undefined || stop.aborted) return target;
+  for (const kind of targets()) plan.addAttempt(turn, kind);
+  if (turn.isRequired) return undefined;
+  target = await aim(context, () => observer.kinds.all, aimMs / 2);
+  if (target !== undefined || stop.aborted) return target;
+  fallback.suspend();
+  return { copy: fallback, request: undefined, ttlMs: defaultTtlMs };
 }
 
 /**
- * Finds a copy that holds a lock, and pauses it or stalls its links before it can release that. A paused copy stays
- * paused. Resorts to a random copy if none is caught holding a lock.
+ * Resolves to whether the fault has hit the lock. That is decided by its effect, because an overloaded machine can
+ * deliver a release late that was sent before the fault.
  */
-async function aim({ copies, observer, prng, stop }: FaultContext, pauses: boolean): Promise<Target> {
-  const fallback = prng.pick(copies);
-  const random = prng.fork('aim');
-  const canPause = pauses && process.platform !== 'win32';
-  const endMs = nowMs() + (observer.locks.acquisitions === 0 ? 0 : aimMsMax);
-  for (; nowMs() < endMs && !stop.aborted; await sleep(pollMs)) {
-    const { holders } = observer.locks;
-    const contended = holders.filter(({ lock }) => lock.hadContenders);
-    if (holders.length === 0) continue;
-    const request = random.pick(contended.length > 0 ? contended : holders);
-    const copy = await observer.ownerOf(request);
-    if (copy === undefined) await sleep(100);
-    if (copy === undefined || request.isEnded) continue;
-    if (canPause) copy.signal('SIGSTOP');
-    else for (const proxy of copy.proxies) proxy.stall();
-    // A release that it has already sent arrives meanwhile.
-    await sleep(30);
-    const ttlMs = (await observer.stillHolds(request)) ? await observer.ttlMs(request) : undefined;
-    if (ttlMs === undefined && canPause) copy.signal('SIGCONT');
-    // The caller sets its own fault on the links before any held data can pass.
+async function injectIntoHolder({ fault, prng }: Turn, target: Target, context: FaultContext): Promise<boolean> {
+  const { observer, stop, begin } = context;
+  const { copy, request, ttlMs } = target;
+  const [extraMs, delayFactor] = [prng.between(1_000, 2_500), prng.between(50, 130) / 100];
+  const lock = request && describeLock({ ...request.subject, token: String(request.token) });
+  const who = `${copy.name}, which holds ${lock ?? 'no known lock'},`;
+  const pastTtl = `past ${request === undefined ? 'an assumed' : 'its'} TTL of ${formatDuration(ttlMs)}`;
+  if (fault === 'kill-holder') {
+    begin(`${who} is killed and started again`, copy);
+    await copy.stop(0);
     copy.heal();
-    if (ttlMs !== undefined) return { copy, request, ttlMs };
+    await wait(extraMs, stop);
+    if (!stop.aborted) copy.start();
+    return request !== undefined && (await waitForExpiry(fault, request, ttlMs, context));
   }
-  if (canPause) fallback.signal('SIGSTOP');
-  return { copy: fallback, request: undefined, ttlMs: defaultTtlMs };
+  if (fault === 'delay-holder') {
+    const delayMs = Math.round(delayFactor * Math.min(ttlMs, ttlMsMax));
+    begin(`${who} has its requests delayed by ${formatDuration(delayMs)}`, copy);
+    copy.resume();
+    for (const proxy of copy.proxies) proxy.delay('up', delayMs);
+    await wait(delayMs / 2, stop);
+    // No request that it has sent since the fault began has arrived yet.
+    const isHit = request !== undefined && (request.isExpired || (await observer.stillHolds(request)));
+    await wait(delayMs / 2 + extraMs, stop);
+    copy.heal();
+    // The requests on their way are still delayed.
+    await wait(delayMs, stop);
+    return isHit;
+  }
+  begin(`${who} is ${fault === 'pause-holder' ? 'paused' : 'cut off from the cluster'} ${pastTtl}`, copy);
+  if (fault === 'isolate-holder') {
+    copy.resume();
+    copy.isolate();
+  }
+  const isHit = await waitForExpiry(fault, request, ttlMs, context);
+  // The next holder works meanwhile.
+  await wait(extraMs, stop);
+  copy.heal();
+  copy.resume();
+  return isHit;
+}
+
+/** Resolves to whether the lock has expired. Without a known lock, it waits for the assumed TTL. */
+async function waitForExpiry(
+  fault: Turn['fault'],
+  request: Request | undefined,
+  ttlMs: number,
+  { stop, note, warn }: FaultContext,
+): Promise<boolean> {
+  const hasEnded = await waitUntil(() => request?.isEnded === true, Math.min(ttlMs, ttlMsMax) + 2_000, stop);
+  if (request === undefined || request.isExpired || stop.aborted) return request?.isExpired === true;
+  if (hasEnded) note(`${fault} came too late: the lock was released`);
+  else if (ttlMs > ttlMsMax) {
+    warn(`a TTL of ${formatDuration(ttlMs)} outlasted a fault; use a shorter one for this test`);
+  } else {
+    warn(`a holder kept its lock through ${fault}; it must run outside containers, and use only the given endpoints`);
+  }
+  return false;
 }

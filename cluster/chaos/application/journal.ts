@@ -48,8 +48,8 @@ export class Journal {
     return this.#isOutputCut;
   }
 
-  add(type: Exclude<JournalEvent['type'], 'output'>, text: string): void {
-    const event = { atMs: this.elapsedMs, type, text: escapeControls(text) };
+  add(type: Exclude<JournalEvent['type'], 'output'>, text: string, atMs = this.elapsedMs): void {
+    const event = { atMs, type, text: escapeControls(text) };
     if (this.#events.push(event) > eventsMax) this.#events.shift();
     this.#log(`${formatClock(event.atMs).padStart(5)}  ${event.text}`);
   }

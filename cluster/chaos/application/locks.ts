@@ -4,18 +4,23 @@ import { decodeIdentity, type Identity } from '../../../src/client/listing/ident
 import { jobKeyPrefix } from '../../../src/client/listing/jobs.ts';
 import { isAdmitted, type LockMode, parseLockKey } from '../../../src/proto/lock-key.ts';
 import { Activity } from './activity.ts';
+import { type Subject, subjectOf } from './kinds.ts';
 
 /** A holder or a waiter. */
 export interface Request {
   readonly key: string;
   readonly lock: Lock;
   readonly mode: LockMode;
+  readonly subject: Subject;
   readonly lease: bigint;
   readonly token: bigint;
+  readonly createdMs: number;
   identity: Identity;
   /** Undefined while it waits. */
   heldSinceMs: number | undefined;
   isEnded: boolean;
+  /** It ended because its lease expired. */
+  isExpired: boolean;
   /** It existed during an outage that outlasted a TTL, so its client has probably given it up. */
   hadOutage: boolean;
 }
@@ -41,8 +46,10 @@ export interface Lock {
 
 export interface LockListener {
   onAcquired(request: Request): void;
+  /** Whether the holder itself has reported that it gave up its lease. An election's key cannot show that. */
+  hasGivenUp?(request: Request): boolean;
   /** `cause` is set if the holder lost the lock. */
-  onEnded(request: Request, cause: string | undefined): void;
+  onEnded(request: Request, cause: string | undefined, atMs: number): void;
 }
 
 const exclusive: LockMode = { kind: 'exclusive', capacity: 1 };
@@ -114,11 +121,14 @@ export class LockTracker {
       key,
       lock,
       mode: mode ?? exclusive,
+      subject: subjectOf(name, (mode ?? exclusive).kind, isElection),
       lease,
       token,
+      createdMs: atMs,
       identity,
       heldSinceMs: undefined,
       isEnded: false,
+      isExpired: false,
       hadOutage: false,
     };
     this.#requests.set(key, request);
@@ -131,7 +141,7 @@ export class LockTracker {
     const request = this.#requests.get(key);
     if (request === undefined) return;
     const { lock, identity } = request;
-    request.isEnded = true;
+    [request.isEnded, request.isExpired] = [true, cause === 'expired'];
     this.#requests.delete(key);
     lock.requests.delete(request);
     // The waiters with the same lease end in the same revision.
@@ -139,12 +149,12 @@ export class LockTracker {
       if (other.lease === request.lease && other.heldSinceMs === undefined) lock.requests.delete(other);
     }
     if (request.heldSinceMs !== undefined) {
-      const loss = describeLoss(identity, cause);
+      const loss = describeLoss(this.#listener.hasGivenUp?.(request) ? { lost: true } : identity, cause);
       this.#activity.end(atMs);
       if (--lock.holderCount === 0) [lock.heldMs, lock.changedMs] = [lock.heldMs + atMs - lock.changedMs, atMs];
       const isReleased = loss === undefined && !request.hadOutage;
       lock.lastEnd = isReleased ? 'released' : lock.requests.size > 0 ? 'lostWithWaiters' : 'lost';
-      this.#listener.onEnded(request, loss);
+      this.#listener.onEnded(request, loss, atMs);
     }
     this.#admit(lock, atMs);
   }

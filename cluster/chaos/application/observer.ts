@@ -1,36 +1,30 @@
 /** Watches the cluster for the application's locks, and finds the copy that holds each. Times are the journal's. */
-import { Client } from '../../../src/client/client.ts';
+import { Client, type KeyValue } from '../../../src/client/client.ts';
+import { parseJobKey } from '../../../src/client/listing/jobs.ts';
 import { sendRequest } from '../../launcher/http.ts';
 import type { MemberProcess } from '../../launcher/member-process.ts';
 import type { Copy } from './copy.ts';
+import { type Hold, HoldLog } from './holds.ts';
 import type { Journal } from './journal.ts';
+import { type Kinds, subjectOf } from './kinds.ts';
 import { LockTracker, type Request } from './locks.ts';
+import { describeGroup, findFault, groupLosses, groupMsMax, type InjectedFault, type LostLock } from './losses.ts';
+import type { ProbedHold, ProbeFiles } from './probe-files.ts';
 
-/** A time in which a copy held a lock. Holds that follow each other closely are merged. */
-export interface Hold {
-  readonly copy: number;
-  readonly lock: string;
-  readonly fromMs: number;
-  readonly toMs: number;
-}
-
-export interface LostLock {
-  readonly atMs: number;
-  /** Undefined if the holder is not known to be a copy. */
-  readonly copy: number | undefined;
-  readonly lock: string;
-  readonly token: string;
-  readonly cause: string;
-  /** The fault in or after which it happened. */
-  readonly fault: string | undefined;
+export interface ObserverContext {
+  readonly members: readonly MemberProcess[];
+  readonly copies: readonly Copy[];
+  readonly journal: Journal;
+  readonly kinds: Kinds;
+  readonly probe: ProbeFiles;
+  /** Those so far. */
+  readonly faults: readonly InjectedFault[];
 }
 
 const cachedOwnersMax = 1_000;
 const lostLocksMax = 1_000;
-/** The number of losses that are reported one by one for each fault. */
-const reportedLossesMax = 10;
-/** Holds are merged across gaps of up to this part of the time so far, which bounds their number. */
-const gapFraction = 1 / 2_000;
+/** The number of leases whose losses are reported at a time. */
+const reportedGroupsMax = 10;
 /** An unknown owner is looked up at most this often, unless it has lost its lock or held it for `longHoldMs`. */
 const lookupIntervalMs = 50;
 const longHoldMs = 1_000;
@@ -38,37 +32,45 @@ const longHoldMs = 1_000;
 export class Observer {
   readonly locks = new LockTracker({
     onAcquired: (request) => void this.#onAcquired(request),
-    onEnded: (request, cause) => void this.#onEnded(request, cause),
+    hasGivenUp: ({ lock, token }) => lock.isElection && this.#probe.read('lost', token) === 'lease_lost',
+    onEnded: (request, cause, atMs) => {
+      const recorded = this.#onEnded(request, cause, atMs).finally(() => this.#recording.delete(recorded));
+      this.#recording.add(recorded);
+    },
   });
   readonly lostLocks: LostLock[] = [];
+  readonly kinds: Kinds;
   lostLockCount = 0;
+  lostLeadershipCount = 0;
   /** Rejects if the watch fails. */
   readonly watching: Promise<void>;
   readonly #client: Client;
   readonly #members: readonly MemberProcess[];
   readonly #copies: readonly Copy[];
   readonly #journal: Journal;
+  readonly #probe: ProbeFiles;
+  readonly #faults: readonly InjectedFault[];
   readonly #stop = new AbortController();
   /** Undefined for an ID that belongs to no copy, such as one from a container. */
   readonly #ownersByPid = new Map<number, Copy | undefined>();
   readonly #ownersByLease = new Map<bigint, Promise<Copy | undefined>>();
-  readonly #holds = new Map<Copy, Hold[]>();
+  readonly #holds = new HoldLog();
+  /** The ends of holds whose owners are being looked up. */
+  readonly #recording = new Set<Promise<void>>();
+  #unreported: LostLock[] = [];
+  #reportTimer: NodeJS.Timeout | undefined;
   #nextLookupMs = 0;
-  #fault: string | undefined;
-  #lossesInFault = 0;
   #revision = 1n;
 
-  constructor(members: readonly MemberProcess[], copies: readonly Copy[], journal: Journal) {
+  constructor({ members, copies, journal, kinds, probe, faults }: ObserverContext) {
     this.#client = new Client({ endpoints: members.map(({ endpoint }) => endpoint), ping: '1s' });
     this.#members = members;
     this.#copies = copies;
     this.#journal = journal;
+    this.kinds = kinds;
+    this.#probe = probe;
+    this.#faults = faults;
     this.watching = this.#watch();
-  }
-
-  /** Names the fault that explains the losses from now on. */
-  beginFault(description: string): void {
-    [this.#fault, this.#lossesInFault] = [description, 0];
   }
 
   /** Whether all changes so far have been seen. False if the cluster does not respond. */
@@ -89,24 +91,42 @@ export class Observer {
   }
 
   /** Our clients write their process ID. Any other is recognized by the connection on which it renews its lease. */
-  async ownerOf({ identity: { pid }, lease }: Request): Promise<Copy | undefined> {
+  async ownerOf({ identity: { pid }, lease, token }: Request): Promise<Copy | undefined> {
+    const probed =
+      pid === undefined ? this.#copies[(this.#probe.read<ProbedHold>('held', token)?.copy ?? 0) - 1] : undefined;
+    if (probed !== undefined) return await memoize(this.#ownersByLease, lease, async () => probed);
     const byPid = pid === undefined ? undefined : memoize(this.#ownersByPid, pid, () => this.#findByPid(pid));
     return byPid ?? (await memoize(this.#ownersByLease, lease, () => this.#findByLease(lease)));
+  }
+
+  /** Adds the latest losses to the journal. They wait for the others of their lease, unless this is called. */
+  reportLosses(): void {
+    const groups = groupLosses(this.#unreported);
+    clearTimeout(this.#reportTimer);
+    [this.#unreported, this.#reportTimer] = [[], undefined];
+    for (const group of groups.slice(0, reportedGroupsMax)) {
+      this.#journal.add('loss', describeGroup(group), group[0].atMs);
+    }
+    const unlisted = groups.slice(reportedGroupsMax).flat().length;
+    if (unlisted > 0) this.#journal.add('loss', `and ${unlisted} more lost with other leases`);
   }
 
   /** Ends the watch, and returns the holds of all copies. */
   async stop(): Promise<readonly Hold[]> {
     this.#stop.abort();
-    await Promise.all(this.locks.holders.map((request) => this.#onEnded(request, undefined)));
+    const ends = this.locks.holders.map((request) => this.#onEnded(request, undefined, this.#journal.elapsedMs));
+    await Promise.all([...this.#recording, ...ends]);
+    this.reportLosses();
     await this.#client.close();
-    return [...this.#holds.values()].flat();
+    return this.#holds.all;
   }
 
   async #watch(): Promise<void> {
     try {
       for await (const event of this.#client.watch({ all: true }, { from: 1n, signal: this.#stop.signal })) {
         const atMs = this.#journal.elapsedMs;
-        if (event.type === 'put') this.locks.put(event.kv, atMs);
+        if (this.#stop.signal.aborted) return;
+        if (event.type === 'put') this.#onPut(event.kv, atMs);
         else if (event.type === 'delete') this.locks.delete(event.keyText, event.cause, atMs);
         else if (event.type === 'resync') this.locks.replace(event.items, atMs);
         this.#revision = event.revision;
@@ -116,8 +136,17 @@ export class Observer {
     }
   }
 
+  /** A scheduled job is a kind of lock even if it never runs. */
+  #onPut(kv: KeyValue, atMs: number): void {
+    const job = parseJobKey(kv.keyText);
+    if (job?.isSchedule) this.kinds.of(subjectOf(job.lock, 'exclusive', false));
+    this.locks.put(kv, atMs);
+  }
+
   /** Finds the owner while its process and connection exist. */
   async #onAcquired(request: Request): Promise<void> {
+    const kind = this.kinds.of(request.subject);
+    if (kind !== undefined) kind.acquisitions++;
     if (this.#mayLookUp(request)) await this.ownerOf(request);
   }
 
@@ -129,36 +158,20 @@ export class Observer {
     return true;
   }
 
-  async #onEnded(request: Request, cause: string | undefined): Promise<void> {
-    const [atMs, fault] = [this.#journal.elapsedMs, this.#fault];
-    const { lock, token, heldSinceMs = atMs } = request;
+  async #onEnded(request: Request, cause: string | undefined, atMs: number): Promise<void> {
+    const { subject, token, lease, createdMs, heldSinceMs = atMs } = request;
+    const { type, lock } = subject;
     if (cause === undefined && atMs - heldSinceMs < longHoldMs && !this.#mayLookUp(request)) return;
-    const copy = await this.ownerOf(request);
-    if (copy !== undefined) {
-      this.#addHold(copy, { copy: copy.number, lock: lock.name, fromMs: heldSinceMs, toMs: atMs });
-    }
+    const copy = (await this.ownerOf(request))?.number;
+    if (copy !== undefined) this.#holds.add({ copy, lock, fromMs: heldSinceMs, toMs: atMs });
     if (cause === undefined) return;
     this.lostLockCount++;
-    const lost = { atMs, copy: copy?.number, lock: lock.name, token: String(token), cause, fault };
+    if (type === 'election') this.lostLeadershipCount++;
+    const fault = findFault(this.#faults, { copy, fromMs: createdMs, toMs: atMs })?.text;
+    const lost = { atMs, copy, type, lock, token: String(token), lease: lease.toString(16), cause, fault };
     if (this.lostLocks.push(lost) > lostLocksMax) this.lostLocks.shift();
-    if (++this.#lossesInFault > reportedLossesMax) return;
-    this.#journal.add('loss', `${copy?.name ?? 'a client'} lost ${describeLock(request)}: ${cause}`);
-  }
-
-  #addHold(copy: Copy, hold: Hold): void {
-    const holds = this.#holds.get(copy) ?? [];
-    this.#holds.set(copy, holds);
-    const last = holds.at(-1);
-    if (last === undefined || hold.fromMs - last.toMs > Math.max(20, gapFraction * hold.toMs)) holds.push(hold);
-    else {
-      const lock = last.lock === hold.lock ? hold.lock : 'several locks';
-      holds[holds.length - 1] = {
-        ...hold,
-        lock,
-        fromMs: Math.min(last.fromMs, hold.fromMs),
-        toMs: Math.max(last.toMs, hold.toMs),
-      };
-    }
+    this.#unreported.push(lost);
+    this.#reportTimer ??= setTimeout(() => this.reportLosses(), groupMsMax);
   }
 
   /** Reading the process table blocks the proxies, so it may take only about a tenth of the time. */
@@ -189,8 +202,4 @@ function memoize<Key, Value>(cache: Map<Key, Value>, key: Key, compute: () => Va
     cache.set(key, compute());
   }
   return cache.get(key) as Value;
-}
-
-export function describeLock({ lock, token }: Request): string {
-  return `${lock.isElection ? 'the election' : 'the lock'} ${JSON.stringify(lock.name)} (token ${token})`;
 }

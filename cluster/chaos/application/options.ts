@@ -6,12 +6,24 @@ export const memberFaults = ['kill-member', 'pause-member', 'isolate-member', 's
 export type HolderFault = (typeof holderFaults)[number];
 export type Fault = HolderFault | (typeof memberFaults)[number];
 
+export function isHolderFault(fault: Fault): fault is HolderFault {
+  return holderFaults.some((each) => each === fault);
+}
+
+/** Prefixes of names, in which `*` is any text. */
+export interface Selection {
+  /** Empty if all are selected. The names that match a prefix with `*` are one kind. */
+  readonly only: readonly string[];
+  readonly skipped: readonly string[];
+}
+
 export interface Options {
   readonly command: readonly string[];
   readonly instances: number;
   /** Infinite if the run lasts until Ctrl-C. */
   readonly durationMs: number;
   readonly faults: readonly Fault[];
+  readonly locks: Selection;
   readonly seed: bigint;
   /** A shell command. */
   readonly check: string | undefined;
@@ -26,12 +38,14 @@ export interface Options {
 }
 
 const instancesMax = 20;
+const prefixFlags = ['lock', 'skip-lock', 'allow-vacant'];
 const example = 'leasehold-cluster --chaos --instances=3 -- node app.js';
 const help = `Usage: leasehold-cluster --chaos [flags] -- COMMAND [ARG...]
 
 Starts a temporary cluster and copies of COMMAND, and injects one fault after another. Each copy finds its number in
-LEASEHOLD_INSTANCE, and its endpoints in LEASEHOLD_ENDPOINTS and ETCDCTL_ENDPOINTS. The run fails if --check fails, if a copy
-exits, or if a lock or election that had contenders stays vacant. See docs/operate/chaos-testing.md.
+LEASEHOLD_INSTANCE, and its endpoints in LEASEHOLD_ENDPOINTS and ETCDCTL_ENDPOINTS; new Client() uses them. The run fails if
+--check fails, if a copy exits, if a lock or election that had contenders stays vacant, or if a kind of lock was not hit.
+See docs/operate/chaos-testing.md.
 
   --instances=N    number of copies, up to ${instancesMax} (default 3)
   --minutes=N      begin faults for this long; fractions are allowed (default: until Ctrl-C)
@@ -46,6 +60,9 @@ exits, or if a lock or election that had contenders stays vacant. See docs/opera
                      isolate-member  cut a member off from the others; clients still reach it
                      slow-members    add 100 to 500 ms between members
                      lose-quorum     kill two of the three members, for longer than the TTL
+  --lock=LIST      aim only at locks, elections, jobs and partitions whose names have these prefixes (default: all);
+                   the names that match a prefix with *, such as 'user/*', are one kind
+  --skip-lock=LIST prefixes of those that no fault needs to hit
   --seed=0x…       repeat a run's choices of faults, members and durations (default: random)
   --restart        start a copy again if it exits, as its supervisor would, instead of failing
   --allow-vacant=LIST   prefixes of the locks that may stay vacant
@@ -58,7 +75,7 @@ Exits with 0 if the run passed, 1 if it failed, 2 if it could not start, and 130
 /** Exits with 2 after a usage error. */
 export function parseOptions(argv: readonly string[]): Options {
   const dashes = argv.includes('--') ? argv.indexOf('--') : argv.length;
-  const values = ['instances', 'minutes', 'check', 'fault', 'seed', 'allow-vacant', 'report', 'write-out'];
+  const values = ['instances', 'minutes', 'check', 'fault', 'seed', 'report', 'write-out', ...prefixFlags];
   const usage = {
     name: 'leasehold-cluster --chaos',
     help,
@@ -90,6 +107,7 @@ export function parseOptions(argv: readonly string[]): Options {
     instances,
     durationMs: 60_000 * minutes,
     faults: parseFaults(commandLine),
+    locks: { only: parsePrefixes(commandLine, 'lock'), skipped: parsePrefixes(commandLine, 'skip-lock') },
     seed,
     check: flags.get('check'),
     restarts: flags.has('restart'),
@@ -100,6 +118,12 @@ export function parseOptions(argv: readonly string[]): Options {
       ' ',
     ),
   };
+}
+
+function parsePrefixes(commandLine: CommandLine, flag: string): readonly string[] {
+  const prefixes = commandLine.flags.get(flag)?.split(',') ?? [];
+  if (prefixes.includes('')) commandLine.fail(`--${flag} has an empty prefix; write it as in --${flag}=order/,report`);
+  return prefixes;
 }
 
 function parseFaults(commandLine: CommandLine): readonly Fault[] {
@@ -116,6 +140,6 @@ function parseFaults(commandLine: CommandLine): readonly Fault[] {
 }
 
 /** Quotes a word for a Unix shell. */
-function quote(word: string): string {
+export function quote(word: string): string {
   return /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
 }

@@ -17,8 +17,8 @@ export interface ProbedHold {
 
 /**
  * `held` has a `ProbedHold` for each token, and `lost` the reason why a leadership was lost. A token is in `waiting`
- * while its process waits for a fault. `flags` has `aiming` while the test looks for a holder, and `probed` once a probe
- * has seen a lock.
+ * while its process waits for a fault. `flags` has `aiming` while the test looks for a holder, and `probed` once a
+ * probe has seen a lock.
  */
 const folders = ['held', 'lost', 'waiting', 'flags'] as const;
 type Folder = (typeof folders)[number];

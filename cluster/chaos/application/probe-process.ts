@@ -66,7 +66,7 @@ function end(token: bigint): void {
   const hold = holds.get(token);
   if (hold === undefined) return;
   const past = history.get(hold.kind) ?? {};
-  // A wait or a fault makes a hold longer than usual. So one with a wait does not count, and no other more than doubles.
+  // Waits and faults lengthen a hold. So one with a wait does not count, and the estimate at most doubles.
   const hasWaited = (past.waitedAtMs ?? -1) >= hold.startMs;
   if (!hasWaited) past.heldMs = Math.min(performance.now() - hold.startMs, 2 * (past.heldMs ?? readyMsMax));
   if (hold.shouldWait && hold.mayWaitAtEnd) waitForFault(token, hold);

@@ -8,6 +8,7 @@ import type { JobState } from '../../../src/tools/cli/lock/supervision.ts';
 import { ProcessCluster } from '../../launcher/cluster.ts';
 import type { StartContext } from '../../launcher/start.ts';
 import { type Options, parseOptions } from './options.ts';
+import { ProbeFiles } from './probe-files.ts';
 import { renderHtml, renderText } from './report.ts';
 import type { Result } from './result.ts';
 import { ApplicationRun } from './run.ts';
@@ -70,6 +71,8 @@ async function runOnNewCluster(
   process.on('exit', () => rmSync(cluster.directory, { recursive: true, force: true, maxRetries: 3 }));
   const shared = join(cluster.directory, 'shared');
   mkdirSync(shared);
+  const probe = new ProbeFiles(join(cluster.directory, 'probe'));
+  probe.create();
   try {
     await cluster.ready(readyMsMax);
   } catch (error) {
@@ -79,7 +82,7 @@ async function runOnNewCluster(
   }
   log(`the console is at http://${cluster.endpoints[0]}/console`);
   const applicationEnv = { ...without(env, clientVariables), LEASEHOLD_CHAOS_DIR: shared };
-  const run = new ApplicationRun(options, { cluster, env: applicationEnv, interrupted: context.stop, log });
+  const run = new ApplicationRun(options, { cluster, env: applicationEnv, probe, interrupted: context.stop, log });
   return await run.run().finally(() => cluster.stop());
 }
 

@@ -4,10 +4,14 @@ import { Chart, escapeHtml } from '../chart.ts';
 import { renderPage } from '../page.ts';
 import { formatClock } from '../timeline.ts';
 import type { JournalEvent } from './journal.ts';
+import { describeKind, type Kind } from './kinds.ts';
+import { describeGroup, groupLosses } from './losses.ts';
+import { describeUse } from './plan.ts';
 import type { Result } from './result.ts';
 
 /** A longer run of output is collapsed, so that the faults and losses around it stay close together. */
 const shownLinesMax = 8;
+const printedKindsMax = 20;
 
 export function renderText(result: Result): readonly string[] {
   const { failure, warnings, repeat } = result;
@@ -17,6 +21,7 @@ export function renderText(result: Result): readonly string[] {
     ...(failure?.output.map((line) => `  | ${line}`) ?? []),
     ...(failure?.afterFault === undefined ? [] : [`  the last fault: ${failure.afterFault}`]),
     ...warnings.map((warning) => `  warning: ${warning}`),
+    ...result.kinds.slice(0, printedKindsMax).map((kind) => `  ${describeHits(kind)}`),
     `  ${figures.join(', ')}`,
     `  repeat it with: ${repeat}`,
   ].map((line) => escapeControls(line, '\t'));
@@ -25,6 +30,9 @@ export function renderText(result: Result): readonly string[] {
 export function renderHtml(result: Result): string {
   const { failure, warnings, repeat } = result;
   const lastFault = failure?.afterFault === undefined ? [] : [`The last fault: ${failure.afterFault}`];
+  const hasMergedHolds = result.holds.some(({ count }) => count > 1);
+  const kinds = result.kinds.map((kind) => `<li>${escapeHtml(escapeControls(describeHits(kind)))}</li>`);
+  const kindList = `<h2>Kinds of lock</h2>\n<ul class="kinds" style="overflow-wrap: anywhere">${kinds.join('')}</ul>\n`;
   return renderPage({
     title: `Chaos test: ${verdictOf(result)}`,
     heading: 'Your application under chaos',
@@ -35,25 +43,39 @@ export function renderHtml(result: Result): string {
         [`At ${formatClock(failure.atMs)}, ${failure.text}`, ...failure.output, ...lastFault].join('\n'),
         '\n\t',
       ),
-    notes: warnings,
+    notes: warnings.map((warning) => escapeControls(warning)),
     repeat,
     figures: figuresOf(result),
-    legend: ['Copies', { holds: 'holds a lock or leads', lost: 'lost it', affected: 'has a fault' }],
+    legend: [
+      'Copies',
+      {
+        holds: 'holds a lock or leads',
+        ...(hasMergedHolds && { follows: 'many short holds' }),
+        lost: 'lost it',
+        affected: 'has a fault',
+      },
+    ],
     chart: (width) => renderChart(result, width),
-    details: `<h2>Faults, lost locks and output</h2>\n${renderEvents(result.events)}`,
+    details: `${kinds.length > 0 ? kindList : ''}<h2>Faults, lost locks and output</h2>\n${renderEvents(result.events)}`,
   });
 }
 
-function verdictOf({ passed, interrupted }: Result): string {
-  return passed ? (interrupted ? 'INTERRUPTED, without a failure so far' : 'PASSED') : 'FAILED';
+function verdictOf({ failure, interrupted }: Result): string {
+  return failure === undefined ? (interrupted ? 'INTERRUPTED, without a failure so far' : 'PASSED') : 'FAILED';
+}
+
+function describeHits(kind: Kind): string {
+  const hits = Object.entries(kind.hits).map(([fault, count]) => (count > 1 ? `${fault} (${count})` : fault));
+  return `${describeKind(kind)}: ${describeUse(kind)}, ${hits.length > 0 ? `hit by ${hits.join(', ')}` : 'not hit'}`;
 }
 
 function figuresOf(result: Result): readonly (readonly [string, string])[] {
-  const { faults, acquisitions, lostLockCount, checksPassed } = result;
+  const { faults, acquisitions, lostLockCount, lostLeadershipCount, checksPassed } = result;
   const counts = {
     faults: faults.length,
     'locks acquired': acquisitions,
-    'locks lost': lostLockCount,
+    'locks lost': lostLockCount - lostLeadershipCount,
+    'leaderships lost': lostLeadershipCount,
     'checks passed': checksPassed,
   };
   return [
@@ -69,9 +91,16 @@ function renderChart({ members, faults, holds, lostLocks, instances, failure }: 
   for (let number = 1; number <= instances; number++) {
     const isOwn = ({ copy }: { readonly copy: number | undefined }): boolean => copy === number;
     chart.addRow(`copy ${number}`, [
-      ...holds.filter(isOwn).map((hold) => ({ ...hold, kind: 'holds', text: `holds ${escapeControls(hold.lock)}` })),
-      ...lostLocks.filter(isOwn).map(({ atMs, lock, cause }) => {
-        return { fromMs: atMs, toMs: atMs, kind: 'lost', text: escapeControls(`lost ${lock}: ${cause}`) };
+      // The bars of single holds are drawn over those of merged ones.
+      ...holds
+        .filter(isOwn)
+        .toSorted((a, b) => b.count - a.count)
+        .map((hold) => {
+          const text = escapeControls(hold.count > 1 ? `${hold.count} holds of ${hold.lock}` : `holds ${hold.lock}`);
+          return { ...hold, kind: hold.count > 1 ? 'follows' : 'holds', text };
+        }),
+      ...groupLosses(lostLocks.filter(isOwn)).map((group) => {
+        return { fromMs: group[0].atMs, toMs: group[0].atMs, kind: 'lost', text: escapeControls(describeGroup(group)) };
       }),
     ]);
     const own = faults.filter(isOwn).map((fault) => ({ ...fault, kind: 'affected' }));

@@ -1,20 +1,13 @@
 /** The result of a run, which is also its JSON. Times are in ms since the copies started. */
 import type { Timeline } from '../timeline.ts';
+import type { Hold } from './holds.ts';
 import type { JournalEvent } from './journal.ts';
-import type { Hold, LostLock } from './observer.ts';
+import type { Kind } from './kinds.ts';
+import type { InjectedFault, LostLock } from './losses.ts';
 import type { Fault } from './options.ts';
 
-export interface InjectedFault {
-  readonly fault: Fault;
-  readonly text: string;
-  /** The copy that it affected, if any. */
-  readonly copy: number | undefined;
-  readonly fromMs: number;
-  toMs: number;
-}
-
 export interface Failure {
-  readonly type: 'check' | 'exit' | 'vacant' | 'notConnected' | 'notStarted' | 'cluster';
+  readonly type: 'check' | 'exit' | 'vacant' | 'notHit' | 'notConnected' | 'notStarted' | 'cluster';
   readonly atMs: number;
   readonly text: string;
   /** The last lines of the command that failed. */
@@ -24,6 +17,7 @@ export interface Failure {
 }
 
 export interface Result {
+  /** There was no failure, and every kind of lock was hit. */
   readonly passed: boolean;
   readonly failure: Failure | undefined;
   /** What limits the value of a pass. */
@@ -37,6 +31,9 @@ export interface Result {
   readonly checksPassed: number;
   readonly acquisitions: number;
   readonly lostLockCount: number;
+  /** Those of the lost locks that were elections. */
+  readonly lostLeadershipCount: number;
+  readonly kinds: readonly Kind[];
   readonly faults: readonly InjectedFault[];
   readonly faultsNotRun: readonly Fault[];
   /** The last 1,000. */

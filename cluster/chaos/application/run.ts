@@ -3,8 +3,9 @@
  * cluster to recover, and checks the application. The first failure ends the run.
  */
 
-import { Prng } from '../../../src/base/prng.ts';
+import { fileURLToPath } from 'node:url';
 import { withAnySignal } from '../../../src/client/abort.ts';
+import { packageUrl } from '../../../src/platform/package-files.ts';
 import type { ProcessCluster } from '../../launcher/cluster.ts';
 import { formatDuration } from '../chart.ts';
 import { describeNotRun } from '../page.ts';
@@ -13,15 +14,20 @@ import { type Exit, RunningCommand } from './command.ts';
 import { Copy, endpointVariables } from './copy.ts';
 import { injectFault, wait, waitUntil } from './faults.ts';
 import { Journal } from './journal.ts';
+import { describeKind, Kinds } from './kinds.ts';
+import type { InjectedFault } from './losses.ts';
 import { Observer } from './observer.ts';
-import type { Fault, Options } from './options.ts';
-import type { Failure, InjectedFault, Result } from './result.ts';
+import type { Options } from './options.ts';
+import { Plan, type Turn } from './plan.ts';
+import { type ProbeFiles, probeVariable } from './probe-files.ts';
+import type { Failure, Result } from './result.ts';
 
 export interface RunContext {
   /** It serves already. */
   readonly cluster: ProcessCluster;
   /** For the copies and the check. */
   readonly env: NodeJS.ProcessEnv;
+  readonly probe: ProbeFiles;
   /** Ends the faults. The final check still runs. */
   readonly interrupted: AbortSignal;
   log(line: string): void;
@@ -43,6 +49,7 @@ export class ApplicationRun {
   readonly #journal: Journal;
   readonly #copies: readonly Copy[];
   readonly #observer: Observer;
+  readonly #plan: Plan;
   readonly #faults: InjectedFault[] = [];
   readonly #warnings = new Set<string>();
   /** Aborts at the first failure, and when the copies are stopped. */
@@ -51,14 +58,25 @@ export class ApplicationRun {
   #checksPassed = 0;
 
   constructor(options: Options, context: RunContext) {
-    const { env, cluster } = context;
+    const { cluster, probe } = context;
+    const { members } = cluster;
+    const env = withProbe(context.env, probe);
     this.#options = options;
     this.#context = context;
     this.#journal = new Journal(context.log);
     const onExit = (copy: Copy, exit: Exit): void => void this.#onExit(copy, exit);
-    const settings = { argv: options.command, env, members: cluster.members, journal: this.#journal, onExit };
+    const settings = { argv: options.command, env, members, journal: this.#journal, onExit };
     this.#copies = Array.from({ length: options.instances }, (_, index) => new Copy(index + 1, settings));
-    this.#observer = new Observer(cluster.members, this.#copies, this.#journal);
+    const kinds = new Kinds(options.locks);
+    this.#plan = new Plan(options.faults, kinds, options.seed);
+    this.#observer = new Observer({
+      members,
+      copies: this.#copies,
+      journal: this.#journal,
+      kinds,
+      probe,
+      faults: this.#faults,
+    });
     this.#observer.watching.catch((error) => this.#fail('cluster', `the locks could not be watched: ${error.message}`));
   }
 
@@ -75,6 +93,9 @@ export class ApplicationRun {
     );
     const wasInterrupted =
       interrupted.aborted && (Number.isFinite(this.#options.durationMs) || this.#faults.length === 0);
+    // What happens to the locks of copies that are stopping is no result of a fault.
+    this.#ended.abort();
+    const holds = await this.#observer.stop();
     await this.#stopCopies();
     if (!this.#copies.some(({ hasConnected }) => hasConnected)) {
       this.#fail(
@@ -83,52 +104,57 @@ export class ApplicationRun {
       );
     }
     if (this.#failure === undefined) await this.#check('at the end');
-    const [holds, members] = await Promise.all([this.#observer.stop(), roles.stop()]);
+    const gap = this.#plan.describeGap();
+    if (gap !== undefined && !wasInterrupted) this.#fail('notHit', gap);
+    else if (gap !== undefined && this.#failure === undefined) this.#warnings.add(gap);
+    const members = await roles.stop();
     await Promise.all(this.#copies.map((copy) => copy.close()));
-    return { ...this.#summarize(), interrupted: wasInterrupted, holds, members };
+    const passed = this.#failure === undefined && gap === undefined;
+    return { passed, ...this.#summarize(), interrupted: wasInterrupted, holds, members };
   }
 
   async #injectFaults(stop: AbortSignal): Promise<void> {
-    const { faults, seed, durationMs } = this.#options;
-    const prng = new Prng(seed, 'faults');
     if (!(await waitUntil(() => this.#observer.locks.acquisitions > 0, firstLockMsMax, stop)) && !stop.aborted) {
       this.#journal.add('note', 'no copy has taken a lock yet, so the faults of holders affect any copy');
     }
     await wait(2_000, stop);
     if (!stop.aborted) await this.#check('before any fault');
-    const endMs = this.#journal.elapsedMs + durationMs;
-    // Each fault has its turn before any is repeated. The first is the one that finds the most bugs.
-    let remaining: Fault[] = [];
-    for (let round = 0; this.#journal.elapsedMs < endMs && !stop.aborted; round++) {
-      if (remaining.length === 0) remaining = [...faults];
-      const [fault] = remaining.splice(round === 0 ? 0 : prng.below(remaining.length), 1) as [Fault];
-      const expiryMs = await this.#inject(fault, new Prng(seed, `round ${round}`), stop);
-      await this.#recover(expiryMs, stop);
-      if (!stop.aborted) await this.#check(`after ${fault}`);
-    }
+    const endMs = this.#journal.elapsedMs + this.#options.durationMs;
+    while (this.#journal.elapsedMs < endMs && !stop.aborted) await this.#runTurn(this.#plan.next(), endMs, stop);
   }
 
-  async #inject(fault: Fault, prng: Prng, stop: AbortSignal): Promise<number> {
-    const journal = this.#journal;
-    const begin = (text: string, copy?: Copy): void => {
-      this.#faults.push({ fault, text, copy: copy?.number, fromMs: journal.elapsedMs, toMs: journal.elapsedMs });
-      this.#observer.beginFault(text);
-      journal.add('fault', `${fault}: ${text}`);
-    };
-    const warn = (text: string): void => void this.#warnings.add(text);
-    const { cluster } = this.#context;
-    const expiryMs = await injectFault(fault, {
+  async #runTurn(turn: Turn, endMs: number, stop: AbortSignal): Promise<void> {
+    const [{ fault }, journal] = [turn, this.#journal];
+    const { cluster, probe } = this.#context;
+    const index = this.#faults.length;
+    const expiryMs = await injectFault(turn, {
       cluster,
       copies: this.#copies,
       observer: this.#observer,
-      prng,
+      probe,
+      plan: this.#plan,
+      remainingMs: endMs - journal.elapsedMs,
       stop,
-      begin,
-      warn,
+      begin: (text, copy) => {
+        this.#faults.push({
+          fault,
+          text,
+          copy: copy?.number,
+          fromMs: journal.elapsedMs,
+          toMs: Number.POSITIVE_INFINITY,
+        });
+        journal.add('fault', `${fault}: ${text}`);
+      },
+      note: (text) => journal.add('note', text),
+      warn: (text) => void this.#warnings.add(text),
+    }).finally(() => {
+      for (const injected of this.#faults.slice(index)) injected.toMs = journal.elapsedMs;
     });
-    (this.#faults.at(-1) as InjectedFault).toMs = journal.elapsedMs;
+    if (this.#faults.length === index) return;
+    this.#observer.reportLosses();
     journal.add('note', `${fault} has ended`);
-    return expiryMs;
+    await this.#recover(expiryMs, stop);
+    if (!stop.aborted) await this.#check(`after ${fault}`);
   }
 
   /** Waits until the members serve, and each lock that should have a holder has had one. */
@@ -198,7 +224,6 @@ export class ApplicationRun {
   }
 
   async #stopCopies(): Promise<void> {
-    this.#ended.abort();
     const haveExited = await Promise.all(this.#copies.map((copy) => copy.stop(stopGraceMs)));
     const killed = this.#copies.filter((_, index) => !haveExited[index]).map(({ name }) => name);
     if (killed.length === 0 || stopGraceMs === 0) return;
@@ -209,14 +234,15 @@ export class ApplicationRun {
 
   #fail(type: Failure['type'], text: string, output: readonly string[] = []): void {
     if (this.#failure !== undefined) return;
-    this.#failure = { type, atMs: this.#journal.elapsedMs, text, output, afterFault: this.#faults.at(-1)?.text };
+    const afterFault = type === 'notHit' ? undefined : this.#faults.at(-1)?.text;
+    this.#failure = { type, atMs: this.#journal.elapsedMs, text, output, afterFault };
     this.#journal.add('failure', text);
     this.#ended.abort();
   }
 
-  #summarize(): Omit<Result, 'interrupted' | 'holds' | 'members'> {
+  #summarize(): Omit<Result, 'passed' | 'interrupted' | 'holds' | 'members'> {
     const { faults, check, seed, repeat, instances } = this.#options;
-    const { locks, lostLocks, lostLockCount } = this.#observer;
+    const { locks, kinds, lostLocks, lostLockCount, lostLeadershipCount } = this.#observer;
     const [failure, warnings] = [this.#failure, this.#warnings];
     const faultsNotRun = faults.filter((name) => !this.#faults.some(({ fault }) => fault === name));
     if (failure === undefined) {
@@ -227,12 +253,17 @@ export class ApplicationRun {
           'some faults found no holder, and affected a random copy; the copies take locks seldom, or have stopped',
         );
       }
+      if (locks.acquisitions > 0 && kinds.all.length === 0) {
+        warnings.add('no lock was selected, so no holder was tested');
+      }
+      for (const kind of kinds.merged) {
+        warnings.add(`${describeKind(kind)} has many names, which count as one kind; use --lock to test one of them`);
+      }
       if (check === undefined) warnings.add("there was no --check, so the application's data was not tested");
       if (faultsNotRun.length > 0) warnings.add(describeNotRun(faultsNotRun));
     }
     if (this.#journal.isOutputCut) warnings.add("the report has only the last lines of the application's output");
     return {
-      passed: failure === undefined,
       failure,
       warnings: [...warnings],
       seed: `0x${seed.toString(16)}`,
@@ -242,10 +273,19 @@ export class ApplicationRun {
       checksPassed: this.#checksPassed,
       acquisitions: locks.acquisitions,
       lostLockCount,
+      lostLeadershipCount,
+      kinds: kinds.all,
       faults: this.#faults,
       faultsNotRun,
       lostLocks,
       events: this.#journal.events,
     };
   }
+}
+
+/** Makes each Node.js process load the probe. */
+function withProbe(env: NodeJS.ProcessEnv, { directory }: ProbeFiles): NodeJS.ProcessEnv {
+  const script = JSON.stringify(fileURLToPath(packageUrl('dist/programs/chaos-probe.cjs')));
+  const { NODE_OPTIONS: given = '' } = env;
+  return { ...env, NODE_OPTIONS: `${given} --require ${script}`.trim(), [probeVariable]: directory };
 }

@@ -10,7 +10,7 @@ import { tempDir } from '../../../support/temp.ts';
 /** The start of a program that has `client` and `sleep`. */
 export const prelude = `import { setTimeout as sleep } from 'node:timers/promises';
   import { Client } from 'leasehold/client';
-  const client = new Client({ endpoints: process.env.LEASEHOLD_ENDPOINTS.split(',') });`;
+  const client = new Client();`;
 
 /** Creates a folder with these files, in which `leasehold` is the checkout. */
 export function createApp(files = {}) {

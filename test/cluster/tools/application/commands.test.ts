@@ -57,9 +57,12 @@ test('Ctrl-C resumes a paused holder, and the last check still runs', async () =
   run.child.kill('SIGINT');
   setTimeout(() => run.child.kill('SIGINT'), 20);
   const { warnings, ...result } = await run.ended();
-  expect(result).toMatchObject({ code: 130, passed: true, interrupted: true, checksPassed: 2 });
+  expect(result).toMatchObject({ code: 130, passed: false, failure: null, interrupted: true, checksPassed: 2 });
   expect(run.stdout).toContain('stopping; Ctrl-C again skips the last check and the report');
-  expect(warnings).toEqual([expect.stringMatching(/^not run: kill-holder, .*lose-quorum; raise --minutes/)]);
+  expect(warnings).toEqual([
+    expect.stringContaining('no pause-holder hit the lock "job"'),
+    expect.stringMatching(/^not run: kill-holder, .*lose-quorum; raise --minutes/),
+  ]);
 });
 
 test('a run that is stopped before its first fault has not passed', async () => {

@@ -13,6 +13,7 @@ test.each([
   [['--fault=pause', '--', 'x'], '--fault=pause is not one of holder, member, '],
   [['--minutes=soon', '--', 'x'], '--minutes must be a number above 0'],
   [['--instances=21', '--', 'x'], '--instances must be 20 at most'],
+  [['--lock=a,', '--', 'x'], '--lock has an empty prefix'],
   [['--check=', '--', 'x'], '--check'],
   [[`--report=${join(root, 'package.json/x')}`, '--', 'x'], 'choose a folder with --report'],
 ])('%j is a usage error', (args, message) => {

@@ -44,7 +44,9 @@ test('the unfenced ledger loses an update, and the report shows the pause', asyn
   const page = await openReport(run.page, skip);
   expect(await page.locator('.verdict').textContent()).toContain(`The last fault: copy ${copy}, which holds the lock`);
   expect(await page.locator('.wide rect.holds').count()).toBeGreaterThan(3);
-  expect(await page.locator('.wide rect.lost').first().textContent()).toContain('lost ledger: its lease expired');
+  expect(await page.locator('.wide rect.lost').first().textContent()).toMatch(
+    /lost the lock "ledger" .*: its lease expired/,
+  );
   await checkLayouts(page, 'chaos-failed');
 });
 
@@ -67,6 +69,8 @@ test('the fenced ledger passes the same pauses', async ({ skip }) => {
   expect(result).toMatchObject({ passed: true, failure: null, checksPassed: result.faults.length + 2 });
   expect(result.events.map(({ text }) => text)).toContainEqual(expect.stringContaining('the write was rejected'));
   expect(result.events.map(({ text }) => text)).toContainEqual(expect.stringContaining('balance 0 -> 1'));
+  const holds = result.holds.toSorted((a, b) => a.fromMs - b.fromMs || a.toMs - b.toMs);
+  expect(holds.filter(({ fromMs }, index) => fromMs < holds[index - 1]?.toMs)).toEqual([]);
   await checkLayouts(await openReport(run.page, skip), 'chaos-passed');
 });
 
@@ -105,16 +109,19 @@ test('copies that give up after a loss leave their lock vacant, unless they exit
   expect(restarted.stdout).toMatch(/copy \d exited with 1, and is started again/);
 });
 
-test('a fault that the holder evades is reported', async () => {
+test('a fault that the holder evades is no hit', async () => {
   const run = startApp(
     `const { members } = await (await fetch(\`http://\${process.env.LEASEHOLD_ENDPOINTS.split(',')[0]}/v3/cluster/member/list\`, { method: 'POST', body: '{}' })).json();
+    delete process.env.LEASEHOLD_CHAOS_ENDPOINTS;
     const direct = new Client({ endpoints: members.flatMap(({ clientURLs }) => clientURLs) });
     await direct.lock('job', { ttl: '2s' }, () => sleep(600_000));`,
     '--instances=1',
     '--fault=isolate-holder',
     '--minutes=0.001',
   );
-  expect((await run.ended()).warnings).toContainEqual(expect.stringContaining('kept its lock through isolate-holder'));
+  const { failure, warnings } = await run.ended();
+  expect(failure.type).toBe('notHit');
+  expect(warnings).toContainEqual(expect.stringContaining('kept its lock through isolate-holder'));
 });
 
 test('a seed repeats the faults, and a run without a lock says so', async () => {
