@@ -3,8 +3,8 @@ import { leaseSerialBits, teamOfLease, toTeamLease } from '../../proto/team.ts';
 import type { Clock } from '../clock.ts';
 
 /**
- * Multiplying by an odd number permutes the values of any width up to 63 bits, and scatters consecutive ones. Multiplying by its inverse
- * undoes that.
+ * Multiplying by an odd number permutes the values of any width up to 63 bits, and scatters consecutive ones.
+ * Multiplying by its inverse undoes that.
  */
 const multiplier = 0x1e37_79b9_7f4a_7c15n;
 const inverse = 0x71de_83e1_9937_733dn;

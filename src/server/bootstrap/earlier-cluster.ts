@@ -1,6 +1,6 @@
 /**
  * Tells whether a new cluster with etcd's flags may be taking the place of one whose locks are still held. Empty
- * directories do not show that, so it is assumed unless all clients are on this machine. In that case a marker shows it,
+ * directories do not show that, so it is assumed unless all clients are on this machine. Then a marker shows it,
  * which a member renews while it has leases. A cluster file has an epoch instead.
  * Invariants: S16 (a recovery waits for the TTLs).
  */

@@ -168,8 +168,9 @@ test('administrative acts leave one audit line each, ordinary locks none, and a 
     ]);
   expect(JSON.stringify(auditLines())).not.toContain('secret-word');
 
-  for (let round = 0; round < 10; round++)
+  for (let round = 0; round < 10; round++) {
     await run(path('billing'), `--endpoints=${cluster.addresses.a}`, 'user', 'list');
+  }
   await expect
     .poll(() => auditLines().slice(skipped + 6))
     .toMatchObject([

@@ -152,8 +152,9 @@ interface Target {
 
 function readTarget({ values }: Context, team: string): Target {
   const file = loadMemberFile(values);
-  if (file === undefined)
+  if (file === undefined) {
     throw badArgs("a team's file is signed with the cluster's secret; give --cluster-file=member.json");
+  }
   const path = join(values.text('out') || team, 'client.json');
   if (existsSync(path)) throw badArgs(`${path} already exists; use another --out`);
   return { file, path };
