@@ -36,11 +36,11 @@ export function inferCause(timeline: LeaseTimeline, formatTime: TimeFormatter): 
     return end.cause === 'revoked' ? `${outage}; afterwards, ${describeRevocation(end, timeline)}` : outage;
   }
   if (end.cause === 'revoked') return describeRevocation(end, timeline);
-  const client =
-    renewal !== undefined && couldHaveRenewed(renewal, end, timeline)
-      ? describeClient(renewal, timeline.reappearedAgoMs, formatTime)
-      : undefined;
-  return client ?? `not known: ${listCircumstances(end, timeline, formatTime).join('; ')}`;
+  const client = renewal && describeClient(renewal, timeline.reappearedAgoMs, formatTime);
+  const isClientCause = renewal && isLastRenewal(renewal, end, timeline) && couldHaveRenewed(end, timeline);
+  if (client !== undefined && isClientCause) return client;
+  const circumstances = listCircumstances(end, timeline, formatTime).join('; ');
+  return `not known: ${circumstances}${client === undefined ? '' : `. Besides, ${client}`}`;
 }
 
 /** Whether no client could have kept the lease through the outage. */
@@ -52,15 +52,18 @@ function outlastsLease(outage: Interval, { grantedMs }: LeaseEnd, renewal: Renew
   return !isRenewedLater && usedMs + lengthMs(outage) >= grantedMs;
 }
 
-/** Whether this renewal was the client's last, although its member would have served the next one. */
-function couldHaveRenewed({ agoMs }: Renewal, end: LeaseEnd, timeline: LeaseTimeline): boolean {
-  const { missing, interruptions, outages, leaderChanges, freezes } = timeline;
-  const isLast = missing.length === 0 || agoMs <= rewindLeaseClock(end.agoMs, expiryTtlsMax * end.grantedMs, freezes);
+/** Whether no member that lacks records can have received a later renewal. */
+function isLastRenewal({ agoMs }: Renewal, end: LeaseEnd, { missing, freezes }: LeaseTimeline): boolean {
+  return missing.length === 0 || agoMs <= rewindLeaseClock(end.agoMs, expiryTtlsMax * end.grantedMs, freezes);
+}
+
+/** Whether the member of the last renewal would have served the next one. */
+function couldHaveRenewed(end: LeaseEnd, { interruptions, outages, leaderChanges }: LeaseTimeline): boolean {
   const totalMs = (periods: readonly Interval[]): number => periods.reduce((sum, each) => sum + lengthMs(each), 0);
   // A member notices a failed leader only after a while.
   const unnoticedMs = leaderChanges.length + interruptions.length + outages.length > 0 ? failoverMs : 0;
   const interruptedMs = Math.max(totalMs(interruptions), totalMs(outages)) + unnoticedMs;
-  return isLast && interruptedMs < renewalTtlFraction * end.grantedMs;
+  return interruptedMs < renewalTtlFraction * end.grantedMs;
 }
 
 function listCircumstances(end: LeaseEnd, timeline: LeaseTimeline, formatTime: TimeFormatter): readonly string[] {

@@ -87,8 +87,8 @@ test('does not guess what became of a client whose member has failed', () => {
   expect(conclude([restarted, ...others])).toMatch(/^not known: .*n1 has no records from before its start at -5$/);
   // The client may have moved on from this member to the one that has failed.
   const earlier = report(3, stableLeader, { end: expired, renewals: renewed(33_400, 'closed') });
-  expect(conclude([dead(1), report(2, stableLeader, { end: expired }), earlier])).toBe(
-    'not known: n1 is not responding',
+  expect(conclude([dead(1), report(2, stableLeader, { end: expired }), earlier])).toMatch(
+    /^not known: n1 is not responding\. Besides, /,
   );
   // Here another member received the last renewal.
   const withRenewal = report(3, after, { end: expired, renewals: renewed(30_500, 'stopped') });
@@ -208,7 +208,7 @@ test('explains an isolated member, and a client that reappeared on another membe
     [2, 30_900],
   ] as const;
   expect(conclude([isolated, report(2, others, { end: expired }), report(3, others, { end: expired })])).toMatch(
-    /^not known: n1, which the client used, was cut off or paused from -30 to -2$/,
+    /^not known: n1, which the client used, was cut off or paused from -30 to -2\. Besides, the client had stopped/,
   );
   const stopped = report(2, stableLeader, { end: expired, renewals: renewed(30_100, 'stopped') });
   expect(

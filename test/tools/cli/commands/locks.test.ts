@@ -104,7 +104,7 @@ test('JSON has lease IDs that JavaScript reads exactly', async () => {
 test('why does not take the holders of longer names for holders or waiters', async () => {
   const shards = await Promise.all([0, 1, 2].map((shard) => host.client.lock(`shard/${shard}`)));
   const read = async (name) => JSON.parse((await leasectl(`why ${name} -w json`)).out);
-  expect(await read('shard')).toEqual({ key: 'shard', holders: [], waiting: [] });
+  expect(await read('shard')).toEqual({ key: 'shard', holders: [], waiting: [], waiters: [] });
   expect((await leasectl('why shard/')).out).toContain('leasectl locks shard/');
   await using held = await host.client.lock('shard');
   expect(await read('shard')).toMatchObject({
