@@ -11,6 +11,7 @@ const all = Object.keys(endings) as Ending[];
 
 /** Each sentence about a cause, with the endings of which it is true. Any other sentence fails the test. */
 const claims: readonly (readonly [RegExp, readonly Ending[]])[] = [
+  [/^not known: |for an unknown reason/, all],
   [/when it exceeded its maximum hold time/, ['maxHold']],
   [/when \S+ pid \d+ unlocked it$/, ['unlock']],
   [/but had lost it before: an outage, a partition or a pause/, unrenewed],
@@ -32,7 +33,6 @@ const claims: readonly (readonly [RegExp, readonly Ending[]])[] = [
     /^the client had stopped renewing, but was reachable|^it was never renewed, although/,
     ['pause', 'cutOff', 'loseOnlyMember'],
   ],
-  [/^not known: |for an unknown reason/, all],
 ];
 
 /** What the explanation must say if no other fault interferes, and the subject is not an election. */
