@@ -15,6 +15,8 @@ export interface ScanOptions<T = Uint8Array> extends CallSettings, Omit<ReadOpti
   readonly pageSize?: number | undefined;
   /** Return keys without values. */
   readonly keysOnly?: boolean | undefined;
+  /** @internal Reads a member's own copy. */
+  readonly serializable?: boolean | undefined;
 }
 
 export interface Page<T> {
@@ -38,6 +40,7 @@ export async function* listPages<T>(
     revision: requestedRevision = 0n,
     codec,
     keysOnly = false,
+    serializable = false,
     ...settings
   } = options;
   if (!Number.isSafeInteger(pageSize) || pageSize < 1) {
@@ -52,6 +55,7 @@ export async function* listPages<T>(
     limit: BigInt(pageSize),
     revision,
     keysOnly,
+    serializable,
   });
   for await (const page of wirePages(core, key, requestFrom, settings)) {
     yield { items: page.kvs.map((kv) => new KeyValue(kv, decoding)), revision: page.revision };
@@ -68,7 +72,8 @@ export async function* wirePages(
   settings: CallSettings,
 ): AsyncGenerator<Pick<ResponseOf<'range'>, 'kvs'> & { readonly revision: bigint }, void, undefined> {
   for (let request = requestFrom(firstKey); ;) {
-    const response = await calls.call('range', request, { kind: 'read' }, settings);
+    const plan = { kind: 'read', withoutLeader: request.serializable === true } as const;
+    const response = await calls.call('range', request, plan, settings);
     const revision = request.revision || getHeader(response).revision;
     yield { kvs: response.kvs, revision };
     const last = response.kvs.at(-1);

@@ -35,7 +35,8 @@ export async function unlock(
   const queue = queueRange(name, toBytes(''));
   const deadline = Deadline.of(core, options);
   const released: LockHolder[] = [];
-  for await (const { holders } of scanLocks(context, { ...options, timeout: deadline.timeoutMs, prefix: queue.key })) {
+  const scanning = { ...options, timeout: deadline.timeoutMs, prefix: queue.key };
+  for await (const { holders } of scanLocks(context, scanning, { withoutHeld: true })) {
     for (const holder of holders) {
       if (!isDirectlyUnder(queue, holder.key) || (token !== undefined && holder.token !== token)) continue;
       // The value of an election's key or of another client's lock is not ours to change.

@@ -56,6 +56,7 @@ export const calls = {
   freeze: '/leasehold.v1.Lease/Freeze',
   soonest: '/leasehold.v1.Lease/Soonest',
   explain: '/leasehold.v1.Lease/Explain',
+  holdTimes: '/leasehold.v1.Lock/HoldTimes',
 } as const satisfies Readonly<Record<string, keyof typeof methods>>;
 
 export type CallName = keyof typeof calls;

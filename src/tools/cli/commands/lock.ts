@@ -5,6 +5,7 @@
 import { onAbort } from '../../../client/abort.ts';
 import type { Client, Held, Session } from '../../../client/client.ts';
 import { LeaseError } from '../../../client/errors.ts';
+import { formatHeld, formatParticipant } from '../../../client/listing/format.ts';
 import { isRefusal } from '../../../client/refusals.ts';
 import { retryOutages } from '../../../client/retry-outages.ts';
 import type { RangeResponse } from '../../../proto/generated/messages.ts';
@@ -17,6 +18,8 @@ import { type Holder, lossReason, maxHoldReason } from '../lock/loss.ts';
 import { callOnKeys } from '../namespace.ts';
 import { rangeView } from '../output/kv.ts';
 
+/** How long a wait that has timed out may take to look up the holder. */
+const holderLookupMs = 1_000;
 /** Time allowed for connecting, however short `--wait` is. */
 const connectMsMin = 2_000;
 /**
@@ -100,12 +103,29 @@ async function withLock(
         const { lost } = session.lease;
         // The client closes the session of a waiter that cannot read its queue.
         if ((lost === 'unreachable' || lost === 'expired' || lost === 'closed') && remainingMs() > 0) return;
-        throw error;
+        if (!(error instanceof Exit && error.code === exitCodes.lockBusy && request.waitMs)) throw error;
+        throw new Exit(error.code, error.message + (await describeHolder(client, request.name)));
       }
       onAcquired(held);
       await body({ client, session, held }).finally(() => held?.recordLoss({ timeout: closeMsMin }));
     });
   }
+}
+
+/** Returns a line for an error message. It is empty if the lock is free by now, or cannot be read in time. */
+async function describeHolder(client: Client, name: string): Promise<string> {
+  try {
+    for await (const lock of client.scanLocks({ prefix: `${name}/`, signal: AbortSignal.timeout(holderLookupMs) })) {
+      const [holder, ...others] = lock.holders;
+      if (lock.name !== name || holder === undefined) continue;
+      const time = holder.heldMs === undefined ? '' : ` for ${formatHeld(holder)}`;
+      const more = others.length === 0 ? '' : `, and by ${others.length} more`;
+      return `\nIt has been held${time} by ${formatParticipant(holder)} with the token ${holder.token}${more}.`;
+    }
+  } catch (error) {
+    if (!(error instanceof LeaseError)) throw error;
+  }
+  return '';
 }
 
 const elect: Command = {

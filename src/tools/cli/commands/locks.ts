@@ -1,69 +1,137 @@
 /** `leasectl locks` lists the locks, semaphores and elections that are in use. */
 
-import type { LockInfo } from '../../../client/client.ts';
-import { hasCode } from '../../../client/errors.ts';
-import { lockRows } from '../../../client/listing/format.ts';
-import type { Command, Context } from '../context.ts';
+import type { LockHolder, LockInfo } from '../../../client/client.ts';
+import { hasCode, LeaseError } from '../../../client/errors.ts';
+import { formatHeld, formatParticipants, lockRows } from '../../../client/listing/format.ts';
+import { scanLocks } from '../../../client/lock/scan.ts';
+import { type Command, type Context, localRead } from '../context.ts';
 import { badArgs, formatError, generalError } from '../exit.ts';
 import { valueFlag } from '../flags.ts';
 import { withTextIds } from '../output/go-format.ts';
-import { alignColumns, formatTable } from '../output/table.ts';
+import { alignColumns, columnWidth, formatTable } from '../output/table.ts';
 import { type FieldLines, formatCount } from '../output/text.ts';
 
-const titles = ['NAME', 'KIND', 'TOKEN', 'EXPIRES', 'WAITERS', 'HOLDER'];
+type Row = readonly string[];
+
+interface Query {
+  readonly prefix: string;
+  readonly limit: number;
+  /** Whether a holder is to be listed. Undefined if its hold time cannot tell. */
+  readonly selects: (holder: LockHolder) => boolean | undefined;
+}
+
+interface Listing {
+  /** The locks with a selected holder. */
+  readonly found: readonly LockInfo[];
+  readonly more: boolean;
+  readonly isLocal: boolean;
+  /** The number of holders that were left out because their hold times are not known well enough. */
+  readonly undecided: number;
+  /** Whether the server reported any hold time. */
+  readonly hasTimes: boolean;
+}
+
+const titles = ['NAME', 'KIND', 'TOKEN', 'HELD', 'EXPIRES', 'WAITERS', 'HOLDER', 'WAITING'];
+const holderColumn = titles.indexOf('HOLDER');
 /** The number of locks between two updates of the progress line. */
 const progressInterval = 1_000;
+/** How long to look for a leader if a member knows none. That member may be the only one that is cut off. */
+const leaderSearchMs = 1_000;
 
 export const locks: Command = {
   name: 'locks',
   usage: '[prefix]',
   summary: 'List locks, semaphores and elections with their holders',
-  about: `Prints a line for each holder, with its fencing token and the remaining TTL of its lease. The json and fields formats
-also identify the waiters. Needs permission to read all keys with the prefix. See docs/develop/locks.md.`,
-  examples: ['locks', 'locks invoice/ --limit=20', 'locks -w json'],
-  flags: [valueFlag('limit', '0', 'Maximum number of locks; 0 lists all', 'number')],
+  about: `Prints a line for each holder, with its fencing token, how long it has held the lock (>= marks a lower bound), the
+remaining TTL of its lease, and the first waiters. The json and fields formats list all waiters. Without a quorum, it
+shows one member's local copy. Needs permission to read all keys with the prefix. See docs/develop/locks.md.`,
+  examples: ['locks', 'locks invoice/ --limit=20', 'locks --held-over=5m', 'locks -w json'],
+  flags: [
+    valueFlag('limit', '0', 'Maximum number of locks; 0 lists all', 'number'),
+    valueFlag('held-over', '0', 'Only holders that are known to have held for this long', 'duration'),
+  ],
   prints: 'rows',
   noAbbreviation: true,
   async run(context) {
-    if (context.args.length > 1) throw badArgs('locks takes at most one argument, a prefix of the names');
-    const limit = Number(context.values.number('limit'));
-    if (limit < 0) throw badArgs('--limit must be 0 or more');
-    const { found, more } = await readLocks(context, context.args[0] ?? '', limit || Number.POSITIVE_INFINITY);
-    const rows = (): (readonly string[])[] => found.flatMap((lock) => lockRows(lock, (ms) => `${ms / 1_000} s`));
-    context.output.rows({
-      simple: () => alignColumns([titles, ...rows()], { leftAligned: 2 }).map((line) => `${line}\n`),
+    const { output, sink } = context;
+    const query = parseQuery(context);
+    const { found, more, isLocal, undecided, hasTimes } = await readWithFallback(context, query);
+    if (undecided > 0 && !hasTimes) {
+      throw generalError('the server did not report hold times, which etcd and leasehold 0.5 lack; omit --held-over');
+    }
+    const rows = (): readonly Row[] => found.flatMap((lock) => toRows(lock, query));
+    const selected = found.map((lock) => ({ ...lock, holders: lock.holders.filter(query.selects) }));
+    output.rows({
+      simple: () => alignRows([titles, ...rows()]),
       table: () => formatTable(titles, rows()),
       json: () =>
         withTextIds({
-          locks: found.map((lock) => ({
+          locks: selected.map((lock) => ({
             ...lock,
             holders: lock.holders.map(({ remaining, ...holder }) => ({ ...holder, leftMs: remaining })),
             waiters: lock.waiters.map((waiter) => ({ ...waiter })),
           })),
           more,
+          isLocal,
+          undecided,
         }),
       fields: (lines) => {
-        for (const lock of found) addFields(lines, lock);
+        if (isLocal) lines.plain('IsLocal', true);
+        for (const lock of selected) addFields(lines, lock);
       },
     });
-    if (more && context.output.isSimple) context.sink.err('there are more; raise --limit, or give a longer prefix\n');
+    if (undecided > 0) {
+      sink.err(
+        `holders that may also have held for that long: ${formatCount(undecided)}; omit --held-over to see them\n`,
+      );
+    }
+    if (more && output.isSimple) sink.err('there are more; raise --limit, or give a longer prefix\n');
   },
 };
 
-async function readLocks(
-  { client, sink, interrupted, isStderrTerminal }: Context,
-  prefix: string,
-  limit: number,
-): Promise<{ readonly found: readonly LockInfo[]; readonly more: boolean }> {
-  const found: LockInfo[] = [];
+function parseQuery({ args, values }: Context): Query {
+  if (args.length > 1) throw badArgs('locks takes at most one argument, a prefix of the names');
+  const limit = Number(values.number('limit'));
+  if (limit < 0) throw badArgs('--limit must be 0 or more');
+  const heldMsMin = values.ms('held-over');
+  if (heldMsMin < 0) throw badArgs('--held-over must not be negative; use a duration such as 5m');
+  const selects: Query['selects'] = ({ heldMs, isHeldLowerBound }) => {
+    if ((heldMs ?? 0) >= heldMsMin) return true;
+    return heldMs === undefined || isHeldLowerBound ? undefined : false;
+  };
+  return { prefix: args[0] ?? '', limit: limit || Number.POSITIVE_INFINITY, selects };
+}
+
+/** Without a leader, falls back to one member's local copy, because operators need the list most during an outage. */
+async function readWithFallback(context: Context, query: Query): Promise<Listing> {
+  const { leader } = await context.call('status', {}, localRead);
   try {
-    for await (const lock of (await client()).scanLocks({ prefix, signal: interrupted })) {
-      if (found.length === limit) return { found, more: true };
-      if (found.push(lock) % progressInterval === 0 && isStderrTerminal) {
-        sink.err(`\rread ${formatCount(found.length)} locks`);
-      }
+    if (leader === 0n) await context.call('memberList', { linearizable: true }, 'read', { timeout: leaderSearchMs });
+    return await readLocks(context, query, false);
+  } catch (error) {
+    if (!(error instanceof LeaseError) || !error.retryable) throw error;
+    const listing = await readLocks(context, query, true);
+    context.sink.err(
+      `No leader responded (${formatError(error)}); showing one member's local copy, which may be outdated.\n`,
+    );
+    return listing;
+  }
+}
+
+async function readLocks(context: Context, { prefix, limit, selects }: Query, isLocal: boolean): Promise<Listing> {
+  const { sink, interrupted: signal, isStderrTerminal } = context;
+  const listing = { found: [] as LockInfo[], more: false, isLocal, undecided: 0, hasTimes: false };
+  let readCount = 0;
+  try {
+    for await (const lock of scanLocks((await context.client()).leaseParts, { prefix, signal }, { isLocal })) {
+      const isSelected = lock.holders.some(selects);
+      if (isSelected && listing.found.length === limit) return { ...listing, more: true };
+      if (isSelected) listing.found.push(lock);
+      listing.undecided += lock.holders.filter((holder) => selects(holder) === undefined).length;
+      listing.hasTimes ||= lock.holders.some(({ heldMs }) => heldMs !== undefined);
+      if (++readCount % progressInterval === 0 && isStderrTerminal) sink.err(`\rread ${formatCount(readCount)} locks`);
     }
-    return { found, more: false };
+    return listing;
   } catch (error) {
     if (hasCode(error, 'permission_denied')) {
       throw generalError(`${formatError(error)}; give a prefix that the user may read`);
@@ -73,8 +141,24 @@ async function readLocks(
     }
     throw error;
   } finally {
-    if (found.length >= progressInterval && isStderrTerminal) sink.err('\n');
+    if (readCount >= progressInterval && isStderrTerminal) sink.err('\n');
   }
+}
+
+/** Only the first row of a lock names its waiters. */
+function toRows(lock: LockInfo, { selects }: Query): readonly Row[] {
+  const rows = lockRows(lock, (ms) => `${ms / 1_000} s`).flatMap((row, index) => {
+    const holder = lock.holders[index] as LockHolder;
+    return selects(holder) ? [row.toSpliced(titles.indexOf('HELD'), 0, formatHeld(holder))] : [];
+  });
+  return rows.map((row, index) => [...row, index === 0 ? formatParticipants(lock.waiters) : '']);
+}
+
+/** Like the last column, that of the holders is left-aligned. */
+function alignRows(rows: readonly Row[]): readonly string[] {
+  const width = columnWidth(rows.map((row) => row[holderColumn] ?? ''));
+  const padded = rows.map((row) => row.with(holderColumn, (row[holderColumn] ?? '').padEnd(width)));
+  return alignColumns(padded, { leftAligned: 2 }).map((line) => `${line}\n`);
 }
 
 function addFields(lines: FieldLines, { name, kind, limit, holders, waiters, blockedBy }: LockInfo): void {
@@ -89,6 +173,9 @@ function addFields(lines: FieldLines, { name, kind, limit, holders, waiters, blo
       .lease('Lease', lease);
     lines.quoted('Host', host).plain('PID', pid).quoted('Label', label);
     if (holder?.remaining !== undefined) lines.plain('LeftMs', holder.remaining);
+    if (holder?.heldMs !== undefined) {
+      lines.plain('HeldMs', holder.heldMs).plain('IsHeldLowerBound', holder.isHeldLowerBound === true);
+    }
   }
   lines.blankLine();
 }
