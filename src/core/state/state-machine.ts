@@ -16,7 +16,7 @@
  */
 
 import { assert } from '../../base/assert.ts';
-import { emptyBytes } from '../../base/bytes.ts';
+import { type ByteString, emptyBytes } from '../../base/bytes.ts';
 import { runToCompletion, type Steps } from '../../base/steps.ts';
 import type { LeaseObserver } from '../lessor/apply.ts';
 import { Lessor } from '../lessor/lessor.ts';
@@ -209,6 +209,9 @@ export class StateMachine {
 
   /** The newest version of each live key, in key order. Used by snapshot restore. */
   readonly liveVersions = (): Iterable<KeyVersion> => this.#kv.index.liveVersions();
+
+  /** The newest versions of the first `count` keys from `from` on, including deleted keys. */
+  readonly newestVersionsFrom = (from: ByteString, count: number) => this.#kv.index.newestFrom(from, count);
 
   /** All live leases, ascending. */
   readonly leases = () => allLeases(this.lessor);

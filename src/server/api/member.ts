@@ -52,7 +52,7 @@ export type MemberState = Pick<StateMachine, StateProperties | KeyReads | LeaseR
   readonly scalars: Pick<StateMachine['scalars'], 'get'>;
 };
 type StateProperties = 'revision' | 'compactRevision' | 'isBetweenEntries' | 'users' | 'authorizer';
-type KeyReads = 'range' | 'findKey' | 'openRange' | 'openTxn' | 'valueBytes' | 'hashKv';
+type KeyReads = 'range' | 'findKey' | 'openRange' | 'openTxn' | 'valueBytes' | 'hashKv' | 'newestVersionsFrom';
 type LeaseReads = 'listLeasesInSteps' | 'listLeaseKeysInSteps' | 'findLeases';
 
 /** The status that Maintenance.Status, health checks and the `hasleader` guard use. */

@@ -2,16 +2,14 @@
  * Finds in the history the revision at which a lock was granted. That is the creation of the holder's key, or the
  * deletion of the last older key that it had to wait for.
  */
-import { type ByteString, toBytes } from '../../../base/bytes.ts';
+import type { ByteString } from '../../../base/bytes.ts';
 import { keysPerStep, PauseCounter, type Steps } from '../../../base/steps.ts';
-import { prefixEnd } from '../../../core/state/lock/queue.ts';
 import type { StateMachine } from '../../../core/state/state-machine.ts';
 import type { KeySlot } from '../../../core/store/mvcc/memory/key-version.ts';
-import { defaultRange } from '../../../core/store/mvcc/range.ts';
 import { type LockMode, parseLockKey } from '../../../proto/lock-key.ts';
 import { bisect } from './bisect.ts';
 
-type StoredState = Pick<StateMachine, 'revision' | 'compactRevision' | 'range' | 'findKey'> & {
+type StoredState = Pick<StateMachine, 'revision' | 'compactRevision' | 'newestVersionsFrom'> & {
   readonly history: Pick<StateMachine['history'], 'keys'>;
 };
 
@@ -38,6 +36,8 @@ interface Lifetime {
   readonly deleted: number;
 }
 
+/** Most locks have few keys, and a page continues beyond them. */
+const firstPageKeys = 8;
 const never = Number.POSITIVE_INFINITY;
 /** The end of a key of etcd's own clients, which has neither a mode nor a serial number. */
 const etcdKeyPattern = /\/-?[0-9a-f]+$/;
@@ -50,33 +50,20 @@ export function* findHolds(
 ): Steps<readonly (Hold | undefined)[]> {
   const tokens = holders.map(({ token }) => token).sort((a, b) => a - b);
   const lifetimes: Lifetime[] = [];
-  const pauses = new PauseCounter(keysPerStep);
-  for (const slots of slotsUnder(state, prefix, tokens)) {
-    for (const slot of slots) lifetimes.push(...lifetimesAt(state, slot, prefix, tokens));
-    if (pauses.due(slots.length)) yield;
+  for (let from = prefix, size = firstPageKeys; ; size = keysPerStep) {
+    const page = state.newestVersionsFrom(from, size).filter(({ key }) => key.startsWith(prefix));
+    for (const { slot } of page) lifetimes.push(...lifetimesAt(state, slot, prefix, tokens));
+    if (page.length < size) break;
+    from = `${page.at(-1)?.key}\0`;
+    yield;
   }
+  const pauses = new PauseCounter(keysPerStep);
   const holds: (Hold | undefined)[] = [];
   for (const holder of holders) {
     holds.push(toHold(state, holder, lifetimes));
     if (pauses.due(1 + (lifetimes.length >>> 4))) yield;
   }
   return holds;
-}
-
-/** Yields the keys that existed at any of the revisions. A page is valid until the state changes. */
-function* slotsUnder(state: StoredState, prefix: ByteString, tokens: readonly number[]): Generator<readonly KeySlot[]> {
-  const seen = new Set<KeySlot>();
-  const range = { ...defaultRange(toBytes(prefix), prefixEnd(toBytes(prefix))), keysOnly: true };
-  for (const token of tokens) {
-    const revision = Math.max(token, state.compactRevision);
-    const result = state.range({ ...range, revision });
-    const found =
-      'reason' in result ? [] : result.kvs.map(({ key }) => state.findKey({ ...defaultRange(key), revision }));
-    const versions = found.flatMap((each) => ('reason' in each ? [] : [...each.versions]));
-    const slots = versions.map(({ slot }) => slot).filter((slot) => !seen.has(slot));
-    for (const slot of slots) seen.add(slot);
-    yield slots;
-  }
 }
 
 /** Returns the lifetimes of a key that include one of the ascending `tokens`. */
