@@ -21,6 +21,7 @@ import type { Outcome } from '../core/store/commands/outcome.ts';
 import type { RaisedAlarm } from '../core/store/records/alarm-record.ts';
 import type { Scheduler } from '../platform/scheduler.ts';
 import { CatchUp } from './api/catch-up.ts';
+import { fetchPeerReport } from './api/cluster/look.ts';
 import { type HostClock, hostClock } from './api/host-clock.ts';
 import { LeaseCallers } from './api/lease/callers.ts';
 import { LostLeases } from './api/lease/lost-leases.ts';
@@ -73,7 +74,7 @@ export class LocalMember implements Member {
   readonly leaseCallers = new LeaseCallers();
   readonly lostLeases: LostLeases;
   readonly catchUp: CatchUp = new CatchUp(this);
-  readonly holdTimer: HoldTimer = new HoldTimer(this);
+  readonly holdTimer: HoldTimer = new HoldTimer(this, async (id) => (await fetchPeerReport(this, id))?.revisionAges);
   isPublished = false;
   isRemoved = false;
   readonly #node: Node;

@@ -53,7 +53,7 @@ export class FakeMember implements Member {
   quotaBytes = 512 * 1024 * 1024;
   isLearner = false;
   readonly catchUp: CatchUp = new CatchUp(this);
-  readonly holdTimer: HoldTimer = new HoldTimer(this);
+  readonly holdTimer: HoldTimer = new HoldTimer(this, async () => undefined);
   isPublished = true;
   isRemoved = false;
   leadingTerm: number | undefined;

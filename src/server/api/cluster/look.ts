@@ -63,8 +63,8 @@ export function lookService({ member, headers, metrics }: Api): ServiceMethods {
 }
 
 /**
- * Encodes this member's report for a peer. It has two fields that clients do not get: `soonest`, the ids of the leases
- * that expire next, and `tokenActivity`, which says when auth tokens were last used
+ * Encodes this member's report for a peer. It has three fields that clients do not get: `soonest`, the ids of the
+ * leases that expire next; `revisionAges`; and `tokenActivity`, which says when auth tokens were last used
  * (server/api/auth/token-activity.ts).
  */
 export async function encodeLocalReport(
@@ -79,7 +79,8 @@ export async function encodeLocalReport(
     : [];
   const report = buildReport(member, metrics);
   const errors = [...(report.errors ?? []), ...extraErrors];
-  return wire.MemberReport.encode({ ...report, errors, soonest: soonest.map(toInt64), tokenActivity });
+  const revisionAges = member.holdTimer.ages();
+  return wire.MemberReport.encode({ ...report, errors, soonest: soonest.map(toInt64), tokenActivity, revisionAges });
 }
 
 function collectReports(member: Member, metrics: Metrics): Promise<readonly Sparse<MemberLook>[]> {
@@ -88,14 +89,18 @@ function collectReports(member: Member, metrics: Metrics): Promise<readonly Spar
     member.members().map(async ({ id, name, clientUrls, isLearner }) => {
       const report = id === memberId ? buildReport(member, metrics) : await fetchPeerReport(member, id);
       // Lease ids and token ids are for members only.
-      const redacted = report === undefined ? {} : { report: { ...report, soonest: [], tokenActivity: emptyBytes } };
+      const hidden = { soonest: [], tokenActivity: emptyBytes, revisionAges: [] };
+      const redacted = report === undefined ? {} : { report: { ...report, ...hidden } };
       return { id: toInt64(id), name, clientUrls, isLearner, ...redacted };
     }),
   );
 }
 
 /** Fetches a peer's report. Returns undefined if the peer does not respond or the report is malformed. */
-export async function fetchPeerReport(member: Member, id: MemberId): Promise<MemberReport | undefined> {
+export async function fetchPeerReport(
+  member: Pick<Member, 'fetchReport'>,
+  id: MemberId,
+): Promise<MemberReport | undefined> {
   const bytes = await member.fetchReport(id);
   try {
     return bytes === undefined ? undefined : wire.MemberReport.decode(bytes);

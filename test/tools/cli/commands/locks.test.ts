@@ -7,6 +7,7 @@ import { hostname } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Etcd3 } from 'etcd3';
 import { expect, onTestFinished, test } from 'vitest';
+import { ProcessCluster } from '../../../../cluster/launcher/cluster.ts';
 import { Client } from '../../../../src/client/client.ts';
 import { startMember } from '../../../../src/embed/embed.ts';
 import { RunningCommand } from '../../../real-clients/run-etcdctl.ts';
@@ -45,20 +46,75 @@ test.for(['leasehold', 'etcd'])(
     await campaign.wait();
     const waiter = host.lock(['stock/go', '--label=backup'], cluster.endpoints);
     const [token, ttl] = [expect.stringMatching(/^\d+$/), expect.stringMatching(/^[1-9]\d* s$/)];
+    const held = kind === 'etcd' ? '-' : expect.stringMatching(/^(>=)?[1-9]\d*s$/);
+    const waiting = `${hostname()} pid ${waiter.child.pid} (backup)`;
     await expect
-      .poll(async () => cells(await leasectl('locks stock/', cluster)))
+      .poll(async () => cells(await leasectl('locks stock/', cluster)), { timeout: 20_000 })
       .toEqual([
-        ['NAME', 'KIND', 'TOKEN', 'EXPIRES', 'WAITERS', 'HOLDER'],
-        ['stock/election/npm', 'election', token, ttl, '0', 'host-8'],
-        ['stock/go', 'lock', token, ttl, '1', expect.stringMatching(/^lease [0-9a-f]+$/)],
-        ['stock/leader', 'election', token, ttl, '0', 'host-7'],
+        ['NAME', 'KIND', 'TOKEN', 'HELD', 'EXPIRES', 'WAITERS', 'HOLDER', 'WAITING'],
+        ['stock/election/npm', 'election', token, held, ttl, '0', 'host-8'],
+        ['stock/go', 'lock', token, held, ttl, '1', expect.stringMatching(/^lease [0-9a-f]+$/), waiting],
+        ['stock/leader', 'election', token, held, ttl, '0', 'host-7'],
       ]);
+    expect((await leasectl('locks stock/ --held-over=1h', cluster)).code).toBe(kind === 'etcd' ? 1 : 0);
     expect(JSON.parse((await leasectl('locks stock/ --limit=2 -w json', cluster)).out)).toMatchObject({
       locks: [{}, { waiters: [{ host: hostname(), pid: waiter.child.pid, label: 'backup' }] }],
       more: true,
     });
   },
 );
+
+test('a wait that times out names the holder', async () => {
+  await using held = await host.client.lock('busy', { label: 'import' });
+  const run = host.lock(['busy', '--wait=500ms']);
+  expect(await run.closed).toBe(75);
+  expect(run.err).toContain(`s by ${self} (import) with the token ${held.token}.`);
+});
+
+test('hold times outlast a restart of each member, are listed without a quorum, and become lower bounds after a restart of all', {
+  timeout: 180_000,
+}, async () => {
+  const cluster = await ProcessCluster.start({ members: 3 });
+  onTestFinished(() => cluster.stop());
+  await cluster.ready(60_000);
+  await using client = new Client({ endpoints: cluster.endpoints });
+  const list = async (flags = '', target = cluster) =>
+    JSON.parse((await leasectl(`locks -w json${flags}`, target)).out);
+  const polling = { timeout: 30_000 };
+  await sleep(2_000);
+  await client.lock('old', { ttl: '10m' });
+  const grantedMs = performance.now();
+  const expectExact = (target) =>
+    expect
+      .poll(async () => {
+        const minMs = 0.98 * (performance.now() - grantedMs) - 3_000;
+        const [{ heldMs, isHeldLowerBound }] = (await list('', target)).locks[0].holders;
+        return [isHeldLowerBound, heldMs >= minMs, heldMs <= performance.now() - grantedMs + 500];
+      }, polling)
+      .toEqual([false, true, true]);
+  await sleep(5_000);
+  for (const member of cluster.members) {
+    await member.stop('SIGKILL');
+    await member.start();
+    await cluster.ready(60_000);
+    await expectExact({ endpoints: [member.endpoint] });
+  }
+  await client.lock('young', { ttl: '10m' });
+  expect(await list(' --held-over=4s')).toMatchObject({ locks: [{ name: 'old' }], isLocal: false });
+
+  const [survivor, ...others] = cluster.members;
+  await expect.poll(async () => (await list('', { endpoints: [survivor.endpoint] })).locks.length).toBe(2);
+  for (const member of others) await member.stop('SIGKILL');
+  await expectExact(cluster);
+  expect(await list()).toMatchObject({ locks: [{ name: 'old' }, { name: 'young' }], isLocal: true });
+  expect(await leasectl('locks', cluster)).toMatchObject({ code: 0, err: expect.stringContaining('local copy') });
+
+  await survivor.stop('SIGKILL');
+  for (const member of cluster.members) await member.start();
+  await cluster.ready(60_000);
+  expect(cells(await leasectl('locks old', cluster))[1][3]).toMatch(/^>=\d+s$/);
+  expect(await list(' --held-over=1h')).toMatchObject({ locks: [], undecided: 2 });
+});
 
 test('a label cannot control the terminal in any format', async () => {
   await using held = await host.client.lock('text', { label: '\x1b[2J\nnext' });
@@ -88,7 +144,7 @@ test('a user sees only the locks that they may read', async () => {
     err: expect.stringContaining('give a prefix'),
   });
   expect(cells(await leasectl('locks app/ --user=ann:pw', member)).slice(1)).toEqual([
-    ['app/job', 'lock', '2', expect.stringMatching(/^2\d\d s$/), '0', self],
+    ['app/job', 'lock', '2', expect.stringMatching(/\ds$/), expect.stringMatching(/^2\d\d s$/), '0', self],
   ]);
   expect((await leasectl('why app/job --user=ann:pw', member)).err).toMatch(/permission denied.*leasectl locks/);
 });
