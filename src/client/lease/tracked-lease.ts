@@ -121,7 +121,7 @@ export function leaseLostError(name: string, { reason, cause, pause, pauseAdvice
     expired: 'it expired',
     revoked: 'it was revoked',
     unreachable: 'no member renewed it in time, so it may have expired',
-    closed: 'it was released',
+    closed: 'it was released, or its client was closed',
   }[reason];
   const text =
     pause === undefined
