@@ -1,5 +1,6 @@
 /** Formats numbers, durations, IDs and keys for display. */
 import { escapeControls } from '../../client/listing/escape.ts';
+import { parseTeamUser } from '../../proto/team.ts';
 
 const nameLengthMax = 64;
 
@@ -72,6 +73,12 @@ export function shorten(name: string): string {
 export function truncate(text: string, lengthMax: number): string {
   const characters = [...text];
   return characters.length > lengthMax ? `${characters.slice(0, lengthMax).join('')}…` : text;
+}
+
+/** A team has a user for each of its files. */
+export function formatUser(user: string): string {
+  const team = parseTeamUser(user)?.team;
+  return team === undefined ? shorten(user) : `team ${team}`;
 }
 
 export function formatError(error: unknown): string {

@@ -3,7 +3,7 @@ import { JobScan, type JobSource } from '../../client/listing/job-scan.ts';
 import { type JobInfo, type JobStatus, jobStatus } from '../../client/listing/job-status.ts';
 import { ApiError, callUnary } from './api.ts';
 import { encodeBase64, type Found, type JsonKey, namesMax, parseKeyValue } from './keys.ts';
-import { currentScope, type Scope } from './scope.ts';
+import { currentScope, mayRead, type Scope } from './scope.ts';
 
 const jobKeysMax = 10_000;
 /** The search for namespaces may take this part of the time. */
@@ -58,6 +58,8 @@ async function findNamespaces(isLocal: boolean): Promise<Found<string>> {
 function jobSource(serializable: boolean): JobSource {
   return {
     async read({ key, rangeEnd, keysOnly, limit, revision }) {
+      // The member would log its refusal.
+      if (!mayRead({ key, rangeEnd })) throw new ApiError(403, 'permission denied');
       const range = { key: encodeBase64(key), range_end: encodeBase64(rangeEnd), keys_only: keysOnly, serializable };
       const success = [{ request_range: { ...range, limit: String(limit), revision: String(revision) } }];
       const {

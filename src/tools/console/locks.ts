@@ -1,12 +1,13 @@
 /** Lists locks through the JSON API. It finds them by the names of keys, and reads values only for those shown. */
-import { addHeld, type HoldTimesReader } from '../../client/listing/held.ts';
+import { addHeld } from '../../client/listing/held.ts';
 import type { ByteRange } from '../../client/listing/job-scan.ts';
 import { type LockQueue, QueueBuilder, type StoredKey } from '../../client/listing/queues.ts';
 import { addRemaining, type LockInfo, type LockSource, readQueues } from '../../client/listing/read.ts';
 import { decodeUtf8 } from '../../client/listing/text.ts';
 import { ApiError, callUnary } from './api.ts';
-import { encodeBase64, type Found, namesMax, parseKeyValue, prefixRange, readRange } from './keys.ts';
+import { type Found, namesMax, parseKeyValue, prefixRange, readRange } from './keys.ts';
 import { currentScope } from './scope.ts';
+import { holdTimesReader } from './why.ts';
 
 const namesPerPage = 5_000;
 export const holdersShownMax = 5;
@@ -96,26 +97,4 @@ async function readRemainingMs(lease: bigint): Promise<number | undefined> {
     if (error instanceof ApiError && error.status === 403) return undefined;
     throw error;
   }
-}
-
-interface JsonHoldTimes {
-  readonly times?: readonly {
-    readonly is_known?: boolean;
-    readonly held_ms?: string;
-    readonly is_lower_bound?: boolean;
-  }[];
-}
-
-function holdTimesReader(serializable: boolean): HoldTimesReader {
-  return async (keys) => {
-    const holders = keys.map(({ key, token }) => ({ key: encodeBase64(key), token: String(token) }));
-    try {
-      const { times = [] } = await callUnary<JsonHoldTimes>('/v1/lock/holdtimes', { holders, serializable });
-      return times.map((time) => ({ isKnown: time.is_known, heldMs: time.held_ms, isLowerBound: time.is_lower_bound }));
-    } catch (error) {
-      // A member of the previous release does not have the method.
-      if (error instanceof ApiError && error.status === 404) return [];
-      throw error;
-    }
-  };
 }

@@ -1,5 +1,5 @@
 /** Words a member's log line as a sentence about named members. */
-import { formatDelay, formatDuration, formatList } from './format.ts';
+import { formatDelay, formatDuration, formatList, formatUser, shorten } from './format.ts';
 
 export type Fields = Readonly<Record<string, unknown>>;
 
@@ -54,7 +54,20 @@ const membershipTexts: readonly (readonly [RegExp, string])[] = [
 /** Returns undefined for a routine line. */
 export function toSentence(line: Line): Sentence | undefined {
   if (routineMessages.test(line.message)) return undefined;
-  return describeLeader(line) ?? describeProblem(line) ?? describeChange(line) ?? describeActivity(line) ?? quote(line);
+  const known = describeLeader(line) ?? describeProblem(line) ?? describeChange(line) ?? describeActivity(line);
+  return known ?? describeAudit(line) ?? quote(line);
+}
+
+/** An audit line begins with the user and the address. Its other fields are the object of the act. */
+function describeAudit({ message, fields, source, member }: Line): Sentence | undefined {
+  if (Object.keys(fields).slice(0, 2).join() !== 'user,address') return undefined;
+  const { user, address, omittedBefore: _, ...object } = fields;
+  const who = `${formatUser(String(user)) || 'a client'} at ${String(address).replace(/:\d+$/, '')}`;
+  const text = message.startsWith('refused') ? `${source} ${message} of ${who}.` : `Audit: ${message}, by ${who}.`;
+  const details = Object.entries(object)
+    .map(([name, value]) => `${name}: ${name === 'member' ? member(name) : shorten(String(value))}`)
+    .join('; ');
+  return { topic: text + details, windowMs: repeatWindowMs, text: () => text, details };
 }
 
 function describeLeader({ message, fields: { term, after, why }, member }: Line): Sentence | undefined {

@@ -13,7 +13,7 @@ import {
 import { assessCluster, disconnected, findLeader, noneReady } from './availability.ts';
 import { byId, setText } from './dom.ts';
 import { currentOrigin, failBack, passes } from './failover.ts';
-import { formatDuration, formatError, formatTime, memberName, shorten } from './format.ts';
+import { formatDuration, formatError, formatTime, formatUser, memberName, shorten } from './format.ts';
 import { RateHistory } from './rates.ts';
 import { currentScope, describeFailure, recordScope } from './scope.ts';
 import { markStale, showNotice } from './views/availability.ts';
@@ -80,6 +80,8 @@ async function poll(): Promise<void> {
 
 async function showFailure(error: unknown): Promise<void> {
   for (const id of [...replicatedSections, 'member-list', 'event-list']) markStale(id, true);
+  // A certificate has been withdrawn.
+  if (error instanceof ApiError && error.status === 403) clearUserData();
   const isUnreachable = error instanceof ApiError && error.isUnreachable;
   setText(summary, lastPollTime === undefined || view.hidden ? '' : `As of ${lastPollTime}`);
   showError(isUnreachable ? 'is not responding' : `returned an error: ${formatError(error)}`);
@@ -181,7 +183,7 @@ function showPanel(panel: HTMLElement): void {
   for (const each of [view, form]) each.hidden = each !== panel;
   if (isSwitch) (panel === form ? form.querySelector('input') : view)?.focus({ preventScroll: true });
   const { user, namespace } = currentScope();
-  setText(byId('user'), `${shorten(user)}${namespace === '' ? '' : `, in the namespace ${shorten(namespace)}`}`);
+  setText(byId('user'), `${formatUser(user)}${namespace === '' ? '' : `, in the namespace ${shorten(namespace)}`}`);
   signOutButton.hidden = !isSignedIn();
   changeUserButton.hidden = !isChangingUser && (user === '' || isSignedIn());
   changeUserButton.setAttribute('aria-pressed', String(isChangingUser));

@@ -35,6 +35,17 @@ function prefixOf({ key, rangeEnd }: ByteRange): string | undefined {
   return `${range.key} ${range.rangeEnd}` === `${key} ${rangeEnd}` ? text : undefined;
 }
 
+/** Whether one of the user's ranges contains this one, which must have an end. */
+export function mayRead(range: ByteRange): boolean {
+  // A zero byte as the end stands for no limit.
+  const bounds = ({ key, rangeEnd }: ByteRange): readonly [string, string] => [
+    String.fromCharCode(...key),
+    String.fromCharCode(...rangeEnd).replace(/^\0$/, '\uffff'),
+  ];
+  const [from, to] = bounds(range);
+  return scope.readable?.map(bounds).some(([start, end]) => start <= from && to <= end) ?? true;
+}
+
 export function withoutNamespace(name: string): string {
   return name.startsWith(scope.namespace) ? name.slice(scope.namespace.length) : name;
 }

@@ -1,13 +1,15 @@
 /**
- * How the console in Chromium reaches a cluster: through a proxy, and before a user has signed in.
+ * How the console in Chromium reaches a cluster: with a team's certificate, through a proxy, and before a user has signed in.
  * @module-tag slow
  */
 import { once } from 'node:events';
 import { createServer, request } from 'node:http';
+import { join } from 'node:path';
 import { type Browser, chromium } from 'playwright-core';
-import { afterAll, beforeEach, onTestFinished, test } from 'vitest';
+import { afterAll, beforeEach, expect, onTestFinished, test } from 'vitest';
 import { ProcessCluster } from '../../../cluster/launcher/cluster.ts';
 import { Client } from '../../../src/client/client.ts';
+import { createCluster } from '../../cluster/cluster-file/fixture.ts';
 import { findChromium } from './browser.ts';
 import { checkLayouts, expectPageText } from './page-checks.ts';
 
@@ -54,6 +56,43 @@ async function startProxy() {
   return { targets, origin: `http://127.0.0.1:${server.address().port}` };
 }
 
+test("a team's certificate signs it in, and shows only its own locks and jobs until it is withdrawn", async () => {
+  const cluster = await createCluster(['a']);
+  await cluster.startAll();
+  const run = (file, ...args) => expect(cluster.leasectl(`--cluster-file=${file}`, ...args).status).toBe(0);
+  run(cluster.memberFile, 'team', 'add', 'billing', '--out=billing');
+  run('billing/client.json', 'cert');
+  const billing = cluster.client({ clusterFile: join(cluster.folder, 'billing/client.json') });
+  await billing.lock('invoice/42', { ttl: '60s', label: 'own' });
+  await billing.once('report', { occurrence: 'monday' }, () => {});
+  await cluster.client().lock('shop/order', { ttl: '60s' });
+  const origin = `https://${cluster.addresses.a}`;
+  const pfxPath = join(cluster.folder, 'certs/client/client.p12');
+  const clientCertificates = [{ origin, pfxPath, passphrase: 'leasehold' }];
+  const { page, expectText } = await openPage(origin, { clientCertificates, ignoreHTTPSErrors: true });
+  await expectText('#user', 'team billing, in the namespace billing/');
+  const names = () => page.locator('.listing td:first-child').allInnerTexts();
+  await expect.poll(names).toEqual(['invoice/42', 'report']);
+  for (const [name, text] of [
+    ['invoice/42', '(own)'],
+    ['report', 'monday'],
+    ['billing/invoice/42', '(own)'],
+  ]) {
+    await page.locator('#why-name').fill(name);
+    await page.keyboard.press('Enter');
+    await expectText('#why', text);
+  }
+  await checkLayouts(page, 'team');
+  expect(await page.content()).not.toContain('shop/');
+  await page.locator('#change-user').click();
+  await page.locator('#sign-in').waitFor();
+  await page.locator('#change-user').click();
+  await expect.poll(names).toEqual(['invoice/42', 'report']);
+  run(cluster.memberFile, 'team', 'rekey', 'billing', '--out=billing2');
+  await expect.poll(names).toEqual([]);
+  await expectText('#error-banner', "this team's file is no longer valid");
+}, 120_000);
+
 test('behind a load balancer, the page works without reaching any member directly', async () => {
   const { targets, origin } = await startProxy();
   const cluster = await startCluster([`--cors=${origin}`]);
@@ -68,7 +107,6 @@ test('behind a load balancer, the page works without reaching any member directl
   await expectText('#summary', '3 of 3 members responding');
   await page.locator('#locks button').click();
   await expectText('#why', '(billing)');
-  await expectText('#why', 'active');
   await cluster.members[0].stop('SIGKILL');
   targets.shift();
   await expectText('#availability', `${cluster.members[0].name} is not responding`);

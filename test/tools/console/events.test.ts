@@ -201,3 +201,11 @@ test.each([
   ends.add({ ...expiry(255, key), cause, roles: new Map(identity && [[key, { role: 'holder', identity }]]) }, 0);
   expect(ends.events.map((event) => [event.level, event.cause, event.text])).toEqual(all);
 });
+
+test('each audit line is an event that names who did what', () => {
+  const lines = ['a', 'b'].map((lock) => line(1, 'unlock', { user: 'root', address: '10.0.0.7:41000', lock }));
+  expect(mergeEvents(status({ 1: { lines } }), [])).toMatchObject([
+    { text: 'Audit: unlock, by root at 10.0.0.7.', details: 'lock: b' },
+    { text: 'Audit: unlock, by root at 10.0.0.7.', details: 'lock: a' },
+  ]);
+});

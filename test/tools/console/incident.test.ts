@@ -140,6 +140,7 @@ describe('the console during an incident', () => {
     expect(await eventsWith('payouts', 'li.level-warn')).toHaveLength(1);
     await page.locator('#locks button', { hasText: 'scheduler' }).click();
     await expectText('#why', 'worker-7');
+    await expect.poll(() => page.locator('#locks').textContent()).not.toContain('web-4');
     await checkLayouts(page, 'expiries');
   });
 

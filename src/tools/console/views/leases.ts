@@ -42,7 +42,8 @@ export function showLeases(response: ExpiringLeases): readonly RemovedLease[] {
   const total = Number(all);
   table.hidden = leases.length === 0;
   const selection = exact ? 'the next to expire' : 'others may expire sooner';
-  if (total === 0) setText(note, 'No leases. Create one with: leasectl lease grant 60');
+  if (header === undefined) setText(note, '');
+  else if (total === 0) setText(note, 'No leases. Create one with: leasectl lease grant 60');
   else if (total > leases.length) setText(note, `${formatCount(leases.length)} of ${formatCount(total)}: ${selection}`);
   else setText(note, `${formatCount(total)} in total`);
   const nowMs = performance.now();
