@@ -3,7 +3,8 @@
 import type { Timer } from '../../client/clock.ts';
 import type { Core } from '../../client/core.ts';
 import { hasCode, LeaseError } from '../../client/errors.ts';
-import { hasPrefix, toBytes, withoutNamespace } from '../../client/values.ts';
+import type { HoldTimesReader } from '../../client/listing/held.ts';
+import { concatBytes, hasPrefix, toBytes, withoutNamespace } from '../../client/values.ts';
 import { WatchStreamPool } from '../../client/watch/stream-pool.ts';
 import { getHeader, type ResponseOf } from '../../client/wire/codec.ts';
 import { SortOrder, SortTarget } from '../../proto/generated/enums.ts';
@@ -66,7 +67,7 @@ class WhySources implements Sources<WireReport> {
     return {
       isLocal: this.#isLocal,
       readValue: (key) => this.#readValue(key, this.#isLocal ? 0n : revision),
-      readHoldTimes: async () => [],
+      readHoldTimes: (holders) => this.#readHoldTimes(holders),
     };
   }
 
@@ -115,6 +116,18 @@ class WhySources implements Sources<WireReport> {
       return (await this.#read({ key: toBytes(this.#namespace + key) }, revision)).kvs[0]?.value;
     } catch (error) {
       if (hasCode(error, 'permission_denied')) return undefined;
+      throw error;
+    }
+  }
+
+  async #readHoldTimes(keys: Parameters<HoldTimesReader>[0]): ReturnType<HoldTimesReader> {
+    const holders = keys.map(({ key, token }) => ({ key: concatBytes(toBytes(this.#namespace), key), token }));
+    const request = { holders, serializable: this.#isLocal };
+    try {
+      return (await this.#context.call('holdTimes', request, this.#isLocal ? localRead : 'read')).times;
+    } catch (error) {
+      // The rest is still of use, and etcd lacks this method.
+      if (error instanceof LeaseError) return [];
       throw error;
     }
   }

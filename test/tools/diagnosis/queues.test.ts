@@ -22,6 +22,7 @@ test('shows how long a lock has been held, who waits, and what a waiter is doing
   await using cluster = await TestCluster.start();
   const { waiters } = await contend(cluster, cluster.client({ namespace: 'shop/' }));
   const text = await show(cluster, 'invoice/42', 'shop/');
+  expect(text).toMatch(/^held for: (>=)?(1?\d|20)s$/m);
   expect(text).toMatch(/^waiting: 2, next invoice\S+ \S+ pid \d+ \(second\)\nthen: invoice\S+ \S+ pid \d+ \(third\)$/m);
   expect(text).toContain('leasectl unlock');
   expect(text).not.toMatch(/shop|local copy/);
@@ -67,7 +68,7 @@ test('without a quorum, shows the local copy and says so', async () => {
   cluster.kill(1);
   await cluster.advance('3s');
   const text = await show(cluster, 'invoice/42');
-  expect(text).toMatch(/^local copy: .*may be out of date\n\S+ holds it\n/);
+  expect(text).toMatch(/^local copy: .*may be out of date\n\S+ holds it\nheld for: /);
   expect(text).toMatch(/\(first\)\nwaiting: 2/);
 });
 
