@@ -10,6 +10,7 @@ import { sleep } from '../clock.ts';
 import type { Core } from '../core.ts';
 import { Deadline } from '../deadline.ts';
 import { LeaseError } from '../errors.ts';
+import { isRefusal, isTransient } from '../refusals.ts';
 import type { CallSettings, Calls } from '../transport/calls.ts';
 import type { Metadata } from '../transport/channel.ts';
 import type { SessionHandle } from './implicit-sessions.ts';
@@ -80,10 +81,12 @@ export class Cleanup {
   /** Like `remove`, but does not track the key, retry in the background or release a session. */
   async delete({ key, token, lastValue }: Deletion, settings: CallSettings, metadata?: Metadata): Promise<boolean> {
     if (token !== undefined && lastValue !== undefined) {
-      // A member that refuses this write may still accept the deletion.
+      // A member that refuses this write may still accept the deletion. After an outage, both are tried again.
       await this.#core.calls
         .call('txn', rewriteTxn(key, token, lastValue), { kind: 'repeatable', isUrgent: true }, settings)
-        .catch(() => {});
+        .catch((error: unknown) => {
+          if (isTransient(error) && !isRefusal(error)) throw error;
+        });
     }
     let inDoubt = false;
     const onAttempt = (mayHaveApplied: boolean): void => {

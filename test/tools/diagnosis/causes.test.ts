@@ -21,10 +21,7 @@ const claims: readonly (readonly [RegExp, readonly Ending[]])[] = [
   [/when its lease was revoked$|^a client revoked it;/, [...unrenewed, 'revokeOwn', 'revoke']],
   [/^client1 revoked it$/, [...unrenewed, 'revokeOwn']],
   [/^client2 revoked it$/, ['revoke']],
-  [
-    /when a client deleted its key, as a release does; no loss or unlock was recorded$/,
-    [...unrenewed, 'release', 'delete'],
-  ],
+  [/when a client deleted its key, as a release does; no loss or unlock was recorded$/, ['release', 'delete']],
   [/when a client deleted its key; it is not known whether/, [...unrenewed, 'release', 'delete', 'unlock']],
   [/^no leader was available/, outages],
   [/had closed: its process ended, it closed its client, or it lost/, ['crash', 'closeClient', 'cutOff', 'pause']],
@@ -73,6 +70,10 @@ const subjectNames = Object.keys(subjects) as Case['subject'][];
 /** Elections and partitions have no `maxHold`. */
 const exists = ({ subject, ending }: Case): boolean =>
   ending !== 'maxHold' || !['election', 'partition'].includes(subject);
+
+test('a loss is recorded even if the outage ends between the attempts to record it and to delete the key', async () => {
+  await check({ subject: 'lock', ending: 'killMajority', seed: 5, ttlMs: 5_000, isDistracted: true });
+});
 
 test('a leadership that was lost in an outage does not look like a resignation', async () => {
   const rows = await explainEnding({
