@@ -70,6 +70,8 @@ export class Held implements AsyncDisposable {
   #exceeded: AbortController | undefined;
   /** The value with which the key is deleted after its maximum hold time. */
   #exceededValue: Uint8Array | undefined;
+  /** The holder has stopped its work because the lease was about to time out. */
+  #isGivenUp = false;
   #released: Promise<void> | undefined;
   /** The last request to delete the key failed. */
   #releaseFailed = false;
@@ -229,6 +231,11 @@ export class Held implements AsyncDisposable {
     return signal === undefined ? work() : unlessAborted(Promise.resolve(work()), signal);
   }
 
+  /** @internal Makes the end of the lock count as a loss, for a holder that stops before its lease has timed out. */
+  giveUp(): void {
+    this.#isGivenUp = true;
+  }
+
   /**
    * @internal Marks and deletes the key if the lock was lost, for a caller that ends its session without `release`.
    * Never rejects.
@@ -302,7 +309,7 @@ export class Held implements AsyncDisposable {
   /** The key can outlast an abandoned lease. This value tells `leasectl why` that its deletion was not a release. */
   #lostValue(): Uint8Array | undefined {
     if (this.#exceededValue !== undefined) return this.#exceededValue;
-    const isGivenUp = this.acquired.handle.session.lease.lost === 'unreachable';
+    const isGivenUp = this.#isGivenUp || this.acquired.handle.session.lease.lost === 'unreachable';
     return isGivenUp && this.#identity !== undefined ? encodeIdentity({ ...this.#identity, lost: true }) : undefined;
   }
 
@@ -318,7 +325,8 @@ export class Held implements AsyncDisposable {
       if (this.hasExceededMaxHold) await withinMs(core.clock, exceededRemovalMsMax, removal);
       throw this.#wasHeldAtClose ? releaseAfterCloseError(lost) : lost;
     }
-    const found = await cleanup.remove(this.acquired, settings).catch((error) => this.#failRelease(error));
+    const removal = this.#isGivenUp ? { ...this.acquired, lastValue: this.#lostValue() } : this.acquired;
+    const found = await cleanup.remove(removal, settings).catch((error) => this.#failRelease(error));
     // The key was already gone. If the lease cannot have expired yet, another client deleted it. Otherwise it may have
     // expired during a slow release, after the work had finished, which is not an error.
     if (found || elapsedMs(core.clock, start) >= remaining) return;

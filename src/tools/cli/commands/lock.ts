@@ -107,7 +107,7 @@ async function withLock(
         throw new Exit(error.code, error.message + (await describeHolder(client, request.name)));
       }
       onAcquired(held);
-      await body({ client, session, held }).finally(() => held?.recordLoss({ timeout: closeMsMin }));
+      await body({ client, session, held }).finally(() => held?.recordLoss(closeSettings(context, session)));
     });
   }
 }
@@ -230,10 +230,13 @@ async function withSession(
   } finally {
     // A member that refuses the revoke still passes on the deletion of the key.
     const fallback = setTimeout(() => void acquired?.[Symbol.asyncDispose](), slowRevokeMs);
-    const closeTimeoutMs = Math.min(values.ms('command-timeout'), session.lease.remaining);
-    await session.close({ timeout: Math.max(closeMsMin, Math.ceil(closeTimeoutMs)) });
+    await session.close(closeSettings(context, session));
     clearTimeout(fallback);
   }
+}
+
+function closeSettings({ values }: Context, { lease }: Session): { readonly timeout: number } {
+  return { timeout: Math.max(closeMsMin, Math.ceil(Math.min(values.ms('command-timeout'), lease.remaining))) };
 }
 
 /** Waits for a lock or for leadership, and translates failures into etcdctl's messages. */

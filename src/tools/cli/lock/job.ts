@@ -185,7 +185,10 @@ class Job {
 
   #onEvent({ type, pids }: JobEvent): void {
     const list = `PID ${pids.slice(0, shownPidsMax).join(', ')}${pids.length > shownPidsMax ? ', ...' : ''}`;
-    if (type === 'expiring') this.#reportLoss(async () => notRenewedReason(this.#holder.session.lease));
+    if (type === 'expiring') {
+      this.#holder.held.giveUp();
+      this.#reportLoss(async () => notRenewedReason(this.#holder.session.lease));
+    }
     if (type === 'killed') this.#print(`killing the command's remaining processes (${list})`);
     if (type === 'unkillable') this.#print(`waiting for processes that could not be killed (${list})`);
     if (type === 'background') {

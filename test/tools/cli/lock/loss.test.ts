@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { expect, onTestFinished, test } from 'vitest';
 import { TestCluster } from '../../../../src/testing/test-cluster.ts';
 import { lossReason } from '../../../../src/tools/cli/lock/loss.ts';
+import { why } from '../../diagnosis/support/endings.ts';
 
 const revoke = (operator, { session }) => operator.revoke(session.id);
 const deleteKey = (operator, { held }) => operator.delete(held.key);
@@ -58,4 +59,12 @@ test('a lease that may not be renewed names the refusal', async () => {
     await once(held.signal, 'abort');
     expect(await lossReason({ client, session, held })).toMatch(/not renewed in time \(.*user name is empty/);
   });
+});
+
+test.each(['recordLoss', 'release'])('after the holder gave up in time, %s records a loss', async (method) => {
+  await using cluster = await TestCluster.start({ members: 1 });
+  const held = await cluster.until(cluster.client().lock('job'));
+  held.giveUp();
+  await cluster.until(held[method]({}));
+  expect((await why(cluster, 'job'))[0]?.[1]).toContain('had lost it before');
 });
