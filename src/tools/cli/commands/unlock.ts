@@ -48,7 +48,9 @@ once, possibly before the old holder has stopped. Exits with 1 if it released no
     for (const { host, label, lease } of released) {
       if (host !== undefined || label !== undefined) continue;
       const revoke = `leasectl lease revoke ${lease.toString(16)}`;
-      sink.err(`etcd's clients do not watch their lock's key; to make that holder notice, run "${revoke}"\n`);
+      sink.err(
+        `etcd's clients do not watch their lock's key; to make that holder notice, run "${revoke}", which also ends every other key of that lease\n`,
+      );
     }
   },
 };
