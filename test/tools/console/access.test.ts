@@ -1,5 +1,5 @@
 /**
- * How the console in Chromium reaches a cluster: with a team's certificate, through a proxy, and before a user has signed in.
+ * The console in Chromium: with a team's certificate, through a proxy, and before a user has signed in.
  * @module-tag slow
  */
 import { once } from 'node:events';
