@@ -1,4 +1,4 @@
-# Three members with etcd's flags and TLS on one machine. README.md has the commands.
+# Three members with etcd's flags and TLS on one machine. See docs/operate/etcd-flags.md#with-docker-compose.
 x-member: &member
   image: leasehold:0.6.0
   pull_policy: never

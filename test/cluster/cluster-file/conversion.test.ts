@@ -1,5 +1,5 @@
 /**
- * Converts a cluster that was started with etcd's flags, as docs/operate/deployment.md describes.
+ * Converts a cluster that was started with etcd's flags, as docs/operate/etcd-flags.md describes.
  * @module-tag slow
  */
 import { expect, onTestFinished, test, vi } from 'vitest';

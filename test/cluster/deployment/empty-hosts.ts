@@ -45,7 +45,16 @@ export function runOnEmptyHosts(script: string): { readonly stdout: string; read
   }
 }
 
-/** Returns the untagged code blocks of a Markdown file. */
+const etcdFlagsHeadings: Readonly<Record<string, string>> = {
+  'cluster/three-nodes/README.md': 'With systemd',
+  'cluster/kubernetes/README.md': 'In Kubernetes',
+  'cluster/containers/README.md': 'With Docker Compose',
+};
+
+/** Returns the untagged code blocks of a kit's page, and then those of its section in the page on etcd's flags. */
 export function readCodeBlocks(page: string): readonly string[] {
-  return [...readFileSync(join(root, page), 'utf8').matchAll(/^```\n([\s\S]*?)^```$/gm)].map(([, block = '']) => block);
+  const sections = readFileSync(join(root, 'docs/operate/etcd-flags.md'), 'utf8').split('\n## ');
+  const section = sections.find((text) => text.startsWith(`${etcdFlagsHeadings[page]}\n`));
+  const text = readFileSync(join(root, page), 'utf8') + section;
+  return [...text.matchAll(/^```\n([\s\S]*?)^```$/gm)].map(([, block = '']) => block);
 }

@@ -16,6 +16,6 @@
   {{- else if and (not $before) $after (not .Values.clusterFile) }}
     {{- fail "the members run without a cluster file, which is now the default; to keep them so, add --set certificates=leasehold-members" }}
   {{- else if and (not $before) $after (gt (int $set.spec.replicas) 0) (gt (int .Values.members) 0) }}
-    {{- fail "members with and without a cluster file refuse each other. Stop them first with members=0, as cluster/kubernetes/README.md shows" }}
+    {{- fail "members with and without a cluster file refuse each other. Stop them first with members=0, as docs/operate/etcd-flags.md#convert-in-kubernetes shows" }}
   {{- end }}
 {{- end }}
