@@ -176,7 +176,7 @@ test('the guide works as written, and its service survives a stalled holder', { 
   const guide = await followGuide(await startDatabase(skip));
   const { project, ports, run, sql } = guide;
   expect(readdirSync(join(project, 'backups'))).toHaveLength(1);
-  await poll(async () => (await run('leasectl locks')).match(/^partitions:receipts\/16\/\d+ /gm)).toHaveLength(16);
+  await poll(async () => (await run('leasectl locks')).match(/^partitions:receipts\/16\/\d+ /gm)).toHaveLength(16);  expect(await run('leasectl --cluster-file=keys/member.json locks')).toMatch(/^billing\/partitions:receipts\//m);
   await checkTypes(guide);
 
   await run(`FIRST_PORT=${ports[8001]}`);
@@ -186,7 +186,7 @@ test('the guide works as written, and its service survives a stalled holder', { 
   await checkAlert(guide);
   await poll(() => sql('select count(*), bool_and(sent) from receipts')).toBe('25|t');
   await poll(() => sql('select count(*) > 0 from reports')).toBe('t');
-  expect(await run('leasectl jobs')).toMatch(/^report /m);
+  expect(await run('leasectl jobs')).toMatch(/^\S*report +ok /m);
 
   await run('kill $FIRST $SECOND; wait $FIRST; wait $SECOND');
   expect(await run('leasectl locks')).not.toMatch(/partitions:|customer\//);
