@@ -176,7 +176,8 @@ test('the guide works as written, and its service survives a stalled holder', { 
   const guide = await followGuide(await startDatabase(skip));
   const { project, ports, run, sql } = guide;
   expect(readdirSync(join(project, 'backups'))).toHaveLength(1);
-  await poll(async () => (await run('leasectl locks')).match(/^partitions:receipts\/16\/\d+ /gm)).toHaveLength(16);  expect(await run('leasectl --cluster-file=keys/member.json locks')).toMatch(/^billing\/partitions:receipts\//m);
+  await poll(async () => (await run('leasectl locks')).match(/^partitions:receipts\/16\/\d+ /gm)).toHaveLength(16);
+  expect(await run('leasectl --cluster-file=keys/member.json locks')).toMatch(/^billing\/partitions:receipts\//m);
   await checkTypes(guide);
 
   await run(`FIRST_PORT=${ports[8001]}`);
