@@ -119,7 +119,7 @@ test('behind a load balancer, the page works without reaching any member directl
   await expectText('#error-banner', 'is not responding. Showing data from n');
 }, 120_000);
 
-test('the sign-in form reports an outage, and works after it', async () => {
+test('the sign-in form reports an outage, and uses another member if its own has died', async () => {
   const cluster = await startCluster();
   const [own, second, third] = cluster.members;
   for (const [path, body] of [
@@ -137,6 +137,9 @@ test('the sign-in form reports an outage, and works after it', async () => {
   await checkLayouts(page, 'sign-in-outage');
   for (const member of [second, third]) member.start();
   await page.locator('#availability').waitFor({ state: 'hidden' });
+  await cluster.ready(60_000);
+  await own.stop('SIGKILL');
+  await expectText('#error-banner', `${own.name} is not responding. Signing in at n`);
   await page.keyboard.press('Enter');
-  await expectText('#summary', 'of 3 members responding');
+  await expectText('#summary', '2 of 3 members responding');
 }, 120_000);

@@ -1,9 +1,11 @@
 /**
  * Serves the static files of the web console, built from `src/tools/console/`, with a strict Content Security Policy.
- * The files are public. The console gets its data from the JSON API, which authenticates the caller.
+ * The files, and the members' client URLs, are public. The console gets its data from the JSON API, which
+ * authenticates the caller.
  */
 import { readFile } from 'node:fs/promises';
 import { packageUrl } from '../../../platform/package-files.ts';
+import type { Member } from '../member.ts';
 import type { Page } from './exchange.ts';
 
 const folder = packageUrl('dist/console/');
@@ -61,4 +63,13 @@ export async function serveConsoleAsset(path: string | undefined): Promise<Page 
   const file = files.get(path);
   if (file === undefined) return undefined;
   return { status: 200, type: file.type, body: await readCached(file), headers };
+}
+
+/** The members' names and client URLs, so that the page can fail over before a user has signed in. */
+export function membersPage(member: Member): Page {
+  const members = member
+    .members()
+    .map(({ id, name, clientUrls }) => ({ id: String(id), name, client_urls: clientUrls }));
+  const body = JSON.stringify({ header: { member_id: String(member.header().memberId) }, members });
+  return { status: 200, type: 'application/json', body, headers };
 }

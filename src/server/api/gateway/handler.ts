@@ -18,7 +18,7 @@ import type { Member } from '../member.ts';
 import type { Api } from '../method.ts';
 import { rpcError } from '../wire/errors.ts';
 import { certificateName, checkAccess, type HttpAccessRules } from './access-control.ts';
-import { serveConsoleAsset } from './console-assets.ts';
+import { membersPage, serveConsoleAsset } from './console-assets.ts';
 import { errorJson, httpStatus } from './errors.ts';
 import type { HttpConnections, HttpHandler, HttpRequest, HttpResponse, Page } from './exchange.ts';
 import { checkHealth, checksByPath, runChecks } from './health.ts';
@@ -122,7 +122,8 @@ async function renderPage(request: HttpRequest, url: URL | undefined, options: G
     return { status: 302, type: textType, body: '', headers: { Location: '/console' } };
   }
   if (section === 'console' && hasConsole === true) {
-    return isRead ? ((await serveConsoleAsset(subpath)) ?? notFound) : notAllowed;
+    if (!isRead) return notAllowed;
+    return subpath === 'members.json' ? membersPage(member) : ((await serveConsoleAsset(subpath)) ?? notFound);
   }
   switch (subpath === undefined ? section : `${section}/${subpath}`) {
     case 'health':
