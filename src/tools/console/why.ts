@@ -12,7 +12,8 @@ import { ApiError, type ClusterStatus, callStream, callUnary, type MemberStatus 
 import type { Cause } from './events.ts';
 import { currentOrigin } from './failover.ts';
 import { decodeBase64, memberName } from './format.ts';
-import { encodeBase64, type JsonKey, parseKeyValue } from './keys.ts';
+import { encodeBase64, type JsonKey, parseKeyValue, prefixRange } from './keys.ts';
+import { mayRead } from './scope.ts';
 
 type SnakeCase<Name> = Name extends `${infer First}${infer Rest}`
   ? `${First extends Lowercase<First> ? First : `_${Lowercase<First>}`}${SnakeCase<Rest>}`
@@ -56,8 +57,10 @@ export async function fetchExplanation(
   { header, members }: ClusterStatus,
   isLock: boolean,
 ): Promise<readonly Row[]> {
-  const fetchReports = (lease: bigint) =>
-    Promise.all(members.map((member) => fetchReport(member, member.id === header.member_id, lease)));
+  const fetchReports = (lease: bigint) => {
+    const selected = askMember(lease, currentOrigin());
+    return Promise.all(members.map((member) => fetchReport(member, member.id === header.member_id, lease, selected)));
+  };
   const isLocal = members.find(({ id }) => id === header.member_id)?.report?.leader === undefined;
   const replay = async (key: string, tracker: HolderTracker): Promise<Replayed> => {
     const revision = await replayHistory(key, tracker);
@@ -81,25 +84,37 @@ function callExplain(id: string, origin: string): Promise<JsonExplainResponse> {
   return callUnary('/v1/lease/explain', { id }, origin);
 }
 
-async function fetchReport(member: MemberStatus, isQueriedMember: boolean, lease: bigint): Promise<MemberReport> {
-  const identity = { id: BigInt(member.id), name: memberName(member) };
-  const unreachable = {
-    ...identity,
-    failure: member.report === undefined ? 'is not responding' : 'is unreachable from this browser',
-  };
-  const url = member.client_urls?.find((each) => /^https?:/.test(each));
-  const origin = isQueriedMember ? currentOrigin() : url && new URL(url).origin;
-  if (origin === undefined) return unreachable;
+/** A response with the time of its arrival, or why there is none. */
+type Answer = { readonly json: JsonExplainResponse; readonly receivedAtMs: number } | 'unsupported' | 'unreachable';
+
+async function askMember(lease: bigint, origin: string): Promise<Answer> {
   try {
-    const response = await callExplain(String(BigInt.asIntN(64, lease)), origin);
-    // From the browser's network, the advertised address may lead to a different member.
-    return response.header.member_id === member.id
-      ? { ...identity, response: parseExplainResponse(response), receivedAtMs: Date.now() }
-      : unreachable;
+    return { json: await callExplain(String(BigInt.asIntN(64, lease)), origin), receivedAtMs: Date.now() };
   } catch (error) {
     if (!(error instanceof ApiError) || error.needsSignIn || error.status === 403) throw error;
-    return error.status === 404 ? { ...identity, failure: 'does not support this query' } : unreachable;
+    return error.status === 404 ? 'unsupported' : 'unreachable';
   }
+}
+
+/** `selected` is the answer at the origin that the page uses. Behind a load balancer, it may be any member's. */
+async function fetchReport(
+  member: MemberStatus,
+  isQueriedMember: boolean,
+  lease: bigint,
+  selected: Promise<Answer>,
+): Promise<MemberReport> {
+  // From the browser's network, an advertised address may lead to a different member too.
+  const isOwn = (answer: Answer): boolean => typeof answer === 'object' && answer.json.header.member_id === member.id;
+  const url = member.client_urls?.find((each) => /^https?:/.test(each));
+  const isAnswered = isQueriedMember && isOwn(await selected);
+  const direct = isAnswered || url === undefined ? selected : askMember(lease, new URL(url).origin);
+  const answers = await Promise.all([direct, selected]);
+  const [identity, own] = [{ id: BigInt(member.id), name: memberName(member) }, answers.find(isOwn)];
+  if (typeof own === 'object') {
+    return { ...identity, response: parseExplainResponse(own.json), receivedAtMs: own.receivedAtMs };
+  }
+  if (answers[0] === 'unsupported') return { ...identity, failure: 'does not support this query' };
+  return { ...identity, failure: member.report ? 'is unreachable from this browser' : 'is not responding' };
 }
 
 function parseExplainResponse(json: JsonExplainResponse): ExplainResponse {
@@ -147,12 +162,9 @@ async function readRange(range: object, revision: bigint): Promise<readonly Retu
 }
 
 async function readValue(key: string, revision: bigint): Promise<Uint8Array | undefined> {
-  try {
-    return (await readRange({ key: encodeBase64(key) }, revision))[0]?.value;
-  } catch (error) {
-    if (error instanceof ApiError && error.status === 403) return undefined;
-    throw error;
-  }
+  // The member would log its refusal.
+  if (!mayRead(prefixRange(key))) return undefined;
+  return (await readRange({ key: encodeBase64(key) }, revision))[0]?.value;
 }
 
 /** With `serializable`, it reads the member's own copy. */

@@ -84,6 +84,7 @@ test("a team's certificate signs it in, and shows only its own locks and jobs un
   }
   await checkLayouts(page, 'team');
   expect(await page.content()).not.toContain('shop/');
+  expect(cluster.log('a')).not.toContain('refused a request');
   await page.locator('#change-user').click();
   await page.locator('#sign-in').waitFor();
   await page.locator('#change-user').click();
@@ -107,6 +108,7 @@ test('behind a load balancer, the page works without reaching any member directl
   await expectText('#summary', '3 of 3 members responding');
   await page.locator('#locks button').click();
   await expectText('#why', '(billing)');
+  await expectText('#why', 'active');
   await cluster.members[0].stop('SIGKILL');
   targets.shift();
   await expectText('#availability', `${cluster.members[0].name} is not responding`);
