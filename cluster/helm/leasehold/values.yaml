@@ -6,7 +6,7 @@ imagePullSecrets: []
 # 1, 3 or 5 at installation. To change it later, see cluster/kubernetes/README.md.
 members: 3
 
-# The Secret with member.json and client.json from `leasehold init`; by default RELEASE-keys.
+# The Secret with member.json from `leasehold init`; by default RELEASE-keys.
 clusterFile: ""
 
 # Unless clusterFile is set, any of the next four values runs the members with etcd's flags instead of a cluster file.

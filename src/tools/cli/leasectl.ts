@@ -105,7 +105,12 @@ function readFlags({ flags: specs = [] }: Command, given: CommandLine['flags'], 
   if (given.has('namespace') || !specs.some(({ name }) => name === 'namespace')) return values;
   const user = teamOfCertificate(loadTlsOptions(values)?.cert);
   if (user === undefined) return values;
-  return new FlagValues(specs, new Map([...given, ['namespace', teamNamespace(user.team)]]), env);
+  const defaultValue = teamNamespace(user.team);
+  return new FlagValues(
+    specs.map((flag) => (flag.name === 'namespace' ? { ...flag, defaultValue } : flag)),
+    given,
+    env,
+  );
 }
 
 function createContext({ command, flags, args, argsAfterDashes }: Invocation, host: Host, clients: Client[]): Context {

@@ -64,7 +64,11 @@ test('the first team locks out no running client, and its file keeps every tool 
   await team('put', 'config', 'y');
   expect(await team('get', 'c', '--prefix')).toBe('cache\nx\nconfig\ny\n');
   expect(await team('locks')).toMatch(/^invoice\/42 /m);
-  expect(await team('jobs')).toContain('report');
+  await cluster
+    .client({ clusterFile: path('billing'), namespace: 'billing/eu/' })
+    .once('tax', { occurrence: 'a' }, () => {});
+  expect(await team('jobs')).toMatch(/^eu\/tax .*\nreport /m);
+  expect(await team('why', 'invoice/42')).toContain(`pid ${process.pid}`);
   expect(await team('lock', 'cron', '--', 'true')).toBe('');
   await team('unlock', 'invoice/42');
   await expect.poll(() => held.signal.aborted).toBe(true);

@@ -96,7 +96,7 @@ test('with a cluster file, each pod gets only its own file, and scaling restarts
       { configMap: { name: 'leasehold-founded', optional: true } },
     ],
   });
-  expect(backup.spec.volumes[1].secret).toEqual({ secretName: '123', items: items('client.json'), defaultMode: 0o440 });
+  expect(backup.spec.volumes[1].secret).toEqual({ secretName: '123', items: items('member.json'), defaultMode: 0o440 });
   const withToken = member.spec.containers.filter(({ volumeMounts }) =>
     volumeMounts.some(({ name }) => name === 'api'),
   );

@@ -52,7 +52,7 @@ spec:
                 - --keep={{ $keep }}
                 - --endpoints=https://{{ .Release.Name }}:2379
                 {{- if include "leasehold.clusterFile" . }}
-                - --cluster-file=/etc/leasehold/keys/client.json
+                - --cluster-file=/etc/leasehold/keys/member.json
                 {{- else }}
                 - --cacert=/etc/leasehold/backup/ca.crt
                 - --cert=/etc/leasehold/backup/client.crt
@@ -88,7 +88,7 @@ spec:
             - name: cluster-file
               secret:
                 secretName: {{ include "leasehold.clusterFile" . | quote }}
-                items: [{key: client.json, path: client.json}]
+                items: [{key: member.json, path: member.json}]
                 defaultMode: 0440
             {{- else }}
             - name: certificate

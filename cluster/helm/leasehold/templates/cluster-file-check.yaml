@@ -3,12 +3,8 @@
 {{- with include "leasehold.clusterFile" . }}{{ $secret = lookup "v1" "Secret" $.Release.Namespace . }}{{ end }}
 {{- with $secret.data }}
   {{- $subject := printf "clusterFile: the Secret %s" $secret.metadata.name }}
-  {{- $needed := list "member.json" }}
-  {{- if include "leasehold.isOn" $.Values.backupSchedule }}{{ $needed = append $needed "client.json" }}{{ end }}
-  {{- range $needed }}
-    {{- if not (hasKey $secret.data .) }}
-      {{- fail (printf "%s has no %s; create it with --from-file=keys, from the folder of `leasehold init`" $subject .) }}
-    {{- end }}
+  {{- if not (hasKey . "member.json") }}
+    {{- fail (printf "%s has no member.json; create it with --from-file=keys, from the folder of `leasehold init`" $subject) }}
   {{- end }}
   {{- $listed := get . "member.json" | b64dec | fromJson | dig "members" dict }}
   {{- range $i := until (int $.Values.members) }}

@@ -36,7 +36,10 @@ failed. The result "lost" means that the process crashed or lost the job's lock.
     const titles = ['NAME', ...(showsRuns ? [] : ['STATUS', 'NEXT', 'EARLIER']), ...runTitles];
     const runRows = (job: JobInfo): (readonly string[])[] =>
       jobHistory(job).map((run) => [escapeControls(job.namespace + job.name), ...runCells(run, formatDuration)]);
-    const rows = found.flatMap((job) => (showsRuns ? runRows(job) : [jobRow(job, nowMs, formatDuration)]));
+    // A team sees its names without its namespace, as in `locks`.
+    const hiddenLength = context.values.isGiven('namespace') ? 0 : context.values.text('namespace').length;
+    const shown = found.map((job) => ({ ...job, namespace: job.namespace.slice(hiddenLength) }));
+    const rows = shown.flatMap((job) => (showsRuns ? runRows(job) : [jobRow(job, nowMs, formatDuration)]));
     context.output.rows({
       simple: () => alignColumns([titles, ...rows], { leftAligned: titles.length }).map((line) => `${line}\n`),
       table: () => formatTable(titles, rows),
