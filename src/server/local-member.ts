@@ -20,6 +20,7 @@ import type { Command, LeaseId } from '../core/store/commands/command.ts';
 import type { Outcome } from '../core/store/commands/outcome.ts';
 import type { RaisedAlarm } from '../core/store/records/alarm-record.ts';
 import type { Scheduler } from '../platform/scheduler.ts';
+import { teamNumberMin } from '../proto/team.ts';
 import { CatchUp } from './api/catch-up.ts';
 import { fetchPeerReport } from './api/cluster/look.ts';
 import { type HostClock, hostClock } from './api/host-clock.ts';
@@ -336,7 +337,8 @@ export class LocalMember implements Member {
  * `firstNumber`.
  */
 function leaseIdGenerator(member: MemberId, firstNumber: bigint): () => LeaseId {
-  const prefix = (member & 0x7fffn) << 48n;
+  // The higher prefixes belong to teams.
+  const prefix = ((member & 0x7fffn) % BigInt(teamNumberMin)) << 48n;
   let counter = firstNumber;
   return () => {
     counter = (counter + 1n) & 0xffff_ffff_ffffn;

@@ -78,7 +78,9 @@ export class Admission {
 
   /** Returns the client that made the RPC, and registers it if it is new. Call it after authentication. */
   getClient(ctx: CallContext): Client {
-    const user = ctx.caller !== undefined && this.#member.state.users.enabled ? ctx.caller.user : '';
+    // Without authentication, clients that share a certificate do not share their limits.
+    const isAnonymous = ctx.certificateName !== undefined && !this.#member.state.users.enabled;
+    const user = isAnonymous ? '' : (ctx.caller?.user ?? '');
     // Connections on a Unix socket have the same address, so the `liveness` object, which is unique to a connection,
     // identifies it.
     const connection = ctx.connection?.liveness ?? ctx.peer;

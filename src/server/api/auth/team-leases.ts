@@ -9,14 +9,10 @@ import { parseTeamUser, teamOfLease, toTeamLease } from '../../../proto/team.ts'
 import type { Member } from '../member.ts';
 import { rpcError } from '../wire/errors.ts';
 
-/** Clearing it moves an ID out of the range of the teams. */
-const teamRangeBit = 1n << 62n;
-
 /** Returns an ID in the caller's range. */
 export function newLeaseId({ options }: Member, caller: Caller | undefined): LeaseId {
   const [id, user] = [options.newLeaseId(), parseTeamUser(caller?.user)];
-  if (user !== undefined) return toTeamLease(user.number, id);
-  return teamOfLease(id) === undefined ? id : id ^ teamRangeBit;
+  return user === undefined ? id : toTeamLease(user.number, id);
 }
 
 /** Throws if a team's command names a lease that is not the team's to use. */

@@ -51,10 +51,12 @@ test('a request and a response may exceed the flow-control windows', async () =>
 });
 
 test('response headers may exceed one frame', async () => {
-  const { call, member } = await start();
-  const clientUrls = Array.from({ length: 1_000 }, (_, i) => `http://127.0.0.1:${i}`);
-  vi.spyOn(member, 'members').mockReturnValue([{ clientUrls }]);
-  expect((await call('/console')).headers['content-security-policy']).toContain(clientUrls.join(' '));
+  const { call } = await start();
+  // All responses for the console share this object.
+  const { headers } = await serveConsoleAsset(undefined);
+  headers['X-Large'] = '~'.repeat(20_000);
+  onTestFinished(() => void delete headers['X-Large']);
+  expect((await call('/console')).headers['x-large']).toHaveLength(20_000);
 });
 
 test('a keep-alive stream that is paused repeatedly answers every request in order', async () => {
