@@ -108,6 +108,8 @@ interface ErrorMapping {
 
 /** etcd's text for a call that lacks a required token. */
 const emptyUserMessage = 'user name is empty';
+/** leasehold's text for a team's file that has been withdrawn. No permission would help. */
+export const withdrawnText = 'file is no longer valid';
 /** etcd's text for a call that only a voting member serves. */
 export const learnerText = 'rpc not supported for learner';
 

@@ -124,7 +124,7 @@ export class RunningMember {
     const metrics = new Metrics({ processMetrics: true, slowRequestLog });
     this.#earlierCluster = new EarlierCluster(config, clusterId);
     const options = buildNodeOptions(config, booted, metrics, {
-      waitsIfNew: this.#earlierCluster.mayHaveLocks,
+      newClusterWaitMs: this.#earlierCluster.waitMs,
       isCopy: () => deps.isCopy && !this.#member.isPublished,
     });
     this.#recoveryIndex = entries.findLast(isRecoveryEntry)?.index ?? 0;
@@ -311,7 +311,7 @@ export class RunningMember {
         leaderLog.poll();
         healthLog.update(performance.now());
         catchUp.update();
-        if (this.#node.machine.lessor.count > 0) this.#earlierCluster.recordLeases();
+        this.#earlierCluster.recordLeases(this.#node.machine.lessor);
       });
       const isStopping = (): boolean => signal.aborted || this.#isStopping;
       const { clusterFile } = config;
@@ -457,7 +457,7 @@ function buildNodeOptions(
   config: MemberConfig,
   { identity }: BootResources,
   metrics: Metrics,
-  evidence: Pick<RevisionOptions, 'waitsIfNew' | 'isCopy'>,
+  evidence: Pick<RevisionOptions, 'newClusterWaitMs' | 'isCopy'>,
 ): NodeOptions {
   return {
     member: identity.memberId,

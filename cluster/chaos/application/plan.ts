@@ -15,6 +15,8 @@ export interface Turn {
 }
 
 const listedKindsMax = 5;
+/** A hit shows a missing fence only if it falls between a read and a write, which about a third do. */
+const convincingHits = 5;
 
 export class Plan {
   /** Undefined if only faults of members are selected. Any of those may then hit a kind. */
@@ -74,6 +76,16 @@ export class Plan {
   addHit({ fault }: Turn, kind: Kind): void {
     count(kind.hits, fault);
     this.#hasMissed = false;
+  }
+
+  /** Says which kinds were hit too seldom to reveal a missing fence reliably. Undefined if there are none. */
+  describeFewHits(): string | undefined {
+    const fault = this.requiredFault;
+    const few = this.#kinds.all.filter(({ hits }) => fault !== undefined && (hits[fault] ?? 0) < convincingHits);
+    if (few.length === 0) return undefined;
+    const names = few.slice(0, listedKindsMax).map(describeKind).join(', ');
+    const remedy = `raise --minutes, or concentrate on one with --fault=${fault} and --lock`;
+    return `${fault} hit ${names} fewer than ${convincingHits} times, which can miss a write without a fence; ${remedy}`;
   }
 
   /** Why the run cannot pass, with the remedy. Undefined if every selected kind was hit. */

@@ -259,6 +259,8 @@ export class ApplicationRun {
       for (const kind of kinds.merged) {
         warnings.add(`${describeKind(kind)} has many names, which count as one kind; use --lock to test one of them`);
       }
+      const fewHits = this.#plan.describeFewHits();
+      if (fewHits !== undefined && check !== undefined) warnings.add(fewHits);
       if (check === undefined) warnings.add("there was no --check, so the application's data was not tested");
       if (faultsNotRun.length > 0) warnings.add(describeNotRun(faultsNotRun));
     }

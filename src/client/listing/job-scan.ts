@@ -32,6 +32,8 @@ export interface JobPage {
 /** Implemented over gRPC by `leasectl`, and over the JSON API by the console. */
 export interface JobSource {
   read(request: PageRequest): Promise<JobPage>;
+  /** The ranges to which the server says that the user is limited. With them, no read is refused and logged. */
+  readonly limits?: readonly ByteRange[] | undefined;
   isDenied(error: unknown): boolean;
   /** The ranges that the user may read; undefined if the user's name is unknown. */
   readableRanges(): Promise<readonly ByteRange[] | undefined>;
@@ -99,6 +101,8 @@ export class JobScan {
   }
 
   async #readableParts(range: ByteRange): Promise<readonly ByteRange[]> {
+    const { limits = [] } = this.#source;
+    if (limits.length > 0) return limits.flatMap((each) => intersect(range, each) ?? []);
     try {
       await this.#source.read({ ...range, keysOnly: true, limit: 1n, revision: 0n });
       return [range];

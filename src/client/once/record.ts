@@ -3,7 +3,7 @@
 import type { KeyValue } from '../../proto/generated/messages.ts';
 import { elapsedMs, readClocks } from '../clock.ts';
 import type { Core } from '../core.ts';
-import { invalidArgument, LeaseError } from '../errors.ts';
+import { invalidArgument, LeaseError, withdrawnText } from '../errors.ts';
 import { type Guard, keyHas } from '../kv/guard.ts';
 import { sortFields } from '../kv/operations.ts';
 import {
@@ -82,6 +82,7 @@ export class RecordStore {
   /** Adds the remedy to `permission_denied`. */
   explain<E>(subject: string, error: E): E | LeaseError {
     if (!(error instanceof LeaseError && error.code === 'permission_denied')) return error;
+    if (error.message.includes(withdrawnText)) return error;
     const prefix = JSON.stringify(decodeUtf8(this.#queue.key.subarray(0, -1)));
     const remedy = `grant the user access to the prefix ${prefix}, or use a namespace that it may write`;
     return new LeaseError(error.code, `${subject}: ${error.message}; ${remedy}`, { cause: error });

@@ -3,7 +3,7 @@
  * keys contain the count, so one condition keeps an instance out while any instance or lock has another.
  * Invariants: F15 (no partition has two owners).
  */
-import { invalidArgument, LeaseError } from '../errors.ts';
+import { invalidArgument, LeaseError, withdrawnText } from '../errors.ts';
 import { keyHas } from '../kv/guard.ts';
 import { escapeSlashes } from '../listing/escape.ts';
 import { decodeUtf8 } from '../listing/text.ts';
@@ -78,6 +78,7 @@ export function countConflictError(
 
 /** Adds the remedy to a `permission_denied` of `joinTxn`. */
 export function deniedError(request: PartitionsRequest, namespace: Uint8Array, cause: LeaseError): LeaseError {
+  if (cause.message.includes(withdrawnText)) return cause;
   const prefix = JSON.stringify(decodeUtf8(wireKey(groupPrefix(request), namespace)));
   const remedy = `let the user read and write the prefix ${prefix}, or use a namespace that it may write`;
   return new LeaseError(cause.code, `cannot join ${request.subject}: ${cause.message}; ${remedy}`, { cause });

@@ -41,6 +41,8 @@ const reconnectMsMax = 2_000;
 const unverifiedMsMax = 3_000;
 /** It leaves most of a call's default timeout for another connection. */
 const verifyTimeoutMs = 1_500;
+/** How often a channel in use looks for new credentials, which reads the cluster file. */
+const credentialsCheckMs = 2_000;
 
 export class ReconnectingChannel implements Channel {
   readonly endpoint: string;
@@ -50,6 +52,7 @@ export class ReconnectingChannel implements Channel {
   #current: MemberConnection;
   #isNew = true;
   #isClosed = false;
+  #checkCredentialsAtMs = 0;
   #reconnect = { atMs: Number.NEGATIVE_INFINITY, delayMs: 0 };
   /** When the last request that got a response was sent. */
   #verified: Instant | undefined;
@@ -69,7 +72,7 @@ export class ReconnectingChannel implements Channel {
    */
   async ready(timeoutMs: number, signal?: AbortSignal): Promise<void> {
     const start = readClocks(systemClock);
-    if (this.#dialer.isOutdated?.(this.#current) === true && !this.#isClosed) this.#replaceOutdated();
+    this.#replaceIfOutdated(start);
     const [old, isNew, isLearner] = [this.#current, this.#isNew, this.#learner === this.#current];
     this.#isNew = false;
     this.#learner = undefined;
@@ -97,6 +100,7 @@ export class ReconnectingChannel implements Channel {
 
   async unary(path: string, request: Uint8Array, options: UnaryOptions): Promise<Uint8Array> {
     const sent = readClocks(systemClock);
+    if (sent.monotonicMs >= this.#checkCredentialsAtMs) this.#replaceIfOutdated(sent);
     this.#isNew = false;
     const connection = this.#current;
     try {
@@ -111,6 +115,8 @@ export class ReconnectingChannel implements Channel {
 
   stream(path: string, metadata: Metadata, sink: StreamSink): StreamCall {
     const sent = readClocks(systemClock);
+    // A stream may be reopened because its credentials were refused.
+    this.#replaceIfOutdated(sent);
     this.#isNew = false;
     const message = (bytes: Uint8Array): void => {
       this.#recordResponse(sent);
@@ -130,8 +136,10 @@ export class ReconnectingChannel implements Channel {
     this.#dialer.close();
   }
 
-  /** It would keep reconnecting in vain, and its error would hide that of the new connection. */
-  #replaceOutdated(): void {
+  /** The old credentials are about to be refused. Their connection would then keep reconnecting in vain. */
+  #replaceIfOutdated({ monotonicMs }: Instant): void {
+    this.#checkCredentialsAtMs = monotonicMs + credentialsCheckMs;
+    if (this.#isClosed || this.#dialer.isOutdated?.(this.#current) !== true) return;
     const old = this.#current;
     this.#current = this.#open();
     this.#isNew = true;

@@ -52,8 +52,8 @@ export interface NodeOptions extends Pick<PrimaryOptions, 'observeLag' | 'observ
 export interface RevisionOptions {
   /** Whether a new cluster takes its revision from the clock. */
   readonly startsAtClock: boolean;
-  /** Whether a new cluster waits like a recovery, because locks of an earlier cluster may be held. */
-  readonly waitsIfNew?: boolean;
+  /** How long a new cluster waits like a recovery, because locks of an earlier cluster may be held. */
+  readonly newClusterWaitMs?: number;
   /** Replaces the wait of a recovery, which by default depends on the TTLs. */
   readonly recoveryWaitMs?: number | undefined;
   /** Whether the member runs on a copy of its directory, and does not know yet that the copy is current. */

@@ -20,7 +20,7 @@ export async function waitForRecovery(
   const isRecovering = (): boolean => {
     const { appliedIndex, scalars, revision, memberAttributes } = node.machine;
     const isNew = revision === 1 && memberAttributes.list().length === 0;
-    const waitsIfNew = node.options.revisions?.waitsIfNew === true;
+    const waitsIfNew = (node.options.revisions?.newClusterWaitMs ?? 0) > 0;
     return appliedIndex < entryIndex || scalars.get('recovery') > 0 || (isNew && waitsIfNew);
   };
   for (let lastLogged = ''; isRecovering() && !isStopping(); await sleep(pollMs)) {

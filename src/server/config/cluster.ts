@@ -135,6 +135,8 @@ function checkListed(
   }
   if (sameUrls(self.peerUrls, advertised)) return undefined;
   const message = `says ${name} is at ${self.peerUrls.join(',')}, but this member advertises ${advertised.join(',')}`;
+  const owner = members.find((member) => sameUrls(member.peerUrls, advertised));
+  if (owner !== undefined) throw new ConfigError(flag, `${message}, which is ${owner.name}; use --name=${owner.name}`);
   const errorMessage = `${message}; make it and --${advertiseFlag} (or --listen-peer-urls) agree`;
   if (![...self.peerUrls, ...advertised].some(hasHostName)) throw new ConfigError(flag, errorMessage);
   return { listed: self.peerUrls, advertised, errorMessage: `${flagSource}: ${errorMessage}` };

@@ -1,5 +1,6 @@
 /** `leasectl cert --cluster-file`: writes a client's credentials in the forms that other programs and browsers read. */
 import { join } from 'node:path';
+import { teamOfCertificate } from '../../client/team.ts';
 import type { ClusterFile } from '../../credentials/cluster-file.ts';
 import { browserFile, browserPassword } from '../../transport/tls/certificate-folder.ts';
 import { ClusterAuthority } from '../../transport/tls/cluster-authority.ts';
@@ -25,6 +26,10 @@ export function exportClients({ values, sink }: Context, file: ClusterFile): voi
     const folder = join(values.text('out'), name);
     if (files.has(join(folder, 'client.key')) && !files.has(join(folder, 'client.json'))) {
       throw badArgs(`${folder} has a certificate that is not from a cluster file; use another --out`);
+    }
+    const earlier = files.has(join(folder, 'client.crt')) ? files.read(join(folder, 'client.crt')).data : client.cert;
+    if (teamOfCertificate(earlier)?.team !== teamOfCertificate(client.cert)?.team) {
+      throw badArgs(`${folder} has the certificate of another team; use another --out`);
     }
     files.stage(join(folder, 'ca.crt'), client.ca);
     files.stage(join(folder, 'client.crt'), client.cert);

@@ -10,7 +10,6 @@ import type { Subscriber } from '../../client/watch/stream.ts';
 import type { WatchStreamPool } from '../../client/watch/stream-pool.ts';
 import { getHeader, type RequestOf } from '../../client/wire/codec.ts';
 import type { WatchResponse } from '../../proto/generated/messages.ts';
-import { addNamespace, removeNamespace } from './namespace.ts';
 
 export type CreateRequest = NonNullable<RequestOf<'watch'>['createRequest']>;
 
@@ -36,7 +35,7 @@ export class RawWatcher implements Subscriber {
    */
   constructor(streams: WatchStreamPool, createRequest: CreateRequest) {
     this.#streams = streams;
-    this.#createRequest = addNamespace(createRequest, streams.core.namespace);
+    this.#createRequest = createRequest;
     this.#position = new Position(createRequest.startRevision ?? 0n);
     streams.join(this);
   }
@@ -45,7 +44,7 @@ export class RawWatcher implements Subscriber {
   async *responses(): AsyncGenerator<WatchResponse, void, undefined> {
     for (;;) {
       const next = this.#queue.shift();
-      if (next !== undefined) yield removeNamespace(next, this.#streams.core.namespace);
+      if (next !== undefined) yield next;
       else if (this.#end?.error !== undefined) throw this.#end.error;
       else if (this.#end !== undefined) return;
       else {

@@ -126,6 +126,8 @@ function describeClient(
       return `the client was cut off: packets from ${member} did not reach its host, or the host was down${reappearance}`;
     case 'silent':
       return `the client did not respond to ${member}: it was paused or cut off, and ${member} cannot tell which${reappearance}`;
+    case 'refused':
+      return `${member} refused the client's renewals: its file was withdrawn, or its user or permissions changed`;
     default:
       return isGrant ? 'it was never renewed' : undefined;
   }

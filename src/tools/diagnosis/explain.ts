@@ -120,7 +120,7 @@ async function explainQueue<R extends MemberReport>(
   if (holders.length === 0) rows.push([name, isLocal ? 'no holder' : 'no holder since the last compaction']);
   rows.push(...modeRows(name, present), ...otherKeyRows(name, others), ...waiterRows(waiting));
   if (waiting.length > 0) {
-    rows.push(['  if stuck', `"leasectl unlock" releases ${name}, and no other lock of its holder`]);
+    rows.push(['  if stuck', '"leasectl unlock" releases this lock, and no other of its holder']);
   }
   return { type: 'key', holders, waiting, isLocal, rows };
 }

@@ -24,7 +24,7 @@ export interface MemberReport {
  * - `cut`: the ping did not reach its host.
  * - `silent`: either `stopped` or `cut`; the member cannot tell which.
  */
-export type ClientState = 'unknown' | 'responsive' | 'closed' | 'stopped' | 'cut' | 'silent';
+export type ClientState = 'unknown' | 'responsive' | 'closed' | 'stopped' | 'cut' | 'silent' | 'refused';
 
 const clientStates: Readonly<Record<number, ClientState>> = {
   [LeaseRenewalsClient.THERE]: 'responsive',
@@ -32,6 +32,7 @@ const clientStates: Readonly<Record<number, ClientState>> = {
   [LeaseRenewalsClient.STOPPED]: 'stopped',
   [LeaseRenewalsClient.CUT]: 'cut',
   [LeaseRenewalsClient.SILENT]: 'silent',
+  [LeaseRenewalsClient.REFUSED]: 'refused',
 };
 const endCauses: Readonly<Record<number, 'expired' | 'revoked' | 'emptied'>> = {
   [LeaseEndCause.EXPIRED]: 'expired',

@@ -2,9 +2,10 @@
  * `leasectl team` and the audit log, on real members with running clients (A3).
  * @module-tag slow
  */
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync, readFileSync, renameSync } from 'node:fs';
 import { request } from 'node:https';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, test, vi } from 'vitest';
 import { probeOnce } from '../../support/rpc-probe.ts';
 import { runLeasectl } from '../../tools/cli/run-leasectl.ts';
@@ -49,7 +50,7 @@ test('the first team locks out no running client, and its file keeps every tool 
   const waiting = shared.lock('exported');
   const output = await issue('add', 'billing', 'billing');
   expect(output).toMatch(/Enabled authentication.*still reaches everything.*user delete client.*: reports\./s);
-  await new Promise((resolve) => setTimeout(resolve, 3_000));
+  await sleep(3_000);
   expect((await load.finish()).failures).toEqual([]);
   await exported.release();
   await (await waiting).release();
@@ -69,7 +70,18 @@ test('the first team locks out no running client, and its file keeps every tool 
     .once('tax', { occurrence: 'a' }, () => {});
   expect(await team('jobs')).toMatch(/^eu\/tax .*\nreport /m);
   expect(await team('why', 'invoice/42')).toContain(`pid ${process.pid}`);
+  expect(await admin('why', 'invoice/42', '--namespace=billing/')).toContain(`pid ${process.pid}`);
   expect(await team('lock', 'cron', '--', 'true')).toBe('');
+  const stop = new AbortController();
+  const watched = runLeasectl(
+    [`--cluster-file=${path('billing')}`, 'watch', 'config', `--rev=${held.token}`],
+    {},
+    '',
+    stop.signal,
+  );
+  await sleep(2_000);
+  stop.abort();
+  expect((await watched).out).toBe('PUT\nconfig\ny\n');
   await team('unlock', 'invoice/42');
   await expect.poll(() => held.signal.aborted).toBe(true);
   expect(() => cluster.client({ clusterFile: path('billing'), namespace: 'shop/' })).toThrow(
@@ -112,6 +124,8 @@ test('a withdrawn file stays withdrawn, and an overlap keeps both files working 
   await admin('team', 'rekey', 'billing', '--finish');
   expect(await works('v1', 'v2')).toEqual([false, true]);
   await next.lock('a', () => expect(held.signal.aborted).toBe(true));
+  expect((await run(path('v2'), 'why', 'a')).out).toContain("refused the client's renewals");
+  expect((await run(path('v1'), 'endpoint', 'health')).err).toContain("this team's file is no longer valid");
   await issue('rekey', 'billing', 'v3');
   expect(await works('v2', 'v3')).toEqual([false, true]);
   await admin('team', 'remove', 'billing');
@@ -120,6 +134,23 @@ test('a withdrawn file stays withdrawn, and an overlap keeps both files working 
   expect((await run(path('v3'), 'get', 'a')).err).toContain("this team's file is no longer valid");
   await admin('auth', 'disable');
   expect(await works('v3', 'v4')).toEqual([false, false]);
+});
+
+test('a client whose file is replaced during an overlap keeps its locks and watches', async () => {
+  const cluster = await startSingle();
+  const { path, admin, issue } = tools(cluster);
+  await issue('add', 'billing', 'mounted');
+  const client = cluster.client({ clusterFile: path('mounted') });
+  const load = await startLoad(client);
+  const event = client.watch('signal')[Symbol.asyncIterator]().next();
+  await issue('rekey', 'billing', 'v2', '--overlap');
+  renameSync(path('v2'), path('mounted'));
+  await sleep(5_000);
+  await admin('team', 'rekey', 'billing', '--finish');
+  await sleep(11_000);
+  await client.put('signal', 'x');
+  expect((await event).value.kv.text).toBe('x');
+  expect((await load.finish()).failures).toEqual([]);
 });
 
 test('a mistake in a team command names its remedy, and changes nothing', async () => {
@@ -138,6 +169,8 @@ test('a mistake in a team command names its remedy, and changes nothing', async 
   expect(await failure(cluster.memberFile, 'add', 'billing', out)).toContain('team rekey billing');
   expect(await failure(cluster.memberFile, 'rekey', 'billing', `--out=${path('v1')}/x`)).toContain('cannot write');
   expect([existsSync(path('x')), (await run(path('v1'), 'get', 'a')).code]).toEqual([false, 0]);
+  await admin('cert', out);
+  expect((await run(path('v1'), 'cert', out)).err).toContain('has the certificate of another team');
   expect(JSON.parse(await admin('team', 'list', '-w', 'json')).teams).toHaveLength(1);
 });
 
@@ -151,6 +184,9 @@ test('administrative acts leave one audit line each, ordinary locks none, and a 
   await billing.lock('a', () => {});
   await (await billing.lease({ ttl: '5s' })).revoke();
   await succeed(path('billing'), 'lock', 'b', '--', 'true');
+  for (const args of [['jobs'], ['locks'], ['why', 'b'], ['endpoint', 'health']]) {
+    await succeed(path('billing'), ...args);
+  }
 
   await billing.lock('stuck');
   const idle = await billing.lease({ ttl: '1m' });

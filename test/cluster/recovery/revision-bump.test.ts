@@ -188,7 +188,7 @@ test("S16: a cluster with etcd's flags that starts over waits for the locks of t
   await using rival = new Client({ endpoints: [second.endpoint] });
   await using _ = await rival.lock('ledger');
   expect(held.signal.aborted).toBe(true);
-  expect(second.logTail(40)).toMatch(/"secondsLeft":15,"msg":"recovery: waiting.*"secondsLeft":5,.*"started"/s);
+  expect(second.logTail(40)).toMatch(/"msg":"recovery: waiting.*"started"/s);
 });
 
 test("a member with etcd's flags does not start under another member's name", async () => {

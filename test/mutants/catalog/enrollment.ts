@@ -230,6 +230,6 @@ export const enrollmentMutants: readonly Mutant[] = [
     'CF30',
     "a cluster that starts over with etcd's flags does not wait",
     ['S16'],
-    edit(termStart, ' || (isNew && options.waitsIfNew === true)', ''),
+    edit(termStart, '(options.newClusterWaitMs ?? 0)', '0'),
   ),
 ];

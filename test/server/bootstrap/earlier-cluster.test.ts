@@ -1,8 +1,9 @@
-/** When a new cluster with etcd's flags must assume that locks of an earlier one are held (S16). */
+/** How long a new cluster with etcd's flags waits for the locks of an earlier one (S16). */
 import { mkdtempSync, readdirSync, rmSync, utimesSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
+import { StateMachine } from '../../../src/core/state/state-machine.ts';
 import { EarlierCluster } from '../../../src/server/bootstrap/earlier-cluster.ts';
 
 function prepareMachine() {
@@ -11,7 +12,7 @@ function prepareMachine() {
   const defaults = {
     bumpRevisionIfNew: true,
     dataDir: 'data',
-    listenClientUrls: [{ host: 'localhost' }],
+    listenClientUrls: [{ host: 'localhost', port: 2379 }],
     listenClientHttpUrls: [],
     listenPeerUrls: [{ host: '127.0.0.1' }],
   };
@@ -19,38 +20,46 @@ function prepareMachine() {
   return { folder, start };
 }
 
-const everywhere = [{ host: '0.0.0.0' }];
+const everywhere = [{ host: '0.0.0.0', port: 2379 }];
+
+function lessorWith(ttlMs) {
+  const { lessor } = new StateMachine();
+  lessor.grant(1n, ttlMs);
+  return lessor;
+}
 
 test.each([
-  [{}, false],
-  [{ listenClientUrls: everywhere }, true],
-  [{ listenClientHttpUrls: everywhere }, true],
-  [{ listenPeerUrls: everywhere }, true],
-  [{ listenClientUrls: everywhere, clusterFile: {} }, false],
-  [{ listenClientUrls: everywhere, bumpRevisionIfNew: false }, false],
-  [{ listenClientUrls: everywhere, recoveryWaitMs: 0 }, false],
-  [{ recoveryWaitMs: 5_000 }, true],
-])('on a new machine, with %j: %s', (config, mayHaveLocks) => {
-  expect(prepareMachine().start(config).mayHaveLocks).toBe(mayHaveLocks);
+  [{}, 0],
+  [{ listenClientUrls: everywhere }, 15_000],
+  [{ listenClientHttpUrls: everywhere }, 15_000],
+  [{ listenPeerUrls: everywhere }, 15_000],
+  [{ listenClientUrls: everywhere, clusterFile: {} }, 0],
+  [{ listenClientUrls: everywhere, bumpRevisionIfNew: false }, 0],
+  [{ listenClientUrls: everywhere, recoveryWaitMs: 0 }, 0],
+  [{ recoveryWaitMs: 5_000 }, 5_000],
+])('on a new machine, with %j: %i ms', (config, waitMs) => {
+  expect(prepareMachine().start(config).waitMs).toBe(waitMs);
 });
 
-test('on loopback, leases of the last minute count for the same cluster ID or directory', async () => {
+test('the longest TTL of a member with the same cluster ID, directory or port counts until it has passed', async () => {
   const { folder, start } = prepareMachine();
-  start().recordLeases();
-  await expect.poll(() => readdirSync(folder)).toHaveLength(2);
-  const starts = [start({ dataDir: 'other' }), start({}, 2n), start({ dataDir: 'other' }, 2n)];
-  expect(starts.map(({ mayHaveLocks }) => mayHaveLocks)).toEqual([true, true, false]);
+  const [otherDir, otherPort] = [{ dataDir: 'other' }, { listenClientUrls: [{ host: 'localhost', port: 4000 }] }];
+  const unrelated = start({ ...otherDir, ...otherPort }, 2n);
+  start().recordLeases(lessorWith(55_000));
+  const successors = () => [start({ ...otherDir, ...otherPort }), start(otherPort, 2n), start(otherDir, 2n)];
+  await expect.poll(() => Math.min(...successors().map(({ waitMs }) => waitMs))).toBeGreaterThan(30_000);
+  expect(start({ ...otherDir, ...otherPort }, 2n).waitMs).toBe(0);
 
   const old = readdirSync(folder);
   const earlier = new Date(Date.now() - 70_000);
   for (const name of old) utimesSync(join(folder, name), earlier, earlier);
-  expect(start().mayHaveLocks).toBe(false);
-  starts[2].recordLeases();
+  expect(start().waitMs).toBe(0);
+  unrelated.recordLeases(lessorWith(2_000));
   await expect.poll(() => readdirSync(folder).filter((name) => old.includes(name))).toEqual([]);
 });
 
-test('without a folder for the marker, locks may always be held', () => {
+test('without a folder for the markers, it always waits', () => {
   const { folder, start } = prepareMachine();
   rmSync(folder, { recursive: true });
-  expect(start().mayHaveLocks).toBe(true);
+  expect(start().waitMs).toBe(15_000);
 });

@@ -427,6 +427,7 @@ describe('each error is one line that names the flag and the fix', () => {
       `--name=n1 --initial-cluster=${three}`,
       'says n1 is at http://127.0.0.1:1001, but this member advertises http://127.0.0.1:2380',
     ],
+    ['--name=n1 --initial-cluster=n1=http://127.0.0.1:1001,n2=http://127.0.0.1:2380', 'which is n2; use --name=n2'],
     [
       '--name=a --initial-cluster=a=http://127.0.0.1:2380,a=http://127.0.0.1:2',
       'says a is at http://127.0.0.1:2380,http://127.0.0.1:2, but this member advertises http://127.0.0.1:2380',

@@ -69,8 +69,8 @@ export class TermStart {
     const isNew = revision === newRevision && options.startsAtClock;
     const hasLoss = recovery > 0 || isNew || (!followsClock && this.#hasEvidenceOfLoss(options));
     if (!(hasLoss || followsClock) || !this.#isSupported(machine, hasLoss)) return undefined;
-    const mustWait = recovery > 0 || (isNew && options.waitsIfNew === true);
-    if (mustWait && this.#isWaiting(options.recoveryWaitMs, machine.lessor, hostMs)) return 'wait';
+    const waitMs = recovery > 0 ? options.recoveryWaitMs : isNew ? (options.newClusterWaitMs ?? 0) : 0;
+    if (this.#isWaiting(waitMs, machine.lessor, hostMs)) return 'wait';
     if (recovery === recoveries.atChosenRevision) return { type: 'skip', revision };
     const clocksMs = this.#health.clocksMs();
     // A majority has reported after at most one report interval.
@@ -112,7 +112,7 @@ export class TermStart {
   }
 }
 
-function defaultWaitMs(lessor: Lessor): number {
+export function defaultWaitMs(lessor: Lessor): number {
   let longestMs = recoveryWaitMsMin;
   for (let slot = 0; slot < lessor.slotCount; slot++) {
     if (lessor.isLive(slot)) longestMs = Math.max(longestMs, lessor.grantedMsAt(slot));

@@ -23,6 +23,8 @@ export interface LeaseCaller {
   readonly liveness: ConnectionLiveness | undefined;
   /** Whether the request was the grant rather than a renewal. */
   readonly isGrant: boolean;
+  /** Set when its stream ends for lack of a permission. */
+  isRefused: boolean;
 }
 
 export interface LastRenewal {
@@ -32,7 +34,13 @@ export interface LastRenewal {
 
 export function toLeaseCaller(ctx: CallContext, request: 'grant' | 'renewal' | 'revoke'): LeaseCaller {
   const isGrant = request === 'grant';
-  return { address: ctx.peer, user: ctx.caller?.user ?? '', liveness: ctx.connection?.liveness, isGrant };
+  return {
+    address: ctx.peer,
+    user: ctx.caller?.user ?? '',
+    liveness: ctx.connection?.liveness,
+    isGrant,
+    isRefused: false,
+  };
 }
 
 export class LeaseCallers {

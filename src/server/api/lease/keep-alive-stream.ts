@@ -221,7 +221,10 @@ class KeepAliveStream implements Sink, LeaseIdSink, Task {
       if (this.#closed || denial !== undefined) renewal.permit.finish('failed');
       if (this.#closed) return;
       if (denial === undefined) this.#submit(renewal);
-      else this.#outgoing.fail(rpcError(toAuthError(denial)));
+      else {
+        this.#caller.isRefused = true;
+        this.#outgoing.fail(rpcError(toAuthError(denial)));
+      }
     };
     const first = check.next();
     if (first.done === true) onChecked(first.value);

@@ -1,5 +1,6 @@
 /** `leasectl endpoint …`: the state of each endpoint. Queries all in parallel and shows them in order. */
 import { LeaseError } from '../../../client/errors.ts';
+import { wireKey } from '../../../client/values.ts';
 import type { CallName } from '../../../client/wire/calls.ts';
 import { getHeader, type RequestOf, type ResponseOf } from '../../../client/wire/codec.ts';
 import { AlarmType } from '../../../proto/generated/enums.ts';
@@ -181,16 +182,19 @@ async function checkHealth(context: Context, endpoint: string): Promise<Health> 
   };
   let error = '';
   try {
-    await core.calls.call('range', { key: Buffer.from('health') }, { kind: 'read', onAttempt });
+    await core.calls.call('range', { key: wireKey('health', core.namespace) }, { kind: 'read', onAttempt });
   } catch (failure) {
     if (!(failure instanceof LeaseError)) throw failure;
     if (failure.code !== 'permission_denied') error = formatError(failure);
   }
   const took = formatDuration(performance.now() - startMs);
   if (error === '') {
-    const alarmList = await core.calls.call('alarm', {}, { kind: 'read' }).catch(() => undefined);
+    const alarmList = await core.calls.call('alarm', {}, { kind: 'read' }).catch((failure: LeaseError) => {
+      if (failure.code === 'permission_denied') error = `unknown, because the user is refused: ${failure.message}`;
+      return undefined;
+    });
     const names = alarmList?.alarms.map(({ alarm }) => alarmNames[alarm] ?? 'UNKNOWN');
-    if (names === undefined) error = 'Unable to fetch the alarm list';
+    if (names === undefined) error ||= 'Unable to fetch the alarm list';
     else if (names.length > 0) error = `Active Alarm(s): ${names.map((name) => `${name} `).join('')}`;
   }
   return { endpoint, health: error === '', took, error };

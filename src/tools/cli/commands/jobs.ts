@@ -9,7 +9,7 @@ import { toBytes } from '../../../client/values.ts';
 import { getHeader } from '../../../client/wire/codec.ts';
 import { PermissionType } from '../../../proto/generated/enums.ts';
 import { formatDuration } from '../../diagnosis/rows.ts';
-import { type Command, type Context, requireOneArgument } from '../context.ts';
+import { type Command, type Context, localRead, requireOneArgument } from '../context.ts';
 import { badArgs, formatError, generalError } from '../exit.ts';
 import { switchFlag, valueFlag } from '../flags.ts';
 import type { FlagValues } from '../global-flags.ts';
@@ -114,7 +114,9 @@ running it, and the cluster then expects it again. See docs/develop/jobs.md.`,
 };
 
 async function readJobs(context: Context, prefix: string): Promise<{ found: readonly JobInfo[]; nowMs: number }> {
-  const scan = new JobScan(jobSource(context));
+  const { core } = await context.client();
+  const look = await core.calls.callIfServed('look', {}, localRead, { signal: context.interrupted });
+  const scan = new JobScan({ ...jobSource(context), limits: look?.readable });
   const namespace = context.values.text('namespace');
   try {
     const namespaces = context.values.isGiven('namespace') ? [namespace] : await scan.findNamespaces();

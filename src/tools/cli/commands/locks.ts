@@ -47,6 +47,7 @@ remaining TTL of its lease, and the first waiters. The json and fields formats l
 shows one member's local copy. Needs permission to read all keys with the prefix. See docs/develop/locks.md.`,
   examples: ['locks', 'locks invoice/ --limit=20', 'locks --held-over=5m', 'locks -w json'],
   flags: [
+    valueFlag('namespace', '', 'The namespace of the locks'),
     valueFlag('limit', '0', 'Maximum number of locks; 0 lists all', 'number'),
     valueFlag('held-over', '0', 'Only holders that are known to have held for this long', 'duration'),
   ],

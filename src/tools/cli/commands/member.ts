@@ -77,7 +77,12 @@ const add: Command = {
     if (name === undefined) throw badArgs('member name not provided');
     const urls = extraArgs.filter((word) => /^http/i.test(word)).map((url) => `, did you mean --peer-urls=${url}`);
     if (extraArgs.length > 0) throw badArgs(`too many arguments${urls.join('')}`);
-    await addMember(context, name, parsePeerUrls(context), context.values.isOn('learner'));
+    const peerUrls = parsePeerUrls(context);
+    const { members } = await context.call('memberList', {}, 'read');
+    if (members.some((member) => member.name === name && member.peerURLs.join() !== peerUrls.join())) {
+      throw generalError(`${name} is a member already; choose another name, or run "leasectl member replace ${name}"`);
+    }
+    await addMember(context, name, peerUrls, context.values.isOn('learner'));
   },
 };
 

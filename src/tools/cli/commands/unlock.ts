@@ -15,7 +15,10 @@ export const unlock: Command = {
   about: `Deletes the key of each holder of a lock, semaphore or election, and prints who that was. The next waiter acquires it at
 once, possibly before the old holder has stopped. Exits with 1 if it released nothing. See docs/develop/locks.md.`,
   examples: ['unlock invoice/42', 'unlock invoice/42 --token=731  # only the acquisition that "leasectl locks" showed'],
-  flags: [valueFlag('token', '', 'Release only the acquisition with this fencing token')],
+  flags: [
+    valueFlag('namespace', '', 'The namespace of the lock'),
+    valueFlag('token', '', 'Release only the acquisition with this fencing token'),
+  ],
   prints: 'rows',
   noAbbreviation: true,
   async run(context) {

@@ -9,6 +9,7 @@ import { badArgs, badInput, Exit, exitCodes, generalError } from '../exit.ts';
 import { type Flag, parseCommandLine, switchFlag, valueFlag } from '../flags.ts';
 import { FlagValues } from '../global-flags.ts';
 import { toWireRange } from '../kv-requests.ts';
+import { addNamespace, removeNamespace } from '../namespace.ts';
 import { quoteGo } from '../output/go-format.ts';
 import { eventTypeName, watchView } from '../output/kv.ts';
 import { type CreateRequest, isProgress, RawWatcher } from '../raw-watcher.ts';
@@ -42,9 +43,13 @@ in its environment. Without arguments, ETCDCTL_WATCH_KEY and ETCDCTL_WATCH_RANGE
     if (values.isOn('interactive')) return await runInteractive(context);
     const request = buildWatchRequest(context, keys, values);
     const streams = new WatchStreamPool((await context.client()).core);
-    await follow(context, new RawWatcher(streams, request), childArgv, values.isOn('cause'));
+    await follow(context, openWatcher(streams, request), childArgv, values.isOn('cause'));
   },
 };
+
+function openWatcher(streams: WatchStreamPool, request: CreateRequest): RawWatcher {
+  return new RawWatcher(streams, addNamespace(request, streams.core.namespace));
+}
 
 function buildWatchRequest({ env }: Context, args: readonly string[], values: FlagValues): CreateRequest {
   const [envKey = '', envEnd = ''] = [env['ETCDCTL_WATCH_KEY'], env['ETCDCTL_WATCH_RANGE_END']];
@@ -76,7 +81,9 @@ async function follow(
   withCause: boolean,
 ): Promise<void> {
   const { output, sink } = context;
-  for await (const response of watcher.responses()) {
+  const { namespace } = (await context.client()).core;
+  for await (const received of watcher.responses()) {
+    const response = removeNamespace(received, namespace);
     if (response.canceled) sink.err(`watch was canceled (${describeCancellation(response)})\n`);
     if (isProgress(response)) sink.out(`progress notify: ${getHeader(response).revision}\n`);
     output.show(watchView(response, { withCause }));
@@ -125,7 +132,7 @@ async function runInteractive(context: Context): Promise<void> {
     const { args, flags, argsAfterDashes } = parseCommandLine(words, watchFlags);
     const keys = args.slice(0, args.length - argsAfterDashes);
     const values = new FlagValues(watchFlags, flags, {});
-    const watcher = new RawWatcher(streams, buildWatchRequest(context, keys, values));
+    const watcher = openWatcher(streams, buildWatchRequest(context, keys, values));
     follow(context, watcher, args.slice(keys.length), values.isOn('cause')).catch(fail);
   };
   const read = async (): Promise<never> => {

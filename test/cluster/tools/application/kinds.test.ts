@@ -113,6 +113,15 @@ test('only the first selected fault of holders counts, or any fault if there is 
   expect(gap(memberFaults, 'lose-quorum')).toBeUndefined();
 });
 
+test('a kind that few pauses have hit is named, with the way to more', () => {
+  const kinds = createKinds(['often', 'seldom']);
+  const plan = new Plan(holderFaults, kinds, 1n);
+  [kinds.all[0].hits['pause-holder'], kinds.all[1].hits['pause-holder']] = [5, 4];
+  expect(plan.describeFewHits()).toMatch(/^pause-holder hit the lock "seldom" fewer than 5 times.*--lock/);
+  kinds.all[1].hits['pause-holder']++;
+  expect(plan.describeFewHits()).toBeUndefined();
+});
+
 test('a prefix of --lock that matches nothing fails the run', () => {
   const plan = new Plan(holderFaults, createKinds(['a'], { only: ['a', 'custmer'] }), 1n);
   play(plan, 1);

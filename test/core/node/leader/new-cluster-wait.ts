@@ -6,7 +6,7 @@ import { NodeHarness } from '../harness.ts';
 /** Throws a `Violation` if a key changes within a lock's default TTL. */
 export function newClusterWaits(): void {
   const wallMs = Date.UTC(2027, 0);
-  const revisions = { startsAtClock: true, waitsIfNew: true, isCopy: () => false };
+  const revisions = { startsAtClock: true, newClusterWaitMs: 15_000, isCopy: () => false };
   const harness = new NodeHarness({ wallMs: () => wallMs, revisions });
   harness.peerReport = { wallMs };
   for (const member of [2n, 3n]) harness.formats.set(member, 8);

@@ -68,14 +68,11 @@ test.each([
   expect(harness.tick(3).ack().node.machine.leases()).toEqual([7n]);
 });
 
-test.each([
-  [5_000, 5_000],
-  [undefined, 15_000],
-])('a new cluster that may replace another waits (option: %s ms)', (recoveryWaitMs, waitMs) => {
-  const harness = createMember([], { waitsIfNew: true, recoveryWaitMs }).lead().ack();
+test('a new cluster that may replace another waits for the given time', () => {
+  const harness = createMember([], { newClusterWaitMs: 5_000 }).lead().ack();
   const startMs = harness.nowMs;
   while (harness.node.machine.revision === 1 && harness.nowMs < 100_000) harness.tick().ack();
-  expect(harness.nowMs - startMs).toBe(waitMs);
+  expect(harness.nowMs - startMs).toBe(5_000);
 });
 
 test('a recovery without a usable clock adds a billion, and says so', () => {
