@@ -3,6 +3,8 @@ import { ApiError } from '../api.ts';
 import { markStale } from './availability.ts';
 
 const intervalMsMin = 3_000;
+/** A read may also have been slow because it waited for an election. */
+const intervalMsMax = 8_000;
 /** Reading a section may take this part of the time. */
 const readTimeFraction = 0.1;
 const staleAfterMs = 10_000;
@@ -56,7 +58,7 @@ export class Refresher<Data> {
       markStale(this.#section.id, isTemporary);
       return this.#section.showFailure(result.reason, isTemporary);
     }
-    this.#dueAtMs = nowMs + Math.max(intervalMsMin, (nowMs - startMs) / readTimeFraction);
+    this.#dueAtMs = nowMs + Math.min(intervalMsMax, Math.max(intervalMsMin, (nowMs - startMs) / readTimeFraction));
     this.#staleAtMs = nowMs + staleAfterMs;
     markStale(this.#section.id, this.#isLocal);
     this.#section.show(result.value);
