@@ -43,6 +43,7 @@ const unverifiedMsMax = 3_000;
 const verifyTimeoutMs = 1_500;
 /** How often a channel in use looks for new credentials, which reads the cluster file. */
 const credentialsCheckMs = 2_000;
+const refusalCodes: readonly number[] = [grpcCodes.permissionDenied, grpcCodes.unauthenticated];
 
 export class ReconnectingChannel implements Channel {
   readonly endpoint: string;
@@ -72,7 +73,7 @@ export class ReconnectingChannel implements Channel {
    */
   async ready(timeoutMs: number, signal?: AbortSignal): Promise<void> {
     const start = readClocks(systemClock);
-    this.#replaceIfOutdated(start);
+    this.#replaceIfOutdated();
     const [old, isNew, isLearner] = [this.#current, this.#isNew, this.#learner === this.#current];
     this.#isNew = false;
     this.#learner = undefined;
@@ -81,10 +82,7 @@ export class ReconnectingChannel implements Channel {
     const keep = probe.then((isServing) => (isServing && !isLearner ? old : Promise.reject()));
     const attempts = this.#attempts(keep, candidates, start.monotonicMs + timeoutMs, signal);
     const chosen = await race(systemClock, attempts, isNew ? slowFirstConnectMs : undefined);
-    if (chosen !== undefined && chosen !== old && this.#current === old) {
-      this.#current = chosen;
-      old.whenIdle(() => this.#discard(old));
-    }
+    if (chosen !== undefined && chosen !== old && this.#current === old) this.#switchTo(chosen);
     for (const candidate of candidates) if (candidate !== this.#current) this.#discard(candidate);
     if (chosen === undefined) await probe;
     this.#verified = start;
@@ -100,7 +98,7 @@ export class ReconnectingChannel implements Channel {
 
   async unary(path: string, request: Uint8Array, options: UnaryOptions): Promise<Uint8Array> {
     const sent = readClocks(systemClock);
-    if (sent.monotonicMs >= this.#checkCredentialsAtMs) this.#replaceIfOutdated(sent);
+    if (sent.monotonicMs >= this.#checkCredentialsAtMs) this.#checkCredentials(sent);
     this.#isNew = false;
     const connection = this.#current;
     try {
@@ -115,8 +113,7 @@ export class ReconnectingChannel implements Channel {
 
   stream(path: string, metadata: Metadata, sink: StreamSink): StreamCall {
     const sent = readClocks(systemClock);
-    // A stream may be reopened because its credentials were refused.
-    this.#replaceIfOutdated(sent);
+    if (sent.monotonicMs >= this.#checkCredentialsAtMs) this.#checkCredentials(sent);
     this.#isNew = false;
     const message = (bytes: Uint8Array): void => {
       this.#recordResponse(sent);
@@ -136,13 +133,31 @@ export class ReconnectingChannel implements Channel {
     this.#dialer.close();
   }
 
-  /** The old credentials are about to be refused. Their connection would then keep reconnecting in vain. */
-  #replaceIfOutdated({ monotonicMs }: Instant): void {
+  get #isOutdated(): boolean {
+    return !this.#isClosed && this.#dialer.isOutdated?.(this.#current) === true;
+  }
+
+  /** Moves to new credentials once the member has accepted them, because the old ones are about to be refused. */
+  #checkCredentials({ monotonicMs }: Instant): void {
     this.#checkCredentialsAtMs = monotonicMs + credentialsCheckMs;
-    if (this.#isClosed || this.#dialer.isOutdated?.(this.#current) !== true) return;
-    const old = this.#current;
-    this.#current = this.#open();
+    if (!this.#isOutdated) return;
+    const [old, candidate] = [this.#current, this.#open()];
+    const probe = inBackground(() => candidate.probe(credentialsCheckMs, undefined)).catch(() => false);
+    void probe.then((isServing) =>
+      isServing && this.#current === old ? this.#switchTo(candidate) : this.#discard(candidate),
+    );
+  }
+
+  /** After a failure, a connection with old credentials would only keep reconnecting in vain. */
+  #replaceIfOutdated(): void {
+    if (!this.#isOutdated) return;
+    this.#switchTo(this.#open());
     this.#isNew = true;
+  }
+
+  #switchTo(connection: MemberConnection): void {
+    const old = this.#current;
+    this.#current = connection;
     old.whenIdle(() => this.#discard(old));
   }
 
@@ -152,6 +167,7 @@ export class ReconnectingChannel implements Channel {
 
   #recordFailure(connection: MemberConnection, failure: unknown): void {
     if (failure instanceof CallFailure && failure.message.includes(learnerText)) this.#learner = connection;
+    if (failure instanceof CallFailure && refusalCodes.includes(failure.grpcCode)) this.#replaceIfOutdated();
   }
 
   async #probeBeforeWrite(): Promise<void> {

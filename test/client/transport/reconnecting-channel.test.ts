@@ -2,6 +2,22 @@
 import { expect, test } from 'vitest';
 import { ReconnectingChannel } from '../../../src/client/transport/reconnecting-channel.ts';
 
+test.each([
+  [true, 'new'],
+  [false, 'old'],
+])('if the member accepts new credentials (%s), calls then use the %s ones', async (isAccepted, expected) => {
+  let credentials = 'old';
+  const dial = () => {
+    const used = credentials;
+    return { used, unary: async () => used, probe: async () => isAccepted, whenIdle: () => {}, close: () => {} };
+  };
+  const channel = new ReconnectingChannel('member:2379', { dial, isOutdated: ({ used }) => used !== credentials });
+  credentials = 'new';
+  expect(await channel.unary()).toBe('old');
+  await new Promise((resolve) => setImmediate(resolve));
+  expect(await channel.unary()).toBe(expected);
+});
+
 test('a connection with old credentials is closed instead of tried, and the error is that of the new one', async () => {
   const connections = [];
   let credentials = 'old';
