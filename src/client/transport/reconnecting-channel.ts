@@ -133,14 +133,14 @@ export class ReconnectingChannel implements Channel {
     this.#dialer.close();
   }
 
-  get #isOutdated(): boolean {
+  #isOutdated(): boolean {
     return !this.#isClosed && this.#dialer.isOutdated?.(this.#current) === true;
   }
 
   /** Moves to new credentials once the member has accepted them, because the old ones are about to be refused. */
   #checkCredentials({ monotonicMs }: Instant): void {
     this.#checkCredentialsAtMs = monotonicMs + credentialsCheckMs;
-    if (!this.#isOutdated) return;
+    if (!this.#isOutdated()) return;
     const [old, candidate] = [this.#current, this.#open()];
     const probe = inBackground(() => candidate.probe(credentialsCheckMs, undefined)).catch(() => false);
     void probe.then((isServing) =>
@@ -150,7 +150,7 @@ export class ReconnectingChannel implements Channel {
 
   /** After a failure, a connection with old credentials would only keep reconnecting in vain. */
   #replaceIfOutdated(): void {
-    if (!this.#isOutdated) return;
+    if (!this.#isOutdated()) return;
     this.#switchTo(this.#open());
     this.#isNew = true;
   }
