@@ -153,7 +153,9 @@ async function checkHelper({ project, env, sql }) {
 
   const reader = spawn(process.execPath, ['--input-type=module', '-e', pausedReader], { cwd: project, env });
   onTestFinished(() => void reader.kill('SIGKILL'));
-  const waits = () => sql("select wait_event from pg_stat_activity where query like 'select pg_sleep(case%'");
+  // A transaction that `statement_timeout` has aborted keeps its connection, but has no ID and no locks.
+  const waits = () =>
+    sql("select wait_event from pg_stat_activity where query like 'select pg_sleep(case%' and backend_xid is not null");
   await poll(waits).toBe('ClientWrite');
   await poll(waits).toBe('');
 }
