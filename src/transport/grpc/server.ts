@@ -96,19 +96,21 @@ export class GrpcServer implements ProtocolServer, GrpcHost {
     connection.listen();
   }
 
-  /**
-   * Sends GOAWAY on every connection and lets open RPCs finish. After the grace period the listener destroys the
-   * remaining connections, whose clients see Unavailable and retry elsewhere.
-   */
+  /** Sends GOAWAY on every connection and lets open RPCs finish. */
   drain(): void {
     for (const connection of this.#connections) connection.http2.shutdown();
   }
 
+  /** A client that was paused since `drain` may send requests before it reads anything, so it gets the final GOAWAY. */
   close(): void {
     clearInterval(this.#timer);
     this.#reconnects?.close();
     this.deadlines.close();
-    for (const connection of this.#connections) connection.destroy();
+    for (const connection of this.#connections) {
+      connection.closeUnresponsive();
+      connection.send(this.#writer);
+      connection.destroy();
+    }
   }
 
   // GrpcHost

@@ -4,7 +4,7 @@
  */
 
 import { once } from 'node:events';
-import { type ClientHttp2Session, connect, type IncomingHttpHeaders } from 'node:http2';
+import { type ClientHttp2Session, connect, constants, type IncomingHttpHeaders } from 'node:http2';
 import { type AddressInfo, connect as connectSocket, createServer, type Socket } from 'node:net';
 import { Duplex } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
@@ -538,6 +538,19 @@ test('shutdown lets open and in-flight RPCs finish', async () => {
   const closing = listener.close(3_600_000);
   for (const response of responses) expect((await response).status).toBe('0');
   await closing;
+});
+
+test('a client that responds to nothing during a shutdown learns which requests were not processed', async () => {
+  const { port, listener } = await serve();
+  const { client, proxy } = await pausableSession(port);
+  proxy.stall('up');
+  const stream = client.request({ ':method': 'POST', ':path': '/t/echo', 'content-type': 'application/grpc' });
+  const closed = new Promise((resolve) => stream.on('error', () => {}).once('close', resolve));
+  stream.end(framed([bytes('x')]));
+  await sleep(20);
+  await listener.close(20);
+  await closed;
+  expect(stream.rstCode).toBe(constants.NGHTTP2_REFUSED_STREAM);
 });
 
 test('a client that writes after the server has sent its last frames still receives them', async () => {

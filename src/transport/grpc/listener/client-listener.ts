@@ -175,18 +175,19 @@ export class ClientListener {
 
   /** Stops accepting, gives open requests `graceMs` to finish, then destroys the remaining connections. */
   async close(graceMs: number): Promise<void> {
-    const closed = this.#servers.map((server) => new Promise((resolve) => server.close(resolve)));
+    const closed = Promise.all(this.#servers.map((server) => new Promise((resolve) => server.close(resolve))));
     this.#rejector.close();
     for (const { socket, protocol } of this.#connections.values()) if (protocol === undefined) socket.destroy();
     const servers = Object.values(this.#options.servers);
-    for (const server of servers) server.drain(graceMs);
-    const graceTimer = setTimeout(() => {
-      for (const { socket } of this.#connections.values()) socket.destroy();
-    }, graceMs);
-    await Promise.all(closed);
+    for (const server of servers) server.drain();
+    const grace = Promise.withResolvers<void>();
+    const graceTimer = setTimeout(grace.resolve, graceMs);
+    await Promise.race([closed, grace.promise]);
     clearTimeout(graceTimer);
     clearInterval(this.#timer);
     for (const server of servers) server.close();
+    for (const { socket } of this.#connections.values()) socket.destroy();
+    await closed;
   }
 
   #accept(socket: Socket): void {

@@ -37,8 +37,8 @@ export interface AcceptedConnection {
 /** Serves one protocol on the connections it is given. It owns them and may end them at any time. */
 export interface ProtocolServer {
   serve(connection: AcceptedConnection): void;
-  /** Closes idle connections and lets open requests finish. After `graceMs` the listener destroys the rest. */
-  drain(graceMs: number): void;
-  /** Called when all connections are gone. */
+  /** Closes idle connections and lets open requests finish. */
+  drain(): void;
+  /** Ends the grace period. It may write to the remaining connections, which the listener then destroys. */
   close(): void;
 }

@@ -121,8 +121,8 @@ describe('the ProtocolServer interface', () => {
       this.connections.push(connection);
       connection.socket.pipe(connection.socket);
     }
-    drain(graceMs: number): void {
-      this.calls.push(`drain ${graceMs}`);
+    drain(): void {
+      this.calls.push('drain');
     }
     close(): void {
       this.calls.push('close');
@@ -152,7 +152,7 @@ describe('the ProtocolServer interface', () => {
     expect(unlimited.closed).toBe(false);
     await listener.close(20);
     await until(() => unlimited.closed, 'it is disconnected after the grace');
-    for (const { calls } of [http1, http2]) expect(calls).toEqual(['serve', 'drain 20', 'close']);
+    for (const { calls } of [http1, http2]) expect(calls).toEqual(['serve', 'drain', 'close']);
   });
 
   test('connections that end at the same time are closed over several iterations', async () => {
