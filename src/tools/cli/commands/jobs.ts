@@ -13,8 +13,15 @@ import { type Command, type Context, localRead, requireOneArgument } from '../co
 import { badArgs, formatError, generalError } from '../exit.ts';
 import { switchFlag, valueFlag } from '../flags.ts';
 import type { FlagValues } from '../global-flags.ts';
+import { readOrUseLocalCopy } from '../local-copy.ts';
 import { alignColumns, formatTable } from '../output/table.ts';
 import { loadTlsOptions } from '../tls.ts';
+
+interface Listing {
+  readonly found: readonly JobInfo[];
+  readonly nowMs: number;
+  readonly isLocal: boolean;
+}
 
 const runTitles = ['OCCURRENCE', 'STARTED', 'TOOK', 'WHERE', 'RESULT'];
 const namespaceFlag = valueFlag('namespace', '', 'Look only in this namespace, without reading the names of all keys');
@@ -24,14 +31,16 @@ export const jobs: Command = {
   usage: '[prefix]',
   summary: 'List jobs with their status, their next run and their last runs',
   about: `Lists the jobs of "schedule" and "once" in every namespace that the user may read. The status is ok, overdue, missed or
-failed. The result "lost" means that the process crashed or lost the job's lock. Times are in UTC. See docs/develop/jobs.md.`,
+failed. The result "lost" means that the process crashed or lost the job's lock. Times are in UTC. Without a leader, it
+shows one member's local copy. See docs/develop/jobs.md.`,
   examples: ['jobs', 'jobs shop/invoices --runs', 'jobs --namespace=shop/ -w json'],
   flags: [namespaceFlag, switchFlag('runs', 'Print a line for each of the last five runs')],
   prints: 'rows',
   noAbbreviation: true,
   async run(context) {
     if (context.args.length > 1) throw badArgs('jobs takes at most one argument, a prefix of the names');
-    const { found, nowMs } = await readJobs(context, context.args[0] ?? '');
+    const [prefix = ''] = context.args;
+    const { found, nowMs, isLocal } = await readOrUseLocalCopy(context, (local) => readJobs(context, prefix, local));
     const showsRuns = context.values.isOn('runs');
     const titles = ['NAME', ...(showsRuns ? [] : ['STATUS', 'NEXT', 'EARLIER']), ...runTitles];
     const runRows = (job: JobInfo): (readonly string[])[] =>
@@ -60,8 +69,10 @@ failed. The result "lost" means that the process crashed or lost the job's lock.
             earlier,
           };
         }),
+        ...(isLocal && { isLocal }),
       }),
       fields: (lines) => {
+        if (isLocal) lines.plain('IsLocal', true);
         for (const job of found) {
           const {
             namespace,
@@ -98,7 +109,7 @@ running it, and the cluster then expects it again. See docs/develop/jobs.md.`,
   noAbbreviation: true,
   async run(context) {
     const name = requireOneArgument(context, 'unschedule needs the name of a job, as in: leasectl unschedule nightly');
-    const scheduled = (await readJobs(context, '')).found.filter(({ schedule }) => schedule !== undefined);
+    const scheduled = (await readJobs(context, '', false)).found.filter(({ schedule }) => schedule !== undefined);
     const showAs = (text: string): readonly JobInfo[] =>
       scheduled.filter((each) => escapeControls(each.namespace + each.name) === escapeControls(text));
     const inNamespace = showAs(context.values.text('namespace') + name);
@@ -113,17 +124,17 @@ running it, and the cluster then expects it again. See docs/develop/jobs.md.`,
   },
 };
 
-async function readJobs(context: Context, prefix: string): Promise<{ found: readonly JobInfo[]; nowMs: number }> {
+async function readJobs(context: Context, prefix: string, isLocal: boolean): Promise<Listing> {
   const { core } = await context.client();
   const look = await core.calls.callIfServed('look', {}, localRead, { signal: context.interrupted });
-  const scan = new JobScan({ ...jobSource(context), limits: look?.readable });
+  const scan = new JobScan({ ...jobSource(context, isLocal), limits: look?.readable });
   const namespace = context.values.text('namespace');
   try {
     const namespaces = context.values.isGiven('namespace') ? [namespace] : await scan.findNamespaces();
     let found = await scan.readJobs(namespaces, namespace + prefix);
     // The prefix may include the namespace, as the names in the list do.
     if (found.length === 0 && namespace !== '') found = await scan.readJobs(namespaces, prefix);
-    return { found, nowMs: scan.nowMs };
+    return { found, nowMs: scan.nowMs, isLocal };
   } catch (error) {
     if (!hasCode(error, 'permission_denied')) throw error;
     throw generalError(
@@ -132,11 +143,12 @@ async function readJobs(context: Context, prefix: string): Promise<{ found: read
   }
 }
 
-function jobSource({ call, values, interrupted }: Context): JobSource {
+function jobSource({ call, values, interrupted }: Context, isLocal: boolean): JobSource {
   const settings = { signal: interrupted };
   return {
-    async read(requestRange) {
-      const response = await call('txn', { success: [{ requestRange }], withClocks: true }, 'read', settings);
+    async read(range) {
+      const request = { success: [{ requestRange: { ...range, serializable: isLocal } }], withClocks: true };
+      const response = await call('txn', request, isLocal ? localRead : 'read', settings);
       const { kvs = [], more = false } = response.responses[0]?.responseRange ?? {};
       return { kvs, more, revision: getHeader(response).revision, clocksMs: response.clocksMs.map(Number) };
     },

@@ -1,12 +1,13 @@
 /** `leasectl locks` lists the locks, semaphores and elections that are in use. */
 
 import type { LockHolder, LockInfo } from '../../../client/client.ts';
-import { hasCode, LeaseError } from '../../../client/errors.ts';
+import { hasCode } from '../../../client/errors.ts';
 import { formatHeld, formatParticipants, lockRows } from '../../../client/listing/format.ts';
 import { scanLocks } from '../../../client/lock/scan.ts';
-import { type Command, type Context, localRead } from '../context.ts';
+import type { Command, Context } from '../context.ts';
 import { badArgs, formatError, generalError } from '../exit.ts';
 import { valueFlag } from '../flags.ts';
+import { readOrUseLocalCopy } from '../local-copy.ts';
 import { withTextIds } from '../output/go-format.ts';
 import { alignColumns, columnWidth, formatTable } from '../output/table.ts';
 import { type FieldLines, formatCount } from '../output/text.ts';
@@ -35,8 +36,6 @@ const titles = ['NAME', 'KIND', 'TOKEN', 'HELD', 'EXPIRES', 'WAITERS', 'HOLDER',
 const holderColumn = titles.indexOf('HOLDER');
 /** The number of locks between two updates of the progress line. */
 const progressInterval = 1_000;
-/** How long to look for a leader if a member knows none. That member may be the only one that is cut off. */
-const leaderSearchMs = 1_000;
 
 export const locks: Command = {
   name: 'locks',
@@ -56,7 +55,8 @@ shows one member's local copy. Needs permission to read all keys with the prefix
   async run(context) {
     const { output, sink } = context;
     const query = parseQuery(context);
-    const { found, more, isLocal, undecided, hasTimes } = await readWithFallback(context, query);
+    const listing = await readOrUseLocalCopy(context, (isLocal) => readLocks(context, query, isLocal));
+    const { found, more, isLocal, undecided, hasTimes } = listing;
     if (undecided > 0 && !hasTimes) {
       throw generalError('the server did not report hold times, which etcd and leasehold 0.5 lack; omit --held-over');
     }
@@ -101,22 +101,6 @@ function parseQuery({ args, values }: Context): Query {
     return heldMs === undefined || isHeldLowerBound ? undefined : false;
   };
   return { prefix: args[0] ?? '', limit: limit || Number.POSITIVE_INFINITY, selects };
-}
-
-/** Without a leader, falls back to one member's local copy, because operators need the list most during an outage. */
-async function readWithFallback(context: Context, query: Query): Promise<Listing> {
-  const { leader } = await context.call('status', {}, localRead);
-  try {
-    if (leader === 0n) await context.call('memberList', { linearizable: true }, 'read', { timeout: leaderSearchMs });
-    return await readLocks(context, query, false);
-  } catch (error) {
-    if (!(error instanceof LeaseError) || !error.retryable) throw error;
-    const listing = await readLocks(context, query, true);
-    context.sink.err(
-      `No leader responded (${formatError(error)}); showing one member's local copy, which may be outdated.\n`,
-    );
-    return listing;
-  }
 }
 
 async function readLocks(context: Context, { prefix, limit, selects }: Query, isLocal: boolean): Promise<Listing> {

@@ -99,6 +99,7 @@ test('hold times outlast a restart of each member, are listed without a quorum, 
     await cluster.ready(60_000);
     await expectExact({ endpoints: [member.endpoint] });
   }
+  await client.once('report', { occurrence: 'first' }, () => {});
   await client.lock('young', { ttl: '10m' });
   expect(await list(' --held-over=4s')).toMatchObject({ locks: [{ name: 'old' }], isLocal: false });
 
@@ -108,6 +109,9 @@ test('hold times outlast a restart of each member, are listed without a quorum, 
   await expectExact(cluster);
   expect(await list()).toMatchObject({ locks: [{ name: 'old' }, { name: 'young' }], isLocal: true });
   expect(await leasectl('locks', cluster)).toMatchObject({ code: 0, err: expect.stringContaining('local copy') });
+  const jobs = await leasectl('jobs -w json', cluster);
+  expect(jobs).toMatchObject({ code: 0, err: expect.stringContaining('local copy') });
+  expect(JSON.parse(jobs.out)).toMatchObject({ jobs: [{ name: 'report', result: 'succeeded' }], isLocal: true });
 
   await survivor.stop('SIGKILL');
   for (const member of cluster.members) await member.start();
