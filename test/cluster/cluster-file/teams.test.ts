@@ -114,14 +114,17 @@ test('a withdrawn file stays withdrawn, and an overlap keeps both files working 
   const { path, run, admin, issue } = tools(cluster);
   const works = async (...folders) =>
     (await Promise.all(folders.map((folder) => run(path(folder), 'get', 'a')))).map(({ code }) => code === 0);
-  await issue('add', 'billing', 'v1');
+  await issue('add', 'billing', 'unused');
+  expect(await issue('rekey', 'billing', 'v1')).not.toContain('in use');
   const [old, lostSoon] = [cluster.client({ clusterFile: path('v1') }), { ttl: '2s' }];
   const held = await old.lock('a', lostSoon);
   await issue('rekey', 'billing', 'v2', '--overlap');
   expect(await works('v1', 'v2')).toEqual([true, true]);
   const next = cluster.client({ clusterFile: path('v2') });
   expect(await next.tryLock('a')).toBeUndefined();
-  await admin('team', 'rekey', 'billing', '--finish');
+  const { teams } = JSON.parse(await admin('team', 'list', '-w', 'json'));
+  expect(teams[0].usedFrom).toMatch(/^127\.[\d.]+:\d+$/);
+  expect(await admin('team', 'rekey', 'billing', '--finish')).toContain('was in use, as from 127.');
   expect(await works('v1', 'v2')).toEqual([false, true]);
   await next.lock('a', () => expect(held.signal.aborted).toBe(true));
   expect((await run(path('v2'), 'why', 'a')).out).toContain("refused the client's renewals");

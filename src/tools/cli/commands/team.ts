@@ -21,7 +21,7 @@ import {
   nextAccount,
   roleOf,
 } from '../team/accounts.ts';
-import { prepareCluster, sharedUser, waitForMembers } from '../team/enable.ts';
+import { findActiveUsers, prepareCluster, sharedUser, waitForMembers } from '../team/enable.ts';
 import { loadMemberFile } from '../tls.ts';
 
 const outFlag = valueFlag('out', '', "Folder for the team's client.json; by default its name");
@@ -77,12 +77,13 @@ const rekey: Command = {
     const old = await findAccounts(context, team);
     await prepareCluster(context);
     await issueFile(context, nextAccount(team, old), target);
-    if (!values.isOn('overlap')) await withdraw(context, old);
+    const notes = values.isOn('overlap') ? [] : await withdraw(context, old);
     print(context, [
       `Wrote ${target.path}. Keep it secret.`,
       values.isOn('overlap')
-        ? `The old files work until you run "leasectl team rekey ${team} --finish".`
+        ? `The old files work until you run "leasectl team rekey ${team} --finish". "leasectl team list" shows whether they are in use.`
         : 'The old files no longer work.',
+      ...notes,
     ]);
   },
 };
@@ -91,8 +92,8 @@ async function finishRekey(context: Context, team: string): Promise<void> {
   if (context.values.isGiven('out') || context.values.isOn('overlap')) {
     throw badArgs('--finish is a separate step, which writes no file; omit --out and --overlap');
   }
-  await withdraw(context, (await findAccounts(context, team)).slice(0, -1));
-  print(context, [`Only the newest file of ${team} works.`]);
+  const notes = await withdraw(context, (await findAccounts(context, team)).slice(0, -1));
+  print(context, [`Only the newest file of ${team} works.`, ...notes]);
 }
 
 const remove: Command = {
@@ -105,32 +106,34 @@ const remove: Command = {
     const team = readTeamName(context);
     const accounts = await findAccounts(context, team);
     await deleteTeamRole(context, team);
-    await withdraw(context, accounts);
+    const notes = await withdraw(context, accounts);
     const deletion = `leasectl del ${teamNamespace(team)} --prefix`;
-    print(context, [`Removed ${team}. Its files no longer work. Its keys stay until you run "${deletion}".`]);
+    print(context, [`Removed ${team}. Its files no longer work. Its keys stay until you run "${deletion}".`, ...notes]);
   },
 };
 
 const list: Command = {
   name: 'team list',
-  summary: 'List the teams, with a line for each file that works',
+  summary: 'List the teams, with a line for each file that works, and an address that uses it',
   prints: 'rows',
   async run(context) {
     requireNoArguments(context, 'team list takes no arguments');
+    const active = await findActiveUsers(context);
     const teams = (await listAccounts(context)).map(({ team, user }) => ({
       team,
       namespace: teamNamespace(team),
       user,
+      usedFrom: active.get(user) ?? '',
     }));
-    const titles = ['TEAM', 'NAMESPACE', 'USER'];
+    const titles = ['TEAM', 'NAMESPACE', 'USER', 'USED FROM'];
     const rows = teams.map((each) => Object.values(each).map((text) => escapeControls(text)));
     context.output.rows({
-      simple: () => alignColumns([titles, ...rows], { leftAligned: 3 }).map((line) => `${line}\n`),
+      simple: () => alignColumns([titles, ...rows], { leftAligned: titles.length }).map((line) => `${line}\n`),
       table: () => formatTable(titles, rows),
       json: () => ({ teams }),
       fields: (lines) => {
-        for (const { team, namespace, user } of teams) {
-          lines.quoted('Team', team).quoted('Namespace', namespace).quoted('User', user);
+        for (const { team, namespace, user, usedFrom } of teams) {
+          lines.quoted('Team', team).quoted('Namespace', namespace).quoted('User', user).quoted('UsedFrom', usedFrom);
         }
       },
     });
@@ -183,9 +186,17 @@ async function issueFile(context: Context, account: Account, { file, path }: Tar
   await waitForMembers(context);
 }
 
-async function withdraw(context: Context, accounts: readonly Account[]): Promise<void> {
+/** Returns a line for each file that was still in use. */
+async function withdraw(context: Context, accounts: readonly Account[]): Promise<readonly string[]> {
+  const active = await findActiveUsers(context);
   await deleteUsers(context, accounts);
   await waitForMembers(context);
+  return accounts
+    .flatMap(({ user }) => active.get(user) ?? [])
+    .map(
+      (address) =>
+        `A withdrawn file was in use, as from ${address}. Its clients are refused unless it has been replaced.`,
+    );
 }
 
 function describeUnrestricted(users: readonly string[], { label }: MemberFile): readonly string[] {

@@ -41,6 +41,12 @@ export async function waitForMembers(context: Context): Promise<void> {
   }
 }
 
+/** The address of one client for each of the teams' users that is in use. */
+export async function findActiveUsers(context: Context): Promise<ReadonlyMap<string, string>> {
+  const users = (await lookAtMembers(context)).flatMap(({ report }) => report?.activeUsers ?? []);
+  return new Map(users.map(({ user, address }) => [user, address]));
+}
+
 async function lookAtMembers(context: Context): Promise<readonly MemberLook[]> {
   return (await context.call('look', {}, 'read')).members;
 }
