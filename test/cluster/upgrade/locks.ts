@@ -3,20 +3,25 @@
  * while another waits for it, and two more contend with all others for one lock. Each has its own lease.
  */
 import { setTimeout as pause } from 'node:timers/promises';
+import { nowMs } from '../../../cluster/chaos/now.ts';
 import { until } from '../../../cluster/launcher/poll.ts';
-import type { Client } from '../../../src/client/client.ts';
+import { Client } from '../../../src/client/client.ts';
 
 const contended = 'locks/contended';
 
 export class LockChecker {
   /** Of the contended lock. */
   acquisitions = 0;
+  /** How many hold times members have reported. Those of 0.5.0 report none. */
+  holdTimes = 0;
   readonly #endpoints: readonly string[];
   readonly #libraries: readonly (typeof Client)[];
   readonly #violations: string[];
   readonly #clients: Client[] = [];
   readonly #loops: Promise<void>[] = [];
   readonly #handOffs: (() => Promise<void>)[] = [];
+  /** The locks that are held throughout, and the bounds of the time of their grant. */
+  readonly #grants = new Map<string, { readonly fromMs: number; readonly toMs: number }>();
   #isStopped = false;
   #holders = 0;
   #token = 0n;
@@ -31,6 +36,23 @@ export class LockChecker {
     for (const [i, library] of this.#libraries.entries()) {
       this.#handOffs.push(await this.#holdWithWaiter(library, `locks/held-${i}`));
       this.#loops.push(this.#contend(this.#connect(library)), this.#contend(this.#connect(library)));
+    }
+  }
+
+  /** Each member lists the holders, and a time that it reports is true. */
+  async checkHoldTimes(): Promise<void> {
+    for (const endpoint of this.#endpoints) {
+      await using client = new Client({ endpoints: [endpoint] });
+      for (const [name, { fromMs, toMs }] of this.#grants) {
+        const leastMs = nowMs() - toMs;
+        const [lock] = await Array.fromAsync(client.scanLocks({ prefix: name }));
+        const { heldMs, isHeldLowerBound } = lock.holders[0];
+        if (heldMs === undefined) continue;
+        this.holdTimes++;
+        if (heldMs > nowMs() - fromMs || (!isHeldLowerBound && heldMs < 0.98 * leastMs - 3_000)) {
+          this.#violations.push(`${endpoint} reports that ${name} is held for ${heldMs} ms, not ${leastMs}`);
+        }
+      }
     }
   }
 
@@ -55,7 +77,9 @@ export class LockChecker {
   /** Returns the function that checks the lock and hands it off. */
   async #holdWithWaiter(library: typeof Client, name: string): Promise<() => Promise<void>> {
     const holder = this.#connect(library);
+    const fromMs = nowMs();
     const held = await holder.lock(name);
+    this.#grants.set(name, { fromMs, toMs: nowMs() });
     let isReleased = false;
     const waiting = this.#connect(library)
       .lock(name, ({ token }) => {

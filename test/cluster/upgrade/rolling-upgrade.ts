@@ -34,6 +34,7 @@ export interface RollingUpgradeReport {
   readonly pausesMs: readonly number[];
   /** For each restart, how often the contended lock was acquired meanwhile. */
   readonly acquisitions: readonly number[];
+  readonly holdTimes: number;
   readonly putsAcknowledged: number;
   readonly linearizableReads: number;
   readonly renewals: number;
@@ -80,6 +81,7 @@ export async function rollingUpgrade(options: RollingUpgradeOptions): Promise<Ro
         const before = locks.acquisitions;
         pausesMs.push(await puts.longestPause(() => restartWithProgram(cluster, member, program)));
         acquisitions.push(locks.acquisitions - before);
+        await locks.checkHoldTimes();
       }
       releases.push(await reportedRelease(cluster));
     }
@@ -100,6 +102,7 @@ export async function rollingUpgrade(options: RollingUpgradeOptions): Promise<Ro
       releases,
       pausesMs,
       acquisitions,
+      holdTimes: locks.holdTimes,
       putsAcknowledged: puts.acknowledged.length,
       linearizableReads: register.reads,
       renewals: renewed.renewals,
