@@ -135,7 +135,8 @@ export class Schedule implements AsyncDisposable {
         if (event.type !== 'put' || !hasExpression(decodeScheduleRecord(event.kv.bytes), cron)) this.#wake.abort(null);
       }
     } catch {
-      // The next idle read notices it too.
+      // A read reports an error that would stop the job too, long before its next run. Idle reads replace the watch.
+      this.#wake.abort(null);
     }
   }
 

@@ -28,12 +28,6 @@ export interface ClientLoad {
   readonly delayMs: number;
 }
 
-/** A team's user that has an open stream or has just called, and the address of one of its connections. */
-export interface ActiveUser {
-  readonly user: string;
-  readonly address: string;
-}
-
 const measures = [
   ['requests_per_second', 'Request rate', 'requestsPerSecond'],
   ['bytes_per_second', 'Bytes per second in requests and unary responses', 'bytesPerSecond'],
@@ -46,7 +40,6 @@ const measures = [
 export class ClientMetrics {
   log: Pick<Logger, 'warn'> | undefined;
   queued: () => number = () => 0;
-  activeUsers: () => readonly ActiveUser[] = () => [];
   /** The clients with the highest load, in descending order. */
   heaviest: readonly ClientLoad[] = [];
   readonly #rejected: ReadonlyMap<LimitName, CounterSeries>;

@@ -6,9 +6,8 @@
 import { lockWaitersMax, pendingRequestBytesMax, waitingRequestsMax, watchersMax } from '../../../base/limits.ts';
 import { SharedLimit } from '../../../base/shared-limit.ts';
 import { scaleToHeap } from '../../../platform/memory.ts';
-import { parseTeamUser } from '../../../proto/team.ts';
 import { hasCallEnded, onCallEnd } from '../../../transport/rpc/service.ts';
-import type { ActiveUser, ClientMetrics } from '../../metrics/clients.ts';
+import type { ClientMetrics } from '../../metrics/clients.ts';
 import type { CallContext } from '../call-context.ts';
 import type { Member } from '../member.ts';
 import { rpcError } from '../wire/errors.ts';
@@ -35,8 +34,6 @@ const renewalWindowWhileApplyingUs = (waitingRequestsMax / 2) * renewalCostUs;
 const largeReadNominalUs = 100;
 const largeReadWindowUs = 16 * largeReadNominalUs;
 const largeReadWindow = { minUs: largeReadWindowUs, initialUs: largeReadWindowUs, maxUs: largeReadWindowUs };
-
-const activeUsersMax = 1_000;
 
 /** Overrides the capacities of the shared limits, for tests. */
 export type Capacities = Partial<Record<Resource, number>>;
@@ -77,7 +74,6 @@ export class Admission {
       lock_waiters: limit('lock_waiters', scaleToHeap(lockWaitersMax)),
     };
     metrics.queued = () => this.writes.waitingCount + this.renewals.waitingCount + this.#largeReads.waitingCount;
-    metrics.activeUsers = () => this.#listActiveUsers();
   }
 
   /** Returns the client that made the RPC, and registers it if it is new. Call it after authentication. */
@@ -123,16 +119,6 @@ export class Admission {
     this.#clients.set(user, userClients.set(connection, client));
     if (!this.#isSampling) this.#scheduleSample();
     return client;
-  }
-
-  #listActiveUsers(): readonly ActiveUser[] {
-    return this.#clients
-      .entries()
-      .filter(([user]) => parseTeamUser(user) !== undefined)
-      .flatMap(([, clients]) => clients.values().take(1))
-      .map(({ user, address }) => ({ user, address }))
-      .take(activeUsersMax)
-      .toArray();
   }
 
   #scheduleSample(): void {
