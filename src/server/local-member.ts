@@ -21,6 +21,7 @@ import type { Outcome } from '../core/store/commands/outcome.ts';
 import type { RaisedAlarm } from '../core/store/records/alarm-record.ts';
 import type { Scheduler } from '../platform/scheduler.ts';
 import { teamNumberMin } from '../proto/team.ts';
+import { FileUses } from './api/auth/file-uses.ts';
 import { CatchUp } from './api/catch-up.ts';
 import { fetchPeerReport } from './api/cluster/look.ts';
 import { type HostClock, hostClock } from './api/host-clock.ts';
@@ -73,6 +74,7 @@ export class LocalMember implements Member {
   readonly recentLines: Member['recentLines'];
   readonly leaseHistory: LeaseHistory;
   readonly leaseCallers = new LeaseCallers();
+  readonly fileUses = new FileUses();
   readonly lostLeases: LostLeases;
   readonly catchUp: CatchUp = new CatchUp(this);
   readonly holdTimer: HoldTimer = new HoldTimer(this, async (id) => (await fetchPeerReport(this, id))?.revisionAges);

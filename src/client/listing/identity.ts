@@ -54,6 +54,7 @@ function parseObject(text: string): Readonly<Record<string, unknown>> {
 }
 
 /** Returns one line, such as `web-1 pid 812 (order 42)`. It is empty if nothing is known. */
-export function formatIdentity({ host, pid, label = '' }: Identity): string {
-  return escapeControls(host === undefined ? label : `${host} pid ${pid}${label === '' ? '' : ` (${label})`}`);
+export function formatIdentity({ host, pid, label = '', slot }: Identity): string {
+  const details = `${label === '' ? '' : ` (${label})`}${slot === undefined ? '' : `, slot ${slot}`}`;
+  return escapeControls(host === undefined ? label : `${host} pid ${pid}${details}`);
 }

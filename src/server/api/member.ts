@@ -19,6 +19,7 @@ import type { Outcome } from '../../core/store/commands/outcome.ts';
 import type { RaisedAlarm } from '../../core/store/records/alarm-record.ts';
 import type { Scheduler } from '../../platform/scheduler.ts';
 import type { RecentLine } from '../log/recent-lines.ts';
+import type { FileUses } from './auth/file-uses.ts';
 import type { CatchUp } from './catch-up.ts';
 import type { HostClock } from './host-clock.ts';
 import type { LeaseCallers } from './lease/callers.ts';
@@ -176,6 +177,7 @@ export interface Member {
    */
   readonly leaseHistory: LeaseHistory;
   readonly leaseCallers: LeaseCallers;
+  readonly fileUses: FileUses;
   readonly lostLeases: LostLeases;
   /** Tells how long a lock has been held. */
   readonly holdTimer: HoldTimer;

@@ -59,6 +59,6 @@ function logFields({ state }: Pick<Member, 'state'>, { revocation, revokedMs, re
     renewedBy: address,
     ...(user === '' ? {} : { user }),
     silentMs: Math.round(revokedMs - renewal.atMs),
-    client: renewal.caller.isRefused ? 'refused for lack of permission' : clientStateTexts[probe.state],
+    client: renewal.isRefused ? 'refused for lack of permission' : clientStateTexts[probe.state],
   };
 }

@@ -1,5 +1,5 @@
 /** Words a member's log line as a sentence about named members. */
-import { formatDelay, formatDuration, formatList, formatUser, shorten } from './format.ts';
+import { formatDelay, formatDuration, formatId, formatList, formatUser, shorten } from './format.ts';
 
 export type Fields = Readonly<Record<string, unknown>>;
 
@@ -64,8 +64,10 @@ function describeAudit({ message, fields, source, member }: Line): Sentence | un
   const { user, address, omittedBefore: _, ...object } = fields;
   const who = `${formatUser(String(user)) || 'a client'} at ${String(address).replace(/:\d+$/, '')}`;
   const text = message.startsWith('refused') ? `${source} ${message} of ${who}.` : `Audit: ${message}, by ${who}.`;
+  const format = (name: string, value: string): string =>
+    name === 'member' ? member(name) : name === 'lease' ? formatId(value) : shorten(value);
   const details = Object.entries(object)
-    .map(([name, value]) => `${name}: ${name === 'member' ? member(name) : shorten(String(value))}`)
+    .map(([name, value]) => `${name}: ${format(name, String(value))}`)
     .join('; ');
   return { topic: text + details, windowMs: repeatWindowMs, text: () => text, details };
 }

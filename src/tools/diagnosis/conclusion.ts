@@ -25,11 +25,13 @@ const expiryTtlsMax = 1.2;
 const safeTtlMsMin = 2_000;
 
 export function inferCause(timeline: LeaseTimeline, formatTime: TimeFormatter): string {
-  const { end, renewal, outages } = timeline;
+  const { end, renewal, outages, existedAgoMs } = timeline;
   if (end === undefined) return 'no member has a record of this lease';
   if (end.cause === 'emptied') return 'it ended with its last key, which was deleted or attached to another lease';
   if (end.cause === 'unknown') return 'not known: the members did not report a cause';
-  const fatal = outages.find((outage) => outage.isConfirmed && outlastsLease(outage, end, renewal));
+  // A lease of which the first record is at the end of an outage may have been granted only then.
+  const endured = outages.filter(({ isConfirmed, toAgoMs }) => isConfirmed && existedAgoMs > toAgoMs + failoverMs);
+  const fatal = endured.find((outage) => outlastsLease(outage, end, renewal));
   if (fatal !== undefined) {
     const outage = `no leader was available ${formatInterval(fatal, formatTime)}, so it could not be renewed in time`;
     // A client revokes a lease that it has given up.
@@ -127,7 +129,7 @@ function describeClient(
     case 'silent':
       return `the client did not respond to ${member}: it was paused or cut off, and ${member} cannot tell which${reappearance}`;
     case 'refused':
-      return `${member} refused the client's renewals: its file was withdrawn, or its user or permissions changed`;
+      return `${member} refused the client: its file was withdrawn, or its user or permissions changed`;
     default:
       return isGrant ? 'it was never renewed' : undefined;
   }

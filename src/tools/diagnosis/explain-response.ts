@@ -1,6 +1,6 @@
 /**
  * One member's records of a lease, as returned by leasehold's `Explain` RPC. The members' clocks differ, so an event's
- * time (`agoMs`, `lastAgoMs`, `backAgoMs`) is the number of milliseconds from the event to the response.
+ * time (such as `agoMs`) is the number of milliseconds from the event to the response.
  */
 import type { Messages } from '../../proto/generated/messages.ts';
 
@@ -24,6 +24,7 @@ export function ageResponse(
     renewals: renewals && {
       ...renewals,
       lastAgoMs: unlessNever(renewals.lastAgoMs),
+      firstAgoMs: unlessNever(renewals.firstAgoMs),
       backAgoMs: unlessNever(renewals.backAgoMs),
     },
     incidents: incidents.map((incident) => ({ ...incident, agoMs: later(incident.agoMs) })),

@@ -87,11 +87,10 @@ export function holderRows(
   const indented = leaseRows.map(([label, text], at): Row => [at === 0 ? `  ${label}` : label, text]);
   // A holder that gives up may delete its key first. What happened to its lease afterwards may show why.
   const end = timeline?.end;
-  const isLeaseRelevant =
-    to === undefined ||
-    end?.revision === to ||
-    end?.cause === 'expired' ||
-    timeline?.outages.some((each) => lengthMs(each) > failoverMs);
+  const { host, lost } = holder.identity ?? {};
+  const mayHaveGivenUp = host === undefined || lost === true;
+  const wasInterrupted = end?.cause === 'expired' || timeline?.outages.some((each) => lengthMs(each) > failoverMs);
+  const isLeaseRelevant = to === undefined || end?.revision === to || (mayHaveGivenUp && wasInterrupted);
   const identity = formatIdentity(holder.identity ?? {});
   return [
     [key, to === undefined ? describeHold(holder) : `${describePeriod(holder)}, ${describeEnd(holder, timeline)}`],

@@ -88,6 +88,8 @@ export interface LeaseTimeline {
     | undefined;
   readonly end: LeaseEnd | undefined;
   readonly renewal: Renewal | undefined;
+  /** The lease has existed since at least this time; 0 if no member has a record of a grant or renewal. */
+  readonly existedAgoMs: number;
   /** When the client responded to a ping again, or tried to renew, after the lease had ended; 0 if it did neither. */
   readonly reappearedAgoMs: number;
   /** The changes of leader from about the last renewal to the lease's end, oldest first. */
@@ -149,6 +151,10 @@ export function buildTimeline(reports: readonly MemberReport[], nowMs = 0): Leas
     live: life && { grantedMs, leftMs: Number(life.leftMs), keyCount: Number(life.keyCount), key: life.key },
     end,
     renewal,
+    existedAgoMs: Math.max(
+      0,
+      ...responses.map(({ renewals }) => Number(renewals?.firstAgoMs || renewals?.lastAgoMs || 0n)),
+    ),
     reappearedAgoMs: Math.max(0, ...responses.map(({ renewals }) => Number(renewals?.backAgoMs ?? 0n))),
     leaderChanges: end === undefined ? [] : findLeaderChanges(reports, responses, recent),
     outages: end === undefined ? [] : outages.filter(isRecent),

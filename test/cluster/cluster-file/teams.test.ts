@@ -2,6 +2,7 @@
  * `leasectl team` and the audit log, on real members with running clients (A3).
  * @module-tag slow
  */
+import { once } from 'node:events';
 import { existsSync, readFileSync, renameSync } from 'node:fs';
 import { request } from 'node:https';
 import { join } from 'node:path';
@@ -115,19 +116,17 @@ test('a withdrawn file stays withdrawn, and an overlap keeps both files working 
   const works = async (...folders) =>
     (await Promise.all(folders.map((folder) => run(path(folder), 'get', 'a')))).map(({ code }) => code === 0);
   await issue('add', 'billing', 'unused');
-  expect(await issue('rekey', 'billing', 'v1')).not.toContain('in use');
+  expect(await issue('rekey', 'billing', 'v1')).not.toContain('last used');
   const [old, lostSoon] = [cluster.client({ clusterFile: path('v1') }), { ttl: '2s' }];
   const held = await old.lock('a', lostSoon);
   await issue('rekey', 'billing', 'v2', '--overlap');
   expect(await works('v1', 'v2')).toEqual([true, true]);
   const next = cluster.client({ clusterFile: path('v2') });
   expect(await next.tryLock('a')).toBeUndefined();
-  const { teams } = JSON.parse(await admin('team', 'list', '-w', 'json'));
-  expect(teams[0].usedFrom).toMatch(/^127\.[\d.]+:\d+$/);
-  expect(await admin('team', 'rekey', 'billing', '--finish')).toContain('was in use, as from 127.');
+  expect(await admin('team', 'rekey', 'billing', '--finish')).toMatch(/last used .* ago, from 127\./);
   expect(await works('v1', 'v2')).toEqual([false, true]);
   await next.lock('a', () => expect(held.signal.aborted).toBe(true));
-  expect((await run(path('v2'), 'why', 'a')).out).toContain("refused the client's renewals");
+  expect((await run(path('v2'), 'why', 'a')).out).toContain('refused the client');
   expect((await run(path('v1'), 'endpoint', 'health')).err).toContain("this team's file is no longer valid");
   await issue('rekey', 'billing', 'v3');
   expect(await works('v2', 'v3')).toEqual([false, true]);
@@ -137,6 +136,33 @@ test('a withdrawn file stays withdrawn, and an overlap keeps both files working 
   expect((await run(path('v3'), 'get', 'a')).err).toContain("this team's file is no longer valid");
   await admin('auth', 'disable');
   expect(await works('v3', 'v4')).toEqual([false, false]);
+});
+
+test('clients that are idle when their file is withdrawn are listed before, and explained and told after', async () => {
+  const cluster = await startSingle();
+  const { path, succeed, admin, issue } = tools(cluster);
+  await issue('add', 'billing', 'v1');
+  await succeed(path('v1'), 'get', 'a');
+  await issue('rekey', 'billing', 'v2', '--overlap');
+  await sleep(11_000);
+  const [used, unused] = JSON.parse(await admin('team', 'list', '-w', 'json')).teams;
+  expect(used).toMatchObject({ usedFrom: expect.stringMatching(/^127\./) });
+  expect(used.usedAgoMs).toBeGreaterThan(4_000);
+  expect(unused.usedFrom).toBeUndefined();
+
+  const client = cluster.client({ clusterFile: path('v1') });
+  const errors = [];
+  await client.schedule('yearly', { cron: '@yearly', onError: (_, { kind }) => errors.push(kind) }, () => {});
+  await client.partitions('a', { count: 1, onError() {} }, ({ signal }) => once(signal, 'abort'));
+  await sleep(7_000);
+  // No renewal of this one is refused, but other calls are.
+  const unrenewed = await client.grant('10s');
+  await admin('team', 'rekey', 'billing', '--finish');
+  await expect.poll(() => errors, { timeout: 20_000 }).toEqual(['stuck']);
+  const why = () => succeed(path('v2'), 'why', 'partitions:a/1/0');
+  await expect.poll(why, { timeout: 30_000, interval: 2_000 }).toContain('cause');
+  expect(await why()).toContain('refused the client');
+  expect(await admin('why', unrenewed.id.toString(16))).toContain('refused the client');
 });
 
 test('a client whose file is replaced during an overlap keeps its locks and watches', async () => {

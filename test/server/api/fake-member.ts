@@ -15,6 +15,7 @@ import type { Caller } from '../../../src/core/store/commands/caller.ts';
 import { encodeCommand, packCommands } from '../../../src/core/store/commands/codec.ts';
 import type { Command, LeaseId } from '../../../src/core/store/commands/command.ts';
 import type { Outcome } from '../../../src/core/store/commands/outcome.ts';
+import { FileUses } from '../../../src/server/api/auth/file-uses.ts';
 import { CatchUp } from '../../../src/server/api/catch-up.ts';
 import { hostClock } from '../../../src/server/api/host-clock.ts';
 import { LeaseCallers } from '../../../src/server/api/lease/callers.ts';
@@ -47,6 +48,7 @@ export class FakeMember implements Member {
   readonly scheduler = createCountingScheduler();
   readonly leaseHistory = new LeaseHistory();
   readonly leaseCallers = new LeaseCallers();
+  readonly fileUses = new FileUses();
   readonly lostLeases = new LostLeases(this.leaseHistory, this.leaseCallers, this.clock, async () => undefined);
   leader = memberId;
   term = 2;

@@ -208,4 +208,6 @@ test('each audit line is an event that names who did what', () => {
     { text: 'Audit: unlock, by root at 10.0.0.7.', details: 'lock: b' },
     { text: 'Audit: unlock, by root at 10.0.0.7.', details: 'lock: a' },
   ]);
+  const revoke = line(1, 'lease revoke', { user: 'root', address: '10.0.0.7:41000', lease: '255' });
+  expect(mergeEvents(status({ 1: { lines: [revoke] } }), [])).toMatchObject([{ details: 'lease: ff' }]);
 });

@@ -26,6 +26,7 @@ const expired: End = {
 };
 const renewed = (lastAgoMs: number, client = 'unknown', backAgoMs = 0): Renewals => ({
   lastAgoMs: BigInt(lastAgoMs),
+  firstAgoMs: 0n,
   address: '10.0.0.7:4321',
   user: '',
   client: states.indexOf(client),
@@ -148,7 +149,10 @@ test('explains a leaderless cluster, a failed follower, a revocation and an unkn
   const stall = { kind: 1, member: 0n, agoMs: 29_500n, lastedMs: 11_000n };
   const incidents = [...(stalled.response?.incidents ?? []), stall];
   const stalledReport = { ...stalled, response: { ...(stalled.response as ExplainResponse), incidents } };
-  expect(conclude([stalledReport, report(2, gap, { end: expired })])).toMatch(/^no leader was available from -40/);
+  const witness = report(2, gap, { end: expired, renewals: renewed(40_100) });
+  expect(conclude([stalledReport, witness])).toMatch(/^no leader was available from -40/);
+  // Without a record, the lease may have been granted after the outage.
+  expect(conclude([stalledReport, report(2, gap, { end: expired })])).toMatch(/^not known: .* had a leader from -40/);
   expect(conclude([report(1, stableLeader, { end: expired }), dead(3)])).toMatch(/^not known: .*n3 is not responding$/);
   const revokedLater = buildTimeline([report(2, gap, { end: { ...expired, cause: 2, grantedMs: 60_000n } })]);
   expect(timelineRows(5n, revokedLater, '', formatTime)).toContainEqual([

@@ -89,3 +89,35 @@ test.each([
     /^job daily\/report: .*\nrun: tuesday, .*; running\nrun: monday, .*; failed: no database\n/,
   );
 });
+
+test('an outage is not blamed for a lock that was released before it', async () => {
+  await using cluster = await TestCluster.start();
+  const client = cluster.client();
+  const session = await cluster.until(client.session());
+  await cluster.until(client.lock('a', { session }, () => {}));
+  for (const index of [0, 1]) cluster.pause(index);
+  await cluster.advance('30s');
+  for (const index of [0, 1]) cluster.resume(index);
+  await cluster.advance('30s');
+  expect(await show(cluster, session.id.toString(16))).toContain('cause: no leader was available');
+  expect(await show(cluster, 'a')).not.toContain('cause');
+});
+
+test('an outage is not blamed for a lease that was granted at its end', async () => {
+  await using cluster = await TestCluster.start();
+  const client = cluster.client({ timeout: '60s' });
+  for (const index of [0, 1]) cluster.pause(index);
+  await cluster.advance('20s');
+  for (const index of [0, 1]) cluster.resume(index);
+  await cluster.untilLeader();
+  const lease = await cluster.until(client.grant('5s'));
+  await cluster.until(client.revoke(lease.id));
+  expect(await show(cluster, lease.id.toString(16))).toMatch(/cause: .* revoked it$/);
+  expect(await show(cluster, lease.id.toString(16))).not.toContain('no leader was available');
+});
+
+test("shows a holder's slot", async () => {
+  await using cluster = await TestCluster.start();
+  const { slot } = await cluster.until(cluster.client().semaphore('ids', { limit: 4, slot: true }));
+  expect(await show(cluster, 'ids')).toMatch(new RegExp(`^holder: .*, slot ${slot}$`, 'm'));
+});

@@ -138,6 +138,8 @@ export class Admission {
     this.#metrics.recordSample(heaviestClients(groups, intervalMs));
     for (const [user, userClients] of this.#clients) {
       for (const [connection, client] of userClients) {
+        // An open stream is a use without a call.
+        if (client.streams > 0) this.#member.fileUses.record(user, client.address, this.#member.clock.nowMs());
         if (client.isIdle) userClients.delete(connection);
         else client.resetActivity();
       }

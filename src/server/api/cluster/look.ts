@@ -49,7 +49,7 @@ export function lookService({ member, headers, metrics }: Api): ServiceMethods {
       const { authorizer } = member.state;
       const isRoot = authorizer.checkRoot(ctx.caller) === undefined;
       const hidden = {
-        ...(isRoot ? {} : { lines: [], heaviestClients: [], activeUsers: [], certificateNames: [] }),
+        ...(isRoot ? {} : { lines: [], heaviestClients: [], fileUses: [], certificateNames: [] }),
         ...(history ? {} : { history: [] }),
       };
       const redacted = members.map((each) => (each.report ? { ...each, report: { ...each.report, ...hidden } } : each));
@@ -123,7 +123,7 @@ function buildReport(member: Member, metrics: Metrics): Sparse<MemberReport> {
     errors: statusErrors(status, member),
     ...metrics.leaseTotals(),
     heaviestClients: metrics.clients.heaviest,
-    activeUsers: metrics.clients.activeUsers(),
+    fileUses: member.fileUses.list(member.clock.nowMs()),
     certificateNames: metrics.access.certificateNames,
     problems: member.problems().map(({ member: id, kind }) => ({ member: toInt64(id), kind })),
     longestPauseMs: longestPauseMs(member),

@@ -172,9 +172,11 @@ export function authenticate(
   }
   if (logins.isTokenAhead(ctx)) return 'catchingUp';
   const caller = logins.identifyCaller(ctx);
+  if (caller === 'permissionDenied') member.leaseCallers.recordRefusal(ctx, member.clock.nowMs());
   if (caller === 'permissionDenied' && parseTeamUser(certificateName) !== undefined) return 'teamWithdrawn';
   if (typeof caller === 'string') return caller;
   ctx.caller = caller;
+  if (caller !== undefined) member.fileUses.record(caller.user, ctx.peer, member.clock.nowMs());
   const denial = level === 'root' ? authorizer.checkRoot(caller) : authorizer.checkCaller(caller);
   return denial === undefined ? undefined : toAuthError(denial);
 }

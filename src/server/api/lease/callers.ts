@@ -23,13 +23,15 @@ export interface LeaseCaller {
   readonly liveness: ConnectionLiveness | undefined;
   /** Whether the request was the grant rather than a renewal. */
   readonly isGrant: boolean;
-  /** Set when its stream ends for lack of a permission. */
-  isRefused: boolean;
 }
 
 export interface LastRenewal {
   readonly atMs: number;
   readonly caller: LeaseCaller;
+  /** The grant or the first renewal through this member. */
+  readonly firstMs: number;
+  /** Whether its connection has since been refused a renewal, or any call because its user is gone. */
+  readonly isRefused: boolean;
 }
 
 export function toLeaseCaller(ctx: CallContext, request: 'grant' | 'renewal' | 'revoke'): LeaseCaller {
@@ -39,7 +41,6 @@ export function toLeaseCaller(ctx: CallContext, request: 'grant' | 'renewal' | '
     user: ctx.caller?.user ?? '',
     liveness: ctx.connection?.liveness,
     isGrant,
-    isRefused: false,
   };
 }
 
@@ -47,7 +48,9 @@ export class LeaseCallers {
   #idHighs = new Int32Array(0);
   #idLows = new Int32Array(0);
   #atMs = new Float64Array(0);
+  #firstMs = new Float64Array(0);
   #callers: (LeaseCaller | undefined)[] = [];
+  readonly #refusedMs = new WeakMap<ConnectionLiveness, number>();
   readonly #revoked = new RecentIds(revokersMax);
   readonly #revokers: LeaseCaller[] = [];
 
@@ -55,6 +58,7 @@ export class LeaseCallers {
   recordRenewal(hi: number, lo: number, caller: LeaseCaller, atMs: number): void {
     if (this.#callers.length === 0) this.#allocate();
     const slot = hashSlot(hi, lo);
+    if (caller.isGrant || this.#idHighs[slot] !== hi || this.#idLows[slot] !== lo) this.#firstMs[slot] = atMs;
     this.#idHighs[slot] = hi;
     this.#idLows[slot] = lo;
     this.#atMs[slot] = atMs;
@@ -72,7 +76,19 @@ export class LeaseCallers {
     const slot = hashSlot(hi, lo);
     const caller = this.#callers[slot];
     if (caller === undefined || this.#idHighs[slot] !== hi || this.#idLows[slot] !== lo) return undefined;
-    return { atMs: this.#atMs[slot] as number, caller };
+    const atMs = this.#atMs[slot] as number;
+    const refusedMs = caller.liveness && this.#refusedMs.get(caller.liveness);
+    return {
+      atMs,
+      caller,
+      firstMs: this.#firstMs[slot] as number,
+      isRefused: refusedMs !== undefined && refusedMs >= atMs,
+    };
+  }
+
+  /** The record is of the connection, because a client may give up its leases when another of its calls is refused. */
+  recordRefusal({ connection }: CallContext, atMs: number): void {
+    if (connection !== undefined) this.#refusedMs.set(connection.liveness, atMs);
   }
 
   recordRevoke(id: LeaseId, caller: LeaseCaller): void {
@@ -87,6 +103,7 @@ export class LeaseCallers {
     this.#idHighs = new Int32Array(renewalsMax);
     this.#idLows = new Int32Array(renewalsMax);
     this.#atMs = new Float64Array(renewalsMax);
+    this.#firstMs = new Float64Array(renewalsMax);
     this.#callers = new Array<LeaseCaller | undefined>(renewalsMax).fill(undefined);
   }
 }

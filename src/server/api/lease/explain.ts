@@ -153,7 +153,8 @@ function describeRenewals(
   const { address = '', user = '' } = isRoot(member, ctx) ? (renewal?.caller ?? {}) : {};
   return {
     ...(renewal && { lastAgoMs: ago(renewal.atMs), onlyGranted: renewal.caller.isGrant, address, user }),
-    client: renewal?.caller.isRefused ? LeaseRenewalsClient.REFUSED : clientStates[lost?.probe.state ?? 'unknown'],
+    firstAgoMs: renewal && ago(renewal.firstMs),
+    client: renewal?.isRefused ? LeaseRenewalsClient.REFUSED : clientStates[lost?.probe.state ?? 'unknown'],
     backAgoMs: Number.isFinite(recoveredMs) ? ago(recoveredMs) : undefined,
   };
 }

@@ -2,10 +2,12 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { escapeControls } from '../../../client/listing/escape.ts';
+import type { FileUse } from '../../../proto/generated/messages.ts';
 import { teamNamePattern, teamNamespace } from '../../../proto/team.ts';
 import { ClusterAuthority } from '../../../transport/tls/cluster-authority.ts';
 import { formatClientFile, type MemberFile } from '../../../transport/tls/member-file.ts';
 import { StagedFiles } from '../../../transport/tls/staged-files.ts';
+import { formatDuration } from '../../diagnosis/rows.ts';
 import { type Command, type Context, requireNoArguments, requireOneArgument } from '../context.ts';
 import { badArgs, generalError } from '../exit.ts';
 import { switchFlag, valueFlag } from '../flags.ts';
@@ -21,7 +23,7 @@ import {
   nextAccount,
   roleOf,
 } from '../team/accounts.ts';
-import { findActiveUsers, prepareCluster, sharedUser, waitForMembers } from '../team/enable.ts';
+import { findLastUses, prepareCluster, sharedUser, waitForMembers } from '../team/enable.ts';
 import { loadMemberFile } from '../tls.ts';
 
 const outFlag = valueFlag('out', '', "Folder for the team's client.json; by default its name");
@@ -81,7 +83,7 @@ const rekey: Command = {
     print(context, [
       `Wrote ${target.path}. Keep it secret.`,
       values.isOn('overlap')
-        ? `The old files work until you run "leasectl team rekey ${team} --finish". "leasectl team list" shows whether they are in use.`
+        ? `The old files work until you run "leasectl team rekey ${team} --finish". "leasectl team list" shows when they were last used.`
         : 'The old files no longer work.',
       ...notes,
     ]);
@@ -114,26 +116,30 @@ const remove: Command = {
 
 const list: Command = {
   name: 'team list',
-  summary: 'List the teams, with a line for each file that works, and an address that uses it',
+  summary: 'List the teams, with a line for each file that works, and its last use',
   prints: 'rows',
   async run(context) {
     requireNoArguments(context, 'team list takes no arguments');
-    const active = await findActiveUsers(context);
+    const uses = await findLastUses(context);
     const teams = (await listAccounts(context)).map(({ team, user }) => ({
       team,
       namespace: teamNamespace(team),
       user,
-      usedFrom: active.get(user) ?? '',
+      usedFrom: uses.get(user)?.address,
+      usedAgoMs: uses.has(user) ? Number(uses.get(user)?.agoMs) : undefined,
     }));
-    const titles = ['TEAM', 'NAMESPACE', 'USER', 'USED FROM'];
-    const rows = teams.map((each) => Object.values(each).map((text) => escapeControls(text)));
+    const titles = ['TEAM', 'NAMESPACE', 'USER', 'LAST USED'];
+    const rows = teams.map(({ team, namespace, user }) =>
+      [team, namespace, user, describeUse(uses.get(user))].map((text) => escapeControls(text)),
+    );
     context.output.rows({
       simple: () => alignColumns([titles, ...rows], { leftAligned: titles.length }).map((line) => `${line}\n`),
       table: () => formatTable(titles, rows),
       json: () => ({ teams }),
       fields: (lines) => {
-        for (const { team, namespace, user, usedFrom } of teams) {
+        for (const { team, namespace, user, usedFrom = '', usedAgoMs } of teams) {
           lines.quoted('Team', team).quoted('Namespace', namespace).quoted('User', user).quoted('UsedFrom', usedFrom);
+          if (usedAgoMs !== undefined) lines.plain('UsedAgoMs', usedAgoMs);
         }
       },
     });
@@ -186,17 +192,18 @@ async function issueFile(context: Context, account: Account, { file, path }: Tar
   await waitForMembers(context);
 }
 
-/** Returns a line for each file that was still in use. */
+/** Returns a line for each file that is known to have been used. */
 async function withdraw(context: Context, accounts: readonly Account[]): Promise<readonly string[]> {
-  const active = await findActiveUsers(context);
+  const uses = await findLastUses(context);
   await deleteUsers(context, accounts);
   await waitForMembers(context);
-  return accounts
-    .flatMap(({ user }) => active.get(user) ?? [])
-    .map(
-      (address) =>
-        `A withdrawn file was in use, as from ${address}. Its clients are refused unless it has been replaced.`,
-    );
+  const used = accounts.flatMap(({ user }) => uses.get(user) ?? []);
+  return used.map((use) => `A withdrawn file was last used ${describeUse(use)}.`);
+}
+
+function describeUse(use: FileUse | undefined): string {
+  if (use === undefined) return 'not since the members started';
+  return `${formatDuration(Number(use.agoMs))} ago, from ${use.address}`;
 }
 
 function describeUnrestricted(users: readonly string[], { label }: MemberFile): readonly string[] {

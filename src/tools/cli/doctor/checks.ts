@@ -123,7 +123,7 @@ const metricChecks: readonly MetricCheck[] = [
     measure: (metrics) => metrics.p99('etcd_network_peer_round_trip_time_seconds'),
     max: delaySecondsMax,
     format: formatP99,
-    fix: 'members far apart need a longer --heartbeat-interval, and ten times that as --election-timeout, on all of them',
+    fix: 'check that the machines have idle CPU time; if they do, and are far apart, give all members a longer --heartbeat-interval, and ten times that as --election-timeout',
   },
   {
     check: 'lease expiry',

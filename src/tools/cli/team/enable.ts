@@ -1,6 +1,6 @@
 /** Prepares a cluster for teams: checks its members, and enables authentication without locking a client out. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { MemberLook } from '../../../proto/generated/messages.ts';
+import type { FileUse, MemberLook } from '../../../proto/generated/messages.ts';
 import { parseTeamUser } from '../../../proto/team.ts';
 import type { Context } from '../context.ts';
 import { generalError } from '../exit.ts';
@@ -41,10 +41,10 @@ export async function waitForMembers(context: Context): Promise<void> {
   }
 }
 
-/** The address of one client for each of the teams' users that is in use. */
-export async function findActiveUsers(context: Context): Promise<ReadonlyMap<string, string>> {
-  const users = (await lookAtMembers(context)).flatMap(({ report }) => report?.activeUsers ?? []);
-  return new Map(users.map(({ user, address }) => [user, address]));
+/** The last use of each team's file that a running member has seen, by its user. */
+export async function findLastUses(context: Context): Promise<ReadonlyMap<string, FileUse>> {
+  const uses = (await lookAtMembers(context)).flatMap(({ report }) => report?.fileUses ?? []);
+  return new Map(uses.toSorted((a, b) => Number(b.agoMs - a.agoMs)).map((use) => [use.user, use]));
 }
 
 async function lookAtMembers(context: Context): Promise<readonly MemberLook[]> {
