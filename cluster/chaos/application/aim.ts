@@ -3,10 +3,10 @@ import { randomInt } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { nowMs } from '../now.ts';
 import type { Copy } from './copy.ts';
-import type { Kind } from './kinds.ts';
+import type { Kind, PausePoint } from './kinds.ts';
 import type { Request } from './locks.ts';
 import type { Observer } from './observer.ts';
-import type { ProbedHold, ProbeFiles } from './probe-files.ts';
+import { holdEnd, type ProbedHold, type ProbeFiles } from './probe-files.ts';
 
 export interface AimContext {
   readonly copies: readonly Copy[];
@@ -15,61 +15,83 @@ export interface AimContext {
   readonly stop: AbortSignal;
 }
 
+/** The wanted kinds, each with its wanted points. If it has none, any time of a hold will do. */
+export type Wanted = ReadonlyMap<Kind, readonly PausePoint[]>;
+
 export interface Target {
   readonly copy: Copy;
   /** Undefined if the copy was chosen at random. */
   readonly request: Request | undefined;
   readonly ttlMs: number;
+  /** Whether a probe reports the hold. */
+  readonly isProbed?: boolean;
+  readonly point?: PausePoint | undefined;
 }
 
 const pollMs = 5;
 /** A release that the copy has already sent arrives within this time, unless the machine is overloaded. */
 const settleMs = 30;
+/** A shorter hold with a probe is stopped only at a point or at its end, by which it has shown all its points. */
+const longHoldMs = 3_000;
 
 /** The copy of the result is suspended. Undefined if no holder was found within `ms`. */
-export async function aim(context: AimContext, wanted: () => readonly Kind[], ms: number): Promise<Target | undefined> {
+export async function aim(context: AimContext, getWanted: () => Wanted, ms: number): Promise<Target | undefined> {
   const { observer, probe, stop } = context;
-  probe.write('flags', 'aiming');
+  let written = '';
   try {
     for (const endMs = nowMs() + ms; nowMs() < endMs && !stop.aborted; await sleep(pollMs)) {
-      const kinds = new Set<Kind | undefined>(wanted());
-      const isWanted = ({ subject }: Request): boolean => kinds.has(observer.kinds.of(subject));
+      const wanted = getWanted();
+      const ids = [...wanted.values()].flatMap((points) => (points.length > 0 ? points.map(({ id }) => id) : holdEnd));
+      if (written !== ids.join()) probe.write('flags', 'wanted', ids);
+      written = ids.join();
+      const pointsOf = ({ subject }: Request) => wanted.get(observer.kinds.of(subject) as Kind);
       const { holders } = observer.locks;
-      const waiting = probe.tokens('waiting').flatMap((token) => holders.filter((each) => each.token === token));
-      for (const request of waiting) if (!isWanted(request)) probe.remove('waiting', request.token);
-      const candidates = [waiting, holders.filter(({ lock }) => lock.hadContenders), holders]
-        .map((requests) => requests.filter(isWanted))
-        .find((requests) => requests.length > 0);
-      const request = candidates?.[randomInt(candidates.length)];
-      const target = request && (await suspendHolder(context, request, waiting.includes(request)));
+      for (const token of probe.list('waiting')) {
+        const request = holders.find((each) => String(each.token) === token);
+        const id = probe.read<string>('waiting', token);
+        if (request === undefined || id === undefined) continue;
+        const points = pointsOf(request);
+        const point = points?.find((each) => each.id === id);
+        const target = (point !== undefined || points?.length === 0) && (await suspendHolder(context, request, id));
+        if (target) return { ...target, point };
+        probe.remove('waiting', token);
+      }
+      const all = holders.filter((request) => pointsOf(request)?.length === 0);
+      const contended = all.filter(({ lock }) => lock.hadContenders);
+      const candidates = contended.length > 0 ? contended : all;
+      const request = candidates[randomInt(candidates.length || 1)];
+      const target = request && (await suspendHolder(context, request));
       if (target !== undefined) return target;
     }
     return undefined;
   } finally {
-    probe.remove('flags', 'aiming');
+    probe.remove('flags', 'wanted');
   }
 }
 
-/** Undefined unless both the copy and the cluster agree that it holds the lock while it is suspended. */
+/**
+ * Undefined unless both the copy and the cluster agree that it holds the lock while it is suspended. With `waitsAt`,
+ * its probe must also still wait there.
+ */
 async function suspendHolder(
   { copies, observer, probe }: AimContext,
   request: Request,
-  isWaiting: boolean,
+  waitsAt?: string,
 ): Promise<Target | undefined> {
   const { token, identity, lock } = request;
   const hold = probe.read<ProbedHold>('held', token);
   // Other clients write no process ID, and have no probe.
-  const isProbed = probe.has('flags', 'probed') && (identity.pid !== undefined || lock.isElection);
-  if (hold === undefined ? isProbed : !isWaiting && Date.now() < hold.readyMs) return undefined;
+  const hasProbe = probe.has('flags', 'probed') && (identity.pid !== undefined || lock.isElection);
+  if (hold === undefined ? hasProbe : waitsAt === undefined && Date.now() < hold.sinceMs + longHoldMs) return undefined;
   const copy = hold === undefined ? await observer.ownerOf(request) : copies[hold.copy - 1];
   if (copy === undefined) await sleep(100);
   if (copy === undefined || request.isEnded) return undefined;
   copy.suspend();
   await sleep(settleMs);
-  const isHeld = (hold === undefined || probe.has('held', token)) && (await observer.stillHolds(request));
+  const isInPlace = waitsAt === undefined || probe.read('waiting', token) === waitsAt;
+  const isHeld = isInPlace && (hold === undefined || probe.has('held', token)) && (await observer.stillHolds(request));
   const ttlMs = isHeld ? await observer.ttlMs(request) : undefined;
-  if (ttlMs !== undefined) return { copy, request, ttlMs };
-  probe.remove('waiting', token);
+  if (ttlMs !== undefined) return { copy, request, ttlMs, isProbed: hold !== undefined };
   copy.resume();
   return undefined;
 }

@@ -1,13 +1,14 @@
 /** Injects one fault into the members or into the copy that holds a lock, undoes it, and records what it has hit. */
+import { randomInt } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { ProcessCluster } from '../../launcher/cluster.ts';
 import { formatDuration } from '../chart.ts';
 import { whileIsolated, whileKilled, whilePaused, whileSlow } from '../member-faults.ts';
 import { nowMs } from '../now.ts';
 import { waitForLeader } from '../roles.ts';
-import { type AimContext, aim, type Target } from './aim.ts';
+import { type AimContext, aim, type Target, type Wanted } from './aim.ts';
 import type { Copy } from './copy.ts';
-import { describeKind, type Kind } from './kinds.ts';
+import { describeKind, type Kind, type PausePoint } from './kinds.ts';
 import type { Request } from './locks.ts';
 import { describeLock } from './losses.ts';
 import { isHolderFault } from './options.ts';
@@ -16,8 +17,6 @@ import type { Plan, Turn } from './plan.ts';
 export interface FaultContext extends AimContext {
   readonly cluster: ProcessCluster;
   readonly plan: Plan;
-  /** The time until `--minutes` has passed. */
-  readonly remainingMs: number;
   /** Called when the fault begins. A required turn that finds no holder does not call it. */
   begin(text: string, copy?: Copy): void;
   note(text: string): void;
@@ -31,17 +30,23 @@ const ttlMsMax = 90_000;
 /** How long to look for a holder. A required turn looks for longer, so that it finds a job that runs each minute. */
 const aimMsMax = 10_000;
 const requiredAimMsMax = 65_000;
+/** How long a turn that is not required looks for a holder at a point. */
+const pointAimMsMax = 2_000;
+/** A point that this many holds have not reached is in a branch that is seldom taken. */
+const holdsWithoutPointMax = 10;
+/** How long a pause at a point waits for the next holder of a lock, beyond its time to reach that point. */
+const successorMsMax = 5_000;
 
 /** Resolves with the time after which the leases that the fault has doomed will have expired. */
 export async function injectFault(turn: Turn, context: FaultContext): Promise<number> {
   if (!isHolderFault(turn.fault)) return await injectIntoMembers(turn, context);
   const { plan, observer } = context;
-  const target = await findTarget(turn, context);
+  const target = await (turn.isRequired ? findRequiredTarget : findTarget)(turn, context);
   if (target === undefined) return 0;
   const isHit = await injectIntoHolder(turn, target, context);
   const kind = target.request && observer.kinds.of(target.request.subject);
   if (kind !== undefined) plan.addAttempt(turn, kind);
-  if (kind !== undefined && isHit) plan.addHit(turn, kind);
+  if (kind !== undefined && isHit) plan.addHit(turn, kind, target);
   return 0;
 }
 
@@ -112,25 +117,59 @@ async function countHitsFor(ms: number, turn: Turn, { plan, observer, stop }: Fa
   for (const kind of held) if (kind !== undefined) plan.addHit(turn, kind);
 }
 
-/** Suspends a copy. Unless the turn is required, it resorts to a holder of any kind, and then to a random copy. */
-async function findTarget(turn: Turn, context: FaultContext): Promise<Target | undefined> {
-  const { plan, observer, copies, remainingMs, stop, note } = context;
-  const fallback = turn.prng.pick(copies);
-  const targets = (): readonly Kind[] => plan.targets(turn);
-  const aimMs = observer.locks.acquisitions === 0 && !turn.isRequired ? 0 : aimMsMax;
-  let target = await aim(context, targets, aimMs);
-  const longerMs = Math.min(requiredAimMsMax, remainingMs) - aimMs;
-  if (target === undefined && turn.isRequired && longerMs > 0 && !stop.aborted) {
-    note(`waiting for a holder of ${targets().slice(0, 3).map(describeKind).join(' or ')}`);
-    target = await aim(context, targets, longerMs);
-  }
+/** Suspends a holder that the required fault has yet to hit. It waits long only for what may still come. */
+async function findRequiredTarget(turn: Turn, context: FaultContext): Promise<Target | undefined> {
+  const { plan, observer, stop, note } = context;
+  const [before, earlierHolders] = [plan.targets(turn), observer.locks.holders];
+  const earlierCounts = new Map([...before.keys()].map((kind) => [kind, kind.acquisitions]));
+  let target = await aim(context, () => plan.targets(turn), aimMsMax);
   if (target !== undefined || stop.aborted) return target;
-  for (const kind of targets()) plan.addAttempt(turn, kind);
-  if (turn.isRequired) return undefined;
-  target = await aim(context, () => observer.kinds.all, aimMs / 2);
+  const heldThroughout = earlierHolders
+    .filter(({ isEnded }) => !isEnded)
+    .map((each) => observer.kinds.of(each.subject));
+  const giveUp = (kind: Kind, points: readonly PausePoint[], wait: 'briefly' | 'long'): void => {
+    plan.addAbsence(turn, kind, points, wait);
+    for (const { place } of points) note(`no holder of ${describeKind(kind)} has come to ${place} again`);
+  };
+  const awaited = new Map(before);
+  for (const [kind, points] of before) {
+    const holds = kind.acquisitions - (earlierCounts.get(kind) ?? 0);
+    const isBusy = holds >= holdsWithoutPointMax || heldThroughout.includes(kind);
+    const unlikely = points.filter(({ isRepeated }) => isBusy && !isRepeated);
+    if (unlikely.length === 0) continue;
+    giveUp(kind, unlikely, 'briefly');
+    awaited.delete(kind);
+  }
+  // What has become required meanwhile, such as a hit at any time of those kinds, comes before a long wait.
+  if (awaited.size < before.size) return undefined;
+  note(`waiting for a holder of ${[...awaited.keys()].slice(0, 3).map(describeKind).join(' or ')}`);
+  target = await aim(context, () => plan.targets(turn), requiredAimMsMax - aimMsMax);
+  if (target === undefined && !stop.aborted) for (const [kind, points] of awaited) giveUp(kind, points, 'long');
+  return target;
+}
+
+/** Suspends a copy. It resorts from a point to any time of a hold, to a holder of any kind, and to a random copy. */
+async function findTarget(turn: Turn, context: FaultContext): Promise<Target | undefined> {
+  const { plan, observer, copies, stop } = context;
+  const fallback = turn.prng.pick(copies);
+  const aimMs = observer.locks.acquisitions === 0 ? 0 : aimMsMax;
+  const withPoints = [...plan.targets(turn).keys()].filter(({ points }) => points.length > 0);
+  const atPoints: Wanted = new Map(withPoints.map((kind) => [kind, choosePoint(kind)]));
+  let target = await aim(context, () => atPoints, atPoints.size > 0 ? pointAimMsMax : 0);
+  target ??= await aim(context, () => plan.targets(turn), aimMs);
+  if (target !== undefined || stop.aborted) return target;
+  for (const kind of plan.targets(turn).keys()) plan.addAbsence(turn, kind, [], 'briefly');
+  target = await aim(context, () => new Map(observer.kinds.all.map((kind) => [kind, []])), aimMs / 2);
   if (target !== undefined || stop.aborted) return target;
   fallback.suspend();
   return { copy: fallback, request: undefined, ttlMs: defaultTtlMs };
+}
+
+/** One at random, preferably one that is not hit. */
+function choosePoint({ points }: Kind): readonly PausePoint[] {
+  const fresh = points.filter(({ isHit, missed }) => !isHit && missed === undefined);
+  const choices = fresh.length > 0 ? fresh : points;
+  return [choices[randomInt(choices.length)] as PausePoint];
 }
 
 /**
@@ -139,10 +178,10 @@ async function findTarget(turn: Turn, context: FaultContext): Promise<Target | u
  */
 async function injectIntoHolder({ fault, prng }: Turn, target: Target, context: FaultContext): Promise<boolean> {
   const { observer, stop, begin } = context;
-  const { copy, request, ttlMs } = target;
+  const { copy, request, ttlMs, point } = target;
   const [extraMs, delayFactor] = [prng.between(1_000, 2_500), prng.between(50, 130) / 100];
   const lock = request && describeLock({ ...request.subject, token: String(request.token) });
-  const who = `${copy.name}, which holds ${lock ?? 'no known lock'},`;
+  const who = `${copy.name}, which holds ${lock ?? 'no known lock'}${point ? ` at ${point.place}` : ''},`;
   const pastTtl = `past ${request === undefined ? 'an assumed' : 'its'} TTL of ${formatDuration(ttlMs)}`;
   if (fault === 'kill-holder') {
     begin(`${who} is killed and started again`, copy);
@@ -173,10 +212,23 @@ async function injectIntoHolder({ fault, prng }: Turn, target: Target, context: 
   }
   const isHit = await waitForExpiry(fault, request, ttlMs, context);
   // The next holder works meanwhile.
+  if (isHit && request && point && fault === 'pause-holder') await waitForSuccessor(request, point, context);
   await wait(extraMs, stop);
   copy.heal();
   copy.resume();
   return isHit;
+}
+
+/** A late write does harm only after another holder's. That of a job comes with its next run. */
+async function waitForSuccessor(
+  { lock, subject }: Request,
+  { afterMs }: PausePoint,
+  { copies, stop }: FaultContext,
+): Promise<void> {
+  const isJob = subject.type === 'job';
+  if (copies.length === 1 || !(isJob || lock.hadContenders)) return;
+  const ms = Math.min(afterMs, ttlMsMax) + (isJob ? requiredAimMsMax : successorMsMax);
+  await waitUntil(() => lock.lastEnd === 'released', ms, stop);
 }
 
 /** Resolves to whether the lock has expired. Without a known lock, it waits for the assumed TTL. */

@@ -6,6 +6,7 @@ import { jobKeyPrefix } from '../../../src/client/listing/jobs.ts';
 import type { LockMode } from '../../../src/proto/lock-key.ts';
 import { beginsWith, patternOf, widerPatterns } from './names.ts';
 import type { Fault, Selection } from './options.ts';
+import type { ProbedPoint } from './probe-files.ts';
 
 export type LockType = 'lock' | 'read lock' | 'semaphore' | 'election' | 'job' | 'partitions';
 
@@ -18,6 +19,14 @@ export interface Subject {
   readonly lock: string;
 }
 
+/** A place in the code of a Node.js application where a pause can reveal a missing fence (probe-points.ts). */
+export interface PausePoint extends Pick<ProbedPoint, 'id' | 'place' | 'afterMs'> {
+  isRepeated: boolean;
+  isHit: boolean;
+  /** The longest wait in which no holder reached it. */
+  missed?: 'briefly' | 'long';
+}
+
 export interface Kind {
   readonly type: LockType;
   readonly pattern: string;
@@ -26,12 +35,14 @@ export interface Kind {
   readonly attempts: Partial<Record<Fault, number>>;
   /** How often each fault took effect while a copy held it. */
   readonly hits: Partial<Record<Fault, number>>;
+  readonly points: PausePoint[];
 }
 
 /** If more patterns than this differ in one word only, that word is taken for an ID. */
 const siblingsMax = 20;
 /** Further names get the pattern `*`. */
 const kindsMax = 1_000;
+const pointsMax = 100;
 const jobLock = new RegExp(`^(.*?)${jobKeyPrefix}([^/]*)$`, 's');
 const partitionLock = /^(.*?)partitions:([^/]*)\/\d+\/\d+$/s;
 const typesByMode = { exclusive: 'lock', shared: 'read lock', semaphore: 'semaphore' } as const;
@@ -51,6 +62,14 @@ export function describeKind({ type, pattern }: Pick<Kind, 'type' | 'pattern'>):
 
 export function count(counts: Kind['hits'], fault: Fault, added = 1): void {
   counts[fault] = (counts[fault] ?? 0) + added;
+}
+
+export function addPoint({ points }: Kind, point: PausePoint): void {
+  const known = points.find(({ id }) => id === point.id);
+  if (known !== undefined) {
+    known.isRepeated ||= point.isRepeated;
+    known.isHit ||= point.isHit;
+  } else if (points.length < pointsMax) points.push(point);
 }
 
 export class Kinds {
@@ -111,7 +130,7 @@ export class Kinds {
   }
 
   #ensure(type: LockType, pattern: string): Kind {
-    const kind = { type, pattern, acquisitions: 0, attempts: {}, hits: {} };
+    const kind = { type, pattern, acquisitions: 0, attempts: {}, hits: {}, points: [] };
     return this.#kinds.getOrInsert(describeKind(kind), kind);
   }
 
@@ -124,6 +143,7 @@ export class Kinds {
       for (const field of ['attempts', 'hits'] as const) {
         for (const [fault, added] of Object.entries(part[field])) count(whole[field], fault as Fault, added);
       }
+      for (const point of part.points) addPoint(whole, point);
       this.#cache = new WeakMap();
     }
     return whole;

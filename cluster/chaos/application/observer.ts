@@ -6,10 +6,10 @@ import type { MemberProcess } from '../../launcher/member-process.ts';
 import type { Copy } from './copy.ts';
 import { type Hold, HoldLog } from './holds.ts';
 import type { Journal } from './journal.ts';
-import { type Kinds, subjectOf } from './kinds.ts';
+import { addPoint, type Kinds, type Subject, subjectOf } from './kinds.ts';
 import { LockTracker, type Request } from './locks.ts';
 import { describeGroup, findFault, groupLosses, groupMsMax, type InjectedFault, type LostLock } from './losses.ts';
-import type { ProbedHold, ProbeFiles } from './probe-files.ts';
+import type { ProbedHold, ProbedPoint, ProbeFiles } from './probe-files.ts';
 
 export interface ObserverContext {
   readonly members: readonly MemberProcess[];
@@ -21,7 +21,8 @@ export interface ObserverContext {
   readonly faults: readonly InjectedFault[];
 }
 
-const cachedOwnersMax = 1_000;
+const cachedMax = 1_000;
+const pointsIntervalMs = 50;
 const lostLocksMax = 1_000;
 /** The number of leases whose losses are reported at a time. */
 const reportedGroupsMax = 10;
@@ -54,6 +55,9 @@ export class Observer {
   /** Undefined for an ID that belongs to no copy, such as one from a container. */
   readonly #ownersByPid = new Map<number, Copy | undefined>();
   readonly #ownersByLease = new Map<bigint, Promise<Copy | undefined>>();
+  /** Of the latest holds, by token. */
+  readonly #subjects = new Map<string, Subject>();
+  readonly #pointsTimer = setInterval(() => this.#collectPoints(), pointsIntervalMs).unref();
   readonly #holds = new HoldLog();
   /** The ends of holds whose owners are being looked up. */
   readonly #recording = new Set<Promise<void>>();
@@ -114,6 +118,7 @@ export class Observer {
   /** Ends the watch, and returns the holds of all copies. */
   async stop(): Promise<readonly Hold[]> {
     this.#stop.abort();
+    clearInterval(this.#pointsTimer);
     const ends = this.locks.holders.map((request) => this.#onEnded(request, undefined, this.#journal.elapsedMs));
     await Promise.all([...this.#recording, ...ends]);
     this.reportLosses();
@@ -147,7 +152,23 @@ export class Observer {
   async #onAcquired(request: Request): Promise<void> {
     const kind = this.kinds.of(request.subject);
     if (kind !== undefined) kind.acquisitions++;
+    memoize(this.#subjects, String(request.token), () => request.subject);
     if (this.#mayLookUp(request)) await this.ownerOf(request);
+  }
+
+  /** A point stays in its folder until the watch has shown its hold. */
+  #collectPoints(): void {
+    for (const name of this.#probe.list('points')) {
+      const point = this.#probe.read<ProbedPoint>('points', name);
+      if (point === undefined) continue;
+      const { token, ...found } = point;
+      const subject =
+        this.#subjects.get(token) ?? this.locks.holders.find((each) => String(each.token) === token)?.subject;
+      if (subject === undefined) continue;
+      const kind = this.kinds.of(subject);
+      if (kind !== undefined) addPoint(kind, { ...found, isHit: false });
+      this.#probe.remove('points', name);
+    }
   }
 
   #mayLookUp({ identity: { pid }, lease }: Request): boolean {
@@ -198,7 +219,7 @@ export class Observer {
 function memoize<Key, Value>(cache: Map<Key, Value>, key: Key, compute: () => Value): Value {
   if (!cache.has(key)) {
     const [oldest = key] = cache.keys();
-    if (cache.size >= cachedOwnersMax) cache.delete(oldest);
+    if (cache.size >= cachedMax) cache.delete(oldest);
     cache.set(key, compute());
   }
   return cache.get(key) as Value;

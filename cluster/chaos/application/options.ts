@@ -48,7 +48,7 @@ LEASEHOLD_INSTANCE, and its endpoints in LEASEHOLD_ENDPOINTS and ETCDCTL_ENDPOIN
 See docs/operate/chaos-testing.md.
 
   --instances=N    number of copies, up to ${instancesMax} (default 3)
-  --minutes=N      begin faults for this long; fractions are allowed (default: until Ctrl-C)
+  --minutes=N      begin faults for this long, and until each kind is hit; fractions are allowed (default: until Ctrl-C)
   --check=COMMAND  a shell command that tests your invariant: before the first fault, after each, and at the end
   --fault=LIST     comma-separated; "holder" and "member" select a group (default: all)
                      pause-holder    pause the copy that holds a lock or leads, past its TTL

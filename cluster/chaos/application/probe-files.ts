@@ -2,8 +2,11 @@
  * The files through which the probe in a Node.js copy (probe-process.ts) tells the test what that copy holds. They are
  * files, because a process that is paused or blocked cannot answer a message.
  */
-import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import fs from 'node:fs';
 import { join } from 'node:path';
+
+/** Taken before the probe or the application replaces any. */
+const { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } = fs;
 
 /** Names the folder. */
 export const probeVariable = 'LEASEHOLD_CHAOS_PROBE';
@@ -11,16 +14,33 @@ export const probeVariable = 'LEASEHOLD_CHAOS_PROBE';
 /** A hold that the application knows of, and has not begun to release. */
 export interface ProbedHold {
   readonly copy: number;
-  /** The `Date.now()` from which a fault would come in the middle of its work. */
-  readonly readyMs: number;
+  /** The `Date.now()` of its start. */
+  readonly sinceMs: number;
 }
 
+/** A pause point (probe-points.ts) that the hold with `token` has reached. */
+export interface ProbedPoint {
+  readonly token: string;
+  /** The same in all copies. */
+  readonly id: string;
+  /** The file and line, with those of its callers. */
+  readonly place: string;
+  /** How long the hold had lasted. */
+  readonly afterMs: number;
+  /** One hold has reached it twice, so it is in a loop. */
+  readonly isRepeated: boolean;
+}
+
+/** Stands for the end of any hold among the IDs of points. */
+export const holdEnd = 'end';
+
 /**
- * `held` has a `ProbedHold` for each token, and `lost` the reason why a leadership was lost. A token is in `waiting`
- * while its process waits for a fault. `flags` has `aiming` while the test looks for a holder, and `probed` once a
- * probe has seen a lock.
+ * `held` has a `ProbedHold` for each token, `lost` the reason why a leadership was lost, and `points` each new
+ * `ProbedPoint` until the test has read it. While a process waits for a fault, `waiting` has the ID of the point for its
+ * token. `flags` has the IDs of the `wanted` points while the test looks for a holder, and `probed` once a probe has
+ * seen a lock.
  */
-const folders = ['held', 'lost', 'waiting', 'flags'] as const;
+const folders = ['held', 'lost', 'points', 'waiting', 'flags'] as const;
 type Folder = (typeof folders)[number];
 
 /** No method but `create` throws, because the probe must not disturb an application that cannot use the files. */
@@ -52,8 +72,8 @@ export class ProbeFiles {
     attempt(() => rmSync(this.#path(folder, name), { force: true }));
   }
 
-  tokens(folder: Folder): readonly bigint[] {
-    return attempt(() => readdirSync(join(this.directory, folder)).map(BigInt)) ?? [];
+  list(folder: Folder): readonly string[] {
+    return attempt(() => readdirSync(join(this.directory, folder))) ?? [];
   }
 
   #path(folder: Folder, name: string | bigint): string {
@@ -61,7 +81,8 @@ export class ProbeFiles {
   }
 }
 
-function attempt<Value>(action: () => Value): Value | undefined {
+/** Undefined if `action` throws. */
+export function attempt<Value>(action: () => Value): Value | undefined {
   try {
     return action();
   } catch {

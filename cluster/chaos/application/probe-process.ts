@@ -1,110 +1,148 @@
 /**
  * The probe, which `NODE_OPTIONS` loads into each Node.js process of a copy. The cluster cannot tell whether a holder
  * has learned of its lock or has begun to release it, so the probe reports that from the client's diagnostics channels.
- * While the test looks for a holder, the probe also blocks its process in the middle of a hold that is too short to
- * be hit from outside.
+ * It also reports the pause points of each hold (probe-points.ts), and blocks its process where the test wants a fault.
  */
+import { AsyncLocalStorage } from 'node:async_hooks';
 import { subscribe } from 'node:diagnostics_channel';
 import type {
   ElectionTraceMessage,
   JobTraceMessage,
   LockHoldMessage,
   LockTraceMessage,
+  PartitionTraceMessage,
 } from '../../../src/client/diagnostics.ts';
 import { patternOf } from './names.ts';
-import { type ProbedHold, ProbeFiles, probeVariable } from './probe-files.ts';
+import { holdEnd, type ProbedHold, type ProbedPoint, ProbeFiles, probeVariable } from './probe-files.ts';
+import { type Point, watchPoints } from './probe-points.ts';
+import { TimeBudget } from './time-budget.ts';
 
 interface Hold {
+  readonly token: bigint;
   readonly kind: string;
-  readonly startMs: number;
-  /** It is short, and has not waited for a fault yet. */
-  shouldWait: boolean;
-  /** Its end is a poor time for a fault, and is used only if no better time is known. */
-  mayWaitAtEnd: boolean;
+  readonly sinceMs: number;
+  /** The IDs of the points that it has reached. */
+  readonly points: Set<string>;
 }
 
-const shortMsMax = 50;
-const readyMsMax = 1_000;
+/** Code that runs within the hold with this token. It has none while a lock is being requested. */
+interface Scope {
+  token: bigint | undefined;
+}
+
 const waitMsMax = 500;
-/** The holds of one kind wait at most this often, and all together for at most `waitedMsMax` of each second. */
+/** The holds of one kind wait at one point at most this often. */
 const waitIntervalMs = 250;
-const waitedMsMax = 300;
-const kindsMax = 1_000;
+const wantedAgeMsMax = 10;
+const scopesMax = 16;
+const rememberedMax = 10_000;
 
 const { [probeVariable]: directory = '', LEASEHOLD_INSTANCE: instance } = process.env;
 const files = new ProbeFiles(directory);
 const copy = Number(instance);
 const holds = new Map<bigint, Hold>();
-/** For each kind, the length of its last hold, and when one last waited. */
-const history = new Map<string, { heldMs?: number; waitedAtMs?: number }>();
-const budget = { sinceMs: 0, waitedMs: 0 };
+/** Innermost last. */
+const scopes = new AsyncLocalStorage<readonly Scope[]>();
+const callers = new WeakMap<LockTraceMessage, Scope>();
+/** By kind and point. */
+const history = new Map<string, { isRepeated?: boolean; waitedAtMs?: number }>();
+const waits = new TimeBudget(300);
+let wanted = { ids: [] as readonly string[], readMs: 0 };
+/** The token of a term that has begun in this turn of the event loop. */
+let newTerm: bigint | undefined;
+let watchPromises: (() => void) | undefined;
 
 function begin(token: bigint, type: string, name: string): void {
-  const kind = `${type} ${patternOf(name)}`;
-  if (history.size === 0) files.write('flags', 'probed');
-  if (history.size >= kindsMax) history.clear();
-  if (!history.has(kind)) history.set(kind, {});
-  const { heldMs } = history.get(kind) ?? {};
-  // A random time in the middle of the hold, which is likely to be between a read and a write.
-  const delayMs = heldMs === undefined ? 1 : Math.min(readyMsMax, heldMs * (0.2 + 0.6 * Math.random()));
-  const shouldWait = (heldMs ?? 0) < shortMsMax && files.has('flags', 'aiming');
-  const hold = { kind, startMs: performance.now(), shouldWait, mayWaitAtEnd: true };
-  holds.set(token, hold);
-  const readyMs = Date.now() + ((heldMs ?? 0) < shortMsMax ? shortMsMax : delayMs);
-  files.write('held', token, { copy, readyMs } satisfies ProbedHold);
-  // Timers are too coarse for a hold of a millisecond.
-  const poll = (): void => {
-    if (!holds.has(token) || !hold.shouldWait) return;
-    hold.mayWaitAtEnd = heldMs === undefined;
-    if (performance.now() - hold.startMs >= delayMs) waitForFault(token, hold);
-    else setImmediate(poll);
-  };
-  if (shouldWait) setImmediate(poll);
+  if (watchPromises !== undefined) files.write('flags', 'probed');
+  watchPromises?.();
+  watchPromises = undefined;
+  const sinceMs = Date.now();
+  holds.set(token, { token, kind: `${type} ${patternOf(name)}`, sinceMs, points: new Set() });
+  files.write('held', token, { copy, sinceMs } satisfies ProbedHold);
+  scopes.enterWith([{ token }]);
 }
 
 function end(token: bigint): void {
   const hold = holds.get(token);
   if (hold === undefined) return;
-  const past = history.get(hold.kind) ?? {};
-  // Waits and faults lengthen a hold. So one with a wait does not count, and the estimate at most doubles.
-  const hasWaited = (past.waitedAtMs ?? -1) >= hold.startMs;
-  if (!hasWaited) past.heldMs = Math.min(performance.now() - hold.startMs, 2 * (past.heldMs ?? readyMsMax));
-  if (hold.shouldWait && hold.mayWaitAtEnd) waitForFault(token, hold);
+  waitIfWanted(hold, holdEnd);
   holds.delete(token);
   files.remove('held', token);
 }
 
-/** Blocks until the test has injected its fault, or has declined the lock. */
-function waitForFault(token: bigint, hold: Hold): void {
-  hold.shouldWait = false;
-  const [startMs, past] = [performance.now(), history.get(hold.kind) ?? {}];
-  if (startMs - budget.sinceMs > 1_000) [budget.sinceMs, budget.waitedMs] = [startMs, 0];
-  if (budget.waitedMs > waitedMsMax || startMs - (past.waitedAtMs ?? -waitIntervalMs) < waitIntervalMs) return;
-  past.waitedAtMs = startMs;
-  files.write('waiting', token);
-  const cell = new Int32Array(new SharedArrayBuffer(4));
-  while (files.has('waiting', token) && files.has('flags', 'aiming') && performance.now() - startMs < waitMsMax) {
-    Atomics.wait(cell, 0, 0, 1);
+function findHold(): Hold | undefined {
+  if (holds.size === 0) return undefined;
+  const scope = scopes.getStore()?.findLast(({ token = 0n }) => holds.has(token));
+  // The client does not call the body of a loop over `campaign`. That resumes in the turn in which the term begins.
+  if (scope === undefined && newTerm !== undefined) scopes.enterWith([{ token: newTerm }]);
+  return holds.get(scope?.token ?? newTerm ?? 0n);
+}
+
+function reach(hold: Hold, { id, place }: Point): void {
+  const [past, isRepeated] = [recall(hold, id), hold.points.has(id)];
+  if (hold.points.size < rememberedMax) hold.points.add(id);
+  if (past.isRepeated === undefined || (isRepeated && !past.isRepeated)) {
+    past.isRepeated = isRepeated;
+    const point: ProbedPoint = { token: String(hold.token), id, place, afterMs: Date.now() - hold.sinceMs, isRepeated };
+    files.write('points', `${hold.token}-${id}-${isRepeated}`, point);
   }
-  files.remove('waiting', token);
-  budget.waitedMs += performance.now() - startMs;
+  waitIfWanted(hold, id);
+}
+
+function recall({ kind }: Hold, id: string): { isRepeated?: boolean; waitedAtMs?: number } {
+  const key = `${kind} ${id}`;
+  const past = history.get(key) ?? {};
+  if (history.size >= rememberedMax) history.clear();
+  history.set(key, past);
+  return past;
+}
+
+/** Blocks until the test has injected its fault, or has declined the lock. */
+function waitIfWanted(hold: Hold, id: string): void {
+  const startMs = performance.now();
+  if (startMs - wanted.readMs > wantedAgeMsMax) wanted = { ids: files.read('flags', 'wanted') ?? [], readMs: startMs };
+  if (!wanted.ids.includes(id) || waits.isSpent) return;
+  const [past, { token }] = [recall(hold, id), hold];
+  if (startMs - (past.waitedAtMs ?? -waitIntervalMs) < waitIntervalMs) return;
+  past.waitedAtMs = startMs;
+  waits.spend(() => {
+    files.write('waiting', token, id);
+    const cell = new Int32Array(new SharedArrayBuffer(4));
+    while (files.has('waiting', token) && files.has('flags', 'wanted') && performance.now() - startMs < waitMsMax) {
+      Atomics.wait(cell, 0, 0, 1);
+    }
+    files.remove('waiting', token);
+  });
 }
 
 function on<Message>(channel: string, listener: (message: Message) => void): void {
   subscribe(channel, (message) => listener(message as Message));
 }
 
-if (directory !== '') {
-  // No event has the token at the start of a hold. The client sets this field just before it runs the callback.
+function followLocks(): void {
   on<LockTraceMessage>('tracing:leasehold:lock:start', (message) => {
+    // No event has the token at the start of a hold. The client sets this field just before it runs the callback.
     let { tokens } = message;
     const set = (value: readonly bigint[]): void => {
       tokens = value;
       for (const [index, token] of value.entries()) begin(token, message.kind, message.names[index] ?? '');
     };
     Object.defineProperty(message, 'tokens', { get: () => tokens, set });
+    // The caller continues in this scope. If the call ends with the lock held, it had no callback, and the caller holds.
+    const caller: Scope = { token: undefined };
+    const enclosing = scopes.getStore()?.filter(({ token }) => token === undefined || holds.has(token)) ?? [];
+    callers.set(message, caller);
+    scopes.enterWith([...enclosing.slice(0, scopesMax), caller]);
+  });
+  on<LockTraceMessage>('tracing:leasehold:lock:asyncStart', (message) => {
+    const caller = callers.get(message);
+    if (caller !== undefined) caller.token = message.tokens?.at(-1) ?? 0n;
   });
   on<LockHoldMessage>('leasehold:lock:hold', ({ token }) => end(token));
+  on<PartitionTraceMessage>('tracing:leasehold:partition:start', ({ token }) => scopes.enterWith([{ token }]));
+}
+
+function followJobsAndElections(): void {
   for (const type of ['job', 'election']) {
     on<JobTraceMessage>(`tracing:leasehold:${type}:start`, ({ token, name }) => begin(token, type, name));
     on<ElectionTraceMessage>(`tracing:leasehold:${type}:asyncStart`, ({ token, loss }) => {
@@ -112,4 +150,14 @@ if (directory !== '') {
       end(token);
     });
   }
+  on<ElectionTraceMessage>('tracing:leasehold:election:start', ({ token }) => {
+    newTerm = token;
+    process.nextTick(() => (newTerm = undefined));
+  });
+}
+
+if (directory !== '') {
+  watchPromises = watchPoints(findHold, reach);
+  followLocks();
+  followJobsAndElections();
 }

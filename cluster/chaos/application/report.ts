@@ -21,7 +21,9 @@ export function renderText(result: Result): readonly string[] {
     ...(failure?.output.map((line) => `  | ${line}`) ?? []),
     ...(failure?.afterFault === undefined ? [] : [`  the last fault: ${failure.afterFault}`]),
     ...warnings.map((warning) => `  warning: ${warning}`),
-    ...result.kinds.slice(0, printedKindsMax).map((kind) => `  ${describeHits(kind)}`),
+    ...result.kinds
+      .slice(0, printedKindsMax)
+      .flatMap((kind) => [`  ${describeHits(kind)}`, ...describePoints(kind).map((line) => `    ${line}`)]),
     `  ${figures.join(', ')}`,
     `  repeat it with: ${repeat}`,
   ].map((line) => escapeControls(line, '\t'));
@@ -31,7 +33,11 @@ export function renderHtml(result: Result): string {
   const { failure, warnings, repeat } = result;
   const lastFault = failure?.afterFault === undefined ? [] : [`The last fault: ${failure.afterFault}`];
   const hasMergedHolds = result.holds.some(({ count }) => count > 1);
-  const kinds = result.kinds.map((kind) => `<li>${escapeHtml(escapeControls(describeHits(kind)))}</li>`);
+  const item = (text: string, rest = ''): string => `<li>${escapeHtml(escapeControls(text))}${rest}</li>`;
+  const kinds = result.kinds.map((kind) => {
+    const points = describePoints(kind).map((line) => item(line));
+    return item(describeHits(kind), points.length > 0 ? `<ul>${points.join('')}</ul>` : '');
+  });
   const kindList = `<h2>Kinds of lock</h2>\n<ul class="kinds" style="overflow-wrap: anywhere">${kinds.join('')}</ul>\n`;
   return renderPage({
     title: `Chaos test: ${verdictOf(result)}`,
@@ -67,6 +73,13 @@ function verdictOf({ failure, interrupted }: Result): string {
 function describeHits(kind: Kind): string {
   const hits = Object.entries(kind.hits).map(([fault, count]) => (count > 1 ? `${fault} (${count})` : fault));
   return `${describeKind(kind)}: ${describeUse(kind)}, ${hits.length > 0 ? `hit by ${hits.join(', ')}` : 'not hit'}`;
+}
+
+/** Says nothing about the points that the run has not tried. */
+function describePoints({ points }: Kind): readonly string[] {
+  return points
+    .filter(({ isHit, missed }) => isHit || missed !== undefined)
+    .map(({ isHit, place }) => `${isHit ? 'hit at' : 'not reached again:'} ${place}`);
 }
 
 function figuresOf(result: Result): readonly (readonly [string, string])[] {

@@ -68,7 +68,7 @@ export class ApplicationRun {
     const settings = { argv: options.command, env, members, journal: this.#journal, onExit };
     this.#copies = Array.from({ length: options.instances }, (_, index) => new Copy(index + 1, settings));
     const kinds = new Kinds(options.locks);
-    this.#plan = new Plan(options.faults, kinds, options.seed);
+    this.#plan = new Plan(options.faults, kinds, options.seed, options.check !== undefined);
     this.#observer = new Observer({
       members,
       copies: this.#copies,
@@ -120,10 +120,17 @@ export class ApplicationRun {
     await wait(2_000, stop);
     if (!stop.aborted) await this.#check('before any fault');
     const endMs = this.#journal.elapsedMs + this.#options.durationMs;
-    while (this.#journal.elapsedMs < endMs && !stop.aborted) await this.#runTurn(this.#plan.next(), endMs, stop);
+    while (this.#journal.elapsedMs < endMs && !stop.aborted) await this.#runTurn(this.#plan.next(), stop);
+    for (let announced = 0; this.#plan.hitsLeft > 0 && !stop.aborted;) {
+      const { hitsLeft, requiredFault } = this.#plan;
+      const hits = `${hitsLeft} more ${hitsLeft === 1 ? 'hit' : 'hits'} of ${requiredFault}`;
+      if (hitsLeft !== announced) this.#journal.add('note', `--minutes has passed, but the verdict needs ${hits}`);
+      announced = hitsLeft;
+      await this.#runTurn(this.#plan.next(true), stop);
+    }
   }
 
-  async #runTurn(turn: Turn, endMs: number, stop: AbortSignal): Promise<void> {
+  async #runTurn(turn: Turn, stop: AbortSignal): Promise<void> {
     const [{ fault }, journal] = [turn, this.#journal];
     const { cluster, probe } = this.#context;
     const index = this.#faults.length;
@@ -133,7 +140,6 @@ export class ApplicationRun {
       observer: this.#observer,
       probe,
       plan: this.#plan,
-      remainingMs: endMs - journal.elapsedMs,
       stop,
       begin: (text, copy) => {
         this.#faults.push({
@@ -259,8 +265,7 @@ export class ApplicationRun {
       for (const kind of kinds.merged) {
         warnings.add(`${describeKind(kind)} has many names, which count as one kind; use --lock to test one of them`);
       }
-      const fewHits = this.#plan.describeFewHits();
-      if (fewHits !== undefined && check !== undefined) warnings.add(fewHits);
+      for (const excess of this.#plan.describeExcess()) warnings.add(excess);
       if (check === undefined) warnings.add("there was no --check, so the application's data was not tested");
       if (faultsNotRun.length > 0) warnings.add(describeNotRun(faultsNotRun));
     }

@@ -12,7 +12,7 @@ async function pauseHolder({ isKnown = true, releasesFirst = false, cause = 'exp
   const probe = new ProbeFiles(tempDir());
   probe.create();
   probe.write('flags', 'probed');
-  if (isKnown) probe.write('held', 5n, { copy: 1, readyMs: 0 });
+  if (isKnown) probe.write('held', 5n, { copy: 1, sinceMs: 0 });
   const kinds = new Kinds({ only: [], skipped: [] });
   const locks = new LockTracker({ onAcquired: ({ subject }) => kinds.of(subject), onEnded() {} });
   const value = Buffer.from(JSON.stringify({ client: 'leasehold', host: 'web', pid: 1 }));
@@ -30,7 +30,7 @@ async function pauseHolder({ isKnown = true, releasesFirst = false, cause = 'exp
   const plan = new Plan(['pause-holder'], kinds, 1n);
   let polls = 0;
   // The run ends after the fault, or when it has looked for a holder a few times.
-  probe.tokens = () => {
+  probe.list = () => {
     if (++polls === 5) stop.abort();
     return [];
   };
@@ -39,7 +39,6 @@ async function pauseHolder({ isKnown = true, releasesFirst = false, cause = 'exp
     observer: { locks, kinds, ownerOf: async () => copy, stillHolds: async () => true, ttlMs: async () => 1_000 },
     probe,
     plan,
-    remainingMs: 0,
     stop: stop.signal,
     begin() {
       locks.delete('a/1', cause, 1);

@@ -14,8 +14,10 @@ const helpers = `import fs from 'node:fs/promises';
   const untilLost = ({ signal }) => sleep(1e6, 0, { signal });
   const lead = () => repeat(() => client.election('boss', { ttl }).lead('me', {}, untilLost));`;
 
+const sourceOf = (program) => `${prelude}\n${helpers}\n${program}`;
+
 function startApp(program, ...flags) {
-  const cwd = createApp({ 'app.mjs': `${prelude}\n${helpers}\n${program}` });
+  const cwd = createApp({ 'app.mjs': sourceOf(program) });
   return startChaos([...flags, '--', 'node', 'app.mjs'], { cwd });
 }
 
@@ -57,6 +59,78 @@ test('an unfenced update of a millisecond fails beside an election', async () =>
   const { code, failure } = await run.ended();
   expect({ code, type: failure?.type }, run.stdout).toEqual({ code: 1, type: 'check' });
   expect(failure.afterFault).toContain('the lock "counter"');
+});
+
+/** The lock "counter" is held for 250 ms, of which less than one is between the read and the write. */
+const briefUpdate = (write) => `lead();
+  repeat(() => client.semaphore('pool', { limit: 2, ttl }, () => sleep(5)));
+  let isFirst = true;
+  repeat(() => client.lock('counter', { ttl }, async (held) => {
+    if (isFirst) await sleep(1);
+    isFirst = false;
+    await sleep(250);
+    const count = Number((await client.get('counter'))?.text ?? 0);
+    if (!held.held()) return;
+    const { succeeded } = await ${write}.then((t) => t.put('counter', String(count + 1))).commit(); // the write
+    if (succeeded) await fs.appendFile(process.env.LEASEHOLD_CHAOS_DIR + '/log', count + '\\n');
+  }));`;
+const noCountTwice = '--check=test -z "$(sort $LEASEHOLD_CHAOS_DIR/log | uniq -d)"';
+
+test('an unfenced write fails however brief its window and the run are, and its line is named', async () => {
+  const program = briefUpdate('client.txn()');
+  const run = startApp(program, '--instances=2', '--minutes=0.001', noCountTwice);
+  const { code, failure } = await run.ended();
+  expect({ code, type: failure?.type }, run.stdout).toEqual({ code: 1, type: 'check' });
+  const line =
+    sourceOf(program)
+      .split('\n')
+      .findIndex((text) => text.endsWith('// the write')) + 1;
+  expect(failure.afterFault).toMatch(new RegExp(`the lock "counter" .* at app.mjs:${line},`));
+});
+
+test('its fenced twin passes after --minutes, although one branch is never taken again', async () => {
+  const run = startApp(briefUpdate('client.txn().if(held.guard)'), '--instances=2', '--minutes=0.001', noCountTwice);
+  const { code, kinds } = await run.ended();
+  expect(code, run.stdout).toBe(0);
+  const { points } = kinds.find(({ pattern }) => pattern === 'counter');
+  expect(points.map(({ isHit }) => isHit).sort()).toEqual([false, true, true, true, true]);
+  expect(run.stdout).toMatch(/--minutes has passed, but the verdict needs \d+ more hits of pause-holder/);
+});
+
+test('an unfenced job fails although its next run comes long after its TTL', async () => {
+  const run = startApp(
+    `const [counter, log] = ['counter', 'log'].map((name) => process.env.LEASEHOLD_CHAOS_DIR + '/' + name);
+    await client.schedule('count', { cron: '*/12 * * * * *', ttl }, async () => {
+      const count = Number(await fs.readFile(counter, 'utf8').catch(() => 0));
+      await Promise.all([fs.writeFile(counter, String(count + 1)), fs.appendFile(log, count + '\\n')]);
+    });`,
+    '--instances=2',
+    '--minutes=0.001',
+    noCountTwice,
+  );
+  expect(await run.ended(), run.stdout).toMatchObject({ code: 1, failure: { type: 'check' } });
+});
+
+test('an unfenced leader fails although the next one writes long after its election', async () => {
+  const run = startApp(
+    `const update = async () => {
+      const count = Number((await client.get('counter'))?.text ?? 0);
+      await client.put('counter', String(count + 1));
+      await fs.appendFile(process.env.LEASEHOLD_CHAOS_DIR + '/log', count + '\\n');
+    };
+    for await (const term of client.election('boss', { ttl }).campaign('me')) {
+      await sleep(9_000);
+      while (!term.signal.aborted) {
+        await update();
+        await sleep(300);
+      }
+    }`,
+    '--instances=2',
+    '--fault=pause-holder',
+    '--minutes=1',
+    noCountTwice,
+  );
+  expect(await run.ended(), run.stdout).toMatchObject({ code: 1, failure: { type: 'check' } });
 });
 
 test('a lock that is taken only at the start, and a job that never runs, keep the run from passing', async () => {

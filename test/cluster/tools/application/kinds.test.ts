@@ -1,6 +1,6 @@
 /** How the chaos test of an application sorts locks into kinds, and rotates its faults over them. */
 import { expect, test } from 'vitest';
-import { describeKind, Kinds, subjectOf } from '../../../../cluster/chaos/application/kinds.ts';
+import { addPoint, describeKind, Kinds, subjectOf } from '../../../../cluster/chaos/application/kinds.ts';
 import { patternOf } from '../../../../cluster/chaos/application/names.ts';
 import { holderFaults, memberFaults } from '../../../../cluster/chaos/application/options.ts';
 import { Plan } from '../../../../cluster/chaos/application/plan.ts';
@@ -15,14 +15,27 @@ function createKinds(names, { only = [], skipped = [] } = {}) {
 
 const patterns = (...args) => createKinds(...args).all.map(({ pattern }) => pattern);
 
+function hit(plan, turn, kind, target) {
+  plan.addAttempt(turn, kind);
+  plan.addHit(turn, kind, target);
+}
+
+/** A plan for one kind that has points at these places. */
+function planPoints(places, hasCheck = true) {
+  const kinds = createKinds(['a']);
+  const [kind] = kinds.all;
+  for (const place of places) addPoint(kind, { id: place, place, isRepeated: false, isHit: false });
+  return { kind, plan: new Plan(holderFaults, kinds, 1n, hasCheck) };
+}
+
 /** Returns the turns as `fault pattern`. The kinds in `absent` are never held. */
 function play(plan, turns, absent = []) {
   return Array.from({ length: turns }, () => {
     const turn = plan.next();
-    const targets = plan.targets(turn);
+    const targets = [...plan.targets(turn).keys()];
     const held = targets.find(({ pattern }) => !absent.includes(pattern));
-    for (const kind of held ? [held] : targets) plan.addAttempt(turn, kind);
-    if (held) plan.addHit(turn, held);
+    if (held) hit(plan, turn, held);
+    else for (const kind of targets) plan.addAbsence(turn, kind, [], 'long');
     return `${turn.fault} ${held?.pattern ?? '-'}`;
   });
 }
@@ -113,13 +126,55 @@ test('only the first selected fault of holders counts, or any fault if there is 
   expect(gap(memberFaults, 'lose-quorum')).toBeUndefined();
 });
 
-test('a kind that few pauses have hit is named, with the way to more', () => {
-  const kinds = createKinds(['often', 'seldom']);
-  const plan = new Plan(holderFaults, kinds, 1n);
-  [kinds.all[0].hits['pause-holder'], kinds.all[1].hits['pause-holder']] = [5, 4];
-  expect(plan.describeFewHits()).toMatch(/^pause-holder hit the lock "seldom" fewer than 5 times.*--lock/);
-  kinds.all[1].hits['pause-holder']++;
-  expect(plan.describeFewHits()).toBeUndefined();
+test('with a check, a pause must hit each point', () => {
+  const { kind, plan } = planPoints(['read', 'write']);
+  hit(plan, plan.next(), kind, { point: kind.points[0] });
+  expect(plan.describeGap()).toMatch(/^pause-holder has yet to hit the lock "a" .*1 of 2 hits/);
+  const turn = plan.next();
+  expect(plan.targets(turn).get(kind)).toMatchObject([{ place: 'write' }]);
+  hit(plan, turn, kind, { point: kind.points[1] });
+  expect([plan.describeGap(), plan.hitsLeft]).toEqual([undefined, 0]);
+  expect(planPoints(['read', 'write'], false).plan.hitsLeft).toBe(1);
+});
+
+test('a point that is not reached again is no longer required, but its kind is, and so is a point in a loop', () => {
+  const { kind, plan } = planPoints(['start']);
+  plan.addAbsence(plan.next(), kind, kind.points, 'briefly');
+  const turn = plan.next();
+  expect([turn.isRequired, plan.targets(turn).get(kind)]).toEqual([true, []]);
+  hit(plan, turn, kind);
+  expect(plan.describeGap()).toBeUndefined();
+  addPoint(kind, { id: 'start', isRepeated: true });
+  expect(plan.hitsLeft).toBe(1);
+  plan.addAbsence(plan.next(), kind, kind.points, 'long');
+  expect(plan.describeGap()).toBeUndefined();
+});
+
+test('a kind needs hits at 20 points at most, and the result says that it has more', () => {
+  const { kind, plan } = planPoints(Array.from({ length: 30 }, (_, line) => `app.js:${line}`));
+  expect(plan.hitsLeft).toBe(20);
+  for (const point of kind.points.slice(0, 20)) hit(plan, plan.next(), kind, { point });
+  expect(plan.describeGap()).toBeUndefined();
+  expect(plan.describeExcess()).toEqual([expect.stringContaining('"a" was paused at only 20 of its points')]);
+});
+
+test('a kind that a client without a probe takes often needs five hits', () => {
+  const { kind, plan } = planPoints([]);
+  hit(plan, plan.next(), kind, { isProbed: false });
+  expect(plan.hitsLeft).toBe(0);
+  kind.acquisitions = 10;
+  expect(plan.hitsLeft).toBe(4);
+  expect(plan.describeGap()).toContain('1 of 5 hits');
+});
+
+test('a kind that five turns in a row have missed does not prolong the run, and fails it', () => {
+  const { kind, plan } = planPoints(['write']);
+  const left = Array.from({ length: 5 }, () => {
+    plan.addAttempt(plan.next(true), kind);
+    return plan.hitsLeft;
+  });
+  expect(left).toEqual([1, 1, 1, 1, 0]);
+  expect(plan.describeGap()).toContain('no pause-holder hit');
 });
 
 test('a prefix of --lock that matches nothing fails the run', () => {
