@@ -7,15 +7,14 @@ import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { build } from 'esbuild';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, expect, test } from 'vitest';
 import { ProbeFiles } from '../../../../cluster/chaos/application/probe-files.ts';
 import { root } from '../../../../scripts/steps.ts';
 import { startCluster } from '../../../../src/embed/embed.ts';
 import { tempDir } from '../../../support/temp.ts';
 import { createApp } from './chaos-run.ts';
 
-let cluster;
-beforeAll(async () => void (cluster = await startCluster({ members: 1 })), 60_000);
+const cluster = await startCluster({ members: 1 });
 afterAll(() => cluster.close());
 
 /** The lines of `body` have the numbers from 2. */
