@@ -1,7 +1,7 @@
 /**
  * Decides which fault comes next and which kind of lock it is aimed at, and whether every kind has been hit. The first
- * selected fault of holders is required: it finds the most bugs, so it must hit each kind. If it is a pause and there is a
- * check, it must hit each pause point too.
+ * selected fault of holders is required: it finds the most bugs, so it must hit each kind. If it is a pause and there
+ * is a check, it must hit each pause point too.
  */
 import { Prng } from '../../../src/base/prng.ts';
 import type { Target, Wanted } from './aim.ts';
@@ -17,7 +17,7 @@ export interface Turn {
 }
 
 const listedKindsMax = 5;
-/** Without a probe, a pause falls between a read and a write only by chance. So a kind that is taken often needs more. */
+/** Without a probe, a pause falls between a read and a write only by chance. So a frequent kind needs more hits. */
 const unprobedHits = 5;
 const oftenAcquisitions = 10;
 /** A kind needs no more hits at points than this. */

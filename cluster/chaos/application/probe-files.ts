@@ -36,9 +36,9 @@ export const holdEnd = 'end';
 
 /**
  * `held` has a `ProbedHold` for each token, `lost` the reason why a leadership was lost, and `points` each new
- * `ProbedPoint` until the test has read it. While a process waits for a fault, `waiting` has the ID of the point for its
- * token. `flags` has the IDs of the `wanted` points while the test looks for a holder, and `probed` once a probe has
- * seen a lock.
+ * `ProbedPoint` until the test has read it. While a process waits for a fault, `waiting` has the ID of the point for
+ * its token. `flags` has the IDs of the `wanted` points while the test looks for a holder, and `probed` once a probe
+ * has seen a lock.
  */
 const folders = ['held', 'lost', 'points', 'waiting', 'flags'] as const;
 type Folder = (typeof folders)[number];

@@ -1,8 +1,8 @@
 /**
  * The part of the probe that finds pause points. A pause point is a place where the application's code, within a hold,
- * starts an asynchronous operation or writes a file. A write without a fence is such a place, and a pause just before it
- * comes after the read and after any check of the lock. A point is identified by its callers too, so that each use of a
- * shared function is a point of its own.
+ * starts an asynchronous operation or writes a file. A write without a fence is such a place, and a pause just before
+ * it comes after the read and after any check of the lock. A point is identified by its callers too, so that each use
+ * of a shared function is a point of its own.
  */
 import { hash } from 'node:crypto';
 import fs from 'node:fs';
@@ -25,7 +25,7 @@ interface Frame {
 const stackDepth = 24;
 const shownCallersMax = 2;
 const cachedFramesMax = 10_000;
-/** Reading a stack is slow. The limit for a turn of the event loop keeps a burst of promises from using all the time. */
+/** Reading a stack is slow. The limit for a turn of the event loop keeps a burst of promises from using the budget. */
 const stacksPerTurnMax = 50;
 const budget = new TimeBudget(100);
 
@@ -37,8 +37,8 @@ let isInOperation = false;
 let isBundled = false;
 
 /**
- * Calls `onPoint` before each operation that begins while `findHold` returns a hold. Returns the function that starts to
- * watch promises, which a process without locks need not pay for. Call that from an event of the client.
+ * Calls `onPoint` before each operation that begins while `findHold` returns a hold. Returns the function that starts
+ * to watch promises, which a process without locks need not pay for. Call that from an event of the client.
  */
 export function watchPoints<Hold>(
   findHold: () => Hold | undefined,

@@ -128,7 +128,7 @@ function followLocks(): void {
       for (const [index, token] of value.entries()) begin(token, message.kind, message.names[index] ?? '');
     };
     Object.defineProperty(message, 'tokens', { get: () => tokens, set });
-    // The caller continues in this scope. If the call ends with the lock held, it had no callback, and the caller holds.
+    // The caller continues in this scope. A call without a callback ends with the lock held, and the scope gets it.
     const caller: Scope = { token: undefined };
     const enclosing = scopes.getStore()?.filter(({ token }) => token === undefined || holds.has(token)) ?? [];
     callers.set(message, caller);

@@ -41,7 +41,7 @@ const check = `${prelude}
 
 test('F15, V19: all partitions are worked on after each fault, by one owner', { timeout: 400_000 }, async () => {
   const cwd = createApp({ 'app.mjs': app, 'check.mjs': check });
-  const run = startChaos(['--minutes=2', '--seed=1', '--check=node check.mjs', '--', 'node', 'app.mjs'], { cwd });
+  const run = startChaos(['--minutes=2.5', '--seed=1', '--check=node check.mjs', '--', 'node', 'app.mjs'], { cwd });
   const { code, lostLockCount, faultsNotRun } = await run.ended();
   expect(code, run.stdout).toBe(0);
   expect([lostLockCount > 0, faultsNotRun]).toEqual([true, []]);
