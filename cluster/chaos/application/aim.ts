@@ -69,6 +69,29 @@ export async function aim(context: AimContext, getWanted: () => Wanted, ms: numb
   }
 }
 
+/** Suspends the next holder of the same lock at the point. Undefined if none has come there within `ms`. */
+export async function aimAtSuccessor(
+  context: AimContext,
+  { subject, token }: Request,
+  point: PausePoint,
+  ms: number,
+): Promise<Target | undefined> {
+  const { observer, probe, stop } = context;
+  probe.write('flags', 'wanted', [`${point.id} ${subject.lock}`]);
+  try {
+    for (const endMs = nowMs() + ms; nowMs() < endMs && !stop.aborted; await sleep(pollMs)) {
+      const next = observer.locks.holders.find(
+        (each) => each.subject.lock === subject.lock && each.token !== token && probe.has('waiting', each.token),
+      );
+      const target = next && (await suspendHolder(context, next, point.id));
+      if (target !== undefined) return target;
+    }
+    return undefined;
+  } finally {
+    probe.remove('flags', 'wanted');
+  }
+}
+
 /**
  * Undefined unless both the copy and the cluster agree that it holds the lock while it is suspended. With `waitsAt`,
  * its probe must also still wait there.

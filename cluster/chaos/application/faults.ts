@@ -6,7 +6,7 @@ import { formatDuration } from '../chart.ts';
 import { whileIsolated, whileKilled, whilePaused, whileSlow } from '../member-faults.ts';
 import { nowMs } from '../now.ts';
 import { waitForLeader } from '../roles.ts';
-import { type AimContext, aim, type Target, type Wanted } from './aim.ts';
+import { type AimContext, aim, aimAtSuccessor, type Target, type Wanted } from './aim.ts';
 import type { Copy } from './copy.ts';
 import { describeKind, type Kind, type PausePoint } from './kinds.ts';
 import type { Request } from './locks.ts';
@@ -206,6 +206,9 @@ async function injectIntoHolder({ fault, prng }: Turn, target: Target, context: 
     return isHit;
   }
   begin(`${who} is ${fault === 'pause-holder' ? 'paused' : 'cut off from the cluster'} ${pastTtl}`, copy);
+  if (fault === 'pause-holder' && request !== undefined && point?.needsOverlap === true) {
+    return await overlapWithSuccessor({ ...target, request, point }, extraMs, context);
+  }
   if (fault === 'isolate-holder') {
     copy.resume();
     copy.isolate();
@@ -216,6 +219,28 @@ async function injectIntoHolder({ fault, prng }: Turn, target: Target, context: 
   await wait(extraMs, stop);
   copy.heal();
   copy.resume();
+  return isHit;
+}
+
+/**
+ * Resumes the paused holder while the next one is paused at the same point, so that both have read before either
+ * writes. That reveals a token that is stored only with the write.
+ */
+async function overlapWithSuccessor(
+  { copy, request, point, ttlMs }: Target & { readonly request: Request; readonly point: PausePoint },
+  overlapMs: number,
+  context: FaultContext,
+): Promise<boolean> {
+  const ms = Math.min(ttlMs + point.afterMs, ttlMsMax) + successorMsMax;
+  const [isHit, successor] = await Promise.all([
+    waitForExpiry('pause-holder', request, ttlMs, context),
+    aimAtSuccessor(context, request, point, ms),
+  ]);
+  if (successor !== undefined)
+    context.note(`${copy.name} resumes while ${successor.copy.name} is paused at that point`);
+  copy.resume();
+  await wait(overlapMs / 2, context.stop);
+  successor?.copy.resume();
   return isHit;
 }
 

@@ -23,6 +23,8 @@ export interface Subject {
 export interface PausePoint extends Pick<ProbedPoint, 'id' | 'place' | 'afterMs'> {
   isRepeated: boolean;
   isHit: boolean;
+  /** It needs a second pause, which ends while the next holder is at the same point. */
+  needsOverlap?: boolean;
   /** The longest wait in which no holder reached it. */
   missed?: 'briefly' | 'long';
 }

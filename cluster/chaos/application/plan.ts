@@ -100,12 +100,17 @@ export class Plan {
     if (isRequired) this.#misses.set(kind, this.#missesOf(kind) + 1);
   }
 
-  addHit({ fault }: Turn, kind: Kind, { isProbed = true, point }: Partial<Target> = {}): void {
+  addHit({ fault }: Turn, kind: Kind, { isProbed = true, point, request }: Partial<Target> = {}): void {
     count(kind.hits, fault);
     this.#hasMissed = false;
     if (fault !== this.requiredFault) return;
     this.#misses.delete(kind);
-    if (point !== undefined) point.isHit = true;
+    if (point !== undefined) {
+      // Nothing has been read at the first point, and the runs of a job do not follow each other closely.
+      const mayOverlap = point !== kind.points[0] && kind.type !== 'job' && request?.lock.hadContenders === true;
+      point.needsOverlap = mayOverlap && !point.isHit;
+      point.isHit = true;
+    }
     if (!isProbed) this.#unprobed.add(kind);
   }
 
@@ -177,8 +182,8 @@ export class Plan {
 }
 
 /** A point that turns out to be in a loop gets a long wait after a brief one. */
-function isAwaited({ isHit, isRepeated, missed }: PausePoint): boolean {
-  return !isHit && (missed === undefined || (missed === 'briefly' && isRepeated));
+function isAwaited({ isHit, needsOverlap = false, isRepeated, missed }: PausePoint): boolean {
+  return (!isHit || needsOverlap) && (missed === undefined || (missed === 'briefly' && isRepeated));
 }
 
 function countHitPoints({ points }: Kind): number {

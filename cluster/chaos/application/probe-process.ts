@@ -19,6 +19,7 @@ import { TimeBudget } from './time-budget.ts';
 
 interface Hold {
   readonly token: bigint;
+  readonly name: string;
   readonly kind: string;
   readonly sinceMs: number;
   /** The IDs of the points that it has reached. */
@@ -57,7 +58,7 @@ function begin(token: bigint, type: string, name: string): void {
   watchPromises?.();
   watchPromises = undefined;
   const sinceMs = Date.now();
-  holds.set(token, { token, kind: `${type} ${patternOf(name)}`, sinceMs, points: new Set() });
+  holds.set(token, { token, name, kind: `${type} ${patternOf(name)}`, sinceMs, points: new Set() });
   files.write('held', token, { copy, sinceMs } satisfies ProbedHold);
   scopes.enterWith([{ token }]);
 }
@@ -101,9 +102,11 @@ function recall({ kind }: Hold, id: string): { isRepeated?: boolean; waitedAtMs?
 function waitIfWanted(hold: Hold, id: string): void {
   const startMs = performance.now();
   if (startMs - wanted.readMs > wantedAgeMsMax) wanted = { ids: files.read('flags', 'wanted') ?? [], readMs: startMs };
-  if (!wanted.ids.includes(id) || waits.isSpent) return;
+  // An ID that is followed by a lock's name asks for the very next holder of that lock, so no limit applies.
+  const isNext = wanted.ids.some((each) => each.startsWith(`${id} `) && each.endsWith(hold.name));
+  if (!isNext && (!wanted.ids.includes(id) || waits.isSpent)) return;
   const [past, { token }] = [recall(hold, id), hold];
-  if (startMs - (past.waitedAtMs ?? -waitIntervalMs) < waitIntervalMs) return;
+  if (!isNext && startMs - (past.waitedAtMs ?? -waitIntervalMs) < waitIntervalMs) return;
   past.waitedAtMs = startMs;
   waits.spend(() => {
     files.write('waiting', token, id);

@@ -97,6 +97,25 @@ test('its fenced twin passes after --minutes, although one branch is never taken
   expect(run.stdout).toMatch(/--minutes has passed, but the verdict needs \d+ more hits of pause-holder/);
 });
 
+test('a fence that is raised only with the write fails', async () => {
+  const run = startApp(
+    `const log = process.env.LEASEHOLD_CHAOS_DIR + '/log';
+    const commit = (count, fence) => client.txn()
+      .if((c) => c.key('fence').value.lt(fence))
+      .then((t) => [t.put('fence', fence), t.put('counter', String(count + 1))]).commit();
+    await client.txn().if((c) => c.key('fence').version.eq(0n)).then((t) => t.put('fence', '0')).commit();
+    repeat(() => client.lock('counter', { ttl }, async ({ token }) => {
+      const count = Number((await client.get('counter'))?.text ?? 0);
+      if ((await commit(count, String(token).padStart(20, '0'))).succeeded) await fs.appendFile(log, count + '\\n');
+    }));`,
+    '--instances=2',
+    '--minutes=0.001',
+    noCountTwice,
+  );
+  expect(await run.ended(), run.stdout).toMatchObject({ code: 1, failure: { type: 'check' } });
+  expect(run.stdout).toMatch(/copy \d resumes while copy \d is paused at that point/);
+});
+
 test('an unfenced job fails although its next run comes long after its TTL', async () => {
   const run = startApp(
     `const [counter, log] = ['counter', 'log'].map((name) => process.env.LEASEHOLD_CHAOS_DIR + '/' + name);
