@@ -91,7 +91,9 @@ export function resolveOptions(given: ClusterFileOptions | undefined, env: NodeJ
   const pingMs = durationMs(options.ping ?? pingMsDefault, 'ping');
   const pingTimeoutMs = options.pingTimeout === undefined ? undefined : durationMs(options.pingTimeout, 'pingTimeout');
   if (endpoints.length === 0) {
-    throw invalidArgument("endpoints is empty; specify at least one, such as ['127.0.0.1:2379'], or clusterFile");
+    throw invalidArgument(
+      `endpoints is empty; specify at least one, such as ['127.0.0.1:2379'], or clusterFile, or set ${clusterFileVariable} or LEASEHOLD_ENDPOINTS`,
+    );
   }
   for (const endpoint of endpoints) parseEndpoint(endpoint, tls !== undefined);
   if (auth !== undefined) checkCredentials(auth);
@@ -121,7 +123,7 @@ export function resolveOptions(given: ClusterFileOptions | undefined, env: NodeJ
 /** Checks the names of the options, and decides which cluster they mean. */
 function applyEnvironment(given: ClusterFileOptions | undefined, env: NodeJS.ProcessEnv): ClusterFileOptions {
   const { [chaosEndpointsVariable]: chaos, [clusterFileVariable]: clusterFile, LEASEHOLD_ENDPOINTS: list } = env;
-  const options = chaos || clusterFile || list ? (given ?? {}) : (given as ClusterFileOptions);
+  const options = given === undefined ? {} : given;
   checkCall(`new Client({ ${clientOptions} })`, [options]);
   if (chaos) return confineToChaosCluster(options, chaos.split(','));
   if (options.clusterFile || options.endpoints) return options;

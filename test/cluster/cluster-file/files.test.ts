@@ -171,6 +171,7 @@ test('the library names a file that it cannot use', async () => {
 
 test('one variable serves an embedded member, the library and leasectl', async () => {
   const cluster = await createCluster(['only']);
+  expect(() => new Client()).toThrow('set LEASEHOLD_CLUSTER_FILE');
   vi.stubEnv('LEASEHOLD_CLUSTER_FILE', cluster.memberFile);
   onTestFinished(() => void vi.unstubAllEnvs());
   await using member = await startMember({ name: 'only', dataDir: cluster.dataDir('only') });
