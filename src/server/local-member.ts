@@ -100,8 +100,12 @@ export class LocalMember implements Member {
     this.#largeWrites = new LargeWriteThrottle(node, this.clock);
     this.leaseHistory = node.leaseHistory;
     const ackProbe = new TcpAckProbe();
-    this.lostLeases = new LostLeases(node.leaseHistory, this.leaseCallers, this.clock, (ports) =>
-      ackProbe.isAcknowledged(ports),
+    this.lostLeases = new LostLeases(
+      node.leaseHistory,
+      this.leaseCallers,
+      this.clock,
+      (ports) => ackProbe.isAcknowledged(ports),
+      (user) => user !== '' && this.state.users.enabled && this.state.users.user(user) === undefined,
     );
     const firstNumber = options.firstLeaseNumber ?? BigInt(`0x${randomBytes(6).toString('hex')}`);
     this.options = {

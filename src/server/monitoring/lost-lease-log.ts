@@ -9,6 +9,8 @@ import type { Logger } from '../log/logger.ts';
 
 const linesPerSecond = 10;
 const keyLengthMax = 256;
+/** A member that resumes reads the renewals that have waited, so the last one can follow the interruption. */
+const interruptionMarginMs = 1_000;
 
 const clientStateTexts: Readonly<Record<ClientState, string>> = {
   unknown: 'unknown',
@@ -21,7 +23,7 @@ const clientStateTexts: Readonly<Record<ClientState, string>> = {
 
 /** Returns a function to call several times per second. */
 export function createLostLeaseLog(
-  member: Pick<Member, 'lostLeases' | 'state' | 'clock'>,
+  member: Pick<Member, 'lostLeases' | 'leaseHistory' | 'state' | 'clock'>,
   log: Pick<Logger, 'info'>,
 ): () => void {
   let [windowStartMs, lines, suppressed] = [0, 0, 0];
@@ -44,11 +46,19 @@ export function createLostLeaseLog(
  * `silentMs` is the time from the last renewal to the revocation, and `client` the state of the client that renewed the
  * lease.
  */
-function logFields({ state }: Pick<Member, 'state'>, { revocation, revokedMs, renewal, probe }: LostLease) {
+function logFields(
+  { state, leaseHistory }: Pick<Member, 'state' | 'leaseHistory'>,
+  { revocation, revokedMs, renewal, probe }: LostLease,
+) {
   const { history, compactRevision } = state;
   const { id, grantedMs, keyCount, revision } = revocation;
   const isKeyInHistory = revision >= compactRevision && history.changeCount(revision) > 0;
   const { address, user } = renewal.caller;
+  const silentMs = Math.round(revokedMs - renewal.atMs);
+  const fromMs = revocation.atMs - silentMs - interruptionMarginMs;
+  const wasInterrupted = leaseHistory.incidents.some(
+    ({ type, atMs }) => (type === 'leader' || type === 'stalled') && atMs >= fromMs && atMs <= revocation.atMs,
+  );
   return {
     lease: BigInt.asUintN(64, id),
     ttlMs: grantedMs,
@@ -58,7 +68,8 @@ function logFields({ state }: Pick<Member, 'state'>, { revocation, revokedMs, re
     keys: keyCount,
     renewedBy: address,
     ...(user === '' ? {} : { user }),
-    silentMs: Math.round(revokedMs - renewal.atMs),
-    client: renewal.isRefused ? 'refused for lack of permission' : clientStateTexts[probe.state],
+    silentMs,
+    client: renewal.caller.isRefused ? 'refused for lack of permission' : clientStateTexts[probe.state],
+    ...(wasInterrupted ? { meanwhile: 'the leader changed, or this member was paused' } : {}),
   };
 }

@@ -43,7 +43,7 @@ export class LeaseEnds {
     this.#seenLines = new Set();
     const added: EndedLease[] = [];
     for (const { message, atMs, fields } of parseLines(status)) {
-      const { lease, ttlMs = 0, key, keys = 0, renewedBy, client } = fields;
+      const { lease, ttlMs = 0, key, keys = 0, renewedBy, client, meanwhile } = fields;
       if (message !== lostLeaseMessage || !/^\d+$/.test(String(lease))) continue;
       this.#seenLines.add(`${lease} ${atMs}`);
       if (seen.has(`${lease} ${atMs}`)) continue;
@@ -55,7 +55,7 @@ export class LeaseEnds {
         ttlMs: Number(ttlMs),
         keys: typeof key === 'string' ? [key] : [],
         keyCount: Number(keys),
-        renewer: { address: String(renewedBy), state: String(client) },
+        renewer: { address: String(renewedBy), state: meanwhile === undefined ? String(client) : 'interrupted' },
       });
     }
     for (const lease of added) this.add(lease, nowMs);

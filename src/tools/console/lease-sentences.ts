@@ -33,6 +33,10 @@ const renewerTexts: ReadonlyMap<string, string> = new Map([
   ['reachable, but stopped renewing', 'was reachable, but had stopped renewing'],
   ['connection closed', 'had closed its connection'],
   ['unknown', 'had been renewing it'],
+  [
+    'interrupted',
+    'had been renewing it when the leader changed or its member was paused; search for the lease to see the cause',
+  ],
 ]);
 
 /** Returns the name of the lock that the key belongs to, if any. */

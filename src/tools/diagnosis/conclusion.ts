@@ -129,7 +129,7 @@ function describeClient(
     case 'silent':
       return `the client did not respond to ${member}: it was paused or cut off, and ${member} cannot tell which${reappearance}`;
     case 'refused':
-      return `${member} refused the client: its file was withdrawn, or its user or permissions changed`;
+      return 'the client had lost its access: its file was withdrawn, or its user or permissions changed';
     default:
       return isGrant ? 'it was never renewed' : undefined;
   }

@@ -47,7 +47,10 @@ export function timelineRows(
   const { live, end, renewal, leaderChanges, outages, freezes, missing } = timeline;
   const rows: Row[] = [[`lease ${hex16(id)}`, formatState(timeline, formatTime)]];
   if (renewal !== undefined) {
-    rows.push([renewal.isGrant ? '  granted' : '  last renewed', formatRenewal(renewal, formatTime)]);
+    // A member also records a renewal that it cannot serve.
+    const isInOutage = outages.some(({ fromAgoMs, toAgoMs }) => fromAgoMs > renewal.agoMs && renewal.agoMs > toAgoMs);
+    const label = renewal.isGrant ? '  granted' : isInOutage ? '  last attempt' : '  last renewed';
+    rows.push([label, formatRenewal(renewal, formatTime)]);
   } else if (live !== undefined) {
     rows.push(['  last renewed', 'not through any responding member']);
   }

@@ -108,6 +108,8 @@ test('the first team locks out no running client, and its file keeps every tool 
   expect((await run(cluster.clientFile, 'get', 'billing/cache')).err).toContain('permission denied');
   await admin('snapshot', 'backup', join(cluster.folder, 'backups'));
   expect(await admin('team', 'list')).toMatch(/^billing +billing\/ .*\nshop +shop\/ /m);
+  await cluster.kill('c');
+  await expect.poll(() => admin('team', 'list'), { timeout: 20_000 }).toMatch(/^billing .*no response from c$/m);
 });
 
 test('a withdrawn file stays withdrawn, and an overlap keeps both files working until it is finished', async () => {
@@ -126,7 +128,7 @@ test('a withdrawn file stays withdrawn, and an overlap keeps both files working 
   expect(await admin('team', 'rekey', 'billing', '--finish')).toMatch(/last used .* ago, from 127\./);
   expect(await works('v1', 'v2')).toEqual([false, true]);
   await next.lock('a', () => expect(held.signal.aborted).toBe(true));
-  expect((await run(path('v2'), 'why', 'a')).out).toContain('refused the client');
+  expect((await run(path('v2'), 'why', 'a')).out).toContain('had lost its access');
   expect((await run(path('v1'), 'endpoint', 'health')).err).toContain("this team's file is no longer valid");
   await issue('rekey', 'billing', 'v3');
   expect(await works('v2', 'v3')).toEqual([false, true]);
@@ -139,7 +141,7 @@ test('a withdrawn file stays withdrawn, and an overlap keeps both files working 
 });
 
 test('clients that are idle when their file is withdrawn are listed before, and explained and told after', async () => {
-  const cluster = await startSingle();
+  const cluster = await startCluster();
   const { path, succeed, admin, issue } = tools(cluster);
   await issue('add', 'billing', 'v1');
   await succeed(path('v1'), 'get', 'a');
@@ -155,14 +157,14 @@ test('clients that are idle when their file is withdrawn are listed before, and 
   await client.schedule('yearly', { cron: '@yearly', onError: (_, { kind }) => errors.push(kind) }, () => {});
   await client.partitions('a', { count: 1, onError() {} }, ({ signal }) => once(signal, 'abort'));
   await sleep(7_000);
-  // No renewal of this one is refused, but other calls are.
+  // No renewal of this one is refused.
   const unrenewed = await client.grant('10s');
   await admin('team', 'rekey', 'billing', '--finish');
   await expect.poll(() => errors, { timeout: 20_000 }).toEqual(['stuck']);
   const why = () => succeed(path('v2'), 'why', 'partitions:a/1/0');
   await expect.poll(why, { timeout: 30_000, interval: 2_000 }).toContain('cause');
-  expect(await why()).toContain('refused the client');
-  expect(await admin('why', unrenewed.id.toString(16))).toContain('refused the client');
+  expect(await why()).toContain('had lost its access');
+  expect(await admin('why', unrenewed.id.toString(16))).toContain('had lost its access');
 });
 
 test('a client whose file is replaced during an overlap keeps its locks and watches', async () => {

@@ -12,7 +12,7 @@ test('only renewed leases are logged, at most ten per second and then as a count
   const lostLeases = new LostLeases(member.leaseHistory, member.leaseCallers, clock, async () => undefined);
   const lines: unknown[] = [];
   const poll = createLostLeaseLog(
-    { state: member.state, lostLeases, clock },
+    { state: member.state, leaseHistory: member.leaseHistory, lostLeases, clock },
     {
       info: (message, fields) => void lines.push([message, fields]),
     },
@@ -23,8 +23,9 @@ test('only renewed leases are logged, at most ten per second and then as a count
     const stampOf = (id: bigint): number => member.state.lessor.stampAt(member.state.lessor.slotOf(id));
     member.apply({ type: 'expire', term: 2, leases: ids.map((id) => ({ id, stamp: stampOf(id) })) });
   };
+  member.leaseHistory.observe(1n, { hostMs: 0, stalledMs: 0 });
   const caller = { address: '10.0.0.7:43210', user: 'svc', liveness: undefined, isGrant: false };
-  for (let id = 1; id <= 200; id++) {
+  for (let id = 1; id <= 201; id++) {
     member.apply({ type: 'grant', id: BigInt(id), ttlMs: 2_000 });
     if (id > 1) member.leaseCallers.recordRenewal(0, id, caller, nowMs - 2_000);
   }
@@ -39,5 +40,9 @@ test('only renewed leases are logged, at most ten per second and then as a count
   expect(lines.splice(0)).toHaveLength(9);
   nowMs += 1_000;
   poll();
-  expect(lines).toEqual([['more previously renewed leases expired', { count: 189 }]]);
+  expect(lines.splice(0)).toEqual([['more previously renewed leases expired', { count: 189 }]]);
+  member.leaseHistory.observe(0n, { hostMs: nowMs - 500, stalledMs: 0 });
+  expire(201, 202);
+  poll();
+  expect(lines).toMatchObject([[expect.anything(), { meanwhile: expect.stringContaining('the leader changed') }]]);
 });

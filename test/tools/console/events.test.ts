@@ -165,6 +165,13 @@ test('an expiry that the log, the lease table and a counter all report is one ev
   ]);
 });
 
+test("an expiry after a change of leader is not put down to the client's state", () => {
+  const fields = { lease: '255', key: 'pay/ff', keys: 1, client: 'connection closed', meanwhile: 'the leader changed' };
+  const ends = new LeaseEnds();
+  ends.addLogged(status({ 1: { lines: [line(90_000, 'a previously renewed lease expired', fields)] } }), 0);
+  expect(ends.events[0].details).toMatch(/had been renewing it when the leader changed/);
+});
+
 test('expiries that the page cannot name are summed in one event, which is no warning', () => {
   const ends = new LeaseEnds();
   for (const [second, count] of [1, 2, 0, 0, 0, 0, 0].entries()) ends.addCounted(count, second * 1_000);

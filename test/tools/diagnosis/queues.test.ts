@@ -99,7 +99,7 @@ test('an outage is not blamed for a lock that was released before it', async () 
   await cluster.advance('30s');
   for (const index of [0, 1]) cluster.resume(index);
   await cluster.advance('30s');
-  expect(await show(cluster, session.id.toString(16))).toContain('cause: no leader was available');
+  expect(await show(cluster, session.id.toString(16))).toMatch(/last attempt: .*cause: no leader was available/s);
   expect(await show(cluster, 'a')).not.toContain('cause');
 });
 

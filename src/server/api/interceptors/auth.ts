@@ -172,7 +172,6 @@ export function authenticate(
   }
   if (logins.isTokenAhead(ctx)) return 'catchingUp';
   const caller = logins.identifyCaller(ctx);
-  if (caller === 'permissionDenied') member.leaseCallers.recordRefusal(ctx, member.clock.nowMs());
   if (caller === 'permissionDenied' && parseTeamUser(certificateName) !== undefined) return 'teamWithdrawn';
   if (typeof caller === 'string') return caller;
   ctx.caller = caller;

@@ -23,6 +23,8 @@ export interface LeaseCaller {
   readonly liveness: ConnectionLiveness | undefined;
   /** Whether the request was the grant rather than a renewal. */
   readonly isGrant: boolean;
+  /** Set when its stream ends for lack of a permission, or if its user is gone when its lease expires. */
+  isRefused: boolean;
 }
 
 export interface LastRenewal {
@@ -30,8 +32,6 @@ export interface LastRenewal {
   readonly caller: LeaseCaller;
   /** The grant or the first renewal through this member. */
   readonly firstMs: number;
-  /** Whether its connection has since been refused a renewal, or any call because its user is gone. */
-  readonly isRefused: boolean;
 }
 
 export function toLeaseCaller(ctx: CallContext, request: 'grant' | 'renewal' | 'revoke'): LeaseCaller {
@@ -41,6 +41,7 @@ export function toLeaseCaller(ctx: CallContext, request: 'grant' | 'renewal' | '
     user: ctx.caller?.user ?? '',
     liveness: ctx.connection?.liveness,
     isGrant,
+    isRefused: false,
   };
 }
 
@@ -50,7 +51,6 @@ export class LeaseCallers {
   #atMs = new Float64Array(0);
   #firstMs = new Float64Array(0);
   #callers: (LeaseCaller | undefined)[] = [];
-  readonly #refusedMs = new WeakMap<ConnectionLiveness, number>();
   readonly #revoked = new RecentIds(revokersMax);
   readonly #revokers: LeaseCaller[] = [];
 
@@ -76,19 +76,7 @@ export class LeaseCallers {
     const slot = hashSlot(hi, lo);
     const caller = this.#callers[slot];
     if (caller === undefined || this.#idHighs[slot] !== hi || this.#idLows[slot] !== lo) return undefined;
-    const atMs = this.#atMs[slot] as number;
-    const refusedMs = caller.liveness && this.#refusedMs.get(caller.liveness);
-    return {
-      atMs,
-      caller,
-      firstMs: this.#firstMs[slot] as number,
-      isRefused: refusedMs !== undefined && refusedMs >= atMs,
-    };
-  }
-
-  /** The record is of the connection, because a client may give up its leases when another of its calls is refused. */
-  recordRefusal({ connection }: CallContext, atMs: number): void {
-    if (connection !== undefined) this.#refusedMs.set(connection.liveness, atMs);
+    return { atMs: this.#atMs[slot] as number, caller, firstMs: this.#firstMs[slot] as number };
   }
 
   recordRevoke(id: LeaseId, caller: LeaseCaller): void {

@@ -154,7 +154,7 @@ function describeRenewals(
   return {
     ...(renewal && { lastAgoMs: ago(renewal.atMs), onlyGranted: renewal.caller.isGrant, address, user }),
     firstAgoMs: renewal && ago(renewal.firstMs),
-    client: renewal?.isRefused ? LeaseRenewalsClient.REFUSED : clientStates[lost?.probe.state ?? 'unknown'],
+    client: renewal?.caller.isRefused ? LeaseRenewalsClient.REFUSED : clientStates[lost?.probe.state ?? 'unknown'],
     backAgoMs: Number.isFinite(recoveredMs) ? ago(recoveredMs) : undefined,
   };
 }

@@ -222,7 +222,7 @@ class KeepAliveStream implements Sink, LeaseIdSink, Task {
       if (this.#closed) return;
       if (denial === undefined) this.#submit(renewal);
       else {
-        this.#shared.member.leaseCallers.recordRefusal(this.#ctx, this.#shared.member.clock.nowMs());
+        this.#caller.isRefused = true;
         this.#outgoing.fail(rpcError(toAuthError(denial)));
       }
     };

@@ -53,6 +53,7 @@ export class LostLeases {
   readonly #callers: LeaseCallers;
   readonly #clock: HostClock;
   readonly #isAcknowledged: TcpCheck;
+  readonly #isRemoved: (user: string) => boolean;
   /** Ring buffers indexed like the revocations in `LeaseHistory`. Those include expiries. */
   readonly #renewals: (LastRenewal | undefined)[] = [];
   readonly #probesByRevocation: (ClientProbe | undefined)[] = [];
@@ -64,7 +65,14 @@ export class LostLeases {
   #nextUnexamined = 0;
   #nextUnreported = 0;
 
-  constructor(leaseHistory: LeaseHistory, callers: LeaseCallers, clock: HostClock, isAcknowledged: TcpCheck) {
+  constructor(
+    leaseHistory: LeaseHistory,
+    callers: LeaseCallers,
+    clock: HostClock,
+    isAcknowledged: TcpCheck,
+    isRemoved: (user: string) => boolean = () => false,
+  ) {
+    this.#isRemoved = isRemoved;
     this.#leaseHistory = leaseHistory;
     this.#callers = callers;
     this.#clock = clock;
@@ -121,6 +129,8 @@ export class LostLeases {
   #examine(sequence: number, nowMs: number): void {
     const id = this.#leaseHistory.expiredIdAt(sequence);
     const renewal = id === undefined ? undefined : this.#callers.getLastRenewal(id);
+    // Such a client may have given up its lease when another member refused another call.
+    if (renewal !== undefined && this.#isRemoved(renewal.caller.user)) renewal.caller.isRefused = true;
     this.#renewals[sequence % revocationsMax] = renewal;
     this.#probesByRevocation[sequence % revocationsMax] = renewal && this.#startProbe(renewal.caller.liveness, nowMs);
   }

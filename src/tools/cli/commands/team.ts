@@ -120,7 +120,7 @@ const list: Command = {
   prints: 'rows',
   async run(context) {
     requireNoArguments(context, 'team list takes no arguments');
-    const uses = await findLastUses(context);
+    const { uses, absent } = await findLastUses(context);
     const teams = (await listAccounts(context)).map(({ team, user }) => ({
       team,
       namespace: teamNamespace(team),
@@ -130,12 +130,12 @@ const list: Command = {
     }));
     const titles = ['TEAM', 'NAMESPACE', 'USER', 'LAST USED'];
     const rows = teams.map(({ team, namespace, user }) =>
-      [team, namespace, user, describeUse(uses.get(user))].map((text) => escapeControls(text)),
+      [team, namespace, user, describeUse(uses.get(user), absent)].map((text) => escapeControls(text)),
     );
     context.output.rows({
       simple: () => alignColumns([titles, ...rows], { leftAligned: titles.length }).map((line) => `${line}\n`),
       table: () => formatTable(titles, rows),
-      json: () => ({ teams }),
+      json: () => ({ teams, absentMembers: absent }),
       fields: (lines) => {
         for (const { team, namespace, user, usedFrom = '', usedAgoMs } of teams) {
           lines.quoted('Team', team).quoted('Namespace', namespace).quoted('User', user).quoted('UsedFrom', usedFrom);
@@ -194,16 +194,18 @@ async function issueFile(context: Context, account: Account, { file, path }: Tar
 
 /** Returns a line for each file that is known to have been used. */
 async function withdraw(context: Context, accounts: readonly Account[]): Promise<readonly string[]> {
-  const uses = await findLastUses(context);
+  const { uses, absent } = await findLastUses(context);
   await deleteUsers(context, accounts);
   await waitForMembers(context);
   const used = accounts.flatMap(({ user }) => uses.get(user) ?? []);
-  return used.map((use) => `A withdrawn file was last used ${describeUse(use)}.`);
+  return used.map((use) => `A withdrawn file was last used ${describeUse(use, absent)}.`);
 }
 
-function describeUse(use: FileUse | undefined): string {
-  if (use === undefined) return 'not since the members started';
-  return `${formatDuration(Number(use.agoMs))} ago, from ${use.address}`;
+function describeUse(use: FileUse | undefined, absent: readonly string[]): string {
+  const gap = `no response from ${absent.join(', ')}`;
+  if (use === undefined) return absent.length > 0 ? `not known: ${gap}` : 'not since the members started';
+  const seen = `${formatDuration(Number(use.agoMs))} ago, from ${use.address}`;
+  return absent.length > 0 ? `${seen}, or later: ${gap}` : seen;
 }
 
 function describeUnrestricted(users: readonly string[], { label }: MemberFile): readonly string[] {

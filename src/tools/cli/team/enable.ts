@@ -41,10 +41,20 @@ export async function waitForMembers(context: Context): Promise<void> {
   }
 }
 
-/** The last use of each team's file that a running member has seen, by its user. */
-export async function findLastUses(context: Context): Promise<ReadonlyMap<string, FileUse>> {
-  const uses = (await lookAtMembers(context)).flatMap(({ report }) => report?.fileUses ?? []);
-  return new Map(uses.toSorted((a, b) => Number(b.agoMs - a.agoMs)).map((use) => [use.user, use]));
+export interface LastUses {
+  /** The last use of each team's file that a running member has seen, by its user. */
+  readonly uses: ReadonlyMap<string, FileUse>;
+  /** The members that do not respond, and may have seen later ones. */
+  readonly absent: readonly string[];
+}
+
+export async function findLastUses(context: Context): Promise<LastUses> {
+  const members = await lookAtMembers(context);
+  const all = members.flatMap(({ report }) => report?.fileUses ?? []);
+  return {
+    uses: new Map(all.toSorted((a, b) => Number(b.agoMs - a.agoMs)).map((use) => [use.user, use])),
+    absent: members.filter(({ report }) => !report).map(({ name }) => name),
+  };
 }
 
 async function lookAtMembers(context: Context): Promise<readonly MemberLook[]> {
