@@ -108,6 +108,9 @@ export interface ClusterSettings extends Pick<ProcessSettings, 'program' | 'comm
   readonly faultEnv?: Readonly<Record<string, string>>;
 }
 
+/** A temporary cluster replaces no other, although an earlier one may have had leases on one of its ports. */
+export const temporaryClusterEnv = { LEASEHOLD_RECOVERY_WAIT: '0' } as const;
+
 interface ClusterResources {
   readonly directory: string;
   readonly certificate?: ClientCertificate | undefined;
@@ -143,18 +146,23 @@ export class ProcessCluster extends Cluster {
     const { rootPassword, flags = [] } = settings;
     const certificate =
       settings.tls === true || rootPassword !== undefined ? ensureCertificates(certs, names) : undefined;
+    const env = { ...settings.env, ...temporaryClusterEnv };
     const members = specs.map((spec) => {
       const options = { token: directory, dialPorts: links.dialPorts(spec.name) };
       if (rootPassword !== undefined) {
         const urlFlags = buildMemberFlags(spec, specs, { ...options, scheme: 'https', peerScheme: 'https' });
         const tlsFlags = allCertificateFlags(certs, spec.name);
-        return new MemberProcess(spec, [...urlFlags, ...tlsFlags, ...flags], { ...settings, tls: certificate?.pem });
+        return new MemberProcess(spec, [...urlFlags, ...tlsFlags, ...flags], {
+          ...settings,
+          env,
+          tls: certificate?.pem,
+        });
       }
       const baseFlags =
         certificate === undefined
           ? buildMemberFlags(spec, specs, options)
           : [...buildMemberFlags(spec, specs, { ...options, scheme: 'both' }), ...certificateFlags(certs, spec.name)];
-      return new MemberProcess(spec, [...baseFlags, ...flags], { ...settings, tls: undefined });
+      return new MemberProcess(spec, [...baseFlags, ...flags], { ...settings, env, tls: undefined });
     });
     return new ProcessCluster(members, { directory, certificate, links }, settings.faultEnv);
   }

@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { ProcessCluster, proxyPeerLinks } from '../../cluster/launcher/cluster.ts';
+import { ProcessCluster, proxyPeerLinks, temporaryClusterEnv } from '../../cluster/launcher/cluster.ts';
 import { buildMemberFlags, clientTarget, freeLayout, type MemberSpec } from '../../cluster/launcher/layout.ts';
 import { MemberProcess } from '../../cluster/launcher/member-process.ts';
 import type { PeerLinks } from '../../src/platform/peer-links.ts';
@@ -187,7 +187,7 @@ export class Cluster {
   }
 
   #spawn(flags: readonly (readonly string[])[]): ProcessCluster {
-    const settings = { command: this.server.command, tls: this.credentials?.certificate.pem };
+    const settings = { command: this.server.command, env: temporaryClusterEnv, tls: this.credentials?.certificate.pem };
     const members = this.#layout.map((spec, i) => new MemberProcess(spec, flags[i] ?? [], settings));
     return new ProcessCluster(members, { directory: this.folder });
   }
