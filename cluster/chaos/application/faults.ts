@@ -237,8 +237,9 @@ async function overlapWithSuccessor(
     aimAtSuccessor(context, request, point, ms),
   ]);
   if (successor !== undefined)
-    context.note(`${copy.name} resumes while ${successor.copy.name} is paused at that point`);
+    context.note(`${copy.name} resumes while ${successor.copy.name} is paused at that point`); {
   copy.resume();
+  }
   await wait(overlapMs / 2, context.stop);
   successor?.copy.resume();
   return isHit;
