@@ -236,10 +236,10 @@ async function overlapWithSuccessor(
     waitForExpiry('pause-holder', request, ttlMs, context),
     aimAtSuccessor(context, request, point, ms),
   ]);
-  if (successor !== undefined)
-    context.note(`${copy.name} resumes while ${successor.copy.name} is paused at that point`); {
-  copy.resume();
+  if (successor !== undefined) {
+    context.note(`${copy.name} resumes while ${successor.copy.name} is paused at that point`);
   }
+  copy.resume();
   await wait(overlapMs / 2, context.stop);
   successor?.copy.resume();
   return isHit;
