@@ -1,8 +1,7 @@
 /** Chooses how an embedded member serves clients, in agreement with the flags and variables that the caller gave. */
 import { randomBytes } from 'node:crypto';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { hasUnixSockets } from '../platform/files.ts';
+import { hasUnixSockets, tempDir } from '../platform/files.ts';
 import { freePorts } from '../platform/free-ports.ts';
 import { checkPlainListener, formatHost, toListenUrls } from './listen-addresses.ts';
 import { givenFlag, type MemberOptions } from './options.ts';
@@ -40,6 +39,6 @@ export async function planClientPort(options: MemberOptions, peerUrls: readonly 
 }
 
 function chooseSocketPath(): string {
-  const isUsable = Buffer.byteLength(tmpdir()) <= tempPathBytesMax && !tmpdir().includes(',');
-  return join(isUsable ? tmpdir() : '/tmp', `leasehold-${randomBytes(6).toString('hex')}`, 'client.sock');
+  const isUsable = Buffer.byteLength(tempDir()) <= tempPathBytesMax && !tempDir().includes(',');
+  return join(isUsable ? tempDir() : '/tmp', `leasehold-${randomBytes(6).toString('hex')}`, 'client.sock');
 }

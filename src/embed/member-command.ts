@@ -1,12 +1,12 @@
 /** Prepares the command line, the environment and the temporary directories of an embedded member. */
 import { existsSync, mkdirSync, mkdtempSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
-import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { LeaseError } from '../client/errors.ts';
 import { clusterFileVariable } from '../credentials/cluster-file.ts';
 import { embeddedVariable } from '../platform/embedding.ts';
+import { tempDir } from '../platform/files.ts';
 import { packageUrl } from '../platform/package-files.ts';
 import type { ServerOptions } from './options.ts';
 import type { MemberPlan } from './plan.ts';
@@ -28,7 +28,7 @@ export interface MemberCommand {
 export function prepareCommand(plan: MemberPlan, options: ServerOptions): MemberCommand {
   const { name, flags, socketPath, clusterFile } = plan;
   const program = findProgram();
-  const dataDir = plan.dataDir ?? mkdtempSync(join(tmpdir(), 'leasehold-'));
+  const dataDir = plan.dataDir ?? mkdtempSync(join(tempDir(), 'leasehold-'));
   const tempDirs = plan.dataDir === undefined ? [dataDir] : [];
   if (socketPath !== undefined) {
     mkdirSync(dirname(socketPath), { mode: 0o700 });
@@ -71,7 +71,7 @@ function findProgram(): string {
  */
 function writeYarnPreload(program: string): string {
   const loader = JSON.stringify(createRequire(program).resolve('pnpapi'));
-  const path = join(mkdtempSync(join(tmpdir(), 'leasehold-')), 'preload.cjs');
+  const path = join(mkdtempSync(join(tempDir(), 'leasehold-')), 'preload.cjs');
   const lines = [
     "const fs = require('node:fs/promises'), { open } = fs;",
     `require(${loader}).setup();`,

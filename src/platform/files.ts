@@ -2,7 +2,6 @@
 
 import { closeSync, constants, fsyncSync, openSync } from 'node:fs';
 import { open, rename, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorCode } from './error-code.ts';
 
@@ -107,5 +106,13 @@ function isWindowsError(error: unknown, codes: readonly string[]): boolean {
   return isWindows && codes.includes(errorCode(error));
 }
 
+/** File tracers, such as that of Next.js, would copy the folder into a deployment if they saw `tmpdir` imported. */
+export function tempDir(): string {
+  return process.getBuiltinModule('node:os').tmpdir();
+}
+
 /** A folder for temporary files that a reboot does not empty. */
-export const lastingTempDir = process.platform === 'win32' ? tmpdir() : '/var/tmp';
+export function lastingTempDir(): string {
+  if (isWindows) return tempDir();
+  return '/var/tmp';
+}

@@ -75,7 +75,9 @@ function writeFiles(parsed: ParsedArgv): string {
   const { flags } = parsed;
   const action = readAction(parsed);
   const folder = flags.get('out') || 'keys';
-  const [memberPath, clientPath] = [join(folder, 'member.json'), join(folder, 'client.json')];
+  // File tracers would copy an application's keys into its deployment if they saw these names passed to `join`.
+  const inFolder = (name: string): string => join(folder, name);
+  const [memberPath, clientPath] = [inFolder('member.json'), inFolder('client.json')];
   const existing = [memberPath, clientPath].find(existsSync);
   if (action === 'create' && existing !== undefined) {
     throw new ClusterFileError(`${existing} already exists; use another --out, or --update to change its members`);

@@ -4,7 +4,7 @@
  */
 import { execSync, spawnSync } from 'node:child_process';
 import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { join, parse, relative } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { build } from 'esbuild';
 import { afterAll, beforeAll, expect, test } from 'vitest';
@@ -304,12 +304,36 @@ test.each([
   expect([warnings, node(outfile)]).toEqual([[], 'kept\n']);
 });
 
-test('maxBlocked works with only the files that @vercel/nft finds', async () => {
-  write('blocking.mjs', blockingProgram);
+const memberProgram = `import { startMember } from 'leasehold/server';
+  await (await startMember({ log() {} })).close();
+  console.log('started');`;
+
+async function trace(files, options) {
   const { nodeFileTrace } = await import(pathToFileURL(installTool('@vercel/nft', '1.11.36', 'out/index.js')).href);
-  const { fileList } = await nodeFileTrace([join(app, 'blocking.mjs')], { base: app });
-  for (const file of fileList) cpSync(join(app, file), join(home, 'traced', file));
-  expect(node(join(home, 'traced/blocking.mjs'))).toBe('kept\n');
+  return (await nodeFileTrace(files, options)).fileList;
+}
+
+test.each([
+  ['maxBlocked', blockingProgram, 'kept\n'],
+  ['startMember', memberProgram, 'started\n'],
+])('%s works with only the files that @vercel/nft finds', async (name, text, output) => {
+  write(`${name}.mjs`, text);
+  const traced = join(home, `traced-${name}`);
+  for (const file of await trace([join(app, `${name}.mjs`)], { base: app })) {
+    cpSync(join(app, file), join(traced, file));
+  }
+  expect(node(join(traced, `${name}.mjs`))).toBe(output);
+});
+
+// The tracer confines a package to node_modules only if it is installed there, and a linked one is not.
+test('@vercel/nft copies no temporary files and no keys for a linked package', async () => {
+  const base = parse(root).root;
+  const outside = new Set();
+  const isOwn = (path) => ['dist', 'node_modules', 'proto', 'package.json'].some((top) => path.startsWith(root + top));
+  const ignore = (file) => !isOwn(base + file) && outside.add(base + file).size > 0;
+  const entries = ['client', 'server', 'testing'].map((name) => join(root, `dist/library/${name}.js`));
+  expect(await trace(entries, { base, ignore })).toContain(join(relative(base, root), 'package.json'));
+  expect([...outside].filter((path) => path !== process.cwd() && !/^.(proc|usr)\b/.test(path))).toEqual([]);
 });
 
 test('a client without maxBlocked starts no thread, and does not load its program', () => {

@@ -36,7 +36,7 @@ export class EarlierCluster {
   readonly #markers: readonly string[] = [];
   #markedUntilMs = 0;
 
-  constructor(config: Config, clusterId: bigint, folder = lastingTempDir) {
+  constructor(config: Config, clusterId: bigint, folder = lastingTempDir()) {
     const { clusterFile, bumpRevisionIfNew, recoveryWaitMs, listenClientUrls } = config;
     this.#folder = folder;
     if (clusterFile !== undefined || !bumpRevisionIfNew || recoveryWaitMs !== undefined) {

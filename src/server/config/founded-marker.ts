@@ -11,7 +11,7 @@ import { lastingTempDir } from '../../platform/files.ts';
 import type { MemberSection } from '../../transport/tls/member-file.ts';
 
 const besideFile = (path: string): string => `${path}.founded`;
-const inTempDir = ({ id, epoch }: MemberSection): string => join(lastingTempDir, `leasehold-${id}-${epoch}.founded`);
+const inTempDir = ({ id, epoch }: MemberSection): string => join(lastingTempDir(), `leasehold-${id}-${epoch}.founded`);
 const markerText = ({ id, epoch }: MemberSection): string =>
   `cluster file ${id} has founded its cluster in epoch ${epoch}\n`;
 

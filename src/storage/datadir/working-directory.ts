@@ -20,7 +20,7 @@ export async function checkWorkingDirectory(
 ): Promise<string | undefined> {
   if (isAbsolute(dataDir)) return undefined;
   const key = createHash('sha256').update(JSON.stringify([fileId, name, dataDir]));
-  const record = join(lastingTempDir, `leasehold-${key.digest('hex').slice(0, 32)}.data-dir`);
+  const record = join(lastingTempDir(), `leasehold-${key.digest('hex').slice(0, 32)}.data-dir`);
   const [current, last] = [resolve(dataDir), await readFile(record, 'utf8').catch(() => undefined)];
   if (last === current) return undefined;
   const hasData = (root: string): Promise<boolean> => memberExists(dataPaths(root)).catch(() => false);

@@ -257,7 +257,7 @@ test('a member that has seen a rotation does not start with an older file', asyn
 test('S13: a member whose file comes from a variable ends the right to found too', async () => {
   const cluster = await createCluster(['a']);
   const { id } = JSON.parse(readFileSync(cluster.memberFile, 'utf8')).member;
-  const marker = join(lastingTempDir, `leasehold-${id}-0.founded`);
+  const marker = join(lastingTempDir(), `leasehold-${id}-0.founded`);
   onTestFinished(() => rmSync(marker, { force: true }));
   const options = {
     clusterFile: readFileSync(cluster.memberFile, 'utf8'),
