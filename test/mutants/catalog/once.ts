@@ -72,7 +72,7 @@ export const onceMutants: readonly Mutant[] = [
     'J10',
     'a crashed run counts as running',
     ['V16'],
-    edit('src/client/listing/jobs.ts', "result === 'running' && !lockTokens.includes(token)", 'false'),
+    edit('src/client/listing/jobs.ts', "run.result === 'running' && !lockTokens.includes(token)", 'false'),
   ),
   mutant(
     'J11',
