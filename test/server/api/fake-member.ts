@@ -49,7 +49,13 @@ export class FakeMember implements Member {
   readonly leaseHistory = new LeaseHistory();
   readonly leaseCallers = new LeaseCallers();
   readonly fileUses = new FileUses();
-  readonly lostLeases = new LostLeases(this.leaseHistory, this.leaseCallers, this.clock, async () => undefined);
+  readonly lostLeases = new LostLeases(
+    this.leaseHistory,
+    this.leaseCallers,
+    this.clock,
+    async () => undefined,
+    () => false,
+  );
   leader = memberId;
   term = 2;
   quotaBytes = 512 * 1024 * 1024;

@@ -9,7 +9,13 @@ test('only renewed leases are logged, at most ten per second and then as a count
   const member = new FakeMember();
   let nowMs = 10_000;
   const clock = { ...member.clock, nowMs: () => nowMs };
-  const lostLeases = new LostLeases(member.leaseHistory, member.leaseCallers, clock, async () => undefined);
+  const lostLeases = new LostLeases(
+    member.leaseHistory,
+    member.leaseCallers,
+    clock,
+    async () => undefined,
+    () => false,
+  );
   const lines: unknown[] = [];
   const poll = createLostLeaseLog(
     { state: member.state, leaseHistory: member.leaseHistory, lostLeases, clock },

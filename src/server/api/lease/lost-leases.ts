@@ -70,7 +70,7 @@ export class LostLeases {
     callers: LeaseCallers,
     clock: HostClock,
     isAcknowledged: TcpCheck,
-    isRemoved: (user: string) => boolean = () => false,
+    isRemoved: (user: string) => boolean,
   ) {
     this.#isRemoved = isRemoved;
     this.#leaseHistory = leaseHistory;

@@ -23,7 +23,8 @@ import {
   nextAccount,
   roleOf,
 } from '../team/accounts.ts';
-import { findLastUses, prepareCluster, sharedUser, waitForMembers } from '../team/enable.ts';
+import { prepareCluster, sharedUser } from '../team/enable.ts';
+import { findLastUses, waitForMembers } from '../team/members.ts';
 import { loadMemberFile } from '../tls.ts';
 
 const outFlag = valueFlag('out', '', "Folder for the team's client.json; by default its name");

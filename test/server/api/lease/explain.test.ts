@@ -116,7 +116,13 @@ test('the client of an expired lease is pinged, and classified by its TCP state 
   const callers = new LeaseCallers();
   const clock = { ...member.clock, nowMs: () => nowMs };
   let isAcknowledged: boolean | undefined;
-  const lost = new LostLeases(member.leaseHistory, callers, clock, async () => isAcknowledged);
+  const lost = new LostLeases(
+    member.leaseHistory,
+    callers,
+    clock,
+    async () => isAcknowledged,
+    () => false,
+  );
   const advance = async (ms: number): Promise<void> => {
     nowMs += ms;
     lost.poll();
@@ -166,7 +172,13 @@ test('the client of an expired lease is pinged, and classified by its TCP state 
 test('in a mass expiry, the most recent leases are retained, and each renewed one is reported or counted', () => {
   const { clock } = new FakeMember();
   const [history, callers] = [new LeaseHistory(), new LeaseCallers()];
-  const lost = new LostLeases(history, callers, clock, async () => undefined);
+  const lost = new LostLeases(
+    history,
+    callers,
+    clock,
+    async () => undefined,
+    () => false,
+  );
   history.observe(1n, { hostMs: 1_000, stalledMs: 0 });
   const count = revocationsMax + 5_000;
   let reported = 0;
