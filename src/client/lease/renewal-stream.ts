@@ -36,7 +36,9 @@ interface ActiveStream extends OpenStream {
   readonly protocol: RenewalProtocol;
   /** Ends the stream, once. */
   readonly end: (error: LeaseError) => void;
-  /** Ends the stream to open one on a preferred member. */
+  /** Whether it should be replaced by one on a preferred member, or with new credentials. */
+  readonly shouldMove: () => boolean;
+  /** Ends the stream to open that one. */
   readonly move: () => void;
   /** Like `end`, but its pending responses are still accepted. */
   readonly abandon: (error: LeaseError) => void;
@@ -82,17 +84,17 @@ export class RenewalStream {
     return this.#stop !== undefined;
   }
 
-  /** Moves the stream to the preferred member (`prefer: 'leader'`), if there is one and no renewal is in flight. */
+  /** Moves the stream to the preferred member (`prefer: 'leader'`) or new credentials, if no renewal is in flight. */
   moveIfIdle(): void {
     const active = this.#active;
     if (active === undefined || this.#full || this.#inFlight.size > 0) return;
-    if (this.#core.streams.shouldMove(active.channel)) active.move();
+    if (active.shouldMove()) active.move();
   }
 
   /** How many renewals can be sent now: 0 if the stream is not open, is full or waits to move to another member. */
   capacity(): number {
     const active = this.#active;
-    if (active === undefined || this.#full || this.#core.streams.shouldMove(active.channel)) return 0;
+    if (active === undefined || this.#full || active.shouldMove()) return 0;
     const { batchSizeMax, inFlightMax } = active.protocol;
     return Math.max(0, Math.min(batchSizeMax, inFlightMax - this.#inFlight.size));
   }
@@ -171,6 +173,7 @@ export class RenewalStream {
   async #runStream(signal: AbortSignal): Promise<StreamEnd> {
     const inFlight = this.#inFlight;
     let moved = false;
+    let isOutdated = false;
     let endError: LeaseError | undefined;
     let resolve: (error: LeaseError) => void = () => undefined;
     const ended = new Promise<LeaseError>((settle) => {
@@ -193,6 +196,10 @@ export class RenewalStream {
         else if (this.#abandoned === stream.call) this.#onLateMessage(bytes, protocol, inFlight);
       },
       end: (failure) => end(failure === undefined ? streamEndedError() : toLeaseError(failure, 'write')),
+      outdated: (): void => {
+        isOutdated = true;
+        this.moveIfIdle();
+      },
     };
     let stream: OpenStream;
     try {
@@ -210,7 +217,8 @@ export class RenewalStream {
         this.#replaceAbandoned(stream.call);
         end(error);
       };
-      this.#active = { ...stream, protocol, end, move, abandon };
+      const shouldMove = (): boolean => isOutdated || this.#core.streams.shouldMove(stream.channel);
+      this.#active = { ...stream, protocol, end, shouldMove, move, abandon };
       this.#full = false;
       this.#listener.onOpen();
     }

@@ -130,13 +130,17 @@ export class Schedule implements AsyncDisposable {
   async #watchExpression(): Promise<void> {
     const { name, cron } = this.#request;
     const options = { only: 'put', signal: this.#stop.signal } as const;
-    try {
-      for await (const event of new Watch(this.#context.watchPool, jobScheduleKey(name), options)) {
-        if (event.type !== 'put' || !hasExpression(decodeScheduleRecord(event.kv.bytes), cron)) this.#wake.abort(null);
+    while (!options.signal.aborted) {
+      try {
+        for await (const event of new Watch(this.#context.watchPool, jobScheduleKey(name), options)) {
+          const isOwn = event.type === 'put' && hasExpression(decodeScheduleRecord(event.kv.bytes), cron);
+          if (!isOwn) this.#wake.abort(null);
+        }
+      } catch {
+        // A read reports an error that would stop the job too, long before its next run.
+        this.#wake.abort(null);
       }
-    } catch {
-      // A read reports an error that would stop the job too, long before its next run. Idle reads replace the watch.
-      this.#wake.abort(null);
+      await sleep(this.#context.core.clock, stuckMs, options.signal);
     }
   }
 
@@ -241,7 +245,7 @@ export class Schedule implements AsyncDisposable {
     const isStored = await this.#store.writeSchedule(next, state, { signal });
     this.#wasStored ||= isStored && cron === this.#request.cron;
     if (isStored && missed !== undefined) {
-      const cause = 'no instance or no quorum was up, or an earlier run had not ended';
+      const cause = 'no instance was able to use the cluster, or an earlier run had not ended';
       const message = `${subject} ${formatMissed(missed)}: ${cause}; to make up such runs, give a longer catchUp`;
       this.#report(new LeaseError('timeout', message), { kind: 'missed', occurrence: occurrenceAt(missed.toMs).name });
     }

@@ -23,6 +23,8 @@ export interface StreamSink {
   message(bytes: Uint8Array): void;
   /** Undefined if the server ended the stream with OK. */
   end(failure: CallFailure | undefined): void;
+  /** Called while the stream has credentials that a new one would not have. The stream still works. */
+  outdated?: (() => void) | undefined;
 }
 
 /** An open stream. After its end, all methods do nothing. */

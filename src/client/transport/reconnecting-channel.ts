@@ -5,7 +5,7 @@
  */
 
 import { inBackground } from '../background.ts';
-import { elapsedMs, type Instant, readClocks, systemClock } from '../clock.ts';
+import { elapsedMs, type Instant, readClocks, systemClock, type Timer } from '../clock.ts';
 import { CallFailure, grpcCodes, learnerText } from '../errors.ts';
 import type { Channel, Metadata, StreamCall, StreamSink, UnaryOptions } from './channel.ts';
 import { race } from './race.ts';
@@ -54,6 +54,9 @@ export class ReconnectingChannel implements Channel {
   #isNew = true;
   #isClosed = false;
   #checkCredentialsAtMs = 0;
+  /** The open streams that can move to new credentials, and the timer that looks for those meanwhile. */
+  readonly #movable = new Map<StreamSink, MemberConnection>();
+  #moveTimer: Timer | undefined;
   #reconnect = { atMs: Number.NEGATIVE_INFINITY, delayMs: 0 };
   /** When the last request that got a response was sent. */
   #verified: Instant | undefined;
@@ -121,14 +124,18 @@ export class ReconnectingChannel implements Channel {
     };
     const connection = this.#current;
     const end: StreamSink['end'] = (failure) => {
+      this.#movable.delete(sink);
       this.#recordFailure(connection, failure);
       sink.end(failure);
     };
+    if (sink.outdated !== undefined) this.#movable.set(sink, connection);
+    this.#scheduleMoves();
     return connection.stream(path, metadata, { message, end });
   }
 
   close(): void {
     this.#isClosed = true;
+    this.#moveTimer?.cancel();
     for (const connection of this.#connections) this.#discard(connection);
     this.#dialer.close();
   }
@@ -146,6 +153,22 @@ export class ReconnectingChannel implements Channel {
     void probe.then((isServing) =>
       isServing && this.#current === old ? this.#switchTo(candidate) : this.#discard(candidate),
     );
+  }
+
+  /** An open stream would otherwise keep the old credentials in use, so an operator could not see them go. */
+  #scheduleMoves(): void {
+    if (this.#isClosed || this.#moveTimer !== undefined || this.#movable.size === 0) return;
+    const move = (): void => {
+      this.#moveTimer = undefined;
+      if (this.#isOutdated()) this.#checkCredentials(readClocks(systemClock));
+      else {
+        for (const [sink, connection] of this.#movable) {
+          if (connection !== this.#current && this.#dialer.isOutdated?.(connection)) sink.outdated?.();
+        }
+      }
+      this.#scheduleMoves();
+    };
+    this.#moveTimer = inBackground(() => systemClock.after(credentialsCheckMs, move, 'background'));
   }
 
   /** After a failure, a connection with old credentials would only keep reconnecting in vain. */

@@ -44,7 +44,12 @@ export class Streams {
       sink.end(failure);
     };
     this.#lastMetadata.set(channel, metadata);
-    return { call: channel.stream(path, metadata, { message: (bytes) => sink.message(bytes), end }), channel };
+    const call = channel.stream(path, metadata, {
+      message: (bytes) => sink.message(bytes),
+      end,
+      outdated: sink.outdated,
+    });
+    return { call, channel };
   }
 
   /** Whether a stream of this channel should move to the preferred member (`prefer: 'leader'`). */

@@ -11,7 +11,7 @@ import type { Timer } from '../clock.ts';
 import type { Core } from '../core.ts';
 import { type CallFailure, closedError, LeaseError, toLeaseError, wrapError } from '../errors.ts';
 import { recordRetry } from '../refusals.ts';
-import type { Channel } from '../transport/channel.ts';
+import type { Channel, StreamSink } from '../transport/channel.ts';
 import type { Features } from '../transport/features.ts';
 import { type CallName, calls } from '../wire/calls.ts';
 import { type Subscriber, WatchStream } from './stream.ts';
@@ -174,7 +174,17 @@ class WatchGroup {
     this.#stream = stream;
     this.#channel = undefined;
     for (const subscriber of this.#subscribers) stream.create(subscriber);
-    streams.open(select, stream, { timeoutMs: openTimeoutMs, signal: closed }).then(
+    const outdated = (): void => {
+      if (this.#stream !== stream) return;
+      this.close();
+      this.#open();
+    };
+    const sink: StreamSink = {
+      message: (bytes) => stream.message(bytes),
+      end: (failure) => stream.end(failure),
+      outdated,
+    };
+    streams.open(select, sink, { timeoutMs: openTimeoutMs, signal: closed }).then(
       (opened) => {
         channel = opened.channel;
         if (this.#stream === stream) this.#channel = channel;

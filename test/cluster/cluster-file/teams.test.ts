@@ -151,6 +151,7 @@ test('clients that are idle when their file is withdrawn are listed before, and 
   expect(used).toMatchObject({ usedFrom: expect.stringMatching(/^127\./) });
   expect(used.usedAgoMs).toBeGreaterThan(4_000);
   expect(unused.usedFrom).toBeUndefined();
+  expect(await admin('team', 'list')).toMatch(/ not in the last [\d.]+ s\n$/);
 
   const client = cluster.client({ clusterFile: path('v1') });
   const errors = [];
@@ -167,20 +168,39 @@ test('clients that are idle when their file is withdrawn are listed before, and 
   expect(await admin('why', unrenewed.id.toString(16))).toContain('had lost its access');
 });
 
+test('an idle schedule that has regained its access reports the next loss too', { timeout: 150_000 }, async () => {
+  const cluster = await startSingle();
+  const { path, issue } = tools(cluster);
+  await issue('add', 'billing', 'mounted');
+  const errors = [];
+  const options = { cron: '@yearly', onError: (_, { kind }) => errors.push(kind) };
+  await cluster.client({ clusterFile: path('mounted') }).schedule('yearly', options, () => {});
+  await issue('rekey', 'billing', 'v2');
+  await expect.poll(() => errors, { timeout: 20_000 }).toEqual(['stuck']);
+  renameSync(path('v2'), path('mounted'));
+  // It tries again after a minute.
+  await sleep(65_000);
+  await issue('rekey', 'billing', 'v3');
+  await expect.poll(() => errors, { timeout: 20_000 }).toEqual(['stuck', 'stuck']);
+});
+
 test('a client whose file is replaced during an overlap keeps its locks and watches', async () => {
   const cluster = await startSingle();
   const { path, admin, issue } = tools(cluster);
   await issue('add', 'billing', 'mounted');
   const client = cluster.client({ clusterFile: path('mounted') });
   const load = await startLoad(client);
-  const event = client.watch('signal')[Symbol.asyncIterator]().next();
+  const idle = cluster.client({ clusterFile: path('mounted') });
+  const events = [client, idle].map((each) => each.watch('signal')[Symbol.asyncIterator]().next());
   await issue('rekey', 'billing', 'v2', '--overlap');
   renameSync(path('v2'), path('mounted'));
-  await sleep(5_000);
+  // Neither its open streams nor those of an idle client keep the old file in use.
+  const unusedMs = async () => JSON.parse(await admin('team', 'list', '-w', 'json')).teams[0].usedAgoMs;
+  await expect.poll(unusedMs, { timeout: 40_000, interval: 1_000 }).toBeGreaterThan(11_000);
   await admin('team', 'rekey', 'billing', '--finish');
   await sleep(11_000);
   await client.put('signal', 'x');
-  expect((await event).value.kv.text).toBe('x');
+  for (const event of events) expect((await event).value.kv.text).toBe('x');
   expect((await load.finish()).failures).toEqual([]);
 });
 

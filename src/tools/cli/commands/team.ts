@@ -24,7 +24,7 @@ import {
   roleOf,
 } from '../team/accounts.ts';
 import { prepareCluster, sharedUser } from '../team/enable.ts';
-import { findLastUses, waitForMembers } from '../team/members.ts';
+import { findLastUses, type LastUses, waitForMembers } from '../team/members.ts';
 import { loadMemberFile } from '../tls.ts';
 
 const outFlag = valueFlag('out', '', "Folder for the team's client.json; by default its name");
@@ -117,11 +117,12 @@ const remove: Command = {
 
 const list: Command = {
   name: 'team list',
-  summary: 'List the teams, with a line for each file that works, and its last use',
+  summary: 'List the teams, with a line for each file that is not withdrawn, and its last use',
   prints: 'rows',
   async run(context) {
     requireNoArguments(context, 'team list takes no arguments');
-    const { uses, absent } = await findLastUses(context);
+    const lastUses = await findLastUses(context);
+    const { uses, absent } = lastUses;
     const teams = (await listAccounts(context)).map(({ team, user }) => ({
       team,
       namespace: teamNamespace(team),
@@ -131,7 +132,7 @@ const list: Command = {
     }));
     const titles = ['TEAM', 'NAMESPACE', 'USER', 'LAST USED'];
     const rows = teams.map(({ team, namespace, user }) =>
-      [team, namespace, user, describeUse(uses.get(user), absent)].map((text) => escapeControls(text)),
+      [team, namespace, user, describeUse(uses.get(user), lastUses)].map((text) => escapeControls(text)),
     );
     context.output.rows({
       simple: () => alignColumns([titles, ...rows], { leftAligned: titles.length }).map((line) => `${line}\n`),
@@ -195,18 +196,21 @@ async function issueFile(context: Context, account: Account, { file, path }: Tar
 
 /** Returns a line for each file that is known to have been used. */
 async function withdraw(context: Context, accounts: readonly Account[]): Promise<readonly string[]> {
-  const { uses, absent } = await findLastUses(context);
+  const lastUses = await findLastUses(context);
   await deleteUsers(context, accounts);
   await waitForMembers(context);
-  const used = accounts.flatMap(({ user }) => uses.get(user) ?? []);
-  return used.map((use) => `A withdrawn file was last used ${describeUse(use, absent)}.`);
+  const used = accounts.flatMap(({ user }) => lastUses.uses.get(user) ?? []);
+  return used.map((use) => `A withdrawn file was last used ${describeUse(use, lastUses)}.`);
 }
 
-function describeUse(use: FileUse | undefined, absent: readonly string[]): string {
+function describeUse(use: FileUse | undefined, { absent, recordedMs }: LastUses): string {
   const gap = `no response from ${absent.join(', ')}`;
-  if (use === undefined) return absent.length > 0 ? `not known: ${gap}` : 'not since the members started';
+  if (use === undefined) {
+    return absent.length > 0 ? `not known: ${gap}` : `not in the last ${formatDuration(recordedMs)}`;
+  }
   const seen = `${formatDuration(Number(use.agoMs))} ago, from ${use.address}`;
-  return absent.length > 0 ? `${seen}, or later: ${gap}` : seen;
+  if (absent.length > 0) return `${seen}, or later: ${gap}`;
+  return use.agoMs > recordedMs ? `${seen}, or later: a member has restarted since` : seen;
 }
 
 function describeUnrestricted(users: readonly string[], { label }: MemberFile): readonly string[] {

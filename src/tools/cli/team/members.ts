@@ -21,6 +21,8 @@ export interface LastUses {
   readonly uses: ReadonlyMap<string, FileUse>;
   /** The members that do not respond, and may have seen later ones. */
   readonly absent: readonly string[];
+  /** How far back the records of all that respond reach. */
+  readonly recordedMs: number;
 }
 
 export async function findLastUses(context: Context): Promise<LastUses> {
@@ -29,6 +31,7 @@ export async function findLastUses(context: Context): Promise<LastUses> {
   return {
     uses: new Map(all.toSorted((a, b) => Number(b.agoMs - a.agoMs)).map((use) => [use.user, use])),
     absent: members.filter(({ report }) => !report).map(({ name }) => name),
+    recordedMs: Math.min(...members.flatMap(({ report }) => (report ? Number(report.upMs) : []))),
   };
 }
 
