@@ -12,5 +12,5 @@ export const AlarmAction = { GET: 0, ACTIVATE: 1, DEACTIVATE: 2 } as const;
 export const DowngradeAction = { VALIDATE: 0, ENABLE: 1, CANCEL: 2 } as const;
 export const ServingStatus = { UNKNOWN: 0, SERVING: 1, NOT_SERVING: 2, SERVICE_UNKNOWN: 3 } as const;
 export const LeaseEndCause = { UNKNOWN: 0, EXPIRED: 1, REVOKED: 2, EMPTIED: 3 } as const;
-export const LeaseRenewalsClient = { UNKNOWN: 0, THERE: 1, CLOSED: 2, STOPPED: 3, CUT: 4, SILENT: 5, REFUSED: 6 } as const;
+export const LeaseRenewalsClient = { UNKNOWN: 0, THERE: 1, CLOSED: 2, STOPPED: 3, CUT: 4, SILENT: 5, REFUSED: 6, CLOSED_OR_REFUSED: 7 } as const;
 export const IncidentKind = { LEADER: 0, STALLED: 1, INSTALLED: 2, FROZEN: 3, THAWED: 4 } as const;

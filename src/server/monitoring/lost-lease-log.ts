@@ -3,7 +3,7 @@
  * never renewed, such as cache entries, are not logged. Beyond ten lines per second, only a count is logged.
  */
 
-import type { ClientState, LostLease } from '../api/lease/lost-leases.ts';
+import { type ClientState, clientStateOf, type LostLease } from '../api/lease/lost-leases.ts';
 import type { Member } from '../api/member.ts';
 import type { Logger } from '../log/logger.ts';
 
@@ -11,6 +11,8 @@ const linesPerSecond = 10;
 const keyLengthMax = 256;
 /** A member that resumes reads the renewals that have waited, so the last one can follow the interruption. */
 const interruptionMarginMs = 1_000;
+/** A lease that was due later than this many TTLs after a renewal may have been renewed through another member. */
+const lastRenewalTtlsMax = 1.2;
 
 const clientStateTexts: Readonly<Record<ClientState, string>> = {
   unknown: 'unknown',
@@ -19,6 +21,8 @@ const clientStateTexts: Readonly<Record<ClientState, string>> = {
   paused: 'paused',
   unreachable: 'unreachable',
   silent: 'paused or unreachable',
+  refused: 'refused for lack of permission',
+  closedOrRefused: 'disconnected or refused',
 };
 
 /** Returns a function to call several times per second. */
@@ -43,8 +47,8 @@ export function createLostLeaseLog(
 }
 
 /**
- * `silentMs` is the time from the last renewal to the revocation, and `client` the state of the client that renewed the
- * lease.
+ * `silentMs` is the time from the last renewal through this member to the revocation, and `client` the state of the
+ * client, unless it may have moved to another member.
  */
 function logFields(
   { state, leaseHistory }: Pick<Member, 'state' | 'leaseHistory'>,
@@ -55,6 +59,7 @@ function logFields(
   const isKeyInHistory = revision >= compactRevision && history.changeCount(revision) > 0;
   const { address, user } = renewal.caller;
   const silentMs = Math.round(revokedMs - renewal.atMs);
+  const isLastRenewal = silentMs - revocation.lateMs <= lastRenewalTtlsMax * grantedMs;
   const fromMs = revocation.atMs - silentMs - interruptionMarginMs;
   const wasInterrupted = leaseHistory.incidents.some(
     ({ type, atMs }) => (type === 'leader' || type === 'stalled') && atMs >= fromMs && atMs <= revocation.atMs,
@@ -69,7 +74,7 @@ function logFields(
     renewedBy: address,
     ...(user === '' ? {} : { user }),
     silentMs,
-    client: renewal.caller.isRefused ? 'refused for lack of permission' : clientStateTexts[probe.state],
+    client: clientStateTexts[isLastRenewal ? clientStateOf(renewal.caller, probe) : 'unknown'],
     ...(wasInterrupted ? { meanwhile: 'the leader changed, or this member was paused' } : {}),
   };
 }

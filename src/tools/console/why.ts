@@ -140,6 +140,7 @@ function parseExplainResponse(json: JsonExplainResponse): ExplainResponse {
     renewals: renewals && {
       lastAgoMs: toBigInt(renewals.last_ago_ms),
       firstAgoMs: toBigInt(renewals.first_ago_ms),
+      heardAgoMs: toBigInt(renewals.heard_ago_ms),
       address: renewals.address ?? '',
       user: renewals.user ?? '',
       client: clientStates.indexOf(renewals.client ?? 'UNKNOWN'),

@@ -31,7 +31,7 @@ export function inferCause(timeline: LeaseTimeline, formatTime: TimeFormatter): 
   if (end.cause === 'unknown') return 'not known: the members did not report a cause';
   // A lease of which the first record is at the end of an outage may have been granted only then.
   const endured = outages.filter(({ isConfirmed, toAgoMs }) => isConfirmed && existedAgoMs > toAgoMs + failoverMs);
-  const fatal = endured.find((outage) => outlastsLease(outage, end, renewal));
+  const fatal = endured.find((outage) => outlastsLease(outage, end, renewal) && !wasGoneBefore(outage, renewal));
   if (fatal !== undefined) {
     const outage = `no leader was available ${formatInterval(fatal, formatTime)}, so it could not be renewed in time`;
     // A client revokes a lease that it has given up.
@@ -52,6 +52,11 @@ function outlastsLease(outage: Interval, { grantedMs }: LeaseEnd, renewal: Renew
   const isRenewedLater =
     renewal !== undefined && renewal.agoMs < outage.toAgoMs - Math.min(failoverMs, renewalTtlFraction * grantedMs);
   return !isRenewedLater && usedMs + lengthMs(outage) >= grantedMs;
+}
+
+/** Whether the client gave no sign of life from the start of the outage until its lease had expired. */
+function wasGoneBefore({ fromAgoMs }: Interval, renewal: Renewal | undefined): boolean {
+  return renewal !== undefined && renewal.client !== 'responsive' && renewal.heardAgoMs > fromAgoMs;
 }
 
 /** Whether no member that lacks records can have received a later renewal. */
@@ -130,6 +135,8 @@ function describeClient(
       return `the client did not respond to ${member}: it was paused or cut off, and ${member} cannot tell which${reappearance}`;
     case 'refused':
       return 'the client had lost its access: its file was withdrawn, or its user or permissions changed';
+    case 'closedOrRefused':
+      return `the client had closed its connection to ${member} and had lost its access, and ${member} cannot tell which came first`;
     default:
       return isGrant ? 'it was never renewed' : undefined;
   }

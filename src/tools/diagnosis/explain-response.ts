@@ -25,6 +25,7 @@ export function ageResponse(
       ...renewals,
       lastAgoMs: unlessNever(renewals.lastAgoMs),
       firstAgoMs: unlessNever(renewals.firstAgoMs),
+      heardAgoMs: unlessNever(renewals.heardAgoMs),
       backAgoMs: unlessNever(renewals.backAgoMs),
     },
     incidents: incidents.map((incident) => ({ ...incident, agoMs: later(incident.agoMs) })),

@@ -23,8 +23,11 @@ export interface MemberReport {
  * - `stopped`: its host acknowledged the ping, but the process did not respond.
  * - `cut`: the ping did not reach its host.
  * - `silent`: either `stopped` or `cut`; the member cannot tell which.
+ * - `refused`: it had lost its user or a permission.
+ * - `closedOrRefused`: both happened, and the member cannot tell which came first.
  */
-export type ClientState = 'unknown' | 'responsive' | 'closed' | 'stopped' | 'cut' | 'silent' | 'refused';
+export type ClientState =
+  'unknown' | 'responsive' | 'closed' | 'stopped' | 'cut' | 'silent' | 'refused' | 'closedOrRefused';
 
 const clientStates: Readonly<Record<number, ClientState>> = {
   [LeaseRenewalsClient.THERE]: 'responsive',
@@ -33,6 +36,7 @@ const clientStates: Readonly<Record<number, ClientState>> = {
   [LeaseRenewalsClient.CUT]: 'cut',
   [LeaseRenewalsClient.SILENT]: 'silent',
   [LeaseRenewalsClient.REFUSED]: 'refused',
+  [LeaseRenewalsClient.CLOSED_OR_REFUSED]: 'closedOrRefused',
 };
 const endCauses: Readonly<Record<number, 'expired' | 'revoked' | 'emptied'>> = {
   [LeaseEndCause.EXPIRED]: 'expired',
@@ -49,6 +53,8 @@ export interface Renewal {
   readonly address: string;
   readonly user: string;
   readonly client: ClientState;
+  /** The last data on the client's connection before the lease expired; 0 if that is not known. */
+  readonly heardAgoMs: number;
   /** True if no member saw a renewal, so that this describes the grant. */
   readonly isGrant: boolean;
 }
@@ -143,7 +149,8 @@ export function buildTimeline(reports: readonly MemberReport[], nowMs = 0): Leas
   const renewal = findLastRenewal(received, end === undefined ? Number.POSITIVE_INFINITY : earliestAgoMs);
   const renewedAgoMs = renewal?.agoMs ?? earliestAgoMs;
   // A member also records a renewal that it cannot serve, or that arrives after its client has given up.
-  const recent: Interval = { fromAgoMs: Math.max(renewedAgoMs, toAgoMs) + failoverMs, toAgoMs };
+  const unservedMs = renewal?.isGrant === true ? 0 : failoverMs;
+  const recent: Interval = { fromAgoMs: Math.max(renewedAgoMs, toAgoMs) + unservedMs, toAgoMs };
   const isRecent = (each: Interval): boolean => each.fromAgoMs > toAgoMs && each.toAgoMs <= recent.fromAgoMs;
   const isUnexplained = end?.cause === 'expired' || (end?.cause === 'revoked' && end.revokedBy === '');
   const renewing = received.find(({ name }) => name === renewal?.member)?.response;
@@ -223,7 +230,17 @@ function findLastRenewal(received: readonly SuccessfulReport[], earliestAgoMs: n
     if (!each || each.lastAgoMs === 0n) return [];
     const { address, user, onlyGranted: isGrant } = each;
     const client = clientStates[each.client] ?? 'unknown';
-    return [{ member: name, agoMs: Number(each.lastAgoMs), address, user, client, isGrant }];
+    return [
+      {
+        member: name,
+        agoMs: Number(each.lastAgoMs),
+        address,
+        user,
+        client,
+        heardAgoMs: Number(each.heardAgoMs),
+        isGrant,
+      },
+    ];
   });
   // A client that switched members has left an older record on the previous one.
   const [last] = renewals.sort((a, b) => a.agoMs - b.agoMs);

@@ -51,4 +51,16 @@ test('only renewed leases are logged, at most ten per second and then as a count
   expire(201, 202);
   poll();
   expect(lines).toMatchObject([[expect.anything(), { meanwhile: expect.stringContaining('the leader changed') }]]);
+
+  // After the older renewal, the client must have renewed through another member.
+  for (const [id, agoMs] of [
+    [300, 2_100],
+    [301, 9_000],
+  ]) {
+    member.apply({ type: 'grant', id: BigInt(id), ttlMs: 2_000 });
+    member.leaseCallers.recordRenewal(0, id, { ...caller, isRefused: true }, nowMs - agoMs);
+  }
+  expire(300, 302);
+  poll();
+  expect(lines.slice(1).map(([, { client }]) => client)).toEqual(['refused for lack of permission', 'unknown']);
 });

@@ -12,7 +12,7 @@ type Renewals = NonNullable<ExplainResponse['renewals']>;
 
 /** Formats a time as `-SECONDS`. */
 const formatTime = (agoMs: number): string => `-${agoMs / 1_000}`;
-const states = ['unknown', 'responsive', 'closed', 'stopped', 'cut', 'silent'];
+const states = ['unknown', 'responsive', 'closed', 'stopped', 'cut', 'silent', 'refused', 'closedOrRefused'];
 
 const expired: End = {
   cause: 1,
@@ -27,6 +27,7 @@ const expired: End = {
 const renewed = (lastAgoMs: number, client = 'unknown', backAgoMs = 0): Renewals => ({
   lastAgoMs: BigInt(lastAgoMs),
   firstAgoMs: 0n,
+  heardAgoMs: 0n,
   address: '10.0.0.7:4321',
   user: '',
   client: states.indexOf(client),
@@ -63,6 +64,7 @@ test.each([
   ['cut', 0, /^the client was cut off: packets from n2 did not reach its host/],
   ['closed', 0, /^the client's connection to n2 had closed: its process ended/],
   ['responsive', 0, /^the client had stopped renewing, but was reachable from n2/],
+  ['closedOrRefused', 0, /closed its connection to n2 and had lost its access, and n2 cannot tell which/],
   ['silent', 0, /was paused or cut off, and n2 cannot tell which/],
 ])('describes a client in the state %s', (state, backAgoMs, expected) => {
   const reports = [
@@ -135,13 +137,30 @@ test('accepts lease IDs with and without 0x', async () => {
   expect([(await explain('ab', sources)).type, (await explain('0xab', sources)).type]).toEqual(['lease', 'lease']);
 });
 
+const outage = [
+  [1, 90_000],
+  [0, 40_000],
+  [2, 29_500],
+] as const;
+
+test.each([
+  ['closed', 41_000n, /^not known: no responding member had a leader from -40 .*Besides, .* had closed/],
+  ['stopped', 41_000n, /^not known: .*Besides, the client was paused/],
+  ['closed', 35_000n, /^no leader was available/],
+  ['responsive', 41_000n, /^no leader was available/],
+])('an outage is not blamed for a client that was gone before it (%s, heard %d ms ago)', (state, heardAgoMs, text) => {
+  const renewals = { ...renewed(42_000, state), heardAgoMs };
+  expect(conclude([report(2, outage, { end: expired, renewals })])).toMatch(text);
+});
+
+test('an outage that ended just before the grant is not mentioned', () => {
+  const renewals = { ...renewed(29_000, 'closed'), onlyGranted: true };
+  const end = { ...expired, grantedMs: 9_000n };
+  expect(conclude([report(2, outage, { end, renewals })])).toMatch(/^the client's connection to n2 had closed/);
+});
+
 test('explains a leaderless cluster, a failed follower, a revocation and an unknown lease', () => {
-  const gap = [
-    [1, 90_000],
-    [0, 40_000],
-    [2, 29_500],
-  ] as const;
-  expect(conclude([report(2, gap, { end: expired, renewals: renewed(40_100, 'responsive') })])).toBe(
+  expect(conclude([report(2, outage, { end: expired, renewals: renewed(40_100, 'responsive') })])).toBe(
     'no leader was available from -40 to -29.5, so it could not be renewed in time',
   );
   // A stalled member did not observe the outage.
@@ -149,18 +168,20 @@ test('explains a leaderless cluster, a failed follower, a revocation and an unkn
   const stall = { kind: 1, member: 0n, agoMs: 29_500n, lastedMs: 11_000n };
   const incidents = [...(stalled.response?.incidents ?? []), stall];
   const stalledReport = { ...stalled, response: { ...(stalled.response as ExplainResponse), incidents } };
-  const witness = report(2, gap, { end: expired, renewals: renewed(40_100) });
+  const witness = report(2, outage, { end: expired, renewals: renewed(40_100) });
   expect(conclude([stalledReport, witness])).toMatch(/^no leader was available from -40/);
   // Without a record, the lease may have been granted after the outage.
-  expect(conclude([stalledReport, report(2, gap, { end: expired })])).toMatch(/^not known: .* had a leader from -40/);
+  expect(conclude([stalledReport, report(2, outage, { end: expired })])).toMatch(
+    /^not known: .* had a leader from -40/,
+  );
   expect(conclude([report(1, stableLeader, { end: expired }), dead(3)])).toMatch(/^not known: .*n3 is not responding$/);
-  const revokedLater = buildTimeline([report(2, gap, { end: { ...expired, cause: 2, grantedMs: 60_000n } })]);
+  const revokedLater = buildTimeline([report(2, outage, { end: { ...expired, cause: 2, grantedMs: 60_000n } })]);
   expect(timelineRows(5n, revokedLater, '', formatTime)).toContainEqual([
     '  outage',
     'no responding member had a leader from -40 to -29.5',
   ]);
   // One member of three may merely have been cut off.
-  expect(conclude([dead(1), report(2, gap, { end: expired }), dead(3)])).toMatch(
+  expect(conclude([dead(1), report(2, outage, { end: expired }), dead(3)])).toMatch(
     /^not known: .*no responding member had a leader from -40/,
   );
   const revoked = { ...expired, cause: 2 };

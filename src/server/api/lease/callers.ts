@@ -23,7 +23,7 @@ export interface LeaseCaller {
   readonly liveness: ConnectionLiveness | undefined;
   /** Whether the request was the grant rather than a renewal. */
   readonly isGrant: boolean;
-  /** Set when its stream ends for lack of a permission, or if its user is gone when its lease expires. */
+  /** Set when its stream ends for lack of a permission. */
   isRefused: boolean;
 }
 

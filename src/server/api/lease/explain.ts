@@ -17,7 +17,7 @@ import { throwIfDenied } from '../wire/errors.ts';
 import { toBigInt, toInt64 } from '../wire/int64.ts';
 import type { Message } from '../wire/messages.ts';
 import type { LeaseCaller } from './callers.ts';
-import { type ClientState, revocationTimeMs } from './lost-leases.ts';
+import { type ClientState, clientStateOf, revocationTimeMs } from './lost-leases.ts';
 
 const keyBytesMax = 256;
 /** Bounds the search for a key that the caller may read. */
@@ -38,6 +38,8 @@ const clientStates: Readonly<Record<ClientState, number>> = {
   paused: LeaseRenewalsClient.STOPPED,
   unreachable: LeaseRenewalsClient.CUT,
   silent: LeaseRenewalsClient.SILENT,
+  refused: LeaseRenewalsClient.REFUSED,
+  closedOrRefused: LeaseRenewalsClient.CLOSED_OR_REFUSED,
 };
 const incidentKinds: Readonly<Record<Incident['type'], number>> = {
   leader: IncidentKind.LEADER,
@@ -154,7 +156,8 @@ function describeRenewals(
   return {
     ...(renewal && { lastAgoMs: ago(renewal.atMs), onlyGranted: renewal.caller.isGrant, address, user }),
     firstAgoMs: renewal && ago(renewal.firstMs),
-    client: renewal?.caller.isRefused ? LeaseRenewalsClient.REFUSED : clientStates[lost?.probe.state ?? 'unknown'],
+    heardAgoMs: lost?.probe.heardMs === undefined ? undefined : ago(lost.probe.heardMs),
+    client: renewal && clientStates[clientStateOf(renewal.caller, lost?.probe)],
     backAgoMs: Number.isFinite(recoveredMs) ? ago(recoveredMs) : undefined,
   };
 }

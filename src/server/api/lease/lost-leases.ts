@@ -7,7 +7,7 @@ import { type LeaseHistory, type RevocationRecord, revocationsMax } from '../../
 import type { LeaseId } from '../../../core/store/commands/command.ts';
 import type { ConnectionLiveness } from '../../../transport/rpc/service.ts';
 import type { HostClock } from '../host-clock.ts';
-import type { LastRenewal, LeaseCallers } from './callers.ts';
+import type { LastRenewal, LeaseCaller, LeaseCallers } from './callers.ts';
 
 /**
  * The result of a probe.
@@ -17,13 +17,18 @@ import type { LastRenewal, LeaseCallers } from './callers.ts';
  * - `unreachable`: the ping was not acknowledged.
  * - `silent`: either `paused` or `unreachable`.
  */
-export type ClientState = 'unknown' | 'responsive' | 'closed' | 'paused' | 'unreachable' | 'silent';
+type ProbeState = 'unknown' | 'responsive' | 'closed' | 'paused' | 'unreachable' | 'silent';
+export type ClientState = ProbeState | 'refused' | 'closedOrRefused';
 
 /** A liveness probe of one connection, shared by all of its leases that expired at about the same time. */
 export interface ClientProbe {
   readonly liveness: ConnectionLiveness | undefined;
   readonly startedMs: number;
-  state: ClientState;
+  /** When the client had last sent data before the probe. */
+  readonly heardMs: number | undefined;
+  /** Whether the client's user no longer existed. */
+  readonly isUserRemoved: boolean;
+  state: ProbeState;
   /** When an unresponsive client sent data again; 0 until then. */
   recoveredMs: number;
   /** Whether the kernel's TCP state has been requested. */
@@ -129,10 +134,8 @@ export class LostLeases {
   #examine(sequence: number, nowMs: number): void {
     const id = this.#leaseHistory.expiredIdAt(sequence);
     const renewal = id === undefined ? undefined : this.#callers.getLastRenewal(id);
-    // Such a client may have given up its lease when another member refused another call.
-    if (renewal !== undefined && this.#isRemoved(renewal.caller.user)) renewal.caller.isRefused = true;
     this.#renewals[sequence % revocationsMax] = renewal;
-    this.#probesByRevocation[sequence % revocationsMax] = renewal && this.#startProbe(renewal.caller.liveness, nowMs);
+    this.#probesByRevocation[sequence % revocationsMax] = renewal && this.#startProbe(renewal.caller, nowMs);
   }
 
   #getBySequence(sequence: number): LostLease | undefined {
@@ -145,10 +148,19 @@ export class LostLeases {
     return { revocation, revokedMs, renewal, probe };
   }
 
-  #startProbe(liveness: ConnectionLiveness | undefined, nowMs: number): ClientProbe {
+  #startProbe({ liveness, user }: LeaseCaller, nowMs: number): ClientProbe {
     const latest = liveness && this.#latestProbes.get(liveness);
-    if (latest !== undefined && nowMs - latest.startedMs < pingTimeoutMs) return latest;
-    const probe: ClientProbe = { liveness, startedMs: nowMs, state: 'unknown', recoveredMs: 0, tcpCheckStarted: false };
+    const isUserRemoved = this.#isRemoved(user);
+    if (latest?.isUserRemoved === isUserRemoved && nowMs - latest.startedMs < pingTimeoutMs) return latest;
+    const probe: ClientProbe = {
+      liveness,
+      startedMs: nowMs,
+      heardMs: liveness?.lastReceivedMs,
+      isUserRemoved,
+      state: 'unknown',
+      recoveredMs: 0,
+      tcpCheckStarted: false,
+    };
     if (liveness === undefined) return probe;
     this.#latestProbes.set(liveness, probe);
     if (this.#updateProbe(probe, nowMs) === 'outstanding') {
@@ -182,6 +194,17 @@ export class LostLeases {
     const isAcknowledged = ports === undefined ? undefined : await this.#isAcknowledged(ports);
     probe.state = isAcknowledged === undefined ? 'silent' : isAcknowledged ? 'paused' : 'unreachable';
   }
+}
+
+/**
+ * A client without a user may have given up its lease, or exited, when another member refused another call. It may
+ * also have been paused or killed before.
+ */
+export function clientStateOf(caller: LeaseCaller, probe: ClientProbe | undefined): ClientState {
+  if (caller.isRefused) return 'refused';
+  if (probe?.isUserRemoved !== true) return probe?.state ?? 'unknown';
+  if (probe.state === 'responsive') return 'refused';
+  return probe.state === 'closed' ? 'closedOrRefused' : probe.state;
 }
 
 /** Converts the time of a revocation to the member's clock. `history.hostMs` corresponds to `history.monoMs`. */

@@ -1,10 +1,10 @@
 /** Tests Lease/Explain and the diagnosis of clients whose leases expired. */
-import { afterEach, beforeEach, expect, test } from 'vitest';
+import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { LeaseHistory, revocationsMax } from '../../../../src/core/node/lease-history.ts';
 import { authChange } from '../../../../src/core/store/commands/auth-change.ts';
 import { internalCaller } from '../../../../src/core/store/commands/caller.ts';
 import { LeaseCallers } from '../../../../src/server/api/lease/callers.ts';
-import { LostLeases } from '../../../../src/server/api/lease/lost-leases.ts';
+import { clientStateOf, LostLeases } from '../../../../src/server/api/lease/lost-leases.ts';
 import { toNumber } from '../../../../src/server/api/wire/int64.ts';
 import { wire } from '../../../../src/server/api/wire/messages.ts';
 import { type ConnectionLiveness, callUnary, type Unary } from '../../../../src/transport/rpc/service.ts';
@@ -167,6 +167,35 @@ test('the client of an expired lease is pinged, and classified by its TCP state 
   fifth.closedAtMs = nowMs;
   await expireLease(6n, fifth);
   expect([stateOf(5n), stateOf(6n), fifth.pings]).toEqual(['responsive', 'closed', 0]);
+});
+
+test.each([
+  ['responsive', 'refused'],
+  ['closed', 'closedOrRefused'],
+  ['paused', 'paused'],
+])('a %s client whose user was removed counts as %s', async (kind, expected) => {
+  let nowMs = 50_000;
+  const [member, liveness] = [new FakeMember(), new FakeConnection()];
+  const clock = { ...member.clock, nowMs: () => nowMs };
+  const lost = new LostLeases(
+    member.leaseHistory,
+    member.leaseCallers,
+    clock,
+    async () => true,
+    () => true,
+  );
+  const caller = { address: 'c:1', user: 'gone', liveness, isGrant: false, isRefused: false };
+  member.apply({ type: 'grant', id: 1n, ttlMs: 2_000 });
+  member.leaseCallers.recordRenewal(0, 1, caller, nowMs);
+  liveness.lastReceivedMs = 48_000;
+  if (kind === 'closed') liveness.closedAtMs = 49_000;
+  expire(member, 1n);
+  lost.poll();
+  nowMs += 1_000;
+  if (kind === 'responsive') liveness.lastReceivedMs = nowMs;
+  lost.poll();
+  await vi.waitFor(() => expect(clientStateOf(caller, lost.get(1n)?.probe)).toBe(expected));
+  expect(lost.get(1n)?.probe.heardMs).toBe(48_000);
 });
 
 test('in a mass expiry, the most recent leases are retained, and each renewed one is reported or counted', () => {
