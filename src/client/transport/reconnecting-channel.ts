@@ -158,17 +158,20 @@ export class ReconnectingChannel implements Channel {
   /** An open stream would otherwise keep the old credentials in use, so an operator could not see them go. */
   #scheduleMoves(): void {
     if (this.#isClosed || this.#moveTimer !== undefined || this.#movable.size === 0) return;
-    const move = (): void => {
+    const move = async (): Promise<void> => {
+      await this.#moveStreams();
       this.#moveTimer = undefined;
-      if (this.#isOutdated()) this.#checkCredentials(readClocks(systemClock));
-      else {
-        for (const [sink, connection] of this.#movable) {
-          if (connection !== this.#current && this.#dialer.isOutdated?.(connection)) sink.outdated?.();
-        }
-      }
       this.#scheduleMoves();
     };
-    this.#moveTimer = inBackground(() => systemClock.after(credentialsCheckMs, move, 'background'));
+    this.#moveTimer = inBackground(() => systemClock.after(credentialsCheckMs, () => void move(), 'background'));
+  }
+
+  /** A stream that works stays where it is until the member has accepted the new credentials. */
+  async #moveStreams(): Promise<void> {
+    if (this.#isOutdated()) return this.#checkCredentials(readClocks(systemClock));
+    const outdated = [...this.#movable].filter(([, each]) => each !== this.#current && this.#dialer.isOutdated?.(each));
+    if (outdated.length === 0 || !(await this.#current.probe(credentialsCheckMs, undefined).catch(() => false))) return;
+    for (const [sink] of outdated) sink.outdated?.();
   }
 
   /** After a failure, a connection with old credentials would only keep reconnecting in vain. */

@@ -1,5 +1,5 @@
 /** A channel whose credentials have been replaced, as by the rotation of a cluster file. */
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { ReconnectingChannel } from '../../../src/client/transport/reconnecting-channel.ts';
 
 test.each([
@@ -34,4 +34,21 @@ test('a connection with old credentials is closed instead of tried, and the erro
   credentials = 'new';
   await expect(channel.ready(1_000)).rejects.toThrow('with the new credentials');
   expect(connections.filter(({ isClosed }) => !isClosed)).toMatchObject([{ credentials: 'new' }]);
+});
+
+test.each([true, false])('an open stream is told to move only if the new credentials work (%s)', async (isAccepted) => {
+  vi.useFakeTimers();
+  onTestFinished(() => vi.useRealTimers());
+  let credentials = 'old';
+  const probe = () => (isAccepted ? Promise.resolve(true) : Promise.reject(new Error('bad certificate')));
+  const dial = () => ({ credentials, probe, connect: probe, stream() {}, whenIdle() {}, close() {} });
+  const channel = new ReconnectingChannel('member:2379', { dial, isOutdated: (c) => c.credentials !== credentials });
+  const outdated = vi.fn();
+  channel.stream('/watch', {}, { outdated });
+  await vi.advanceTimersByTimeAsync(5_000);
+  expect(outdated).not.toHaveBeenCalled();
+  credentials = 'new';
+  // After a failure, the channel takes the new credentials untried.
+  await Promise.all([channel.ready(1_000).catch(() => {}), vi.advanceTimersByTimeAsync(5_000)]);
+  expect(outdated.mock.calls.length > 0).toBe(isAccepted);
 });
