@@ -97,6 +97,8 @@ export class UnreliableCalls {
       write: (request) => {
         this.counts.batches++;
         if (batchCount++ > 0) this.counts.reused++;
+        // A stream that has lost no result by chance is reused, possibly after the faults have ended.
+        if (fault === 'partial' && this.rate === 0) fault = undefined;
         fault ??= this.#pickFault();
         if (fault === undefined || fault === 'partial') return call.write(request);
         if (fault === 'late') later(() => send(request));
