@@ -109,7 +109,11 @@ export class TlsAcceptor {
   accept(socket: Socket, callback: (secure: TLSSocket) => void): void {
     this.#queue.add(socket, (done) => {
       const key = connectionKey(socket);
+      // A client that distrusts the server only closes its side, and would keep its place in the queue.
+      const { allowHalfOpen } = socket;
+      socket.allowHalfOpen = false;
       this.#handshakes.set(key, (secure) => {
+        secure.allowHalfOpen = allowHalfOpen;
         done();
         callback(secure);
       });

@@ -281,3 +281,19 @@ test.each(['', 'peer-'] as const)('--%scert-file: renegotiation is refused, also
   expect(logLines.join('\n')).toContain('reloaded TLS files');
   expect(String(await renegotiate())).toContain('no renegotiation');
 });
+
+test('clients that distrust the server and leave in mid-handshake do not delay others from their address', async () => {
+  await start();
+  for (let attempt = 0; attempt < 40; attempt++) {
+    const socket = connect({ host: '127.0.0.1', port: fixture.port, ca: otherCa.cert });
+    await expect(once(socket, 'secureConnect', { signal: AbortSignal.timeout(3_000) })).rejects.toThrow('certificate');
+  }
+  expect(await fetchHealth(client)).toContain('health');
+});
+
+test('a client that half-closes after its request still gets the response', async () => {
+  await start();
+  const socket = connect({ host: '127.0.0.1', port: fixture.port, ca: ca.cert, ...client, allowHalfOpen: true });
+  socket.end('POST /v3/kv/put HTTP/1.1\r\nhost: 127.0.0.1\r\ncontent-length: 14\r\n\r\n{"key":"YQ=="}');
+  expect((await socket.toArray()).join('')).toMatch(/^HTTP\/1.1 200 /);
+});
