@@ -3,7 +3,7 @@
 import { once } from 'node:events';
 import { rmSync, writeFileSync } from 'node:fs';
 import { request } from 'node:https';
-import { connect as connectPlain, type Socket } from 'node:net';
+import { connect as connectPlain, createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { PassThrough } from 'node:stream';
 import { connect, type TLSSocket } from 'node:tls';
@@ -291,9 +291,12 @@ test('clients that distrust the server and leave in mid-handshake do not delay o
   expect(await fetchHealth(client)).toContain('health');
 });
 
-test('a client that half-closes after its request still gets the response', async () => {
+test('a client that half-closes after the handshake still gets a later response', async () => {
   await start();
-  const socket = connect({ host: '127.0.0.1', port: fixture.port, ca: ca.cert, ...client, allowHalfOpen: true });
-  socket.end('POST /v3/kv/put HTTP/1.1\r\nhost: 127.0.0.1\r\ncontent-length: 14\r\n\r\n{"key":"YQ=="}');
-  expect((await socket.toArray()).join('')).toMatch(/^HTTP\/1.1 200 /);
+  const respondLater = (secure) => secure.resume().once('end', () => setTimeout(() => secure.end('late'), 50));
+  await using server = createServer({ allowHalfOpen: true }, (socket) => acceptor.accept(socket, respondLater));
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  const { port } = server.address();
+  const socket = connect({ host: '127.0.0.1', port, ca: ca.cert, ...client, allowHalfOpen: true });
+  expect((await socket.end('request').toArray()).join('')).toBe('late');
 });
