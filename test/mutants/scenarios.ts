@@ -22,6 +22,7 @@ import {
   stuckLearner,
   survivorIsDown,
   twoFounders,
+  wrongNameStops,
 } from '../sim/enrollment/scenarios.ts';
 import { modelCases, runModelCase } from '../sim/lease-model/cases.ts';
 import { leaderDies, linkFlaps } from '../sim/scenarios/failover.ts';
@@ -139,6 +140,7 @@ export const scenarios: Readonly<Record<string, Scenario>> = {
   'growth-before-deadline': growthBeforeDeadline,
   'new-cluster-waits': newClusterWaits,
   'stuck-learner': stuckLearner,
+  'wrong-name-stops': wrongNameStops,
   'clock-steps-back': clockStepsBack,
   'survivor-is-down': survivorIsDown,
   'two-founders': twoFounders,

@@ -15,6 +15,7 @@ const scenarios: Readonly<Record<string, string>> = {
   CF17: 'stuck-learner',
   CF29: 'clock-steps-back',
   CF30: 'new-cluster-waits',
+  CF31: 'wrong-name-stops',
   CF20: 'growth-before-deadline',
   CF21: 'growth-before-deadline',
 };
@@ -160,8 +161,9 @@ export const enrollmentMutants: readonly Mutant[] = [
     'CF22',
     "a new name is added at a member's address",
     ['S14'],
-    edit(claim, "  if (occupant === NO_MEMBER && isListedUrl) return 'addressTaken';\n", ''),
+    edit(claim, "  if (occupant === NO_MEMBER && atUrl !== NO_MEMBER && !yieldsUrl) return 'addressTaken';\n", ''),
   ),
+  mutant('CF31', 'a stopped newcomer with a wrong name keeps its address', ['V15'], edit(claim, ' && !yieldsUrl', '')),
   mutant(
     'CF23',
     'a newcomer votes at once',

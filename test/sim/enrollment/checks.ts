@@ -153,8 +153,12 @@ export class Checks {
       fail(`added ${added.name} at the address of another member`);
     }
     if (removed === undefined) return;
-    if (removed.name !== '' && removed.name !== added.name) fail(`gave the place of ${removed.name} to ${added.name}`);
     const url = added.peerUrls.join();
+    const wasUnpromoted = before.change?.autoPromote?.includes(removed.id) === true;
+    const hadWrongName = wasUnpromoted && removed.peerUrls.includes(url) && url === leader.listedUrl(added.name);
+    if (removed.name !== '' && removed.name !== added.name && !hadWrongName) {
+      fail(`gave the place of ${removed.name} to ${added.name}`);
+    }
     if (!removed.peerUrls.includes(url) && url !== leader.listedUrl(added.name)) {
       fail(`admitted ${added.name} at an address that it does not list`);
     }

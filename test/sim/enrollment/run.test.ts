@@ -11,6 +11,7 @@ import {
   stuckLearner,
   survivorIsDown,
   twoFounders,
+  wrongNameStops,
 } from './scenarios.ts';
 
 test('a seed passes, and gives the same run again', async () => {
@@ -37,6 +38,10 @@ test.each(
   ),
 )('S13: %s founds one cluster', async (_, run) => {
   expect((await run(1)).counts['foundings']).toBe(1);
+});
+
+test('V15: a wrong name that stops before its promotion does not keep its address', async () => {
+  expect((await wrongNameStops(1)).counts['replacements']).toBe(1);
 });
 
 test('S13: of two founders, at most one gets a majority', async () => {

@@ -100,6 +100,24 @@ export function stuckLearner(seed: number) {
   });
 }
 
+/** A fourth machine is admitted under a wrong name, stops before its promotion, and returns empty with the right one. */
+export function wrongNameStops(seed: number) {
+  return runScript(BigInt(seed), three, undefined, async (operator, world) => {
+    startOver(operator);
+    await expectComplete(operator);
+    const url = operator.newUrl();
+    const wrong = world.add('z', { listed: new Map([...operator.file.listed, ['z', url]]), foundUntilMs: 0 });
+    wrong.start();
+    while (wrong.data === undefined) await world.driver.advance(1);
+    world.remove(wrong);
+    operator.edit([['d', url]]);
+    for (const machine of operator.machines.values()) machine.file = operator.file;
+    operator.machines.set('d', world.add('d', operator.file));
+    must(operator.machines.get('d')).start();
+    await expectComplete(operator);
+  });
+}
+
 /** The clocks are set back by an hour just after the start. */
 export function clockStepsBack(seed: number) {
   return runScript(BigInt(seed), three, undefined, async (operator, { driver, counts }) => {

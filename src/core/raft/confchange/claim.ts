@@ -59,8 +59,10 @@ export function applyClaim(membership: Membership, claim: Claim, context: ClaimC
   const { autoPromote: promoted = [], removedNames = [] } = membership.change ?? {};
   const { id: occupant = NO_MEMBER, peerUrls = [url] } = findOccupant(membership, claim, context.nameOf) ?? {};
   if (occupant === NO_MEMBER && removedNames.includes(name)) return 'removed';
-  const isListedUrl = membership.members.some(({ peerUrls }) => peerUrls.includes(url));
-  if (occupant === NO_MEMBER && isListedUrl) return 'addressTaken';
+  const atUrl = membership.members.find(({ peerUrls }) => peerUrls.includes(url))?.id ?? NO_MEMBER;
+  // A newcomer that has stopped before its promotion yields to the name that the cluster file has at its URL.
+  const yieldsUrl = url === context.listedUrl && promoted.includes(atUrl) && context.isSilent(atUrl);
+  if (occupant === NO_MEMBER && atUrl !== NO_MEMBER && !yieldsUrl) return 'addressTaken';
   if (!peerUrls.includes(url) && url !== context.listedUrl) return 'unlisted';
   if (occupant !== replaces || membership.members.some((member) => member.id === id)) return 'busy';
   if (occupant !== NO_MEMBER && !context.isSilent(occupant)) return 'alive';
@@ -68,13 +70,14 @@ export function applyClaim(membership: Membership, claim: Claim, context: ClaimC
   if (occupant === NO_MEMBER && !promoted.every(context.isSilent)) return 'busy';
 
   const origin = { member: context.leader, boot: 0, seq: 0 };
-  const removal = { action: 'remove', member: occupant, peerUrls: [] } as const;
+  const replaced = occupant === NO_MEMBER ? atUrl : occupant;
+  const removal = { action: 'remove', member: replaced, peerUrls: [] } as const;
   // Only its members and configuration are used, because this removal does not keep the name out.
-  const rest = occupant === NO_MEMBER ? membership : applyConfChange(membership, removal, context, origin);
+  const rest = replaced === NO_MEMBER ? membership : applyConfChange(membership, removal, context, origin);
   if (typeof rest === 'string') return 'unhealthy';
   // A learner that was added with --learner stays one.
   const staysLearner = membership.configuration.learners.includes(occupant) && !promoted.includes(occupant);
-  const othersPromoted = promoted.filter((each) => each !== occupant);
+  const othersPromoted = promoted.filter((each) => each !== replaced);
   return {
     configuration: { voters: rest.configuration.voters, learners: withId(rest.configuration.learners, id) },
     members: sortById([...rest.members, { id, name, peerUrls: [url] }]),
