@@ -100,7 +100,7 @@ export function stuckLearner(seed: number) {
   });
 }
 
-/** A fourth machine is admitted under a wrong name, stops before its promotion, and returns empty with the right one. */
+/** A machine is admitted under a wrong name, stops before its promotion, and returns empty with the right one. */
 export function wrongNameStops(seed: number) {
   return runScript(BigInt(seed), three, undefined, async (operator, world) => {
     startOver(operator);
