@@ -9,11 +9,8 @@ import { describeInterface } from './interface.ts';
 import { typeErrors } from './types.ts';
 
 /** The changelog gives the upgrade step for each removal. */
-const removedLines: readonly string[] = [
-  'flag leasehold --bump-revision-on-start',
-  'flag leasehold --cluster-cert-lifetime',
-];
-const removedTypes: readonly string[] = ['LeaseStory', 'stoodStill', 'troubled', 'nextSerial', 'readonly every'];
+const removedLines: readonly string[] = [];
+const removedTypes: readonly string[] = [];
 
 const recorded = (name: string) => readFileSync(new URL(`${name}.txt`, import.meta.url), 'utf8');
 

@@ -11,7 +11,7 @@ const root = fileURLToPath(new URL('../..', import.meta.url));
 const cache = join(root, '.cache', 'releases');
 
 /** The oldest release whose members run beside this one's. */
-export const previousRelease = { release: '0.5.0', commit: '9470ffd3735fd0bccfb7077c7d7744b3ec49a7b6' } as const;
+export const previousRelease = { release: '0.6.0', commit: 'c6139b025e8d1233960cb5b5fd8a39fce753752a' } as const;
 
 /** The time limit for a hook that builds a commit. */
 export const buildTimeoutMs = 600_000;
