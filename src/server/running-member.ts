@@ -1,13 +1,11 @@
 /**
- * Wires a loaded member together (node, storage, peers and client listeners), runs it, and shuts it down. A graceful
- * shutdown first waits for any repair of the data directory (S10). It then transfers leadership, drains requests and
- * exits with code 0 within five seconds. A disk failure or a bug exits immediately, even during shutdown; the next
- * start replays the WAL.
- * Invariants: S4 (failed syncs are never acknowledged), S10 (safe disk repair from memory).
+ * Wires a loaded member together (node, storage, peers and client listeners), and runs it until `shutDown` has stopped
+ * it. A disk failure or a bug exits immediately, even during shutdown; the next start replays the WAL.
+ * Invariants: S4 (failed syncs are never acknowledged).
  */
 
 import { randomBytes } from 'node:crypto';
-import { setImmediate as nextIteration, setTimeout as sleep } from 'node:timers/promises';
+import { setImmediate as nextIteration } from 'node:timers/promises';
 import { coldSteps } from '../base/steps.ts';
 import { readMembership } from '../core/node/join.ts';
 import { Node } from '../core/node/node.ts';
@@ -17,7 +15,6 @@ import { type Entry, type Index, NO_MEMBER } from '../core/raft/entry.ts';
 import type { AppliedCommand } from '../core/store/commands/outcome.ts';
 import { isRecoveryEntry } from '../core/store/commands/recovery-entry.ts';
 import type { Scheduler } from '../platform/scheduler.ts';
-import { batchStreamMs } from '../proto/batch-limits.ts';
 import type { BootResources, BootState } from '../storage/boot.ts';
 import { recordLocation } from '../storage/datadir/location.ts';
 import type { DataDirLock } from '../storage/datadir/lock.ts';
@@ -62,21 +59,13 @@ import type { ServerCredentials } from './network/credentials.ts';
 import type { PeerPort, PeerPortHost } from './network/peer-port.ts';
 import { exitImmediately } from './process/exit.ts';
 import { effectiveQuota } from './process/memory.ts';
-import { ShutdownDeadline } from './shutdown-deadline.ts';
+import { shutDown } from './shutdown.ts';
 import { TurnLoop } from './turn-loop.ts';
 
 const leaderPollMs = 100;
 const lostLeasePollMs = 200;
 const presencePollMs = 2_000;
 const totalsIntervalMs = 5_000;
-/** How long open client requests may continue during shutdown. It outlasts every stream of batches. */
-const drainMsMax = batchStreamMs + 100;
-/**
- * During shutdown, the longest time between closing the listeners and stopping the node, which fails the requests
- * that are still pending.
- */
-const nodeStopDelayMs = 120;
-const transferTimeoutMs = 2_000;
 
 export interface RunningMemberDeps {
   readonly config: MemberConfig;
@@ -404,38 +393,16 @@ export class RunningMember {
   #beginStop({ enrollsAgain } = { enrollsAgain: false }): void {
     if (this.#isStopping) return;
     this.#isStopping = true;
-    this.#stop(enrollsAgain).then(
+    const { log, booted, peerPort } = this.#deps;
+    const parts = { node: this.#node, member: this.#member, loop: this.#loop, integrity: this.#integrity };
+    const listeners = this.#listeners.map(({ listener }) => listener);
+    shutDown({ ...parts, listeners, booted, peers: peerPort.peers, log }, enrollsAgain).then(
       () => this.#resolveExitCode(0),
       (error: unknown) => {
-        this.#deps.log.error('stopping failed', { error });
+        log.error('stopping failed', { error });
         this.#resolveExitCode(1);
       },
     );
-  }
-
-  async #stop(enrollsAgain: boolean): Promise<void> {
-    const { log, booted, peerPort } = this.#deps;
-    log.info('stopping');
-    await this.#integrity.waitUntilSafeToStop(this.#member);
-    const deadline = new ShutdownDeadline(log);
-    await deadline.waitFor('the leadership transfer', transferLeadership(this.#node, this.#member, log));
-    const drained = Promise.all(this.#listeners.map(({ listener }) => listener.close(drainMsMax)));
-    this.#member.isStopping = true;
-    await Promise.race([drained, sleep(nodeStopDelayMs)]);
-    this.#node.enqueue({ type: 'stop' });
-    await deadline.waitFor('client requests', drained);
-    this.#listeners.length = 0;
-    // The last requests and writes may have found damage.
-    if (booted.repair.damage !== undefined) {
-      await deadline.withoutDeadline(this.#integrity.waitUntilSafeToStop(this.#member));
-    }
-    const integrityStopped = this.#integrity.stop();
-    this.#loop.stop();
-    await deadline.waitFor('peer connections to close', peerPort.peers.close());
-    const storageClosed = integrityStopped.then(() => booted.storage.close());
-    await deadline.waitFor('the disk of --data-dir', storageClosed);
-    if (enrollsAgain) deadline.cancel();
-    log.info('stopped');
   }
 
   /** Exits immediately, even during shutdown, so that nothing more is acknowledged (S4). */
@@ -444,13 +411,6 @@ export class RunningMember {
     this.#deps.log.fatal('exiting after a fatal error', { error, stack: error.stack });
     exitImmediately(1, this.#deps.log, `leasehold: ${error.message}`);
   };
-}
-
-async function transferLeadership({ raft }: Node, member: LocalMember, log: Logger): Promise<void> {
-  if (raft.role !== 'leader' || raft.configuration.voters.length === 1) return;
-  const context = { timeoutMs: transferTimeoutMs, signal: AbortSignal.timeout(transferTimeoutMs) };
-  const transferred = await member.moveLeader(NO_MEMBER, context);
-  log.info(transferred ? 'transferred leadership' : 'leadership transfer failed');
 }
 
 function buildNodeOptions(

@@ -84,6 +84,52 @@ test('no write of a busy client fails while the followers stop and start in turn
   expect(errors).toEqual([]);
 }, 180_000);
 
+/** Returns a follower of a cluster whose syncs take as many milliseconds as `delaySyncs` is given. */
+async function startWithSlowDisks() {
+  const cluster = await start({ faultEnv: { FAULT_WAL_DELAY: '1' }, flags: ['--election-timeout=4000'] });
+  await cluster.ready(60_000);
+  const leader = await cluster.leader();
+  const follower = cluster.members.find((member) => member !== leader) as MemberProcess;
+  const delaySyncs = (ms: number): void => {
+    for (const { dataDir } of cluster.members) writeFileSync(`${dataDir}.sync`, String(ms));
+  };
+  return { follower, others: cluster.members.filter((member) => member !== follower), delaySyncs };
+}
+
+const outcomeOf = (put: Promise<unknown>): Promise<string> =>
+  put.then(
+    () => 'acknowledged',
+    (error) => JSON.stringify(error),
+  );
+
+test.each([500, 1_600])('SIGTERM finishes a pending write that takes %i ms', async (syncMs) => {
+  const { follower, delaySyncs } = await startWithSlowDisks();
+  const client = connectTo(follower);
+  await retry(() => client.put('before'));
+  delaySyncs(syncMs);
+  const put = outcomeOf(client.put('pending'));
+  await pause(200);
+  delaySyncs(0);
+  expect(await terminate(follower)).toBe('0');
+  expect(await put).toBe('acknowledged');
+});
+
+test('SIGTERM does not wait for a pending write once the quorum is lost', async () => {
+  const { follower, others } = await startWithSlowDisks();
+  const client = connectTo(follower);
+  await retry(() => client.put('before'));
+  for (const member of others) member.signal('SIGSTOP');
+  const put = outcomeOf(client.put('pending'));
+  await pause(200);
+  await Promise.all(others.map((member) => member.stop('SIGKILL')));
+  const startMs = performance.now();
+  follower.signal('SIGTERM');
+  expect(await put).toContain('server stopped');
+  expect(performance.now() - startMs).toBeLessThan(3_000);
+  await waitUntil(() => !follower.running, 'it exits');
+  expect(follower.exits.at(-1)).toBe('0');
+});
+
 test('SIGTERM while querying peers at bootstrap exits with 0 and leaves no data directory', async () => {
   const cluster = await start({});
   const [bootstrapping, ...others] = cluster.members as [MemberProcess, ...MemberProcess[]];

@@ -173,16 +173,19 @@ export class ClientListener {
     return server;
   }
 
-  /** Stops accepting, gives open requests `graceMs` to finish, then destroys the remaining connections. */
-  async close(graceMs: number): Promise<void> {
+  /**
+   * Stops accepting, lets open requests finish, then destroys the remaining connections. `grace` is their time in
+   * milliseconds, or a promise that ends it.
+   */
+  async close(grace: number | Promise<void>): Promise<void> {
     const closed = Promise.all(this.#servers.map((server) => new Promise((resolve) => server.close(resolve))));
     this.#rejector.close();
     for (const { socket, protocol } of this.#connections.values()) if (protocol === undefined) socket.destroy();
     const servers = Object.values(this.#options.servers);
     for (const server of servers) server.drain();
-    const grace = Promise.withResolvers<void>();
-    const graceTimer = setTimeout(grace.resolve, graceMs);
-    await Promise.race([closed, grace.promise]);
+    const timeout = Promise.withResolvers<void>();
+    const graceTimer = typeof grace === 'number' ? setTimeout(timeout.resolve, grace) : undefined;
+    await Promise.race([closed, typeof grace === 'number' ? timeout.promise : grace]);
     clearTimeout(graceTimer);
     clearInterval(this.#timer);
     for (const server of servers) server.close();
