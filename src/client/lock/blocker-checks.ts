@@ -8,9 +8,9 @@
 
 import { inBackground } from '../background.ts';
 import { retryBackoffMs } from '../backoff.ts';
-import { sleep } from '../clock.ts';
 import type { Core } from '../core.ts';
 import { wrapError } from '../errors.ts';
+import { repeatInBackground } from '../repeat.ts';
 import { keyId } from '../values.ts';
 import { firstKv, txnOpsMax } from './queue-txns.ts';
 
@@ -44,7 +44,8 @@ export class BlockerChecks {
     if (this.#stop === undefined) {
       this.#stop = new AbortController();
       const { signal } = this.#stop;
-      void inBackground(() => this.#run(signal));
+      const policy = { signal, backoffMs: retryBackoffMs, intervalMs: checkIntervalMs };
+      void inBackground(() => repeatInBackground(this.#core.clock, policy, () => this.#checkAll(signal)));
     }
     return () => {
       this.#waiters.delete(waiter);
@@ -54,17 +55,8 @@ export class BlockerChecks {
     };
   }
 
-  async #run(stop: AbortSignal): Promise<void> {
-    const core = this.#core;
-    for (let failures = 0; ;) {
-      await sleep(core.clock, failures === 0 ? checkIntervalMs : retryBackoffMs(core.clock, failures), stop);
-      if (stop.aborted) return;
-      failures = (await this.#checkAll(stop)) ? 0 : failures + 1;
-    }
-  }
-
-  /** Returns whether all reads got a response. */
-  async #checkAll(stop: AbortSignal): Promise<boolean> {
+  /** Succeeds if all reads get a response. */
+  async #checkAll(stop: AbortSignal): Promise<'succeeded' | 'failed'> {
     const waiters = [...this.#waiters];
     const distinct = new Map<string, Uint8Array>();
     for (const { blockers } of waiters) for (const key of blockers) distinct.set(keyId(key), key);
@@ -84,7 +76,7 @@ export class BlockerChecks {
         (found as bigint[]).every((createRevision) => createRevision > 0n && createRevision <= revision),
       );
     }
-    return created.size === keys.length;
+    return created.size === keys.length ? 'succeeded' : 'failed';
   }
 
   /** Adds the keys to `created`, unless the read fails in a way that may pass. */

@@ -11,6 +11,7 @@ import type { Core } from '../core.ts';
 import { Deadline } from '../deadline.ts';
 import { LeaseError } from '../errors.ts';
 import { isRefusal, isTransient } from '../refusals.ts';
+import { repeatInBackground } from '../repeat.ts';
 import type { CallSettings, Calls } from '../transport/calls.ts';
 import type { Metadata } from '../transport/channel.ts';
 import type { SessionHandle } from './implicit-sessions.ts';
@@ -37,7 +38,7 @@ const rechecksMax = 10;
  * Maximum retries after the client considers the session lost. The cluster may still have the lease, since it can
  * restart TTLs after an outage, and the key would block other waiters until it expires.
  */
-const retriesWithoutSessionMax = 16;
+const retriesWithoutSessionMax = 17;
 
 export class Cleanup {
   readonly #core: Core;
@@ -108,16 +109,14 @@ export class Cleanup {
     handle.discard();
     if (handle.session.held()) void handle.release();
     let retriesLeft = retriesWithoutSessionMax;
-    for (let failures = 1; !closed.aborted; failures++) {
-      if (!handle.session.held() && (!mayPass(failure) || retriesLeft-- === 0)) break;
-      await sleep(clock, retryBackoffMs(this.#core.clock, failures), closed);
-      try {
-        await this.delete(removal, {});
-        break;
-      } catch (error) {
-        failure = error;
-      }
-    }
+    const shouldRetry = (error: unknown): boolean => handle.session.held() || (mayPass(error) && retriesLeft-- > 0);
+    const attempt = (): Promise<'done' | 'failed'> =>
+      this.delete(removal, {}).then(
+        () => 'done',
+        (error) => (shouldRetry(error) ? 'failed' : 'done'),
+      );
+    const policy = { signal: closed, backoffMs: retryBackoffMs, failures: 1 };
+    if (shouldRetry(failure)) await repeatInBackground(clock, policy, attempt);
     await this.#finish(removal, {});
   }
 

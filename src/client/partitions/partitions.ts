@@ -5,13 +5,13 @@
 import { inspect } from 'node:util';
 import { onAbort, withAnySignal } from '../abort.ts';
 import { retryBackoffMs } from '../backoff.ts';
-import { sleep } from '../clock.ts';
 import { closedError, hasCode, withFlags, wrapError } from '../errors.ts';
 import type { LeaseContext } from '../lease/lease.ts';
 import type { Locks } from '../lock/locks.ts';
 import { leaveTxn } from '../lock/queue-txns.ts';
 import { openSession, type Session } from '../lock/session.ts';
 import { Wait, type WaitOptions, waitToOpen } from '../lock/wait.ts';
+import { repeatInBackground } from '../repeat.ts';
 import { warn } from '../warnings.ts';
 import type { WatchStreamPool } from '../watch/stream-pool.ts';
 import { countConflictError, deniedError, instanceKey, joinTxn } from './layout.ts';
@@ -86,7 +86,7 @@ export class Partitions implements AsyncDisposable {
     let session: Session | undefined = first;
     let lastLease = first.id;
     let lastMessage: string | undefined;
-    for (let failures = 0; session !== undefined || !signal.aborted; failures++) {
+    const attempt = async (): Promise<'failed'> => {
       try {
         session ??= await this.#join(lastLease, { signal });
         lastLease = session.id;
@@ -98,8 +98,11 @@ export class Partitions implements AsyncDisposable {
         lastMessage = message;
       }
       session = undefined;
-      await sleep(clock, retryBackoffMs(clock, failures), signal);
-    }
+      return 'failed';
+    };
+    // The first attempt runs even after `close`, because it must leave the group.
+    await attempt();
+    await repeatInBackground(clock, { signal, backoffMs: retryBackoffMs, failures: 1 }, attempt);
     for (const unsubscribe of unsubscribes) unsubscribe();
   }
 

@@ -6,7 +6,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { checkOnRead, isAbortOf, onAbort } from '../abort.ts';
 import { backoffMs } from '../backoff.ts';
-import { sleep } from '../clock.ts';
+import type { Clock } from '../clock.ts';
 import type { Core } from '../core.ts';
 import { type PartitionTraceMessage, trace, traces } from '../diagnostics.ts';
 import { formatSeconds, hasCode, invalidArgument, LeaseError } from '../errors.ts';
@@ -14,6 +14,7 @@ import type { Guard } from '../kv/guard.ts';
 import type { Held } from '../lock/held.ts';
 import type { Locks } from '../lock/locks.ts';
 import type { Session } from '../lock/session.ts';
+import { repeatInBackground } from '../repeat.ts';
 import { retryOutages } from '../retry-outages.ts';
 import { lockName } from './layout.ts';
 import type { PartitionCallback, PartitionContext, PartitionsRequest } from './options.ts';
@@ -27,8 +28,7 @@ export interface WorkersContext {
   readonly report: (error: unknown, partition: number) => void;
 }
 
-const restartMsMin = 1_000;
-const restartMsMax = 30_000;
+const restartBackoffMs = (clock: Clock, failures: number): number => backoffMs(clock, failures, 1_000, 30_000);
 /** After a run of this length, the backoff begins again at its minimum. */
 const stableMs = 60_000;
 /** A callback that runs this long after its signal has aborted is reported. */
@@ -85,15 +85,13 @@ export class Workers {
     const call = { kind: 'lock', isTry: false, options: { session, signal, label: request.options.label } } as const;
     const run = (): Promise<unknown> =>
       locks.run(call, lockName(request, partition), (held) => this.#call(partition, held as Held, signal));
-    for (let failures = 0; !signal.aborted; failures++) {
-      const startMs = core.clock.monotonicMs();
+    await repeatInBackground(core.clock, { signal, backoffMs: restartBackoffMs, stableMs }, async () => {
       await retryOutages(core, { subject: request.subject, signal }, run).catch((error) => {
         // The callback's signal has told of a loss.
         if (!signal.aborted && !hasCode(error, 'lease_lost') && !hasCode(error, 'not_held')) report(error, partition);
       });
-      if (core.clock.monotonicMs() - startMs >= stableMs) failures = 0;
-      await sleep(core.clock, backoffMs(core.clock, failures, restartMsMin, restartMsMax), signal);
-    }
+      return 'failed';
+    });
   }
 
   /** Never rejects. */

@@ -5,11 +5,11 @@
  */
 import { onAbort } from '../abort.ts';
 import { backoffMs } from '../backoff.ts';
-import { sleep } from '../clock.ts';
 import { closedError, type LeaseError, wrapError } from '../errors.ts';
 import type { Lease, LeaseContext } from '../lease/lease.ts';
 import type { Limiter } from '../limiter.ts';
 import { recordRetry } from '../refusals.ts';
+import { type Attempt, repeatInBackground } from '../repeat.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import type { KeyLike } from '../values.ts';
 import type { WatchStreamPool } from '../watch/stream-pool.ts';
@@ -159,7 +159,7 @@ export class Registrar {
   /** Writes each new value. Resolves when a write shows the key's loss. After an abort, the result is meaningless. */
   async #writeUpdates({ lease, key }: RegisteredKey, signal: AbortSignal): Promise<Loss> {
     const canWrite: ConditionalPut['canWrite'] = (existing) => existing?.lease === lease.id;
-    for (let failures = 0; ;) {
+    const attempt = async (): Promise<Attempt<Loss>> => {
       const write = await this.#options.desired.next(signal);
       if (write === undefined) return { reason: 'closed' };
       try {
@@ -168,38 +168,43 @@ export class Registrar {
         if (!result.exists) return { reason: 'deleted' };
         if (!result.owned) return { reason: 'replaced', conflict: { key, revision: result.revision } };
         write.onWritten();
-        failures = 0;
       } catch (cause) {
         const error = wrapError(cause);
         if (error.code === 'lease_not_found') return { reason: 'deleted' };
-        if (isPermanent(error)) write.onRejected(error);
-        else {
+        if (!isPermanent(error)) {
           recordRetry(this.#context.core, 'the update of a registration', error);
-          await this.#backOff(failures++, signal);
+          return 'failed';
         }
+        write.onRejected(error);
       }
-    }
+      return 'succeeded';
+    };
+    return (await repeatInBackground(this.#context.core.clock, { signal, backoffMs }, attempt)) ?? { reason: 'closed' };
   }
 
   /** Puts the key again. Returns undefined if the registration is closed. */
   async #reregister({ conflict }: Loss, failuresBefore: number): Promise<RegisteredKey | undefined> {
+    const { core } = this.#context;
     const { signal } = this.#stop;
     const { leaseSource } = this.#options;
-    for (let failures = failuresBefore, blocker = conflict; ; failures++) {
-      if (blocker !== undefined) await this.#waitUntilFree(blocker, signal);
-      if (!leaseSource.exhausted) await this.#backOff(failures, signal);
-      if (signal.aborted || leaseSource.exhausted) return undefined;
+    const canWrite: ConditionalPut['canWrite'] = (existing) =>
+      existing === undefined || leaseSource.owns(existing.lease);
+    const attempt = async (): Promise<Attempt<RegisteredKey | 'done'>> => {
       try {
-        const result = await this.#put((existing) => existing === undefined || leaseSource.owns(existing.lease), {
-          signal,
-        });
+        if (leaseSource.exhausted) return 'done';
+        const result = await this.#put(canWrite, { signal });
         if ('lease' in result) return result;
-        blocker = result;
+        await this.#waitUntilFree(result, signal);
       } catch (error) {
         this.#failure = wrapError(error);
-        recordRetry(this.#context.core, 'a registration', this.#failure);
+        recordRetry(core, 'a registration', this.#failure);
       }
-    }
+      return leaseSource.exhausted ? 'done' : 'failed';
+    };
+    if (conflict !== undefined) await this.#waitUntilFree(conflict, signal);
+    if (leaseSource.exhausted) return undefined;
+    const result = await repeatInBackground(core.clock, { signal, backoffMs, failures: failuresBefore + 1 }, attempt);
+    return result === 'done' ? undefined : result;
   }
 
   /** Puts the key under a held lease, if `canWrite` allows it. */
@@ -236,11 +241,6 @@ export class Registrar {
     } catch (error) {
       this.#failure = wrapError(error);
     }
-  }
-
-  async #backOff(failures: number, signal: AbortSignal): Promise<void> {
-    const { clock } = this.#context.core;
-    await sleep(clock, backoffMs(clock, failures), signal);
   }
 }
 

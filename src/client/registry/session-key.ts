@@ -4,11 +4,11 @@
  * remove a later write however late it arrives.
  */
 import { backoffMs } from '../backoff.ts';
-import { sleep } from '../clock.ts';
 import type { Core } from '../core.ts';
 import { wrapError } from '../errors.ts';
 import { keyHas } from '../kv/guard.ts';
 import type { Lease } from '../lease/lease.ts';
+import { repeatInBackground } from '../repeat.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import { wireKey } from '../values.ts';
 import { type ConditionalPut, type ConditionalPutResult, putConditionally } from './conditional-put.ts';
@@ -63,11 +63,9 @@ export class SessionKey {
   }
 
   async #deleteLater(): Promise<void> {
-    const { clock } = this.#core;
-    for (let failures = 0; this.#lease.held(); failures++) {
-      await sleep(clock, backoffMs(clock, failures), this.#lease.signal);
-      if (await this.#tryDelete({ acceptsNewer: this.#isInDoubt })) return;
-    }
+    await repeatInBackground(this.#core.clock, { signal: this.#lease.signal, backoffMs, failures: 1 }, async () =>
+      (await this.#tryDelete({ acceptsNewer: this.#isInDoubt })) ? 'done' : 'failed',
+    );
   }
 
   /**

@@ -4,6 +4,7 @@
  */
 import { onAbort } from '../abort.ts';
 import { inBackground } from '../background.ts';
+import { pollDelayMs } from '../backoff.ts';
 import type { Clock, Timer } from '../clock.ts';
 import type { Balancer } from './balancer.ts';
 
@@ -28,10 +29,8 @@ export function startPolling(clock: Clock, balancer: Balancer, intervalMs: numbe
     const succeeded = await poll();
     isPolling = false;
     failures = succeeded ? 0 : failures + 1;
-    const backoffMs = backoffMsMin * 2 ** Math.max(0, failures - 1);
-    const delayMs = succeeded && !memberChangedDuringPoll ? intervalMs : Math.min(backoffMs, intervalMs);
-    // The jitter is ±25%.
-    schedule(delayMs * (0.75 + clock.random() / 2));
+    const delayMsMin = succeeded && !memberChangedDuringPoll ? intervalMs : backoffMsMin;
+    schedule(pollDelayMs(clock, Math.max(0, failures - 1), delayMsMin, intervalMs));
   };
   balancer.onChange(() => {
     if (isPolling) memberChangedDuringPoll = true;

@@ -44,13 +44,13 @@ export const partitionMutants: readonly Mutant[] = [
     'PT6',
     'an instance that has lost its lease does not join again',
     ['V19'],
-    edit(partitions, 'session !== undefined || !signal.aborted; failures++', 'session !== undefined; failures++'),
+    edit(partitions, 'await repeatInBackground(clock, {', 'if (first.held()) await repeatInBackground(clock, {'),
   ),
   mutant(
     'PT7',
     'a callback that has failed is not started again',
     ['V19'],
-    edit(workers, '!signal.aborted; failures++', '!signal.aborted && failures === 0; failures++'),
+    edit(workers, "return 'failed';", "return 'done';"),
   ),
   mutant(
     'PT8',
