@@ -1,9 +1,15 @@
 /** The times of cron expressions, compared with readings of each zone's clock. */
-import { expect, test } from 'vitest';
-import { Cron } from '../../src/client/once/cron.ts';
+import { beforeAll, expect, test, vi } from 'vitest';
+import { Cron, parseCron } from '../../src/client/once/cron.ts';
 import { scheduledTimes } from '../sim/once/calendar.ts';
 
-const parse = (expression, zone) => new Cron(expression, zone, expect.fail);
+// Some builds of Node.js lack it.
+beforeAll(() => {
+  vi.stubGlobal('Temporal', undefined);
+  return () => vi.unstubAllGlobals();
+});
+
+const parse = (expression, zone) => parseCron(expression, zone, expect.fail);
 const iso = (ms) => new Date(ms).toISOString().slice(0, 16);
 const dayMs = 86_400_000;
 
@@ -51,10 +57,68 @@ test.each([
   ['0 0 L * *', 'UTC', '2028-01-31T00:00Z', ['2028-02-29T00:00', '2028-03-31T00:00']],
   ['0 0 29 2 *', 'Europe/Berlin', '2026-01-01T00:00Z', ['2028-02-28T23:00', '2032-02-28T23:00']],
   ['0 9 13 * FRI', 'Asia/Kolkata', '2027-01-08T12:00Z', ['2027-01-13T03:30', '2027-01-15T03:30']],
+  // The search passes two changes of the clocks, or begins in an hour that is about to be repeated.
+  ['30 2 28 3 *', 'Europe/Berlin', '2026-04-01T00:00Z', ['2027-03-28T01:00', '2028-03-28T00:30']],
+  ['0 * * * SAT', 'America/Santiago', '2027-04-04T02:30Z', ['2027-04-04T03:00', '2027-04-10T04:00']],
+  ['0 9 * * *', 'America/St_Johns', '2027-01-08T00:00Z', ['2027-01-08T12:30', '2027-01-09T12:30']],
+  ['0 9 * * *', 'GMT', '2027-07-08T00:00Z', ['2027-07-08T09:00', '2027-07-09T09:00']],
+  ['0 9 * * *', 'Egypt', '2027-01-08T00:00Z', ['2027-01-08T07:00', '2027-01-09T07:00']],
+  ['0 0 9 ? * MON-FRI', 'UTC', '2027-01-08T00:00Z', ['2027-01-08T09:00', '2027-01-11T09:00']],
+  ['0 0 9 */10 * ?', 'UTC', '2027-01-08T00:00Z', ['2027-01-11T09:00', '2027-01-21T09:00']],
+  ['0 9 * * */3', 'UTC', '2027-01-08T00:00Z', ['2027-01-09T09:00', '2027-01-10T09:00']],
   ['@monthly', 'utc', '2027-01-08T12:00Z', ['2027-02-01T00:00', '2027-03-01T00:00']],
 ])('%s in %s after %s', (expression, zone, after, expected) => {
   const cron = parse(expression, zone);
   const first = cron.next(Date.parse(after));
   expect([first, cron.next(first)].map(iso)).toEqual(expected);
   expect(cron.latest(cron.next(first) - 1)).toBe(first);
+});
+
+/** The mistake that `parseCron` reports. */
+function refusal(expression, zone = 'UTC') {
+  const reject = vi.fn(expect.fail);
+  expect(() => parseCron(expression, zone, reject)).toThrow();
+  return reject.mock.calls[0][0];
+}
+
+// The times follow Saturday, 27 February 2027, at 04:00. A second list belongs to the message's second spelling.
+test.each([
+  ['AWS, daily', '0 12 * * ? *', ['02-27T12:00', '02-28T12:00']],
+  ['AWS, monthly', 'cron(0 8 1 * ? *)', ['03-01T08:00', '04-01T08:00']],
+  ['AWS, every quarter of an hour', '5/15 * * * ? *', ['02-27T04:05', '02-27T04:20']],
+  ['AWS, Monday to Friday', '0 18 ? * 2-6 *', ['03-01T18:00', '03-02T18:00']],
+  ['AWS, third Friday', '0 10 ? * 6#3 2027', ['03-19T10:00', '04-16T10:00']],
+  ['AWS, Saturday', '0 10 ? * L *', ['02-27T10:00', '03-06T10:00']],
+  ['Quartz, daily', '0 0 12 1/1 * ? *', ['02-27T12:00', '02-28T12:00']],
+  ['Quartz, quarterly', '0 0 0 1 JAN/3 ?', ['04-01T00:00', '07-01T00:00']],
+  ['Quartz, Monday to Friday', '0 0 9 ? * 2-6', ['03-01T09:00', '03-02T09:00'], ['02-27T09:00', '03-02T09:00']],
+  ['Quartz, weekends', '0 0 9 ? * 1,7', ['02-27T09:00', '02-28T09:00'], ['02-28T09:00', '03-01T09:00']],
+  ['Quartz, last Friday', '0 15 10 ? * 6L', ['03-26T10:15', '04-30T10:15'], ['02-27T10:15', '03-27T10:15']],
+  ['crontab, first Sunday', '0 3 1-7 * */7', ['03-07T03:00', '04-04T03:00'], ['02-28T03:00', '03-01T03:00']],
+  ['crontab, odd Mondays', '0 3 */2 * 1', ['03-01T03:00', '03-15T03:00'], ['03-01T03:00', '03-03T03:00']],
+])('%s: %s is refused with a spelling that has its times', (_, expression, ...expected) => {
+  const spellings = [...refusal(expression).matchAll(/(?:write|or) "(.*?)"/g)].map(([, text]) => parse(text, 'UTC'));
+  const times = spellings.map((cron) => {
+    const first = cron.next(Date.parse('2027-02-27T04:00Z'));
+    return [first, cron.next(first)].map((ms) => iso(ms).slice(5));
+  });
+  expect(times).toEqual(expected);
+});
+
+test.each([
+  ['? ? * * * *', 'has ? outside the day and the weekday'],
+  ['0 ? * * *', 'has ? outside the day and the weekday'],
+  ['0 10 1 * ? 2027', 'write "0 10 1 * *", and let the job check the year'],
+  ['30 2 * * * root /bin/backup', 'it needs five or six fields'],
+])('%s is refused', (expression, text) => {
+  expect(refusal(expression)).toContain(text);
+});
+
+test.each(['BST', 'ist', 'CST', 'EST', 'CET', 'CEST'])('the abbreviation %s is refused', (zone) => {
+  expect(refusal('0 9 * * *', zone)).toMatch(/is an abbreviation.*give a name such as Europe\/London/);
+});
+
+test('a stored expression that is now refused keeps the times that it had', () => {
+  const cron = new Cron('0 12 * * ? *', 'UTC', expect.fail);
+  expect(iso(cron.next(Date.parse('2027-02-27T04:00Z')))).toBe('2027-02-27T04:12');
 });

@@ -1,30 +1,48 @@
 /**
- * The times of a cron expression in a time zone. croner parses the expression and finds the local times, and Temporal
+ * The times of a cron expression in a time zone. croner parses the expression and finds the local times, and this file
  * turns them into instants. croner's own conversion skips or repeats some times when the clocks change.
  * Invariants: F14 (a scheduled time runs once), V18 (no scheduled time is lost unnoticed).
  */
 import { CronPattern, Cron as LocalCron } from 'croner';
 import { invalidArgument } from '../errors.ts';
+import { describeDialect } from './cron-dialects.ts';
+import { TimeZone } from './time-zone.ts';
+
+export { hostZoneUnlessUtc } from './host-zone.ts';
 
 const mode = '5-or-6-parts';
 /** Scheduled times are whole seconds. */
 const stepMs = 1_000;
 /** An expression without a time since 1970 has none at all. */
 const firstMs = 0;
+/** No change of the clocks is larger, and no two are closer. */
+const dayMs = 86_400_000;
+
+/** Reads what a user gives. Calls `reject` with the mistake if it is invalid, or may mean other times to its author. */
+export function parseCron(expression: string, timeZone: string, reject: (mistake: string) => never): Cron {
+  const dialect = describeDialect(withSingleSpaces(expression));
+  if (dialect !== undefined) reject(`the cron expression ${JSON.stringify(expression)} ${dialect}`);
+  // Intl accepts some abbreviations, and takes BST for Dhaka.
+  if (/^(?!GMT|UCT)[a-z]{2,3}T$/i.test(timeZone)) {
+    const quoted = JSON.stringify(timeZone);
+    reject(`the time zone ${quoted} is an abbreviation, which places share; give a name such as Europe/London or UTC`);
+  }
+  return new Cron(expression, timeZone, reject);
+}
 
 export class Cron {
   readonly expression: string;
-  readonly timeZone: string;
+  readonly zone: TimeZone;
   /** Takes and returns local times as if they were in UTC. */
   readonly #local: LocalCron;
   /** Such an expression describes an interval, which a change of the clocks must not interrupt. */
   readonly #matchesEveryHour: boolean;
 
-  /** Calls `reject` with the mistake if an argument is invalid. */
+  /** Also reads a stored expression that `parseCron` refuses. Calls `reject` with the mistake if one is invalid. */
   constructor(expression: string, timeZone: string, reject: (mistake: string) => never) {
-    this.expression = expression.trim().replaceAll(/\s+/g, ' ');
+    this.expression = withSingleSpaces(expression);
     try {
-      this.timeZone = new Intl.DateTimeFormat('en', { timeZone }).resolvedOptions().timeZone;
+      this.zone = new TimeZone(timeZone);
     } catch {
       reject(`the time zone ${JSON.stringify(timeZone)} is unknown; give a name such as Europe/Berlin or UTC`);
     }
@@ -35,10 +53,14 @@ export class Cron {
     } catch (error) {
       const cause = (error as Error).message.replace(/^CronPattern: |\.$/g, '');
       // croner's message for a wrong number of fields offers a seventh.
-      const detail = cause.includes('space separated parts') ? 'it needs five or six fields' : cause;
+      const detail = /space separated parts|requires exactly/.test(cause) ? 'it needs five or six fields' : cause;
       reject(`${quoted} is not a cron expression, [second] minute hour day month weekday: ${detail}`);
     }
     if (this.#local.nextRun(new Date(firstMs)) === null) reject(`the cron expression ${quoted} matches no date`);
+  }
+
+  get timeZone(): string {
+    return this.zone.name;
   }
 
   /**
@@ -46,14 +68,15 @@ export class Cron {
    * and one that they repeat for its first pass. An expression that matches every hour follows the clocks instead.
    */
   next(afterMs: number): number {
-    // Each round searches from `fromMs`, inclusive, to the next change of the clocks.
+    // Each round searches from `fromMs`, inclusive, to the next change of the clocks, but for at most a day.
     for (let fromMs = (Math.floor(afterMs / stepMs) + 1) * stepMs; ;) {
-      const from = Temporal.Instant.fromEpochMilliseconds(fromMs).toZonedDateTimeISO(this.timeZone);
-      const offsetMs = offsetMsOf(from);
-      const timeMs = this.#firstLocalMs(this.#firstUnseenLocalMs(from)) - offsetMs;
-      const change = from.getTimeZoneTransition('next');
-      if (change === null || timeMs < change.epochMilliseconds) return Math.max(fromMs, timeMs);
-      fromMs = change.epochMilliseconds;
+      const offsetMs = this.zone.offsetMs(fromMs);
+      const timeMs = Math.max(fromMs, this.#firstLocalMs(this.#firstUnseenLocalMs(fromMs, offsetMs)) - offsetMs);
+      const endMs = Math.min(timeMs, fromMs + dayMs);
+      const changeMs = this.zone.changeMs(fromMs, endMs);
+      if (changeMs === undefined && endMs === timeMs) return timeMs;
+      // Changes of the clocks long before the matching local time cannot make another one match.
+      fromMs = changeMs ?? Math.max(endMs, timeMs - 2 * dayMs);
     }
   }
 
@@ -69,13 +92,22 @@ export class Cron {
     return this.next(lowMs);
   }
 
-  /** The local time at `from`; but the start of a gap that ends there, or the end of an hour that is being repeated. */
-  #firstUnseenLocalMs(from: Temporal.ZonedDateTime): number {
-    const localMs = from.epochMilliseconds + offsetMsOf(from);
-    const change = this.#matchesEveryHour ? null : from.add({ nanoseconds: 1 }).getTimeZoneTransition('previous');
-    if (change === null) return localMs;
-    const reachedMs = change.epochMilliseconds + offsetMsOf(change.subtract({ nanoseconds: 1 }));
-    return change.equals(from) ? reachedMs : Math.max(localMs, reachedMs);
+  /**
+   * Instances with different time zone data reach one local time at different instants, and would each run it. Returns
+   * how much later this instance reaches the local time of a stored position than the instance that stored it.
+   */
+  lagMs({ afterMs, zoneOffsetMs }: { readonly afterMs: number; readonly zoneOffsetMs?: number | undefined }): number {
+    if (zoneOffsetMs === undefined || this.#matchesEveryHour) return 0;
+    return Math.max(0, zoneOffsetMs - this.zone.offsetMs(afterMs));
+  }
+
+  /** The local time at `fromMs`; but the start of a gap that ends there, or the end of a repeated hour. */
+  #firstUnseenLocalMs(fromMs: number, offsetMs: number): number {
+    const localMs = fromMs + offsetMs;
+    const changeMs = this.#matchesEveryHour ? undefined : this.zone.changeMs(fromMs - dayMs, fromMs);
+    if (changeMs === undefined) return localMs;
+    const reachedMs = changeMs + this.zone.offsetMs(changeMs - stepMs);
+    return changeMs === fromMs ? reachedMs : Math.max(localMs, reachedMs);
   }
 
   #firstLocalMs(fromLocalMs: number): number {
@@ -85,13 +117,6 @@ export class Cron {
   }
 }
 
-function offsetMsOf({ offsetNanoseconds }: Temporal.ZonedDateTime): number {
-  return offsetNanoseconds / 1e6;
-}
-
-/** This host's time zone if it differs from UTC within a year of `nowMs`. */
-export function hostZoneUnlessUtc(nowMs: number): string | undefined {
-  const now = Temporal.Instant.fromEpochMilliseconds(nowMs).toZonedDateTimeISO(Temporal.Now.timeZoneId());
-  const changeMs = now.getTimeZoneTransition('next')?.epochMilliseconds ?? Number.POSITIVE_INFINITY;
-  return now.offsetNanoseconds !== 0 || changeMs < now.add({ years: 1 }).epochMilliseconds ? now.timeZoneId : undefined;
+function withSingleSpaces(expression: string): string {
+  return expression.trim().replaceAll(/\s+/g, ' ');
 }

@@ -94,7 +94,7 @@ export const onceMutants: readonly Mutant[] = [
     'J13',
     'a time that summer time skips does not run',
     ['V18'],
-    edit(cron, 'change.equals(from) ? reachedMs : Math.max(localMs, reachedMs)', 'Math.max(localMs, reachedMs)'),
+    edit(cron, 'changeMs === fromMs ? reachedMs : Math.max(localMs, reachedMs)', 'Math.max(localMs, reachedMs)'),
   ),
   scheduleMutant(
     'J14',
@@ -102,8 +102,8 @@ export const onceMutants: readonly Mutant[] = [
     ['F14'],
     edit(
       cron,
-      'change.equals(from) ? reachedMs : Math.max(localMs, reachedMs)',
-      'change.equals(from) ? Math.min(localMs, reachedMs) : localMs',
+      'changeMs === fromMs ? reachedMs : Math.max(localMs, reachedMs)',
+      'changeMs === fromMs ? Math.min(localMs, reachedMs) : localMs',
     ),
   ),
   scheduleMutant(
