@@ -3,45 +3,35 @@
  * the state is loaded. This folder connects the deterministic `Node` to real disks, sockets and timers.
  */
 
+import { addAbortListener } from 'node:events';
 import { setImmediate as nextIteration } from 'node:timers/promises';
-import { emptyLog, initialLog } from '../core/raft/confchange/bootstrap.ts';
-import { encodeMembership } from '../core/raft/confchange/membership.ts';
 import { Scheduler } from '../platform/scheduler.ts';
 import { bootMember } from '../storage/boot.ts';
 import { DataDirError, fileSystemError, isSyscallError } from '../storage/datadir/error.ts';
-import { inspectDataDir } from '../storage/datadir/inspect.ts';
+import { type FoundData, findData } from '../storage/datadir/inspect.ts';
 import { DataDirChanged, DataDirWatch } from '../storage/datadir/late-volume.ts';
 import { isCopiedDirectory } from '../storage/datadir/location.ts';
 import { lockDataDir } from '../storage/datadir/lock.ts';
-import { createMember } from '../storage/datadir/member.ts';
-import { checkNotMigrating, isMigrating, unmarkMigration } from '../storage/datadir/migration-marker.ts';
 import { dataPaths } from '../storage/datadir/paths.ts';
-import { recordForced } from '../storage/force-new-cluster.ts';
 import { fsWalProvider } from '../storage/wal/fs-wal.ts';
 import { TlsConfigError } from '../transport/tls/settings.ts';
 import { loadTypes } from './api/wire/codec.ts';
-import { handleForceNewCluster } from './bootstrap/force-new-cluster.ts';
-import { resolveInitialCluster } from './bootstrap/initial-cluster.ts';
-import { joinCluster } from './bootstrap/join.ts';
+import { confirmIdentity, obtainIdentity } from './bootstrap/identity.ts';
 import {
-  checkBootstrapFlags,
   checkCanParticipate,
   checkName,
   flagConflictWarnings,
-  foundingMember,
   type NewMember,
   type RestartingMember,
-  restartingMember,
 } from './bootstrap/membership.ts';
 import { checkFitsInMemory } from './bootstrap/memory-estimate.ts';
-import type { ClusterFileConfig } from './config/cluster-file.ts';
+import { checkPreconditions } from './bootstrap/preconditions.ts';
 import type { MemberConfig } from './config/config.ts';
 import { bindMember } from './enrollment/binding.ts';
-import { isUnusableData, prepareDataDir, recordServing } from './enrollment/data-dir.ts';
+import { isUnusableData, recordServing, removedError } from './enrollment/data-dir.ts';
 import type { Logger } from './log/logger.ts';
 import { RecentLines } from './log/recent-lines.ts';
 import { loadCredentials } from './network/credentials.ts';
-import { checkAllPorts, checkClientPorts } from './network/listen.ts';
 import { openPeerPort } from './network/peer-port.ts';
 import { exitImmediately } from './process/exit.ts';
 import { setCompilerFlags, setMemoryFlags } from './process/v8-flags.ts';
@@ -66,8 +56,10 @@ export async function runMember(
   try {
     const scheduler = new Scheduler();
     const credentials = await loadCredentials(config, log.child('tls'), scheduler);
-    const options = { config, log, recentLines, ready, credentials, scheduler };
-    return await serveCurrentData(options, stop).finally(() => credentials.close());
+    const onReady: StartOptions['ready'] = (...args) => void recordServing(config, log).then(() => ready(...args));
+    const options = { config, log, recentLines, ready: onReady, credentials, scheduler };
+    const result = await startAndServe(options, stop).finally(() => credentials.close());
+    return result === 'stopped' ? 0 : 1;
   } catch (error) {
     if (stop.aborted && error === stop.reason) {
       log.info('stopped before startup completed');
@@ -83,121 +75,76 @@ export async function runMember(
 
 type StartOptions = Omit<RunningMemberDeps, 'booted' | 'peerPort' | 'lock' | 'isCopy'>;
 
-/** Starts again whenever a volume is mounted while the member waits for its peers. */
-async function serveCurrentData(options: StartOptions, stop: AbortSignal): Promise<number> {
-  const { clusterFile, dataDir } = options.config;
-  for (;;) {
-    try {
-      return await (clusterFile === undefined
-        ? startAndServe(options, stop)
-        : enrollAndServe(options, clusterFile, stop));
-    } catch (error) {
-      if (!(error instanceof DataDirChanged)) throw error;
-      options.log.warn(`the contents of ${dataDir} have changed, as when a volume is mounted late; starting again`);
-    }
-  }
-}
+/** With a cluster file, a member that its peers have replaced or found outdated enrolls again, under a new ID. */
+type ServingResult = 'stopped' | 'enrollAgain' | 'failed';
 
-/** With a cluster file, a member whose data turns out to be unusable enrolls again, under a new ID. */
-async function enrollAndServe(options: StartOptions, file: ClusterFileConfig, stop: AbortSignal): Promise<number> {
+/**
+ * The startup sequence. It begins again if the member must enroll again, if loading finds its data unusable, or if a
+ * volume is mounted while it waits for its peers.
+ */
+async function startAndServe(options: StartOptions, stop: AbortSignal): Promise<'stopped' | 'failed'> {
   const { config, log, credentials } = options;
   const paths = dataPaths(config.dataDir);
-  const dataDirOptions = { config, file, acceptor: credentials.peerAcceptor, log };
-  const ready: StartOptions['ready'] = (...args) =>
-    void recordServing(dataDirOptions).then(() => options.ready(...args));
+  let hasServed = false;
+  /** Why the previous attempt could not load the data. An inspection does not read enough to find this. */
   let damage: DataDirError | undefined;
-  let hasRun = false;
   for (;;) {
-    // The secret may have been rotated since the start.
-    const current = { ...dataDirOptions, file: { ...file, contents: credentials.currentFile() ?? file.contents } };
-    const result = await limitAfterStop(log, stop, () => prepareDataDir(current, damage, stop));
-    if (result === 'removed') {
-      if (hasRun) return 0;
-      const remedy = `to let it rejoin, run \`leasectl member add ${file.name} --peer-urls=${file.url}\`, and start it again`;
-      throw new StartupError(`--name: an operator has removed ${file.name} from the cluster; ${remedy}`);
-    }
-    damage = undefined;
+    await using cleanup = new AsyncDisposableStack();
+    const startLimit = cleanup.use(limitStartAfterStop(log, stop));
+    let hasExistingData = false;
     try {
-      const code = await startAndServe({ ...options, ready }, stop);
-      if (code !== 0 || stop.aborted) return code;
-      hasRun = true;
+      // 1. Check the flags and the ports, before any file is created.
+      await checkPreconditions(config, stop);
+
+      // 2. Lock the data directory.
+      const lock = cleanup.adopt(await lockDataDir(paths), (held) => held.release());
+
+      // 3. Inspect it.
+      const watch = new DataDirWatch(paths);
+      const found: FoundData = damage ?? (await findData(paths));
+      damage = undefined;
+
+      // 4. Obtain an identity: from the data, by enrolling with a cluster file, or from etcd's flags.
+      const identity = await obtainIdentity(options, found, watch, stop);
+      if (identity === 'removed') {
+        if (hasServed) return 'stopped';
+        throw removedError(config);
+      }
+      const { self } = identity;
+      hasExistingData = !self.fresh && !identity.hasEnrolled;
+      // Node compiles its socket modules on first use, which is slow. Yield, so that the event loop is not blocked.
+      await nextIteration();
+      const peerPort = await openPeerPort(config, self, credentials.peerAcceptor, log.child('peer'));
+      cleanup.defer(() => peerPort.peers.close());
+      credentials.watchMembers(peerPort.setListed);
+      await nextIteration();
+      await confirmIdentity(config, self, peerPort, watch, stop);
+      stop.throwIfAborted();
+
+      // 5. Record this boot, and load the backend and the WAL.
+      const isCopy = await isCopiedDirectory(paths);
+      const member = await loadMember({ ...options, peerPort, lock, isCopy }, self, stop);
+      startLimit.dispose();
+
+      // 6. Serve.
+      const result = await serve(member, config, stop);
+      if (result !== 'enrollAgain') return result;
+      hasServed = true;
     } catch (error) {
-      // A disk that damages new files at once would only fill up with them.
-      if (result === 'created' || !isUnusableData(error, paths)) throw error;
+      if (error instanceof DataDirChanged) {
+        log.warn(`the contents of ${config.dataDir} have changed, as when a volume is mounted late; starting again`);
+        continue;
+      }
+      // New files are not replaced, because a disk that damages them at once would only fill up.
+      if (!hasExistingData || !isUnusableData(error, paths)) throw error;
       damage = error;
     }
   }
 }
 
-function startAndServe(options: StartOptions, stop: AbortSignal): Promise<number> {
-  return limitAfterStop(options.log, stop, (started) => openAndServe(options, stop, started));
-}
-
-/** Gives `step` only the grace period after `stop`, until it ends or aborts `started`. */
-async function limitAfterStop<T>(
-  log: Logger,
-  stop: AbortSignal,
-  step: (started: AbortController) => Promise<T>,
-): Promise<T> {
-  const started = new AbortController();
-  stop.addEventListener('abort', () => exitAfterGracePeriod(log, started.signal), { signal: started.signal });
-  return await step(started).finally(() => started.abort());
-}
-
-/** Aborts `started` once the member is loaded. */
-async function openAndServe(options: StartOptions, stop: AbortSignal, started: AbortController): Promise<number> {
-  const { config, log, credentials } = options;
-  const paths = dataPaths(config.dataDir);
-  // 1. Determine the identity. With an empty directory, invalid flags fail here, before anything is opened or created.
-  const watch = new DataDirWatch(paths);
-  const stored = await handleForceNewCluster(options, await inspectDataDir(paths), stop);
-  const self =
-    stored === undefined
-      ? await watch.during(stop, (signal) => bootstrap(options, signal))
-      : restartingMember(config, stored);
-  const isMigrated = stored?.identity.boot === 0 && (await isMigrating(paths));
-  // Node compiles its socket modules on first use, which is slow. Yield between the following steps, so that the event
-  // loop is never blocked for long.
-  await nextIteration();
-  // 2. Check ports before creating files, so that a port conflict leaves nothing behind.
-  const peerPort = await openPeerPort(config, self, credentials.peerAcceptor, log.child('peer'));
-  try {
-    credentials.watchMembers(peerPort.setListed);
-    await checkClientPorts(config);
-    await nextIteration();
-    stop.throwIfAborted();
-    // 3. With an empty directory, query the peers first. If they know this member, it has lost the record of its votes
-    // and the entries that it acknowledged, and must not start under the same ID. A migrated member queries them too:
-    // only those with the same state have the IDs that it looks for.
-    if (self.fresh ? self.joins !== true : isMigrated) await watch.during(stop, (signal) => peerPort.meetAll(signal));
-    // 4. Lock the directory.
-    const lock = await lockDataDir(paths);
-    try {
-      stop.throwIfAborted();
-      if (self.fresh) {
-        // A migration may have begun while this member waited for its peers.
-        await checkNotMigrating(paths);
-        const { membership } = self;
-        const initial = self.joins === true ? emptyLog : initialLog(encodeMembership(membership));
-        await createMember(paths, { identity: self, membership, initial });
-      }
-      await unmarkMigration(paths);
-      await recordForced(paths, config.forceNewCluster);
-      stop.throwIfAborted();
-      // 5. Record this boot, and load the backend and the WAL.
-      const member = await loadMember(
-        { ...options, peerPort, lock, isCopy: await isCopiedDirectory(paths) },
-        self,
-        stop,
-      );
-      started.abort();
-      return await member.run(stop);
-    } finally {
-      await lock.release();
-    }
-  } finally {
-    await peerPort.peers.close();
-  }
+async function serve(member: RunningMember, config: MemberConfig, stop: AbortSignal): Promise<ServingResult> {
+  if ((await member.run(stop)) !== 0) return 'failed';
+  return stop.aborted || config.clusterFile === undefined ? 'stopped' : 'enrollAgain';
 }
 
 /**
@@ -248,25 +195,15 @@ async function loadMember(
 }
 
 /**
- * Determines a new member's identity. A discovery service registers the member for good, so ports are checked first.
+ * Until the result is disposed, the process exits if it outlasts the grace period after `stop`. This is safe, because
+ * every startup step tolerates a crash.
  */
-async function bootstrap({ config, credentials, log }: StartOptions, stop: AbortSignal): Promise<NewMember> {
-  if (config.clusterFile !== undefined) {
-    throw new StartupError('--data-dir: it was emptied during the start; start again');
-  }
-  checkBootstrapFlags(config);
-  if (config.discovery !== undefined) await checkAllPorts(config);
-  if (config.initialClusterState === 'existing') return joinCluster(config, credentials.peerAcceptor, log, stop);
-  return foundingMember(await resolveInitialCluster(config, log, stop));
-}
-
-/** Exits if startup outlasts the grace period. This is safe, because every startup step tolerates a crash. */
-function exitAfterGracePeriod(log: Logger, started: AbortSignal): void {
-  if (started.aborted) return;
-  const timer = setTimeout(() => {
+function limitStartAfterStop(log: Logger, stop: AbortSignal): DisposableStack {
+  const limit = new DisposableStack();
+  const exit = (): void => {
     log.info('stopped during a slow startup step');
     exitImmediately(0, log);
-  }, startGraceMs);
-  timer.unref();
-  started.addEventListener('abort', () => clearTimeout(timer));
+  };
+  limit.use(addAbortListener(stop, () => limit.disposed || limit.use(setTimeout(exit, startGraceMs).unref())));
+  return limit;
 }

@@ -3,59 +3,51 @@
  * ignored if the previous start had it too, so that a forgotten flag does not drop the members added since.
  */
 
-import { type ExistingMember, inspectDataDir } from '../../storage/datadir/inspect.ts';
-import { lockDataDir } from '../../storage/datadir/lock.ts';
+import { type ExistingMember, inspectMember } from '../../storage/datadir/inspect.ts';
 import { dataPaths } from '../../storage/datadir/paths.ts';
 import { convertToNewCluster, wasForced } from '../../storage/force-new-cluster.ts';
 import type { MemberConfig } from '../config/config.ts';
 import type { Logger } from '../log/logger.ts';
 import type { ServerCredentials } from '../network/credentials.ts';
-import { checkAllPorts } from '../network/listen.ts';
 import { checkNoMajority } from './majority-check.ts';
 import { checkFitsInMemory } from './memory-estimate.ts';
 
-/** Takes the member stored in the data directory, and returns the member to start. */
+/** Takes the member stored in the locked data directory, and returns the member to start. */
 export async function handleForceNewCluster(
   {
     config,
     credentials,
     log,
   }: { readonly config: MemberConfig; readonly credentials: ServerCredentials; readonly log: Logger },
-  stored: ExistingMember | undefined,
+  stored: ExistingMember,
   stop: AbortSignal,
-): Promise<ExistingMember | undefined> {
-  if (!config.forceNewCluster || stored === undefined) return stored;
+): Promise<ExistingMember> {
+  if (!config.forceNewCluster) return stored;
   const paths = dataPaths(config.dataDir);
   if (await wasForced(paths)) {
     const hint = 'it takes effect again after one start without it';
     log.warn(`--force-new-cluster: ignored, because the previous start had it too; remove it (${hint})`);
     return stored;
   }
-  await checkAllPorts(config);
   await checkNoMajority(config, stored, credentials.peerAcceptor, stop);
-  const lock = await lockDataDir(paths);
-  try {
-    const notice = (line: string): void => log.warn(line);
-    const result = await convertToNewCluster(paths, {
-      initial: stored.membership,
-      checkMemory: checkFitsInMemory,
-      notice,
-    });
-    if (result === undefined) {
-      log.info('--force-new-cluster: nothing to do, because this is the only member; remove the flag');
-      return stored;
-    }
-    const { former, clusterId, formerId, index, term } = result;
-    const names = former.map(({ id, name }) => (name === '' ? id.toString(16) : name)).join(', ');
-    const advice = 'it stops them if they return with their old data; add new members, and remove the flag';
-    log.warn(`--force-new-cluster: created a new one-member cluster without ${names}; ${advice}`, {
-      cluster: clusterId,
-      former: formerId,
-      index,
-      term,
-    });
-    return await inspectDataDir(paths);
-  } finally {
-    await lock.release();
+  const notice = (line: string): void => log.warn(line);
+  const result = await convertToNewCluster(paths, {
+    initial: stored.membership,
+    checkMemory: checkFitsInMemory,
+    notice,
+  });
+  if (result === undefined) {
+    log.info('--force-new-cluster: nothing to do, because this is the only member; remove the flag');
+    return stored;
   }
+  const { former, clusterId, formerId, index, term } = result;
+  const names = former.map(({ id, name }) => (name === '' ? id.toString(16) : name)).join(', ');
+  const advice = 'it stops them if they return with their old data; add new members, and remove the flag';
+  log.warn(`--force-new-cluster: created a new one-member cluster without ${names}; ${advice}`, {
+    cluster: clusterId,
+    former: formerId,
+    index,
+    term,
+  });
+  return await inspectMember(paths.member);
 }

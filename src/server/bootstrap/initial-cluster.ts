@@ -6,12 +6,22 @@ import type { Logger } from '../log/logger.ts';
 import { StartupError } from '../startup-error.ts';
 import { discoverFromService } from './discovery-service.ts';
 import { discoverFromSrv } from './discovery-srv.ts';
+import { urlsToJoin } from './join.ts';
 import { type InitialCluster, initialClusterFromFlags } from './membership.ts';
 import { type HostResolver, resolveUrl, shareEndpoint, systemResolver } from './resolve-urls.ts';
 
 const retryMs = 1_000;
 /** How long failed lookups are retried, as in etcd. In Kubernetes a container may start before its DNS name exists. */
 const dnsTimeoutMs = 30_000;
+
+/** Throws a `StartupError` if the flags cannot bootstrap a member, or the abort reason of `stop`. */
+export async function checkBootstrapFlags(config: MemberConfig, stop: AbortSignal): Promise<void> {
+  const { initialError, initialClusterState, initialUrlMismatch } = config;
+  if (initialError !== undefined) throw new StartupError(initialError);
+  if (initialClusterState === 'existing') {
+    if (urlsToJoin(config).length === 0) throw new StartupError('--initial-cluster: lists no other member to join');
+  } else if (initialUrlMismatch !== undefined) await checkSameAddresses(initialUrlMismatch, systemResolver, stop);
+}
 
 /** Throws a `StartupError` if there is no valid list, or the abort reason of `stop`. */
 export async function resolveInitialCluster(
@@ -20,12 +30,11 @@ export async function resolveInitialCluster(
   stop: AbortSignal,
 ): Promise<InitialCluster> {
   for (const warning of config.initialWarnings) log.warn(warning);
-  const { discovery, initialUrlMismatch } = config;
+  const { discovery } = config;
   if (discovery?.type === 'service') return discoverFromService(config, discovery, log, stop);
   if (discovery?.type === 'domain') {
     return discoverFromSrv(config, discovery, { resolveHost: systemResolver, resolveSrv });
   }
-  if (initialUrlMismatch !== undefined) await checkSameAddresses(initialUrlMismatch, systemResolver, stop);
   return initialClusterFromFlags(config);
 }
 

@@ -27,16 +27,23 @@ const retryMs = 500;
 const promotionWaitMsMax = 10_000;
 const pollIntervalMs = 20;
 
+/** The peer URLs of the other members in --initial-cluster. */
+export function urlsToJoin(config: MemberConfig): readonly string[] {
+  return config.initialCluster.flatMap(({ peerUrls }) => peerUrls).filter((url) => !isOwnUrl(config, url));
+}
+
+function isOwnUrl({ advertisePeerUrls }: MemberConfig, url: string): boolean {
+  return advertisePeerUrls.some((own) => sameUrl(own, url));
+}
+
 export async function joinCluster(
   config: MemberConfig,
   acceptor: TlsAcceptor | undefined,
   log: Logger,
   stop: AbortSignal,
 ): Promise<NewMember> {
-  const { name, initialCluster, advertisePeerUrls } = config;
-  const isOurs = (url: string): boolean => advertisePeerUrls.some((own) => sameUrl(own, url));
-  const urls = initialCluster.flatMap(({ peerUrls }) => peerUrls).filter((url) => !isOurs(url));
-  if (urls.length === 0) throw new StartupError('--initial-cluster: lists no other member to join');
+  const { name, advertisePeerUrls } = config;
+  const urls = urlsToJoin(config);
   const startMs = performance.now();
   for (let lastLogged = ''; ;) {
     const failures: string[] = [];
@@ -48,7 +55,7 @@ export async function joinCluster(
         failures.push(`${url} (${typeof response === 'string' ? response : 'an unreadable member list'})`);
         continue;
       }
-      const self = findJoinStatus(membership, isOurs);
+      const self = findJoinStatus(membership, (each) => isOwnUrl(config, each));
       if (self === undefined) {
         if (performance.now() - startMs < unlistedMsMax) break;
         const add = `etcdctl member add ${name} --peer-urls=${advertisePeerUrls.join(',')}`;

@@ -19,7 +19,6 @@ import type { ExistingMember } from '../../storage/datadir/inspect.ts';
 import type { PeerAddress } from '../../transport/peer/address.ts';
 import type { InitialMember } from '../config/cluster.ts';
 import type { MemberConfig } from '../config/config.ts';
-import { checkMisnamedDataDir } from '../config/preflight.ts';
 import { sameUrl, sameUrls } from '../config/urls.ts';
 import { StartupError } from '../startup-error.ts';
 
@@ -52,12 +51,6 @@ export interface InitialCluster {
 
 export function initialClusterFromFlags({ name, initialClusterToken, initialCluster }: MemberConfig): InitialCluster {
   return { token: initialClusterToken, members: initialCluster, self: name };
-}
-
-/** Throws a `StartupError` if the flags cannot bootstrap a member. */
-export function checkBootstrapFlags(config: MemberConfig): void {
-  const error = config.initialError ?? checkMisnamedDataDir(config.dataDir);
-  if (error !== undefined) throw new StartupError(error);
 }
 
 /** Derives the identity of a founding member. Throws a `StartupError` if the list is invalid or lacks this member. */

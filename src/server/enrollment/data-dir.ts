@@ -24,26 +24,22 @@ import {
   writeBinding,
 } from '../../storage/datadir/enrollment-files.ts';
 import { DataDirError, fileSystemError, isSyscallError, withoutAdvice } from '../../storage/datadir/error.ts';
-import { inspectDataDir, memberExists } from '../../storage/datadir/inspect.ts';
-import { DataDirWatch } from '../../storage/datadir/late-volume.ts';
-import { lockDataDir } from '../../storage/datadir/lock.ts';
+import { type ExistingMember, type FoundData, inspectMember } from '../../storage/datadir/inspect.ts';
+import type { DataDirWatch } from '../../storage/datadir/late-volume.ts';
 import { createMember } from '../../storage/datadir/member.ts';
 import { type DataPaths, dataPaths, type MemberPaths, memberPaths } from '../../storage/datadir/paths.ts';
-import { checkWorkingDirectory } from '../../storage/datadir/working-directory.ts';
 import { markForced } from '../../storage/force-new-cluster.ts';
 import type { TlsAcceptor } from '../../transport/tls/acceptor.ts';
 import type { ClusterFileConfig } from '../config/cluster-file.ts';
 import type { MemberConfig } from '../config/config.ts';
 import { markFounded } from '../config/founded-marker.ts';
-import { checkMisnamedDataDir } from '../config/preflight.ts';
 import type { Logger } from '../log/logger.ts';
-import { checkClientPorts } from '../network/listen.ts';
 import { openNewcomerPort } from '../network/peer-port.ts';
 import { StartupError } from '../startup-error.ts';
 import { toBinding } from './binding.ts';
 import { enroll } from './enroll.ts';
 
-export interface DataDirOptions {
+interface DataDirOptions {
   readonly config: MemberConfig;
   readonly file: ClusterFileConfig;
   readonly acceptor: TlsAcceptor | undefined;
@@ -52,7 +48,9 @@ export interface DataDirOptions {
 
 /** The data of an earlier epoch is `obsolete`, and does not keep a cluster from being founded. */
 type Contents =
-  { readonly type: 'usable' | 'empty' | 'obsolete' } | { readonly type: 'unusable'; readonly cause: string };
+  | { readonly type: 'usable'; readonly member: ExistingMember }
+  | { readonly type: 'empty' | 'obsolete' }
+  | { readonly type: 'unusable'; readonly cause: string };
 
 /** Whether the error says that a member's files are damaged or outdated, so that a new member must take its place. */
 export function isUnusableData(error: unknown, { member, migrating }: DataPaths): error is DataDirError {
@@ -61,43 +59,41 @@ export function isUnusableData(error: unknown, { member, migrating }: DataPaths)
 }
 
 /**
- * `damage` is the error of a start that has just failed. Resolves with `removed` if an operator has removed this name.
- * Throws a `StartupError`, a `DataDirError`, `DataDirChanged` or the abort reason of `stop`.
+ * Resolves with the member that was `found` if it is usable, with the one that replaces it, or with `removed` if an
+ * operator has removed this name. Throws a `StartupError`, a `DataDirError`, `DataDirChanged` or the abort reason of
+ * `stop`.
  */
-export async function prepareDataDir(
+export async function enrollUnlessUsable(
   options: DataDirOptions,
-  damage: DataDirError | undefined,
+  found: FoundData,
+  watch: DataDirWatch,
   stop: AbortSignal,
-): Promise<'existing' | 'created' | 'removed'> {
+): Promise<ExistingMember | 'removed'> {
   const { config, file } = options;
   const paths = dataPaths(config.dataDir);
-  const misnamed = (await memberExists(paths)) ? undefined : checkMisnamedDataDir(config.dataDir);
-  if (misnamed !== undefined) throw new StartupError(misnamed);
-  const moved = await checkWorkingDirectory(config.dataDir, file.contents.member.id, config.name);
-  if (moved !== undefined) throw new StartupError(`--data-dir: ${moved}`);
-  await checkClientPorts(config);
-  const lock = await lockDataDir(paths);
   try {
     const binding = toBinding(file.contents.member, config.name);
-    const watch = new DataDirWatch(paths);
-    const contents = await inspectContents(paths, binding, damage);
+    const contents = await classifyContents(paths, binding, found);
     if (contents.type !== 'usable') {
       const admission = await watch.during(stop, (signal) => enrollNewcomer(options, paths, contents, signal));
       if (admission === 'removed') return admission;
       await replaceMember(options, paths, admission, binding);
     }
     await deleteFoundingId(paths);
-    return contents.type === 'usable' ? 'existing' : 'created';
+    return contents.type === 'usable' ? contents.member : await inspectMember(paths.member);
   } catch (error) {
     throw isSyscallError(error) ? fileSystemError(paths.root, 'use the data directory', error) : error;
-  } finally {
-    await lock.release();
   }
 }
 
-/** Call it once the member serves. Never rejects. */
-export async function recordServing({ file, log }: DataDirOptions): Promise<void> {
-  if (Date.now() >= file.foundUntilMs) return;
+export function removedError({ name, clusterFile }: MemberConfig): StartupError {
+  const remedy = `to let it rejoin, run \`leasectl member add ${name} --peer-urls=${clusterFile?.url}\`, and start it again`;
+  return new StartupError(`--name: an operator has removed ${name} from the cluster; ${remedy}`);
+}
+
+/** Ends a cluster file's right to found. Call it once the member serves. Never rejects. */
+export async function recordServing({ clusterFile: file }: MemberConfig, log: Logger): Promise<void> {
+  if (file === undefined || Date.now() >= file.foundUntilMs) return;
   if (await markFounded(file.path, file.contents.member)) return;
   log.info('the cluster file cannot be marked as used, and may found a cluster until its deadline', {
     deadline: file.contents.member.foundUntil,
@@ -105,13 +101,9 @@ export async function recordServing({ file, log }: DataDirOptions): Promise<void
 }
 
 /** A member without a binding was restored, or started with etcd's flags. `bindMember` binds it once it is loaded. */
-async function inspectContents(
-  paths: DataPaths,
-  binding: Binding,
-  damage: DataDirError | undefined,
-): Promise<Contents> {
-  const found = await readBinding(paths);
-  const stored = found ?? binding;
+async function classifyContents(paths: DataPaths, binding: Binding, found: FoundData): Promise<Contents> {
+  const recorded = await readBinding(paths);
+  const stored = recorded ?? binding;
   if (stored.fileId !== binding.fileId) {
     const remedy = `use that file or another --data-dir; to keep the data under this file, delete ${memberPaths(paths.member).cluster} on all members`;
     throw new StartupError(`--cluster-file: the data in ${paths.root} belongs to another cluster file; ${remedy}`);
@@ -129,15 +121,12 @@ async function inspectContents(
     const remedy = `use --name=${stored.name}, or another --data-dir`;
     throw new StartupError(`--name: ${paths.root} has the data of member ${stored.name}; ${remedy}`);
   }
-  try {
-    if (damage !== undefined) throw damage;
-    return { type: (await inspectDataDir(paths)) === undefined ? 'empty' : 'usable' };
-  } catch (error) {
-    if (!isUnusableData(error, paths)) throw error;
-    // Damage that has destroyed the binding must not block the --start-over that is meant to end it.
-    if (found === undefined && binding.epoch > 0) return { type: 'obsolete' };
-    return { type: 'unusable', cause: withoutAdvice(error.message) };
-  }
+  if (found === undefined) return { type: 'empty' };
+  if (!(found instanceof DataDirError)) return { type: 'usable', member: found };
+  if (!isUnusableData(found, paths)) throw found;
+  // Damage that has destroyed the binding must not block the --start-over that is meant to end it.
+  if (recorded === undefined && binding.epoch > 0) return { type: 'obsolete' };
+  return { type: 'unusable', cause: withoutAdvice(found.message) };
 }
 
 async function enrollNewcomer(

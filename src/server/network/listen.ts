@@ -51,17 +51,12 @@ export async function tryToListen(flag: string, url: ListenUrl, all?: Addresses)
   await withTemporaryListener((listener) => listenAt(flag, url, listener, all));
 }
 
-/** Checks the peer ports and the client ports. Call it before a startup step that cannot be undone. */
-export async function checkAllPorts(config: MemberConfig): Promise<void> {
-  for (const url of config.listenPeerUrls) await tryToListen('listen-peer-urls', url, config);
-  await checkClientPorts(config);
-}
-
 /**
  * Throws `StartupError` for the first unavailable port. The real listeners open late, when a failure would leave a new
- * data directory behind.
+ * data directory behind, or a registration with a discovery service.
  */
-export async function checkClientPorts(config: MemberConfig): Promise<void> {
+export async function checkAllPorts(config: MemberConfig): Promise<void> {
+  for (const url of config.listenPeerUrls) await tryToListen('listen-peer-urls', url, config);
   for (const url of config.listenClientUrls) await tryToListen('listen-client-urls', url, config);
   for (const url of config.listenClientHttpUrls) await tryToListen('listen-client-http-urls', url, config);
   for (const url of config.listenMetricsUrls) await tryToListen('listen-metrics-urls', url, config);

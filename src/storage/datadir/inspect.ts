@@ -40,7 +40,18 @@ export async function inspectDataDir(paths: DataPaths): Promise<ExistingMember |
   }
 }
 
-async function inspectMember(directory: string): Promise<ExistingMember> {
+/** What a data directory holds: a member, nothing, or data that must not be started, for the reason in the error. */
+export type FoundData = ExistingMember | undefined | DataDirError;
+
+export async function findData(paths: DataPaths): Promise<FoundData> {
+  return await inspectDataDir(paths).catch((error: unknown) => {
+    if (error instanceof DataDirError) return error;
+    throw error;
+  });
+}
+
+/** Like `inspectDataDir`, for a member's directory that exists. */
+export async function inspectMember(directory: string): Promise<ExistingMember> {
   const files = memberPaths(directory);
   const disowned = await readIfExists(files.disowned);
   const [reason = '', cause] = disowned?.toString('utf8').split('\n') ?? [];
@@ -56,13 +67,16 @@ async function inspectMember(directory: string): Promise<ExistingMember> {
 
 /** The identity in a member's directory. Throws if it is unreadable, or if the directory is etcd's. */
 export async function readMemberIdentity(directory: string): Promise<Identity> {
-  const path = memberPaths(directory).identity;
-  if (!(await pathExists(path)) && (await pathExists(join(directory, 'snap', 'db')))) {
-    const text =
-      'this is a data directory of etcd; use another --data-dir, which `leasehold restore` can fill from this one';
-    throw new DataDirError('foreign', directory, text);
-  }
-  return await readIdentity(path);
+  await checkNotEtcd(directory);
+  return await readIdentity(memberPaths(directory).identity);
+}
+
+/** Throws a `DataDirError` if the member's directory is one that etcd has written. */
+export async function checkNotEtcd(directory: string): Promise<void> {
+  if ((await pathExists(memberPaths(directory).identity)) || !(await pathExists(join(directory, 'snap', 'db')))) return;
+  const text =
+    'this is a data directory of etcd; use another --data-dir, which `leasehold restore` can fill from this one';
+  throw new DataDirError('foreign', directory, text);
 }
 
 export async function memberExists(paths: DataPaths): Promise<boolean> {

@@ -9,31 +9,36 @@ export class DataDirChanged extends Error {}
 
 const pollMs = 250;
 
-/** The device and inode of the member's directory, or '' without one. */
-function identifyMember({ member }: DataPaths): string {
+/** The device and inode of a directory, or '' if it is missing. */
+function identifyDirectory(path: string): string {
   try {
-    const { dev, ino } = statSync(member, { bigint: true });
+    const { dev, ino } = statSync(path, { bigint: true });
     return `${dev} ${ino}`;
   } catch {
     return '';
   }
 }
 
+/** An empty volume has no member either, but it hides the lock, which would then no longer protect the directory. */
+function identifyContents({ member, lock }: DataPaths): string {
+  return `${identifyDirectory(member)},${identifyDirectory(lock)}`;
+}
+
 export class DataDirWatch {
   readonly #paths: DataPaths;
   readonly #inspected: string;
 
-  /** Call it before the directory is inspected. */
+  /** Call it once the directory is locked, and before it is inspected. */
   constructor(paths: DataPaths) {
     this.#paths = paths;
-    this.#inspected = identifyMember(paths);
+    this.#inspected = identifyContents(paths);
   }
 
   /** Runs `wait` with a signal that `stop` aborts too. Throws `DataDirChanged` as soon as the directory has changed. */
   async during<T>(stop: AbortSignal, wait: (signal: AbortSignal) => Promise<T>): Promise<T> {
     const changed = new AbortController();
     const check = (): void => {
-      if (identifyMember(this.#paths) !== this.#inspected) changed.abort(new DataDirChanged());
+      if (identifyContents(this.#paths) !== this.#inspected) changed.abort(new DataDirChanged());
     };
     const timer = setInterval(check, pollMs);
     const result = await wait(AbortSignal.any([stop, changed.signal])).finally(() => clearInterval(timer));

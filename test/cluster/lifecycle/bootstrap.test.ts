@@ -2,7 +2,7 @@
  * Bootstrap of real members through discovery, next to an old cluster, and from an etcd configuration file.
  * @module-tag slow
  */
-import { writeFileSync } from 'node:fs';
+import { renameSync, writeFileSync } from 'node:fs';
 import { request } from 'node:http';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -13,7 +13,7 @@ import { retry } from '../../../cluster/launcher/poll.ts';
 import { freePorts } from '../../../src/platform/free-ports.ts';
 import { DnsServer } from '../../support/dns-server.ts';
 import { tempDir } from '../../support/temp.ts';
-import { type GrpcConnection, openConnection, TestClient } from '../support/helpers.ts';
+import { type GrpcConnection, openConnection, runProgram, TestClient } from '../support/helpers.ts';
 
 vi.setConfig({ testTimeout: 120_000 });
 
@@ -104,6 +104,24 @@ test('a new member waits while an old cluster still runs at a peer’s address',
   b.start();
   await Promise.all([a, b].map(ready));
   await retry(() => connectTo(a).put('kept'));
+});
+
+test('a member that waits for its peers holds the lock, also of an empty volume that is mounted late', async () => {
+  const [client = 0, peer = 0, absent = 0, ...rivalPorts] = await freePorts(5);
+  const list = `--initial-cluster=a=http://127.0.0.1:${peer},b=http://127.0.0.1:${absent}`;
+  const a = member('a', [client, peer], list);
+  const waits = (): number => a.logTail(50).split('first start: checking').length - 1;
+  a.start();
+  await a.until(() => waits() === 1, 'the first wait', 40_000);
+  renameSync(join(home, 'a'), join(home, 'hidden'));
+  await a.until(() => waits() === 2, 'the second wait', 40_000);
+  const [rivalClient, rivalPeer] = rivalPorts.map((port) => `http://127.0.0.1:${port}`);
+  const flags = [
+    `--data-dir=${join(home, 'a')}`,
+    `--listen-client-urls=${rivalClient}`,
+    `--listen-peer-urls=${rivalPeer}`,
+  ];
+  expect((await runProgram(flags)).lines).toEqual([expect.stringContaining(`in use by process ${a.pid}`)]);
 });
 
 /** Requests a page with the given `Host` header. Returns the status and the CORS header. */

@@ -7,7 +7,6 @@ import { join } from 'node:path';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { computeMemberId } from '../../../src/core/raft/confchange/bootstrap.ts';
 import {
-  checkBootstrapFlags,
   checkCanParticipate,
   flagConflictWarnings,
   foundingMember,
@@ -16,6 +15,7 @@ import {
   peerAddresses,
   restartingMember,
 } from '../../../src/server/bootstrap/membership.ts';
+import { checkPreconditions } from '../../../src/server/bootstrap/preconditions.ts';
 import { type MemberConfig, readConfig } from '../../../src/server/config/config.ts';
 import type { BootResult } from '../../../src/storage/boot.ts';
 import { tempDir } from '../../support/temp.ts';
@@ -55,10 +55,11 @@ describe('bootstrap', () => {
     expect(membership.configuration.voters).toContain(memberId);
   });
 
-  it('rejects an invalid list, and an empty directory next to a misnamed one', { tags: ['posix'] }, () => {
-    expect(() => checkBootstrapFlags(config('--name=n9', list))).toThrow('does not include this member: --name is n9');
+  it('rejects an invalid list, and an empty directory next to a misnamed one', { tags: ['posix'] }, async () => {
+    const check = (...flags: string[]) => checkPreconditions(config(...flags), new AbortController().signal);
+    await expect(check('--name=n9', list)).rejects.toThrow('does not include this member: --name is n9');
     mkdirSync(join(home, 'data\r', 'member'), { recursive: true });
-    expect(() => checkBootstrapFlags(config())).toThrow(/contains no member, but ".*data\\r" does/);
+    await expect(check()).rejects.toThrow(/contains no member, but ".*data\\r" does/);
   });
 });
 
