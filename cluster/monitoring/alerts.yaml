@@ -173,22 +173,26 @@ groups:
         annotations:
           summary: "The certificate in --{{ $labels.flag }} of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}. Renew it."
           runbook_url: cluster/monitoring/README.md#leaseholdcertificateends
-      # The median ignores a member that is cut off or has a wrong clock.
+      # A majority of the members must agree, so one that is cut off or has a wrong clock is ignored.
       - alert: LeaseholdJobOverdue
-        expr: quantile by (job) (0.5, leasehold_jobs{job="leasehold",status="overdue"}) > 0
+        expr: >-
+          count by (job, team, name) (leasehold_job_problems{job="leasehold",status="overdue"})
+          > on (job) group_left count by (job) (leasehold_jobs{job="leasehold",status="ok"}) / 2
         for: 5m
         labels:
           severity: warning
         annotations:
-          summary: "A scheduled job has not started. Run leasectl jobs, and check that an instance of it is up."
+          summary: "{{ with $labels.name }}The job {{ . }}{{ else }}A job{{ end }}{{ with $labels.team }} of the team {{ . }}{{ end }} has not started. Run leasectl jobs, and check that an instance of it is up."
           runbook_url: cluster/monitoring/README.md#leaseholdjoboverdue
       - alert: LeaseholdJobFailed
-        expr: quantile by (job, status) (0.5, leasehold_jobs{job="leasehold",status=~"failed|missed"}) > 0
+        expr: >-
+          count by (job, team, name, status) (leasehold_job_problems{job="leasehold",status=~"failed|missed"})
+          > on (job) group_left count by (job) (leasehold_jobs{job="leasehold",status="ok"}) / 2
         for: 5m
         labels:
           severity: warning
         annotations:
-          summary: "The last run of a job has the status {{ $labels.status }}. Run leasectl jobs to see which."
+          summary: "{{ with $labels.name }}The job {{ . }}{{ else }}A job{{ end }}{{ with $labels.team }} of the team {{ . }}{{ end }} has the status {{ $labels.status }}. Run leasectl jobs."
           runbook_url: cluster/monitoring/README.md#leaseholdjobfailed
       # An election is left out, because its candidates are meant to wait.
       - alert: LeaseholdLockHeldLong

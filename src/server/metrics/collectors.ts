@@ -16,6 +16,14 @@ interface CollectedMetric {
   readonly values: readonly object[];
 }
 
+/** prom-client needs only `name` and `get` of a metric. */
+interface Collector {
+  readonly name: string;
+  /** Metrics that show more of what `get` has collected. They are rendered after this one. */
+  readonly related?: readonly Collector[];
+  get(): Promise<CollectedMetric>;
+}
+
 /** etcd's bucket bounds for WAL and backend latencies, in seconds. */
 export const diskBuckets: readonly number[] = powersOfTwo(0.001, 14);
 
@@ -25,9 +33,8 @@ export function powersOfTwo(first: number, count: number): number[] {
 
 /** `observe…` callbacks run at each scrape. As in Prometheus's Go client, a `Vec` is a metric with labels. */
 export class MetricRegistry extends Registry {
-  /** prom-client needs only `name` and `get` of a metric. */
-  add<T extends { readonly name: string; get(): Promise<CollectedMetric> }>(metric: T): T {
-    this.registerMetric(metric as unknown as Metric);
+  add<T extends Collector>(metric: T): T {
+    for (const each of [metric, ...(metric.related ?? [])]) this.registerMetric(each as unknown as Metric);
     return metric;
   }
 

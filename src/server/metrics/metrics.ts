@@ -12,6 +12,7 @@ import { ClientMetrics } from './clients.ts';
 import { type CounterSeries, MetricRegistry, powersOfTwo } from './collectors.ts';
 import { DiskMetrics } from './disk.ts';
 import { EtcdCounters } from './etcd-counters.ts';
+import type { Scraper } from './named-gauge.ts';
 import { PeerMetrics } from './peers.ts';
 import { observeProcess } from './process.ts';
 import { renderMetrics } from './render.ts';
@@ -132,8 +133,8 @@ export class Metrics {
   }
 
   /** Renders the body of /metrics, with its content type. */
-  async page(scheduler: Scheduler): Promise<{ readonly type: string; readonly text: string }> {
-    return { type: this.registry.contentType, text: await renderMetrics(this.registry, scheduler) };
+  async page(scheduler: Scheduler, scraper?: Scraper): Promise<{ readonly type: string; readonly text: string }> {
+    return { type: this.registry.contentType, text: await renderMetrics(this.registry, scheduler, scraper) };
   }
 
   #counter(name: string, help: string): CounterSeries {

@@ -6,6 +6,7 @@
 import type { Registry } from 'prom-client';
 import type { Scheduler } from '../../platform/scheduler.ts';
 import { CounterVec, HistogramVec, MetricRegistry } from './collectors.ts';
+import { NamedGauge, type Scraper } from './named-gauge.ts';
 
 /** Rendering may yield after a metric this long. The gauges of Raft and the store are shorter and share a step. */
 const longTextMin = 1_000;
@@ -19,11 +20,11 @@ const slowNames = /^nodejs_(?!eventloop_lag)/;
 /** `# HELP` and `# TYPE`. */
 const headerLines = /^[^\n]*\n[^\n]*/;
 
-export async function renderMetrics(registry: Registry, scheduler: Scheduler): Promise<string> {
+export async function renderMetrics(registry: Registry, scheduler: Scheduler, scraper?: Scraper): Promise<string> {
   const texts: string[] = [];
   for (const { name } of registry.getMetricsAsArray()) {
     let text = '';
-    for (const stepRegistry of await splitMetric(registry, name)) {
+    for (const stepRegistry of await splitMetric(registry, name, scraper)) {
       const chunk = await stepRegistry.getSingleMetricAsString(name);
       text += text === '' ? chunk : chunk.replace(headerLines, '');
       if (chunk.length >= longTextMin || slowNames.test(name)) await scheduler.pauseInOrder('metrics');
@@ -33,11 +34,16 @@ export async function renderMetrics(registry: Registry, scheduler: Scheduler): P
   return `${texts.join('\n\n')}\n`;
 }
 
-/** Copies a metric's series into one registry per step. Only `CounterVec` and `HistogramVec` have many series. */
-async function splitMetric(registry: Registry, name: string): Promise<readonly Registry[]> {
+/** Copies a metric's series into one registry per step. Only the types named here have many series. */
+async function splitMetric(
+  registry: Registry,
+  name: string,
+  scraper: Scraper | undefined,
+): Promise<readonly Registry[]> {
   const metric: unknown = registry.getSingleMetric(name);
-  if (!(metric instanceof CounterVec || metric instanceof HistogramVec)) return [registry];
-  const collected = await metric.get();
+  const isLong = metric instanceof CounterVec || metric instanceof HistogramVec || metric instanceof NamedGauge;
+  if (!isLong) return [registry];
+  const collected = await metric.get(scraper);
   return Array.from({ length: Math.max(1, Math.ceil(collected.values.length / seriesPerStepMax)) }, (_, n) => {
     const stepRegistry = new MetricRegistry();
     const values = collected.values.slice(n * seriesPerStepMax, (n + 1) * seriesPerStepMax);

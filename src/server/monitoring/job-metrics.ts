@@ -1,7 +1,7 @@
 /**
  * Counts the jobs of `client.schedule` and `client.once` by status, so that an alert fires even if all their instances
  * are down. Any prefix can be a namespace, so it passes over all keys, a bounded part at each scrape. Writes do nothing
- * for it, and the metric has no names.
+ * for it.
  */
 import { byteString, emptyBytes, toBytes } from '../../base/bytes.ts';
 import { type JobStatus, jobStatus, jobStatuses } from '../../client/listing/job-status.ts';
@@ -18,6 +18,7 @@ import type { StateMachine } from '../../core/state/state-machine.ts';
 import type { KeyValue } from '../../core/store/commands/outcome.ts';
 import { defaultRange } from '../../core/store/mvcc/range.ts';
 import type { Scheduler } from '../../platform/scheduler.ts';
+import { NamedGauge, type NamedSeries } from '../metrics/named-gauge.ts';
 
 export interface JobMetricsDeps {
   /** Installing a snapshot replaces it. */
@@ -27,7 +28,11 @@ export interface JobMetricsDeps {
   readonly monotonicMs: () => number;
 }
 
-type Counts = Record<JobStatus, number>;
+/** The findings of one pass. */
+interface Pass {
+  readonly counts: Record<JobStatus, number>;
+  readonly problems: NamedSeries[];
+}
 
 /** The work of one scrape, in keys. A job's key counts as `jobKeyCost` of them for each 2 KiB that it reads. */
 export const keysPerScrapeMax = 100_000;
@@ -38,16 +43,26 @@ export const scanIntervalMsMin = 5_000;
 /** A longer value is not a job's. The client's records are shorter, even with all their texts escaped. */
 const valueBytesMax = 128 * 1_024;
 const lockKeysMax = 64;
+/** Further problems are only counted. */
+const problemsMax = 10_000;
+const keyBytesMax = 1_024;
 const zero = Uint8Array.of(0);
 
 export class JobMetrics {
   readonly name = 'leasehold_jobs';
+  readonly related = [
+    new NamedGauge(
+      'leasehold_job_problems',
+      'Jobs that are overdue, missed or failed.',
+      () => this.#counted?.problems ?? [],
+    ),
+  ];
   readonly #deps: JobMetricsDeps;
   /** Where the current pass continues. */
   #from: Uint8Array = zero;
-  #counting = noCounts();
+  #counting = newPass();
   /** The result of the last complete pass. */
-  #counted: Counts | undefined;
+  #counted: Pass | undefined;
   #scanAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(deps: JobMetricsDeps) {
@@ -65,7 +80,10 @@ export class JobMetrics {
       }
     }
     const help = `Jobs by status: ${jobStatuses.join(', ')}. A scrape looks at up to ${keysPerScrapeMax} keys, and the counts change after all.`;
-    const values = Object.entries(this.#counted ?? {}).map(([status, value]) => ({ labels: { status }, value }));
+    const values = Object.entries(this.#counted?.counts ?? {}).map(([status, value]) => ({
+      labels: { status },
+      value,
+    }));
     return { name: this.name, help, type: 'gauge', values };
   }
 
@@ -82,17 +100,25 @@ export class JobMetrics {
         const job = parseJobKey(byteString(key));
         if (job === undefined) continue;
         const { status, bytes } = this.#judge(job, nowMs);
-        if (status !== undefined) this.#counting[status]++;
+        if (status !== undefined) this.#count(job, key, status);
         work += jobKeyCost * (1 + Math.floor(bytes / 2_048));
         if (work >= keysPerScrapeMax) break;
         yield;
       }
       this.#from = Buffer.concat([this.#from, zero]);
       if (keys.length < keysPerStep && work < keysPerScrapeMax) {
-        [this.#counted, this.#counting, this.#from] = [this.#counting, noCounts(), zero];
+        [this.#counted, this.#counting, this.#from] = [this.#counting, newPass(), zero];
         return;
       }
     }
+  }
+
+  #count({ namespace, name }: JobKey, key: Uint8Array, status: JobStatus): void {
+    const { counts, problems } = this.#counting;
+    counts[status]++;
+    if (status === 'ok' || problems.length >= problemsMax) return;
+    const text = Buffer.from((namespace + name).slice(0, keyBytesMax), 'latin1').toString();
+    problems.push({ key: Uint8Array.from(key.subarray(0, keyBytesMax)), name: text, labels: { status }, value: 1 });
   }
 
   /** A job that has both keys counts at its schedule. `bytes` is the size of what was read. */
@@ -130,6 +156,6 @@ export class JobMetrics {
   }
 }
 
-function noCounts(): Counts {
-  return { ok: 0, overdue: 0, missed: 0, failed: 0 };
+function newPass(): Pass {
+  return { counts: { ok: 0, overdue: 0, missed: 0, failed: 0 }, problems: [] };
 }

@@ -149,15 +149,14 @@ describe('alerts fire for', { timeout: 180_000, tags: ['linux'] }, () => {
   test('a job that has failed, and one whose instances are all down, but not once it is unscheduled', async () => {
     const { members } = await start({ members: 1 });
     await using client = new Client({ endpoints: [members[0].endpoint], namespace: 'shop/' });
-    await expectAlerts(members, { LeaseholdJobOverdue: {} }, async () => {
+    await expectAlerts(members, { LeaseholdJobOverdue: { name: 'shop/nightly' } }, async () => {
       await (await client.schedule('nightly', { cron: '@yearly' }, () => {})).close();
       const stored = (await client.get('once:nightly%schedule')).json();
       await client.put('once:nightly%schedule', JSON.stringify({ ...stored, nextMs: Date.now() - 61_000 }));
     });
-    expect(await (await fetch(`http://${members[0].endpoint}/metrics`)).text()).not.toMatch(/nightly|shop/);
     await leasectl(members[0], 'unschedule', 'shop/nightly');
     await expectNoAlerts(members);
-    await expectAlerts(members, { LeaseholdJobFailed: { status: 'failed' } }, () =>
+    await expectAlerts(members, { LeaseholdJobFailed: { name: 'shop/report', status: 'failed' } }, () =>
       client.once('report', { every: '1h' }, () => Promise.reject(new Error('disk full'))).catch(() => {}),
     );
   });

@@ -7,12 +7,12 @@ import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';
 import { release } from '../../../base/release.ts';
 import { etcdClusterVersion, etcdVersion } from '../../../base/version.ts';
-import type { Scheduler } from '../../../platform/scheduler.ts';
 import { parseTeamUser } from '../../../proto/team.ts';
 import { RpcError } from '../../../transport/rpc/status.ts';
 import { openFilesMax } from '../../../transport/socket/open-files.ts';
 import type { Metrics } from '../../metrics/metrics.ts';
 import type { Logins } from '../auth/logins.ts';
+import type { CallContext } from '../call-context.ts';
 import { authenticate } from '../interceptors/auth.ts';
 import type { Member } from '../member.ts';
 import type { Api } from '../method.ts';
@@ -24,6 +24,7 @@ import type { HttpConnections, HttpHandler, HttpRequest, HttpResponse, Page } fr
 import { checkHealth, checksByPath, runChecks } from './health.ts';
 import { corsHeaders } from './http-call.ts';
 import type { JsonApi } from './json-api.ts';
+import { identifyScraper } from './scraper.ts';
 
 export interface GatewayOptions extends Pick<Api, 'member' | 'metrics' | 'onBug'> {
   readonly logins: Logins;
@@ -133,7 +134,7 @@ async function renderPage(request: HttpRequest, url: URL | undefined, options: G
     case 'state':
       return isRead ? statePage(request, member, logins) : notAllowed;
     case 'metrics':
-      return isRead ? metricsPage(metrics, member.scheduler, acceptsGzip(request) ? 'gzip' : 'identity') : notAllowed;
+      return isRead ? metricsPage(request, options) : notAllowed;
     case 'debug/vars':
       return isRead ? debugVarsPage(member) : notAllowed;
     default:
@@ -157,31 +158,35 @@ function debugVarsPage(member: Member): Page {
   return jsonPage({ file_descriptor_limit: openFilesMax(), 'raft.status': status });
 }
 
-type Encoding = 'gzip' | 'identity';
-const metricsOfThisTick = new Map<Metrics, Partial<Record<Encoding, Promise<Page>>>>();
+/** By encoding and scraper. */
+const metricsOfThisTick = new Map<Metrics, Map<string, Promise<Page>>>();
 
 /**
  * Rendering takes milliseconds and one socket read may hold hundreds of requests, so the requests of one tick share the
  * page.
  */
-function metricsPage(metrics: Metrics, scheduler: Scheduler, encoding: Encoding): Promise<Page> {
-  const pages = metricsOfThisTick.get(metrics) ?? {};
-  metricsOfThisTick.set(metrics, pages);
+function metricsPage(request: HttpRequest, options: GatewayOptions): Promise<Page> {
+  const { member, metrics, logins, api } = options;
+  const ctx = { ...callContext(request), certificateName: usableCertificate(request, options) };
+  const scraper = identifyScraper(member, logins, ctx, api !== undefined);
+  const encoding = acceptsGzip(request) ? 'gzip' : 'identity';
+  const pages = metricsOfThisTick.getOrInsert(metrics, new Map());
   process.nextTick(() => metricsOfThisTick.delete(metrics));
-  pages[encoding] ??= renderMetrics(metrics, scheduler, encoding);
-  return pages[encoding];
+  return pages.getOrInsertComputed(`${encoding} ${scraper.id}`, async () => {
+    const { type, text } = await metrics.page(member.scheduler, scraper);
+    if (encoding === 'identity') return { status: 200, type, body: Buffer.from(text) };
+    return { status: 200, type, body: await promisify(gzip)(text), encoding };
+  });
 }
 
-async function renderMetrics(metrics: Metrics, scheduler: Scheduler, encoding: Encoding): Promise<Page> {
-  const { type, text } = await metrics.page(scheduler);
-  if (encoding === 'identity') return { status: 200, type, body: Buffer.from(text) };
-  return { status: 200, type, body: await promisify(gzip)(text), encoding };
+function callContext({ headers, socket }: HttpRequest): CallContext {
+  const metadata = { get: (name: string) => (name === 'authorization' ? headers.authorization : undefined) };
+  return { peer: `${socket.remoteAddress}:${socket.remotePort}`, metadata, signal: neverAborted, timeoutMs: undefined };
 }
 
 /** Requires the root role when authentication is enabled. */
-async function statePage({ headers }: HttpRequest, member: Member, logins: Logins): Promise<Page> {
-  const metadata = { get: (name: string) => (name === 'authorization' ? headers.authorization : undefined) };
-  const ctx = { peer: '', metadata, signal: neverAborted, timeoutMs: undefined };
+async function statePage(request: HttpRequest, member: Member, logins: Logins): Promise<Page> {
+  const ctx = callContext(request);
   const authError = authenticate(member, logins, ctx, 'root');
   if (authError !== undefined) return errorPage(rpcError(authError));
   await member.whenFullyApplied();
