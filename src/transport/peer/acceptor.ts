@@ -388,6 +388,8 @@ export class Acceptor {
     previous?.channel.destroy('replaced by a newer connection');
     if (previous !== undefined && previous.boot < boot) this.#options.events.onLinkLost(member);
     this.#events.onLinkUp(hello);
+    // A member of 0.6 would close the connection at once, and a leader would lose all its links at the same time.
+    if (!hello.release.startsWith('0.6.')) void channel.distrusted.then(() => channel.write('redial', () => {}));
     void channel.stopped.then(() => {
       if (this.#context.local.isMember(member)) {
         this.#earlierBytes.set(member, (this.#earlierBytes.get(member) ?? 0) + channel.receivedBytes);

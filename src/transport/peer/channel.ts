@@ -12,6 +12,7 @@ import {
   peerReadBytesPerIterationMax,
 } from '../../base/limits.ts';
 import { remoteHost } from '../socket/remote-host.ts';
+import { distrustEvent } from '../tls/certificate-policy.ts';
 import { SendWindow } from './send-window.ts';
 import type { PeerTimings } from './timings.ts';
 import type { ByteWriter } from './wire/byte-writer.ts';
@@ -35,6 +36,8 @@ export class Channel {
   readonly stopped: Promise<void>;
   /** Resolves later, when the socket is closed. */
   readonly closed: Promise<void>;
+  /** Resolves some seconds before this side closes the connection because it no longer trusts the other's CA. */
+  readonly distrusted: Promise<void>;
 
   readonly #socket: Socket;
   /** The writer's buffer is small, so that unauthenticated connections use little memory. */
@@ -48,6 +51,8 @@ export class Channel {
   #reader: ((frame: Frame | undefined) => void) | undefined;
   #consumer: ((frame: Frame) => void) | undefined;
   readonly #drainWaiters: (() => void)[] = [];
+  /** Set by `delivered`. */
+  #delivery: { readonly sinceMs: number; readonly resolve: () => void } | undefined;
   #keepalive: NodeJS.Timeout | undefined;
   /** Bytes received in large chunks during this event loop iteration. */
   #iterationBytes = 0;
@@ -68,6 +73,7 @@ export class Channel {
     this.stopped = new Promise((resolve) => {
       this.#resolveStopped = resolve;
     });
+    this.distrusted = new Promise((resolve) => socket.once(distrustEvent, resolve));
     this.closed = new Promise((resolve) => {
       socket.on('close', () => {
         this.destroy('connection closed');
@@ -117,6 +123,14 @@ export class Channel {
   /** Sends a ping, whose response is reported to `onRoundTrip`. */
   ping(): void {
     this.write('ping', (writer) => writer.f64(performance.now()));
+  }
+
+  /** Resolves when the other side has read all that was sent so far, or the connection ends. One caller at a time. */
+  delivered(): Promise<void> {
+    const { promise, resolve } = Promise.withResolvers<void>();
+    this.#delivery = { sinceMs: performance.now(), resolve };
+    this.ping();
+    return Promise.race([promise, this.stopped]);
   }
 
   /** The next frame other than a ping; undefined once the connection has ended. One caller at a time. */
@@ -250,18 +264,24 @@ export class Channel {
   #onPingOrPong(frame: Frame): void {
     const sentMs = frame.body.byteLength === 8 ? frame.body.readDoubleLE(0) : Number.NaN;
     if (Number.isNaN(sentMs)) this.destroy('malformed ping');
-    else if (frame.type === 'pong') {
-      const nowMs = performance.now();
-      // A pong echoes this process's clock. Any other value would corrupt the latency metrics.
-      if (sentMs < 0 || sentMs > nowMs) this.destroy('malformed pong');
-      else if (this.#window.acknowledge(sentMs, nowMs)) {
-        this.#requestAcknowledgement();
-        this.onDrain?.();
-      } else this.onRoundTrip?.(nowMs - sentMs);
-    }
+    else if (frame.type === 'pong') this.#onPong(sentMs);
     // Pongs are not queued up for a peer that does not read. A pending write alone is no reason to skip one: TLS
     // completes every write asynchronously, and a peer whose window is full would wait until its next keepalive.
     else if (!this.#socket.writableNeedDrain) this.write('pong', (writer) => writer.f64(sentMs));
+  }
+
+  #onPong(sentMs: number): void {
+    const nowMs = performance.now();
+    // A pong echoes this process's clock. Any other value would corrupt the latency metrics.
+    if (sentMs < 0 || sentMs > nowMs) {
+      this.destroy('malformed pong');
+      return;
+    }
+    if (this.#delivery !== undefined && sentMs >= this.#delivery.sinceMs) this.#delivery.resolve();
+    if (this.#window.acknowledge(sentMs, nowMs)) {
+      this.#requestAcknowledgement();
+      this.onDrain?.();
+    } else this.onRoundTrip?.(nowMs - sentMs);
   }
 
   #handleDrain(): void {

@@ -58,6 +58,8 @@ export type DialResult =
 export interface DialEvents {
   /** The connection is open; the handshake follows. */
   onConnected?(): void;
+  /** The member has authenticated itself. It accepts the connection only after the returned promise has resolved. */
+  onAuthenticated?(): Promise<void>;
   /** Also called if another URL then succeeds. */
   onRejected?(rejected: DialRejection): void;
 }
@@ -89,7 +91,7 @@ export async function dial(
       if ('error' in connection) return [...attempts, { type: 'failed', reason: connection.error }];
       const { channel, url } = connection;
       events.onConnected?.();
-      const result = await handshake(context, peer, { channel, url, purpose }, signal);
+      const result = await handshake(context, peer, { channel, url, purpose, events }, signal);
       attempts.push(result);
       if (result.type === 'open') break;
       if (result.type === 'rejected') events.onRejected?.(result);
@@ -109,6 +111,7 @@ interface HandshakeAttempt {
   readonly purpose: Purpose;
   readonly channel: Channel;
   readonly url: string;
+  readonly events: DialEvents;
 }
 
 async function handshake(
@@ -148,7 +151,7 @@ export function createHello(local: HandshakeContext, target: MemberId, purpose: 
 
 async function completeHandshake(
   context: PeerContext,
-  { channel, url }: HandshakeAttempt,
+  { channel, url, events }: HandshakeAttempt,
   localHello: Hello,
 ): Promise<DialResult> {
   const secrets = context.secrets();
@@ -172,6 +175,7 @@ async function completeHandshake(
     assert(secrets !== undefined, 'S9: only a probe may be sent without a secret');
     const authFailure = checkProof(localHello, remoteHello, secrets);
     if (authFailure !== undefined) return rejected('us', authFailure);
+    await events.onAuthenticated?.();
     channel.write('marks', (writer) => writeSecrets(writer, secrets));
     const recordFailure = await recordBoot(context, remoteHello);
     if (recordFailure !== undefined) return rejected('us', recordFailure);

@@ -5,12 +5,15 @@
  *
  * While disconnected, up to `peerConnectingBytesMax` of messages wait for the next attempt. They are dropped if it
  * fails, because stale messages are of no use to a returning peer.
+ *
+ * When a rotation ends the trust in a connection, the link moves to a new one and loses no message. A lost message
+ * would leave a forwarded write without a response, and a broken connection makes a follower suspect its leader.
  */
 import { peerConnectingBytesMax, peerQueueBytesMax, peerSocketBytesMax } from '../../base/limits.ts';
 import type { PeerMessage } from '../../core/node/peer-message.ts';
 import { onAbort, sleep } from './abort.ts';
 import type { Channel } from './channel.ts';
-import { type DialRejection, type DialResult, dial, type PeerContext } from './dial.ts';
+import { type DialEvents, type DialRejection, type DialResult, dial, type PeerContext } from './dial.ts';
 import type { PeerEndpoints } from './endpoints.ts';
 import type { Hello } from './handshake/hello.ts';
 import { readRejection } from './handshake/rejection.ts';
@@ -23,6 +26,8 @@ const drainsPerIterationMax = 2;
 
 /** For scheduling a microtask, which costs less than `process.nextTick`. */
 const resolved = Promise.resolve();
+
+type Connection = Extract<DialResult, { type: 'open' }>;
 
 /** Totals since the link was created. */
 export interface LinkCounters {
@@ -56,6 +61,8 @@ export class Link {
   readonly #running: Promise<void>;
   #channel: Channel | undefined;
   #isFlushScheduled = false;
+  /** Set during the last round trip of a move, when messages wait for the new connection. */
+  #isPaused = false;
   /** Drain events in this event loop iteration. */
   #drains = 0;
   #failures = 0;
@@ -154,7 +161,7 @@ export class Link {
 
   #flush(): void {
     const channel = this.#channel;
-    if (channel === undefined) return;
+    if (channel === undefined || this.#isPaused) return;
     const freeBytes = peerSocketBytesMax - channel.bufferedBytes;
     if (freeBytes <= 0) return;
     const frames = this.#outbox.take(freeBytes, channel.freeWindowBytes);
@@ -166,17 +173,19 @@ export class Link {
     while (!signal.aborted) {
       const result = await this.#dial(signal);
       this.#rejection = result.type === 'rejected' ? result.rejection.text : undefined;
-      if (result.type === 'open') await this.#runConnection(result);
+      let connection = result.type === 'open' ? result : undefined;
+      while (connection !== undefined) connection = await this.#runConnection(connection);
       this.#droppedMessages += this.#outbox.clear();
       if (!signal.aborted) await this.#backoff();
     }
   }
 
-  async #dial(signal: AbortSignal): Promise<DialResult> {
+  async #dial(signal: AbortSignal, events: Pick<DialEvents, 'onAuthenticated'> = {}): Promise<DialResult> {
     const attempt = new AbortController();
     const removeListener = onAbort(signal, () => attempt.abort());
     this.#retryAbort = attempt;
     const result = await dial(this.#context, this.peer, 'messages', attempt.signal, {
+      ...events,
       onConnected: () => {
         this.#retryAbort = undefined;
       },
@@ -186,26 +195,61 @@ export class Link {
     return result;
   }
 
-  async #runConnection({ channel, url, remoteHello }: Extract<DialResult, { type: 'open' }>): Promise<void> {
-    if (this.#stop.signal.aborted) return channel.destroy('stopped');
+  /** Sends on the connection until it is closed, or returns the one that has replaced it. */
+  async #runConnection({ channel, url, remoteHello }: Connection): Promise<Connection | undefined> {
+    if (this.#stop.signal.aborted) return void channel.destroy('stopped');
+    if (this.#channel === undefined) this.#connectedAtMs = performance.now();
     this.#connectionCount++;
+    this.#earlierBytes += this.#channel?.sentBytes ?? 0;
     this.#channel = channel;
     this.#remoteHello = remoteHello;
+    this.#isPaused = false;
     this.clockOffsetMs = remoteHello.clockMs === undefined ? 0 : steadyClockMs() - remoteHello.clockMs;
-    this.#connectedAtMs = performance.now();
     channel.onRoundTrip = this.#events.onRoundTrip;
     channel.onDrain = () => this.#onDrain();
-    // On this connection the acceptor sends only pings, or a final rejection.
+    const redial = Promise.withResolvers<void>();
+    // On this connection the acceptor sends only pings, a request to move, or a final rejection.
     channel.consume((frame) => {
+      if (frame.type === 'redial') return redial.resolve();
       const rejection = frame.type === 'refusal' ? readRejection(frame.body) : undefined;
       if (rejection !== undefined) this.#events.onRejected({ url, by: 'peer', isAuthenticated: false, rejection });
       channel.destroy(rejection?.text ?? `unexpected ${frame.type} frame`);
     });
     this.#events.onOpen();
     this.#flush();
-    await channel.closed;
+    const closed = channel.closed.then(() => this.#onClosed(channel));
+    await Promise.race([closed, channel.distrusted, redial.promise]);
+    const successor = await this.#dialSuccessor(channel);
+    if (successor === undefined) await closed;
+    // The acceptor closes the old connection when it takes the new one. If this side did, the link would count as lost.
+    else void successor.channel.closed.then(() => channel.destroy('replaced by a newer connection'));
+    return successor;
+  }
+
+  /** Dials again for as long as `channel` is open. */
+  async #dialSuccessor(channel: Channel): Promise<Connection | undefined> {
+    // The acceptor discards what it has not read from the old connection, so that must be empty first.
+    const onAuthenticated = (): Promise<void> => {
+      if (channel.closeReason === undefined) channel.send(this.#outbox.take(Number.POSITIVE_INFINITY));
+      this.#isPaused = true;
+      return channel.delivered();
+    };
+    while (channel.closeReason === undefined) {
+      const result = await this.#dial(this.#stop.signal, { onAuthenticated });
+      if (result.type === 'open') return result;
+      this.#isPaused = false;
+      this.#flush();
+      if (channel.closeReason === undefined) await this.#backoff();
+    }
+    return undefined;
+  }
+
+  #onClosed(channel: Channel): void {
+    if (this.#channel !== channel) return;
     this.#channel = undefined;
     this.#remoteHello = undefined;
+    // The first message may be partly sent, and the next connection could not complete it.
+    if (!this.#isPaused) this.#droppedMessages += this.#outbox.clear();
     // A short connection does not reset the backoff: a peer that closes each one at once must not be dialed in a tight
     // loop.
     if (performance.now() - this.#connectedAtMs >= this.#context.timings.backoffMsMax) this.#failures = 0;

@@ -9,7 +9,7 @@ import { explainRejection, type Role } from './verify.ts';
 
 /** A socket emits this some seconds before it is closed because its CA is no longer trusted. */
 export const distrustEvent = 'distrust';
-/** The time for its open requests. Up to as much is added at random, so that a leader keeps some links. */
+/** The time for its open requests, or for a peer link to move. Up to as much is added at random. */
 const distrustMs = 3_000;
 
 export class CertificatePolicy {

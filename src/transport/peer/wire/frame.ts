@@ -46,6 +46,8 @@ const typeNumbers = {
   /** A newcomer's question, and the response (`../inquiry.ts`). */
   inquiry: 16,
   inquiryReport: 17,
+  /** Asks the dialer of a message connection to move to a new one (`../link.ts`). It has no body. */
+  redial: 18,
 } as const;
 export type FrameType = keyof typeof typeNumbers;
 
