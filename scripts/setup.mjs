@@ -10,9 +10,9 @@ import { createHash } from 'node:crypto';
 import { chmodSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import '../src/bin/check-node.cjs';
 
 const root = join(dirname(fileURLToPath(import.meta.url)), '..');
-const oldestNode = 26;
 
 /** Advice for each step that fails. */
 const remedies = {
@@ -33,14 +33,8 @@ if (flags.includes('--help')) {
 }
 for (const flag of flags) if (flag !== '--build' && flag !== '--force') fail(`setup: unknown flag ${flag}; see --help`);
 
-checkNode();
 await installPackages();
 if (flags.includes('--build')) await build(flags.includes('--force'));
-
-function checkNode() {
-  if (Number.parseInt(process.versions.node, 10) >= oldestNode) return;
-  fail(`setup: this is Node ${process.versions.node}; leasehold needs ${oldestNode} or newer (https://nodejs.org)`);
-}
 
 /**
  * Runs `npm ci` or, if that refuses the lockfile, `npm install` without saving. npm ci refuses a lockfile from a

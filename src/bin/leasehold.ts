@@ -5,6 +5,7 @@
  * one. The build therefore emits the entry points as CommonJS, so that the size is set in time.
  */
 
+require('./check-node.cjs');
 // An empty value would leave a single thread.
 if (!process.env['UV_THREADPOOL_SIZE']) process.env['UV_THREADPOOL_SIZE'] = '8';
 require('../programs/leasehold.cjs');
