@@ -70,6 +70,7 @@ await Promise.all([
     entryPoints: {
       leasehold: 'src/bin/main/leasehold.ts',
       'lock-supervisor': 'src/tools/cli/lock/supervisor-process.ts',
+      'cluster-cleanup': 'cluster/launcher/cleanup-process.ts',
       'chaos-probe': 'cluster/chaos/application/probe-process.ts',
     },
     plugins: [...programOptions.plugins, clientFromLibrary()],
@@ -78,6 +79,7 @@ await Promise.all([
   buildLibrary(common),
 ]);
 writeFileSync(join(dist, 'bin', 'package.json'), '{ "type": "commonjs" }\n');
+copyFileSync(join(root, 'src/bin/check-node.cjs'), join(dist, 'bin/check-node.cjs'));
 // For cluster/three-nodes/install-package.sh. npm packs no package-lock.json, and a shrinkwrap file would also bind
 // users of the library.
 copyFileSync(join(root, 'package-lock.json'), join(dist, 'lockfile.json'));

@@ -95,6 +95,8 @@ export interface ClusterSettings extends Pick<ProcessSettings, 'program' | 'comm
   readonly flags?: readonly string[];
   /** Whether links run through proxies, which can cut them but cost time. */
   readonly proxied?: boolean;
+  /** The cluster's own directory, which must exist; by default a new one. */
+  readonly directory?: string;
   /** Parent of the data directories; by default the cluster's own directory. */
   readonly dataDirs?: string;
   /** Whether the client ports also accept TLS. */
@@ -138,7 +140,7 @@ export class ProcessCluster extends Cluster {
 
   /** Resolves when the processes are started; `ready` waits until they serve. */
   static async start(settings: ClusterSettings = {}): Promise<ProcessCluster> {
-    const directory = mkdtempSync(join(tmpdir(), 'leasehold-'));
+    const directory = settings.directory ?? mkdtempSync(join(tmpdir(), 'leasehold-'));
     const specs = await freeLayout(settings.members ?? 3, settings.dataDirs ?? directory);
     const links = await proxyPeerLinks(settings.proxied === false ? [] : specs);
     const certs = join(directory, 'certs');

@@ -18,9 +18,9 @@ const stopNow = new AbortController();
 // npm may forward a Ctrl-C that the terminal has also sent to this process.
 const duplicateMsMax = 200;
 let stoppedMs = 0;
-function onSignal(): void {
+function onSignal(signal: NodeJS.Signals): void {
   if (!stop.signal.aborted) stoppedMs = performance.now();
-  (performance.now() - stoppedMs > duplicateMsMax ? stopNow : stop).abort();
+  (performance.now() - stoppedMs > duplicateMsMax ? stopNow : stop).abort(signal);
 }
 for (const signal of new Set([...shutdownSignals, 'SIGHUP'])) {
   if (signal === 'SIGHUP' && isUnderNohup()) process.on(signal, () => undefined);
@@ -33,14 +33,15 @@ if (process.env['npm_lifecycle_event'] !== undefined) {
   setInterval(() => hasParentExited(parent) && stop.abort(), pollMs).unref();
 }
 // If the output pipe closes, the members must still be stopped gracefully.
-process.stdout.on('error', () => stop.abort());
+for (const stream of [process.stdout, process.stderr]) stream.on('error', () => stop.abort());
 
 const argv = process.argv.slice(2);
+const ownWords = argv.includes('--') ? argv.slice(0, argv.indexOf('--')) : argv;
 // The chaos test embeds the client library, which the other mode need not load.
 const testApplication: typeof start = async (...args) =>
   (await import('../chaos/application/program.ts')).testApplication(...args);
 
-void (argv.includes('--chaos') ? testApplication : start)(argv, {
+void (ownWords.includes('--chaos') ? testApplication : start)(argv, {
   memberProgram: binPath('leasehold.js'),
   command: process.env['npm_lifecycle_event'] === 'start' ? 'npm start --' : 'leasehold-cluster',
   toolCommand: `node ${relative('.', binPath('leasectl.js'))}`,

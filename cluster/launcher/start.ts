@@ -4,36 +4,24 @@
  */
 import { existsSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
-import { parseArgv, parseBool } from '../../src/base/argv.ts';
+import { parseArgv, parseBool, parseDurationMs } from '../../src/base/argv.ts';
 import { checkDataDir } from '../../src/server/config/preflight.ts';
 import { DataDirError } from '../../src/storage/datadir/error.ts';
 import { browserPassword } from '../../src/transport/tls/certificate-folder.ts';
 import { type ClientCertificate, certificateFlags, ensureCertificates } from './certificates.ts';
 import { Cluster } from './cluster.ts';
+import type { StartContext } from './context.ts';
 import { findExistingCluster } from './existing-cluster.ts';
 import { buildMemberFlags, checkPortsFree, clientTarget, layout, type MemberSpec } from './layout.ts';
 import { MemberProcess } from './member-process.ts';
-import { displayPath, type Output, showTail } from './output.ts';
+import { displayPath } from './output.ts';
 import { offerRestarts } from './restarts.ts';
-
-/** The environment of `start`, which tests replace. */
-export interface StartContext extends Output {
-  /** The `leasehold.js` to start, and the name of the tool in the printed first steps. */
-  readonly memberProgram: string;
-  readonly toolCommand: string;
-  /** How the user starts this, before flags; `npm start --` by default. */
-  readonly command?: string;
-  /** Fire on the first and on the second Ctrl-C or SIGTERM. */
-  readonly stop: AbortSignal;
-  readonly stopNow: AbortSignal;
-  /** Called as soon as there are processes to kill if the program crashes. */
-  onStarted(cluster: Cluster): void;
-}
+import { type CommandOptions, runCommand } from './run-command.ts';
+import { waitUntilServing } from './startup.ts';
 
 const membersMax = 5;
 /** A member may take 5 s to transfer leadership and shut down. This allows one second more. */
 const graceMs = 6_000;
-const serveTimeoutMs = 60_000;
 
 const formatHelp = (command: string): string => `${command}: run a local cluster
   --members N      Number of members: 1, 3 or 5 (default: 3, or as in the existing data)
@@ -41,6 +29,10 @@ const formatHelp = (command: string): string => `${command}: run a local cluster
                    (default: 2379, 22379, 32379 …, or the ports of the existing data)
   --data-dir D     Folder for data and logs, reused by later starts (default: ./data)
   --tls            Require client certificates, which are created in D/certs
+  --recovery-wait T, --bump-revision-if-new=false
+                   Passed to the members; see leasehold --help
+  -- COMMAND …     Run the command on a temporary cluster with free ports, and exit with its
+                   status. It gets LEASEHOLD_ENDPOINTS and ETCDCTL_ENDPOINTS.
   --chaos          Run copies of your application under faults; see --chaos --help
 `;
 
@@ -58,6 +50,7 @@ export async function start(argv: readonly string[], context: StartContext): Pro
     context.logError(`leasehold: ${options}`);
     return 2;
   }
+  if (options.command.length > 0) return await runCommand(options, context);
   const specs = await planMembers(options);
   const portError = typeof specs === 'string' ? undefined : await checkPortsFree(specs);
   if (typeof specs === 'string' || portError !== undefined) {
@@ -86,7 +79,7 @@ async function planMembers({ members, basePort, dataDir }: StartOptions): Promis
 
 async function run(
   specs: readonly MemberSpec[],
-  { dataDir, tls }: StartOptions,
+  { dataDir, tls, memberFlags }: StartOptions,
   context: StartContext,
 ): Promise<number> {
   const startMs = performance.now();
@@ -99,21 +92,13 @@ async function run(
   const buildFlags = (spec: MemberSpec): readonly string[] => [
     ...buildMemberFlags(spec, specs, { scheme: tls ? 'https' : 'http' }),
     ...(tls ? certificateFlags(certs, spec.name) : []),
+    ...memberFlags,
   ];
   const cluster = new Cluster(specs.map((spec) => new MemberProcess(spec, buildFlags(spec), settings)));
   context.onStarted(cluster);
   context.stopNow.addEventListener('abort', () => cluster.kill());
-  const stopped = new Promise<void>((done) => {
-    if (context.stop.aborted) done();
-    context.stop.addEventListener('abort', () => done());
-  });
-  const result = await Promise.race([cluster.waitUntilServing(serveTimeoutMs), stopped.then(() => undefined)]);
+  const result = await waitUntilServing(cluster, context);
   if (result?.type === 'died' || result?.type === 'timedOut') {
-    const timeoutMessage = `no leader after ${serveTimeoutMs / 1000} s`;
-    context.logError(
-      `leasehold: ${result.type === 'timedOut' ? timeoutMessage : `${result.member.name} ended (${result.exitReason}) before it served`}`,
-    );
-    for (const member of cluster.members) if (result.type === 'timedOut' || !member.running) showTail(member, context);
     await cluster.shutDown(graceMs);
     return 1;
   }
@@ -138,8 +123,7 @@ async function run(
 }
 
 /** The parsed flags. Undefined values default to those of the existing data. */
-interface StartOptions {
-  readonly members: number | undefined;
+interface StartOptions extends CommandOptions {
   readonly basePort: number | undefined;
   readonly dataDir: string;
   readonly tls: boolean;
@@ -152,6 +136,8 @@ function parseFlags(argv: readonly string[], command: string): StartOptions | st
     { name: 'base-port', kind: 'value' },
     { name: 'data-dir', kind: 'value' },
     { name: 'tls', kind: 'switch' },
+    { name: 'recovery-wait', kind: 'value' },
+    { name: 'bump-revision-if-new', kind: 'switch' },
     { name: 'help', short: 'h', kind: 'switch' },
   ]);
   if (parsed.type === 'unknownFlag') {
@@ -160,8 +146,10 @@ function parseFlags(argv: readonly string[], command: string): StartOptions | st
   }
   if (parsed.type === 'missingValue') return `--${parsed.flag} needs a value`;
   if (parsed.flags.has('help')) return 'help';
-  const [extra] = parsed.args;
-  if (extra !== undefined) return `${JSON.stringify(extra)} is not a flag; see ${command} --help`;
+  if (parsed.args.length > parsed.argsAfterDashes) {
+    return `${JSON.stringify(parsed.args[0])} is not a flag, and a command must follow --; see ${command} --help`;
+  }
+  if (parsed.args.length === 0 && argv.at(-1) === '--') return 'no command follows --';
   const members = parsed.flags.get('members');
   if (members !== undefined && !/^[135]$/.test(members)) {
     return `--members: ${JSON.stringify(members)} is not 1, 3 or ${membersMax}`;
@@ -174,9 +162,25 @@ function parseFlags(argv: readonly string[], command: string): StartOptions | st
   const dataDir = parsed.flags.get('data-dir') ?? 'data';
   if (dataDir === '') return '--data-dir: is empty; name a directory, as in --data-dir=data';
   const number = (text: string | undefined): number | undefined => (text === undefined ? undefined : Number(text));
-  const tls = parseBool(parsed.flags.get('tls') ?? 'false');
-  if (tls === undefined) return `--tls: ${JSON.stringify(parsed.flags.get('tls'))} is neither true nor false`;
-  return { members: number(members), basePort: number(base), dataDir, tls };
+  for (const name of ['tls', 'bump-revision-if-new']) {
+    const text = parsed.flags.get(name) ?? 'false';
+    if (parseBool(text) === undefined) return `--${name}: ${JSON.stringify(text)} is neither true nor false`;
+  }
+  const tls = parseBool(parsed.flags.get('tls') ?? 'false') === true;
+  const wait = parsed.flags.get('recovery-wait') ?? '0';
+  const waitMs = parseDurationMs(wait);
+  if (waitMs === undefined) return `--recovery-wait: ${JSON.stringify(wait)} is not 0 or a duration such as 15s`;
+  const conflict = [
+    base !== undefined && '--base-port: a temporary cluster uses free ports',
+    parsed.flags.has('data-dir') && '--data-dir: a temporary cluster keeps no data',
+    tls && '--tls: a temporary cluster has no TLS',
+    waitMs > 0 && '--recovery-wait: a temporary cluster replaces no other, and never waits',
+  ].find(Boolean);
+  if (parsed.args.length > 0 && conflict) return `${conflict}; leave out the flag or the command`;
+  const memberFlags = ['recovery-wait', 'bump-revision-if-new']
+    .filter((name) => parsed.flags.has(name))
+    .map((name) => `--${name}=${parsed.flags.get(name)}`);
+  return { members: number(members), basePort: number(base), dataDir, tls, memberFlags, command: parsed.args };
 }
 
 interface ClusterSummary {

@@ -2,6 +2,7 @@
 import { chaosEndpointsVariable } from '../../../src/client/options.ts';
 import { TcpProxy } from '../../../src/platform/tcp-proxy.ts';
 import type { MemberProcess } from '../../launcher/member-process.ts';
+import { endpointVariables } from '../../launcher/temporary-cluster.ts';
 import { type Exit, RunningCommand } from './command.ts';
 import type { Journal } from './journal.ts';
 
@@ -50,7 +51,7 @@ export class Copy {
     if (!this.#isStopped) return;
     const { argv, env, journal, onExit } = this.#settings;
     const endpoints = this.proxies.map(({ port }) => `${loopback}:${port}`);
-    const variables = { ...env, ...endpointVariables(endpoints), LEASEHOLD_INSTANCE: String(this.number) };
+    const variables = { ...env, ...chaosVariables(endpoints), LEASEHOLD_INSTANCE: String(this.number) };
     const command = new RunningCommand({ argv, env: variables, source: this.name }, journal);
     [this.#command, this.#isStopped, this.startedMs] = [command, false, journal.elapsedMs];
     void command.exited.then((exit) => this.#command === command && !this.#isStopped && onExit(this, exit));
@@ -88,7 +89,6 @@ export class Copy {
   }
 }
 
-export function endpointVariables(endpoints: readonly string[]): NodeJS.ProcessEnv {
-  const list = endpoints.join();
-  return { LEASEHOLD_ENDPOINTS: list, ETCDCTL_ENDPOINTS: list, [chaosEndpointsVariable]: list };
+export function chaosVariables(endpoints: readonly string[]): NodeJS.ProcessEnv {
+  return { ...endpointVariables(endpoints), [chaosEndpointsVariable]: endpoints.join() };
 }

@@ -2,11 +2,8 @@
 import { accessSync, constants, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { escapeControls } from '../../../src/client/listing/escape.ts';
-import { treeEnvironment } from '../../../src/platform/process-tree.ts';
-import { startProcess } from '../../../src/tools/cli/lock/subprocess.ts';
-import type { JobState } from '../../../src/tools/cli/lock/supervision.ts';
-import { ProcessCluster } from '../../launcher/cluster.ts';
-import type { StartContext } from '../../launcher/start.ts';
+import type { StartContext } from '../../launcher/context.ts';
+import { startTemporaryCluster } from '../../launcher/temporary-cluster.ts';
 import { type Options, parseOptions } from './options.ts';
 import { ProbeFiles } from './probe-files.ts';
 import { renderHtml, renderText } from './report.ts';
@@ -14,10 +11,6 @@ import type { Result } from './result.ts';
 import { ApplicationRun } from './run.ts';
 
 const readyMsMax = 60_000;
-/** These would connect the application to another cluster. */
-const clientVariables = /^(LEASEHOLD_CLUSTER_FILE|LEASECTL_.*|ETCDCTL_(?!API$).*)$/;
-/** These would configure the members. */
-const memberVariables = /^(LEASEHOLD_(?!PROCESS_TREE$).*|ETCD_.*|NODE_OPTIONS)$/;
 
 /** Returns the exit code. */
 export async function testApplication(argv: readonly string[], context: StartContext): Promise<number> {
@@ -61,14 +54,9 @@ async function runOnNewCluster(
   log(
     `starting three members and ${instances} ${instances === 1 ? 'copy' : 'copies'}; faults ${duration}, seed 0x${seed.toString(16)}`,
   );
-  const env = await superviseDescendants();
-  const cluster = await ProcessCluster.start({
-    program: context.memberProgram,
-    env: without(env, memberVariables),
-    ownGroup: true,
-  });
+  await using temporary = await startTemporaryCluster({ program: context.memberProgram });
+  const { cluster, env } = temporary;
   context.onStarted(cluster);
-  process.on('exit', () => rmSync(cluster.directory, { recursive: true, force: true, maxRetries: 3 }));
   const shared = join(cluster.directory, 'shared');
   mkdirSync(shared);
   const probe = new ProbeFiles(join(cluster.directory, 'probe'));
@@ -77,35 +65,10 @@ async function runOnNewCluster(
     await cluster.ready(readyMsMax);
   } catch (error) {
     context.logError(`leasehold-cluster --chaos: the cluster did not start: ${(error as Error).message}`);
-    await cluster.stop();
     return undefined;
   }
   log(`the console is at http://${cluster.endpoints[0]}/console`);
-  const applicationEnv = { ...without(env, clientVariables), LEASEHOLD_CHAOS_DIR: shared };
+  const applicationEnv = { ...env, LEASEHOLD_CHAOS_DIR: shared };
   const run = new ApplicationRun(options, { cluster, env: applicationEnv, probe, interrupted: context.stop, log });
-  return await run.run().finally(() => cluster.stop());
-}
-
-/**
- * Starts the supervisor of `leasectl lock`. When this process ends, even by SIGKILL, it kills whatever still runs with
- * the returned environment.
- */
-async function superviseDescendants(): Promise<NodeJS.ProcessEnv> {
-  const supervisor = await startProcess('supervisor');
-  const never = Number.MAX_SAFE_INTEGER;
-  const state: JobState = {
-    tree: { name: crypto.randomUUID(), owner: process.pid },
-    deadline: { monotonicMs: never, wallMs: never },
-    graceMs: 0,
-    expiryGraceMs: 0,
-    leaveBackground: false,
-  };
-  supervisor.send(state);
-  supervisor.unref();
-  supervisor.channel?.unref();
-  return treeEnvironment(state.tree.name, process.env);
-}
-
-function without(env: NodeJS.ProcessEnv, names: RegExp): NodeJS.ProcessEnv {
-  return Object.fromEntries(Object.entries(env).map(([name, value]) => [name, names.test(name) ? undefined : value]));
+  return await run.run();
 }

@@ -11,7 +11,7 @@ import { formatDuration } from '../chart.ts';
 import { describeNotRun } from '../page.ts';
 import { RoleTracker } from '../roles.ts';
 import { type Exit, RunningCommand } from './command.ts';
-import { Copy, endpointVariables } from './copy.ts';
+import { Copy, chaosVariables } from './copy.ts';
 import { injectFault, wait, waitUntil } from './faults.ts';
 import { Journal } from './journal.ts';
 import { describeKind, Kinds } from './kinds.ts';
@@ -192,7 +192,7 @@ export class ApplicationRun {
     const spec = {
       argv: [check],
       shell: true,
-      env: { ...env, ...endpointVariables(cluster.endpoints) },
+      env: { ...env, ...chaosVariables(cluster.endpoints) },
       source: 'check',
     };
     const command = new RunningCommand(spec, this.#journal);

@@ -237,6 +237,21 @@ describe('start', () => {
     });
   });
 
+  it('passes the flags for recovery and revisions to the members', async () => {
+    const flags = ['--recovery-wait=0', '--bump-revision-if-new=false'];
+    const started = new LauncherRun([
+      `--base-port=${await freeBasePort()}`,
+      `--data-dir=${dir}`,
+      '--members=1',
+      ...flags,
+    ]);
+    await started.waitForOutput('Ctrl-C stops everything.');
+    const { config } = readConfig(clusters.at(-1).members[0].flags, {});
+    expect(config).toMatchObject({ recoveryWaitMs: 0, bumpRevisionIfNew: false });
+    started.interrupt();
+    expect(await started.ended).toBe(0);
+  });
+
   it('exits if a member dies during startup', async () => {
     const base = await freeBasePort();
     const started = new LauncherRun([`--base-port=${base}`, `--data-dir=${dir}`], 'die');
@@ -276,7 +291,31 @@ describe('start', () => {
     [['--base-port=x'], 2, '--base-port: "x" is not a port from 1 to 65494'],
     [['--base-port'], 2, '--base-port needs a value'],
     [['--data-dir='], 2, '--data-dir: is empty; name a directory, as in --data-dir=data'],
-    [['now'], 2, '"now" is not a flag; see npm start -- --help'],
+    [['now'], 2, '"now" is not a flag, and a command must follow --; see npm start -- --help'],
+    [['--'], 2, 'no command follows --'],
+    [['--recovery-wait=soon'], 2, '--recovery-wait: "soon" is not 0 or a duration such as 15s'],
+    [['--bump-revision-if-new=no'], 2, '--bump-revision-if-new: "no" is neither true nor false'],
+    [['--tls', '--', 'node'], 2, '--tls: a temporary cluster has no TLS; leave out the flag or the command'],
+    [
+      ['--data-dir=d', '--', 'node'],
+      2,
+      '--data-dir: a temporary cluster keeps no data; leave out the flag or the command',
+    ],
+    [
+      ['--base-port=4000', '--', 'node'],
+      2,
+      '--base-port: a temporary cluster uses free ports; leave out the flag or the command',
+    ],
+    [
+      ['--', 'no-such-program'],
+      127,
+      'cannot run "no-such-program": there is no such program; check its name and the PATH',
+    ],
+    [
+      ['--', 'npm test'],
+      127,
+      'cannot run "npm test": there is no such program; do not quote the command with its arguments',
+    ],
   ])('%j', async (argv, code, line) => {
     const started = new LauncherRun(argv);
     expect(await started.ended).toBe(code);

@@ -1,0 +1,95 @@
+/**
+ * Implements `leasehold-cluster -- COMMAND`: runs the command on a temporary cluster. The command has the standard
+ * streams and the terminal, so the launcher writes only to standard error.
+ */
+import { spawn } from 'node:child_process';
+import { constants } from 'node:os';
+import { onAbort } from '../../src/client/abort.ts';
+import { findProgram } from '../../src/platform/find-program.ts';
+import { hasControllingTerminal, treeEnvironment } from '../../src/platform/process-tree.ts';
+import { type JobState, Supervision } from '../../src/tools/cli/lock/supervision.ts';
+import type { StartContext } from './context.ts';
+import { showTail } from './output.ts';
+import { waitUntilServing } from './startup.ts';
+import { withoutDeadline } from './supervision.ts';
+import { endpointVariables, startTemporaryCluster } from './temporary-cluster.ts';
+
+export interface CommandOptions {
+  readonly command: readonly string[];
+  readonly members: number | undefined;
+  readonly memberFlags: readonly string[];
+}
+
+/** How long the command has to exit after Ctrl-C, and again after SIGTERM. */
+const graceMs = 5_000;
+/** The exit statuses of a shell for a command that cannot start. */
+const statusOf = { notExecutable: 126, missing: 127 } as const;
+
+/** Returns the command's exit status as a shell reports it, or 1 if the cluster does not start. */
+export async function runCommand(options: CommandOptions, context: StartContext): Promise<number> {
+  const { command, members = 3, memberFlags: flags } = options;
+  const argv = findProgram(command);
+  if (typeof argv === 'string') {
+    const [name = ''] = command;
+    const remedy = name.includes(' ') ? 'do not quote the command with its arguments' : 'check its name and the PATH';
+    const reason = argv === 'missing' ? `there is no such program; ${remedy}` : 'it is not executable; run chmod +x';
+    context.logError(`leasehold: cannot run ${JSON.stringify(name)}: ${reason}`);
+    return statusOf[argv];
+  }
+  const settings = { program: context.memberProgram, members, flags, proxied: false };
+  await using temporary = await startTemporaryCluster(settings).catch(({ message }: Error) => {
+    context.logError(`leasehold: cannot start a temporary cluster: ${message}`);
+    return undefined;
+  });
+  if (temporary === undefined) return 1;
+  const { cluster, env } = temporary;
+  context.onStarted(cluster);
+  const result = await waitUntilServing(cluster, context);
+  if (context.stop.aborted) return signalStatus(context.stop.reason === 'SIGINT' ? 'SIGINT' : 'SIGTERM');
+  if (result?.type !== 'serving') return 1;
+  context.logError(context.colors.dim(`leasehold: a temporary cluster serves at ${cluster.endpoints.join()}`));
+  // The logs are deleted with the data.
+  void cluster.watch((member, exitReason) => {
+    context.logError(context.colors.red(`leasehold: ${member.name} ended: ${exitReason}`));
+    showTail(member, context);
+  });
+  return await supervise(argv, { ...env, ...endpointVariables(cluster.endpoints) }, context);
+}
+
+/** Runs the command, and then stops what it has left running. Those processes can still release their locks. */
+async function supervise(
+  [file = '', ...args]: readonly string[],
+  env: NodeJS.ProcessEnv,
+  { stop, stopNow, logError }: StartContext,
+): Promise<number> {
+  const [name, startedMs] = [crypto.randomUUID(), Date.now()];
+  const child = spawn(file, args, { env: treeEnvironment(name, env), stdio: 'inherit' });
+  const exited = new Promise<number>((resolve) => {
+    child.on('exit', (code, signal) => resolve(signal === null ? (code ?? 1) : signalStatus(signal)));
+    child.on('error', ({ message }) => {
+      logError(`leasehold: cannot run ${JSON.stringify(file)}: ${message}; if it is a script, check its #! line`);
+      resolve(statusOf.notExecutable);
+    });
+  });
+  let state = withoutDeadline({ name, owner: process.pid, root: child.pid, startedMs }, graceMs);
+  const treeExited = Promise.withResolvers<void>();
+  const supervision = new Supervision(state, ({ type }) => type === 'done' && treeExited.resolve());
+  const update = (change: Partial<JobState>): void => {
+    state = { ...state, ...change };
+    supervision.update(state);
+  };
+  onAbort(stop, () => {
+    // The terminal sends Ctrl-C to the command too. An immediate SIGTERM would cut the command's cleanup short.
+    const delayMs = stop.reason === 'SIGINT' && hasControllingTerminal() ? graceMs : 0;
+    setTimeout(update, delayMs, { stop: 'interrupted' }).unref();
+  });
+  onAbort(stopNow, () => update({ stop: 'lost', deadline: { monotonicMs: 0, wallMs: 0 } }));
+  const status = await exited;
+  update({ stop: 'interrupted', exited: true });
+  await treeExited.promise;
+  return status;
+}
+
+function signalStatus(signal: NodeJS.Signals): number {
+  return 128 + constants.signals[signal];
+}
