@@ -34,15 +34,12 @@ afterAll(async () => {
   await cluster?.stop();
 });
 
-/** Returns the code block that begins with `start`, with the endpoints of this test's cluster. */
+/** Returns the code block that begins with `start`. */
 function block(start: string, page = 'README.md'): string {
   const blocks = [...readFileSync(join(root, page), 'utf8').matchAll(/^```\w*\n([\s\S]*?)^```$/gm)];
   const found = blocks.map(([, text]) => text ?? '').find((text) => text.startsWith(start));
   if (found === undefined) throw new Error(`${page} has no block that begins with ${start}`);
-  return ['127.0.0.1:2379', '127.0.0.1:22379', '127.0.0.1:32379'].reduce(
-    (text, defaultEndpoint, i) => text.replaceAll(defaultEndpoint, cluster.endpoints[i] ?? ''),
-    found,
-  );
+  return found;
 }
 
 interface ShellResult {
@@ -75,6 +72,10 @@ function runShell(text: string, cwd: string, until?: RegExp): Promise<ShellResul
       resolve({ code, output });
     });
   });
+}
+
+function isOffline(npmOutput: string): boolean {
+  return /E(?:NOTFOUND|AI_AGAIN|CONNREFUSED|TIMEDOUT)/.test(npmOutput);
 }
 
 /** Copies the runtime dependencies into a project, so that npm needs no registry. */
@@ -137,21 +138,26 @@ describe.skipIf(gitMissing !== undefined)('the quick start', () => {
     expect(await runShell(commands, clone)).toEqual({ code: 0, output: 'OK\nworker/7\nalive\n' });
   });
 
-  test('the program', { timeout }, async () => {
-    const file = join(clone, 'hello.mjs');
-    writeFileSync(file, block('import { Client }'));
-    const { code, output } = await runShell(block('node hello.mjs'), clone);
-    rmSync(file);
-    expect(code, output).toBe(0);
-    const expected = [...block('node hello.mjs').matchAll(/# (.*)/g)].map(([, line]) => line).join('\n');
-    expect(output.trimEnd().replace(/token \d+/, 'token 3')).toBe(expected.replace(/token \d+/, 'token 3'));
+  test('a project installs the clone, and takes a lock on a temporary cluster', { timeout }, async (context) => {
+    const project = join(home, 'app');
+    mkdirSync(project);
+    const install = block('npm pack', 'docs/develop/client.md');
+    expect(install).toContain(block('npm pack'));
+    const installed = await runShell(`npm init -y\n${install}`, project);
+    if (installed.code !== 0 && isOffline(installed.output)) context.skip('the npm registry is unreachable');
+    expect(installed.output.trimEnd().endsWith(versions), installed.output).toBe(true);
+
+    writeFileSync(join(project, 'hello.mjs'), block('import { Client }'));
+    const command = block('npx leasehold-cluster -- ');
+    const { code, output } = await runShell(`exec 2>log\n${command}`, project);
+    expect([code, output.replace(/\d+/, 'N')]).toEqual([0, command.replace(/.*# /, '').replace(/\d+/, 'N')]);
   });
 
   test('the schedule and the partitions', { timeout }, async () => {
     const file = join(clone, 'job.mjs');
     const job = block('const job = await client.schedule');
     writeFileSync(file, block('import { Client }').replace(/await client\.lock.*?^}\);\n/ms, job));
-    const result = await runShell('node job.mjs', clone);
+    const result = await runShell(`LEASEHOLD_ENDPOINTS=${cluster.endpoints[0]} node job.mjs`, clone);
     rmSync(file);
     expect(result).toEqual({ code: 0, output: '' });
     const leasectl = `node dist/bin/leasectl.js --endpoints=${cluster.endpoints[0]}`;
@@ -185,12 +191,11 @@ describe.skipIf(gitMissing !== undefined)('the quick start', () => {
   });
 
   test('npm install from git produces a complete package', { timeout }, async (context) => {
-    const { code, output } = await runShell(block('CLONE=', 'docs/develop/client.md'), clone);
-    if (code !== 0 && /E(?:NOTFOUND|AI_AGAIN|CONNREFUSED|TIMEDOUT)/.test(output)) {
-      context.skip('the npm registry is unreachable');
-    }
+    const project = join(home, 'from-git');
+    mkdirSync(project);
+    const { code, output } = await runShell(`npm init -y && npm install "git+file://${clone}"`, project);
+    if (code !== 0 && isOffline(output)) context.skip('the npm registry is unreachable');
     expect(code, output).toBe(0);
-    expect(output.trimEnd().endsWith(versions), output).toBe(true);
-    await expectWorkingPackage(join(home, 'my-service'));
+    await expectWorkingPackage(project);
   });
 });
