@@ -144,6 +144,8 @@ class Recorder {
     const root = asRoot(member, this.#format);
     await writeFeatures(root, this.#format, 'backend', 30);
     const revision = await writeKeys(root, 'backend', 20);
+    // The member records the TTL of a lock, which this key is with the lease 0x14.
+    if (this.#format >= firstFormats.wait) await post(root, 'v3/kv/put', { key: btoa('lock/14'), lease: 20 });
     if (!this.#recording.cannotCompact) await post(root, 'v3/kv/compaction', { revision });
     for (let megabytes = 0; !isWalTruncated(member.dataDir); megabytes++) {
       if (megabytes === paddingMegabytesMax) throw new Error('the WAL keeps its first segment');

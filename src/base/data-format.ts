@@ -27,6 +27,7 @@ export const dataFormats: readonly DataFormat[] = [
   { number: 6, release: '0.3.0', allows: 'revision bumps in the log' },
   { number: 7, release: '0.5.0', allows: 'removed names in the member list' },
   { number: 8, release: '0.6.0', allows: 'gaps in the history; the former cluster of a forced one' },
+  { number: 9, release: '0.7.0', allows: 'the wait after a recovery; the longest TTL of a lock' },
 ];
 
 /** Required for membership changes. */
@@ -53,11 +54,15 @@ export const removedNamesDataFormat = 7;
 /** Required for the commands `skip` and `recover` (docs/decisions/0053), and after `--force-new-cluster`. */
 export const skipDataFormat = 8;
 
+/** Required for the commands of the wait after a recovery (docs/internals/recovery.md). */
+export const waitDataFormat = 9;
+
 /** The first byte of a log entry that holds commands. It names the newest feature that the entry uses. */
-export const entryFormats = { plain: 1, withUsers: 2, withExtras: 3, withBump: 4, withSkip: 5 } as const;
+export const entryFormats = { plain: 1, withUsers: 2, withExtras: 3, withBump: 4, withSkip: 5, withWait: 6 } as const;
 
 /** Returns the data format required to store a commands entry with this first byte. */
 export function dataFormatOfEntry(entryFormat: number | undefined): number {
+  if (entryFormat === entryFormats.withWait) return waitDataFormat;
   if (entryFormat === entryFormats.withSkip) return skipDataFormat;
   if (entryFormat === entryFormats.withBump) return bumpDataFormat;
   if (entryFormat === entryFormats.withExtras) return extrasDataFormat;
@@ -65,7 +70,7 @@ export function dataFormatOfEntry(entryFormat: number | undefined): number {
 }
 
 export const oldestDataFormat = 1;
-export const newestDataFormat = 8;
+export const newestDataFormat = 9;
 
 /** Returns the first release that supports `format`, or undefined if it is newer than this release. */
 export function releaseOfDataFormat(format: number): string | undefined {

@@ -110,6 +110,8 @@ interface ErrorMapping {
 const emptyUserMessage = 'user name is empty';
 /** leasehold's text for a team's file that has been withdrawn. No permission would help. */
 export const withdrawnText = 'file is no longer valid';
+/** leasehold's text for a lock, or another key with a lease, that every member rejects for a time. */
+const recoveryWaitText = 'wait after a recovery';
 /** etcd's text for a call that only a voting member serves. */
 export const learnerText = 'rpc not supported for learner';
 
@@ -141,6 +143,7 @@ const errorMappings: readonly (ErrorMapping & { readonly text: string })[] = [
   { text: learnerText, code: 'unavailable', retryable: true },
   { text: 'is catching up with the leader', code: 'unavailable', retryable: true },
   { text: 'is short of disk space or memory', code: 'unavailable', retryable: true },
+  { text: recoveryWaitText, code: 'unavailable', retryable: true },
   { text: 'authentication is not enabled', code: 'auth_not_enabled' },
   { text: 'authentication failed', code: 'auth_failed' },
   { text: 'invalid auth token', code: 'invalid_auth_token', retryable: true },
@@ -185,6 +188,11 @@ export function toLeaseError(failure: CallFailure, kind: 'read' | 'write'): Leas
 /** Whether the member rejected a missing or invalid auth token, so that a new token may help. */
 export function needsNewToken({ code, message }: LeaseError): boolean {
   return code === 'invalid_auth_token' || message.includes(emptyUserMessage);
+}
+
+/** Whether the cluster has rejected a put because of the wait after a recovery. The member itself is healthy. */
+export function isRecoveryWait({ message }: Error): boolean {
+  return message.includes(recoveryWaitText);
 }
 
 /** Whether a member sent the error, rather than the network or a proxy. */

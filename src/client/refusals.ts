@@ -1,11 +1,11 @@
 /**
- * A refusal is an error with which a reachable cluster rejects work for the time being: an alarm, an overload, or a
- * member's shortage of space. Long-running calls retry it as they retry an outage. Connection events need not show it,
- * so one that lasts is reported with a warning.
+ * A refusal is an error with which a reachable cluster rejects work for the time being: an alarm, an overload, a
+ * member's shortage of space, or the wait after a recovery. Long-running calls retry it as they retry an outage.
+ * Connection events need not show it, so one that lasts is reported with a warning.
  */
 
 import type { Core } from './core.ts';
-import { LeaseError } from './errors.ts';
+import { isRecoveryWait, LeaseError } from './errors.ts';
 import { warn } from './warnings.ts';
 
 /** A refusal that ends sooner, for example because the retry went to another member, causes no warning. */
@@ -17,6 +17,7 @@ const remedies = {
   space: 'see "leasectl alarm list" and docs/OPERATING.md#space',
   corruption: 'see "leasectl alarm list" and the logs of the members',
   overload: 'reduce the requests or watches of this client, or see "leasectl top"',
+  recovery: 'see "leasectl recovery status"',
 } as const;
 type RefusalKind = keyof typeof remedies;
 
@@ -60,7 +61,9 @@ export function recordRetry(core: Core, subject: string, error: LeaseError): voi
   warn(message);
 }
 
-function refusalKind({ code, message }: LeaseError): RefusalKind | undefined {
+function refusalKind(error: LeaseError): RefusalKind | undefined {
+  const { code, message } = error;
+  if (isRecoveryWait(error)) return 'recovery';
   if (code === 'no_space' || message.includes('short of disk space or memory')) return 'space';
   if (code === 'corrupt') return 'corruption';
   return code === 'too_many_requests' ? 'overload' : undefined;

@@ -7,6 +7,7 @@ import type { Problem } from '../core/node/health/health.ts';
 import type { LeaseQueryInput } from '../core/node/input.ts';
 import type { LeaseHistory } from '../core/node/lease-history.ts';
 import type { Node } from '../core/node/node.ts';
+import type { WaitLeft } from '../core/node/recovery.ts';
 import type {
   BarrierResponse,
   ClientLeaseResponse,
@@ -218,6 +219,10 @@ export class LocalMember implements Member {
       };
       this.#node.enqueue({ type: 'localBarrier', timeoutMs: localBarrierMsMax, reply });
     });
+  }
+
+  get recoveryWait(): WaitLeft {
+    return this.#node.recovery.waitLeft(this.#node.machine);
   }
 
   get frozenLeftMs(): number {

@@ -10,7 +10,7 @@ import { bootMember } from '../storage/boot.ts';
 import { DataDirError, fileSystemError, isSyscallError } from '../storage/datadir/error.ts';
 import { type FoundData, findData } from '../storage/datadir/inspect.ts';
 import { DataDirChanged, DataDirWatch } from '../storage/datadir/late-volume.ts';
-import { isCopiedDirectory } from '../storage/datadir/location.ts';
+import { isCopiedDirectory, readLastWriteMs } from '../storage/datadir/location.ts';
 import { lockDataDir } from '../storage/datadir/lock.ts';
 import { dataPaths } from '../storage/datadir/paths.ts';
 import { fsWalProvider } from '../storage/wal/fs-wal.ts';
@@ -73,10 +73,7 @@ export async function runMember(
   }
 }
 
-type StartOptions = Omit<RunningMemberDeps, 'booted' | 'peerPort' | 'lock' | 'isCopy'>;
-
-/** With a cluster file, a member that its peers have replaced or found outdated enrolls again, under a new ID. */
-type ServingResult = 'stopped' | 'enrollAgain' | 'failed';
+type StartOptions = Omit<RunningMemberDeps, 'booted' | 'peerPort' | 'lock' | 'isCopy' | 'lastWriteMs'>;
 
 /**
  * The startup sequence. It begins again if the member must enroll again, if loading finds its data unusable, or if a
@@ -122,13 +119,14 @@ async function startAndServe(options: StartOptions, stop: AbortSignal): Promise<
       stop.throwIfAborted();
 
       // 5. Record this boot, and load the backend and the WAL.
-      const isCopy = await isCopiedDirectory(paths);
-      const member = await loadMember({ ...options, peerPort, lock, isCopy }, self, stop);
+      const past = { isCopy: await isCopiedDirectory(paths), lastWriteMs: await readLastWriteMs(paths) };
+      const member = await loadMember({ ...options, peerPort, lock, ...past }, self, stop);
       startLimit.dispose();
 
       // 6. Serve.
-      const result = await serve(member, config, stop);
+      const result = await member.run(stop);
       if (result !== 'enrollAgain') return result;
+      if (stop.aborted) return 'stopped';
       hasServed = true;
     } catch (error) {
       if (error instanceof DataDirChanged) {
@@ -140,11 +138,6 @@ async function startAndServe(options: StartOptions, stop: AbortSignal): Promise<
       damage = error;
     }
   }
-}
-
-async function serve(member: RunningMember, config: MemberConfig, stop: AbortSignal): Promise<ServingResult> {
-  if ((await member.run(stop)) !== 0) return 'failed';
-  return stop.aborted || config.clusterFile === undefined ? 'stopped' : 'enrollAgain';
 }
 
 /**

@@ -11,9 +11,8 @@ import { readMembership } from '../core/node/join.ts';
 import { Node } from '../core/node/node.ts';
 import { type NodeOptions, type RevisionOptions, tickOptions } from '../core/node/options.ts';
 import { decodeMembership, membershipVersion } from '../core/raft/confchange/membership.ts';
-import { type Entry, type Index, NO_MEMBER } from '../core/raft/entry.ts';
+import { type Entry, NO_MEMBER } from '../core/raft/entry.ts';
 import type { AppliedCommand } from '../core/store/commands/outcome.ts';
-import { isRecoveryEntry } from '../core/store/commands/recovery-entry.ts';
 import type { Scheduler } from '../platform/scheduler.ts';
 import type { BootResources, BootState } from '../storage/boot.ts';
 import { recordLocation } from '../storage/datadir/location.ts';
@@ -26,11 +25,10 @@ import { Logins } from './api/auth/logins.ts';
 import { encodeLocalReport } from './api/cluster/look.ts';
 import type { ClientPortOptions } from './api/gateway/client-port.ts';
 import { sampleIntervalMs } from './api/lock/hold-timer.ts';
-import { EarlierCluster } from './bootstrap/earlier-cluster.ts';
 import { waitUntilAdded } from './bootstrap/join.ts';
+import { LockMarkers, markerIntervalMs } from './bootstrap/lock-markers.ts';
 import { publishedNames } from './bootstrap/membership.ts';
 import { publish } from './bootstrap/publish.ts';
-import { waitForRecovery } from './bootstrap/recovery.ts';
 import type { MemberConfig } from './config/config.ts';
 import { announcePeerUrls, answerInquiry } from './enrollment/enrolled-member.ts';
 import { askIfStillAlone } from './enrollment/sole-voter.ts';
@@ -52,6 +50,7 @@ import { LeaderLog } from './monitoring/leader-log.ts';
 import { LockMetrics } from './monitoring/lock-metrics.ts';
 import { createLostLeaseLog } from './monitoring/lost-lease-log.ts';
 import { NodeMetrics } from './monitoring/node-metrics.ts';
+import { createRecoveryLog } from './monitoring/recovery-log.ts';
 import { SpaceMonitor } from './monitoring/space-monitor.ts';
 import { TurnMonitor } from './monitoring/turn-monitor.ts';
 import { type ConfiguredListener, createListeners, openListeners } from './network/client-listeners.ts';
@@ -79,9 +78,14 @@ export interface RunningMemberDeps {
   readonly recentLines: RecentLines;
   /** Whether the data directory has been copied since it last served. */
   readonly isCopy: boolean;
+  /** When it was last written before this start. */
+  readonly lastWriteMs: number | undefined;
   /** Called once, when the member has published its name and client URLs, and serves clients. */
   readonly ready: (clientUrls: readonly string[], confirmLeadership: () => Promise<boolean>) => void;
 }
+
+/** With a cluster file, a member that its peers have replaced or found outdated enrolls again, under a new ID. */
+type ServingResult = 'stopped' | 'enrollAgain' | 'failed';
 
 export class RunningMember {
   readonly space: SpaceMonitor;
@@ -93,14 +97,11 @@ export class RunningMember {
   readonly #membershipTracker: MembershipTracker;
   readonly #integrity: DiskIntegrity;
   readonly #logins: Logins;
-  readonly #earlierCluster: EarlierCluster;
+  readonly #lockMarkers: LockMarkers;
   readonly #portOptions: ClientPortOptions;
   readonly #listeners: ConfiguredListener[] = [];
   readonly #timers: NodeJS.Timeout[] = [];
-  #resolveExitCode: (code: number) => void = () => undefined;
-  readonly #exitCode = new Promise<number>((resolve) => (this.#resolveExitCode = resolve));
-  /** The index of a recovery entry that was in the log at the start, or 0. */
-  readonly #recoveryIndex: Index;
+  readonly #result = Promise.withResolvers<ServingResult>();
   #isStopping = false;
   #hasReportedStart = false;
   #clientUrls: readonly string[] = [];
@@ -111,12 +112,12 @@ export class RunningMember {
     const { clusterId, memberId } = booted.identity;
     const slowRequestLog = new SlowRequestLog(config.slowRequestMs, log.child('grpc'));
     const metrics = new Metrics({ processMetrics: true, slowRequestLog });
-    this.#earlierCluster = new EarlierCluster(config, clusterId);
+    this.#lockMarkers = new LockMarkers(config);
     const options = buildNodeOptions(config, booted, metrics, {
-      newClusterWaitMs: this.#earlierCluster.waitMs,
+      predecessor: this.#lockMarkers,
+      lastWriteMs: deps.lastWriteMs,
       isCopy: () => deps.isCopy && !this.#member.isPublished,
     });
-    this.#recoveryIndex = entries.findLast(isRecoveryEntry)?.index ?? 0;
     const turnMonitor = new TurnMonitor(config, log.child('pace'));
     this.#loop = new TurnLoop(options.tickMs, deps.scheduler, this.#fatal, (node, startMs) => {
       turnMonitor.recordTurn(node.raft.role === 'leader', startMs);
@@ -125,10 +126,14 @@ export class RunningMember {
     if (divergence !== undefined) logDivergedHistory(log.child('peer'), { reason: divergence });
     const { configuration } = booted.membership;
     this.#membershipTracker = new MembershipTracker(booted.membership, storage, log);
+    const observe = createApplyObserver(metrics, this.#membershipTracker, log, () => this.#member.isPublished);
     this.#node = new Node(
       {
         ...options,
-        observe: createApplyObserver(metrics, this.#membershipTracker, log, () => this.#member.isPublished),
+        observe: (entry, commands) => {
+          observe(entry, commands);
+          this.#lockMarkers.onApplied(commands, this.#node.machine.lessor);
+        },
       },
       {
         machine,
@@ -274,8 +279,8 @@ export class RunningMember {
     }
   }
 
-  /** Serves until `signal` is aborted. Resolves with the exit code. */
-  async run(signal: AbortSignal): Promise<number> {
+  /** Serves until `signal` is aborted. */
+  async run(signal: AbortSignal): Promise<ServingResult> {
     const stop = (): void => this.#beginStop();
     this.#loop.start(this.#node);
     try {
@@ -300,19 +305,13 @@ export class RunningMember {
         leaderLog.poll();
         healthLog.update(performance.now());
         catchUp.update();
-        this.#earlierCluster.recordLeases(this.#node.machine.lessor);
       });
       const isStopping = (): boolean => signal.aborted || this.#isStopping;
       const { clusterFile } = config;
       if (clusterFile !== undefined) await askIfStillAlone(this.#node, clusterFile, peerPort.peers, signal);
       await waitUntilAdded(booted, this.#node, isStopping);
-      const missingNames = (): readonly string[] =>
-        booted.membership.members
-          .filter(({ id }) => id !== booted.identity.memberId && !peerPort.peers.isConnected(id))
-          .map(({ name }) => name);
-      await waitForRecovery(this.#node, this.#recoveryIndex, log, isStopping, missingNames);
       if (signal.aborted) stop();
-      if (this.#isStopping) return await this.#exitCode;
+      if (this.#isStopping) return await this.#result.promise;
       catchUp.begin();
       void this.#member.holdTimer.sample();
       this.#every(sampleIntervalMs, () => void this.#member.holdTimer.sample());
@@ -328,19 +327,20 @@ export class RunningMember {
         self: raft.id,
         member: this.#member,
         log,
-        isCopy: this.#deps.isCopy,
+        mayBeRecovery: this.#deps.isCopy || config.forceNewCluster,
       };
       this.#every(leaderPollMs, () => this.#reportStartedIfShort());
       void catchUp
         .whenCurrent()
         .then(() => publish(publication, () => this.#isStopping))
         .then((isPublished) => isPublished && this.#onPublished());
-      return await this.#exitCode;
+      return await this.#result.promise;
     } finally {
       signal.removeEventListener('abort', stop);
       for (const timer of this.#timers) clearInterval(timer);
       this.#loop.stop();
       await Promise.all(this.#listeners.map(({ listener }) => listener.close(0)));
+      if (this.#member.isPublished) await this.#updateLockMarkers();
     }
   }
 
@@ -363,6 +363,12 @@ export class RunningMember {
 
   #onPublished(): void {
     this.#member.isPublished = true;
+    const logRecovery = createRecoveryLog(this.#member, this.#deps.log);
+    logRecovery();
+    this.#every(markerIntervalMs, () => {
+      logRecovery();
+      void this.#updateLockMarkers();
+    });
     if (this.#deps.isCopy) void recordLocation(dataPaths(this.#deps.config.dataDir));
     if (this.#deps.booted.foundDamage) void this.#deps.peerPort.peers.reportDiskDamage();
     void this.#logins.syncTokenActivity();
@@ -371,6 +377,10 @@ export class RunningMember {
     // The same message as in etcd, because scripts wait for it.
     this.#deps.log.info('ready to serve client requests');
     this.#reportStarted();
+  }
+
+  #updateLockMarkers(): Promise<void> {
+    return this.#lockMarkers.update(this.#node.machine, this.#member.recoveryWait.locksMs);
   }
 
   /** A shortage can last for any time, and a supervisor that gave up waiting would stop a working voter. */
@@ -397,10 +407,10 @@ export class RunningMember {
     const parts = { node: this.#node, member: this.#member, loop: this.#loop, integrity: this.#integrity };
     const listeners = this.#listeners.map(({ listener }) => listener);
     shutDown({ ...parts, listeners, booted, peers: peerPort.peers, log }, enrollsAgain).then(
-      () => this.#resolveExitCode(0),
+      () => this.#result.resolve(enrollsAgain ? 'enrollAgain' : 'stopped'),
       (error: unknown) => {
         log.error('stopping failed', { error });
-        this.#resolveExitCode(1);
+        this.#result.resolve('failed');
       },
     );
   }
@@ -417,7 +427,7 @@ function buildNodeOptions(
   config: MemberConfig,
   { identity }: BootResources,
   metrics: Metrics,
-  evidence: Pick<RevisionOptions, 'newClusterWaitMs' | 'isCopy'>,
+  evidence: Pick<RevisionOptions, 'predecessor' | 'lastWriteMs' | 'isCopy'>,
 ): NodeOptions {
   return {
     member: identity.memberId,

@@ -12,6 +12,7 @@ import { followerCommitMutants } from './catalog/follower-commit.ts';
 import { healthMutants } from './catalog/health.ts';
 import { leaseStateMutants } from './catalog/lease-state.ts';
 import { lockMutants } from './catalog/lock.ts';
+import { lostHistoryMutants } from './catalog/lost-history.ts';
 import { membershipMutants } from './catalog/membership.ts';
 import { modelMutants } from './catalog/model.ts';
 import { onceMutants } from './catalog/once.ts';
@@ -34,6 +35,7 @@ export const mutants: readonly Mutant[] = [
   ...followerCommitMutants,
   ...membershipMutants,
   ...enrollmentMutants,
+  ...lostHistoryMutants,
   ...storageMutants,
   ...walMutants,
   ...renewalMutants,

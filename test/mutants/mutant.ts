@@ -35,7 +35,8 @@ export interface Mutant {
    * For example `M22`. A variant adds a letter. Prefixes: O etcd's bugs, C model checker cases, T remaining TTLs, Y
    * locks, Z compaction and nested transactions, Q corruption detection, H client library, U authentication, X rare
    * cases, P partial failures, BL apply backlog, E expiry under load, N recovery, FC follower commit, CF cluster
-   * files, HT renewal thread, J jobs, PT partitions, G bugs that a regression input found, M all others.
+   * files, LH lost history, HT renewal thread, J jobs, PT partitions, G bugs that a regression input found, M all
+   * others.
    */
   readonly id: string;
   /** What the change does, in one line. */

@@ -3,7 +3,7 @@
  */
 
 import { threadScenarios } from '../client/lease/thread-scenarios.ts';
-import { newClusterWaits } from '../core/node/leader/new-cluster-wait.ts';
+import { recoveryScenarios } from '../core/node/recovery-scenarios.ts';
 import { checkConflictingAppends } from '../core/raft/support/conflicting-appends.ts';
 import { checkFollowerCommits, checkWithheldAnnouncements } from '../core/raft/support/follower-commits.ts';
 import { shorterAppend } from '../core/raft/support/shorter-append.ts';
@@ -138,7 +138,7 @@ export const scenarios: Readonly<Record<string, Scenario>> = {
   'removal-after-election': removalRightAfterElection,
   'only-unusable-data': onlyUnusableData,
   'growth-before-deadline': growthBeforeDeadline,
-  'new-cluster-waits': newClusterWaits,
+  ...recoveryScenarios,
   'stuck-learner': stuckLearner,
   'wrong-name-stops': wrongNameStops,
   'clock-steps-back': clockStepsBack,

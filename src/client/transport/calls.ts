@@ -14,6 +14,7 @@ import {
   formatSeconds,
   grpcCodes,
   hasCode,
+  isRecoveryWait,
   LeaseError,
   needsNewToken,
   toLeaseError,
@@ -215,8 +216,9 @@ export class Calls {
   /** Records the error of a call or stream, which may invalidate the token or mark the member as failed. */
   reportError(channel: Channel, metadata: Metadata, error: LeaseError): void {
     if (needsNewToken(error)) this.#tokens?.invalidate(metadata['token']);
-    else if (error.retryable || error.code === 'corrupt') this.#balancer.reportFailure(channel, error);
-    else this.#balancer.reportSuccess(channel);
+    else if ((error.retryable && !isRecoveryWait(error)) || error.code === 'corrupt') {
+      this.#balancer.reportFailure(channel, error);
+    } else this.#balancer.reportSuccess(channel);
   }
 
   #limiterFor({ isUrgent, kind }: CallPlan): Limiter {
@@ -303,7 +305,8 @@ export class Calls {
 
   #isRetryable(error: LeaseError): boolean {
     if (needsNewToken(error)) return this.#tokens?.renewable === true;
-    return error.retryable;
+    // The wait outlasts a call's timeout. A lock repeats the call itself, and can then tell why it waits.
+    return error.retryable && !isRecoveryWait(error);
   }
 
   /**

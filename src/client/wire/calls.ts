@@ -53,6 +53,7 @@ export const calls = {
   grant: '/leasehold.v1.Lease/Grant',
   leaseList: '/leasehold.v1.Lease/List',
   look: '/leasehold.v1.Cluster/Look',
+  endRecovery: '/leasehold.v1.Cluster/EndRecovery',
   freeze: '/leasehold.v1.Lease/Freeze',
   soonest: '/leasehold.v1.Lease/Soonest',
   explain: '/leasehold.v1.Lease/Explain',

@@ -61,12 +61,13 @@ import type { Input } from './input.ts';
 import { InputQueue } from './input-queue.ts';
 import { LeaderTasks } from './leader/leader-tasks.ts';
 import { LeaseResponder } from './leader/lease-responder.ts';
-import { TermStart } from './leader/term-start.ts';
+import { Skips } from './leader/skips.ts';
 import { LeaseHistory } from './lease-history.ts';
 import type { NodeInitialState, NodeOptions } from './options.ts';
 import { isDigestMessage, type PeerMessage } from './peer-message.ts';
 import type { Ports } from './ports.ts';
 import { Proposer } from './proposer.ts';
+import { Recovery } from './recovery.ts';
 import { ClientRequests } from './requests/client-requests.ts';
 import { SnapshotInstaller } from './snapshot-installer.ts';
 import { Space } from './space/space.ts';
@@ -103,7 +104,7 @@ export class Node {
   readonly #backendWriter: BackendWriter;
   readonly #installer: SnapshotInstaller;
   readonly #proposer: Proposer;
-  readonly #termStart: TermStart;
+  readonly #skips: Skips;
   readonly #leaseResponder: LeaseResponder;
   readonly #decoder = new CommandDecoder(
     (key) => this.#machine.valueBytes(key),
@@ -113,6 +114,7 @@ export class Node {
   readonly corruptionChecker: CorruptionChecker;
   readonly health: Health;
   readonly space: Space;
+  readonly recovery: Recovery;
   readonly leaseHistory = new LeaseHistory();
   #leaderTasks: LeaderTasks;
   #machine: StateMachine;
@@ -151,7 +153,8 @@ export class Node {
       appliedTerm: this.#machine.appliedTerm,
       space: this.space.status,
     }));
-    this.#termStart = new TermStart(options, raft, ports, this.health);
+    this.recovery = new Recovery(options.revisions, raft, ports.peers, this.#clock);
+    this.#skips = new Skips(options, raft, ports, this.health, this.recovery);
     this.space = new Space(options, raft, ports, this.health, () => this.#machine);
     this.#leaderTasks = this.#createLeaderTasks();
   }
@@ -244,7 +247,7 @@ export class Node {
     if (leaderTerm === undefined) this.#proposer.forward(nowMs);
     else {
       this.#clients.proposals.checkSpace(leaderTerm, (command) => this.space.admit(command, hasLatestState));
-      if (this.#termStart.advance(this.#machine, this.#clock.hostMs)) {
+      if (this.#skips.advance(this.#machine, this.#clock.hostMs, this.#proposer.isLockWaiting)) {
         this.#proposer.propose(leaderTerm, this.#leaderTasks, nowMs);
       }
       // The leader checks the quota, so it must not learn of a delete after the client does.
@@ -295,7 +298,9 @@ export class Node {
       leaderTasks.onCommandApplied(command, outcome.ok && nowMs > startMs);
       this.#proposer.onCommandApplied(origin);
       proposals.resolve(origin, outcome);
-      if (outcome.ok) this.space.onCommandApplied(command);
+      if (!outcome.ok) continue;
+      this.space.onCommandApplied(command);
+      this.recovery.onCommandApplied(command, machine);
     }
     if (entry.kind === 'configuration') this.#proposer.membershipChanges.onEntryApplied(entry, machine.revision);
     leaderTasks.finishEntryAndMaybePromote(entry, termBefore);
@@ -530,6 +535,7 @@ export class Node {
       this.#clock,
       leaseHistory,
       this.space.historyLimit,
+      this.recovery,
     );
   }
 }

@@ -48,16 +48,25 @@ export interface NodeOptions extends Pick<PrimaryOptions, 'observeLag' | 'observ
   readonly observe?: (entry: Entry, commands: readonly AppliedCommand[]) => void;
 }
 
-/** See `TermStart`. */
+/** See `Skips` and `Recovery`. */
 export interface RevisionOptions {
-  /** Whether a new cluster takes its revision from the clock. */
+  /** Whether small revisions move to the clock without a recovery too. */
   readonly startsAtClock: boolean;
-  /** How long a new cluster waits like a recovery, because locks of an earlier cluster may be held. */
-  readonly newClusterWaitMs?: number;
   /** Replaces the wait of a recovery, which by default depends on the TTLs. */
   readonly recoveryWaitMs?: number | undefined;
+  readonly predecessor?: Predecessor | undefined;
+  /** The Unix time at which the data directory was last written before this start. */
+  readonly lastWriteMs?: number | undefined;
   /** Whether the member runs on a copy of its directory, and does not know yet that the copy is current. */
   isCopy(): boolean;
+}
+
+/** What the member's machine shows of a cluster whose place this one may be taking. */
+export interface Predecessor {
+  /** Whether one may have run on other machines, although this cluster is new. */
+  readonly mayBeElsewhere: boolean;
+  /** For how much longer the holders of its locks may believe in them. */
+  locksLeftMs(): number;
 }
 
 /** `size` is the number of keys read or changed in one step. */

@@ -123,9 +123,8 @@ export interface HealthReport extends Envelope {
   /** The term of the sender's last applied entry. The transport removes it and the rest if the boot is unconfirmed. */
   readonly appliedTerm?: number | undefined;
   readonly space?: SpaceStatus | undefined;
-  /** The sender's Unix time, and whether its history has diverged. Only members that read `skipDataFormat` get them. */
+  /** The sender's Unix time. */
   readonly wallMs?: number | undefined;
-  readonly hasDiverged?: boolean | undefined;
 }
 
 export type Shortage = 'disk' | 'memory';

@@ -48,10 +48,10 @@ export type Diagnostic =
   | { readonly type: 'laggingLeader' }
   /** This member compacts history for lack of room, for the first time since it started. */
   | { readonly type: 'historyLimit'; readonly liveBytes: number; readonly historyBytes: number }
-  /** This member leads a recovery, and serves nothing for `leftMs`. */
-  | { readonly type: 'recoveryWait'; readonly leftMs: number }
   /** Every clock is far behind the revision, or far in the future. */
   | { readonly type: 'unusableClocks'; readonly revision: number }
+  /** The only usable clock is far ahead of the member's last write, so the revision stays. */
+  | { readonly type: 'unconfirmedClock'; readonly revision: number }
   /** Digests differ and none has a majority, so the corrupt member is unknown. */
   | ({ readonly type: 'disputed' } & Dispute);
 

@@ -9,6 +9,7 @@ import type { ActiveTime } from '../lessor/primary/time.ts';
 import { type MemberId, NO_MEMBER, type Term } from '../raft/entry.ts';
 import { isMember } from '../raft/quorum.ts';
 import type { Raft } from '../raft/raft.ts';
+import { putsLockKey, someLeasedPut } from '../state/lock/lock-leases.ts';
 import { encodeCommand, packCommands } from '../store/commands/codec.ts';
 import type { Command, Origin } from '../store/commands/command.ts';
 import { ForwardQueue, type OutgoingCommand } from './leader/forward-queue.ts';
@@ -75,6 +76,12 @@ export class Proposer {
   get waiting(): number {
     return this.forwards.queued().length + this.#proposals.unsent().length;
   }
+
+  /** Whether one of those commands puts a lock's key. */
+  readonly isLockWaiting = (): boolean => {
+    const isLock = ({ command }: OutgoingCommand): boolean => someLeasedPut(command, putsLockKey);
+    return this.forwards.queued().some(isLock) || this.#proposals.unsent().some(isLock);
+  };
 
   /**
    * Proposes the leader's own commands, then the forwarded ones, then those of local clients. Clients' commands enter

@@ -1,12 +1,12 @@
 /**
  * Dispatches each command to the part of the state that applies it, and defines error precedence: permissions, then
- * alarms, then the command's own checks. Commands that may touch many keys return `Steps`.
+ * alarms, then a recovery's wait, then the command's own checks. Commands that may touch many keys return `Steps`.
  * `core/store/commands/command.ts` describes the commands that etcd lacks, such as `sweep`, `skip` and `freeze`.
  * Invariants: A2 (unauthorized commands change nothing).
  */
 
 import { unreachable } from '../../base/assert.ts';
-import { extrasDataFormat, skipDataFormat } from '../../base/data-format.ts';
+import { extrasDataFormat, skipDataFormat, waitDataFormat } from '../../base/data-format.ts';
 import type { Steps } from '../../base/steps.ts';
 import {
   applyCheckpoint,
@@ -34,6 +34,7 @@ import type { Alarms } from './alarms.ts';
 import type { Authorizer } from './auth/authorizer.ts';
 import type { AuthStore } from './auth/store.ts';
 import type { MemberAttributes } from './member-attributes.ts';
+import { applyBeginWait, applyShortenWait, checkWait } from './recovery-wait.ts';
 
 /** The parts of the state that commands change. */
 export interface StateParts {
@@ -79,7 +80,7 @@ function dispatch(
   term: Term,
   observer: LeaseObserver | undefined,
 ): Result | Rejection | Steps<Result | Rejection> {
-  const reason = alarms.checkCommand(command);
+  const reason = alarms.checkCommand(command) ?? checkWait(scalars, command);
   if (reason !== undefined) return rejectWith(reason);
   switch (command.type) {
     case 'grant':
@@ -121,6 +122,15 @@ function dispatch(
     case 'recover':
       scalars.set('recovery', recoveries.toClock);
       scalars.set('origin', 0);
+      return { type: 'done', touched: 1 };
+    case 'beginWait':
+      raiseFormat(scalars, waitDataFormat);
+      return applyBeginWait({ lessor, scalars }, command, kv.revisions.current, observer);
+    case 'shortenWait':
+      return applyShortenWait(scalars, command.leftMs);
+    case 'recordLockTtl':
+      raiseFormat(scalars, waitDataFormat);
+      scalars.set('lockTtlMs', Math.max(scalars.get('lockTtlMs'), command.ttlMs));
       return { type: 'done', touched: 1 };
     // A membership change takes effect only as a Raft configuration entry.
     case 'changeMember':

@@ -55,6 +55,9 @@ export function growthBytes(command: Command): number {
     case 'bump':
     case 'skip':
     case 'recover':
+    case 'beginWait':
+    case 'shortenWait':
+    case 'recordLockTtl':
     case 'freeze':
     case 'frozen':
       return 0;

@@ -5,7 +5,7 @@
  * Invariants: D1 (replicas have identical state).
  */
 
-import { bumpDataFormat, extrasDataFormat, skipDataFormat } from '../../base/data-format.ts';
+import { bumpDataFormat, extrasDataFormat, skipDataFormat, waitDataFormat } from '../../base/data-format.ts';
 import type { RawRecord } from './records/fields.ts';
 import { scalarRecord } from './records/records.ts';
 import { SmallStore } from './records/small-store.ts';
@@ -20,13 +20,26 @@ export const scalarIds = {
   recovery: 3,
   /** The revision at which this history first followed the clock, or 0. Backups of one history have the same. */
   origin: 4,
+  /** The longest TTL that a lock is known to have had. */
+  lockTtlMs: 5,
+  /** The length of the latest wait after a recovery, and the time that is left of it. */
+  waitTotalMs: 6,
+  waitLeftMs: 7,
+  /** The value of `waitLeftMs` from which on only locks wait. */
+  leasedKeysFreeAtMs: 8,
+  /** Leases with a higher stamp were granted after that wait began. */
+  waitStamp: 9,
+  /** The revision and the Unix time at which it began. */
+  recoveryRevision: 10,
+  recoveryTimeMs: 11,
 } as const;
 
-/** A recovery ends with a move to the clock's revision, unless the operator chose one. These numbers are stored. */
+/** Whether the operator has chosen the least revision of a recovery. These numbers are stored. */
 export const recoveries = { toClock: 1, atChosenRevision: 2 } as const;
 
 /** Returns the data format required to store the scalar with this id. */
 export function dataFormatOfScalar(id: number): number {
+  if (id >= scalarIds.lockTtlMs) return waitDataFormat;
   if (id === scalarIds.origin) return skipDataFormat;
   return id === scalarIds.recovery ? bumpDataFormat : extrasDataFormat;
 }

@@ -55,6 +55,7 @@ export const methods = {
   '/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo': { kind: 'bidi_stream', request: 'ServerReflectionRequest', response: 'ServerReflectionResponse', paths: [] },
   '/leasehold.v1.Batch/Call': { kind: 'bidi_stream', request: 'BatchRequest', response: 'BatchResponse', paths: [] },
   '/leasehold.v1.Cluster/Look': { kind: 'unary', request: 'LookRequest', response: 'LookResponse', paths: [ '/v1/cluster/look' ] },
+  '/leasehold.v1.Cluster/EndRecovery': { kind: 'unary', request: 'EndRecoveryRequest', response: 'EndRecoveryResponse', paths: [ '/v1/cluster/recovery/end' ] },
   '/leasehold.v1.KV/Txn': { kind: 'unary', request: 'LeasedTxnRequest', response: 'TxnResponse', paths: [ '/v1/kv/txn' ] },
   '/leasehold.v1.Lease/KeepAlive': { kind: 'bidi_stream', request: 'KeepAliveRequest', response: 'KeepAliveResponse', paths: [ '/v1/lease/keepalive' ] },
   '/leasehold.v1.Lease/Grant': { kind: 'unary', request: 'NewLease', response: 'GrantResponse', paths: [ '/v1/lease/grant' ] },

@@ -52,6 +52,7 @@ const table = {
   '/etcdserverpb.Cluster/MemberPromote': 'root',
   '/etcdserverpb.Maintenance/Status': 'user',
   '/leasehold.v1.Cluster/Look': 'user',
+  '/leasehold.v1.Cluster/EndRecovery': 'root',
   // Only root may raise and disarm alarms, which is checked at apply time.
   '/etcdserverpb.Maintenance/Alarm': 'user',
   '/etcdserverpb.Maintenance/Defragment': 'root',

@@ -9,6 +9,7 @@ import type { Steps } from '../../base/steps.ts';
 import type { Problem } from '../../core/node/health/health.ts';
 import type { LeaseQueryInput } from '../../core/node/input.ts';
 import type { LeaseHistory } from '../../core/node/lease-history.ts';
+import type { WaitLeft } from '../../core/node/recovery.ts';
 import type { ClientLeaseResponse } from '../../core/node/requests/response.ts';
 import type { MemberId } from '../../core/raft/entry.ts';
 import type { StateMachine } from '../../core/state/state-machine.ts';
@@ -200,6 +201,8 @@ export interface Member {
   snapshot(ctx: RequestContext): Promise<MemberSnapshot>;
   /** The remaining time of a freeze as known to this member, or 0 if there is none. */
   readonly frozenLeftMs: number;
+  /** What is left of the wait after a recovery, as known to this member. */
+  readonly recoveryWait: WaitLeft;
   /** Fetches a peer's encoded `MemberReport`. Resolves with undefined on timeout. */
   fetchReport(member: MemberId): Promise<Uint8Array | undefined>;
   /** Returns this member's most recent log messages, oldest first. */

@@ -16,6 +16,7 @@ import { Logins } from './auth/logins.ts';
 import { authService } from './auth/service.ts';
 import { batchService } from './batch/service.ts';
 import { lookService } from './cluster/look.ts';
+import { recoveryService } from './cluster/recovery.ts';
 import { clusterService } from './cluster/service.ts';
 import { ResponseHeaders } from './header.ts';
 import { healthService } from './health.ts';
@@ -23,6 +24,7 @@ import { guardAuth } from './interceptors/auth.ts';
 import { guardCatchUp } from './interceptors/catch-up.ts';
 import { guardClients, guardLeader, guardState } from './interceptors/guards.ts';
 import { instrument } from './interceptors/metrics.ts';
+import { awaitRecovery } from './interceptors/recovery-wait.ts';
 import { kvService } from './kv/service.ts';
 import { explainService } from './lease/explain.ts';
 import { leaseListService } from './lease/list.ts';
@@ -73,12 +75,15 @@ export function createServices(member: Member, { metrics, onBug, ...options }: S
     ...clusterService(api),
     ...maintenanceService(api),
     ...lookService(api),
+    ...recoveryService(api),
     ...authService(api, logins),
     ...healthService(api),
   };
   const stateGuard = guardState(member);
   // In the order in which a request passes them, after `instrument` has counted it.
   const interceptors: readonly Interceptor[] = [
+    // Repeats or explains a request that the wait after a recovery has rejected.
+    awaitRecovery(api),
     // Delays an RPC, or sends it to another member, while this one catches up with the leader.
     guardCatchUp(api),
     // Sets `ctx.caller`, if authentication is enabled.

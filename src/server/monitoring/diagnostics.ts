@@ -64,19 +64,17 @@ export function logDiagnostic(log: Pick<Logger, 'error' | 'warn' | 'info'>, diag
       });
       return;
     }
-    case 'recoveryWait':
-      log.info(
-        'recovery: waiting until the holders of any locks in a previous cluster have given them up; --recovery-wait sets the time',
-        {
-          secondsLeft: Math.ceil(diagnostic.leftMs / 1_000),
-        },
-      );
-      return;
     case 'unusableClocks': {
-      const problem = "the members' clocks are far behind the revision, or far in the future";
-      const risk =
-        'fencing tokens may repeat after a loss of data; correct the clocks: docs/BACKUPS.md#revisions-after-a-restore';
-      log.warn(`${problem}, so ${risk}`, { revision: diagnostic.revision });
+      const problem = "the revision is over an hour ahead of the members' clocks, or these are far in the future";
+      const remedy =
+        'correct the clocks or, if they are right, take a new backup: docs/BACKUPS.md#revisions-after-a-restore';
+      log.warn(`${problem}, so a restore may lower fencing tokens; ${remedy}`, { revision: diagnostic.revision });
+      return;
+    }
+    case 'unconfirmedClock': {
+      const problem = "this member's clock is over 30 days past its last write, and no other clock confirms that";
+      const remedy = 'correct the clock if it is wrong; if this directory is an old copy, restart the member';
+      log.warn(`${problem}, so the revision stays; ${remedy}`, { revision: diagnostic.revision });
       return;
     }
     case 'historyLimit':

@@ -82,6 +82,8 @@ function observeState(registry: MetricRegistry, node: Node): void {
   gauge('lease_clock_stalled_seconds', stalled, () => node.status().stalledMs / 1000);
   const frozen = 'Time since the current lease freeze began; 0 without a freeze.';
   gauge('lease_expiry_frozen_seconds', frozen, () => node.status().frozenForMs / 1000);
+  const recovery = 'Time for which locks still wait after a recovery; 0 if they do not.';
+  gauge('leasehold_recovery_wait_seconds', recovery, () => node.recovery.waitLeft(node.machine).locksMs / 1000);
 }
 
 function observeSpace(registry: MetricRegistry, node: Node, space: SpaceMonitor): void {

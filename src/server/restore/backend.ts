@@ -86,6 +86,7 @@ export async function buildRestoredBackend(
   if (needsMarker) put(createDetachedVersion(createBumpMarker(compactRevision, (key) => markerKeys.has(key))));
   const scalars = new Scalars();
   if (recovery !== undefined) scalars.set('recovery', recoveries[recovery]);
+  scalars.set('lockTtlMs', contents.lockTtlMs);
   // There is nothing to sweep. `stamps` is the last stamp issued.
   const counters = {
     revision,

@@ -12,6 +12,8 @@ import type { RestoredLease } from '../../storage/format/bbolt/state.ts';
 
 export interface Contents {
   readonly revision: number;
+  /** The longest TTL that a lock has had, or 0 if that is not recorded. */
+  readonly lockTtlMs: number;
   /** Ascending by id. */
   leases(): Iterable<RestoredLease>;
   /** The newest version of each key that has a value, in any order. In a migration, the older versions too. */
@@ -30,6 +32,10 @@ export class MachineContents implements Contents {
 
   get revision(): number {
     return this.#machine.revision;
+  }
+
+  get lockTtlMs(): number {
+    return this.#machine.scalars.get('lockTtlMs');
   }
 
   *leases(): Generator<RestoredLease> {
@@ -61,6 +67,7 @@ export class MachineContents implements Contents {
 export function withoutAuth(contents: Contents): Contents {
   return {
     revision: contents.revision,
+    lockTtlMs: contents.lockTtlMs,
     leases: () => contents.leases(),
     versions: () => contents.versions(),
     auth: () => [],

@@ -63,6 +63,7 @@ export function planMigration({ etcd, contents }: Source, options: RestoreOption
   return {
     contents: {
       revision,
+      lockTtlMs: contents.lockTtlMs,
       leases: () => contents.leases(),
       auth: () => contents.auth(),
       versions: () => state.history(),

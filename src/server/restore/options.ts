@@ -16,7 +16,7 @@ import { readLocations } from './locations.ts';
 
 export interface RestoreOptions {
   readonly source: string;
-  /** Added to the source's revision. If undefined, the new cluster derives its revision from the clock. */
+  /** The new cluster starts at the source's revision plus this, or at the clock's if that is higher. */
   readonly bump: number | undefined;
   /** The source is the final state of an etcd cluster, whose revisions, history and ID are kept. */
   readonly migrate: boolean;
@@ -69,7 +69,7 @@ Flags and their defaults:
   --initial-cluster                              All members: n1=http://host:2380,n2=… (this one alone)
   --initial-advertise-peer-urls                  Where other members reach this one ('http://127.0.0.1:2380')
   --initial-cluster-token 'etcd-cluster'         Distinguishes clusters that have the same members
-  --bump-revision                                Add exactly this number to the source's revision instead of using the clock
+  --bump-revision                                Start at least this far above the source's revision, even if the clock gives less
   --migrate                                      Keep etcd's revisions, history and cluster ID
   --cluster-id                                   With --migrate: etcd's cluster ID in hexadecimal (read from a data directory)
   --wal-dir                                      With --migrate: etcd's --wal-dir, if it had one

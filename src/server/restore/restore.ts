@@ -8,7 +8,7 @@
 import { realpath, rmdir } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { emptyBytes } from '../../base/bytes.ts';
-import { baseDataFormat, skipDataFormat } from '../../base/data-format.ts';
+import { baseDataFormat, waitDataFormat } from '../../base/data-format.ts';
 import { clockRevisionMin, fixedSkip } from '../../core/node/leader/clock-revision.ts';
 import { type InitialMembership, restoredClusterId } from '../../core/raft/confchange/bootstrap.ts';
 import { encodeMembership } from '../../core/raft/confchange/membership.ts';
@@ -158,7 +158,7 @@ async function restoreInto(
     identity: { clusterId, memberId: self.id },
     membership,
     base: restoredAt,
-    dataFormat: start.recovery === undefined ? baseDataFormat : skipDataFormat,
+    dataFormat: start.recovery === undefined && contents.lockTtlMs === 0 ? baseDataFormat : waitDataFormat,
     initial: {
       hardState: { term: migration?.term ?? restoredAt.term, vote: NO_MEMBER, commit: restoredAt.index },
       entries: [],

@@ -26,7 +26,8 @@ const quotaShareMax = 0.8;
 const advisedQuotaFactor = 1.5;
 const gibibyte = 2 ** 30;
 const bumpNote = 'the revision moves ahead according to the clock when the cluster starts; check the clocks first';
-const waitNote = 'the cluster serves 15 to 60 s after its start, once locks of the old one have expired';
+const waitNote =
+  'the cluster grants no lock until those of the old one have expired; `leasectl recovery status` shows for how long';
 /** A source with a short revision does not show whether the cluster moved to 16 digits after it was saved. */
 const longTokensNote =
   'if clients have seen fencing tokens of 16 digits, the new ones will be lower. ' +
@@ -47,7 +48,7 @@ export function formatSummary(restored: RestoreResult): string {
     `  cluster     id ${clusterId.toString(16)}, the same for all members that are restored from this source`,
     `  revision    ${revision}, where the source had ${source.contents.revision}`,
     ...(migration === undefined ? [] : [`  state       ${state.digest} at etcd's index ${migration.appliedIndex}`]),
-    ...(restored.recovery === 'toClock' ? [`  note        ${bumpNote}`] : []),
+    ...(restored.recovery === undefined ? [] : [`  note        ${bumpNote}`]),
     ...(restored.recovery === 'toClock' && revision < shortScale.revisionMax
       ? [`  note        ${longTokensNote}`]
       : []),

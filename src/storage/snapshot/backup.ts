@@ -15,7 +15,6 @@ import { countLeases, decodeRecord } from '../../core/store/records/records.ts';
 import { BackendCorruption, BackendVerifier } from '../../core/store/records/verifier.ts';
 import { unpackRecords } from '../../core/store/records/version-pack.ts';
 import { readVersion } from '../../core/store/records/version-record.ts';
-import { scalarIds } from '../../core/store/scalars.ts';
 import type { Scheduler } from '../../platform/scheduler.ts';
 import type { BackendSnapshot } from '../backend/leveldb/store.ts';
 import { authItems } from '../format/bbolt/auth-records.ts';
@@ -103,7 +102,8 @@ async function planFile(backend: BackendSource, snapshot: Snapshot, perRange: nu
   const samples: bigint[] = [];
   const auth: AuthRecord[] = [];
   const pauses = new PauseCounter(workPerStep);
-  let [leaseCount, leasePages, origin] = [0, 0, 0];
+  const scalars = new Map<number, number>();
+  let [leaseCount, leasePages] = [0, 0];
   for await (const chunk of snapshot.chunks()) {
     for (const record of unpackRecords(chunk)) {
       if (pauses.due(recordCost(record))) await backend.scheduler.pause();
@@ -111,7 +111,7 @@ async function planFile(backend: BackendSource, snapshot: Snapshot, perRange: nu
       if (decoded instanceof BackendCorruption) throw new BackendUnreadableError(backend, decoded.message);
       if (decoded.type === 'version') countVersion(keys, decoded);
       if (decoded.type === 'auth') auth.push(decoded);
-      if (decoded.type === 'scalar' && decoded.id === scalarIds.origin) origin = decoded.value;
+      if (decoded.type === 'scalar') scalars.set(decoded.id, decoded.value);
       if (decoded.type !== 'lease') continue;
       for (let i = countLeases(decoded); i > 0; i--, leaseCount++) leases.add(leaseItemBytes.key, leaseItemBytes.value);
       if (leasePages++ % pagesPerSample === 0) samples.push(firstLeaseId(decoded));
@@ -124,7 +124,7 @@ async function planFile(backend: BackendSource, snapshot: Snapshot, perRange: nu
   const leaseStarts = Array.from({ length: ranges }, (_, i) =>
     i === 0 ? 0n : (samples[Math.floor((samples.length * i) / ranges)] ?? 0n),
   );
-  return { keys, leases, leaseStarts, smallBuckets: { meta: metaItems(meta, origin), ...authItems(auth) } };
+  return { keys, leases, leaseStarts, smallBuckets: { meta: metaItems(meta, scalars), ...authItems(auth) } };
 }
 
 function* encodeItems(tree: TreeWriter, items: readonly BucketItem[]): Pages {

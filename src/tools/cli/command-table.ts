@@ -16,6 +16,7 @@ import { maintenanceCommands } from './commands/maintenance.ts';
 import { memberCommands } from './commands/member.ts';
 import { makeMirror } from './commands/mirror.ts';
 import { once } from './commands/once.ts';
+import { recoveryCommands } from './commands/recovery.ts';
 import { roleCommands } from './commands/role.ts';
 import { snapshotCommands } from './commands/snapshot.ts';
 import { teamCommands } from './commands/team.ts';
@@ -42,6 +43,7 @@ export const groups: readonly CommandGroup[] = [
       ...memberCommands,
       ...maintenanceCommands,
       ...snapshotCommands,
+      ...recoveryCommands,
       log,
     ],
   },

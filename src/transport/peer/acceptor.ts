@@ -299,7 +299,7 @@ export class Acceptor {
       const message = readMessage(frame, hello.member, local.self);
       if (typeof message === 'string') return this.#reject(channel, hello, newRejection('badMessage', message));
       if (message.type !== 'health') return;
-      const { appliedTerm, space, wallMs, hasDiverged, ...linkReport } = message;
+      const { appliedTerm, space, wallMs, ...linkReport } = message;
       this.#options.events.onMessage(linkReport);
     });
   }

@@ -1,5 +1,5 @@
 /**
- * Revisions keep increasing across restores, forced clusters and copied directories (S8, S15, S16).
+ * Revisions keep increasing across restores, forced clusters and copied directories (S8, S15).
  * @module-tag slow
  */
 import { cpSync, renameSync, rmSync } from 'node:fs';
@@ -9,7 +9,6 @@ import { ProcessCluster } from '../../../cluster/launcher/cluster.ts';
 import { buildMemberFlags, etcdRevisions } from '../../../cluster/launcher/layout.ts';
 import { MemberProcess } from '../../../cluster/launcher/member-process.ts';
 import { retry } from '../../../cluster/launcher/poll.ts';
-import { Client } from '../../../src/client/client.ts';
 import { bytes } from '../../server/api/wire-client.ts';
 import { runLeasectl } from '../../tools/cli/run-leasectl.ts';
 import { openConnection } from '../support/helpers.ts';
@@ -103,6 +102,12 @@ test('revisions rise and old watchers resynchronize after each restore of the sa
   }
 });
 
+test('--bump-revision does not lower tokens', async () => {
+  const highest = await put((await prepareMembers(1))[0].restore(backup).start(), 'lost');
+  const bumped = (await prepareMembers(1))[0].restore(backup, '--bump-revision=1000000000').start();
+  expect(await put(bumped, 'new')).toBeGreaterThan(highest);
+});
+
 test('a restore that may lower tokens of 16 digits says so, and its remedy prevents that', async () => {
   const restore = async (...args) => (await prepareMembers(1))[0].restore(...args);
   const microseconds = Date.now() * 1_000;
@@ -162,33 +167,6 @@ test.each([
   member = machine.start(flags);
   expect(await put(member, 'new')).toBeGreaterThan(lost + 1);
   await expectCompacted(member, lost + 2);
-});
-
-test('S16: a restored cluster opens its ports after 15 s, and logs the time that is left', async () => {
-  const machine = (await prepareMembers(1))[0].restore(backup);
-  const startMs = performance.now();
-  const member = machine.start(['--recovery-wait=']);
-  await member.ready(60_000);
-  expect(performance.now() - startMs).toBeGreaterThan(15_000);
-  expect(member.logTail(40)).toMatch(/"secondsLeft":15,"msg":"recovery: waiting.*"secondsLeft":5,.*"started"/s);
-});
-
-test("S16: a cluster with etcd's flags that starts over waits for the locks of the earlier one", async () => {
-  const [machine] = await prepareMembers(1);
-  const first = machine.start(['--recovery-wait=']);
-  await first.ready(60_000);
-  expect(first.logTail(40)).not.toContain('recovery: waiting');
-  await using client = new Client({ endpoints: [first.endpoint] });
-  const held = await client.lock('ledger');
-  await new Promise((resolve) => setTimeout(resolve, 1_000));
-  await first.stop('SIGKILL');
-  rmSync(machine.dataDir, { recursive: true });
-  const second = machine.start(['--recovery-wait=']);
-  await second.ready(60_000);
-  await using rival = new Client({ endpoints: [second.endpoint] });
-  await using _ = await rival.lock('ledger');
-  expect(held.signal.aborted).toBe(true);
-  expect(second.logTail(40)).toMatch(/"msg":"recovery: waiting.*"started"/s);
 });
 
 test("a member with etcd's flags does not start under another member's name", async () => {

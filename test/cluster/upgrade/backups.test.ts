@@ -7,7 +7,6 @@ import { startUntilTestEnds, unpackForTest } from './fixture.ts';
 import { asRoot, freeSpec, memberWithFlags } from './recorded-member.ts';
 import { archived, recordings } from './recordings.ts';
 
-/** The default bump depends on the clock. */
 const bump = 1_000;
 const sources = [
   ...recordings
@@ -32,8 +31,6 @@ test.for(sources)('the $kind of $name restores whole', { timeout: 300_000 }, asy
   const { revision, keys, auth } = contents;
   const leases = source.kind === 'backup' ? roundUpTtls(contents) : contents.leases;
   const restored = await readCurrent(asRoot(member, source.format), source.format);
-  // The start that preceded the backup has moved a revision that follows the clock.
-  const hasMoved = source.kind === 'backup' && source.format >= 8;
-  const expected = hasMoved ? expect.toSatisfy((found) => found > revision + bump) : revision + bump;
+  const expected = expect.toSatisfy((found) => found >= revision + bump);
   expect(restored).toEqual({ revision: expected, keys, leases, auth });
 });

@@ -4,7 +4,7 @@ import { memberServerName } from '../../../src/credentials/cluster-file.ts';
 import { Probe } from '../../support/rpc-probe.ts';
 
 /** The data formats that introduced each feature. They are history, so they do not come from the product. */
-export const firstFormats = { membership: 2, users: 3, extras: 4, bump: 6, removedNames: 7, skip: 8 } as const;
+export const firstFormats = { membership: 2, users: 3, extras: 4, bump: 6, removedNames: 7, skip: 8, wait: 9 } as const;
 export const passwords = { root: 'root password', reader: 'reader password' } as const;
 
 export interface Contents {

@@ -44,8 +44,8 @@ test.for(recordings)('$name opens whole, takes writes, and opens again', { timeo
   await startUntilTestEnds(member);
   const root = asRoot(member, format);
   const opened = await readContents(root, format, contents.revision);
-  // A revision that has come from the clock moves up at each start.
-  const expectRevision = (before) => (format < firstFormats.bump ? before : expect.toSatisfy((now) => now >= before));
+  // The revision moves up to the clock at each start.
+  const expectRevision = (before) => expect.toSatisfy((now) => now >= before);
   expect(opened).toEqual({ ...contents, revision: expectRevision(contents.revision) });
 
   await putIntoBackend(root, spec.dataDir, 'new', 40);

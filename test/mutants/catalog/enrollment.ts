@@ -3,7 +3,6 @@ import { type Edit, edit, type Mutant } from '../mutant.ts';
 
 const newcomer = 'src/core/node/enrollment/newcomer.ts';
 const claim = 'src/core/raft/confchange/claim.ts';
-const termStart = 'src/core/node/leader/term-start.ts';
 const member = 'src/server/enrollment/enrolled-member.ts';
 
 /** The mutants that random faults would take minutes to find. */
@@ -14,7 +13,6 @@ const scenarios: Readonly<Record<string, string>> = {
   CF7: 'power-loss-after-founding',
   CF17: 'stuck-learner',
   CF29: 'clock-steps-back',
-  CF30: 'new-cluster-waits',
   CF31: 'wrong-name-stops',
   CF20: 'growth-before-deadline',
   CF21: 'growth-before-deadline',
@@ -140,12 +138,6 @@ export const enrollmentMutants: readonly Mutant[] = [
     ),
   ),
   mutant(
-    'CF19',
-    'a new cluster starts at revision 1',
-    ['S15'],
-    edit(termStart, 'revision === newRevision && options.startsAtClock', 'false'),
-  ),
-  mutant(
     'CF20',
     'a newcomer ignores the members that dial it',
     ['S13'],
@@ -194,44 +186,10 @@ export const enrollmentMutants: readonly Mutant[] = [
     ),
   ),
   mutant(
-    'CF25',
-    'only a leader that knows of a loss moves up to the clock',
-    ['S15'],
-    edit(termStart, '!(hasLoss || followsClock)', '!hasLoss'),
-  ),
-  mutant(
-    'CF26',
-    'a leader trusts its own clock',
-    ['S15'],
-    edit(termStart, '[...clocksMs.values()]', '[...clocksMs.values()].slice(0, 1)'),
-  ),
-  mutant(
-    'CF27',
-    'a recovery does not wait for the TTLs',
-    ['S16'],
-    edit(termStart, 'return leftMs > 0;', 'return false;'),
-  ),
-  mutant(
-    'CF28',
-    'writes precede the skip of their term',
-    ['S15', 'S16'],
-    edit(
-      termStart,
-      "if (machine.appliedTerm < term) return 'wait';",
-      'if (machine.appliedTerm < term) return undefined;',
-    ),
-  ),
-  mutant(
     'CF29',
     'the wait for dialers follows the wall clock',
     ['V15'],
     edit(newcomer, 'this.#startMs = options.monotonicMs();', 'this.#startMs = options.wallMs();'),
     edit(newcomer, 'monotonicMs() - Math.max(', 'wallMs() - Math.max('),
-  ),
-  mutant(
-    'CF30',
-    "a cluster that starts over with etcd's flags does not wait",
-    ['S16'],
-    edit(termStart, '(options.newClusterWaitMs ?? 0)', '0'),
   ),
 ];

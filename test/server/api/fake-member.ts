@@ -67,6 +67,7 @@ export class FakeMember implements Member {
   leadingTerm: number | undefined;
   nowMs = 0;
   frozenLeftMs = 0;
+  recoveryWait = { locksMs: 0, leasedKeysMs: 0 };
   suspendReason: Member['suspendReason'];
   readonly #suspendListeners: (() => void)[] = [];
   /** If set, requests fail with this reason. */

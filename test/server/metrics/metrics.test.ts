@@ -18,6 +18,7 @@ function observeNode({ registry }: Metrics) {
     watchHub: { count: 6, unsyncedCount: 2, delivered: 12 },
     options: { quotaBytes: 1024 },
     space: { usedBytes: 256 },
+    recovery: { waitLeft: () => ({ locksMs: 0 }) },
     health: { problems: () => [], pendingMs: { wal: 0, backend: 0 }, slowLeader: { transfers: 0 } },
     status: () => ({
       waiting: 2,

@@ -1,4 +1,4 @@
-/** Checks S13 to S16 and durability from what the simulation knows about all machines. */
+/** Checks S13 to S15 and durability from what the simulation knows about all machines. */
 
 import type { Admission } from '../../../src/core/node/enrollment/newcomer.ts';
 import type { Node } from '../../../src/core/node/node.ts';
@@ -33,8 +33,6 @@ export class Checks {
   /** The highest acknowledged revision. */
   revision = 0;
   hadTwin = false;
-  /** Until this time, a lock of a lost history may be held. */
-  heldUntilMs = 0;
   readonly #world: World;
   readonly #writes: Write[] = [];
   /** By cluster: every member list that a leader has had, and the newest version that was applied. */
@@ -84,9 +82,6 @@ export class Checks {
   /** `before` is the highest revision that was acknowledged when the write was sent. */
   onWritten(clusterId: bigint, key: Uint8Array, revision: number, before: number): void {
     if (revision <= before) throw new Violation('S15', `a write got revision ${revision}, after one had got ${before}`);
-    if (this.#world.timeline.nowMs < this.heldUntilMs) {
-      throw new Violation('S16', 'a write succeeded while a lost lock may be held');
-    }
     this.revision = Math.max(this.revision, revision);
     this.#writes.push({ clusterId, key });
   }

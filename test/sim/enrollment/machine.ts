@@ -39,6 +39,8 @@ export class Machine {
   /** The data directory. */
   data: TestMember | undefined;
   isUnusable = false;
+  /** Whether it recognizes its directory as a copy. That ends once it has seen a wait begin. */
+  isCopy = false;
   foundingId: MemberId | undefined;
   /** The ID that the current or last newcomer claims. */
   claimedId: MemberId | undefined;
@@ -171,7 +173,8 @@ export class Machine {
     const { world, name, host } = this;
     const plan = { clusterId, memberId, membership: encodeMembership(membership), name, endpoint: `${name}:2379` };
     const onBug = (error: unknown) => world.driver.fail(error);
-    const revisions = { startsAtClock: true, isCopy: () => false };
+    const isCopy = () => this.isCopy && this.node?.machine.scalars.get('recoveryRevision') === 0;
+    const revisions = { startsAtClock: true, isCopy };
     const nodeOptions = { hasClusterFile: true, logTrailingEntriesMax: world.seed % 2n === 0n ? 5 : 500, revisions };
     return new TestMember(plan, host, { seed: world.seed ^ memberId, nodeOptions, peers: world, onBug });
   }
@@ -187,7 +190,6 @@ export class Machine {
     });
   }
 
-  /** It accepts writes during a recovery too, so that the leader alone must hold them back. */
   async #serve(): Promise<void> {
     const { process } = this;
     this.serves = true;

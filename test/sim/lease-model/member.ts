@@ -11,6 +11,7 @@ import type { NodeOptions } from '../../../src/core/node/options.ts';
 import type { PeerMessage } from '../../../src/core/node/peer-message.ts';
 import type { Ports } from '../../../src/core/node/ports.ts';
 import { Proposer } from '../../../src/core/node/proposer.ts';
+import { Recovery } from '../../../src/core/node/recovery.ts';
 import type { ClientRequests } from '../../../src/core/node/requests/client-requests.ts';
 import { LeaseQueries } from '../../../src/core/node/requests/lease-queries.ts';
 import { Proposals } from '../../../src/core/node/requests/proposals.ts';
@@ -88,6 +89,7 @@ export class ModelMember {
       this.clock,
       new LeaseHistory(),
       new HistoryLimit({ report: () => undefined }),
+      new Recovery(undefined, raft, { send: () => undefined }, { hostMs: 0 }),
     );
     this.proposer = this.createProposer(new Proposals(id, 1, 1_000));
   }

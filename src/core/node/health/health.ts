@@ -9,7 +9,6 @@
  * faulty member).
  */
 
-import { skipDataFormat } from '../../../base/data-format.ts';
 import type { LessorClock } from '../../lessor/primary/clock.ts';
 import { type ActiveTime, addMs, TIME_ZERO } from '../../lessor/primary/time.ts';
 import { type MemberId, NO_MEMBER, type Term } from '../../raft/entry.ts';
@@ -303,15 +302,8 @@ export class Health {
       isCoolingDown: this.slowLeader.isCoolingDown,
       wantsResponse,
       ...this.#state(),
-      ...this.#historyFields(to),
+      wallMs: this.#wallMs && Math.max(0, Math.round(this.#wallMs())),
     });
-  }
-
-  #historyFields(to: MemberId): Pick<HealthReport, 'wallMs' | 'hasDiverged'> {
-    const { peers } = this.#ports;
-    const isReadable = peers.supportedFormat === undefined || (peers.supportedFormat(to) ?? 0) >= skipDataFormat;
-    if (this.#wallMs === undefined || !isReadable) return {};
-    return { wallMs: Math.max(0, Math.round(this.#wallMs())), hasDiverged: this.#raft.isHalted };
   }
 }
 

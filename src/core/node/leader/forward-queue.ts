@@ -126,5 +126,6 @@ function countedBytes({ encoded }: OutgoingCommand): number {
 
 /** Whether only the leader may create the command. Such commands are never forwarded (L13). */
 function isLeaderOnly(command: Command): boolean {
-  return isPrimaryCommand(command) || ['sweep', 'raise', 'frozen', 'skip', 'recover'].includes(command.type);
+  const types = ['sweep', 'raise', 'frozen', 'skip', 'recover', 'beginWait', 'recordLockTtl'];
+  return isPrimaryCommand(command) || types.includes(command.type);
 }

@@ -3,8 +3,8 @@
  * promoted once the first entry of the leader's term is applied, and demoted as soon as the role or term changes.
  * Invariants: L3 (only confirmed leaders expire leases), L13 (expiry applies only in its term).
  *
- * Besides the primary's, those commands are sweeps, upgrades of the data format (`raise`), and the countdown (`frozen`)
- * of a freeze (L17).
+ * Besides the primary's, those commands are sweeps, upgrades of the data format (`raise`), the countdown (`frozen`) of
+ * a freeze (L17), and those of `Recovery`.
  */
 
 import { NO_SLOT } from '../../../base/collections/id-table.ts';
@@ -18,13 +18,15 @@ import type { ReceivedQuery } from '../../lessor/primary/query-queue.ts';
 import { type ActiveTime, addMs, DISTANT_PAST, type DueTime, TIME_ZERO } from '../../lessor/primary/time.ts';
 import type { Entry, Index, MemberId, Term } from '../../raft/entry.ts';
 import type { Raft } from '../../raft/raft.ts';
+import { mayHoldLostLock } from '../../state/recovery-wait.ts';
 import type { LeaseObserver, StateMachine } from '../../state/state-machine.ts';
 import { type Caller, internalCaller } from '../../store/commands/caller.ts';
-import type { Command, LeaseId, Origin } from '../../store/commands/command.ts';
+import { type Command, type LeaseId, NO_LEASE, type Origin } from '../../store/commands/command.ts';
 import type { LeaseHistory } from '../lease-history.ts';
 import type { NodeOptions } from '../options.ts';
 import type { ForwardQueries, LeaseQuery, PeerResponse, TtlTransfer } from '../peer-message.ts';
 import type { Ports } from '../ports.ts';
+import type { Recovery } from '../recovery.ts';
 import type { HistoryLimit } from '../space/history-limit.ts';
 import { CommitDelay } from './commit-delay.ts';
 import { SweepScheduler } from './sweep-scheduler.ts';
@@ -57,6 +59,7 @@ export class LeaderTasks {
   readonly #machine: StateMachine;
   readonly #sweepScheduler: SweepScheduler;
   readonly #historyLimit: HistoryLimit;
+  readonly #recovery: Recovery;
   readonly #commitDelay = new CommitDelay();
   #nextFormatCheckMs: ActiveTime = DISTANT_PAST;
   #nextFreezeCheckMs = Number.NEGATIVE_INFINITY;
@@ -92,7 +95,9 @@ export class LeaderTasks {
     clock: LeaseClock,
     leaseHistory: LeaseHistory,
     historyLimit: HistoryLimit,
+    recovery: Recovery,
   ) {
+    this.#recovery = recovery;
     this.#historyLimit = historyLimit;
     this.#clock = clock;
     this.#leaseHistory = leaseHistory;
@@ -157,15 +162,15 @@ export class LeaderTasks {
   }
 
   /**
-   * Call after every entry, to promote at the term's first (L3), or at the one that ends a recovery, so that no TTL
-   * runs while clients cannot renew. `termBefore` is the previous entry's term.
+   * Call after every entry, to promote at the term's first (L3), or at the one that begins a recovery's wait, which
+   * decides on the deadlines and renewals of the old leases (S16). `termBefore` is the previous entry's term.
    */
   finishEntryAndMaybePromote(entry: Entry, termBefore: Term): void {
     this.#stampBefore = this.#machine.lessor.lastStamp;
     if (this.leaderTerm === undefined || entry.term !== this.leaderTerm || this.primary.term === this.leaderTerm) {
       return;
     }
-    if (this.#machine.scalars.get('recovery') > 0) return;
+    if (this.#recovery.isPending(this.#machine)) return;
     const { leaseMs, dueMs } = this.#clock;
     this.primary.promote(entry.term, { index: entry.index - 1, term: termBefore }, leaseMs, dueMs);
     this.#isPromoting = true;
@@ -252,8 +257,11 @@ export class LeaderTasks {
   }
 
   #passToPrimary(query: ReceivedQuery<QueryKey>): void {
-    if (query.kind === 'keepAlive') this.primary.renew(query);
-    else this.primary.timeToLive(query);
+    const { scalars, lessor } = this.#machine;
+    if (query.kind === 'timeToLive') this.primary.timeToLive(query);
+    // Its holder gets the response for a lease that does not exist (S16).
+    else if (mayHoldLostLock(scalars, lessor, query.id)) this.primary.renew({ ...query, id: NO_LEASE });
+    else this.primary.renew(query);
   }
 
   #isFrozen(): boolean {
@@ -278,6 +286,7 @@ export class LeaderTasks {
     }
     const maintenance =
       this.#checkpointFreeze() ??
+      this.#recovery.decide(this.#machine) ??
       this.#upgradeFormat(nowMs) ??
       this.#historyLimit.decide(this.#machine) ??
       this.#sweepScheduler.decide(term, nowMs);
@@ -322,7 +331,7 @@ export class LeaderTasks {
   onProposalDropped(command: Command): void {
     if (command.type === 'sweep') this.#sweepScheduler.reset();
     else if (command.type === 'compact') this.#historyLimit.onCommandEnded();
-    else if (command.type !== 'raise' && command.type !== 'frozen') this.primary.onProposalDropped(command);
+    else if (isPrimaryCommand(command)) this.primary.onProposalDropped(command);
   }
 
   /** Records a command that is part of the last log entry. */

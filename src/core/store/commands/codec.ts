@@ -99,7 +99,7 @@ export function* unpackCommandsInSteps(payload: Uint8Array): Steps<OriginatedCom
 export function* decodePayload(payload: Uint8Array): Steps<OriginatedCommand[] | string> {
   const bytes = asBuffer(payload);
   const format = bytes[0];
-  if (format === undefined || format < entryFormats.plain || format > entryFormats.withSkip) {
+  if (format === undefined || format < entryFormats.plain || format > entryFormats.withWait) {
     return 'D4: a commands entry must have a known format';
   }
   const commands: OriginatedCommand[] = [];

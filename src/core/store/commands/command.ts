@@ -221,7 +221,7 @@ export interface Bump {
 
 /**
  * Moves the store to a revision from the clock, so that lost revisions, which clients may hold as fencing tokens, are
- * not issued again. It is the first command of a leader's term, and ends a recovery (docs/decisions/0053).
+ * not issued again. It is the first command of a leader's term (docs/internals/recovery.md).
  */
 export interface Skip {
   readonly type: 'skip';
@@ -229,9 +229,32 @@ export interface Skip {
   readonly revision: number;
 }
 
-/** Begins a recovery. It is never proposed, but written into the log of a cluster that takes the place of another. */
+/** Tells the next leader of a loss of history. It is never proposed, but written into the log of the new cluster. */
 export interface Recover {
   readonly type: 'recover';
+}
+
+/** Begins the wait after a recovery (`core/state/recovery-wait.ts`). It follows a `Skip`, in the same entry. */
+export interface BeginWait {
+  readonly type: 'beginWait';
+  /** How long locks wait, and how long other puts with a lease do. */
+  readonly locksMs: number;
+  readonly leasedKeysMs: number;
+  /** Whether the operator chose the times. Otherwise the TTLs in the state can lengthen them. */
+  readonly isExact: boolean;
+  /** The Unix time. */
+  readonly timeMs: number;
+}
+/** Records the time that is left of the wait. The leader proposes it periodically, and any member for an operator. */
+export interface ShortenWait {
+  readonly type: 'shortenWait';
+  /** 0 ends the wait. */
+  readonly leftMs: number;
+}
+/** Records that a lock has had this TTL, so that a later recovery waits as long. */
+export interface RecordLockTtl {
+  readonly type: 'recordLockTtl';
+  readonly ttlMs: number;
 }
 
 export type Command =
@@ -254,7 +277,10 @@ export type Command =
   | FreezeCheckpoint
   | Bump
   | Skip
-  | Recover;
+  | Recover
+  | BeginWait
+  | ShortenWait
+  | RecordLockTtl;
 
 /** A command as stored in an entry. `caller` is set only when authentication is enabled. */
 export interface OriginatedCommand {

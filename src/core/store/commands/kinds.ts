@@ -34,6 +34,9 @@ export const KIND = {
   bump: 22,
   skip: 23,
   recover: 24,
+  beginWait: 25,
+  shortenWait: 26,
+  recordLockTtl: 27,
 } as const;
 /**
  * These tags are followed by a caller and then the command's kind. `CALLER_TAG_EXTRAS` is used for kinds above 17,
@@ -70,11 +73,15 @@ export const commandTraits: Readonly<Record<Command['type'], CommandTraits>> = {
   bump: { isInternal: true, isBlockedWhenCorrupt: false },
   skip: { isInternal: true, isBlockedWhenCorrupt: false },
   recover: { isInternal: true, isBlockedWhenCorrupt: false },
+  beginWait: { isInternal: true, isBlockedWhenCorrupt: false },
+  shortenWait: { isInternal: true, isBlockedWhenCorrupt: false },
+  recordLockTtl: { isInternal: true, isBlockedWhenCorrupt: false },
 };
 
 /** Returns the entry format that a command requires, given the first tag after its origin. */
 export function requiredEntryFormat(firstTag: number): number {
   // Only members propose the kinds from `bump` on, so these have no caller tag and are always the first tag.
+  if (firstTag >= KIND.beginWait) return entryFormats.withWait;
   if (firstTag >= KIND.skip) return entryFormats.withSkip;
   if (firstTag >= KIND.bump) return entryFormats.withBump;
   if (firstTag >= CALLER_TAG_EXTRAS) return entryFormats.withExtras;

@@ -21,6 +21,9 @@ export type RejectionReason =
   /** A CORRUPT alarm is raised. */
   | 'corrupt'
   | 'tooManyAlarms'
+  /** During the wait after a recovery, the command puts a lock's key, or another key with a lease. */
+  | 'locksWait'
+  | 'leasedKeysWait'
   /** The keys and values in the response would exceed the size limit. */
   | 'responseTooLarge'
   /** The term of an `expire`, `checkpoint` or `clear` differs from its entry's. */

@@ -1,4 +1,4 @@
-/** The log entry with which a cluster begins that takes the place of another (docs/decisions/0053). */
+/** The log entry with which a cluster begins that takes the place of another (docs/internals/recovery.md). */
 import { type Entry, type Index, NO_MEMBER, type Term } from '../../raft/entry.ts';
 import { encodeCommand, packCommands } from './codec.ts';
 
@@ -7,8 +7,4 @@ const payload = packCommands([encodeCommand({ origin, command: { type: 'recover'
 
 export function recoveryEntry(index: Index, term: Term): Entry {
   return { index, term, kind: 'commands', payload };
-}
-
-export function isRecoveryEntry(entry: Entry): boolean {
-  return entry.kind === 'commands' && Buffer.compare(entry.payload, payload) === 0;
 }

@@ -12,6 +12,7 @@ import { authChangeFields, readAuthChange } from './auth-change.ts';
 import type { Caller } from './caller.ts';
 import {
   type Alarm,
+  type BeginWait,
   type ChangeMember,
   type Command,
   type Compare,
@@ -139,6 +140,12 @@ function commandFields(command: Command): Tuple {
       return [int(command.revision)];
     case 'recover':
       return [];
+    case 'beginWait':
+      return [int(command.locksMs), int(command.leasedKeysMs), Number(command.isExact), int(command.timeMs)];
+    case 'shortenWait':
+      return [int(command.leftMs)];
+    case 'recordLockTtl':
+      return [int(command.ttlMs)];
     case 'sweep':
       return [int(command.revision), int(command.sub)];
     case 'raise':
@@ -190,6 +197,12 @@ function readCommandFields(fields: TupleReader, kind: number): Command {
       return { type: 'skip', revision: fields.count() };
     case KIND.recover:
       return { type: 'recover' };
+    case KIND.beginWait:
+      return readBeginWait(fields);
+    case KIND.shortenWait:
+      return { type: 'shortenWait', leftMs: fields.count() };
+    case KIND.recordLockTtl:
+      return { type: 'recordLockTtl', ttlMs: fields.count() };
     case KIND.freeze:
       return { type: 'freeze', forMs: fields.int(), by: fields.text(), why: fields.text() };
     case KIND.frozen:
@@ -373,6 +386,11 @@ function* readOpsInSteps(list: TupleReader, depth: number, pauses: PauseCounter)
 function readAlarm(fields: TupleReader): Alarm {
   const [action, member] = [fields.choice(alarmActions), fields.uint64()];
   return { type: 'alarm', action, member, kind: fields.choice(alarmKinds) };
+}
+
+function readBeginWait(fields: TupleReader): BeginWait {
+  const [locksMs, leasedKeysMs] = [fields.count(), fields.count()];
+  return { type: 'beginWait', locksMs, leasedKeysMs, isExact: fields.flags(1) === 1, timeMs: fields.count() };
 }
 
 function readChangeMember(fields: TupleReader): ChangeMember {

@@ -43,6 +43,10 @@ export const acts: Readonly<Record<string, Describe>> = {
     const { forMs, why } = wire.FreezeRequest.decode(request);
     return { action: 'lease freeze', object: { seconds: toNumber(forMs) / 1_000, why } };
   },
+  '/leasehold.v1.Cluster/EndRecovery': (_request, _ctx, { recoveryWait }) => ({
+    action: 'recovery end',
+    object: { secondsLeft: Math.ceil(recoveryWait.locksMs / 1_000) },
+  }),
   '/etcdserverpb.Cluster/MemberAdd': always('member add', wire.MemberAddRequest, ({ peerURLs }) => ({
     urls: peerURLs.join(),
   })),

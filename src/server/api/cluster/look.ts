@@ -57,9 +57,16 @@ export function lookService({ member, headers, metrics }: Api): ServiceMethods {
         key: toBytes(from),
         rangeEnd: toBytes(to ?? '\0'),
       }));
-      return { header: headers.now(), members: redacted, user: authorizer.enabled ? ctx.caller?.user : '', readable };
+      const user = authorizer.enabled ? ctx.caller?.user : '';
+      return { header: headers.now(), members: redacted, user, readable, ...describeRecovery(member) };
     }),
   };
+}
+
+function describeRecovery({ state, recoveryWait }: Member): Sparse<Message<'LookResponse'>> {
+  if (state.scalars.get('recoveryRevision') === 0) return {};
+  const { locksMs: locksLeftMs, leasedKeysMs: leasedKeysLeftMs } = recoveryWait;
+  return { recovery: { locksLeftMs, leasedKeysLeftMs, timeMs: state.scalars.get('recoveryTimeMs') } };
 }
 
 /**

@@ -115,7 +115,11 @@ export function kvService(api: Api): ServiceMethods {
         }),
       );
       if (!withClocks) return respond(read, ctx);
-      const clocks = wire.TxnResponse.encode({ clocksMs: member.clocksMs().map(Math.round) });
+      const clocks = wire.TxnResponse.encode({
+        clocksMs: member.clocksMs().map(Math.round),
+        recoveryRevision: member.state.scalars.get('recoveryRevision'),
+        recoveryTimeMs: member.state.scalars.get('recoveryTimeMs'),
+      });
       return respond(read, ctx, Buffer.concat([headers.field(read.revision).bytes, clocks]));
     }
     const leasedTxn = leases.length === 0 ? txn : withLeases(txn, leases);

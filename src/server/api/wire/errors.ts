@@ -128,6 +128,15 @@ const errorsByName = {
   memberLacksSpace: ['Unavailable', 'leasehold: this member is short of disk space or memory'],
   memberLags: ['Unavailable', 'leasehold: this member does not keep up with a leader; wait on another member'],
   behindLeader: ['Unavailable', 'leasehold: this member is catching up with the leader'],
+  // The time that is left is appended to these two.
+  locksWait: [
+    'Unavailable',
+    'leasehold: locks wait after a recovery, because earlier holders may still rely on theirs',
+  ],
+  leasedKeysWait: [
+    'Unavailable',
+    'leasehold: keys with a lease wait after a recovery, because earlier holders may still rely on them as locks',
+  ],
   internal: ['Internal', 'leasehold: internal error'],
 } as const satisfies Record<string, readonly [CodeName, string]>;
 

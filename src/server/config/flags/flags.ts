@@ -45,13 +45,13 @@ const usedFlags: readonly MemberFlag[] = [
   used(
     'recovery-wait',
     '',
-    'How long a restored, forced or new cluster waits for lost locks to expire. By default the longest TTL in its data, from 15s to 60s; a new cluster waits unless it can tell that it replaces none',
+    'How long locks and other keys with a lease wait after a recovery, or in a new cluster; 0 for tests. By default the longest TTL of a lock, at least 15s; a new cluster waits unless it can tell that it replaces none',
     { kind: 'duration', isExtension: true },
   ),
   usedSwitch(
     'bump-revision-if-new',
     true,
-    'Take the revisions of a new cluster from the clock, so that fencing tokens rise after a loss of data. Turn it off only for tests that need revision 1',
+    'Move small revisions, such as those of a new cluster, up to the clock, so that fencing tokens rise after a loss of data. Turn it off, at every start, only for tests that need revision 1',
     { isExtension: true },
   ),
   used('discovery-endpoints', '', 'First start only. Endpoints of the etcd or leasehold cluster used for discovery'),

@@ -1,4 +1,5 @@
 /** Converts backend records to items of etcd's buckets, for snapshot files. */
+
 import { int64From } from '../../../base/binary/int64.ts';
 import { Float64Column, Int32Column } from '../../../base/collections/columns.ts';
 import { PairSort } from '../../../base/collections/pair-sort.ts';
@@ -15,10 +16,12 @@ import {
   leasePageHeader,
 } from '../../../core/store/records/records.ts';
 import type { VersionRecord } from '../../../core/store/records/version-record.ts';
+import { scalarIds } from '../../../core/store/scalars.ts';
 import {
   encodeKeyValue,
   encodeLease,
   encodeRevisionKey,
+  lockTtlItem,
   messageLength,
   originItem,
   revisionKeyBytes,
@@ -53,14 +56,16 @@ const storageVersion = '3.7.0';
 
 /**
  * Encodes the `meta` bucket. `meta.sweep` is set while compacted versions are still being removed. The compaction is
- * then only marked as scheduled, and etcd resumes it. `origin` is the scalar of that name, or 0.
+ * then only marked as scheduled, and etcd resumes it. `scalars` has the state's scalars, by ID.
  */
-export function metaItems(meta: BackendMeta, origin: number): readonly BucketItem[] {
+export function metaItems(meta: BackendMeta, scalars: ReadonlyMap<number, number>): readonly BucketItem[] {
   const { appliedIndex, appliedTerm, compactRevision, sweep } = meta;
   const compacted = encodeRevisionKey({ revision: Math.max(0, compactRevision), sub: 0, isDeletion: false });
   const items: [string, Buffer][] = [['consistent_index', uint64(BigInt(appliedIndex))]];
   if (compactRevision > 0 && sweep === undefined) items.push(['finishedCompactRev', compacted]);
-  if (origin > 0) items.push([originItem, uint64(BigInt(origin))]);
+  const [lockTtlMs, origin] = [scalars.get(scalarIds.lockTtlMs), scalars.get(scalarIds.origin)];
+  if (lockTtlMs !== undefined) items.push([lockTtlItem, uint64(BigInt(lockTtlMs))]);
+  if (origin !== undefined) items.push([originItem, uint64(BigInt(origin))]);
   if (compactRevision > 0) items.push(['scheduledCompactRev', compacted]);
   items.push(['storageVersion', Buffer.from(storageVersion)], ['term', uint64(BigInt(appliedTerm))]);
   return items.map(([name, value]) => [Buffer.from(name), value]);

@@ -22,6 +22,8 @@ import { writeUint64 } from '../../../core/store/records/fields.ts';
 
 /** The item of the `meta` bucket that tells backups of different histories apart. etcd ignores it. */
 export const originItem = 'leaseholdOrigin';
+/** An item of the `meta` bucket that etcd ignores: the longest TTL that a lock has had, in milliseconds. */
+export const lockTtlItem = 'leaseholdLockTtl';
 
 /** A key of the bucket `key`. */
 export interface RevisionKey {

@@ -11,7 +11,7 @@ import type { AuthRecord } from '../../../core/store/records/auth-record.ts';
 import { readAuth } from './auth-records.ts';
 import { NewestChanges } from './newest-changes.ts';
 import { type EtcdFile, EtcdFileError } from './reader.ts';
-import { type RevisionKey, readKeyValue, readLease, readRevisionKey } from './records.ts';
+import { lockTtlItem, type RevisionKey, readKeyValue, readLease, readRevisionKey } from './records.ts';
 
 export interface RestoredLease {
   readonly id: LeaseId;
@@ -30,6 +30,8 @@ export class EtcdState {
   readonly appliedIndex: number = 0;
   readonly appliedTerm: number | undefined;
   readonly keyCount: number;
+  /** The longest TTL that a lock has had, or 0 if the file does not say. */
+  readonly lockTtlMs: number = 0;
   readonly #file: EtcdFile;
   readonly #seed: number;
   /** For each item of the `key` bucket, 1 if it is the newest version of a live key. */
@@ -59,6 +61,9 @@ export class EtcdState {
       const name = key.toString('latin1');
       if (name === 'consistent_index' && value.length === 8) this.appliedIndex = Number(value.readBigUInt64BE());
       if (name === 'term' && value.length === 8) this.appliedTerm = Number(value.readBigUInt64BE());
+      if (name === lockTtlItem && value.length === 8) {
+        this.lockTtlMs = Math.min(Number(value.readBigUInt64BE()), leaseTtlSecondsMax * 1_000);
+      }
       if (/^(scheduled|finished)CompactRev$/.test(name)) {
         this.compactRevision = Math.max(this.compactRevision, readRevisionKey(value)?.revision ?? 0);
       }

@@ -160,6 +160,14 @@ function formatOperation(tuple: Tuple, formatKey: KeyFormatter): Part {
       return commandPart('skip', fieldPart('revision', tuple.number()));
     case 24:
       return commandPart('recover');
+    case 25: {
+      const times = [durationPart('locks', tuple.number()), durationPart('leased-keys', tuple.number())];
+      return commandPart('begin-wait', ...times, fieldPart('exact', tuple.number()), fieldPart('time', tuple.number()));
+    }
+    case 26:
+      return commandPart('shorten-wait', durationPart('left', tuple.number()));
+    case 27:
+      return commandPart('record-lock-ttl', durationPart('ttl', tuple.number()));
     default:
       throw new DecodeError(`a command of kind ${kind}, which this version does not know`);
   }

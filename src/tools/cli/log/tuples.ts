@@ -5,7 +5,7 @@
 import { Unpackr } from 'msgpackr/unpack';
 
 /** Supported versions of the command encoding, which is given in the first payload byte. */
-const knownFormats: readonly unknown[] = [1, 2, 3, 4, 5];
+const knownFormats: readonly unknown[] = [1, 2, 3, 4, 5, 6];
 const lengthBytes = 4;
 const unpackr = new Unpackr({ useRecords: false, int64AsType: 'bigint' });
 

@@ -272,7 +272,8 @@ function writeHealth(writer: ByteWriter, report: HealthReport): void {
   writeSpace(writer, report.space);
   if (report.wallMs === undefined) return;
   writer.varint(report.wallMs);
-  writer.bool(report.hasDiverged === true);
+  // `oldestPeerRelease` requires a flag here, which is no longer used.
+  writer.bool(false);
 }
 
 function writeSpace(writer: ByteWriter, space: SpaceStatus): void {
@@ -310,8 +311,14 @@ function readHealth(reader: ByteReader, envelope: Pick<HealthReport, 'from' | 't
     wantsResponse: reader.bool(),
     ...(reader.remaining > 0 && { appliedTerm: reader.varint() }),
     ...(reader.remaining > 0 && { space: readSpace(reader) }),
-    ...(reader.remaining > 0 && { wallMs: reader.varint(), hasDiverged: reader.bool() }),
+    ...(reader.remaining > 0 && { wallMs: readWallMs(reader) }),
   };
+}
+
+function readWallMs(reader: ByteReader): number {
+  const wallMs = reader.varint();
+  if (reader.remaining > 0) reader.bool();
+  return wallMs;
 }
 
 const digestBytes = 16;

@@ -180,11 +180,19 @@ function sweepPositions(
  * effect.
  */
 function randomMove(prng: Prng, current: number): Command {
+  if (prng.chance(0.3)) return randomWaitCommand(prng);
   const revision = prng.pick([current, current + 1, current + 1_000, 2 ** 31 - 3, 2 ** 32 - 3, 1.8e15, 1.8e15, 9e15]);
   if (prng.chance(0.3)) return { type: 'bump', revision, onlyIfPending: prng.chance(0.1) };
   return prng.chance(0.1)
     ? { type: 'recover' }
     : { type: 'skip', revision: prng.pick([revision, current + prng.between(2, 9)]) };
+}
+
+/** Most waits soon end, so that puts with a lease are not rejected for the rest of a run. */
+function randomWaitCommand(prng: Prng): Command {
+  if (prng.chance(0.6)) return { type: 'shortenWait', leftMs: prng.pick([0, 0, 500, 5_000]) };
+  if (prng.chance(0.5)) return { type: 'recordLockTtl', ttlMs: prng.pick([20_000, 90_000]) };
+  return { type: 'beginWait', locksMs: 1_000, leasedKeysMs: prng.pick([0, 400]), isExact: true, timeMs: 1 };
 }
 
 /** Reads `machine` to make commands likely to have an effect, but does not modify it. */

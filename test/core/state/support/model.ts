@@ -69,6 +69,9 @@ function precedes(a: Position, b: Position): boolean {
   return a.revision < b.revision || (a.revision === b.revision && a.sub < b.sub);
 }
 
+/** Of the generated keys, only `key/N` with the lease N has the form of a lock's. */
+const isLock = (key: string, lease: bigint): boolean => key === `key/${lease}`;
+
 export class Model {
   revision = 1;
   stamps = 0;
@@ -90,6 +93,7 @@ export class Model {
   versions: ModelVersion[] = [];
   /** The leases that the last command granted in a txn, and those it removed by detaching their last key. */
   txnLeases: TxnLeaseChanges = { created: [], emptied: [] };
+  #wait = { leftMs: 0, onlyLocksMs: 0 };
   /** The revisions that were skipped are those strictly between `after` and `before`. */
   readonly #gaps: { readonly after: number; readonly before: number }[] = [];
   #pending: ModelEvent[] = [];
@@ -174,6 +178,13 @@ export class Model {
   #execute(command: Command, term: number): unknown {
     const alarmError = this.#checkAlarms(command);
     if (alarmError !== undefined) return alarmError;
+    const leasedPuts = (one: Command | Range): Put[] => {
+      if (one.type === 'txn') return [...one.success, ...one.failure].flatMap(leasedPuts);
+      return one.type === 'put' && one.lease !== 0n ? [one] : [];
+    };
+    const { leftMs, onlyLocksMs } = this.#wait;
+    if (leftMs > 0 && leasedPuts(command).some(({ key, lease }) => isLock(text(key), lease))) return 'locksWait';
+    if (leftMs > onlyLocksMs && leasedPuts(command).length > 0) return 'leasedKeysWait';
     switch (command.type) {
       case 'grant':
         if (command.id === 0n) return 'leaseNotFound';
@@ -248,11 +259,27 @@ export class Model {
         };
       case 'skip': {
         const isRestored = this.isRecovering && this.compacted === this.revision;
-        [this.format, this.isRecovering] = [8, false];
+        [this.format, this.isRecovering] = [Math.max(this.format, 8), false];
         const touched = this.#skip(command.revision);
         if (touched > 0 && isRestored) this.#compact(command.revision, command.revision);
         return { type: 'done', touched };
       }
+      case 'beginWait':
+        this.format = 9;
+        for (const [id, lease] of [...this.leases].sort(([, a], [, b]) => a.stamp - b.stamp)) {
+          const hasLock = [...this.keys].some(([key, kv]) => kv.lease === id && isLock(key, id));
+          if (hasLock && lease.remaining > 0) Object.assign(lease, { remaining: 0, stamp: ++this.stamps });
+        }
+        this.#wait = { leftMs: command.locksMs, onlyLocksMs: command.locksMs - command.leasedKeysMs };
+        return { type: 'done', touched: 1 };
+      case 'shortenWait': {
+        const before = this.#wait.leftMs;
+        this.#wait.leftMs = Math.min(before, command.leftMs);
+        return { type: 'done', touched: Number(this.#wait.leftMs < before) };
+      }
+      case 'recordLockTtl':
+        this.format = 9;
+        return { type: 'done', touched: 1 };
       case 'recover':
         this.isRecovering = true;
         return { type: 'done', touched: 1 };

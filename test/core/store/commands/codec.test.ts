@@ -124,6 +124,13 @@ const goldens: readonly [string, Command, string][] = [
   ],
   ['skip', { type: 'skip', revision: 2 ** 50 }, '95cffedcba987654321003ce0001117017cb4310000000000000'],
   ['recover', { type: 'recover' }, '94cffedcba987654321003ce0001117018'],
+  [
+    'beginWait',
+    { type: 'beginWait', locksMs: 60_000, leasedKeysMs: 15_000, isExact: true, timeMs: 2 ** 40 },
+    '98cffedcba987654321003ce0001117019cdea60cd3a9801cb4270000000000000',
+  ],
+  ['shortenWait', { type: 'shortenWait', leftMs: 300 }, '95cffedcba987654321003ce000111701acd012c'],
+  ['recordLockTtl', { type: 'recordLockTtl', ttlMs: 60_000 }, '95cffedcba987654321003ce000111701bcdea60'],
   ['freeze', { type: 'freeze', forMs: 5, by: 'a', why: 'b' }, '97cffedcba987654321003ce000111701305a161a162'],
   ['frozen', { type: 'frozen', beforeMs: 5, leftMs: 4 }, '96cffedcba987654321003ce00011170140504'],
 ];

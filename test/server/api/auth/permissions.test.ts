@@ -64,6 +64,7 @@ const table: Record<string, readonly [allowed: string[], request?: object, resul
   '/leasehold.v1.Lease/KeepAlive': [writers, { ids: [lease] }],
   '/leasehold.v1.Lease/Grant': [anyUser, { ttl_ms: 60_000 }],
   '/leasehold.v1.Lease/Freeze': [rootOnly],
+  '/leasehold.v1.Cluster/EndRecovery': [rootOnly],
   '/leasehold.v1.Lease/Soonest': [anyUser],
   '/leasehold.v1.Lease/List': [anyUser],
   '/leasehold.v1.Lease/Explain': [readers, { id: lease }],

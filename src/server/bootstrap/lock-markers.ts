@@ -1,0 +1,188 @@
+/**
+ * Remembers, outside the data directory, that a lock is held. A developer deletes the data and starts again, while a
+ * program still holds a lock of the old cluster. Empty directories do not show that, and waiting at every start would
+ * slow everyone. So a member keeps *markers* while it knows of a held lock. Their modification time is when its holder
+ * must have given it up, and a successor on this machine makes locks wait until then.
+ * Invariants: S16 (a recovery waits for the TTLs).
+ */
+import { hash } from 'node:crypto';
+import { accessSync, constants, lstatSync } from 'node:fs';
+import { glob, lutimes, rm, writeFile } from 'node:fs/promises';
+import { join, resolve } from 'node:path';
+import type { Lessor } from '../../core/lessor/lessor.ts';
+import type { Predecessor } from '../../core/node/options.ts';
+import { recoveryWaitMsMin } from '../../core/node/recovery.ts';
+import { isLockKey, longestLockTtlMs } from '../../core/state/lock/lock-leases.ts';
+import type { StateMachine } from '../../core/state/state-machine.ts';
+import type { AppliedCommand } from '../../core/store/commands/outcome.ts';
+import { lastingTempDir } from '../../platform/files.ts';
+import type { MemberConfig } from '../config/config.ts';
+import { isLocal } from '../config/urls.ts';
+
+/** How often `update` must be called. */
+export const markerIntervalMs = 200;
+/** A marker is set this much later than needed, and moved when half of that is used up. */
+const marginMs = 1_000;
+/** With more leases and leased keys, searching them for locks takes too long. */
+const searchedMax = 2_000;
+/** The markers of processes that crashed are deleted once they have been over for this long. */
+const keptMs = 60_000;
+
+type Config = Pick<
+  MemberConfig,
+  | 'clusterFile'
+  | 'bumpRevisionIfNew'
+  | 'recoveryWaitMs'
+  | 'dataDir'
+  | 'initialCluster'
+  | 'listenClientUrls'
+  | 'listenClientHttpUrls'
+  | 'listenPeerUrls'
+>;
+
+export class LockMarkers implements Predecessor {
+  readonly mayBeElsewhere: boolean;
+  readonly #folder: string;
+  readonly #markers: readonly string[];
+  /** The latest time of the markers that existed at the start. */
+  readonly #foundUntilMs: number;
+  /** The longest TTL of the locks that are held, or more. */
+  #heldTtlMs = 0;
+  /** `Lessor.changeCount` at the last search for locks. */
+  #searchedAt: number | undefined;
+  /** The time that the markers should have, or 0 if there should be none. */
+  #untilMs: number;
+  #writes: Promise<void> | undefined;
+  #hasDeletedOld = false;
+
+  constructor(config: Config, folder = lastingTempDir()) {
+    const { clusterFile, listenClientUrls, listenClientHttpUrls, listenPeerUrls } = config;
+    const { own, others } = listSubjects(config);
+    const toPath = (subject: string): string =>
+      join(folder, `leasehold-${hash('sha1', `${process.getuid?.()} ${subject}`)}.locks`);
+    // These flags are for temporary clusters, and for operators who know better.
+    const isEnabled = config.bumpRevisionIfNew && config.recoveryWaitMs === undefined;
+    this.#folder = folder;
+    this.#markers = isEnabled ? own.map(toPath) : [];
+    this.#foundUntilMs = isEnabled ? Math.max(0, ...[...own, ...others].map(toPath).map(readUntilMs)) : 0;
+    this.#untilMs = this.#foundUntilMs;
+    // With a cluster file, the epoch tells a first start from a start-over.
+    const isOnLoopback = [...listenClientUrls, ...listenClientHttpUrls, ...listenPeerUrls].every(isLocal);
+    this.mayBeElsewhere = clusterFile === undefined && !(isOnLoopback && isWritable(folder));
+  }
+
+  locksLeftMs(): number {
+    return Math.max(0, this.#foundUntilMs - Date.now());
+  }
+
+  /** The process may be killed before the next `update`, so a lock is marked as soon as it is applied. */
+  onApplied(commands: readonly AppliedCommand[], lessor: Lessor): void {
+    if (this.#markers.length === 0) return;
+    for (const { command, outcome } of commands) {
+      if (outcome.ok) this.#heldTtlMs = longestLockTtlMs(command, lessor, this.#heldTtlMs);
+    }
+    if (this.#heldTtlMs > 0) this.#extend(this.#heldTtlMs);
+  }
+
+  /**
+   * Moves or deletes the markers. Call it only once the state is current: until a wait has begun, they are the only
+   * record of the predecessor's locks. `waitLeftMs` is what is left of that wait. Never rejects.
+   */
+  async update(machine: StateMachine, waitLeftMs: number): Promise<void> {
+    if (this.#markers.length === 0) return;
+    const { changeCount } = machine.lessor;
+    if (this.#searchedAt === undefined || (this.#heldTtlMs > 0 && this.#searchedAt !== changeCount)) {
+      this.#heldTtlMs = findHeldTtlMs(machine, this.#heldTtlMs);
+      this.#searchedAt = changeCount;
+    }
+    const leftMs = Math.max(this.#heldTtlMs, waitLeftMs);
+    if (leftMs === 0) this.#set(0);
+    else if (this.#untilMs > Date.now() + leftMs + 2 * marginMs) this.#set(Date.now() + leftMs + marginMs);
+    else this.#extend(leftMs);
+    await this.#writes;
+  }
+
+  #extend(leftMs: number): void {
+    const neededMs = Date.now() + leftMs;
+    if (this.#untilMs < neededMs + marginMs / 2) this.#set(neededMs + marginMs);
+  }
+
+  #set(untilMs: number): void {
+    if (untilMs === this.#untilMs) return;
+    this.#untilMs = untilMs;
+    this.#writes ??= this.#write();
+  }
+
+  /** One write at a time, so that a deletion cannot overtake a later mark. */
+  async #write(): Promise<void> {
+    for (let writtenMs: number | undefined; writtenMs !== this.#untilMs;) {
+      const untilMs = this.#untilMs;
+      await Promise.allSettled(this.#markers.map((path) => (untilMs === 0 ? rm(path) : mark(path, new Date(untilMs)))));
+      writtenMs = untilMs;
+    }
+    this.#writes = undefined;
+    if (!this.#hasDeletedOld) deleteOldMarkers(this.#folder).catch(() => undefined);
+    this.#hasDeletedOld = true;
+  }
+}
+
+/**
+ * What a successor has in common with its predecessor, at least in part. Any of its members may become its first
+ * leader, so each also reads the markers of the `others`.
+ */
+function listSubjects(config: Config): { readonly own: readonly string[]; readonly others: readonly string[] } {
+  const { clusterFile: file } = config;
+  if (file !== undefined) {
+    const ofMember = (name: string): string => `${file.contents.member.id} ${name}`;
+    return { own: [ofMember(file.name)], others: [...file.peerUrls.keys()].map(ofMember) };
+  }
+  const addresses = [...config.listenClientUrls, ...config.listenPeerUrls].map(({ path, port }) => path ?? `${port}`);
+  const peerPorts = config.initialCluster.flatMap(({ peerUrls }) => peerUrls.map((url) => URL.parse(url)?.port ?? ''));
+  return {
+    own: [resolve(config.dataDir), ...addresses.filter((address) => address !== '0')],
+    others: config.initialCluster.length > 1 ? peerPorts : [],
+  };
+}
+
+/** If there is too much to search, any lock that there has been may still be held. */
+function findHeldTtlMs({ lessor, scalars }: StateMachine, earlierMs: number): number {
+  if (lessor.slotCount + lessor.attachedKeyCount > searchedMax) {
+    return lessor.attachedKeyCount === 0 ? 0 : Math.max(earlierMs, recoveryWaitMsMin, scalars.get('lockTtlMs'));
+  }
+  let longestMs = 0;
+  for (let slot = 0; slot < lessor.slotCount; slot++) {
+    if (!lessor.isLive(slot) || lessor.grantedMsAt(slot) <= longestMs) continue;
+    if (lessor.newestKeysOf(lessor.idAt(slot), searchedMax).some(isLockKey)) longestMs = lessor.grantedMsAt(slot);
+  }
+  return longestMs;
+}
+
+/** Other users can write to the folder, so no link there is followed. */
+async function mark(marker: string, until: Date): Promise<void> {
+  await writeFile(marker, '', { flag: 'wx' }).catch(() => undefined);
+  await lutimes(marker, until, until);
+}
+
+/** A file of another user does not count, or that user could make our locks wait for any time. */
+function readUntilMs(marker: string): number {
+  const stats = lstatSync(marker, { throwIfNoEntry: false });
+  return stats === undefined || stats.uid !== (process.getuid?.() ?? stats.uid) ? 0 : Math.ceil(stats.mtimeMs);
+}
+
+async function deleteOldMarkers(folder: string): Promise<void> {
+  const paths = await Array.fromAsync(glob('leasehold-*.locks', { cwd: folder }), (name) => join(folder, name));
+  await Promise.allSettled(paths.filter((path) => isOld(readUntilMs(path))).map((path) => rm(path)));
+}
+
+function isOld(untilMs: number): boolean {
+  return untilMs > 0 && untilMs < Date.now() - keptMs;
+}
+
+function isWritable(folder: string): boolean {
+  try {
+    accessSync(folder, constants.W_OK | constants.X_OK);
+    return true;
+  } catch {
+    return false;
+  }
+}

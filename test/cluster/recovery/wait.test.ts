@@ -1,0 +1,122 @@
+/**
+ * What clients and operators see of the wait after a recovery, and of a local cluster that is deleted (S16).
+ * @module-tag slow
+ */
+import { cpSync, renameSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, onTestFinished, test } from 'vitest';
+import { buildMemberFlags } from '../../../cluster/launcher/layout.ts';
+import { MemberProcess } from '../../../cluster/launcher/member-process.ts';
+import { Client } from '../../../src/client/client.ts';
+import { runLeasectl } from '../../tools/cli/run-leasectl.ts';
+import { RestoredCluster } from '../support/restored-cluster.ts';
+import { readDataFormat } from '../upgrade/recorded-member.ts';
+
+/** One member, which waits by default. Its markers are deleted by ending any wait. */
+async function prepareMachine() {
+  const cluster = await RestoredCluster.create(1);
+  const [layout] = cluster.layouts;
+  let member: MemberProcess | undefined;
+  onTestFinished(async () => {
+    await member?.stop('SIGKILL');
+    await cluster.remove();
+  });
+  return {
+    dataDir: layout.dataDir,
+    restore: (file) => expect(cluster.restore(layout, file)).toMatchObject({ code: 0 }),
+    stop: (signal) => member.stop(signal),
+    ctl: (...args) => runLeasectl([...args, `--endpoints=${member.endpoint}`]),
+    async start() {
+      member = new MemberProcess(layout, [...buildMemberFlags(layout, cluster.layouts), '--recovery-wait=']);
+      member.start();
+      await member.ready(60_000);
+      const client = new Client({ endpoints: [member.endpoint] });
+      onTestFinished(() => client.close().catch(() => undefined));
+      return { client, member };
+    },
+  };
+}
+
+const post = ({ endpoint }, path, body) =>
+  fetch(`http://${endpoint}${path}`, { method: 'POST', body: JSON.stringify(body) });
+
+test('a restored cluster serves at once, and its locks wait for a TTL that only an ended lock had', async () => {
+  const [old, next] = [await prepareMachine(), await prepareMachine()];
+  const backup = join(old.dataDir, '..', 'backup.db');
+  const before = await old.start();
+  await using session = await before.client.session({ ttl: '10m' });
+  await before.client.lock('migration', { session }, () => before.client.put('data', 'kept'));
+  await session.close();
+  // The record of the TTL raises the data format, and precedes any later write.
+  await expect.poll(() => readDataFormat(old.dataDir)).toBe(9);
+  await before.client.put('later', '');
+  expect(await old.ctl('snapshot', 'save', backup)).toMatchObject({ code: 0 });
+  await old.stop('SIGTERM');
+
+  next.restore(backup);
+  const { client, member } = await next.start();
+  expect((await client.get('data'))?.text).toBe('kept');
+  expect((await fetch(`http://${member.endpoint}/livez`)).status).toBe(200);
+  expect((await next.ctl('recovery', 'status')).out).toMatch(/^locks wait for another (9m\d+s|10m0s), and other keys/);
+  await expect(client.lock('migration', { timeout: '2s' })).rejects.toThrow(
+    /locks wait after a recovery.*[56]\d\d s are left.*recovery end/,
+  );
+  expect(await (await fetch(`http://${member.endpoint}/metrics`)).text()).toMatch(
+    /^leasehold_recovery_wait_seconds [56]\d\d/m,
+  );
+  expect(member.logTail(40)).toContain('recovery: locks wait');
+
+  // A client without a deadline waits, as it would for a held lock.
+  const waiters = [post(member, '/v3/lock/lock', { name: btoa('other') }), client.lock('migration')];
+  expect(await Promise.race([...waiters, new Promise((resolve) => setTimeout(resolve, 1_000, 'waiting'))])).toBe(
+    'waiting',
+  );
+  expect((await next.ctl('recovery', 'end')).out).toContain('the wait has ended');
+  const [response, held] = await Promise.all(waiters);
+  expect([response.status, held.held()]).toEqual([200, true]);
+  await held.release();
+  await post(member, '/v3/lock/unlock', { key: (await response.json()).key });
+  expect((await next.ctl('recovery', 'end')).out).toContain('nothing to end');
+  expect(member.logTail(40)).toContain('"msg":"recovery end"');
+  await next.stop('SIGTERM');
+});
+
+test('a directory that is put back from a copy waits, also after a restart', async () => {
+  const machine = await prepareMachine();
+  await machine.start();
+  await machine.stop('SIGTERM');
+  cpSync(machine.dataDir, `${machine.dataDir}.copy`, { recursive: true });
+  rmSync(machine.dataDir, { recursive: true });
+  renameSync(`${machine.dataDir}.copy`, machine.dataDir);
+  for (let start = 0; start < 2; start++) {
+    const { client } = await machine.start();
+    await expect(client.tryLock('ledger')).rejects.toThrow('locks wait after a recovery');
+    await machine.stop('SIGKILL');
+  }
+  await machine.start();
+  await machine.ctl('recovery', 'end');
+  await machine.stop('SIGTERM');
+});
+
+test('a local cluster that is deleted waits only for a lock that was still held', async () => {
+  const machine = await prepareMachine();
+  const startAgain = async (signal) => {
+    await machine.stop(signal);
+    rmSync(machine.dataDir, { recursive: true });
+    return (await machine.start()).client;
+  };
+  const { client: first } = await machine.start();
+  await first.put('worker/7', 'alive', { ttl: '60s' });
+  await first.lock('ledger', { ttl: '60s' }, () => undefined);
+
+  const second = await startAgain('SIGTERM');
+  expect((await machine.ctl('recovery', 'status')).out).toBe('locks do not wait\n');
+  const held = await second.lock('ledger', { ttl: '12s' });
+
+  // A holder that cannot reach the new cluster would believe in its lock for this long.
+  const believesUntilMs = performance.now() + 12_000;
+  const third = await startAgain('SIGKILL');
+  await third.put('worker/7', 'alive', { ttl: '60s' });
+  await third.lock('ledger', () => expect([held.held(), performance.now() > believesUntilMs]).toEqual([false, true]));
+  await machine.stop('SIGTERM');
+});
