@@ -44,7 +44,9 @@ function build(commit: string, home: string): void {
     run(`${commit}: unpacking`, 'tar', ['-xf', archive], buildDir);
     const npm = ['ci', '--ignore-scripts', '--no-audit', '--no-fund', '--loglevel=error'];
     run(`${commit}: its packages`, process.platform === 'win32' ? 'npm.cmd' : 'npm', npm, buildDir);
-    const compiler = join(buildDir, 'node_modules', 'typescript', 'bin', 'tsc');
+    // Later commits install the compiler under another name.
+    const hasNative = existsSync(join(buildDir, 'node_modules', '@typescript', 'native'));
+    const compiler = join(buildDir, 'node_modules', hasNative ? '@typescript/native' : 'typescript', 'bin', 'tsc');
     // The commit was already type-checked.
     const flags = ['-p', 'tsconfig.build.json', '--noCheck', '--sourceMap', 'false'];
     // Only the script that packages the client library needs declarations.
