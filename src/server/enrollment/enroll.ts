@@ -21,6 +21,7 @@ const progressMs = 20;
 const lastingMs = 10_000;
 const lastingRetryMs = 1_000;
 const recoveryGuide = 'docs/BACKUPS.md#when-a-majority-is-lost';
+const startOverGuide = 'docs/BACKUPS.md#start-over';
 
 /** Resolves with `removed` if an operator has removed this name from the cluster. */
 export async function enroll(newcomer: Newcomer, host: EnrollmentHost): Promise<Admission | 'removed'> {
@@ -72,7 +73,8 @@ function describeWait(wait: Wait, options: NewcomerOptions, answers: Answers): s
     case 'mayNotFound': {
       const cause = `no member with data responds${seen}, and the right of the cluster file to found a cluster has ended`;
       const remedy = "start the members that have their data, and check their volumes and this machine's clock";
-      return `${cause}; ${remedy}; if the cluster has never run, or its data is lost, see ${recoveryGuide}`;
+      const isNew = `if the cluster has never run, start over (${startOverGuide})`;
+      return `${cause}; ${isNew}; otherwise ${remedy}, or see ${recoveryGuide}`;
     }
   }
 }
