@@ -8,7 +8,7 @@ import { onShutdownRequest } from '../../platform/shutdown.ts';
 import { type MemberConfig, readConfig } from '../../server/config/config.ts';
 import { ConfigError } from '../../server/config/error.ts';
 import { openLogDestinations } from '../../server/config/log-destinations.ts';
-import { checkDataDir, resolveDataDir } from '../../server/config/preflight.ts';
+import { checkDataDir } from '../../server/config/preflight.ts';
 import { runInit } from '../../server/init.ts';
 import { createLogger, type Logger } from '../../server/log/logger.ts';
 import { exitProcess } from '../../server/process/exit.ts';
@@ -37,13 +37,12 @@ async function main(): Promise<void> {
   else await serve(result.config);
 }
 
-async function serve(given: MemberConfig): Promise<void> {
+async function serve(config: MemberConfig): Promise<void> {
   // Install the handler before logging anything, because a launcher may react to the first line. Further signals are
   // ignored.
   const stop = new AbortController();
   const notifyApplication = attachToApplication();
   onShutdownRequest(() => stop.abort(), notifyApplication === undefined ? [] : applicationSignals);
-  const config = { ...given, dataDir: resolveDataDir(given) };
   // Each of these returns an error message if it fails.
   const log = checkDataDir(config.dataDir) ?? openLogger(config);
   if (typeof log === 'string') return fail(log, 1);

@@ -38,8 +38,6 @@ import { type Environment, FlagValues, splitList } from './values.ts';
 export interface MemberConfig extends Addresses, BootstrapConfig {
   readonly name: string;
   readonly dataDir: string;
-  /** `dataDir` before quotes or whitespace were stripped, if it had any. Earlier releases created such directories. */
-  readonly rawDataDir: string | undefined;
   readonly clusterFile: ClusterFileConfig | undefined;
   /** Which of --initial-cluster and --initial-cluster-token were set, with the source of each. */
   readonly initialFlagSources: ReadonlyMap<string, string>;
@@ -194,7 +192,6 @@ function buildConfig(values: FlagValues): MemberConfig {
   return {
     name,
     dataDir,
-    rawDataDir: values.rawValue('data-dir'),
     clusterFile,
     ...addresses,
     ...readBootstrapConfig(values, name, addresses.listenPeerUrls, peerDial, discovery !== undefined),

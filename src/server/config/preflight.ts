@@ -1,6 +1,6 @@
 /** Checks that the configured data directory is usable before anything is created. */
-import { accessSync, constants, existsSync, mkdtempSync, rmdirSync, type Stats, statSync } from 'node:fs';
-import { dirname, join, resolve } from 'node:path';
+import { accessSync, constants, existsSync, mkdtempSync, readdirSync, rmdirSync, type Stats, statSync } from 'node:fs';
+import { dirname, join, parse, resolve } from 'node:path';
 import { errorCode } from '../../platform/error-code.ts';
 
 /** Returns an error message if the data directory is unusable. Leaves no files behind. */
@@ -30,21 +30,34 @@ export function checkDataDir(dataDir: string): string | undefined {
 }
 
 /**
- * Chooses the data directory. Earlier releases kept quotes and whitespace from environment files in the directory's
- * name (`rawDataDir`). That directory is used if it contains a member and `dataDir` does not.
+ * Early releases kept the quotes and whitespace of an environment file in the data directory's name. Without them the
+ * path is empty, and would start a second cluster. Returns an error message if such a directory has a member.
  */
-export function resolveDataDir({ dataDir, rawDataDir }: { dataDir: string; rawDataDir: string | undefined }): string {
-  const hasMember = (path: string): boolean => existsSync(join(resolve(path), 'member'));
-  return rawDataDir !== undefined && hasMember(rawDataDir) && !hasMember(dataDir) ? rawDataDir : dataDir;
-}
-
-/** Returns an error message if the member's data is in a directory named `dataDir` with stray quotes or whitespace. */
 export function checkMisnamedDataDir(dataDir: string): string | undefined {
-  const variants = [`"${dataDir}"`, `'${dataDir}'`, `${dataDir}\r`, `${dataDir} `, `"${dataDir}"\r`, `'${dataDir}'\r`];
-  const found = variants.map((path) => resolve(path)).find((path) => existsSync(join(path, 'member')));
+  // A leading quote or space makes any path relative, so it shows in the working directory.
+  const prefixes = new Set(['', ...listDirectory('.').map((name) => /^[\s"']*/.exec(name)?.[0] ?? '')]);
+  const variants = [...prefixes].flatMap((prefix) => withStraySuffixes(`${prefix}${dataDir}`));
+  const found = variants.find((path) => path !== resolve(dataDir) && existsSync(join(path, 'member')));
   if (found === undefined) return undefined;
   const where = `${resolve(dataDir)} contains no member, but ${JSON.stringify(found)} does`;
   return `--data-dir: ${where}, whose name has stray quotes or whitespace; rename that directory, or remove it`;
+}
+
+/** The absolute path, and the existing ones that continue it with quotes and whitespace. */
+function withStraySuffixes(path: string): readonly string[] {
+  // The added character keeps a trailing slash.
+  const { dir, base } = parse(resolve(`${path}_`));
+  const stem = base.slice(0, -1);
+  const names = listDirectory(dir).filter((name) => name.startsWith(stem) && /^[\s"']+$/.test(name.slice(stem.length)));
+  return [resolve(path), ...names.map((name) => join(dir, name))];
+}
+
+function listDirectory(path: string): readonly string[] {
+  try {
+    return readdirSync(path);
+  } catch {
+    return [];
+  }
 }
 
 function nearestExisting(path: string): string {

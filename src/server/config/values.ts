@@ -71,14 +71,6 @@ export class FlagValues {
     return this.#find(name)?.source ?? `--${name}`;
   }
 
-  /** The original text of an environment variable that had quotes or whitespace stripped; otherwise undefined. */
-  rawValue(name: string): string | undefined {
-    const found = this.#find(name);
-    const variable = found === undefined ? undefined : / \(from (\w+)\)$/.exec(found.source)?.[1];
-    const raw = variable === undefined ? undefined : this.#env[variable];
-    return raw === found?.text ? undefined : raw;
-  }
-
   /** Returns warnings for unknown variables, and for flags that a configuration file overrides. */
   ignoredInputWarnings(): readonly string[] {
     return [...unknownVariables(this.#env), ...this.#overriddenByFile(), ...(this.#file?.warnings ?? [])];

@@ -4,7 +4,7 @@
  * @module-tag slow
  */
 import { existsSync, mkdirSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { ProcessCluster } from '../../../cluster/launcher/cluster.ts';
@@ -215,4 +215,23 @@ test('quotes and carriage returns from an environment file do not create a secon
   const misnamed = start(`${data}\r`, client, peer, []);
   await waitUntilReady(misnamed);
   expect(await retry(() => connectTo(misnamed).count('kept'))).toBe(1);
+});
+
+test.each([
+  ['HOME/data\r', 'HOME/data'],
+  ['"HOME/data"\r', 'HOME/data'],
+  [" 'data/' \t", 'data/'],
+  ['\t../data', '../data'],
+])('a member in %j, as an environment file has named it, is not replaced by an empty one', async (...names) => {
+  const [raw, clean] = names.map((name) => name.replace('HOME', home));
+  const cwd = join(home, 'cwd');
+  mkdirSync(cwd);
+  mkdirSync(resolve(cwd, raw, 'member'), { recursive: true });
+  const result = await runProgram(
+    ['--listen-client-urls=http://127.0.0.1:0', '--listen-peer-urls=http://127.0.0.1:0'],
+    { cwd, env: { ETCD_DATA_DIR: raw } },
+  );
+  const remedy = 'whose name has stray quotes or whitespace; rename that directory';
+  expect(result.lines).toEqual([expect.stringContaining(`${JSON.stringify(resolve(cwd, raw))} does, ${remedy}`)]);
+  expect([result.code, existsSync(resolve(cwd, clean))]).toEqual([1, false]);
 });

@@ -462,7 +462,6 @@ describe('each error is one line that names the flag and the fix', () => {
     expect(config([], env)).toMatchObject({
       name: 'n1',
       dataDir: 'd',
-      rawDataDir: '"d"\r',
       initialClusterState: 'new',
       initialError: undefined,
       warnings: [],

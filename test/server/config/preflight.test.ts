@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process';
 import { chmodSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeEach, expect, it } from 'vitest';
-import { checkDataDir, resolveDataDir } from '../../../src/server/config/preflight.ts';
+import { checkDataDir } from '../../../src/server/config/preflight.ts';
 import { tempDir } from '../../support/temp.ts';
 
 let dir = '';
@@ -51,16 +51,3 @@ function checkAsNobody(path: string): string {
   });
   return run.stdout.trim() || run.stderr;
 }
-
-it('a directory with a carriage return in its name is used unless the intended one contains a member', {
-  tags: ['posix'],
-}, () => {
-  const dataDir = join(dir, 'data');
-  const paths = { dataDir, rawDataDir: `${dataDir}\r` };
-  expect(resolveDataDir(paths)).toBe(dataDir);
-  mkdirSync(join(paths.rawDataDir, 'member'), { recursive: true });
-  expect(resolveDataDir(paths)).toBe(paths.rawDataDir);
-  expect(resolveDataDir({ dataDir, rawDataDir: undefined })).toBe(dataDir);
-  mkdirSync(join(dataDir, 'member'), { recursive: true });
-  expect(resolveDataDir(paths)).toBe(dataDir);
-});
