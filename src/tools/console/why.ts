@@ -180,8 +180,8 @@ export function holdTimesReader(serializable: boolean): HoldTimesReader {
       });
       return times.map((time) => ({ isKnown: time.is_known, heldMs: time.held_ms, isLowerBound: time.is_lower_bound }));
     } catch (error) {
-      // A member of the previous release does not have the method, and the rest is of use without a leader.
-      if (error instanceof ApiError && (error.status === 404 || error.isUnavailable)) return [];
+      // The rest of the answer is of use without a leader.
+      if (error instanceof ApiError && error.isUnavailable) return [];
       throw error;
     }
   };

@@ -122,14 +122,13 @@ export async function probeUntilDecided(
 
 export function writeProbeResponse(writer: ByteWriter, response: ProbeResponse): void {
   writer.varint(response.knownBoot);
-  // `oldestPeerRelease` reads this as whether the responder is new, and then waits for every member too.
-  writer.bool(false);
+  // `oldestPeerRelease` rejects a response without this unused byte.
+  writer.u8(0);
 }
 
-/** Undefined if the bytes are malformed. */
+/** Undefined if the bytes are malformed. Ignores trailing fields. */
 export function readProbeResponse(body: Buffer): ProbeResponse | undefined {
   const reader = new ByteReader(body);
   const response = { knownBoot: reader.varint() };
-  reader.bool();
-  return reader.finished ? response : undefined;
+  return reader.ok ? response : undefined;
 }

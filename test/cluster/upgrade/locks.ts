@@ -12,8 +12,6 @@ const contended = 'locks/contended';
 export class LockChecker {
   /** Of the contended lock. */
   acquisitions = 0;
-  /** How many hold times members have reported. Those of 0.5.0 report none. */
-  holdTimes = 0;
   readonly #endpoints: readonly string[];
   readonly #libraries: readonly (typeof Client)[];
   readonly #violations: string[];
@@ -39,7 +37,7 @@ export class LockChecker {
     }
   }
 
-  /** Each member lists the holders, and a time that it reports is true. */
+  /** Each member lists the holders, with a time that is true. */
   async checkHoldTimes(): Promise<void> {
     for (const endpoint of this.#endpoints) {
       await using client = new Client({ endpoints: [endpoint] });
@@ -47,9 +45,11 @@ export class LockChecker {
         const leastMs = nowMs() - toMs;
         const [lock] = await Array.fromAsync(client.scanLocks({ prefix: name }));
         const { heldMs, isHeldLowerBound } = lock.holders[0];
-        if (heldMs === undefined) continue;
-        this.holdTimes++;
-        if (heldMs > nowMs() - fromMs || (!isHeldLowerBound && heldMs < 0.98 * leastMs - 3_000)) {
+        if (
+          heldMs === undefined ||
+          heldMs > nowMs() - fromMs ||
+          (!isHeldLowerBound && heldMs < 0.98 * leastMs - 3_000)
+        ) {
           this.#violations.push(`${endpoint} reports that ${name} is held for ${heldMs} ms, not ${leastMs}`);
         }
       }

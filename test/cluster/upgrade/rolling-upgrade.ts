@@ -34,7 +34,6 @@ export interface RollingUpgradeReport {
   readonly pausesMs: readonly number[];
   /** For each restart, how often the contended lock was acquired meanwhile. */
   readonly acquisitions: readonly number[];
-  readonly holdTimes: number;
   readonly putsAcknowledged: number;
   readonly linearizableReads: number;
   readonly renewals: number;
@@ -102,7 +101,6 @@ export async function rollingUpgrade(options: RollingUpgradeOptions): Promise<Ro
       releases,
       pausesMs,
       acquisitions,
-      holdTimes: locks.holdTimes,
       putsAcknowledged: puts.acknowledged.length,
       linearizableReads: register.reads,
       renewals: renewed.renewals,

@@ -19,14 +19,15 @@ const hellos = {
 };
 const remedy = `has met one of leasehold ${release}, which runs only beside ${oldestPeerRelease} or later; restart all older members with ${release}`;
 
-test('the hello has the bytes of the previous release, with all its capabilities', () => {
+test('the hello has the layout of the previous release, with zeros in the unused fields', () => {
   const hello = {
     ...{ clusterId: testCluster, member: 2n, target: 1n, boot: 3, token: 7n, earlierTokens: [6n], purpose: 'messages' },
     ...{ newestFormat: 8, url: 'http://n2:2380', release: '0.6.0', membershipVersion: 4 },
     ...{ challenge: undefined, proof: 'ab', clockMs: 1_000 },
   } as const;
   expect(readHello(hellos['0.6.0'])).toEqual(hello);
-  expect(encodeHello(hello).subarray(9)).toEqual(hellos['0.6.0']);
+  const fields = `000800${url}05302e362e30000400000000000000000261620001060000000000000000000000e80700`;
+  expect(encodeHello(hello).subarray(9).toString('hex')).toBe(`4c48706565720d0a02${identity}${fields}`);
 });
 
 test.each([

@@ -58,7 +58,7 @@ shows one member's local copy. Needs permission to read all keys with the prefix
     const listing = await readOrUseLocalCopy(context, (isLocal) => readLocks(context, query, isLocal));
     const { found, more, isLocal, undecided, hasTimes } = listing;
     if (undecided > 0 && !hasTimes) {
-      throw generalError('the server did not report hold times, which etcd and leasehold 0.5 lack; omit --held-over');
+      throw generalError('the server did not report hold times, which etcd lacks; omit --held-over');
     }
     const rows = (): readonly Row[] => found.flatMap((lock) => toRows(lock, query));
     const selected = found.map((lock) => ({ ...lock, holders: lock.holders.filter(query.selects) }));

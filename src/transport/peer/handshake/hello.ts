@@ -3,15 +3,13 @@
  * its release, and states the purpose of the connection. `validate.ts` checks the values, except for the release.
  *
  *     magic · protocol varint · clusterId, member, target u64s · boot varint · token u64 · purpose u8
- *     · (oldest format), newestFormat, (current format) varints · url, release texts · (largest message) varint
- *     · membershipVersion varint · challenge u64 · proof text · (1 flag) · earlierTokens (count varint, each u64)
- *     · (4 flags) · clockMs varint · (1 flag)
+ *     · (1) · newestFormat varint · (1) · url, release texts · (1) · membershipVersion varint · challenge u64
+ *     · proof text · (1) · earlierTokens (count varint, each u64) · (4) · clockMs varint · (1)
  *
- * The fields in parentheses announce capabilities that every supported release has. They are written because
- * `oldestPeerRelease` reads them. Readers ignore unknown trailing fields, so adding one needs no new protocol version.
+ * The parentheses count unused fields, which are written as zero bytes. Every release expects them, because the later
+ * fields are found by position. Readers ignore unknown trailing fields, so adding one needs no new protocol version.
  */
-import { baseDataFormat, newestDataFormat, oldestDataFormat } from '../../../base/data-format.ts';
-import { peerReassembledBytesMax } from '../../../base/limits.ts';
+import { newestDataFormat } from '../../../base/data-format.ts';
 import { isSupportedPeerRelease, oldestPeerRelease, release } from '../../../base/release.ts';
 import type { MemberId } from '../../../core/raft/entry.ts';
 import { ByteReader } from '../wire/byte-reader.ts';
@@ -90,22 +88,23 @@ export function writeHello(writer: ByteWriter, hello: Hello): void {
   writer.varint(hello.boot);
   writer.u64(hello.token);
   writer.u8(purposes.indexOf(hello.purpose));
-  writer.varint(oldestDataFormat);
+  writer.u8(0);
   writer.varint(hello.newestFormat);
-  writer.varint(baseDataFormat);
+  writer.u8(0);
   writer.text(hello.url);
   writer.text(hello.release);
-  writer.varint(peerReassembledBytesMax);
+  writer.u8(0);
   writer.varint(hello.membershipVersion);
   writer.u64(hello.challenge ?? 0n);
   writer.text(hello.proof ?? '');
-  writer.bool(true);
+  writer.u8(0);
   const { earlierTokens = [] } = hello;
   writer.varint(earlierTokens.length);
   for (const token of earlierTokens) writer.u64(token);
-  for (let flag = 0; flag < 4; flag++) writer.bool(true);
+  writer.raw(new Uint8Array(4));
   writer.varint(hello.clockMs ?? 0);
-  writer.bool(true);
+  // `oldestPeerRelease` rejects a hello without this last byte.
+  writer.u8(0);
 }
 
 /** Checks the magic, the protocol and the release as it reaches them, because the layout after each depends on it. */
@@ -138,7 +137,6 @@ export function readHello(body: Buffer): Hello | Rejection {
   const tokens = reader.list(8, () => reader.u64());
   reader.raw(4);
   const clockMs = reader.varint() || undefined;
-  reader.raw(1);
   if (!reader.ok) return malformedHello;
   const info = { newestFormat, url, release: peerRelease, membershipVersion };
   const earlierTokens = tokens.length > 0 ? tokens : undefined;

@@ -111,7 +111,7 @@ const matrix: readonly [string, () => Buffer, RejectionReason, RegExp][] = [
   ['another version', () => editedHello((body) => body.fill(9, 8, 9)), 'release', /peer protocol 9/],
   ['a version and nothing else', () => editedHello((body) => body.fill(9, 8, 9).subarray(0, 9)), 'release', /9/],
   ['another purpose', () => editedHello((body) => body.fill(7, 42, 43)), 'malformed', /malformed/],
-  ['a byte too few', () => editedHello((body) => body.subarray(0, -1)), 'malformed', /malformed/],
+  ['a hello without its clock', () => editedHello((body) => body.subarray(0, -2)), 'malformed', /malformed/],
   ['an endless URL', () => encodeHello({ boot: 5, url: `http://${'n'.repeat(512)}` }), 'malformed', /malformed/],
   ['an empty hello', () => editedHello((body) => body.subarray(0, 0)), 'notAPeer', /members/],
   ['a message before any hello', () => message, 'notAPeer', /no hello/],
