@@ -60,7 +60,8 @@ test.for(recordings)('$name opens whole, takes writes, and opens again', { timeo
       `new = the value of new (created ${revision}, modified ${revision}, version 1, lease 40)`,
     ].sort(),
   );
-  expect(written.events.slice(0, -3)).toEqual(contents.events);
+  const revoked = contents.keys.filter((line) => line.endsWith('lease 20)'));
+  expect(written.events.slice(0, -1 - revoked.length)).toEqual(contents.events);
 
   await member.stop('SIGKILL');
   await startAndWait(member);

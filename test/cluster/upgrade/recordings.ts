@@ -49,6 +49,7 @@ export const recordings: readonly Recording[] = [
   { name: 'format-6', format: 6, commit: 'e20942307a9fe61d3af32086ff9f86a1e63d036f', hasBackup: true },
   { name: 'format-7', format: 7, commit: '9470ffd3735fd0bccfb7077c7d7744b3ec49a7b6', hasBackup: true },
   { name: 'format-8', format: 8, commit: '305a40709625eb7da9d6c920874727d4bba0becc', hasBackup: true },
+  { name: 'format-9', format: 9, commit: '81bfc934e8d2404228c9abb4a355f59312645a4a', hasBackup: true },
 ];
 
 /** The contents of a recording's JSON file. */
