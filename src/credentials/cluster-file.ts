@@ -35,7 +35,7 @@ export interface ClientCredentials {
   readonly ca: string;
   readonly cert: string;
   readonly key: string;
-  /** The epoch that members must have reached. Absent before the first start-over. */
+  /** The epoch that members must have reached. Only in files from a start-over by 0.6, which kept the secret. */
   readonly epoch?: number;
 }
 

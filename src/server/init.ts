@@ -1,7 +1,7 @@
 /** `leasehold init` creates the two cluster files, and changes them later (docs/decisions/0073). */
 import { randomBytes } from 'node:crypto';
 import { existsSync } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { type FlagSpec, type ParsedArgv, parseArgv, parseDurationMs } from '../base/argv.ts';
 import { ClusterFileError, type ListedMember, parseMembers, readClusterFile } from '../credentials/cluster-file.ts';
 import { ClusterAuthority } from '../transport/tls/cluster-authority.ts';
@@ -38,7 +38,7 @@ To change the files in --out:
   --update                 Replace --peers or --aliases, and keep the secret. With --found-within=0, it ends the right to found.
   --rotate                 Add a new secret. The old files keep working.
   --finish-rotation        Remove the old secret, once all members and clients have the files from --rotate
-  --start-over             Give up the cluster's data: members that restart with this file found a new, empty cluster
+  --start-over             Give up the cluster's data and all earlier files: members that restart with this file found a new cluster
 
 See docs/operate/deployment.md.
 `;
@@ -89,10 +89,7 @@ function writeFiles(parsed: ParsedArgv): string {
   const founding = { foundUntil: readDeadline(flags.get('found-within') ?? '1h'), founders: describeFounders(members) };
   const member = nextSection(action, old?.member, founding);
   const keepsClient = old !== undefined && old.member.secrets === member.secrets;
-  const credentials = keepsClient
-    ? old.client
-    : ClusterAuthority.forClients(member.secrets).issueClient('client', old?.client.epoch);
-  const client = action === 'start-over' ? { ...credentials, epoch: member.epoch } : credentials;
+  const client = keepsClient ? old.client : ClusterAuthority.forClients(member.secrets).issueClient('client');
   const file = { label: memberPath, members, aliases, member, client };
   const files = new StagedFiles();
   files.stage(memberPath, formatMemberFile(file));
@@ -169,7 +166,8 @@ function nextSection(
   const rotationSteps = (old.rotationSteps ?? 0) + 1;
   if (action === 'rotate') return { ...old, secrets: [secret, ...old.secrets], rotationSteps };
   if (action === 'finish-rotation') return { ...old, secrets: old.secrets.slice(0, 1), rotationSteps };
-  if (action === 'start-over') return { ...old, epoch: old.epoch + 1, ...founding };
+  // Withdrawals are recorded in the data, which is given up or goes back to a backup. So no earlier file may work.
+  if (action === 'start-over') return { ...old, secrets: [secret], epoch: old.epoch + 1, ...founding };
   return Date.parse(founding.foundUntil) === 0 ? { ...old, foundUntil: founding.foundUntil } : old;
 }
 
@@ -181,6 +179,7 @@ function nextSteps(action: Action, file: MemberFile, clientPath: string): readon
       ? `All members must be running by ${new Date(untilMs).toISOString().replace(/\.\d+/, '')} to found the cluster.`
       : 'These files cannot found a cluster. Members need existing or restored data, or join those that have it.';
   const risks = describeRisks(members);
+  const reissue = `  leasectl --cluster-file=${label} team reissue --out=${join(dirname(label), 'teams')}`;
   switch (action) {
     case 'create':
       return [
@@ -197,6 +196,8 @@ function nextSteps(action: Action, file: MemberFile, clientPath: string): readon
       return [
         'Copy the files to all members and clients. Start new members, and restart those that have moved.',
         'A member that is no longer listed stays in the cluster until `leasectl member remove NAME`.',
+        'If the cluster has teams, their files need the new addresses too. This writes them:',
+        reissue,
         ...(untilMs > Date.now()
           ? []
           : ['These files cannot found a cluster. If none has ever run, see docs/BACKUPS.md#start-over.']),
@@ -205,15 +206,22 @@ function nextSteps(action: Action, file: MemberFile, clientPath: string): readon
     case 'rotate':
       return [
         'Copy the files to all members and clients, and export any certificates again. Nothing needs a restart.',
-        'Give each team a new file, from `leasectl team rekey NAME --overlap`.',
+        'If the cluster has teams, each needs a new file too. This writes them:',
+        reissue,
         'Then run `leasehold init --finish-rotation`. Until that, the old files still work.',
       ];
     case 'finish-rotation':
-      return ['Copy the files to all members and clients. Members then refuse the files from before the rotation.'];
+      return [
+        `First check that every team uses a file that keeps working: leasectl --cluster-file=${label} team list`,
+        'Copy the files to all members and clients. Members then refuse the files from before the rotation.',
+      ];
     case 'start-over':
       return [
         'Copy member.json to each machine, and restart all members. They set their old data aside.',
-        'Give the clients the new client.json, with which they refuse members that still have the old data.',
+        'No earlier file or certificate works with them. Give the clients the new client.json, and export any certificates again.',
+        'If you had withdrawn the shared client.json, give the new one to nobody: it may reach everything again.',
+        'If the cluster had teams, write their new files once it serves:',
+        `${reissue} NAME…`,
         deadline,
       ];
   }

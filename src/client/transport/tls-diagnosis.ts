@@ -102,7 +102,7 @@ export class TlsDiagnosis {
       return `this member is from before the --start-over of ${optionNames.ca}; restart it with the current member.json`;
     }
     if (hasClusterFile && isUntrusted(code)) {
-      return `${optionNames.ca} is from another cluster, or from before a rotation; use the current file`;
+      return `${optionNames.ca} is from another cluster, or it or this member's file is from before a rotation or --start-over; give both the current file`;
     }
     if (isUntrusted(code)) {
       // Removes Node's advice to run with `--use-system-ca`.

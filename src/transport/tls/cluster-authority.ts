@@ -24,6 +24,11 @@ export class ClusterAuthority {
     return new ClusterAuthority(secrets, 'clients');
   }
 
+  /** Public identifiers of the client ports' CAs, one for each secret. */
+  static fingerprintsForClients(secrets: readonly string[]): readonly string[] {
+    return secrets.map((secret) => deriveKey(secret, 'clients').fingerprint);
+  }
+
   /** The CA of the peer ports. Members of different epochs do not trust each other. */
   static forMembers(secrets: readonly string[], epoch: number): ClusterAuthority {
     return new ClusterAuthority(secrets, `members ${epoch}`);
@@ -50,7 +55,7 @@ export class ClusterAuthority {
   }
 
   /** With authentication enabled, `name` is the client's user. */
-  issueClient(name: string, epoch: number | undefined): ClientCredentials {
+  issueClient(name: string, epoch?: number): ClientCredentials {
     return { ca: this.ca, ...this.issue({ purpose: 'client', name, hosts: [] }), ...(epoch ? { epoch } : {}) };
   }
 }

@@ -234,7 +234,7 @@ test('a copy of the cluster at other addresses takes no member of the original',
 test('a client with the file of a start-over refuses members that have missed it', async () => {
   const cluster = await startCluster();
   cluster.init('--start-over');
-  await expect(cluster.client({ timeout: '4s' }).put('key', 'lost')).rejects.toThrow('from before the --start-over');
+  await expect(cluster.client({ timeout: '4s' }).put('key', 'lost')).rejects.toThrow('or --start-over');
 });
 
 test('a member that has seen a rotation does not start with an older file', async () => {

@@ -2,11 +2,11 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { escapeControls } from '../../../client/listing/escape.ts';
+import { teamOfCertificate } from '../../../client/team.ts';
+import { readClusterFile } from '../../../credentials/cluster-file.ts';
 import type { FileUse } from '../../../proto/generated/messages.ts';
 import { teamNamePattern, teamNamespace } from '../../../proto/team.ts';
-import { ClusterAuthority } from '../../../transport/tls/cluster-authority.ts';
-import { formatClientFile, type MemberFile } from '../../../transport/tls/member-file.ts';
-import { StagedFiles } from '../../../transport/tls/staged-files.ts';
+import type { MemberFile } from '../../../transport/tls/member-file.ts';
 import { formatDuration } from '../../diagnosis/rows.ts';
 import { type Command, type Context, requireNoArguments, requireOneArgument } from '../context.ts';
 import { badArgs, generalError } from '../exit.ts';
@@ -14,16 +14,14 @@ import { switchFlag, valueFlag } from '../flags.ts';
 import { alignColumns, formatTable } from '../output/table.ts';
 import {
   type Account,
-  addTeamRole,
-  addUser,
   deleteTeamRole,
   deleteUsers,
   listAccounts,
   listUnrestricted,
   nextAccount,
-  roleOf,
 } from '../team/accounts.ts';
 import { prepareCluster, sharedUser } from '../team/enable.ts';
+import { type FileState, issueFile, readFileState, type Target, writeFile } from '../team/files.ts';
 import { findLastUses, type LastUses, waitForMembers } from '../team/members.ts';
 import { loadMemberFile } from '../tls.ts';
 
@@ -99,6 +97,69 @@ async function finishRekey(context: Context, team: string): Promise<void> {
   print(context, [`Only the newest file of ${team} works.`, ...notes]);
 }
 
+const reissue: Command = {
+  name: 'team reissue',
+  usage: '[name…]',
+  summary: "Write the teams' files again, after the cluster file has changed",
+  about: `Writes OUT/NAME/client.json with the addresses and the secret of member.json, and withdraws nothing. Without names, it does so
+for every team whose file works. After a restore or a start-over none does: name the teams, and those that are missing are added.`,
+  examples: [
+    '--cluster-file=keys/member.json team reissue',
+    '--cluster-file=keys/member.json team reissue billing shop',
+  ],
+  flags: [valueFlag('out', 'teams', "Folder for the teams' folders; their earlier files there are replaced")],
+  prints: 'anything',
+  async run(context) {
+    const named = [...new Set(context.args.map(checkTeamName))];
+    const file = requireMemberFile(context);
+    const newest = await findNewestFiles(context, file);
+    // A backup still has the teams that were removed after it. Only the operator knows which they are.
+    const ended = [...newest.keys()].filter((team) => !isWorking(newest.get(team)?.state) && !named.includes(team));
+    const teams = named.length > 0 ? named : [...newest.keys()].filter((team) => !ended.includes(team));
+    const endedNote = `These teams may have no working file: ${ended.join(', ')}. Name those that you have not removed in "leasectl team reissue NAME…", and run "leasectl team remove NAME" for the others.`;
+    if (teams.length === 0 && ended.length > 0) throw generalError(endedNote);
+    if (teams.length === 0) return print(context, ['The cluster has no teams. To add earlier ones again, name them.']);
+    const targets = new Map(teams.map((team) => [team, { file, path: readReplaceablePath(context, team) }]));
+    if (await prepareCluster(context)) print(context, ['Enabled authentication.']);
+    for (const [team, target] of targets) {
+      const last = newest.get(team);
+      // Another secret gets another user, so that "team list" shows whether the old file is still in use.
+      if (last?.state === 'current') writeFile(last.account, target);
+      else await issueFile(context, nextAccount(team, await listAccounts(context)), target);
+      print(context, [`${last === undefined ? `Added ${team}, and wrote` : 'Wrote'} ${target.path}.`]);
+    }
+    print(context, [
+      'Keep each file secret, and give it to its team.',
+      ...(ended.length > 0 ? [endedNote] : []),
+      ...describeUnrestricted(await listUnrestricted(context), file),
+    ]);
+  },
+};
+
+const isWorking = (state: FileState | undefined): boolean => state === 'current' || state === 'rotating';
+
+/** By team. */
+async function findNewestFiles(
+  context: Context,
+  file: MemberFile,
+): Promise<ReadonlyMap<string, { readonly account: Account; readonly state: FileState }>> {
+  const accounts = new Map((await listAccounts(context)).map((account) => [account.team, account]));
+  const read = async (account: Account) =>
+    [account.team, { account, state: await readFileState(context, account, file) }] as const;
+  return new Map(await Promise.all([...accounts.values()].map(read)));
+}
+
+/** Throws an `Exit` if the path has anything but a file of that team. */
+function readReplaceablePath({ values }: Context, team: string): string {
+  const path = join(values.text('out'), team, 'client.json');
+  try {
+    if (!existsSync(path) || teamOfCertificate(readClusterFile(path).client.cert)?.team === team) return path;
+  } catch {
+    // It is no cluster file.
+  }
+  throw badArgs(`${path} exists, and is not a file of the team ${team}; use another --out`);
+}
+
 const remove: Command = {
   name: 'team remove',
   usage: '<name>',
@@ -115,32 +176,44 @@ const remove: Command = {
   },
 };
 
+const stateTexts: Readonly<Record<FileState, string>> = {
+  current: 'works',
+  rotating: 'ends with the rotation',
+  ended: 'no longer works',
+  unknown: 'not known',
+};
+
 const list: Command = {
   name: 'team list',
   summary: 'List the teams, with a line for each file that is not withdrawn, and its last use',
+  about: 'With member.json, it shows whether a rotation, a restore or a start-over has ended the file.',
   prints: 'rows',
   async run(context) {
     requireNoArguments(context, 'team list takes no arguments');
     const lastUses = await findLastUses(context);
     const { uses, absent } = lastUses;
-    const teams = (await listAccounts(context)).map(({ team, user }) => ({
+    const teams = (await listFiles(context)).map(({ team, user, state }) => ({
       team,
       namespace: teamNamespace(team),
       user,
+      state,
       usedFrom: uses.get(user)?.address,
       usedAgoMs: uses.has(user) ? Number(uses.get(user)?.agoMs) : undefined,
     }));
-    const titles = ['TEAM', 'NAMESPACE', 'USER', 'LAST USED'];
-    const rows = teams.map(({ team, namespace, user }) =>
-      [team, namespace, user, describeUse(uses.get(user), lastUses)].map((text) => escapeControls(text)),
+    const titles = ['TEAM', 'NAMESPACE', 'USER', 'FILE', 'LAST USED'];
+    const rows = teams.map(({ team, namespace, user, state }) =>
+      [team, namespace, user, stateTexts[state], describeUse(uses.get(user), lastUses)].map((text) =>
+        escapeControls(text),
+      ),
     );
     context.output.rows({
       simple: () => alignColumns([titles, ...rows], { leftAligned: titles.length }).map((line) => `${line}\n`),
       table: () => formatTable(titles, rows),
       json: () => ({ teams, absentMembers: absent }),
       fields: (lines) => {
-        for (const { team, namespace, user, usedFrom = '', usedAgoMs } of teams) {
+        for (const { team, namespace, user, state, usedFrom = '', usedAgoMs } of teams) {
           lines.quoted('Team', team).quoted('Namespace', namespace).quoted('User', user).quoted('UsedFrom', usedFrom);
+          lines.quoted('State', state);
           if (usedAgoMs !== undefined) lines.plain('UsedAgoMs', usedAgoMs);
         }
       },
@@ -148,25 +221,38 @@ const list: Command = {
   },
 };
 
-export const teamCommands: readonly Command[] = [list, add, rekey, remove];
+/** Omits a file that has ended if its team has a newer one. */
+async function listFiles(context: Context): Promise<readonly (Account & { readonly state: FileState })[]> {
+  const file = loadMemberFile(context.values);
+  const files = await Promise.all(
+    (await listAccounts(context)).map(async (account) => ({
+      ...account,
+      state: file === undefined ? 'unknown' : await readFileState(context, account, file),
+    })),
+  );
+  return files.filter(({ team, state }, index) => state !== 'ended' || files[index + 1]?.team !== team);
+}
+
+export const teamCommands: readonly Command[] = [list, add, rekey, reissue, remove];
 
 function readTeamName(context: Context): string {
-  const name = requireOneArgument(context, "give the team's name, as in: leasectl team add billing");
+  return checkTeamName(requireOneArgument(context, "give the team's name, as in: leasectl team add billing"));
+}
+
+function checkTeamName(name: string): string {
   if (teamNamePattern.test(name)) return name;
   throw badArgs(`${JSON.stringify(name)} cannot name a team; use up to 32 lowercase letters, digits, -, _ and .`);
 }
 
-interface Target {
-  readonly file: MemberFile;
-  readonly path: string;
+function requireMemberFile({ values }: Context): MemberFile {
+  const file = loadMemberFile(values);
+  if (file !== undefined) return file;
+  throw badArgs("a team's file is signed with the cluster's secret; give --cluster-file=member.json");
 }
 
-function readTarget({ values }: Context, team: string): Target {
-  const file = loadMemberFile(values);
-  if (file === undefined) {
-    throw badArgs("a team's file is signed with the cluster's secret; give --cluster-file=member.json");
-  }
-  const path = join(values.text('out') || team, 'client.json');
+function readTarget(context: Context, team: string): Target {
+  const file = requireMemberFile(context);
+  const path = join(context.values.text('out') || team, 'client.json');
   if (existsSync(path)) throw badArgs(`${path} already exists; use another --out`);
   return { file, path };
 }
@@ -178,29 +264,18 @@ async function findAccounts(context: Context, team: string): Promise<readonly Ac
   return accounts;
 }
 
-async function issueFile(context: Context, account: Account, { file, path }: Target): Promise<void> {
-  await addTeamRole(context, account.team);
-  try {
-    await addUser(context, account.user, roleOf(account.team));
-    const client = ClusterAuthority.forClients(file.member.secrets).issueClient(account.user, file.client.epoch);
-    const files = new StagedFiles();
-    files.stage(path, formatClientFile(file.members, client));
-    files.write();
-  } catch (error) {
-    // A user without a file would count as the team's newest.
-    await deleteUsers(context, [account]);
-    throw generalError((error as Error).message);
-  }
-  await waitForMembers(context);
-}
-
-/** Returns a line for each file that is known to have been used. */
+/** Returns a line for each file that is known to have been used, and for each member that has missed the change. */
 async function withdraw(context: Context, accounts: readonly Account[]): Promise<readonly string[]> {
   const lastUses = await findLastUses(context);
   await deleteUsers(context, accounts);
   await waitForMembers(context);
   const used = accounts.flatMap(({ user }) => lastUses.uses.get(user) ?? []);
-  return used.map((use) => `A withdrawn file was last used ${describeUse(use, lastUses)}.`);
+  return [
+    ...used.map((use) => `A withdrawn file was last used ${describeUse(use, lastUses)}.`),
+    ...lastUses.absent.map(
+      (name) => `${name} does not respond. If you force a new cluster from it before it has caught up, repeat this.`,
+    ),
+  ];
 }
 
 function describeUse(use: FileUse | undefined, { absent, recordedMs }: LastUses): string {

@@ -41,17 +41,21 @@ export function nextAccount(team: string, accounts: readonly Account[]): Account
   return { ...fields, user: formatTeamUser(fields, randomBytes(6).toString('hex')) };
 }
 
+export async function addRole(context: Context, name: string): Promise<void> {
+  await unless('already exists', context.call('roleAdd', { name }, 'repeatable'));
+}
+
 export async function addTeamRole(context: Context, team: string): Promise<void> {
   const name = roleOf(team);
-  await unless('already exists', context.call('roleAdd', { name }, 'repeatable'));
+  await addRole(context, name);
   const perm = { permType: readWrite, ...toWireRange({ prefix: teamNamespace(team) }) };
   await context.call('roleGrantPermission', { name, perm }, 'repeatable');
 }
 
 /** Adds a user who has only a certificate. */
-export async function addUser(context: Context, user: string, role: string): Promise<void> {
+export async function addUser(context: Context, user: string, roles: readonly string[]): Promise<void> {
   await unless('already exists', context.call('userAdd', { name: user, options: { noPassword: true } }, 'repeatable'));
-  await context.call('userGrantRole', { user, role }, 'repeatable');
+  for (const role of roles) await context.call('userGrantRole', { user, role }, 'repeatable');
 }
 
 export async function deleteUsers(context: Context, accounts: readonly Account[]): Promise<void> {

@@ -1,4 +1,4 @@
-/** Prepares a cluster for teams: checks its members, and enables authentication without locking a client out. */
+/** Prepares a cluster for teams: enables authentication without locking a client out. */
 import { parseTeamUser } from '../../../proto/team.ts';
 import type { Context } from '../context.ts';
 import { generalError } from '../exit.ts';
@@ -8,13 +8,11 @@ import { lookAtMembers, waitForMembers } from './members.ts';
 /** The name in the certificate of the shared `client.json`. */
 export const sharedUser = 'client';
 
-/** Returns whether it has enabled authentication. Throws an `Exit` if a member could not enforce teams. */
+/** Returns whether it has enabled authentication. Throws an `Exit` if a member does not respond. */
 export async function prepareCluster(context: Context): Promise<boolean> {
   const { enabled } = await context.call('authStatus', {}, 'read');
-  const members = await lookAtMembers(context);
-  const old = members.find(({ report }) => /^0\.[0-5]\./.test(report?.release ?? ''));
-  if (old !== undefined) throw generalError(`teams need leasehold 0.6 on every member; upgrade ${old.name}`);
   if (enabled) return false;
+  const members = await lookAtMembers(context);
   const absent = members.find(({ report }) => !report);
   if (absent !== undefined) {
     throw generalError(`${absent.name} does not respond, and may have clients that would be locked out; start it`);
@@ -22,7 +20,7 @@ export async function prepareCluster(context: Context): Promise<boolean> {
   const { users } = await context.call('userList', {}, 'read');
   const seen = new Set([sharedUser, ...members.flatMap(({ report }) => report?.certificateNames ?? [])]);
   const missing = [...seen].filter((name) => !users.includes(name) && parseTeamUser(name) === undefined);
-  for (const name of new Set(['root', ...missing])) await addUser(context, name, 'root');
+  for (const name of new Set(['root', ...missing])) await addUser(context, name, ['root']);
   await waitForMembers(context);
   await context.call('authEnable', {}, 'repeatable');
   return true;
