@@ -15,7 +15,8 @@ run(`cd clone; node dist/bin/leasectl.js cert n1=10.0.0.1 --client=client,backup
   cp -r leasehold-*.tgz cluster/three-nodes certs/n1 certs/client certs/backup ../guest/root
   node dist/bin/leasehold.js init --peers=n1=10.0.0.1 --found-within=0 --out=../guest/root/keys
   node dist/bin/leasectl.js cert --cluster-file=../guest/root/keys/client.json --out=../guest/root/keys
-  cp -r ../guest/root/keys ../guest/root/next; node dist/bin/leasehold.js init --start-over --out=../guest/root/next`);
+  cp -r ../guest/root/keys ../guest/root/next; node dist/bin/leasehold.js init --start-over --out=../guest/root/next
+  node dist/bin/leasectl.js cert --cluster-file=../guest/root/next/client.json --out=../guest/root/next`);
 const guest = new Guest();
 const show = (unit, property) => guest.run(`systemctl show --value --property=${property} ${unit}`);
 const waitUntilActive = (unit) => eventually(() => guest.run(`sleep 2; systemctl is-active ${unit}`), 600);
@@ -94,7 +95,7 @@ for (let cut = 1; cut <= powerCuts; cut++) {
 log(`all ${total} acknowledged writes were kept`);
 
 log('found a new cluster');
-await guest.run(`cp next/member.json /etc/leasehold; systemctl restart leasehold
+await guest.run(`cp next/member.json /etc/leasehold; cp next/client/* client; systemctl restart leasehold
   curl -fsS ${tls} ${url}/put -d '{"key":"aw=="}'`);
 assert.equal((await readKey()).version, '1');
 assert.match(await guest.run('cat /etc/leasehold/member.json.founded'), /in epoch 1$/);
