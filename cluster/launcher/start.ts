@@ -13,7 +13,7 @@ import { Cluster } from './cluster.ts';
 import type { StartContext } from './context.ts';
 import { findExistingCluster } from './existing-cluster.ts';
 import { buildMemberFlags, checkPortsFree, clientTarget, layout, type MemberSpec } from './layout.ts';
-import { MemberProcess } from './member-process.ts';
+import { MemberProcess, metric } from './member-process.ts';
 import { displayPath } from './output.ts';
 import { offerRestarts } from './restarts.ts';
 import { type CommandOptions, runCommand } from './run-command.ts';
@@ -104,8 +104,9 @@ async function run(
   }
   if (result?.type === 'serving') {
     const seconds = (performance.now() - startMs) / 1_000;
+    const waitSeconds = (await metric(result.leader, 'leasehold_recovery_wait_seconds')) ?? 0;
     printSummary(
-      { specs, pids: cluster.members.map(({ pid }) => pid), leader: result.leader.name, seconds, client },
+      { specs, pids: cluster.members.map(({ pid }) => pid), leader: result.leader.name, seconds, waitSeconds, client },
       context,
     );
   }
@@ -188,11 +189,14 @@ interface ClusterSummary {
   readonly pids: readonly number[];
   readonly leader: string;
   readonly seconds: number;
+  /** For how long locks wait for those of an earlier cluster. */
+  readonly waitSeconds: number;
   /** Set if TLS is enabled. */
   readonly client: ClientCertificate | undefined;
 }
 
-function printSummary({ specs, pids, leader, seconds, client }: ClusterSummary, context: StartContext): void {
+function printSummary(summary: ClusterSummary, context: StartContext): void {
+  const { specs, pids, leader, seconds, waitSeconds, client } = summary;
   const { bold, dim, green } = context.colors;
   const scheme = client === undefined ? 'http' : 'https';
   const targets = specs.map((spec) => (client === undefined ? '' : 'https://') + clientTarget(spec));
@@ -218,6 +222,14 @@ function printSummary({ specs, pids, leader, seconds, client }: ClusterSummary, 
       `  import ${displayPath(client.paths.browser)} there first, as your certificate; its password is ${browserPassword}`,
     );
     context.log(`  and ${displayPath(client.paths.ca)} as an authority, or accept the browser's warning`);
+  }
+  if (waitSeconds > 0) {
+    context.log(
+      bold(
+        `locks wait for ${Math.ceil(waitSeconds)} s, because one of an earlier cluster may still be held; if it is not:`,
+      ),
+    );
+    context.log(`  ${context.toolCommand} --endpoints=${targets.join(',')}${files} recovery end`);
   }
   context.log('try:');
   context.log(`  ${context.toolCommand} --endpoints=${targets.join(',')}${files} endpoint status -w table`);

@@ -58,6 +58,7 @@ export function diagnose(
     checkMembers(members, unreachable),
     checkHistory([...members, ...unreachable]),
     checkSnapshots(members),
+    checkRecovery(members),
     checkCatchUp([...members, ...unreachable]),
     checkDiskDamage(members),
     checkRewrites(members),
@@ -229,6 +230,17 @@ function checkSnapshots(members: readonly MemberStatus[]): Finding | undefined {
     ok: false,
     says: waiting.map(({ name }) => `${name} is waiting for a snapshot`).join('; '),
     fix: 'the leader sends it automatically; if this persists, see the logs of both, and check that each reaches the other',
+  };
+}
+
+function checkRecovery(members: readonly MemberStatus[]): Finding | undefined {
+  const seconds = Math.max(0, ...members.map(({ metrics }) => metrics.value('leasehold_recovery_wait_seconds') ?? 0));
+  if (seconds === 0) return undefined;
+  return {
+    check: 'recovery',
+    ok: false,
+    says: `locks wait for another ${Math.ceil(seconds)} s, because holders from an earlier cluster may still rely on theirs`,
+    fix: 'wait, or, if no such holder is running: leasectl recovery end',
   };
 }
 

@@ -125,6 +125,12 @@ test.each(['user name is empty', 'permission denied', 'authentication failed, in
   },
 );
 
+test('reports the wait after a recovery', () => {
+  const found = diagnose([member('n1', 'leasehold_recovery_wait_seconds 41.5')], [], nowSeconds);
+  const says = expect.stringContaining('locks wait for another 42 s');
+  expect(found.filter(({ ok }) => !ok)).toMatchObject([{ check: 'recovery', says }]);
+});
+
 test('reports a member that is waiting for a snapshot', () => {
   const found = diagnose(
     [member('n1'), member('n2', 'etcd_server_snapshot_apply_in_progress_total 1')],
