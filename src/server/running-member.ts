@@ -327,7 +327,7 @@ export class RunningMember {
         self: raft.id,
         member: this.#member,
         log,
-        mayBeRecovery: this.#deps.isCopy || config.forceNewCluster,
+        isCopy: this.#deps.isCopy,
       };
       this.#every(leaderPollMs, () => this.#reportStartedIfShort());
       void catchUp

@@ -12,13 +12,13 @@ export interface PublishOptions {
   readonly self: MemberId;
   readonly member: Pick<LocalMember, 'barrier' | 'members' | 'propose'>;
   readonly log: Logger;
-  /** If so, it always publishes. A command follows the beginning of the leader's wait, and a read may not. */
-  readonly mayBeRecovery?: boolean;
+  /** A copied directory always publishes. A command follows the beginning of the leader's wait; a read may not. */
+  readonly isCopy?: boolean;
 }
 
 /** Returns true once the cluster has the name and URLs, or false if `isStopping` returned true first. */
 export async function publish(
-  { config, self, member, log, mayBeRecovery }: PublishOptions,
+  { config, self, member, log, isCopy }: PublishOptions,
   isStopping: () => boolean,
 ): Promise<boolean> {
   const { advertiseClientUrls: clientUrls, requestTimeoutMs } = config;
@@ -35,7 +35,7 @@ export async function publish(
       const isTaken = ownName !== '' && members.some(({ id, name }) => id !== self && name === config.name);
       const name = isTaken ? ownName : config.name;
       if (name !== config.name) log.warn(`--name: ${config.name} is another member, so this one remains ${name}`);
-      if (!mayBeRecovery && published?.name === name && published.clientUrls.join() === clientUrls.join()) return true;
+      if (!isCopy && published?.name === name && published.clientUrls.join() === clientUrls.join()) return true;
       await member.propose({ type: 'publish', member: self, name, clientUrls }, context);
       if (ownName !== '' && ownName !== name) log.warn(`--name: this member was renamed from ${ownName} to ${name}`);
       log.info('published', { name, clientUrls });

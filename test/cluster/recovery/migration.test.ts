@@ -118,16 +118,17 @@ test.for([
   await post('kv/compaction', { revision: compacted, physical: true });
   const readAll = () =>
     Promise.all(
-      Array.from({ length: latest + 1 }, (_, i) =>
+      Array.from({ length: latest }, (_, i) =>
         post('kv/range', { ...everything, revision: i + 1 }).then(
-          ({ kvs, header }) => [kvs, header.revision, header.cluster_id],
-          ({ message }) => /compacted|future/.exec(message)[0],
+          ({ kvs, header }) => [kvs, header.cluster_id],
+          ({ message }) => /compacted/.exec(message)[0],
         ),
       ),
     );
   const expected = await readAll();
   await cluster.migrateTo(leasehold);
   expect(await readAll()).toEqual(expected);
+  expect((await post('kv/put', { key: btoa('new') })).header.revision).toHaveLength(14);
   await post('kv/compaction', { revision: latest, physical: true });
   expect((await readAll())[latest - 1]).toEqual(expected[latest - 1]);
 });

@@ -63,6 +63,12 @@ test('only old leases that may hold a lock cannot be renewed', () => {
   expect(harness.takeResponses()).toEqual(['gone', 'alive', 'alive', 'alive']);
 });
 
+test('a read waits for the skip, so that it does not report a revision of the lost history', () => {
+  const harness = createMember([data, recover]).lead().ack().barrier().ackRound();
+  expect(harness.takeResponses()).toEqual([]);
+  expect(harness.ack().takeResponses()).toEqual(['reached']);
+});
+
 test('a new leader continues the wait', () => {
   const begin = { type: 'beginWait', locksMs: 20_000, leasedKeysMs: 0, isExact: true, timeMs: 1 };
   const harness = createMember([data, begin]);

@@ -89,7 +89,8 @@ export class ClientRequests {
 
   /** Completes the requests that waited for entries to be applied or for the backend to be written. */
   onApplied(machine: StateMachine, backendIndex: Index): void {
-    this.reads.appliedTo(machine.appliedIndex, machine.appliedTerm);
+    // Until its first skip, a recovered state has a revision that is below those which clients have seen (S15).
+    if (machine.scalars.get('recovery') === 0) this.reads.appliedTo(machine.appliedIndex, machine.appliedTerm);
     this.compactionWaits.poll(machine, backendIndex);
   }
 
