@@ -19,10 +19,11 @@ import {
   growthBeforeDeadline,
   onlyUnusableData,
   powerLossAfterFounding,
+  renameWithoutRemoval,
   stuckLearner,
   survivorIsDown,
   twoFounders,
-  wrongNameStops,
+  wrongName,
 } from '../sim/enrollment/scenarios.ts';
 import { modelCases, runModelCase } from '../sim/lease-model/cases.ts';
 import { leaderDies, linkFlaps } from '../sim/scenarios/failover.ts';
@@ -140,7 +141,8 @@ export const scenarios: Readonly<Record<string, Scenario>> = {
   'growth-before-deadline': growthBeforeDeadline,
   ...recoveryScenarios,
   'stuck-learner': stuckLearner,
-  'wrong-name-stops': wrongNameStops,
+  'wrong-name': wrongName,
+  'rename-without-removal': renameWithoutRemoval,
   'clock-steps-back': clockStepsBack,
   'survivor-is-down': survivorIsDown,
   'two-founders': twoFounders,

@@ -4,6 +4,7 @@ import { type Answer, type Inquiry, isReport } from '../../core/node/enrollment/
 import type { Admission, Answers, Newcomer, NewcomerOptions, Wait } from '../../core/node/enrollment/newcomer.ts';
 import type { ClaimRefusal } from '../../core/raft/confchange/claim.ts';
 import { decodeMembership } from '../../core/raft/confchange/membership.ts';
+import { NO_MEMBER } from '../../core/raft/entry.ts';
 
 export interface EnrollmentHost {
   /** Never rejects. */
@@ -115,8 +116,13 @@ function describeRefusal(
       if (others.length === 0) return 'waiting for another membership change';
       return `waiting for the new member ${others.join(' and ')} to catch up; if this lasts, see its log`;
     }
-    case 'unlisted':
-      return `the cluster file of the leader does not list ${name} at ${url}; if it has moved, give all members the new file`;
+    case 'unlisted': {
+      const cause = `the cluster file of the leader does not list ${name} at ${url}`;
+      const isNew = isReport(leaderAnswer) && leaderAnswer.cluster?.occupant === NO_MEMBER;
+      if (!isNew) return `${cause}; if it has moved, give all members the new file`;
+      const add = `leasectl member add ${name} --peer-urls=${url}`;
+      return `${cause}; check --name, and give the running members the new file or run \`${add}\``;
+    }
     case 'addressTaken':
       return `another member is listed at ${url}; use its name, or first remove it with \`leasectl member remove\``;
     case 'unhealthy':

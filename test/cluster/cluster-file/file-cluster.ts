@@ -51,8 +51,15 @@ export class FileCluster {
     return execFileSync(process.execPath, args, { encoding: 'utf8' });
   }
 
-  /** Gives these names new addresses in the files, but not in the members' copies. */
+  /** Like `list`. If the cluster grows, the members' copies are updated too, because the leader must list new names. */
   async assign(...names: string[]): Promise<void> {
+    const grows = names.some((name) => !(name in this.addresses));
+    await this.list(...names);
+    if (grows) for (const machine of this.members.keys()) this.copyFileTo(machine);
+  }
+
+  /** Gives these names new addresses in the files, but not in the members' copies. */
+  async list(...names: string[]): Promise<void> {
     Object.assign(this.addresses, await freeAddresses(names));
     this.init('--update', this.#peersFlag());
   }

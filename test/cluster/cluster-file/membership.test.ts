@@ -126,6 +126,23 @@ test('S14: the cluster grows and shrinks, and a removed name returns only when i
   await load.finish();
 });
 
+test("S14: a new name waits until the leader's file lists it, or until it is added", async () => {
+  const cluster = await startCluster();
+  await cluster.list('d');
+  cluster.start('d');
+  await cluster.logs('d', 'check --name, and give the running members the new file');
+  await cluster.complete(['a', 'b', 'c']);
+  for (const name of ['a', 'b', 'c']) cluster.copyFileTo(name);
+  await cluster.complete();
+
+  await cluster.list('e');
+  cluster.start('e');
+  await cluster.logs('e', 'the cluster file of the leader does not list e');
+  const [, command] = /the new file or run `leasectl (.*?)`/.exec(cluster.log('e'));
+  await until(() => cluster.leasectl(...command.split(' ')).status === 0);
+  await cluster.complete();
+});
+
 test('V15: members keep their IDs when one moves, two swap addresses, and all move, and a client follows', async () => {
   const cluster = await startCluster();
   const ids = await cluster.complete();

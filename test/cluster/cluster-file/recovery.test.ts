@@ -40,7 +40,7 @@ test('S13: founding needs every member, and ends at the deadline', async () => {
   await cluster.logs('a', 'waiting for all members to found the cluster (b is empty; c does not respond');
   await sleep(Math.max(0, deadlineMs - Date.now()));
   cluster.start('c');
-  await cluster.logs('c', 'the right of the cluster file to found a cluster has ended');
+  await cluster.logs('c', 'has ended; if the cluster has never run, start over (docs/BACKUPS.md#start-over)');
   await expectNoService(cluster);
   expect(['a', 'b', 'c'].filter((name) => existsSync(join(cluster.dataDir(name), 'member')))).toEqual([]);
 });

@@ -13,7 +13,8 @@ const scenarios: Readonly<Record<string, string>> = {
   CF7: 'power-loss-after-founding',
   CF17: 'stuck-learner',
   CF29: 'clock-steps-back',
-  CF31: 'wrong-name-stops',
+  CF22: 'rename-without-removal',
+  CF31: 'wrong-name',
   CF20: 'growth-before-deadline',
   CF21: 'growth-before-deadline',
 };
@@ -95,7 +96,7 @@ export const enrollmentMutants: readonly Mutant[] = [
     'CF11',
     "a member is replaced at an address that the leader's file does not list",
     ['S14'],
-    edit(claim, "  if (!peerUrls.includes(url) && url !== context.listedUrl) return 'unlisted';\n", ''),
+    edit(claim, 'if (!peerUrls.includes(url) &&', 'if (occupant === NO_MEMBER &&'),
   ),
   mutant(
     'CF13',
@@ -153,9 +154,14 @@ export const enrollmentMutants: readonly Mutant[] = [
     'CF22',
     "a new name is added at a member's address",
     ['S14'],
-    edit(claim, "  if (occupant === NO_MEMBER && atUrl !== NO_MEMBER && !yieldsUrl) return 'addressTaken';\n", ''),
+    edit(claim, "  if (occupant === NO_MEMBER && isTaken) return 'addressTaken';\n", ''),
   ),
-  mutant('CF31', 'a stopped newcomer with a wrong name keeps its address', ['V15'], edit(claim, ' && !yieldsUrl', '')),
+  mutant(
+    'CF31',
+    "a new name is admitted although the leader's file does not list it",
+    ['S14'],
+    edit(claim, 'peerUrls = [] }', 'peerUrls = [url] }'),
+  ),
   mutant(
     'CF23',
     'a newcomer votes at once',

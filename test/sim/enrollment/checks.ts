@@ -147,16 +147,12 @@ export class Checks {
     if (removed === undefined && before.members.some(({ peerUrls }) => peerUrls.join() === added.peerUrls.join())) {
       fail(`added ${added.name} at the address of another member`);
     }
-    if (removed === undefined) return;
     const url = added.peerUrls.join();
-    const wasUnpromoted = before.change?.autoPromote?.includes(removed.id) === true;
-    const hadWrongName = wasUnpromoted && removed.peerUrls.includes(url) && url === leader.listedUrl(added.name);
-    if (removed.name !== '' && removed.name !== added.name && !hadWrongName) {
-      fail(`gave the place of ${removed.name} to ${added.name}`);
-    }
-    if (!removed.peerUrls.includes(url) && url !== leader.listedUrl(added.name)) {
+    if (removed?.peerUrls.includes(url) !== true && url !== leader.listedUrl(added.name)) {
       fail(`admitted ${added.name} at an address that it does not list`);
     }
+    if (removed === undefined) return;
+    if (removed.name !== '' && removed.name !== added.name) fail(`gave the place of ${removed.name} to ${added.name}`);
     const heardMs = this.#heardMs.get(`${removed.id} ${must(leader.data).id}`) ?? Number.NEGATIVE_INFINITY;
     if (nowMs - heardMs < silenceMs) fail(`replaced ${removed.name}, which had just responded`);
     const occupant = this.#world.machines.find(({ data, phase }) => data?.id === removed.id && phase === 'running');

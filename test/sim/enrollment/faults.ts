@@ -214,10 +214,16 @@ export const runningFaults = {
     renamed.start();
     return true;
   },
+  /** The edited file reaches the other machines one by one, after the new ones have started. */
   grow: (operator, world) => {
     const names = ['d', 'e'].filter((name) => !operator.machines.has(name));
     if (names.length === 0) return false;
     operator.edit(names.map((name) => [name, operator.newUrl()]));
+    for (const machine of operator.machines.values()) {
+      operator.repairAfter(world.prng.below(3_000), () => {
+        machine.file = operator.file;
+      });
+    }
     for (const name of names) {
       operator.machines.set(name, world.add(name, operator.file));
       must(operator.machines.get(name)).start();

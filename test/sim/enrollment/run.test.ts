@@ -8,10 +8,11 @@ import {
   growthBeforeDeadline,
   onlyUnusableData,
   powerLossAfterFounding,
+  renameWithoutRemoval,
   stuckLearner,
   survivorIsDown,
   twoFounders,
-  wrongNameStops,
+  wrongName,
 } from './scenarios.ts';
 
 test('a seed passes, and gives the same run again', async () => {
@@ -40,8 +41,13 @@ test.each(
   expect((await run(1)).counts['foundings']).toBe(1);
 });
 
-test('V15: a wrong name that stops before its promotion does not keep its address', async () => {
-  expect((await wrongNameStops(1)).counts['replacements']).toBe(1);
+test("S14: of two new names at one address, only the one in the leader's file is admitted", async () => {
+  const { additions, replacements } = (await wrongName(1)).counts;
+  expect({ additions, replacements }).toEqual({ additions: 1, replacements: undefined });
+});
+
+test("S14: a new name is not admitted at a member's address", async () => {
+  expect((await renameWithoutRemoval(1)).counts['additions']).toBeUndefined();
 });
 
 test('S13: of two founders, at most one gets a majority', async () => {

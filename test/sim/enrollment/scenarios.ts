@@ -13,6 +13,12 @@ async function expectComplete(operator: Operator): Promise<void> {
   }
 }
 
+/** Lists the name in the file of every machine. */
+function distribute(operator: Operator, name: string, url: string): void {
+  operator.edit([[name, url]]);
+  for (const machine of operator.machines.values()) machine.file = operator.file;
+}
+
 /** Before the deadline, two members lose their disks, and the data of the third is damaged. */
 export function onlyUnusableData(seed: number) {
   return runScript(BigInt(seed), three, undefined, async (operator, { driver }) => {
@@ -45,9 +51,11 @@ export function growthBeforeDeadline(seed: number) {
   return runScript(BigInt(seed), ['a'], undefined, async (operator, world) => {
     startOver(operator);
     await expectComplete(operator);
+    const first = must(operator.machines.get('a'));
+    const firstFile = first.file;
     runningFaults.grow(operator, world);
     await expectComplete(operator);
-    const first = must(operator.machines.get('a'));
+    first.file = firstFile;
     first.restart(100);
     first.wipe();
     await world.driver.advance(3_000);
@@ -87,8 +95,8 @@ export function stuckLearner(seed: number) {
     startOver(operator);
     await expectComplete(operator);
     await world.driver.advance(5_000);
-    const listed = new Map([...operator.file.listed, ['d', operator.newUrl()]]);
-    const learner = world.add('d', { listed, foundUntilMs: 0 });
+    distribute(operator, 'd', operator.newUrl());
+    const learner = world.add('d', operator.file);
     learner.start();
     while (learner.data === undefined) await world.driver.advance(1);
     Object.defineProperty(learner.data.disks, 'canStage', { value: false });
@@ -100,21 +108,33 @@ export function stuckLearner(seed: number) {
   });
 }
 
-/** A machine is admitted under a wrong name, stops before its promotion, and returns empty with the right one. */
-export function wrongNameStops(seed: number) {
+/** A new machine runs under a name that only its own file lists, and returns empty with the right one. */
+export function wrongName(seed: number) {
   return runScript(BigInt(seed), three, undefined, async (operator, world) => {
     startOver(operator);
     await expectComplete(operator);
     const url = operator.newUrl();
     const wrong = world.add('z', { listed: new Map([...operator.file.listed, ['z', url]]), foundUntilMs: 0 });
     wrong.start();
-    while (wrong.data === undefined) await world.driver.advance(1);
+    await world.driver.advance(6_000);
     world.remove(wrong);
-    operator.edit([['d', url]]);
-    for (const machine of operator.machines.values()) machine.file = operator.file;
+    distribute(operator, 'd', url);
     operator.machines.set('d', world.add('d', operator.file));
     must(operator.machines.get('d')).start();
     await expectComplete(operator);
+  });
+}
+
+/** A member gets a new name in all files, and starts empty under it, although nobody has removed the old one. */
+export function renameWithoutRemoval(seed: number) {
+  return runScript(BigInt(seed), three, undefined, async (operator, world) => {
+    startOver(operator);
+    await expectComplete(operator);
+    const old = must(operator.machines.get('c'));
+    old.crash();
+    distribute(operator, 'z', old.url);
+    world.add('z', operator.file).start();
+    await world.driver.advance(8_000);
   });
 }
 

@@ -31,7 +31,7 @@ export const claimRefusals = [
   'unreachable',
   /** A new name has the URL of another member, which would then be a voter without a machine. */
   'addressTaken',
-  /** The newcomer has neither the occupant's URL nor the one in the leader's cluster file. */
+  /** The leader's cluster file does not list the name at the newcomer's URL, and no occupant has that URL. */
   'unlisted',
 ] as const;
 
@@ -57,12 +57,12 @@ export function findOccupant(
 export function applyClaim(membership: Membership, claim: Claim, context: ClaimContext): Membership | ClaimRefusal {
   const { name, id, url, replaces } = claim;
   const { autoPromote: promoted = [], removedNames = [] } = membership.change ?? {};
-  const { id: occupant = NO_MEMBER, peerUrls = [url] } = findOccupant(membership, claim, context.nameOf) ?? {};
+  const { id: occupant = NO_MEMBER, peerUrls = [] } = findOccupant(membership, claim, context.nameOf) ?? {};
   if (occupant === NO_MEMBER && removedNames.includes(name)) return 'removed';
-  const atUrl = membership.members.find(({ peerUrls }) => peerUrls.includes(url))?.id ?? NO_MEMBER;
-  // A newcomer that has stopped before its promotion yields to the name that the cluster file has at its URL.
-  const yieldsUrl = url === context.listedUrl && promoted.includes(atUrl) && context.isSilent(atUrl);
-  if (occupant === NO_MEMBER && atUrl !== NO_MEMBER && !yieldsUrl) return 'addressTaken';
+  const isTaken = membership.members.some((member) => member.peerUrls.includes(url));
+  if (occupant === NO_MEMBER && isTaken) return 'addressTaken';
+  // A machine that starts under a wrong name would become a voter, and keep the right name from its address. So the
+  // newcomer's own file counts for nothing.
   if (!peerUrls.includes(url) && url !== context.listedUrl) return 'unlisted';
   if (occupant !== replaces || membership.members.some((member) => member.id === id)) return 'busy';
   if (occupant !== NO_MEMBER && !context.isSilent(occupant)) return 'alive';
@@ -70,14 +70,13 @@ export function applyClaim(membership: Membership, claim: Claim, context: ClaimC
   if (occupant === NO_MEMBER && !promoted.every(context.isSilent)) return 'busy';
 
   const origin = { member: context.leader, boot: 0, seq: 0 };
-  const replaced = occupant === NO_MEMBER ? atUrl : occupant;
-  const removal = { action: 'remove', member: replaced, peerUrls: [] } as const;
+  const removal = { action: 'remove', member: occupant, peerUrls: [] } as const;
   // Only its members and configuration are used, because this removal does not keep the name out.
-  const rest = replaced === NO_MEMBER ? membership : applyConfChange(membership, removal, context, origin);
+  const rest = occupant === NO_MEMBER ? membership : applyConfChange(membership, removal, context, origin);
   if (typeof rest === 'string') return 'unhealthy';
   // A learner that was added with --learner stays one.
   const staysLearner = membership.configuration.learners.includes(occupant) && !promoted.includes(occupant);
-  const othersPromoted = promoted.filter((each) => each !== replaced);
+  const othersPromoted = promoted.filter((each) => each !== occupant);
   return {
     configuration: { voters: rest.configuration.voters, learners: withId(rest.configuration.learners, id) },
     members: sortById([...rest.members, { id, name, peerUrls: [url] }]),
