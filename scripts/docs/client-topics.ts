@@ -34,8 +34,8 @@ export const topics: readonly Topic[] = [
     title: 'Scheduled jobs',
     module,
     guide: 'jobs.md',
-    methods: 'schedule once',
-    sources: /client\/(once\/|listing\/jobs)/,
+    methods: 'schedule once job',
+    sources: /client\/(once\/|listing\/job)/,
   },
   {
     page: 'locks',

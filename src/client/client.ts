@@ -37,6 +37,7 @@ import { QueueMonitors } from './lock/queue-monitor.ts';
 import { type ScanLocksOptions, scanLocks } from './lock/scan.ts';
 import { openSession, type Session, type SessionOptions } from './lock/session.ts';
 import { type UnlockOptions, unlock, unlockUsage } from './lock/unlock.ts';
+import { JobControl } from './once/control.ts';
 import { OnceCall } from './once/once.ts';
 import {
   type Job,
@@ -112,6 +113,7 @@ export type { Lease, LeaseLostEvent, LeaseOptions } from './lease/lease.ts';
 export type { Granted, GrantOptions, TimeToLive } from './lease/lease-calls.ts';
 export type { LeaseInfo, ScanLeasesOptions } from './lease/scan.ts';
 export type { LostReason, Renewed } from './lease/tracked-lease.ts';
+export type { JobStatus } from './listing/job-status.ts';
 export type { JobRun } from './listing/jobs.ts';
 export type { LockParticipant, LockQueue } from './listing/queues.ts';
 export type { LockHolder, LockInfo } from './listing/read.ts';
@@ -124,9 +126,10 @@ export type { ScanLocksOptions } from './lock/scan.ts';
 export type { Session, SessionOptions } from './lock/session.ts';
 export type { Term } from './lock/term.ts';
 export type { UnlockOptions } from './lock/unlock.ts';
+export type { JobControl, JobDetails, PauseOptions, RequestedRun, RunOptions } from './once/control.ts';
 export type { Job, JobContext, OnceOptions, OnceSettings, ScheduleFailure, ScheduleOptions } from './once/options.ts';
 export type { OnceResult, Skipped } from './once/result.ts';
-export type { Schedule } from './once/schedule.ts';
+export type { CloseOptions, Schedule } from './once/schedule.ts';
 export type { ClientOptions, ClusterFileOptions } from './options.ts';
 export { partitionOf } from './partitions/hash.ts';
 export type { PartitionCallback, PartitionContext, PartitionsOptions } from './partitions/options.ts';
@@ -227,6 +230,7 @@ export class Client extends LeaseClient implements AsyncDisposable {
       ...this.leaseParts,
       locks: this.#locks,
       leaseTimings: new Map(),
+      load: { count: 0 },
     };
     if (routing.thread !== undefined) startThread(this.leaseParts, routing.thread);
   }
@@ -440,6 +444,15 @@ export class Client extends LeaseClient implements AsyncDisposable {
   }
 
   /**
+   * Returns the controls of a job of `schedule` or `once`, which may run in other processes.
+   * @example
+   * await client.job('nightly').pause({ for: '2h', why: 'migration' });
+   */
+  job(name: string): JobControl {
+    return new JobControl(this.core, name, formatIdentity(this.#locks.identify({})));
+  }
+
+  /**
    * Divides `count` partitions evenly among the instances that call this with the same name, and runs `callback` for
    * each that this instance owns, until its signal aborts. A callback that fails is started again. Resolves when the
    * instance has joined. Rejects with `invalid_argument` if the name is in use with another count.
@@ -550,6 +563,7 @@ checkMethods(Client.prototype, [
   'client.election(name, { session, ttl }?)',
   'await client.register(key, value, { codec, session, ttl, timeout, signal }?)',
   'client.registry({ format, prefix, ttl }?)',
+  'client.job(job)',
   unlockUsage,
   onceUsage,
   partitionsUsage,

@@ -12,6 +12,8 @@ export type ErrorCode =
   | 'lease_lost'
   /** Client side: the lock, election leadership or key is no longer held; another holder may own it. */
   | 'not_held'
+  /** Client side: the run that `client.job(name).run()` has requested has failed or was lost. */
+  | 'job_failed'
   | 'key_not_found'
   | 'empty_key'
   | 'duplicate_key'

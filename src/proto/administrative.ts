@@ -4,3 +4,7 @@
  */
 export const administrativeKey = 'leasehold-administrative';
 export const administrative = { [administrativeKey]: 'true' } as const;
+
+/** As the value of that key, these say that a write of a job's schedule is an operator's, and not an instance's. */
+export const jobActs = ['job pause', 'job resume', 'job run', 'unschedule'] as const;
+export type JobAct = (typeof jobActs)[number];

@@ -1,55 +1,14 @@
 /** `client.schedule` in scripted cases. A year with random faults is in test/sim/once. */
+import { once } from 'node:events';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import { sleep } from '../../src/client/clock.ts';
 import { TestCluster } from '../../src/testing/test-cluster.ts';
-import { asOnEtcd } from './as-on-etcd.ts';
-
-const nightly = { cron: '30 2 * * *' };
-const fail = () => Promise.reject(new Error('disk full'));
+import { fail, nightly, scheduled } from './scheduled.ts';
 
 let warn: ReturnType<typeof vi.spyOn>;
 beforeEach(() => {
   warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
 });
 afterEach(() => warn.mockRestore());
-
-/** Runs a test that starts at midnight on 1 January 2026. Times are written `DD HH:MM`, in January. */
-async function scheduled(run, { etcd = false } = {}) {
-  let members = [];
-  await using cluster = await TestCluster.start({ members: 1, look: (all) => (members = all) });
-  const [hosts, runs, errors] = [[], [], []];
-  const clock = members[0].host;
-  const short = (time) => time.slice(8, 16).replace('T', ' ');
-  const wait = (ms) => sleep(cluster.clock, ms);
-  const newHost = (skewMs = 0) => {
-    const host = cluster.process();
-    host.jumpWall(clock.wallMs() - host.clock.wallMs() + skewMs);
-    hosts.push(host);
-    return host;
-  };
-  const start = async (options, job = () => {}, host = newHost()) => {
-    const client = etcd ? asOnEtcd(host.client()) : host.client();
-    const onError = (error, { kind }) => errors.push(`${kind}: ${error.message}`);
-    const schedule = await client.schedule('a', { onError, ...options }, (context) => {
-      runs.push(short(context.occurrence) + (context.attempt > 1 ? ` #${context.attempt}` : ''));
-      return job(context);
-    });
-    return { host, client, schedule };
-  };
-  /** Sets all clocks forward, and lets the instances notice. */
-  const skipTo = async (...times) => {
-    for (const time of times) {
-      const byMs = Date.parse(`2026-01-${time.replace(' ', 'T')}Z`) - clock.wallMs();
-      for (const host of [members[0].host, ...hosts]) host.jumpWall(byMs);
-      await wait(65_000);
-    }
-  };
-  const other = cluster.client();
-  const stored = async () => (await other.get('once:a%schedule')).json();
-  await cluster.until(() => run({ cluster, clock, start, newHost, skipTo, wait, runs, errors, other, stored }), {
-    within: '2h',
-  });
-}
 
 test.each([false, true])('three instances run each time once, punctually (etcd: %s)', (etcd) =>
   scheduled(
@@ -150,10 +109,11 @@ test('attempts count across instances, with delays of 1, 2 and 4 s, and the next
   scheduled(async ({ clock, start, wait, runs, errors }) => {
     const seconds = [];
     const job = () => fail(seconds.push(Math.floor(clock.wallMs() / 1_000) % 60));
-    await Promise.all([1, 2, 3].map(() => start({ cron: '* * * * *', attempts: 4 }, job)));
+    await Promise.all([1, 2, 3, 4].map(() => start({ cron: '* * * * *', attempts: 4 }, job)));
     await wait(120_500 - (clock.wallMs() % 60_000));
     expect(runs).toEqual(['01 00:01', '01 00:01 #2', '01 00:01 #3', '01 00:01 #4', '01 00:02']);
-    expect(seconds).toEqual([0, 1, 3, 7, 0]);
+    // Each instance also waits up to 0.3 s for its turn.
+    expect(seconds).toEqual([0, 1, 3, expect.toBeOneOf([7, 8]), 0]);
     expect(errors).toEqual(Array(5).fill('failed: disk full'));
   }));
 
@@ -174,7 +134,7 @@ test.each([
 test('attempts end when the next time is due', () =>
   scheduled(async ({ start, wait, runs }) => {
     await start({ cron: '* * * * *', attempts: Number.POSITIVE_INFINITY }, fail);
-    await wait(120_000);
+    await wait(121_000);
     expect(runs.slice(5, 7)).toEqual(['01 00:01 #6', '01 00:02']);
   }));
 
@@ -191,11 +151,41 @@ test('a start whose response was lost does not cost the time its only attempt', 
     expect(runs).toEqual(['01 00:01']);
   }));
 
+test('V18: a start whose response was lost is reported by the instance that goes on to later times', () =>
+  scheduled(async ({ start, wait, runs, errors, other }) => {
+    const options = { cron: '* * * * *', ttl: '3s', catchUp: '1h' };
+    const { host } = await start(options);
+    host.slow(0, 200);
+    await other.watch('once:a:last')[Symbol.asyncIterator]().next();
+    host.isolate('answers');
+    await start(options);
+    await wait(70_000);
+    host.heal();
+    await wait(20_000);
+    expect([runs, errors]).toEqual([['01 00:02'], [expect.stringMatching(/^failed: the run on host-1 .* was lost/)]]);
+  }));
+
+test('V18: missed times reach onError once, although the response to their record is lost', () =>
+  scheduled(async ({ start, skipTo, wait, errors, other }) => {
+    const { host } = await start({ ...nightly, catchUp: 0 });
+    host.isolate();
+    await skipTo('01 03:00');
+    const written = other.watch('once:a%schedule')[Symbol.asyncIterator]().next();
+    host.heal();
+    host.slow(0, 200);
+    await written;
+    host.isolate('answers');
+    await wait(30_000);
+    host.heal();
+    await wait(30_000);
+    expect(errors).toEqual([expect.stringContaining('missed 2026-01-01T02:30:00Z')]);
+  }));
+
 test('without onError, or if it throws, an error is a warning with its stack', () =>
   scheduled(async ({ start, wait }) => {
     for (const onError of [undefined, () => Promise.reject(new Error('no logger'))]) {
       const { schedule } = await start({ cron: '* * * * *', onError }, fail);
-      await wait(60_000);
+      await wait(61_000);
       await schedule.close();
     }
     const failed = expect.stringMatching(/^job "a" failed for 2026.*, attempt 1 of 1\nError: disk full\n +at /);
@@ -212,6 +202,35 @@ test('close waits for the run without aborting it, and leaves no timer', () =>
     expect((await other.get('once:a:last')).json().lastRun).toMatchObject({ result: 'succeeded', duration: 90_000 });
     await client.close();
     expect([runs, host.pending]).toEqual([['01 00:01'], 0]);
+  }));
+
+test.each([
+  ['throws', ({ signal }) => signal.throwIfAborted()],
+  ['returns', () => {}],
+])('close with a grace aborts a long run, and another instance repeats it if it then %s', (_, end) =>
+  scheduled(async ({ clock, start, wait, runs, errors }) => {
+    const options = { cron: '1 0 * * *', attempts: 2 };
+    const { schedule, client, host } = await start(options, (job) => once(job.signal, 'abort').then(() => end(job)));
+    await wait(70_000);
+    await start(options);
+    const closedMs = clock.wallMs();
+    await schedule.close({ grace: '20s' });
+    expect(Math.floor((clock.wallMs() - closedMs) / 1_000)).toBe(20);
+    await client.close();
+    await wait(2_000);
+    expect([runs, host.pending]).toEqual([['01 00:01', '01 00:01 #2'], 0]);
+    expect(errors).toEqual(['failed: the run was stopped, because its schedule was closed']);
+  }),
+);
+
+test('a run that ends within the grace succeeds, and the grace leaves no timer', () =>
+  scheduled(async ({ start, wait, errors }) => {
+    const { schedule, client, host } = await start({ cron: '1 0 * * *' }, () => wait(15_000));
+    await wait(70_000);
+    await expect(schedule.close({ grace: 'soon' })).rejects.toThrow('grace "soon" is not a duration');
+    await schedule.close({ grace: '1h' });
+    await client.close();
+    expect([errors, host.pending]).toEqual([[], 0]);
   }));
 
 test('a run can close its own schedule, and closing the client ends one', () =>
@@ -236,7 +255,7 @@ test('a run that outlasts its interval delays the next, and what is too late is 
 test.each([
   ['a later time, at noon', '30 2', '0 3', '02 12:00', '02 12:05', ['03 03:00']],
   ['an earlier time, at noon', '0 3', '30 2', '02 12:00', '02 12:05', ['03 02:30']],
-  ['an earlier time, between the two', '0 3', '30 2', '02 02:40', '02 02:45', ['02 02:30', '03 02:30']],
+  ['an earlier time, between the two', '0 3', '30 2', '02 02:40', '02 02:45', ['02 03:00', '03 02:30']],
   ['a later time, with an outage over both', '30 2', '0 3', '02 01:00', '02 09:00', ['02 02:30', '03 03:00']],
 ])('a deploy to %s runs once each night', (_, before, after, stopAt, startAt, expected) =>
   scheduled(async ({ start, skipTo, runs, errors }) => {
@@ -251,14 +270,25 @@ test.each([
   }),
 );
 
-test('a deploy from a monthly to a frequent expression makes up at most one of its past times', () =>
-  scheduled(async ({ start, skipTo, wait, runs, errors }) => {
-    await (await start({ cron: '0 0 1 * *' })).schedule.close();
-    await skipTo('25 12:00');
-    await start({ cron: '*/10 * * * *', catchUp: '12h' });
-    await wait(5_000);
-    expect([runs, errors]).toEqual([['25 12:00'], []]);
-  }));
+test.each([
+  ['monthly to every ten minutes', '0 0 1 * *', '*/10 * * * *', '25 12:01', '25 12:10'],
+  ['Sundays to daily, on a Friday', '0 2 * * SUN', '0 3 * * *', '09 12:00', '10 03:00'],
+  ['Sundays to daily, on a Saturday', '0 2 * * SUN', '0 3 * * *', '10 12:00', '11 03:00'],
+  ['the 30th to the 20th and 30th', '0 0 30 * *', '0 0 20,30 * *', '27 12:00', '30 00:00'],
+  ['03:00 to 02:30, between the two', '0 3 * * *', '30 2 * * *', '06 02:40', '06 03:00'],
+])('a deploy from %s runs and reports nothing', (_, before, after, deployAt, next) =>
+  scheduled(async ({ start, skipTo, runs, errors }) => {
+    await skipTo('05 04:00');
+    await (await start({ cron: before })).schedule.close();
+    await skipTo(deployAt);
+    const instances = await Promise.all([0, '30d'].map((catchUp) => start({ cron: after, catchUp })));
+    await skipTo(`${deployAt.slice(0, -1)}5`);
+    expect([runs, errors]).toEqual([[], []]);
+    for (const { schedule } of instances) expect(schedule.next).toBe(`2026-01-${next.replace(' ', 'T')}:00.000Z`);
+    await skipTo(next);
+    expect([runs, errors]).toEqual([[next], []]);
+  }),
+);
 
 test('instances with different expressions run the times of both, each once', () =>
   scheduled(async ({ start, wait, runs, errors }) => {

@@ -8,6 +8,7 @@ import { runRound } from '../client/faults/round.ts';
 import { PrimarySimulation } from '../core/lessor/primary/simulation.ts';
 import { runApiSimulation } from '../sim/api/run.ts';
 import { runEnrollment } from '../sim/enrollment/run.ts';
+import { runOperation } from '../sim/once/operation.ts';
 import { runJobs } from '../sim/once/run.ts';
 import { runYear } from '../sim/once/year.ts';
 import { runPartitions } from '../sim/partitions/run.ts';
@@ -35,6 +36,8 @@ export async function runSearch(name: SearchName, seed: number): Promise<void> {
     await runEnrollment(BigInt(seed));
   } else if (name === 'once') {
     await runJobs(BigInt(seed), 100);
+  } else if (name === 'operation') {
+    await runOperation(BigInt(seed));
   } else if (name === 'schedule') {
     // The weeks in which the clocks change.
     await runYear(BigInt(seed), { firstDay: seed % 4 < 2 ? 84 : 290, days: 20 });

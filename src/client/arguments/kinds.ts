@@ -89,6 +89,13 @@ export const kinds: Readonly<Record<string, Kind>> = {
   timeZone: ofType("a string, such as 'Europe/Berlin'", 'string'),
   catchUp: duration,
   attempts: ofType('a number, such as 3', 'number'),
+  for: duration,
+  why: ofType('a string', 'string'),
+  at: {
+    expected: "a Date, or a time such as '2027-01-07T02:30:00Z'",
+    accepts: (value) => typeof value === 'string' || hasMethod(value, 'getTime'),
+  },
+  force: ofType('true or false', 'boolean'),
   retry: ofType('true or false', 'boolean'),
   signal: { expected: 'an AbortSignal, such as controller.signal', accepts: isSignal },
   codec: { expected: 'a codec, such as json()', accepts: isCodec },

@@ -3,8 +3,17 @@
  * can be a namespace, so finding them takes the names of all keys.
  */
 
-import type { JobInfo } from './job-status.ts';
-import { clusterTimeMs, decodeJobRecord, decodeScheduleRecord, jobLockName, parseJobKey } from './jobs.ts';
+import { type JobInfo, toJobInfo } from './job-status.ts';
+import {
+  clusterTimeMs,
+  decodeJobRecord,
+  decodeScheduleValue,
+  jobLockName,
+  jobRecordKey,
+  jobScheduleKey,
+  noSchedule,
+  parseJobKey,
+} from './jobs.ts';
 import type { StoredKey } from './queues.ts';
 import { decodeUtf8 } from './text.ts';
 
@@ -139,16 +148,16 @@ function intersect(a: ByteRange, b: ByteRange): ByteRange | undefined {
 function listJobs(keys: ReadonlyMap<string, StoredKey>): JobInfo[] {
   const byParent = Map.groupBy(keys, ([text]) => text.slice(0, text.lastIndexOf('/') + 1));
   const jobs = new Map<string, JobInfo>();
-  for (const [text, { value }] of keys) {
+  const read = (text: string): Uint8Array => keys.get(text)?.value ?? new Uint8Array();
+  for (const text of keys.keys()) {
     const parsed = parseJobKey(text);
-    if (parsed === undefined) continue;
-    const { namespace, name, lock, isSchedule } = parsed;
+    if (parsed === undefined || jobs.has(parsed.lock)) continue;
+    const { namespace, name, lock } = parsed;
     const lockTokens = byParent.get(`${lock}/`)?.map(([, { createRevision }]) => createRevision) ?? [];
-    const record = isSchedule ? undefined : decodeJobRecord(value, lockTokens);
-    const schedule = isSchedule ? decodeScheduleRecord(value) : undefined;
-    const job = jobs.get(lock) ?? { namespace, name, runs: [], schedule: undefined };
-    if (record !== undefined) jobs.set(lock, { ...job, runs: [record.lastRun, ...record.earlier] });
-    if (schedule !== undefined) jobs.set(lock, { ...job, schedule });
+    const record = decodeJobRecord(read(namespace + jobRecordKey(name)), lockTokens);
+    const schedule = decodeScheduleValue(read(namespace + jobScheduleKey(name)));
+    if (record === undefined && schedule === undefined) continue;
+    jobs.set(lock, toJobInfo(parsed, record, schedule ?? noSchedule));
   }
   return [...jobs.values()].sort((a, b) => (a.namespace + a.name < b.namespace + b.name ? -1 : 1));
 }

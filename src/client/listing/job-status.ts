@@ -2,7 +2,15 @@
 
 import { escapeControls } from './escape.ts';
 import { formatIdentity } from './identity.ts';
-import { earlierRunsMax, type JobRun, type ScheduleRecord } from './jobs.ts';
+import {
+  earlierRunsMax,
+  type JobRecord,
+  type JobRun,
+  type MissedTimes,
+  type Pause,
+  type ScheduleRecord,
+  type ScheduleValue,
+} from './jobs.ts';
 
 export interface JobInfo {
   readonly namespace: string;
@@ -10,41 +18,66 @@ export interface JobInfo {
   /** Latest first. Empty if the job has a schedule, but has not run yet. */
   readonly runs: readonly JobRun[];
   readonly schedule: ScheduleRecord | undefined;
+  readonly pauses: readonly Pause[];
+  /** It has run by an expression, and an operator has removed its schedule. */
+  readonly isRemoved: boolean;
+}
+
+export function toJobInfo(
+  { namespace, name }: Pick<JobInfo, 'namespace' | 'name'>,
+  record: JobRecord | undefined,
+  { scheduled, pauses }: ScheduleValue,
+): JobInfo {
+  const runs = record === undefined ? [] : [record.lastRun, ...record.earlier];
+  const { period, lastRun } = record ?? {};
+  // Only a period of `every` has the time of its call.
+  const ranByCron = period?.calledMs === undefined && period?.startMs === Date.parse(lastRun?.occurrence ?? '');
+  return { namespace, name, runs, schedule: scheduled, pauses, isRemoved: ranByCron && scheduled === undefined };
 }
 
 /**
+ * - `paused`: an operator has paused it.
  * - `overdue`: a scheduled time has passed, and no instance has started it.
- * - `missed`: it is too late for the latest scheduled time.
+ * - `missed`: it is too late for the latest scheduled time, or a recovery has left its fate unknown.
  * - `failed`: the last run that has ended failed or was lost. A job that always fails therefore keeps this status.
  */
-export type JobStatus = 'ok' | 'overdue' | 'missed' | 'failed';
+export type JobStatus = 'ok' | 'paused' | 'overdue' | 'missed' | 'failed';
 
-export const jobStatuses: readonly JobStatus[] = ['ok', 'overdue', 'missed', 'failed'];
+export const jobStatuses: readonly JobStatus[] = ['ok', 'paused', 'overdue', 'missed', 'failed'];
 /** A scheduled time is overdue after this long. */
 export const overdueMs = 60_000;
 /** A job without a schedule may never run again, so its failure counts only this long. */
 const failureMsMax = 86_400_000;
 
-export function jobStatus({ runs, schedule }: Pick<JobInfo, 'runs' | 'schedule'>, nowMs: number): JobStatus {
+export function activePause(pauses: readonly Pause[], nowMs: number): Pause | undefined {
+  const last = pauses.at(-1);
+  return last?.isResumed !== true && nowMs < (last?.untilMs ?? Number.POSITIVE_INFINITY) ? last : undefined;
+}
+
+export function needsAttention(status: JobStatus): boolean {
+  return status !== 'ok' && status !== 'paused';
+}
+
+export function jobStatus({ runs, schedule, pauses, isRemoved }: JobInfo, nowMs: number): JobStatus {
+  if (activePause(pauses, nowMs) !== undefined) return 'paused';
   if (schedule !== undefined && nowMs > schedule.nextMs + overdueMs) return 'overdue';
   if (schedule?.missed !== undefined && !isAfterMissed(runs[0], schedule.missed)) return 'missed';
   const last = runs.find(({ result }) => result !== 'running');
-  if (last === undefined || last.result === 'succeeded') return 'ok';
+  if (last === undefined || last.result === 'succeeded' || isRemoved) return 'ok';
   return schedule !== undefined || nowMs < last.startedAt + (last.duration ?? 0) + failureMsMax ? 'failed' : 'ok';
 }
 
-type Missed = NonNullable<ScheduleRecord['missed']>;
-
-function isAfterMissed(run: JobRun | undefined, { toMs }: Missed): boolean {
-  return run !== undefined && Date.parse(run.occurrence) >= toMs;
+/** An operator may have started an earlier time since. */
+function isAfterMissed(run: JobRun | undefined, { toMs }: MissedTimes): boolean {
+  return run !== undefined && (Date.parse(run.occurrence) >= toMs || run.startedAt > toMs);
 }
 
-export function formatMissed({ fromMs, toMs }: Missed): string {
-  return `missed ${formatTime(fromMs)}${toMs > fromMs ? ` to ${formatTime(toMs)}` : ''}`;
+export function formatMissed({ fromMs, toMs, isUnknown }: MissedTimes): string {
+  return `${isUnknown ? 'may or may not have run for' : 'missed'} ${formatTime(fromMs)}${toMs > fromMs ? ` to ${formatTime(toMs)}` : ''}`;
 }
 
 /** The job's last runs, latest first, with the missed times among them. */
-export function jobHistory({ runs, schedule }: JobInfo): readonly (JobRun | Missed)[] {
+export function jobHistory({ runs, schedule }: JobInfo): readonly (JobRun | MissedTimes)[] {
   const missed = schedule?.missed;
   if (missed === undefined) return runs;
   const laterCount = runs.filter((run) => isAfterMissed(run, missed)).length;
@@ -54,17 +87,24 @@ export function jobHistory({ runs, schedule }: JobInfo): readonly (JobRun | Miss
 /** The cells are the name with its namespace, the status, next time and earlier results, and those of `runCells`. */
 export function jobRow(job: JobInfo, nowMs: number, formatDuration: (ms: number) => string): readonly string[] {
   const [last, ...earlier] = jobHistory(job);
+  const pause = activePause(job.pauses, nowMs);
+  const isExpected = pause === undefined || pause.untilMs !== undefined;
+  const formatEarlier = (each: JobRun | MissedTimes): string =>
+    'result' in each ? each.result.replace('succeeded', 'ok') : each.isUnknown ? 'unknown' : 'missed';
   return [
     escapeControls(job.namespace + job.name),
     jobStatus(job, nowMs),
-    job.schedule === undefined ? '-' : formatTime(job.schedule.nextMs),
-    earlier.map((each) => ('result' in each ? each.result.replace('succeeded', 'ok') : 'missed')).join(' ') || '-',
+    job.schedule === undefined || !isExpected ? '-' : formatTime(job.schedule.nextMs),
+    earlier.map(formatEarlier).join(' ') || '-',
     ...runCells(last, formatDuration),
   ];
 }
 
 /** The cells are the occurrence, start in UTC, duration, process and result. */
-export function runCells(run: JobRun | Missed | undefined, formatDuration: (ms: number) => string): readonly string[] {
+export function runCells(
+  run: JobRun | MissedTimes | undefined,
+  formatDuration: (ms: number) => string,
+): readonly string[] {
   if (run === undefined) return ['-', '-', '-', '-', 'not run yet'];
   if (!('result' in run)) return [formatTime(run.toMs), '-', '-', '-', formatMissed(run)];
   const { occurrence, attempt, result, error, startedAt, duration } = run;

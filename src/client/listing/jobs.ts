@@ -13,6 +13,8 @@ export interface JobRun {
   readonly result: 'running' | 'succeeded' | 'failed' | 'lost';
   /** The start of the error's message, if the run recorded one. */
   readonly error: string | undefined;
+  /** The end of a failed command's error output, or of the `stderr` of the job's error. */
+  readonly stderr?: string | undefined;
   /** Its fencing token. */
   readonly token: bigint;
   readonly host: string;
@@ -55,11 +57,23 @@ export interface PeriodRecord extends StartedOccurrence {
   readonly succeededMs?: number | undefined;
 }
 
+/** The times of a job: those of an expression, or the multiples of a period. */
+export type Timetable = { readonly cron: string; readonly timeZone: string } | { readonly everyMs: number };
+
+/** The times that were started before the latest period. */
+export interface PastTimes {
+  /** Oldest first. Each has consecutive times that ended alike, from the first to the last. */
+  readonly spans: readonly (Timetable & StartedOccurrence & { readonly fromMs: number; readonly toMs: number })[];
+  /** The spans say nothing about the times up to this one. */
+  readonly forgottenMs?: number | undefined;
+}
+
 export interface JobRecord {
   readonly lastRun: JobRun;
   /** The runs before it, latest first. */
   readonly earlier: readonly JobRun[];
   readonly period?: PeriodRecord | undefined;
+  readonly past?: PastTimes | undefined;
   /** The latest named occurrences that were started, oldest first. Each earlier one has a key of its own. */
   readonly named: readonly NamedOccurrence[];
 }
@@ -70,13 +84,50 @@ export interface ScheduleRecord {
   readonly timeZone: string;
   /** Each time up to this one has been started or missed, or precedes the schedule. */
   readonly afterMs: number;
-  /** The expression's first time after `afterMs`. */
+  /** The zone's offset from UTC at `afterMs`, according to the writer's time zone data. */
+  readonly zoneOffsetMs?: number | undefined;
+  /** The expression's first time after `afterMs`, apart from those in a pause that has an end. */
   readonly nextMs: number;
   /** The `catchUp` of `client.schedule`, if it has one. */
   readonly catchUpMs?: number | undefined;
-  /** The first and last of the latest consecutive times that were missed. */
-  readonly missed?: { readonly fromMs: number; readonly toMs: number } | undefined;
+  /** The latest times that were given up. */
+  readonly missed?: MissedTimes | undefined;
 }
+
+/** Consecutive times, from the first to the last. */
+export interface MissedTimes {
+  readonly fromMs: number;
+  readonly toMs: number;
+  /** They may have run before a recovery. */
+  readonly isUnknown?: boolean | undefined;
+}
+
+/** The times from `fromMs` and before `untilMs` do not run. */
+export interface Pause {
+  readonly fromMs: number;
+  readonly untilMs?: number | undefined;
+  /** It has ended, even for a caller whose clock has not reached `untilMs`. */
+  readonly isResumed?: boolean | undefined;
+  /** The process that has paused the job. */
+  readonly by: string;
+  readonly why?: string | undefined;
+}
+
+/** An operator waits for this attempt. Its start removes the request. */
+export interface RunRequest extends Pick<JobRun, 'occurrence' | 'attempt'> {
+  /** It is void from then on. */
+  readonly untilMs: number;
+}
+
+/** The value of the schedule's key. A job without an expression has the key only for a pause. */
+export interface ScheduleValue {
+  readonly scheduled: ScheduleRecord | undefined;
+  /** Oldest first. Only the last can be in force; the others have times that the schedule has yet to pass. */
+  readonly pauses: readonly Pause[];
+  readonly request: RunRequest | undefined;
+}
+
+export const noSchedule: ScheduleValue = { scheduled: undefined, pauses: [], request: undefined };
 
 export const earlierRunsMax = 4;
 /** The start of every job's keys. */
@@ -134,11 +185,11 @@ export function encodeJobRecord({ lastRun, earlier, ...rest }: JobRecord): strin
 
 /**
  * Returns undefined if the value is not a job's record. A run whose token is not among `lockTokens`, those of the keys
- * of the job's lock, is no longer running.
+ * of the job's lock, is no longer running. Without them, the record is taken as it was written.
  */
-export function decodeJobRecord(value: Uint8Array, lockTokens: readonly bigint[]): JobRecord | undefined {
+export function decodeJobRecord(value: Uint8Array, lockTokens?: readonly bigint[]): JobRecord | undefined {
   try {
-    const { client, lastRun, earlier = [], period, named } = JSON.parse(decodeUtf8(value));
+    const { client, lastRun, earlier = [], period, past, named } = JSON.parse(decodeUtf8(value));
     const { startMs = 0, timeMs = 0, lease = '0', clockHost = '', calledMs = 0, succeededMs = 0 } = period ?? {};
     const isValid =
       client === 'leasehold' &&
@@ -147,50 +198,71 @@ export function decodeJobRecord(value: Uint8Array, lockTokens: readonly bigint[]
       [calledMs, succeededMs].every(Number.isFinite) &&
       [startMs, timeMs].every(isTime) &&
       /^\d+$/.test(lease) &&
+      (past === undefined || (past.spans.every(isSpan) && isTime(past.forgottenMs ?? 0))) &&
       named.every((each: { readonly occurrence: unknown }) => typeof each.occurrence === 'string');
     if (!isValid) return undefined;
     const decodeRun = (run: JobRun): JobRun => {
       const token = BigInt(run.token);
-      const isLost = run.result === 'running' && !lockTokens.includes(token);
+      const isLost = run.result === 'running' && lockTokens?.includes(token) === false;
       return { ...run, token, result: isLost ? 'lost' : run.result };
     };
-    return { lastRun: decodeRun(lastRun), earlier: earlier.map(decodeRun), period: period ?? undefined, named };
+    return { lastRun: decodeRun(lastRun), earlier: earlier.map(decodeRun), period: period ?? undefined, past, named };
   } catch {
     return undefined;
   }
 }
 
 function isRun(run: Readonly<Record<string, unknown>>): boolean {
-  const { occurrence, attempt, result, error = '', host, pid, label = '', startedAt, duration = 0 } = run;
+  const { occurrence, attempt, result, error = '', stderr = '', host, pid, label = '', startedAt, duration = 0 } = run;
   return (
     results.includes(result) &&
-    [occurrence, error, host, label].every((text) => typeof text === 'string') &&
+    [occurrence, error, stderr, host, label].every(isText) &&
     [attempt, pid, duration].every(Number.isFinite) &&
     isTime(startedAt)
   );
+}
+
+function isSpan({ fromMs, toMs, attempt, cron, timeZone, everyMs }: Readonly<Record<string, unknown>>): boolean {
+  const hasTimes = everyMs === undefined ? [cron, timeZone].every(isText) : Number(everyMs) > 0;
+  return hasTimes && Number.isFinite(attempt) && [fromMs, toMs].every(isTime);
+}
+
+function isText(value: unknown): boolean {
+  return typeof value === 'string';
 }
 
 function isTime(ms: unknown): boolean {
   return typeof ms === 'number' && !Number.isNaN(new Date(ms).getTime());
 }
 
-export function encodeScheduleRecord(record: ScheduleRecord): string {
-  return JSON.stringify({ client: 'leasehold', ...record });
+export function encodeScheduleValue({ scheduled, pauses, request }: ScheduleValue): string {
+  return JSON.stringify({ client: 'leasehold', ...scheduled, pauses: pauses.length > 0 ? pauses : undefined, request });
 }
 
 /** Returns undefined if the value is not a job's schedule. */
-export function decodeScheduleRecord(value: Uint8Array): ScheduleRecord | undefined {
+export function decodeScheduleValue(value: Uint8Array): ScheduleValue | undefined {
   try {
-    const { client, cron, timeZone, afterMs, nextMs, catchUpMs, missed } = JSON.parse(decodeUtf8(value));
+    const { client, pauses = [], request, ...fields } = JSON.parse(decodeUtf8(value));
+    const { cron, timeZone, afterMs, zoneOffsetMs, nextMs, catchUpMs, missed } = fields;
+    const hasExpression =
+      [cron, timeZone].every(isText) &&
+      (catchUpMs === undefined || catchUpMs >= 0) &&
+      Math.abs(zoneOffsetMs ?? 0) < 86_400_000 &&
+      [afterMs, nextMs, ...(missed === undefined ? [] : [missed.fromMs, missed.toMs])].every(isTime);
     const isValid =
       client === 'leasehold' &&
-      [cron, timeZone].every((text) => typeof text === 'string') &&
-      (catchUpMs === undefined || catchUpMs >= 0) &&
-      [afterMs, nextMs, ...(missed === undefined ? [] : [missed.fromMs, missed.toMs])].every(isTime);
-    return isValid ? { cron, timeZone, afterMs, nextMs, catchUpMs, missed } : undefined;
+      (hasExpression || (cron === undefined && pauses.length > 0)) &&
+      pauses.every(isPause) &&
+      (request === undefined || (isText(request.occurrence) && [request.attempt, request.untilMs].every(isTime)));
+    const scheduled = hasExpression ? { cron, timeZone, afterMs, zoneOffsetMs, nextMs, catchUpMs, missed } : undefined;
+    return isValid ? { scheduled, pauses, request } : undefined;
   } catch {
     return undefined;
   }
+}
+
+function isPause({ fromMs, untilMs = 0, by, why = '' }: Readonly<Record<string, unknown>>): boolean {
+  return [fromMs, untilMs].every(isTime) && [by, why].every(isText);
 }
 
 /** The median of the members' clocks. The caller's decides between the middle two, or stands in if there are none. */

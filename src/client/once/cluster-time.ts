@@ -36,12 +36,12 @@ export async function readWithTime(
 ): Promise<{ readonly state: JobState; readonly offsetMs: number }> {
   const { clock } = core;
   const agree = (oneMs: number, otherMs: number): boolean => Math.abs(oneMs - otherMs) <= disagreementMsMax;
-  let state = await store.read({ isScheduled: true }, settings);
+  let state = await store.read(settings);
   // A slow response has old clocks.
-  if (state.readMs > agreementMs) state = await store.read({ isScheduled: true }, settings);
+  if (state.readMs > agreementMs) state = await store.read(settings);
   if (state.clocksMs.length === 1 && !agree(state.clocksMs[0] as number, clock.wallMs() + lastOffsetMs)) {
     await withAnySignal([settings.signal, core.closed], (either) => sleep(clock, learningMsMax, either));
-    state = await store.read({ isScheduled: true }, settings);
+    state = await store.read(settings);
   }
   const { clocksMs, record, scheduled } = state;
   const ownMs = clock.wallMs();

@@ -8,8 +8,6 @@ import { invalidArgument } from '../errors.ts';
 import { describeDialect } from './cron-dialects.ts';
 import { TimeZone } from './time-zone.ts';
 
-export { hostZoneUnlessUtc } from './host-zone.ts';
-
 const mode = '5-or-6-parts';
 /** Scheduled times are whole seconds. */
 const stepMs = 1_000;

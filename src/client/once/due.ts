@@ -3,10 +3,11 @@
  * missed. Times start in increasing order, whatever expression they belong to, so none is repeated.
  * Invariants: F14 (a scheduled time runs once), V18 (no scheduled time is lost unnoticed).
  */
-import { invalidArgument } from '../errors.ts';
-import type { ScheduleRecord } from '../listing/jobs.ts';
-import { Cron } from './cron.ts';
+import type { MissedTimes, ScheduleRecord, ScheduleValue } from '../listing/jobs.ts';
+import type { Cron } from './cron.ts';
+import { storedCron } from './history.ts';
 import { earlyMsOf, toleranceMs } from './occurrences.ts';
+import { skipPauses } from './pauses.ts';
 import { clockPrecisionMs, type JobState } from './record.ts';
 
 /** A run that is at most this late has not been missed, unless the next one is due. */
@@ -27,29 +28,43 @@ export function agreementMsOf(cron: Cron, atMs: number): number {
   return Math.max(clockPrecisionMs, toleranceMs(cron.next(atMs) - cron.latest(atMs)));
 }
 
-/**
- * The times of `cron` after the result are still to run. `sinceMs` is where the caller has got to, at first the present
- * time, so a first deployment makes up nothing.
- */
-export function resumeAfterMs(cron: Cron, { record, scheduled }: JobState, sinceMs: number): number {
-  const startedMs = record?.period?.startMs ?? Number.NEGATIVE_INFINITY;
-  if (scheduled === undefined) return Math.max(startedMs, sinceMs);
-  const { afterMs, nextMs } = scheduled;
-  if (hasExpression(scheduled, cron)) return Math.max(startedMs, afterMs);
-  // A past time of a new expression stands in for the old one's next time if it is nearer to that than to the last.
-  // Only its latest does, unless the old expression's runs are outstanding too.
-  const owedMs = Math.max((afterMs + nextMs) / 2, Math.min(nextMs, cron.latest(sinceMs)) - 1);
-  return Math.max(startedMs, afterMs, Math.min(sinceMs, Math.floor(owedMs)));
+/** A time of `cron`, or the instant that an instance with other time zone data has already given to its local time. */
+export function asStoredMs(cron: Cron, scheduled: ScheduleRecord | undefined, timeMs: number): number {
+  if (scheduled === undefined || !hasExpression(scheduled, cron)) return timeMs;
+  const earlierMs = timeMs - cron.lagMs(scheduled);
+  return earlierMs <= scheduled.afterMs ? earlierMs : timeMs;
 }
 
-/** The stored expression, if it is not `cron` and has a time up to `atMs` that is still to run. */
-export function owingCron(cron: Cron, state: JobState, atMs: number): Cron | undefined {
-  const { scheduled } = state;
-  if (scheduled === undefined || hasExpression(scheduled, cron) || scheduled.nextMs > atMs) return undefined;
-  const stored = new Cron(scheduled.cron, scheduled.timeZone, (mistake) => {
-    throw invalidArgument(`the job's stored schedule is invalid: ${mistake}; run "leasectl unschedule"`);
-  });
-  return stored.next(resumeAfterMs(stored, state, atMs)) <= atMs ? stored : undefined;
+interface Progress {
+  readonly nowMs: number;
+  /** Where the caller has got to. At first it is the present time, so a new expression makes up none of its times. */
+  readonly sinceMs: number;
+  /** The latest time whose start the caller has seen. */
+  readonly seenMs?: number;
+}
+
+/** The times of `cron` after the result are still to run. */
+export function resumeAfterMs(cron: Cron, state: JobState, { nowMs, sinceMs, seenMs = 0 }: Progress): number {
+  const { record, scheduled, pauses } = state;
+  const isStored = scheduled !== undefined && hasExpression(scheduled, cron);
+  const storedMs = isStored ? scheduled.afterMs + cron.lagMs(scheduled) : Math.max(sinceMs, scheduled?.afterMs ?? 0);
+  return skipPauses(cron, Math.max(storedMs, seenMs, record?.period?.startMs ?? 0), pauses, nowMs);
+}
+
+/**
+ * The stored expression, if it is not `cron` and one of its times is still to run after a deploy at `deployedMs`. That
+ * is any past time. It is also the next one if the deploy has just passed the new time that would take its place: a
+ * move from 03:00 to 02:30 at 02:45 would otherwise lose a night.
+ */
+export function owingCron(cron: Cron, state: JobState, deployedMs: number, nowMs: number): Cron | undefined {
+  if (state.scheduled === undefined || hasExpression(state.scheduled, cron)) return undefined;
+  const stored = storedCron(state.scheduled);
+  const afterMs = resumeAfterMs(stored, state, { nowMs, sinceMs: deployedMs });
+  const owedMs = stored.next(afterMs);
+  if (owedMs <= deployedMs) return stored;
+  const distanceMs = owedMs - cron.latest(deployedMs);
+  const isNearest = distanceMs < cron.next(deployedMs) - owedMs && distanceMs < (owedMs - afterMs) / 2;
+  return isNearest ? stored : undefined;
 }
 
 /** The first time after `afterMs` that has not been missed at `nowMs`. It may lie in the future. */
@@ -63,15 +78,31 @@ export function firstUnmissedMs(cron: Cron, afterMs: number, nowMs: number, catc
 }
 
 /** The times after `afterMs` and before `beforeMs`; undefined if there are none. */
-export function missedBetween(cron: Cron, afterMs: number, beforeMs: number): ScheduleRecord['missed'] {
-  const fromMs = cron.next(afterMs);
-  return fromMs < beforeMs ? { fromMs, toMs: cron.latest(beforeMs - 1) } : undefined;
-}
-
-export function scheduleRecord(
+export function missedBetween(
   cron: Cron,
   afterMs: number,
-  rest: Pick<ScheduleRecord, 'catchUpMs' | 'missed'>,
-): ScheduleRecord {
-  return { cron: cron.expression, timeZone: cron.timeZone, afterMs, nextMs: cron.next(afterMs), ...rest };
+  beforeMs: number,
+  { recoveredMs }: JobState,
+): MissedTimes | undefined {
+  const fromMs = cron.next(afterMs);
+  if (fromMs >= beforeMs) return undefined;
+  return { fromMs, toMs: cron.latest(beforeMs - 1), isUnknown: fromMs <= recoveredMs || undefined };
+}
+
+/** The schedule's value once the times up to `afterMs` are done. */
+export function withPosition(
+  { scheduled, pauses: all, request }: ScheduleValue,
+  cron: Cron,
+  afterMs: number,
+  { catchUpMs, missed = scheduled?.missed }: Pick<ScheduleRecord, 'catchUpMs' | 'missed'>,
+): ScheduleValue {
+  const pauses = all.filter(({ untilMs }) => untilMs === undefined || untilMs > afterMs);
+  const timed = pauses.filter(({ untilMs }) => untilMs !== undefined);
+  const nextMs = cron.next(skipPauses(cron, afterMs, timed, Number.POSITIVE_INFINITY));
+  const position = { afterMs, zoneOffsetMs: cron.zone.offsetMs(afterMs), nextMs };
+  return {
+    scheduled: { cron: cron.expression, timeZone: cron.timeZone, ...position, catchUpMs, missed },
+    pauses,
+    request,
+  };
 }

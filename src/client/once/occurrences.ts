@@ -1,19 +1,15 @@
 /**
- * Decides which period a call of `once` belongs to, and whether its occurrence has been started. Periods start in
- * increasing order, so none is repeated.
+ * Names occurrences, and decides which period a call of `once` belongs to. Periods start in increasing order, so none
+ * is repeated.
  * Invariants: F11 (an occurrence runs once), V16 (no period is skipped).
  */
-import type { JobRecord, JobRun, NamedOccurrence, PeriodRecord, StartedOccurrence } from '../listing/jobs.ts';
-import type { JobState } from './record.ts';
+import type { PeriodRecord } from '../listing/jobs.ts';
 
 /** What a call is to run. `startMs` is set for a period or a scheduled time. */
 export interface Occurrence {
   readonly name: string;
   readonly startMs?: number;
 }
-
-/** `superseded`: a later period has been started, and this one is not known to have succeeded. */
-export type OccurrenceState = 'new' | 'running' | 'succeeded' | 'failed' | 'superseded';
 
 /** Errors of clocks and timers up to this part of a period are ignored. */
 export const tolerance = 1 / 8;
@@ -22,8 +18,7 @@ const toleranceMsMax = 300_000;
 const earlyMsMax = 30_000;
 /** The most that a scheduler's call is late when nothing delays it. */
 const punctualMsMax = 2_000;
-/** The number of named occurrences that a record keeps. */
-const namedMax = 100;
+const timePattern = /^(\d{4}-\d\d-(\d\d))[T ]\d\d:\d\d(:\d\d(\.\d{1,3}0*)?)?(Z|[+-]\d\d:?\d\d)$/i;
 
 export function toleranceMs(everyMs: number): number {
   return Math.min(toleranceMsMax, everyMs * tolerance);
@@ -36,6 +31,21 @@ export function earlyMsOf(intervalMs: number): number {
 
 export function occurrenceAt(startMs: number): Required<Occurrence> {
   return { name: new Date(startMs).toISOString(), startMs };
+}
+
+/** The time that a name in ISO 8601 stands for, if it has an offset. */
+export function parseTimeMs(name: string): number | undefined {
+  const [, date, day] = timePattern.exec(name) ?? [];
+  // `Date` reads 30 February as a day in March.
+  if (date === undefined || new Date(date).getUTCDate() !== Number(day)) return undefined;
+  const timeMs = Date.parse(name);
+  return Number.isNaN(timeMs) ? undefined : timeMs;
+}
+
+/** The same for all spellings of a time. */
+export function identityOf(name: string): string {
+  const timeMs = parseTimeMs(name);
+  return timeMs === undefined ? name : occurrenceAt(timeMs).name;
 }
 
 /**
@@ -87,37 +97,4 @@ export function periodHistory(
     isRegular: call && last && comesAfterWholePeriods(last, call.calledMs, call.everyMs),
     succeededMs: last?.succeeded ? last.startMs : last?.succeededMs,
   };
-}
-
-function findStarted({ name, startMs }: Occurrence, { record, archived }: JobState): StartedOccurrence | undefined {
-  if (startMs === undefined) return record?.named.find(({ occurrence }) => occurrence === name) ?? archived;
-  return record?.period?.startMs === startMs ? record.period : undefined;
-}
-
-/** 0 if it has not been started. */
-export function lastAttempt(occurrence: Occurrence, state: JobState): number {
-  return findStarted(occurrence, state)?.attempt ?? 0;
-}
-
-export function stateOf(occurrence: Occurrence, state: JobState): OccurrenceState {
-  const { name, startMs } = occurrence;
-  const { lastRun, period } = state.record ?? {};
-  if (startMs !== undefined && period !== undefined && startMs < period.startMs) {
-    return startMs === period.succeededMs ? 'succeeded' : 'superseded';
-  }
-  const started = findStarted(occurrence, state);
-  if (started === undefined) return 'new';
-  if (started.succeeded) return 'succeeded';
-  return lastRun?.occurrence === name && lastRun.result === 'running' ? 'running' : 'failed';
-}
-
-/** Returns the list of named occurrences with this one as its latest, and the one that no longer fits. */
-export function withNamed(
-  named: JobRecord['named'],
-  { occurrence, attempt }: JobRun,
-  succeeded: boolean,
-): { readonly named: JobRecord['named']; readonly evicted: NamedOccurrence | undefined } {
-  const all = [...named.filter((each) => each.occurrence !== occurrence), { occurrence, attempt, succeeded }];
-  const evicted = all.length > namedMax ? all.shift() : undefined;
-  return { named: all, evicted };
 }

@@ -6,22 +6,34 @@
  */
 
 import { withAnySignal } from '../abort.ts';
+import { pollDelayMs } from '../backoff.ts';
 import { elapsedMs, type Instant, readClocks, sleep } from '../clock.ts';
 import { channels } from '../diagnostics.ts';
 import { invalidArgument, LeaseError, withFlags } from '../errors.ts';
 import { escapeControls } from '../listing/escape.ts';
 import { formatIdentity } from '../listing/identity.ts';
-import type { ScheduleRecord } from '../listing/jobs.ts';
+import { activePause } from '../listing/job-status.ts';
+import { clusterTimeMs, type ScheduleValue } from '../listing/jobs.ts';
 import { callbackGraceMs } from '../lock/own-lock-waits.ts';
 import { recordRetry } from '../refusals.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import { warn } from '../warnings.ts';
 import { readWithTime } from './cluster-time.ts';
 import { Cron } from './cron.ts';
-import { agreementMsOf, firstUnmissedMs, hasExpression, missedBetween, scheduleRecord, timeOfCall } from './due.ts';
+import {
+  agreementMsOf,
+  asStoredMs,
+  firstUnmissedMs,
+  hasExpression,
+  missedBetween,
+  timeOfCall,
+  withPosition,
+} from './due.ts';
+import { isRunOf, occurrenceNamed, stateOf } from './history.ts';
 import { JobTime } from './job-time.ts';
-import { type Occurrence, occurrenceAt, periodOf, stateOf } from './occurrences.ts';
+import { type Occurrence, occurrenceAt, periodOf } from './occurrences.ts';
 import type { Job, OnceRequest } from './options.ts';
+import { isInPause, skipPauses } from './pauses.ts';
 import { type JobState, RecordStore } from './record.ts';
 import type { OnceResult, Skipped } from './result.ts';
 import { isInOwnRun, type Started, StartedRun } from './run.ts';
@@ -39,8 +51,6 @@ const namedTimeoutMs = 3_600_000;
 const unreachedMsMax = 60_000;
 /** The longest that a call takes to record its start, on a healthy cluster. */
 const startMsMax = 2_000;
-const pollMsMin = 20;
-const pollMsMax = 2_000;
 
 /** One call of `client.once`. */
 export class OnceCall {
@@ -80,7 +90,13 @@ export class OnceCall {
     const { period, lastRun } = outcome.record;
     const revoked = this.#time?.revokeLeases((lease) => lease !== period?.lease);
     const run = new StartedRun(this.#context.core, this.#request, this.#store, outcome);
-    return { ran: true, occurrence: lastRun.occurrence, value: await run.run(job).finally(() => revoked) };
+    this.#context.load.count++;
+    try {
+      return { ran: true, occurrence: lastRun.occurrence, value: await run.run(job) };
+    } finally {
+      this.#context.load.count--;
+      await revoked;
+    }
   }
 
   /** Repeats `#attempt` until it has a final result or the timeout has passed. */
@@ -88,7 +104,7 @@ export class OnceCall {
     const { core } = this.#context;
     const { options, subject, timeoutMs } = this.#request;
     let pending: Skipped | undefined;
-    for (let round = 0; ; round++) {
+    for (let polls = 0; ; polls++) {
       try {
         const outcome = await this.#attempt();
         if ('held' in outcome) return outcome;
@@ -105,11 +121,11 @@ export class OnceCall {
         if (isOver || !error.retryable) throw this.#store.explain(subject, withFlags(error, { mayHaveApplied: false }));
         pending = undefined;
         recordRetry(core, subject, error);
-        if (round === 0 && timeoutMs === undefined && !core.calls.hasReachedCluster) {
+        if (polls === 0 && timeoutMs === undefined && !core.calls.hasReachedCluster) {
           warn(`${subject} has not reached the cluster, and keeps trying for up to a minute: ${error.message}`);
         }
       }
-      const pollMs = Math.min(pollMsMax, pollMsMin * 2 ** round) * (1 - core.clock.random() / 2);
+      const pollMs = pollDelayMs(core.clock, polls);
       const sleepMs = timeoutMs === 0 ? pollMs : Math.min(pollMs, this.#remainingMs());
       await withAnySignal([options.signal, core.closed], (either) => sleep(core.clock, sleepMs, either));
     }
@@ -147,34 +163,51 @@ export class OnceCall {
   }
 
   async #attempt(): Promise<Started | Skipped> {
-    const { options } = this.#request;
+    const { options, schedule } = this.#request;
     const observation = await this.#observe();
     const { occurrence, isLocked, isOwnStart } = observation;
     const state = isOwnStart ? 'new' : stateOf(occurrence, observation);
-    if (state !== 'new' && !(state === 'failed' && options.retry === true)) return this.#skip(state, observation);
+    const repeats = options.retry === true && (state === 'failed' || state === 'unknown');
+    if (state !== 'new' && !repeats) {
+      if (state !== 'superseded') await this.#passTime(observation, state === 'unknown');
+      return this.#skip(state, observation);
+    }
+    if (this.#isPaused(observation)) return this.#skip('paused', observation);
     if (isLocked) return this.#skip('busy', observation);
-    const [time, scheduled] = [this.#time, this.#scheduleAfter(observation)];
-    const request = {
-      state: observation,
-      occurrence,
-      offsetMs: time?.clusterOffsetMs ?? this.#offsetMs,
-      time,
-      scheduled,
-    };
+    const [time, cron] = [this.#time, schedule instanceof Cron ? schedule : undefined];
+    const offsetMs = time?.clusterOffsetMs ?? this.#offsetMs;
+    const value = cron && this.#scheduleAfter(cron, observation);
+    const request = { state: observation, occurrence, offsetMs, time, cron, value };
     const started = await this.#starter.start(request, () => this.#settings());
     return started ?? this.#skip('busy', observation);
+  }
+
+  /** A late call does not make up a scheduled time within a pause, but a call that names the time does. */
+  #isPaused({ pauses, clocksMs, occurrence }: Observation): boolean {
+    if (activePause(pauses, clusterTimeMs(clocksMs, this.#context.core.clock.wallMs())) !== undefined) return true;
+    return this.#request.schedule instanceof Cron && isInPause(occurrence.startMs as number, pauses);
+  }
+
+  /** Keeps a job from becoming overdue for a time that was started by its name, or is unknown. */
+  async #passTime(observation: Observation, isUnknown: boolean): Promise<void> {
+    const { schedule } = this.#request;
+    const { scheduled, occurrence } = observation;
+    if (!(schedule instanceof Cron) || scheduled === undefined || !hasExpression(scheduled, schedule)) return;
+    if (scheduled.nextMs > (occurrence.startMs as number)) return;
+    const value = this.#scheduleAfter(schedule, observation, isUnknown);
+    await this.#store.writeSchedule(value, observation, this.#settings());
   }
 
   async #observe(): Promise<Observation> {
     const { schedule } = this.#request;
     if (schedule instanceof Cron) return await this.#observeScheduled(schedule);
-    const keys = { occurrence: typeof schedule === 'string' ? schedule : undefined, isScheduled: false };
-    const read = (): Promise<JobState> => this.#store.read(keys, this.#settings());
+    const name = typeof schedule === 'string' ? schedule : undefined;
+    const read = (): Promise<JobState> => this.#store.read(this.#settings(), name);
     const last = this.#observation;
     let state = await read();
     if (last === undefined && this.#time?.isImprecise(state)) state = await read();
     const isOwnStart = this.#starter.isOwnStart(state);
-    if (typeof schedule === 'string') return { ...state, occurrence: { name: schedule }, isOwnStart };
+    if (typeof schedule === 'string') return { ...state, occurrence: occurrenceNamed(schedule, state), isOwnStart };
     // A call keeps its period, unless it has only a lease for the time, and another call has changed the record.
     const keepsPeriod =
       last !== undefined && (isOwnStart || last.clocksMs.length > 0 || last.modRevision === state.modRevision);
@@ -199,40 +232,42 @@ export class OnceCall {
     this.#offsetMs = offsetMs;
     // Measured back from now, because the caller's clock may have been corrected since the call.
     const calledMs = core.clock.wallMs() + offsetMs - (core.clock.monotonicMs() - this.#called.monotonicMs);
-    const occurrence = this.#observation?.occurrence ?? occurrenceAt(timeOfCall(cron, Math.floor(calledMs)));
+    const timeMs = asStoredMs(cron, state.scheduled, timeOfCall(cron, Math.floor(calledMs)));
+    const occurrence = this.#observation?.occurrence ?? occurrenceAt(timeMs);
     this.#observation = { ...state, occurrence, isOwnStart: this.#starter.isOwnStart(state) };
     return this.#observation;
   }
 
-  /** With a cron expression, tells operators when the job is due next, and whether times have passed without a call. */
-  #scheduleAfter({ occurrence, scheduled }: Observation): ScheduleRecord | undefined {
-    const { schedule } = this.#request;
-    if (!(schedule instanceof Cron)) return undefined;
+  /** Tells operators when the job is due next, and whether times have passed without a run. */
+  #scheduleAfter(cron: Cron, observation: Observation, givesUpOwn = false): ScheduleValue {
+    const { occurrence, scheduled, pauses } = observation;
     const timeMs = occurrence.startMs as number;
-    if (scheduled === undefined || !hasExpression(scheduled, schedule)) {
-      return scheduleRecord(schedule, timeMs, { missed: scheduled?.missed });
-    }
-    const { afterMs, catchUpMs } = scheduled;
-    const owedMs = firstUnmissedMs(schedule, afterMs, timeMs, catchUpMs);
+    if (scheduled === undefined || !hasExpression(scheduled, cron)) return withPosition(observation, cron, timeMs, {});
+    if (timeMs <= scheduled.afterMs) return observation;
+    const { catchUpMs } = scheduled;
+    const afterMs = skipPauses(cron, scheduled.afterMs + cron.lagMs(scheduled), pauses, timeMs);
+    const owedMs = firstUnmissedMs(cron, afterMs, timeMs, catchUpMs);
     if (owedMs < timeMs) {
       const remedy = 'start an instance with the schedule first, or give up its times with "leasectl unschedule"';
       throw invalidArgument(`${this.#request.subject} is still to make up ${occurrenceAt(owedMs).name}; ${remedy}`);
     }
-    const missed = missedBetween(schedule, afterMs, timeMs) ?? scheduled.missed;
-    return scheduleRecord(schedule, timeMs, { catchUpMs, missed });
+    const missed = missedBetween(cron, afterMs, givesUpOwn ? timeMs + 1 : timeMs, observation);
+    return withPosition(observation, cron, timeMs, { catchUpMs, missed });
   }
 
   #skip(reason: Skipped['reason'], { occurrence, record, scheduled }: Observation): Skipped {
     const by = scheduled === undefined ? '' : ` by ${JSON.stringify(scheduled.cron)} in ${scheduled.timeZone}`;
     const lastRun = record?.lastRun;
     const where = lastRun === undefined ? '' : ` on ${formatIdentity(lastRun)}`;
-    const whereIfSame = lastRun?.occurrence === occurrence.name ? where : '';
+    const whereIfSame = lastRun !== undefined && isRunOf(lastRun, occurrence) ? where : '';
     const text = {
       succeeded: `it has already succeeded${whereIfSame}`,
       failed: `it has already failed or crashed${whereIfSame}, and retry is not set`,
       running: `it is running${where}`,
       superseded: `a later period, ${new Date(record?.period?.startMs ?? 0).toISOString()}, has been started${by}`,
       busy: lastRun?.result === 'running' ? `${lastRun.occurrence} is still running${where}` : 'its lock is held',
+      paused: 'it is paused, or was at that time',
+      unknown: 'it may have run, but a recovery or its age has removed that from the record, and retry is not set',
     }[reason];
     const message = escapeControls(`${this.#request.subject} did not run for ${occurrence.name}: ${text}`);
     return { ran: false, occurrence: occurrence.name, reason, message, lastRun };

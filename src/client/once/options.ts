@@ -5,13 +5,14 @@ import type { JobRun } from '../listing/jobs.ts';
 import type { Held } from '../lock/held.ts';
 import { type LockOptions, parseMaxHoldMs, parseTimeoutMs } from '../lock/locks.ts';
 import { type Duration, durationMs } from '../values.ts';
-import { Cron, hostZoneUnlessUtc } from './cron.ts';
+import { type Cron, parseCron } from './cron.ts';
+import { hostZoneUnlessUtc } from './host-zone.ts';
 
 /** The options of `client.once` besides those that say what is to run once. */
 export interface OnceSettings extends Omit<LockOptions, 'timeout'> {
   /**
-   * Whether this call repeats a run of its occurrence that failed or crashed. It then waits for the result of a run in
-   * progress. By default it does not, so an occurrence starts at most once.
+   * Whether this call repeats a run of its occurrence that failed, crashed or is unknown. It then waits for the result
+   * of a run in progress. By default it does not, so an occurrence starts at most once.
    */
   readonly retry?: boolean | undefined;
   /**
@@ -34,14 +35,25 @@ export type OnceOptions = OnceSettings &
         readonly occurrence?: undefined;
       }
     | {
-        /** A period of up to an hour. Periods are counted from 1970, so `'1h'` means each hour of the clock. */
+        /**
+         * A period of up to an hour. Periods are counted from 1970, so `'1h'` means each hour of the clock. A scheduler
+         * that fires at the end of its period, such as at minute 59, keeps its period if it is a few minutes late,
+         * except that a late host can repeat its very first firing.
+         *
+         * On etcd, a lease measures the time since the last run. A clock that is behind is corrected by whole periods,
+         * with a warning; it can miss one period after a change of leader. A clock that is ahead causes one extra run,
+         * and the occurrences stay ahead until you delete the record.
+         */
         readonly every: string;
         readonly cron?: undefined;
         readonly timeZone?: undefined;
         readonly occurrence?: undefined;
       }
     | {
-        /** Names what is to run once, such as a local date, in up to 100 characters. It is remembered for 400 days. */
+        /**
+         * Names what is to run once, such as a local date, in up to 100 characters. It is remembered for 400 days. A
+         * time in ISO 8601 with an offset is the same occurrence in any spelling, and as a scheduled time.
+         */
         readonly occurrence: string;
         readonly cron?: undefined;
         readonly timeZone?: undefined;
@@ -62,7 +74,7 @@ export interface ScheduleOptions extends Omit<LockOptions, 'timeout' | 'signal' 
   readonly catchUp?: Duration | undefined;
   /**
    * How often an occurrence starts, on all instances together, until it succeeds; 1 by default. The delay between
-   * attempts doubles from a second to five minutes.
+   * attempts doubles from a second to five minutes. A host that has failed the occurrence goes last.
    */
   readonly attempts?: number | undefined;
   /** Receives the errors of this instance's runs and of the schedule. By default, each is a process warning. */
@@ -78,13 +90,14 @@ export interface ScheduleOptions extends Omit<LockOptions, 'timeout' | 'signal' 
 
 /**
  * What an error of a schedule is about.
- * - `failed`: the job has thrown, or has lost its lock.
+ * - `failed`: the job has thrown, or has lost its lock. Another instance reports a run whose process has crashed.
  * - `missed`: it is too late for one or more times, of which `occurrence` is the last.
+ * - `unknown`: the same, but they may have run before the cluster was recovered from older data.
  * - `stuck`: nothing can run until an operator acts, for example on a permission. The schedule keeps trying.
  */
 export type ScheduleFailure =
   | { readonly kind: 'failed'; readonly occurrence: string; readonly attempt: number }
-  | { readonly kind: 'missed'; readonly occurrence: string }
+  | { readonly kind: 'missed' | 'unknown'; readonly occurrence: string }
   | { readonly kind: 'stuck' };
 
 /** What a job receives: its occurrence, and the signal, token and guard of its lock. */
@@ -108,8 +121,6 @@ export interface JobRequest {
   readonly name: string;
   /** Names the job in messages. */
   readonly subject: string;
-  /** Its occurrences are names, not times. */
-  readonly isNamed: boolean;
   readonly maxHoldMs: number | undefined;
   readonly options: LockOptions;
 }
@@ -149,7 +160,6 @@ export function parseOnceRequest(name: string, options: OnceOptions): OnceReques
   const job = parseJob(name, options, reject);
   return {
     ...job,
-    isNamed: typeof schedule === 'string',
     schedule,
     timeoutMs: parseTimeoutMs(options.timeout),
     options,
@@ -167,7 +177,7 @@ export function parseOnceSchedule(options: OnceOptions, reject: Reject): OnceReq
     if (hostZone !== undefined) {
       reject(`this host's time is not UTC, so give the time zone of its scheduler: ${hostZone} or UTC`);
     }
-    return new Cron(cron, timeZone ?? 'UTC', reject);
+    return parseCron(cron, timeZone ?? 'UTC', reject);
   }
   if (timeZone !== undefined) reject('a time zone needs a cron expression');
   if (occurrence === undefined) return parseEveryMs(every as string, reject);
@@ -211,10 +221,10 @@ export function parseScheduleRequest(name: string, options: ScheduleOptions): Sc
   const job = parseJob(name, options, reject);
   const timeoutMs = parseTimeoutMs(options.timeout);
   if (timeoutMs === 0) reject('timeout must be positive');
-  return { ...job, isNamed: false, cron: new Cron(cron, timeZone, reject), catchUpMs, attempts, timeoutMs, options };
+  return { ...job, cron: parseCron(cron, timeZone, reject), catchUpMs, attempts, timeoutMs, options };
 }
 
-function parseJob(name: string, options: LockOptions, reject: Reject): Omit<JobRequest, 'isNamed' | 'options'> {
+function parseJob(name: string, options: LockOptions, reject: Reject): Omit<JobRequest, 'options'> {
   const { ttl, session, maxHold } = options;
   if (name === '') reject('the name of a job must not be empty');
   if (ttl !== undefined && session !== undefined) reject('session and ttl cannot be combined');

@@ -9,36 +9,39 @@ import { sortFields } from '../kv/operations.ts';
 import {
   clusterTimeMs,
   decodeJobRecord,
-  decodeScheduleRecord,
+  decodeScheduleValue,
   encodeJobRecord,
-  encodeScheduleRecord,
+  encodeScheduleValue,
   type JobRecord,
   jobArchivePrefix,
   jobLockName,
   jobRecordKey,
   jobScheduleKey,
   type NamedOccurrence,
-  type ScheduleRecord,
+  noSchedule,
+  type ScheduleValue,
   type StartedOccurrence,
 } from '../listing/jobs.ts';
 import { decodeUtf8 } from '../listing/text.ts';
 import { firstKv, isCandidate, queueRange, toRangeOp } from '../lock/queue-txns.ts';
-import type { CallSettings } from '../transport/calls.ts';
+import type { CallPlan, CallSettings } from '../transport/calls.ts';
 import { toBytes, type WireRange, wireKey, wireRange } from '../values.ts';
 import { getHeader, type RequestOf } from '../wire/codec.ts';
+import { identityOf } from './occurrences.ts';
 
 /** A job's keys at one revision. */
-export interface JobState {
+export interface JobState extends ScheduleValue {
+  readonly revision: bigint;
   readonly record: JobRecord | undefined;
   /** Of the record; 0 if there is none. */
   readonly modRevision: bigint;
   /** The state of the caller's named occurrence when it left the record, if it has. */
-  readonly archived: StartedOccurrence | undefined;
-  /** Read only for a cron expression. */
-  readonly scheduled: ScheduleRecord | undefined;
-  /** The mod revision of `scheduled`, or 0. */
+  readonly archived: readonly StartedOccurrence[];
+  /** The mod revision of the schedule's key, or 0. */
   readonly scheduleRevision: bigint;
   readonly isLocked: boolean;
+  /** The time of the cluster's latest recovery if the job is older, or 0. The keys may lack runs from before it. */
+  readonly recoveredMs: number;
   /** The members' Unix times during the read. etcd reports none. */
   readonly clocksMs: readonly number[];
   /** How long the read took. */
@@ -52,6 +55,8 @@ type Change = Pick<RequestOf<'txn'>, 'compare' | 'success'>;
 
 /** The members learn each other's clocks only this precisely. */
 export const clockPrecisionMs = 1_000;
+/** A recovery that lies further ahead was timed by a wrong clock, and would stop the job until then. */
+const recoveryAheadMsMax = 300_000;
 /** How long an occurrence is remembered after it has left the record. */
 const archiveMs = 400 * 86_400_000;
 
@@ -89,33 +94,37 @@ export class RecordStore {
   }
 
   /** Rejects with `invalid_argument` if the key has another value than a record, which must not be overwritten. */
-  async read(
-    { occurrence, isScheduled }: { readonly occurrence?: string | undefined; readonly isScheduled: boolean },
-    settings: CallSettings,
-  ): Promise<JobState> {
+  async read(settings: CallSettings, occurrence?: string): Promise<JobState> {
     const { calls, clock } = this.#core;
-    const archiveKey = occurrence === undefined ? [] : [{ key: this.#archiveKey(occurrence) }];
-    const success = [{ key: this.#key }, this.#queue, ...(isScheduled ? [{ key: this.#scheduleKey }] : archiveKey)].map(
-      toRangeOp,
-    );
+    // Release 0.6.0 has archived a time as it was spelled.
+    const names = occurrence === undefined ? [] : [...new Set([occurrence, identityOf(occurrence)])];
+    const archiveKeys = names.map((name) => ({ key: this.#archiveKey(name) }));
+    const success = [{ key: this.#key }, this.#queue, { key: this.#scheduleKey }, ...archiveKeys].map(toRangeOp);
     const sent = readClocks(clock);
     const response = await calls.call('txn', { success, withClocks: true }, { kind: 'read' }, settings);
-    const [kv, third] = [firstKv(response, 0), firstKv(response, 2)];
-    const [scheduleKv, archived] = isScheduled ? [third] : [undefined, third];
+    const [kv, scheduleKv] = [firstKv(response, 0), firstKv(response, 2)];
     const candidates = response.responses[1]?.responseRange?.kvs.filter((each) => isCandidate(this.#queue, each)) ?? [];
     const lockTokens = candidates.map(({ createRevision }) => createRevision);
     const record = kv && decodeJobRecord(kv.value, lockTokens);
     if (kv !== undefined && record === undefined) throw noRecordError(kv.key);
-    const scheduled = scheduleKv && decodeScheduleRecord(scheduleKv.value);
-    if (scheduleKv !== undefined && scheduled === undefined) throw noRecordError(scheduleKv.key);
+    const value = scheduleKv === undefined ? noSchedule : decodeScheduleValue(scheduleKv.value);
+    if (value === undefined) throw noRecordError(this.#scheduleKey);
+    const [clocksMs, recoveryMs] = [response.clocksMs.map(Number), Number(response.recoveryTimeMs)];
+    const wasRecovered =
+      [kv, scheduleKv].some((each) => each !== undefined && each.createRevision <= response.recoveryRevision) &&
+      recoveryMs <= clusterTimeMs(clocksMs, clock.wallMs()) + recoveryAheadMsMax;
     return {
+      ...value,
+      revision: getHeader(response).revision,
       record,
-      scheduled,
       scheduleRevision: scheduleKv?.modRevision ?? 0n,
       modRevision: kv?.modRevision ?? 0n,
-      archived: archived && this.#decodeArchived(archived),
+      archived: names
+        .flatMap((_, index) => firstKv(response, 3 + index) ?? [])
+        .map((each) => this.#decodeArchived(each)),
       isLocked: lockTokens.length > 0,
-      clocksMs: response.clocksMs.map(Number),
+      recoveredMs: wasRecovered ? recoveryMs : 0,
+      clocksMs,
       readMs: elapsedMs(clock, sent),
     };
   }
@@ -143,25 +152,39 @@ export class RecordStore {
     return kv !== undefined && decodeUtf8(kv.value) === text ? kv.modRevision : undefined;
   }
 
-  /** Replaces the schedule that `state` has. */
-  scheduleChange(scheduled: ScheduleRecord, { scheduleRevision }: JobState): Required<Change> {
+  /** Requires the schedule that `state` has, and replaces it if there is a `value`. An empty one deletes the key. */
+  scheduleChange(
+    value: ScheduleValue | undefined,
+    { scheduleRevision }: JobState,
+  ): { compare: Guard['compare']; success: Ops } {
     const key = this.#scheduleKey;
-    return {
-      compare: [keyHas(key, 'modRevision', scheduleRevision)],
-      success: [{ requestPut: { key, value: toBytes(encodeScheduleRecord(scheduled)) } }],
-    };
+    const compare = [keyHas(key, 'modRevision', scheduleRevision)];
+    if (value === undefined) return { compare, success: [] };
+    if (value.scheduled === undefined && value.pauses.length === 0) {
+      return { compare, success: [{ requestDeleteRange: { key } }] };
+    }
+    return { compare, success: [{ requestPut: { key, value: toBytes(encodeScheduleValue(value)) } }] };
   }
 
   /** Resolves to whether the schedule now has this value. It is replaced only if it is as in `state`. */
-  async writeSchedule(scheduled: ScheduleRecord, state: JobState, settings: CallSettings): Promise<boolean> {
-    const request = {
-      ...this.scheduleChange(scheduled, state),
-      failure: [{ requestRange: { key: this.#scheduleKey } }],
-    };
-    const response = await this.#core.calls.call('txn', request, { kind: 'repeatable' }, settings);
+  async writeSchedule(
+    value: ScheduleValue,
+    state: JobState,
+    settings: CallSettings,
+    metadata?: CallPlan['metadata'],
+  ): Promise<boolean> {
+    const request = { ...this.scheduleChange(value, state), failure: [{ requestRange: { key: this.#scheduleKey } }] };
+    const response = await this.#core.calls.call('txn', request, { kind: 'repeatable', metadata }, settings);
+    if (response.succeeded) return true;
     // An earlier attempt of this call may have succeeded.
-    const kv = response.succeeded ? undefined : firstKv(response, 0);
-    return response.succeeded || (kv !== undefined && decodeUtf8(kv.value) === encodeScheduleRecord(scheduled));
+    const kv = firstKv(response, 0);
+    return (kv === undefined ? encodeScheduleValue(noSchedule) : decodeUtf8(kv.value)) === encodeScheduleValue(value);
+  }
+
+  /** Resolves to whether the key existed. */
+  async deleteSchedule(settings: CallSettings, metadata: CallPlan['metadata']): Promise<boolean> {
+    const plan = { kind: 'once', metadata } as const;
+    return (await this.#core.calls.call('deleteRange', { key: this.#scheduleKey }, plan, settings)).deleted > 0n;
   }
 
   /** Returns the operations that give an occurrence its own key, and delete the oldest such key if its time is over. */
@@ -172,7 +195,7 @@ export class RecordStore {
     const { clocksMs } = response;
     const atMs = clusterTimeMs(clocksMs.map(Number), this.#core.clock.wallMs());
     const value = JSON.stringify({ ...state, atMs });
-    const key = this.#archiveKey(occurrence);
+    const key = this.#archiveKey(identityOf(occurrence));
     const oldest = firstKv(response, 0);
     const isOver =
       oldest !== undefined &&

@@ -1,5 +1,6 @@
 /** Runs a job whose start has been recorded, records its result, and releases its lock. */
 
+import { checkOnRead, onAbort } from '../abort.ts';
 import { elapsedMs, readClocks } from '../clock.ts';
 import type { Core } from '../core.ts';
 import { channels, type JobRunMessage, trace, traces } from '../diagnostics.ts';
@@ -12,7 +13,7 @@ import { heldCompares, isDirectlyUnder, queueRange } from '../lock/queue-txns.ts
 import { lostError } from '../lock/wait.ts';
 import { retryOutages } from '../retry-outages.ts';
 import { warn } from '../warnings.ts';
-import { withNamed } from './occurrences.ts';
+import { withNamed } from './history.ts';
 import type { Job, JobContext, JobRequest } from './options.ts';
 import type { RecordStore } from './record.ts';
 
@@ -21,11 +22,14 @@ export interface Started {
   readonly held: Held;
   readonly record: JobRecord;
   readonly modRevision: bigint;
+  /** It is recorded among the named occurrences, and not as the period. */
+  readonly isNamed: boolean;
 }
 
 type FinishedRun = Omit<JobRunMessage, 'name'>;
 
 const errorLengthMax = 200;
+export const stderrLengthMax = 1_000;
 
 export class StartedRun {
   readonly #core: Core;
@@ -40,12 +44,12 @@ export class StartedRun {
     this.#started = started;
   }
 
-  /** Rejects with the job's error, or if the lock was lost before the job finished. */
-  async run<T>(job: Job<T>): Promise<T> {
+  /** Rejects with the job's error, or if the lock was lost or `stop` has aborted before the job finished. */
+  async run<T>(job: Job<T>, stop?: AbortSignal): Promise<T> {
     const { held, record } = this.#started;
     const { name, maxHoldMs, subject } = this.#request;
     const start = readClocks(this.#core.clock);
-    const context = createJobContext(held, record.lastRun);
+    const context = createJobContext(held, record.lastRun, stop);
     if (maxHoldMs !== undefined) held.startMaxHold(maxHoldMs);
     const scope = { core: this.#core, key: held.acquired.key, isHolding: () => held.held() };
     const { occurrence, attempt, token } = context;
@@ -55,16 +59,21 @@ export class StartedRun {
         () => ({ name, occurrence, attempt, token }),
         () => job(context),
       );
-    const runJob = (): Promise<T> => runInScopes([scope], traceJob);
+    const runJob = async (): Promise<T> => {
+      const value = await runInScopes([scope], traceJob);
+      // A job may return early because of its signal, although its work is not done.
+      stop?.throwIfAborted();
+      return value;
+    };
     const [outcome] = await Promise.allSettled([held.withinMaxHold(runJob)]);
     let loss = held.held() ? undefined : lostError(held.signal);
     held.stopMaxHold();
     const duration = Math.round(elapsedMs(this.#core.clock, start));
     const finished = (): FinishedRun => {
       const result = loss !== undefined ? 'lost' : outcome.status === 'rejected' ? 'failed' : 'succeeded';
-      const error =
-        result === 'succeeded' ? undefined : describeError(loss ?? (outcome as PromiseRejectedResult).reason);
-      return { ...record.lastRun, result, error, duration };
+      const thrown: unknown = outcome.status === 'rejected' ? outcome.reason : undefined;
+      const error = result === 'succeeded' ? undefined : describeError(loss ?? thrown);
+      return { ...record.lastRun, result, error, ...stderrOf(thrown), duration };
     };
     let problem = await this.#record(finished(), loss === undefined ? guardOf(held) : undefined);
     if (problem === 'refused' && loss === undefined) {
@@ -91,10 +100,11 @@ export class StartedRun {
    * the reason if the result was not recorded.
    */
   async #record(lastRun: JobRun, guard?: Guard): Promise<Error | 'refused' | undefined> {
-    const { held, record, modRevision } = this.#started;
-    const { subject, isNamed } = this.#request;
+    const { held, record, modRevision, isNamed } = this.#started;
+    const { subject } = this.#request;
     const { period, named } = record;
-    const succeeded = lastRun.result === 'succeeded';
+    // A forced run that fails does not undo an earlier success.
+    const succeeded = lastRun.result === 'succeeded' || (isNamed ? named.at(-1) : period)?.succeeded === true;
     const finished: JobRecord = isNamed
       ? { ...record, lastRun, named: withNamed(named, lastRun, succeeded).named }
       : { ...record, lastRun, period: period && { ...period, succeeded } };
@@ -121,13 +131,15 @@ function guardOf({ acquired: { key, token, handle } }: Held): Guard {
   return { compare: heldCompares(key, token, handle.session.id) };
 }
 
-function createJobContext(lock: Held, { occurrence, attempt }: JobRun): JobContext {
+function createJobContext(lock: Held, { occurrence, attempt }: JobRun, stop: AbortSignal | undefined): JobContext {
+  let signal: AbortSignal | undefined;
   return {
     occurrence,
     attempt,
     token: lock.token,
     get signal(): AbortSignal {
-      return lock.signal;
+      signal ??= stop === undefined ? lock.signal : withStop(lock, stop);
+      return signal;
     },
     get guard(): Guard {
       return lock.guard;
@@ -135,6 +147,28 @@ function createJobContext(lock: Held, { occurrence, attempt }: JobRun): JobConte
     held: () => lock.held(),
     lock,
   };
+}
+
+/** Like the lock's signal, it checks the lease when it is read. */
+function withStop(lock: Held, stop: AbortSignal): AbortSignal {
+  const either = new AbortController();
+  const unsubscribe = onAbort(stop, () => either.abort(stop.reason));
+  onAbort(lock.signal, () => {
+    unsubscribe();
+    either.abort(lock.signal.reason);
+  });
+  checkOnRead(either.signal, () => lock.held());
+  return either.signal;
+}
+
+/** The errors of `child_process.execFile` have this property, and so have those of `leasectl once`. */
+function stderrOf(error: unknown): Pick<JobRun, 'stderr'> {
+  try {
+    const { stderr } = Object(error) as { readonly stderr?: unknown };
+    return typeof stderr === 'string' && stderr !== '' ? { stderr: stderr.slice(-stderrLengthMax) } : {};
+  } catch {
+    return {};
+  }
 }
 
 /** A job may throw anything, even a value that cannot be converted to text. */

@@ -1,55 +1,48 @@
 /**
- * Implements `client.schedule`. Each instance sleeps until its expression's next time, reads the job's keys, and starts
- * what is due as `once` does. The keys alone say what has run, so an instance can do anything that another has left.
+ * Implements `client.schedule`. Each instance follows the job's keys (mirror.ts), and derives from them what is to be
+ * done (plan.ts). It waits for its turn (turns.ts), reads the keys, and does it if it is still to be done.
  * Invariants: F14 (a scheduled time runs once), V18 (no scheduled time is lost unnoticed).
  */
 import { inspect } from 'node:util';
-import { onAbort, withAnySignal } from '../abort.ts';
-import { backoffMs } from '../backoff.ts';
-import { elapsedMs, type Instant, readClocks, sleep } from '../clock.ts';
+import { onAbort } from '../abort.ts';
+import { pollDelayMs } from '../backoff.ts';
 import { LeaseError } from '../errors.ts';
+import { formatIdentity } from '../listing/identity.ts';
 import { formatMissed, overdueMs } from '../listing/job-status.ts';
-import { decodeScheduleRecord, jobScheduleKey, type ScheduleRecord } from '../listing/jobs.ts';
+import type { JobRun, MissedTimes } from '../listing/jobs.ts';
 import { Wait, waitToOpen } from '../lock/wait.ts';
 import { isTransient, recordRetry } from '../refusals.ts';
+import { type Duration, durationMs } from '../values.ts';
 import { warn } from '../warnings.ts';
 import type { WatchStreamPool } from '../watch/stream-pool.ts';
-import { Watch } from '../watch/watch.ts';
 import { readWithTime } from './cluster-time.ts';
 import type { Cron } from './cron.ts';
-import { firstUnmissedMs, hasExpression, missedBetween, owingCron, resumeAfterMs, scheduleRecord } from './due.ts';
+import { hasExpression, owingCron, resumeAfterMs, withPosition } from './due.ts';
+import { isRunOf, runsOf } from './history.ts';
+import { JobMirror, type Observation } from './mirror.ts';
 import { occurrenceAt } from './occurrences.ts';
 import type { Job, ScheduleFailure, ScheduleRequest } from './options.ts';
-import { clockPrecisionMs, type JobState, RecordStore } from './record.ts';
+import { type Position, planNext, type RunPlan, type StorePlan } from './plan.ts';
+import { clockPrecisionMs, RecordStore } from './record.ts';
 import { isInOwnRun, StartedRun } from './run.ts';
 import { type OnceContext, Starter } from './start.ts';
+import { type Standing, Turn } from './turns.ts';
 
 export interface ScheduleContext extends OnceContext {
   readonly watchPool: WatchStreamPool;
 }
 
-/** One read of the job's keys. */
-interface Observation {
-  readonly state: JobState;
-  readonly at: Instant;
-  /** The cluster's time at `at`. */
-  readonly nowMs: number;
-  /** This instance's expression, or first the stored one while that owes a time from before the instance started. */
-  readonly cron: Cron;
-  /** The times of the expression after this one are still to run. */
-  readonly afterMs: number;
+/** Options of a schedule's `close`. */
+export interface CloseOptions {
+  /**
+   * How long a run may go on before its `signal` aborts; unlimited by default. The run has then failed, and `close`
+   * still waits for the job to return.
+   */
+  readonly grace?: Duration | undefined;
 }
 
-/** An idle schedule reads this often, to notice that its key was deleted or the members' clocks were corrected. */
-const idleMsMax = 3_600_000;
-/** Timers stop while a machine is suspended, so a wait compares the clocks this often. */
-const sleepMsMax = 60_000;
-/** Bounds of the interval between reads while another instance runs the job, or the cluster does not respond. */
-const pollMsMin = 20;
-const pollMsMax = 2_000;
-/** Bounds of the delay before another attempt. */
-const retryMsMin = 1_000;
-const retryMsMax = 300_000;
+type Work = RunPlan | StorePlan;
+
 /** The pause after an error that only an operator can end. */
 const stuckMs = 60_000;
 
@@ -61,29 +54,39 @@ export class Schedule implements AsyncDisposable {
   readonly #store: RecordStore;
   readonly #starter: Starter;
   readonly #stop = new AbortController();
-  /** Ends the current wait between two steps. */
-  #wake = new AbortController();
+  readonly #stopRun = new AbortController();
+  readonly #mirror: JobMirror;
   #done: Promise<void> | undefined;
+  /** The expression by which it waits now. */
+  #cron: Cron;
   /** The cluster's time at the first read. */
   #openedMs: number | undefined;
   /** Whether the cluster has had this instance's expression. */
   #wasStored = false;
   /** `afterMs` at the last read. The instance resumes there if the schedule's key is deleted or replaced. */
   #sinceMs: number | undefined;
+  /** The latest time whose start it has seen. A cluster that was restored from a backup may have forgotten that. */
+  #startedMs = 0;
   #offsetMs = 0;
-  /** When this instance first saw that the run with this token had failed. */
-  #failure: { readonly token: bigint; readonly seenMs: number } | undefined;
-  /** When to see whether the instances with another expression are gone, and have left theirs in the cluster. */
-  #replaceAtMs = 0;
-  /** The consecutive steps that had to wait for another instance or for the cluster. */
+  /** The work for which it is waiting. */
+  #waiting: { readonly id: string; readonly turn: Turn } | undefined;
+  /** Its last run. An instance that has stored the expression first counts as having made the run before that. */
+  #last: { readonly token: bigint | undefined; readonly succeeded: boolean } | undefined;
+  /** The latest occurrence that has failed here. */
+  #failed: string | undefined;
+  /** What it has reported last before a write, which it may have to repeat. */
+  #reported: string | undefined;
+  /** The consecutive steps that have failed, or lost a race. */
   #polls = 0;
 
   private constructor(context: ScheduleContext, request: ScheduleRequest, job: Job<unknown>) {
     this.#context = context;
     this.#request = request;
     this.#job = job;
+    this.#cron = request.cron;
     this.#store = new RecordStore(context.core, request.name);
     this.#starter = new Starter(context, request, this.#store);
+    this.#mirror = new JobMirror(context.watchPool, request.name, this.#stop.signal);
   }
 
   /** @internal Resolves once the cluster has the expression. */
@@ -95,52 +98,50 @@ export class Schedule implements AsyncDisposable {
       throw schedule.#store.explain(request.subject, error);
     });
     schedule.#done = schedule.#loop();
-    void schedule.#watchExpression();
     return schedule;
   }
 
-  /** The next scheduled time, such as `2027-01-05T01:30:00.000Z`. */
+  /** The next scheduled time, such as `2027-01-05T01:30:00.000Z`, even if the job is paused. */
   get next(): string {
-    return new Date(this.#request.cron.next(this.#context.core.clock.wallMs() + this.#offsetMs)).toISOString();
+    return occurrenceAt(this.#cron.next(this.#context.core.clock.wallMs() + this.#offsetMs)).name;
   }
 
   /**
    * Stops this instance's schedule, and waits for its run, if any; called from that run, it does not wait. The cluster
-   * still expects the job to run. Never rejects.
+   * still expects the job to run. Rejects only if `grace` is not a duration.
+   * @example
+   * await job.close({ grace: '20s' });
    */
-  async close(): Promise<void> {
+  async close(options?: CloseOptions): Promise<void> {
+    const { core } = this.#context;
+    const grace = options?.grace ?? Number.POSITIVE_INFINITY;
+    const graceMs = grace === Number.POSITIVE_INFINITY ? undefined : durationMs(grace, 'grace');
     this.#stop.abort();
-    if (!isInOwnRun(this.#context.core, this.#request.name)) await this.#done;
+    if (graceMs !== undefined) {
+      const reason = new LeaseError('closed', 'the run was stopped, because its schedule was closed');
+      const timer = core.clock.after(graceMs, () => this.#stopRun.abort(reason));
+      void this.#done?.then(() => timer.cancel());
+    }
+    if (!isInOwnRun(core, this.#request.name)) await this.#done;
   }
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }
 
-  /** Leaves a stored expression in place until the times that it owes are made up. */
+  /** Leaves a stored expression in place until the times that it owes have run. */
   async #register(signal: AbortSignal): Promise<void> {
-    for (let isStored = false; !isStored;) {
-      const observation = await this.#observe(signal);
-      const { state, cron, afterMs } = observation;
-      isStored = hasExpression(state.scheduled, cron) || (await this.#advance(observation, afterMs, { signal }));
-    }
-  }
-
-  /** Notices another instance's expression, which would make the job overdue if that instance stopped. */
-  async #watchExpression(): Promise<void> {
-    const { name, cron } = this.#request;
-    const options = { only: 'put', signal: this.#stop.signal } as const;
-    while (!options.signal.aborted) {
-      try {
-        for await (const event of new Watch(this.#context.watchPool, jobScheduleKey(name), options)) {
-          const isOwn = event.type === 'put' && hasExpression(decodeScheduleRecord(event.kv.bytes), cron);
-          if (!isOwn) this.#wake.abort(null);
-        }
-      } catch {
-        // A read reports an error that would stop the job too, long before its next run.
-        this.#wake.abort(null);
+    const { catchUpMs } = this.#request;
+    for (;;) {
+      const { state, cron, afterMs } = await this.#read(signal);
+      if (hasExpression(state.scheduled, cron)) return;
+      const isStored = await this.#store.writeSchedule(withPosition(state, cron, afterMs, { catchUpMs }), state, {
+        signal,
+      });
+      if (isStored) {
+        [this.#wasStored, this.#last] = [true, { token: state.record?.lastRun.token, succeeded: true }];
+        return this.#mirror.invalidate();
       }
-      await sleep(this.#context.core.clock, stuckMs, options.signal);
     }
   }
 
@@ -150,12 +151,11 @@ export class Schedule implements AsyncDisposable {
     const unsubscribes = [core.closed, this.#request.options.signal].map((each) =>
       onAbort(each, () => this.#stop.abort()),
     );
+    this.#mirror.follow();
     let isStuck = false;
     while (!signal.aborted) {
-      let waitMs: number;
-      this.#wake = new AbortController();
       try {
-        waitMs = await this.#step();
+        await this.#step();
         isStuck = false;
       } catch (thrown) {
         if (signal.aborted) break;
@@ -163,123 +163,162 @@ export class Schedule implements AsyncDisposable {
         if (isTransient(error)) recordRetry(core, this.#request.subject, error);
         else if (!isStuck) this.#report(error, { kind: 'stuck' });
         isStuck ||= !isTransient(error);
-        waitMs = isTransient(error) ? this.#pollMs() : stuckMs;
+        await this.#mirror.untilChange(isTransient(error) ? pollDelayMs(core.clock, this.#polls++) : stuckMs);
+        this.#mirror.invalidate();
       }
-      await withAnySignal([signal, this.#wake.signal], (either) => this.#sleep(waitMs, either));
     }
     for (const unsubscribe of unsubscribes) unsubscribe();
   }
 
-  async #sleep(ms: number, signal: AbortSignal): Promise<void> {
-    const { clock } = this.#context.core;
-    const start = readClocks(clock);
-    for (let leftMs = ms; leftMs > 0 && !signal.aborted; leftMs = ms - elapsedMs(clock, start)) {
-      await sleep(clock, Math.min(leftMs, sleepMsMax), signal);
+  /** Waits for the next thing that the job needs, or does it. */
+  async #step(): Promise<void> {
+    const position = this.#observe() ?? (await this.#read(this.#stop.signal));
+    const plan = planNext(position, this.#request);
+    if (plan.type === 'locked') return await this.#mirror.untilUnlocked(position.state);
+    if (plan.type === 'idle') {
+      [this.#waiting, this.#polls] = [undefined, 0];
+      return await this.#mirror.untilChange(plan.untilMs - position.nowMs);
     }
+    const id = idOf(plan);
+    if (this.#waiting?.id !== id) {
+      const { core, load } = this.#context;
+      this.#waiting = { id, turn: new Turn(core.clock, load, this.#standing(plan, position)) };
+    }
+    const { turn } = this.#waiting;
+    const validMs = plan.type === 'run' ? plan.untilMs - position.nowMs : Number.POSITIVE_INFINITY;
+    let hasLost = false;
+    await this.#mirror.untilChange(validMs, (signal) =>
+      turn.take(signal, async () => {
+        hasLost = !(await this.#work(id));
+      }),
+    );
+    if (hasLost) await this.#mirror.untilChange(pollDelayMs(this.#context.core.clock, this.#polls++));
   }
 
-  /** Does the next thing that the job needs. Resolves to the time until the next step. */
-  async #step(): Promise<number> {
-    const { catchUpMs, attempts } = this.#request;
-    const observation = await this.#observe(this.#stop.signal);
-    const { state, cron, nowMs, afterMs } = observation;
-    const { period, lastRun } = state.record ?? {};
-    const dueMs = firstUnmissedMs(cron, afterMs, nowMs, catchUpMs);
-    const isOwnStart = this.#starter.isOwnStart(state);
-    const mayRepeat =
-      period?.succeeded === false &&
-      (period.attempt < attempts || isOwnStart) &&
-      nowMs < Math.max(cron.next(period.startMs), period.startMs + (catchUpMs ?? 0));
-    if (state.isLocked && (mayRepeat || dueMs <= nowMs)) return this.#pollMs();
-    if (mayRepeat) {
-      const delayMs = isOwnStart ? 0 : this.#retryDelayMs(lastRun?.token ?? 0n, period.attempt);
-      const untilDueMs = dueMs > nowMs ? dueMs - nowMs : delayMs;
-      return delayMs > 0 ? Math.min(delayMs, untilDueMs) : await this.#run(state, period.startMs);
+  /** Does the work if a read confirms it. Resolves to false if another instance was quicker to write. */
+  async #work(id: string): Promise<boolean> {
+    const { signal } = this.#stop;
+    const position = await this.#read(signal);
+    const plan = planNext(position, this.#request);
+    if (plan.type === 'idle' || plan.type === 'locked' || idOf(plan) !== id) return true;
+    this.#reportVanishing(plan, position);
+    const isDone =
+      plan.type === 'run'
+        ? await this.#run(plan, position)
+        : await this.#store.writeSchedule(plan.value, position.state, { signal });
+    if (isDone) {
+      this.#polls = 0;
+      this.#mirror.invalidate();
     }
-    const missed = missedBetween(cron, afterMs, dueMs);
-    if (missed !== undefined) return (await this.#advance(observation, missed.toMs, { missed })) ? 0 : this.#pollMs();
-    if (dueMs > nowMs) return await this.#idle(observation, dueMs);
-    return await this.#run(state, dueMs, scheduleRecord(cron, dueMs, { catchUpMs, missed: state.scheduled?.missed }));
+    return isDone;
   }
 
-  async #observe(signal: AbortSignal): Promise<Observation> {
-    const { cron, subject } = this.#request;
+  /** Undefined if the keys must be read. A position in the future needs a read, which checks the clocks. */
+  #observe(): Position | undefined {
+    const observation = this.#mirror.observe();
+    const position = observation && this.#locate(observation);
+    return position && position.afterMs <= position.nowMs + overdueMs ? position : undefined;
+  }
+
+  async #read(signal: AbortSignal): Promise<Position> {
     const { core } = this.#context;
-    const read = { core, store: this.#store, subject, lastOffsetMs: this.#offsetMs, agreementMs: clockPrecisionMs };
-    const { state, offsetMs } = await readWithTime(read, { signal });
-    const at = readClocks(core.clock);
-    const nowMs = at.wallMs + offsetMs;
-    this.#offsetMs = offsetMs;
+    const { subject } = this.#request;
+    const observation = await this.#mirror.refresh(async () => {
+      const read = { core, store: this.#store, subject, lastOffsetMs: this.#offsetMs, agreementMs: clockPrecisionMs };
+      const { state, offsetMs } = await readWithTime(read, { signal });
+      this.#offsetMs = offsetMs;
+      return { state, nowMs: core.clock.wallMs() + offsetMs };
+    });
+    const position = this.#locate(observation);
+    if (position.cron === this.#request.cron) this.#sinceMs = position.afterMs;
+    return position;
+  }
+
+  #locate({ state, nowMs }: Observation): Position {
+    const own = this.#request.cron;
     this.#openedMs ??= nowMs;
-    const owing = this.#wasStored ? undefined : owingCron(cron, state, Math.min(nowMs, this.#openedMs));
-    if (owing !== undefined) return { state, at, nowMs, cron: owing, afterMs: resumeAfterMs(owing, state, nowMs) };
-    const afterMs = resumeAfterMs(cron, state, Math.min(nowMs, this.#sinceMs ?? this.#openedMs));
-    this.#sinceMs = afterMs;
-    if (hasExpression(state.scheduled, cron)) this.#wasStored = true;
-    else if (state.scheduled !== undefined && this.#wasStored) {
-      this.#replaceAtMs = state.scheduled.nextMs + overdueMs / 2;
-    }
-    return { state, at, nowMs, cron, afterMs };
+    this.#wasStored ||= hasExpression(state.scheduled, own);
+    const startedMs = state.record?.period?.startMs ?? 0;
+    if (startedMs <= nowMs + overdueMs) this.#startedMs = Math.max(this.#startedMs, startedMs);
+    const owing = this.#wasStored ? undefined : owingCron(own, state, Math.min(nowMs, this.#openedMs), nowMs);
+    const cron = owing ?? own;
+    const sinceMs = Math.min(nowMs, this.#sinceMs ?? this.#openedMs);
+    const afterMs = resumeAfterMs(cron, state, { sinceMs, nowMs, seenMs: Math.min(nowMs, this.#startedMs) });
+    this.#cron = cron;
+    return { state, nowMs, cron, afterMs, wasStored: this.#wasStored, isOwnStart: this.#starter.isOwnStart(state) };
   }
 
-  /** Stores the expression if no live instance has stored another. Resolves to the time until the next step. */
-  async #idle(observation: Observation, dueMs: number): Promise<number> {
-    const { state, at, nowMs, afterMs } = observation;
-    const isAbandoned = !hasExpression(state.scheduled, this.#request.cron) && nowMs >= this.#replaceAtMs;
-    if (state.scheduled === undefined || isAbandoned) {
-      return (await this.#advance(observation, afterMs)) ? 0 : this.#pollMs();
+  #standing(plan: Work, { state, cron, nowMs, isOwnStart }: Position): Standing {
+    const nextMs = cron.next(nowMs);
+    const intervalMs = cron.next(nextMs) - nextMs;
+    const isIncumbent = this.#last?.succeeded === true && this.#last.token === state.record?.lastRun.token;
+    if (plan.type === 'store' || isOwnStart) {
+      return { intervalMs, delayMs: 0, isIncumbent: isIncumbent || isOwnStart, failures: 0 };
     }
-    this.#polls = 0;
-    const wakeMs = Math.min(dueMs, nowMs + idleMsMax, this.#replaceAtMs > nowMs ? this.#replaceAtMs : dueMs);
-    return wakeMs - nowMs - elapsedMs(this.#context.core.clock, at);
+    // After a crash, or with a full disk, another process on the same host is likely to fail as well.
+    const { host } = this.#context.locks.identify({});
+    const failedHere = (run: JobRun): boolean =>
+      run.host === host && run.result !== 'succeeded' && isRunOf(run, plan.occurrence);
+    const failures = this.#failed === plan.occurrence.name ? 2 : Number(runsOf(state.record).some(failedHere));
+    return { intervalMs, delayMs: plan.delayMs, isIncumbent, failures };
   }
 
-  /** Stores that the times up to `afterMs` are not to run, and reports those that were missed. False after a race. */
-  async #advance(
-    { state, cron }: Observation,
-    afterMs: number,
-    { missed, signal = this.#stop.signal }: Pick<ScheduleRecord, 'missed'> & { readonly signal?: AbortSignal } = {},
-  ): Promise<boolean> {
-    const { catchUpMs, subject } = this.#request;
-    const next = scheduleRecord(cron, afterMs, { catchUpMs, missed: missed ?? state.scheduled?.missed });
-    const isStored = await this.#store.writeSchedule(next, state, { signal });
-    this.#wasStored ||= isStored && cron === this.#request.cron;
-    if (isStored && missed !== undefined) {
-      const cause = 'no instance was able to use the cluster, or an earlier run had not ended';
-      const message = `${subject} ${formatMissed(missed)}: ${cause}; to make up such runs, give a longer catchUp`;
-      this.#report(new LeaseError('timeout', message), { kind: 'missed', occurrence: occurrenceAt(missed.toMs).name });
-    }
-    return isStored;
-  }
-
-  async #run(state: JobState, timeMs: number, scheduled?: ScheduleRecord): Promise<number> {
-    const request = { state, occurrence: occurrenceAt(timeMs), offsetMs: this.#offsetMs, scheduled };
+  /** Resolves to whether it has started the run. */
+  async #run({ occurrence, attempt, value }: RunPlan, { state, cron }: Position): Promise<boolean> {
+    const request = { state, occurrence, attempt, cron, value, offsetMs: this.#offsetMs };
     const started = await this.#starter.start(request, () => ({ signal: this.#stop.signal }));
-    if (started === undefined) return this.#pollMs();
-    const { occurrence, attempt } = started.record.lastRun;
+    if (started === undefined) return false;
     const run = new StartedRun(this.#context.core, this.#request, this.#store, started);
-    await run.run(this.#job).catch((error) => this.#report(error, { kind: 'failed', occurrence, attempt }));
-    this.#polls = 0;
-    return 0;
+    const [outcome] = await Promise.allSettled([run.run(this.#job, this.#stopRun.signal)]);
+    this.#last = { token: started.held.token, succeeded: outcome.status === 'fulfilled' };
+    if (outcome.status === 'rejected') {
+      this.#failed = occurrence.name;
+      this.#report(outcome.reason, { kind: 'failed', occurrence: occurrence.name, attempt });
+    }
+    return true;
   }
 
-  /** What is left of the delay after a failed attempt. Each instance counts it on its own clock. */
-  #retryDelayMs(token: bigint, attempt: number): number {
-    const nowMs = this.#context.core.clock.monotonicMs();
-    if (this.#failure?.token !== token) this.#failure = { token, seenMs: nowMs };
-    this.#polls = 0;
-    return this.#failure.seenMs + Math.min(retryMsMax, retryMsMin * 2 ** (attempt - 1)) - nowMs;
+  /**
+   * After this write, no instance will look at the times that it passes. Its response may be lost, or the process may
+   * crash, so they are reported before it. A race can therefore report one twice.
+   */
+  #reportVanishing(plan: Work, { state }: Position): void {
+    const last = state.record?.lastRun;
+    // A run that has recorded a duration has reported its own loss, and so has this instance's last one.
+    const isLost = last?.result === 'lost' && last.duration === undefined && last.token !== this.#last?.token;
+    if (plan.type === 'store' && plan.missed !== undefined) this.#reportMissed(plan.missed);
+    else if (plan.type === 'run' && isLost && !isRunOf(last, plan.occurrence)) this.#reportLost(last);
   }
 
-  #pollMs(): number {
-    return backoffMs(this.#context.core.clock, this.#polls++, pollMsMin, pollMsMax);
+  #reportMissed(missed: MissedTimes): void {
+    const cause = missed.isUnknown
+      ? 'the cluster was recovered from older data; find out, and use "leasectl job run" if need be'
+      : 'no instance was able to use the cluster, or an earlier run had not ended; to make up such runs, give a longer catchUp';
+    const error = new LeaseError('timeout', `${this.#request.subject} ${formatMissed(missed)}: ${cause}`);
+    this.#reportOnce(error, {
+      kind: missed.isUnknown ? 'unknown' : 'missed',
+      occurrence: occurrenceAt(missed.toMs).name,
+    });
+  }
+
+  #reportLost(run: JobRun): void {
+    const message = `the run on ${formatIdentity(run)} was lost: its process crashed or was cut off, perhaps before the job began`;
+    const error = new LeaseError('lease_lost', message, { mayHaveApplied: true });
+    this.#reportOnce(error, { kind: 'failed', occurrence: run.occurrence, attempt: run.attempt });
+  }
+
+  #reportOnce(error: LeaseError, failure: ScheduleFailure): void {
+    const report = JSON.stringify(failure);
+    if (report !== this.#reported) this.#report(error, failure);
+    this.#reported = report;
   }
 
   #report(error: unknown, failure: ScheduleFailure): void {
     const { subject, attempts, options } = this.#request;
     const warnOfFailure = (): void => {
       if (failure.kind === 'failed') {
-        warn(`${subject} failed for ${failure.occurrence}, attempt ${failure.attempt} of ${attempts}`, inspect(error));
+        const attempt = `attempt ${failure.attempt} of ${Math.max(attempts, failure.attempt)}`;
+        warn(`${subject} failed for ${failure.occurrence}, ${attempt}`, inspect(error));
       } else warn((error as Error).message);
     };
     Promise.try(options.onError ?? warnOfFailure, error, failure).catch((thrown) => {
@@ -287,4 +326,8 @@ export class Schedule implements AsyncDisposable {
       warn(`the onError of ${subject} has thrown`, inspect(thrown));
     });
   }
+}
+
+function idOf(plan: Work): string {
+  return plan.type === 'run' ? `${plan.occurrence.name} ${plan.attempt}` : 'store';
 }

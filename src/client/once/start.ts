@@ -10,19 +10,23 @@ import {
   jobLockName,
   type NamedOccurrence,
   type PeriodRecord,
-  type ScheduleRecord,
+  type ScheduleValue,
 } from '../listing/jobs.ts';
 import type { Held } from '../lock/held.ts';
 import type { Locks } from '../lock/locks.ts';
 import type { CallSettings } from '../transport/calls.ts';
+import type { Cron } from './cron.ts';
+import { findStarted, isRunOf, withLatestPeriod, withNamed } from './history.ts';
 import type { JobTime, TimingContext } from './job-time.ts';
-import { lastAttempt, type Occurrence, periodHistory, withNamed } from './occurrences.ts';
+import { type Occurrence, periodHistory } from './occurrences.ts';
 import type { JobRequest } from './options.ts';
 import type { JobState, RecordStore } from './record.ts';
 import type { Started } from './run.ts';
+import type { Load } from './turns.ts';
 
 export interface OnceContext extends TimingContext {
   readonly locks: Locks;
+  readonly load: Load;
 }
 
 /** The run to start. */
@@ -33,8 +37,12 @@ export interface StartRequest {
   readonly offsetMs: number;
   /** Set for a job with `every`. */
   readonly time?: JobTime | undefined;
-  /** Stored together with the start. */
-  readonly scheduled?: ScheduleRecord | undefined;
+  /** Set for a job with an expression. */
+  readonly cron?: Cron | undefined;
+  /** By default the next one. */
+  readonly attempt?: number | undefined;
+  /** The schedule's value, which is stored together with the start. */
+  readonly value?: ScheduleValue | undefined;
 }
 
 /** Makes the starts of one call of `once`, or of one schedule. */
@@ -77,12 +85,14 @@ export class Starter {
   }
 
   async #record(held: Held, request: StartRequest, settings: () => CallSettings): Promise<Started | undefined> {
-    const { state, occurrence, time, scheduled } = request;
-    const isOwnStart = this.isOwnStart(state) && state.record?.lastRun.occurrence === occurrence.name;
+    const { state, occurrence, time, cron, value } = request;
+    const isOwnStart =
+      state.record !== undefined && this.isOwnStart(state) && isRunOf(state.record.lastRun, occurrence);
+    const { attempt = 0, succeeded = false } = findStarted(occurrence, state) ?? {};
     const { host = '', pid = 0, label } = this.#context.locks.identify(this.#request.options);
     const lastRun: JobRun = {
       occurrence: occurrence.name,
-      attempt: lastAttempt(occurrence, state) + (isOwnStart ? 0 : 1),
+      attempt: request.attempt ?? attempt + (isOwnStart ? 0 : 1),
       result: 'running',
       error: undefined,
       token: held.token,
@@ -92,14 +102,22 @@ export class Starter {
       startedAt: this.#context.core.clock.wallMs() + request.offsetMs,
       duration: undefined,
     };
-    let { period, named = [], earlier = [] } = state.record ?? {};
+    let { period, past, named = [], earlier = [] } = state.record ?? {};
     if (state.record !== undefined && !isOwnStart) earlier = [state.record.lastRun, ...earlier];
     let evicted: NamedOccurrence | undefined;
-    if (occurrence.startMs === undefined) ({ named, evicted } = withNamed(named, lastRun, false));
-    else period = await beginPeriod(request, lastRun, settings());
+    if (occurrence.startMs === undefined) ({ named, evicted } = withNamed(named, lastRun, succeeded));
+    else if (occurrence.startMs === period?.startMs && time === undefined) {
+      period = { ...period, attempt: lastRun.attempt };
+    } else {
+      // Only a name has neither, and it starts no new period.
+      const times = time?.everyMs ?? (cron as Cron);
+      if (occurrence.startMs !== period?.startMs) past = withLatestPeriod(state.record, times);
+      period = await beginPeriod(request, lastRun, settings());
+    }
     const ops = evicted === undefined ? [] : await this.#store.archiveOps(evicted, settings());
-    const record = { lastRun, earlier: earlier.slice(0, earlierRunsMax), period, named };
-    const also = scheduled === undefined ? { success: ops } : this.#store.scheduleChange(scheduled, state);
+    const record = { lastRun, earlier: earlier.slice(0, earlierRunsMax), period, past, named };
+    const { compare, success } = this.#store.scheduleChange(value, state);
+    const also = { compare, success: [...success, ...ops] };
     this.#tokens.add(held.token);
     let [modRevision, mayHaveApplied]: [bigint | undefined, boolean] = [undefined, false];
     try {
@@ -114,7 +132,9 @@ export class Starter {
         await time?.revokeLeases((each) => each === period?.lease);
       }
     }
-    return modRevision !== undefined && held.held() ? { held, record, modRevision } : undefined;
+    return modRevision !== undefined && held.held()
+      ? { held, record, modRevision, isNamed: occurrence.startMs === undefined }
+      : undefined;
   }
 }
 

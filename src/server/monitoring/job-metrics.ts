@@ -4,14 +4,15 @@
  * for it.
  */
 import { byteString, emptyBytes, toBytes } from '../../base/bytes.ts';
-import { type JobStatus, jobStatus, jobStatuses } from '../../client/listing/job-status.ts';
+import { type JobStatus, jobStatus, jobStatuses, needsAttention, toJobInfo } from '../../client/listing/job-status.ts';
 import {
   clusterTimeMs,
   decodeJobRecord,
-  decodeScheduleRecord,
+  decodeScheduleValue,
   type JobKey,
   jobRecordKey,
   jobScheduleKey,
+  noSchedule,
   parseJobKey,
 } from '../../client/listing/jobs.ts';
 import type { StateMachine } from '../../core/state/state-machine.ts';
@@ -116,7 +117,7 @@ export class JobMetrics {
   #count({ namespace, name }: JobKey, key: Uint8Array, status: JobStatus): void {
     const { counts, problems } = this.#counting;
     counts[status]++;
-    if (status === 'ok' || problems.length >= problemsMax) return;
+    if (!needsAttention(status) || problems.length >= problemsMax) return;
     const text = Buffer.from((namespace + name).slice(0, keyBytesMax), 'latin1').toString();
     problems.push({ key: Uint8Array.from(key.subarray(0, keyBytesMax)), name: text, labels: { status }, value: 1 });
   }
@@ -124,7 +125,7 @@ export class JobMetrics {
   /** A job that has both keys counts at its schedule. `bytes` is the size of what was read. */
   #judge({ namespace, name, lock, isSchedule }: JobKey, nowMs: number): { status?: JobStatus; bytes: number } {
     const scheduleValue = this.#value(namespace + jobScheduleKey(name));
-    const schedule = decodeScheduleRecord(scheduleValue);
+    const schedule = decodeScheduleValue(scheduleValue);
     if (isSchedule !== (schedule !== undefined)) return { bytes: scheduleValue.length };
     const recordValue = this.#value(namespace + jobRecordKey(name));
     const bytes = scheduleValue.length + recordValue.length;
@@ -135,7 +136,7 @@ export class JobMetrics {
     );
     if (record === undefined && schedule === undefined) return { bytes };
     return {
-      status: jobStatus({ runs: record === undefined ? [] : [record.lastRun, ...record.earlier], schedule }, nowMs),
+      status: jobStatus(toJobInfo({ namespace, name }, record, schedule ?? noSchedule), nowMs),
       bytes,
     };
   }
@@ -157,5 +158,5 @@ export class JobMetrics {
 }
 
 function newPass(): Pass {
-  return { counts: { ok: 0, overdue: 0, missed: 0, failed: 0 }, problems: [] };
+  return { counts: { ok: 0, paused: 0, overdue: 0, missed: 0, failed: 0 }, problems: [] };
 }

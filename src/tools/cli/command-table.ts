@@ -6,7 +6,8 @@ import { cert } from './commands/cert.ts';
 import { checkCommands } from './commands/check.ts';
 import { doctor } from './commands/doctor.ts';
 import { endpointCommands } from './commands/endpoint.ts';
-import { jobs, unschedule } from './commands/jobs.ts';
+import { jobCommands } from './commands/job.ts';
+import { jobs } from './commands/jobs.ts';
 import { keyCommands } from './commands/kv.ts';
 import { leaseCommands } from './commands/lease.ts';
 import { lockCommands } from './commands/lock.ts';
@@ -32,7 +33,7 @@ import { type Exit, generalError } from './exit.ts';
 export const groups: readonly CommandGroup[] = [
   { title: 'Keys', commands: [...keyCommands, txn, watch] },
   { title: 'Leases', commands: [...leaseCommands, why] },
-  { title: 'Locks, elections and jobs', commands: [...lockCommands, locks, unlock, once, jobs, unschedule] },
+  { title: 'Locks, elections and jobs', commands: [...lockCommands, locks, unlock, once, jobs, ...jobCommands] },
   {
     title: 'The cluster',
     commands: [

@@ -4,6 +4,10 @@ import { edit, type Mutant } from '../mutant.ts';
 const once = 'src/client/once/once.ts';
 const jobTime = 'src/client/once/job-time.ts';
 const record = 'src/client/once/record.ts';
+const history = 'src/client/once/history.ts';
+const plan = 'src/client/once/plan.ts';
+const turns = 'src/client/once/turns.ts';
+const control = 'src/client/once/control.ts';
 const occurrences = 'src/client/once/occurrences.ts';
 const schedule = 'src/client/once/schedule.ts';
 const cron = 'src/client/once/cron.ts';
@@ -18,12 +22,16 @@ function scheduleMutant(id: string, what: string, caughtBy: readonly string[], .
   return { id, what, edits, caughtBy, searches: ['schedule'] };
 }
 
+function operationMutant(id: string, what: string, caughtBy: readonly string[], ...edits: Mutant['edits']): Mutant {
+  return { id, what, edits, caughtBy, searches: ['operation'] };
+}
+
 export const onceMutants: readonly Mutant[] = [
   mutant(
     'J1',
     'only the last period is remembered, so a call for an earlier one runs it again',
     ['F11'],
-    edit(occurrences, "'succeeded' : 'superseded';", "'succeeded' : 'new';"),
+    edit(history, "'succeeded' : 'superseded';", "'succeeded' : 'new';"),
   ),
   mutant(
     'J2',
@@ -59,7 +67,7 @@ export const onceMutants: readonly Mutant[] = [
     'J7',
     'a failed run is repeated without retry',
     ['F11'],
-    edit(once, "state === 'failed' && options.retry === true", "state === 'failed'"),
+    edit(once, "options.retry === true && (state === 'failed'", "(state === 'failed'"),
   ),
   mutant(
     'J8',
@@ -72,7 +80,7 @@ export const onceMutants: readonly Mutant[] = [
     'J10',
     'a crashed run counts as running',
     ['V16'],
-    edit('src/client/listing/jobs.ts', "run.result === 'running' && !lockTokens.includes(token)", 'false'),
+    edit('src/client/listing/jobs.ts', "run.result === 'running' && lockTokens?.includes(token) === false", 'false'),
   ),
   mutant(
     'J11',
@@ -89,6 +97,7 @@ export const onceMutants: readonly Mutant[] = [
     'a success is not remembered',
     ['F11'],
     edit('src/client/once/run.ts', 'period && { ...period, succeeded }', 'period'),
+    edit(history, "succeeded: run.result === 'succeeded'", 'succeeded: false'),
   ),
   scheduleMutant(
     'J13',
@@ -110,11 +119,7 @@ export const onceMutants: readonly Mutant[] = [
     'J15',
     'a missed time is skipped without a record',
     ['V18'],
-    edit(
-      schedule,
-      'const missed = missedBetween(cron, afterMs, dueMs);',
-      'const missed = missedBetween(cron, dueMs, dueMs);',
-    ),
+    edit(plan, 'missedBetween(cron, afterMs,', 'missedBetween(cron, dueMs,'),
   ),
   scheduleMutant(
     'J16',
@@ -136,47 +141,111 @@ export const onceMutants: readonly Mutant[] = [
     'J18',
     'a new instance forgets what was due before its start',
     ['V18'],
-    edit(due, 'return Math.max(startedMs, afterMs);', 'return Math.max(startedMs, afterMs, sinceMs);'),
+    edit(due, 'Math.max(storedMs, seenMs,', 'Math.max(storedMs, sinceMs, seenMs,'),
   ),
   scheduleMutant(
     'J19',
     'a changed expression forgets what the old one owed',
     ['V18'],
-    edit(due, 'Math.min(sinceMs, Math.floor(owedMs))', 'sinceMs'),
-    edit(due, '<= atMs ? stored : undefined;', '<= atMs ? undefined : undefined;'),
+    edit(due, 'if (owedMs <= deployedMs) return stored;', 'if (owedMs <= deployedMs) return undefined;'),
   ),
   scheduleMutant(
     'J20',
     'an occurrence gets one attempt too many',
     ['F14'],
-    edit(schedule, 'period.attempt < attempts', 'period.attempt <= attempts'),
+    edit(plan, 'period.attempt >= rules.attempts', 'period.attempt > rules.attempts'),
   ),
   scheduleMutant(
     'J21',
     'a success is repeated while attempts are left',
     ['F14'],
-    edit(schedule, 'period?.succeeded === false &&', 'period !== undefined &&'),
+    edit(plan, 'period?.succeeded !== false', 'period === undefined'),
   ),
   scheduleMutant(
     'J22',
     'the delay between attempts does not grow',
     ['F14'],
-    edit(schedule, 'retryMsMin * 2 ** (attempt - 1)', 'retryMsMin'),
+    edit(plan, 'retryMsMin * 2 ** (period.attempt - 1)', 'retryMsMin'),
   ),
   scheduleMutant(
     'J23',
-    'only the instance whose run has failed repeats it',
+    'no instance notices that the holder of the lock has crashed',
     ['V18'],
-    edit(
-      schedule,
-      'state.isLocked && (mayRepeat || dueMs <= nowMs)) return this.#pollMs();',
-      'state.isLocked) return dueMs <= nowMs ? this.#pollMs() : dueMs - nowMs;',
-    ),
+    edit(schedule, 'this.#mirror.untilUnlocked(position.state)', 'this.#mirror.untilChange(Infinity)'),
   ),
   scheduleMutant(
     'J24',
     "an instance's own clock decides",
     ['F14', 'V18'],
     edit(clusterTime, 'Math.abs(nowMs - ownMs) <= agreementMs', 'nowMs - ownMs <= agreementMs'),
+  ),
+  operationMutant(
+    'J31',
+    'an instance that has failed keeps its turn',
+    ['V21'],
+    edit(turns, ' + failures * this.#roundMs', ''),
+  ),
+  operationMutant(
+    'J32',
+    'a new process on the host of a crash keeps its turn',
+    ['V21'],
+    edit(schedule, 'run.host === host &&', 'false &&'),
+  ),
+  operationMutant(
+    'J33',
+    'a busy instance keeps its turn',
+    ['V21'],
+    edit(turns, 'this.#load.count + this.#fraction', 'this.#fraction'),
+  ),
+  operationMutant(
+    'J34',
+    'the times within a pause are made up',
+    ['F17'],
+    edit('src/client/once/pauses.ts', 'return positionMs;', 'return afterMs;'),
+  ),
+  operationMutant(
+    'J35',
+    'a pause does not hold back further attempts',
+    ['F17'],
+    edit(plan, 'planRequest(position) ??', 'planRequest(position) ?? planAttempt(position, rules) ??'),
+  ),
+  operationMutant(
+    'J36',
+    'a start overwrites a pause that was stored since its read',
+    ['F17'],
+    edit(record, "[keyHas(key, 'modRevision', scheduleRevision)]", '[]'),
+  ),
+  operationMutant(
+    'J37',
+    "an operator's run repeats a time that has left the last five runs",
+    ['F14'],
+    edit(history, 'timeMs !== undefined && isInSpan(timeMs, span)', 'false'),
+  ),
+  operationMutant(
+    'J38',
+    "an operator's run that has failed counts as a success",
+    ['F17'],
+    edit(control, "run?.result === 'succeeded') return run;", 'run !== undefined) return run;'),
+  ),
+  operationMutant(
+    'J39',
+    'a recorded start that never ran is not reported',
+    ['V18'],
+    edit(schedule, "plan.type === 'run' && isLost &&", 'false &&'),
+  ),
+  operationMutant(
+    'J40',
+    'missed times are reported only if the response to their record arrives',
+    ['V18'],
+    edit(
+      schedule,
+      '    this.#reportVanishing(plan, position);',
+      "    if (plan.type === 'run') this.#reportVanishing(plan, position);",
+    ),
+    edit(
+      schedule,
+      '    if (isDone) {',
+      "    if (isDone) {\n      if (plan.type === 'store') this.#reportVanishing(plan, position);",
+    ),
   ),
 ];

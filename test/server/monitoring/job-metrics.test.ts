@@ -37,15 +37,21 @@ test('counts the jobs of all namespaces by status, without any instance', async 
     for (const key of ['once:data:last', 'a/once:data%schedule']) await client.put(key, '{}');
   });
   await cluster.advance('15s');
-  expect(await scrape()).toEqual({ ok: 2, failed: 2, overdue: 0, missed: 0 });
+  expect(await scrape()).toEqual({ ok: 2, failed: 2, overdue: 0, missed: 0, paused: 0 });
   host.kill();
   await cluster.advance('20s');
-  expect(await scrape()).toEqual({ ok: 1, failed: 3, overdue: 0, missed: 0 });
+  expect(await scrape()).toEqual({ ok: 1, failed: 3, overdue: 0, missed: 0, paused: 0 });
   // The failure of the job without a schedule has expired.
   time.aheadMs = 25 * 3_600_000;
-  expect(await scrape()).toEqual({ ok: 1, failed: 2, overdue: 1, missed: 0 });
-  await cluster.until(cluster.client().delete('once:new%schedule'));
-  expect(await scrape()).toEqual({ ok: 1, failed: 2, overdue: 0, missed: 0 });
+  expect(await scrape()).toEqual({ ok: 1, failed: 2, overdue: 1, missed: 0, paused: 0 });
+  await cluster.until(cluster.client().job('new').pause());
+  expect(await scrape()).toEqual({ ok: 1, failed: 2, overdue: 0, missed: 0, paused: 1 });
+  await cluster.until(cluster.client().job('new').unschedule());
+  expect(await scrape()).toEqual({ ok: 1, failed: 2, overdue: 0, missed: 0, paused: 0 });
+  // The failure of a job that was removed ends at once.
+  time.aheadMs = 0;
+  await cluster.until(cluster.client({ namespace: 'shöp-' }).job('a/failing').unschedule());
+  expect(await scrape()).toMatchObject({ ok: 1, failed: 2 });
 });
 
 test('a job that has failed counts as failed during its next run, so that its alert can fire', async () => {

@@ -5,6 +5,7 @@
 
 import type { RunReport } from '../api/run.ts';
 import { toSeedResult } from '../api/seed-result.ts';
+import { runOperation } from './operation.ts';
 import { runJobs } from './run.ts';
 import { runYear } from './year.ts';
 
@@ -12,18 +13,18 @@ const periods = 1_000;
 const [first = '1', count, stride = '1', option] = process.argv.slice(2);
 const trace = option === 'trace' ? (line: string): void => void process.stderr.write(`${line}\n`) : undefined;
 
-async function runBoth(seed: bigint): Promise<RunReport> {
+async function runAll(seed: bigint): Promise<RunReport> {
   const report = await runJobs(seed, periods, trace);
-  const year = Object.entries((await runYear(seed, {}, trace)).counts).map(([name, count]) => [
-    `schedule: ${name}`,
-    count,
-  ]);
-  return { ...report, counts: { ...report.counts, ...Object.fromEntries(year) } };
+  const named = (prefix: string, { counts }: RunReport): Record<string, number> =>
+    Object.fromEntries(Object.entries(counts).map(([name, count]) => [`${prefix}: ${name}`, count]));
+  const operation = named('operation', await runOperation(seed, 120, trace));
+  const year = named('schedule', await runYear(seed, {}, trace));
+  return { ...report, counts: { ...report.counts, ...operation, ...year } };
 }
 
 for (let i = 0n; i < Number(count); i++) {
   const seed = BigInt(first) + i * BigInt(stride);
-  const result = await toSeedResult(seed, runBoth(seed));
+  const result = await toSeedResult(seed, runAll(seed));
   process.stdout.write(`${JSON.stringify(result)}\n`);
   if (result.type === 'failed') break;
 }

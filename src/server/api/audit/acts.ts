@@ -1,5 +1,6 @@
 /** Decides which requests are administrative acts, and describes their objects. No description has a password. */
-import { administrativeKey } from '../../../proto/administrative.ts';
+import { decodeScheduleValue, parseJobKey } from '../../../client/listing/jobs.ts';
+import { administrativeKey, jobActs } from '../../../proto/administrative.ts';
 import { leaseOfLockKey } from '../../../proto/lock-key.ts';
 import { parseTeamUser, teamOfLease } from '../../../proto/team.ts';
 import { libraryUserAgent } from '../../../proto/user-agent.ts';
@@ -33,7 +34,7 @@ const ofMember = ({ ID }: Message<'MemberRemoveRequest'>): LogFields => ({ membe
 const ofAccount = ({ name }: { readonly name: string }): LogFields => ({ account: name });
 
 export const acts: Readonly<Record<string, Describe>> = {
-  '/etcdserverpb.KV/Txn': describeUnlock,
+  '/etcdserverpb.KV/Txn': describeTxn,
   '/etcdserverpb.KV/DeleteRange': describeDeletion,
   '/etcdserverpb.KV/Compact': always('compaction', wire.CompactionRequest, ({ revision }) => ({
     revision: toNumber(revision),
@@ -103,11 +104,13 @@ function ofRange({ key, rangeEnd }: { readonly key: Uint8Array; readonly rangeEn
   return { key: text(key), ...(rangeEnd.length > 0 && { rangeEnd: text(rangeEnd) }) };
 }
 
-/** `client.unlock` deletes a holder's key as the holder itself would. */
-function describeUnlock(request: Uint8Array, ctx: CallContext): Act | undefined {
+/** `client.unlock` and `client.job` write as a holder or a schedule itself would. */
+function describeTxn(request: Uint8Array, ctx: CallContext): Act | undefined {
   if (ctx.metadata.get(administrativeKey) === undefined) return undefined;
-  const deletion = wire.TxnRequest.decode(request).success[0]?.requestDeleteRange;
+  const { requestDeleteRange: deletion, requestPut: put } = wire.TxnRequest.decode(request).success[0] ?? {};
   const hadEffect = (response: Uint8Array): boolean => wire.TxnResponse.decode(response).succeeded;
+  const jobAct = describeJobAct(ctx, (put ?? deletion)?.key, put?.value);
+  if (jobAct !== undefined) return { ...jobAct, hadEffect };
   return deletion ? { action: 'unlock', object: ofLockKey(text(deletion.key)), hadEffect } : undefined;
 }
 
@@ -118,10 +121,23 @@ function describeDeletion(request: Uint8Array, ctx: CallContext, { state }: Memb
   const hadEffect = (response: Uint8Array): boolean => toNumber(wire.DeleteRangeResponse.decode(response).deleted) > 0;
   // A range may contain locks.
   if (range.rangeEnd.length > 0) return isDeclared ? { action: 'del', object: ofRange(range), hadEffect } : undefined;
+  const jobAct = describeJobAct(ctx, range.key);
+  if (jobAct !== undefined) return { ...jobAct, hadEffect };
   const key = text(range.key);
   const lease = leaseOfLockKey(key);
   const isUnlock = lease !== undefined && (isDeclared || isOfOtherTeam(lease, ctx));
   return isUnlock ? { action: 'unlock', object: ofLockKey(key), hadEffect } : undefined;
+}
+
+function describeJobAct(ctx: CallContext, key: Uint8Array | undefined, value?: Uint8Array): Act | undefined {
+  const action = jobActs.find((each) => each === ctx.metadata.get(administrativeKey));
+  const job = action && key && parseJobKey(text(key));
+  if (action === undefined || job?.isSchedule !== true) return undefined;
+  const { pauses, request } = (value && decodeScheduleValue(value)) ?? {};
+  const { untilMs, why } = (action === 'job pause' ? pauses?.at(-1) : undefined) ?? {};
+  const { occurrence, attempt } = (action === 'job run' ? request : undefined) ?? {};
+  const until = untilMs === undefined ? undefined : new Date(untilMs).toISOString();
+  return { action, object: { job: job.namespace + job.name, until, why, occurrence, attempt } };
 }
 
 function ofLockKey(key: string): LogFields {

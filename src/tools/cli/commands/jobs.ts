@@ -1,15 +1,13 @@
-/** `leasectl jobs` shows how each job is doing, and `leasectl unschedule` stops expecting one. */
+/** `leasectl jobs` shows how each job is doing. */
 import { X509Certificate } from 'node:crypto';
 import { hasCode } from '../../../client/errors.ts';
 import { escapeControls } from '../../../client/listing/escape.ts';
 import { type ByteRange, JobScan, type JobSource } from '../../../client/listing/job-scan.ts';
 import { type JobInfo, jobHistory, jobRow, jobStatus, runCells } from '../../../client/listing/job-status.ts';
-import { jobScheduleKey } from '../../../client/listing/jobs.ts';
-import { toBytes } from '../../../client/values.ts';
 import { getHeader } from '../../../client/wire/codec.ts';
 import { PermissionType } from '../../../proto/generated/enums.ts';
 import { formatDuration } from '../../diagnosis/rows.ts';
-import { type Command, type Context, localRead, requireOneArgument } from '../context.ts';
+import { type Command, type Context, localRead } from '../context.ts';
 import { badArgs, formatError, generalError } from '../exit.ts';
 import { switchFlag, valueFlag } from '../flags.ts';
 import type { FlagValues } from '../global-flags.ts';
@@ -23,16 +21,20 @@ interface Listing {
   readonly isLocal: boolean;
 }
 
-const runTitles = ['OCCURRENCE', 'STARTED', 'TOOK', 'WHERE', 'RESULT'];
-const namespaceFlag = valueFlag('namespace', '', 'Look only in this namespace, without reading the names of all keys');
+export const runTitles = ['OCCURRENCE', 'STARTED', 'TOOK', 'WHERE', 'RESULT'];
+export const namespaceFlag = valueFlag(
+  'namespace',
+  '',
+  'Look only in this namespace, without reading the names of all keys',
+);
 
 export const jobs: Command = {
   name: 'jobs',
   usage: '[prefix]',
   summary: 'List jobs with their status, their next run and their last runs',
-  about: `Lists the jobs of "schedule" and "once" in every namespace that the user may read. The status is ok, overdue, missed or
-failed. The result "lost" means that the process crashed or lost the job's lock. Times are in UTC. Without a leader, it
-shows one member's local copy. See docs/develop/jobs.md.`,
+  about: `Lists the jobs of "schedule" and "once" in every namespace that the user may read. The status is ok, paused, overdue,
+missed or failed. The result "lost" means that the process crashed or lost the job's lock. Times are in UTC. Without a
+leader, it shows one member's local copy. See docs/develop/jobs.md.`,
   examples: ['jobs', 'jobs shop/invoices --runs', 'jobs --namespace=shop/ -w json'],
   flags: [namespaceFlag, switchFlag('runs', 'Print a line for each of the last five runs')],
   prints: 'rows',
@@ -64,7 +66,7 @@ shows one member's local copy. See docs/develop/jobs.md.`,
             cron,
             timeZone,
             nextAt,
-            missed,
+            missed: missed && { ...missed },
             ...runs[0],
             earlier,
           };
@@ -98,33 +100,7 @@ shows one member's local copy. See docs/develop/jobs.md.`,
   },
 };
 
-export const unschedule: Command = {
-  name: 'unschedule',
-  usage: '<name>',
-  summary: 'Stop expecting a job that was removed, so that it is no longer overdue',
-  about: `Takes the name as "leasectl jobs" shows it. The job's last runs are kept. An instance that still has the schedule keeps
-running it, and the cluster then expects it again. See docs/develop/jobs.md.`,
-  examples: ['unschedule shop/invoices'],
-  flags: [namespaceFlag],
-  noAbbreviation: true,
-  async run(context) {
-    const name = requireOneArgument(context, 'unschedule needs the name of a job, as in: leasectl unschedule nightly');
-    const scheduled = (await readJobs(context, '', false)).found.filter(({ schedule }) => schedule !== undefined);
-    const showAs = (text: string): readonly JobInfo[] =>
-      scheduled.filter((each) => escapeControls(each.namespace + each.name) === escapeControls(text));
-    const inNamespace = showAs(context.values.text('namespace') + name);
-    const [job, other] = inNamespace.length > 0 ? inNamespace : showAs(name);
-    const quoted = JSON.stringify(name);
-    if (job === undefined) throw generalError(`no job named ${quoted} has a schedule; see "leasectl jobs"`);
-    if (other !== undefined) {
-      throw badArgs(`several namespaces have a job that is shown as ${quoted}; give --namespace`);
-    }
-    await context.call('deleteRange', { key: toBytes(job.namespace + jobScheduleKey(job.name)) }, 'once');
-    context.sink.out(`${escapeControls(quoted)} is no longer expected to run\n`);
-  },
-};
-
-async function readJobs(context: Context, prefix: string, isLocal: boolean): Promise<Listing> {
+export async function readJobs(context: Context, prefix: string, isLocal: boolean): Promise<Listing> {
   const { core } = await context.client();
   const look = await core.calls.callIfServed('look', {}, localRead, { signal: context.interrupted });
   const scan = new JobScan({ ...jobSource(context, isLocal), limits: look?.readable });

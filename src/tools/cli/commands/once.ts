@@ -6,6 +6,7 @@ import type { Command } from '../context.ts';
 import { badArgs, Exit, exitCodes, generalError } from '../exit.ts';
 import { parsePeriodMs, parseSeconds, switchFlag, valueFlag } from '../flags.ts';
 import type { FlagValues } from '../global-flags.ts';
+import { captureErrorOutput } from '../lock/error-output.ts';
 import { commandFlags, parseMaxHoldMs, runJob } from '../lock/job.ts';
 
 const example = "leasectl once report --cron='30 2 * * *' --time-zone=Europe/Berlin -- ./report.sh";
@@ -15,9 +16,10 @@ export const once: Command = {
   usage: '<name> -- <command> [args...]',
   summary: 'Run a command once per scheduled time, on one of the hosts that call this',
   about: `Call it from the scheduler of every host, with --cron, --every or --occurrence. If the command has already
-run, it prints nothing and exits with 0. If another run was in the way, it exits with 75. Otherwise the exit code is the
-command's. Runs never overlap: the command runs under a lock as with "leasectl lock", and also gets LEASEHOLD_OCCURRENCE
-and LEASEHOLD_ATTEMPT. See docs/develop/jobs.md.`,
+run or the job is paused, it prints nothing and exits with 0. If it may have run nowhere, it exits with 75. Otherwise the
+exit code is the command's. Runs never overlap: the command runs under a lock as with "leasectl lock", and also gets
+LEASEHOLD_OCCURRENCE and LEASEHOLD_ATTEMPT. "leasectl job show" has the end of a failed run's error output.
+See docs/develop/jobs.md.`,
   examples: [
     'once report --every=1h -- ./report.sh  # at most once per hour',
     "once backup --cron='30 4 * * *' --time-zone=Europe/Berlin --retry -- ./backup.sh  # another host repeats a failure",
@@ -27,7 +29,10 @@ and LEASEHOLD_ATTEMPT. See docs/develop/jobs.md.`,
     valueFlag('time-zone', '', 'Time zone of --cron; UTC by default, but required if the host has another zone'),
     valueFlag('every', '0', 'Length of a period of up to an hour, such as 15m', 'period'),
     valueFlag('occurrence', '', 'Names what is to run once, such as a release'),
-    switchFlag('retry', 'Repeat a run that failed or crashed, and wait for the result of a run in progress'),
+    switchFlag(
+      'retry',
+      'Repeat a run that failed, crashed or is unknown, and wait for the result of a run in progress',
+    ),
     valueFlag('wait', '0', 'Maximum wait for another run; by default one period, or 1h', 'duration'),
     switchFlag('verbose', 'Say why the command did not run'),
     valueFlag('namespace', '', "Prefix of the job's keys, as the library's option `namespace`"),
@@ -45,11 +50,11 @@ and LEASEHOLD_ATTEMPT. See docs/develop/jobs.md.`,
     const client = await context.client();
     context.trapStopSignals();
     let exit: Exit | undefined;
-    const job = async ({ lock, occurrence, attempt }: JobContext): Promise<void> => {
+    const runCommand = async ({ lock, occurrence, attempt }: JobContext, stderr?: number): Promise<void> => {
       const held = lock as Held;
       const env = { ...context.env, LEASEHOLD_OCCURRENCE: occurrence, LEASEHOLD_ATTEMPT: String(attempt) };
       const holder = { client, session: held.acquired.handle.session, held };
-      const failure = await runJob(context, holder, { argv, env, maxHoldMs });
+      const failure = await runJob(context, holder, { argv, env, maxHoldMs, stderr });
       // A command may handle the signal, and exit with 0 although its work is not done.
       if (failure === undefined && context.interrupted.aborted) {
         exit = generalError('the command was interrupted, so its run counts as failed');
@@ -59,9 +64,13 @@ and LEASEHOLD_ATTEMPT. See docs/develop/jobs.md.`,
       exit = new Exit(failure.shellCode, failure.hasStarted ? '' : failure.text);
       throw new Error(failure.text);
     };
+    // A program may treat a terminal specially, and a background process needs its stream after leasectl has exited.
+    const keepsStream = context.isStderrTerminal || context.values.isOn('leave-background');
+    const job = (run: JobContext): Promise<void> =>
+      keepsStream ? runCommand(run) : captureErrorOutput((stderr) => runCommand(run, stderr));
     try {
       const result = await client.once(name, options, job);
-      if (!result.ran && ['busy', 'superseded'].includes(result.reason)) {
+      if (!result.ran && ['busy', 'superseded', 'unknown'].includes(result.reason)) {
         exit = new Exit(exitCodes.lockBusy, result.message);
       } else if (!result.ran && context.values.isOn('verbose')) context.sink.err(`${result.message}\n`);
     } catch (error) {

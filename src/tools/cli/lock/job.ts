@@ -43,15 +43,17 @@ export interface JobSpec {
   /** The lock's variables are added. */
   readonly env: NodeJS.ProcessEnv;
   readonly maxHoldMs: number | undefined;
+  /** The file descriptor for the command's error output; by default leasectl's. */
+  readonly stderr?: number | undefined;
 }
 
 /** Resolves to the command's failure, if any, when its processes have exited. Throws an `Exit` if the lock was lost. */
 export async function runJob(context: Context, holder: Holder, spec: JobSpec): Promise<ChildFailure | undefined> {
   const supervisor = new SupervisorHandle(await startProcess('supervisor'));
-  let launcher = directLauncher;
+  let launcher = directLauncher(spec.stderr);
   try {
     // This is a POSIX session, not the lease session of the lock.
-    if (needsSession()) launcher = await startSessionLauncher();
+    if (needsSession()) launcher = await startSessionLauncher(spec.stderr);
     return await new Job(context, holder, supervisor).run(spec, launcher);
   } finally {
     launcher.close();

@@ -1,5 +1,5 @@
 /** Shows the table of `leasectl jobs`. */
-import { jobRow } from '../../../client/listing/job-status.ts';
+import { jobRow, needsAttention } from '../../../client/listing/job-status.ts';
 import { jobLockName } from '../../../client/listing/jobs.ts';
 import { formatDelay } from '../format.ts';
 import { type FoundJob, findJobs } from '../jobs.ts';
@@ -10,14 +10,14 @@ export const jobListing = new Listing<FoundJob>({
   sectionId: 'job-list',
   tableId: 'jobs',
   find: findJobs,
-  needsAttention: ({ status }) => status !== 'ok',
+  needsAttention: ({ status }) => needsAttention(status),
   attentionText: 'overdue, missed or failed. Times are in UTC',
   readRows: (jobs) => Promise.resolve(jobs.map(toRow)),
 });
 
 function toRow({ name, job, status, nowMs }: FoundJob): TableRow {
   const cells = jobRow(job, nowMs, formatDelay).slice(1).map(splitTime);
-  return { lock: job.namespace + jobLockName(job.name), name, cells, isTroubled: status !== 'ok' };
+  return { lock: job.namespace + jobLockName(job.name), name, cells, isTroubled: needsAttention(status) };
 }
 
 /** Lets a time wrap after its date. */

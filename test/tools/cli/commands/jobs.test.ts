@@ -1,7 +1,8 @@
 /**
- * `leasectl jobs` and `leasectl unschedule`, with a real member.
+ * `leasectl jobs`, `leasectl job` and `leasectl unschedule`, with a real member.
  * @module-tag slow
  */
+import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { Client } from '../../../../src/client/client.ts';
 import { until, useCluster } from '../lock/harness.ts';
@@ -87,6 +88,52 @@ test('a job that came back too late shows what it missed', async () => {
     `${year + 1}-01-01T00:00:00Z`,
     `missed 2021-01-01T00:00:00Z to ${year}-01-01T00:00:00Z`,
   ]);
+});
+
+test("an operator pauses, runs and removes a service's job, and each act leaves one audit line", async () => {
+  await using service = connect('service/');
+  let runs = 0;
+  const job = () => ++runs === 1 && Promise.reject(Object.assign(new Error('disk full'), { stderr: 'write failed\n' }));
+  const schedule = await service.schedule('report', { cron: '@yearly', onError: () => {} }, job);
+  const year = new Date().getUTCFullYear();
+  const ctl = (verb, flags = '') => leasectl(`job ${verb} service/report ${flags}`.trim());
+
+  expect((await ctl('pause', '--for=soon')).err).toContain('--for must be a positive duration');
+  expect((await ctl('pause', '--for=2h --why=migration')).out).toMatch(/^"service\/report" is paused until 20.*Z\n$/);
+  expect((await rows('jobs service/'))[0][1]).toBe('paused');
+  expect(await ctl('run')).toMatchObject({
+    code: 1,
+    err: expect.stringMatching(/: disk full\n {2}\| write failed\n$/),
+  });
+  expect((await ctl('run')).out).toContain(`succeeded for ${year}-01-01T00:00:00Z on `);
+  expect(await ctl('run')).toMatchObject({ code: 1, err: expect.stringMatching(/already succeeded.*add --force/) });
+  expect([(await ctl('run', '--force')).code, runs]).toEqual([0, 3]);
+  expect((await ctl('show')).out).toMatch(
+    /^status +paused\npaused +from .*: migration\nexpression +@yearly in UTC\nnext .*\n\nOCCURRENCE.*\n.*attempt 3.*\n.*\n.*disk full\n {2}\| write failed\n$/,
+  );
+  expect(JSON.parse((await ctl('show', '-w json')).out)).toMatchObject({ status: 'paused', runs: { length: 3 } });
+  for (const format of ['table', 'fields']) expect((await ctl('show', `-w ${format}`)).out).toContain('disk full');
+  expect((await ctl('resume')).out).toBe(`"service/report" is resumed; its next time is ${year + 1}-01-01T00:00:00Z\n`);
+  expect((await ctl('resume')).out).toContain('is not paused');
+  await schedule.close();
+  await leasectl('unschedule service/report');
+  expect((await ctl('run')).err).toContain('has no schedule');
+  expect((await leasectl('job pause raport')).err).toContain('no job named "raport"');
+  await service.delete({ prefix: 'once:' });
+
+  const audited = () =>
+    readFileSync(host.cluster.members[0].logFile, 'utf8')
+      .split('\n')
+      .filter((line) => line.includes('"job":"service/report"'))
+      .map((line) => JSON.parse(line));
+  await expect
+    .poll(audited)
+    .toMatchObject([
+      { caller: 'audit', msg: 'job pause', why: 'migration', until: expect.stringMatching(/Z$/) },
+      ...[1, 2, 3].map((attempt) => ({ msg: 'job run', occurrence: `${year}-01-01T00:00:00.000Z`, attempt })),
+      { msg: 'job resume' },
+      { msg: 'unschedule' },
+    ]);
 });
 
 test('a user sees the jobs that it may read, and no others', async () => {

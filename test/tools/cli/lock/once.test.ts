@@ -51,6 +51,26 @@ test('the exit status is that of the command, and jobs shows it', async () => {
   ]);
 });
 
+test("a failed command's error output is passed on, and its end is shown with the run", async () => {
+  const script = 'seq 40000 >&2; echo out; printf "no \\033[2Jspace\\n" > /dev/stderr; exit 3';
+  const numbers = Array.from({ length: 40_000 }, (_, n) => `${n + 1}\n`).join('');
+  const result = await once('noisy', ['--occurrence=x'], script);
+  expect(result).toEqual({ code: 3, out: 'out\n', err: `${numbers}no \u001b[2Jspace\n` });
+  const { out } = await run('job', 'show', 'noisy');
+  expect(out).toMatch(/failed: exit status 3\n {2}\| .*\| 40000\n {2}\| no \\u001b\[2Jspace\n$/s);
+  expect(out).not.toContain('39000');
+  expect(await once('noisy', ['--occurrence=y'], 'echo warning >&2')).toMatchObject({ code: 0, err: 'warning\n' });
+  expect((await host.client.job('noisy').show()).runs[0].stderr).toBeUndefined();
+});
+
+test('a paused job does not run its command, and is quiet', async () => {
+  await once('held', ['--occurrence=x'], 'true');
+  expect((await run('job', 'pause', 'held')).out).toBe('"held" is paused until it is resumed\n');
+  expect(await once('held', ['--occurrence=y'], 'echo ran')).toEqual({ code: 0, out: '', err: '' });
+  expect((await run('job', 'resume', 'held')).out).toBe('"held" is resumed\n');
+  expect((await once('held', ['--occurrence=y'], 'echo ran')).out).toBe('ran\n');
+});
+
 test('a command that a real-time signal ends has failed', { tags: ['linux'] }, async () => {
   expect((await once('rt', ['--occurrence=x'], 'kill -34 $$')).code).toBe(162);
 });

@@ -1,0 +1,317 @@
+/**
+ * Implements `client.job`, with which an operator sees and controls a job from any process. Pauses and requests are
+ * stored in the schedule's key, which every start compares, so no run starts on a state from before them.
+ */
+import { administrativeKey, type JobAct } from '../../proto/administrative.ts';
+import { withAnySignal } from '../abort.ts';
+import { checkMethods } from '../arguments/check.ts';
+import { pollDelayMs } from '../backoff.ts';
+import { sleep } from '../clock.ts';
+import type { Core } from '../core.ts';
+import { cancelledError, invalidArgument, LeaseError } from '../errors.ts';
+import { formatIdentity, labelLengthMax } from '../listing/identity.ts';
+import { activePause, type JobStatus, jobStatus, toJobInfo } from '../listing/job-status.ts';
+import { clusterTimeMs, type JobRun, type Pause, type RunRequest, type ScheduleValue } from '../listing/jobs.ts';
+import { retryOutages } from '../retry-outages.ts';
+import type { CallSettings } from '../transport/calls.ts';
+import { type Duration, durationMs } from '../values.ts';
+import { withPosition } from './due.ts';
+import { findStarted, lastAttempt, runsOf, stateOf, storedCron } from './history.ts';
+import { occurrenceAt, parseTimeMs } from './occurrences.ts';
+import { type JobState, RecordStore } from './record.ts';
+
+/** Options of a job's `pause`. */
+export interface PauseOptions extends CallSettings {
+  /** How long the pause lasts; by default until `resume`. */
+  readonly for?: Duration | undefined;
+  /** Text that `show` returns. Cut to 200 characters. */
+  readonly why?: string | undefined;
+}
+
+/** Options of a job's `run`. */
+export interface RunOptions {
+  /** A past time of the job's expression, such as `'2027-01-07T02:30:00Z'`; by default the latest. */
+  readonly at?: string | Date | undefined;
+  /** Runs it even if it has succeeded or may have, or is no time of the expression. */
+  readonly force?: boolean | undefined;
+  /** Ends the wait, and withdraws the request. A run that has started goes on. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+/** The result of a job's `show`. Times are written like `2027-01-05T01:30:00.000Z`. */
+export interface JobDetails {
+  readonly status: JobStatus;
+  /** The expression and its zone, unless the job has none. */
+  readonly cron: string | undefined;
+  readonly timeZone: string | undefined;
+  /** The time at which the cluster expects a run. Undefined without an expression, or during a pause without an end. */
+  readonly next: string | undefined;
+  /** Set while the job is paused. `by` is the process that paused it. */
+  readonly pause:
+    | {
+        readonly from: string;
+        readonly until: string | undefined;
+        readonly by: string;
+        readonly why: string | undefined;
+      }
+    | undefined;
+  /** The latest consecutive times that were given up. With `isUnknown`, they may have run before a recovery. */
+  readonly missed: { readonly from: string; readonly to: string; readonly isUnknown: boolean } | undefined;
+  /** The last five, latest first. */
+  readonly runs: readonly JobRun[];
+}
+
+/** A requested run that has succeeded. Only the first two fields are left once five later runs have started. */
+export type RequestedRun = Pick<JobRun, 'occurrence' | 'attempt'> & Partial<JobRun>;
+
+interface Read extends JobState {
+  readonly nowMs: number;
+}
+
+/** A live instance takes a request within this time, unless another run is in the way. */
+const takeMsMax = 15_000;
+/** A request ends after this time unless it is renewed, so one whose caller has died starts no run much later. */
+const requestMs = 60_000;
+const pollMsMax = 500;
+/** Pauses are kept until an instance has passed them. */
+const pausesMax = 20;
+const pauseMsMax = 1e13;
+
+/** A job of `client.schedule` or `client.once`, wherever it runs. Created by `client.job`. */
+export class JobControl {
+  readonly #core: Core;
+  readonly #name: string;
+  readonly #subject: string;
+  readonly #caller: string;
+  readonly #store: RecordStore;
+
+  /** @internal `caller` identifies this process. */
+  constructor(core: Core, name: string, caller: string) {
+    this.#core = core;
+    this.#name = name;
+    this.#subject = `job ${JSON.stringify(name)}`;
+    this.#caller = caller;
+    this.#store = new RecordStore(core, name);
+  }
+
+  /** Returns the job's state and last runs, or undefined if the cluster does not know it. */
+  async show(settings: CallSettings = {}): Promise<JobDetails | undefined> {
+    const state = await this.#read(settings);
+    if (!exists(state)) return undefined;
+    const { scheduled, nowMs } = state;
+    const [pause, missed] = [activePause(state.pauses, nowMs), scheduled?.missed];
+    const until = pause?.untilMs === undefined ? undefined : iso(pause.untilMs);
+    return {
+      status: jobStatus(toJobInfo({ namespace: '', name: this.#name }, state.record, state), nowMs),
+      cron: scheduled?.cron,
+      timeZone: scheduled?.timeZone,
+      next: scheduled === undefined || (pause !== undefined && until === undefined) ? undefined : iso(scheduled.nextMs),
+      pause: pause && { from: iso(pause.fromMs), until, by: pause.by, why: pause.why },
+      missed: missed && { from: iso(missed.fromMs), to: iso(missed.toMs), isUnknown: missed.isUnknown === true },
+      runs: runsOf(state.record),
+    };
+  }
+
+  /**
+   * Lets no further run start, except by `run`. A run in progress goes on. The times within the pause are not made up.
+   * A further call replaces the pause's end. Rejects with `key_not_found` if the cluster does not know the job.
+   */
+  async pause(options: PauseOptions = {}): Promise<void> {
+    const forMs = options.for === undefined ? undefined : Math.ceil(durationMs(options.for, 'for'));
+    if (forMs === 0 || (forMs ?? 0) > pauseMsMax) {
+      throw invalidArgument(
+        "the length of a pause must be a duration such as '2h'; omit it for a pause without an end",
+      );
+    }
+    await this.#changePauses('job pause', options, ({ pauses, nowMs }) => {
+      const active = activePause(pauses, nowMs);
+      const [untilMs, why] = [forMs && nowMs + forMs, options.why?.slice(0, labelLengthMax)];
+      const pause = { fromMs: active?.fromMs ?? nowMs, untilMs, by: this.#caller, why: why ?? active?.why };
+      return [...pauses.filter((each) => each !== active), pause];
+    });
+  }
+
+  /** Ends the pause, and resolves to whether there was one. The job runs again at its next time. */
+  async resume(settings: CallSettings = {}): Promise<boolean> {
+    return await this.#changePauses('job resume', settings, ({ pauses, nowMs }) => {
+      const active = activePause(pauses, nowMs);
+      return active && pauses.with(-1, { ...active, untilMs: nowMs, isResumed: true });
+    });
+  }
+
+  /**
+   * Has one instance of the job's schedule make one attempt, after any run in progress, and waits for the result.
+   * Rejects with `invalid_argument` if the time is refused, with `timeout` if no instance takes it within 15 s, and
+   * with `job_failed` if the run fails or is lost; the `cause` is then its `JobRun`.
+   */
+  async run(options: RunOptions = {}): Promise<RequestedRun> {
+    const { signal, force = false } = options;
+    const occurrence = iso(this.#chooseTimeMs(await this.#readExisting({ signal }), options));
+    const state = await this.#read({ signal }, occurrence);
+    const known = stateOf({ name: occurrence }, state);
+    if (!force && (known === 'succeeded' || known === 'unknown')) {
+      const fact = known === 'succeeded' ? 'has already succeeded' : 'may have run, but its record no longer tells,';
+      throw invalidArgument(`${this.#subject} ${fact} for ${occurrence}; to run it anyway, use force`);
+    }
+    // Two operators, or one who repeats the command, wait for the same attempt.
+    const attempt = lastAttempt({ name: occurrence }, state) + (known === 'running' ? 0 : 1);
+    const wanted = { occurrence, attempt };
+    const started = await this.#request(wanted, signal);
+    return await this.#awaitResult(wanted, started, known === 'succeeded', signal);
+  }
+
+  /**
+   * Removes the job's schedule and pause, so that the cluster no longer expects it, and resolves to whether it had any.
+   * Its runs are kept. Close the schedule on every instance: one that still has it stores it again.
+   */
+  async unschedule(settings: CallSettings = {}): Promise<boolean> {
+    return await this.#store.deleteSchedule(settings, declare('unschedule'));
+  }
+
+  async #read(settings: CallSettings, occurrence?: string): Promise<Read> {
+    const state = await this.#store.read(settings, occurrence).catch((error) => {
+      throw this.#store.explain(this.#subject, error);
+    });
+    return { ...state, nowMs: Math.floor(clusterTimeMs(state.clocksMs, this.#core.clock.wallMs())) };
+  }
+
+  async #readExisting(settings: CallSettings): Promise<Read> {
+    const state = await this.#read(settings);
+    if (exists(state)) return state;
+    throw new LeaseError('key_not_found', `${this.#subject} has neither a schedule nor a run; see "leasectl jobs"`);
+  }
+
+  /** Resolves to false if `change` returns undefined. */
+  async #changePauses(
+    act: JobAct,
+    settings: CallSettings,
+    change: (state: Read) => readonly Pause[] | undefined,
+  ): Promise<boolean> {
+    for (let polls = 0; ; polls++) {
+      const state = await this.#readExisting(settings);
+      const pauses = change(state);
+      if (pauses === undefined) return false;
+      if (await this.#store.writeSchedule(withPauses(state, pauses), state, settings, declare(act))) return true;
+      await this.#sleep(polls, settings.signal);
+    }
+  }
+
+  #chooseTimeMs({ scheduled, nowMs }: Read, { at, force }: RunOptions): number {
+    if (scheduled === undefined) throw invalidArgument(`${this.#subject} has no schedule; ${onceAdvice}`);
+    const cron = storedCron(scheduled);
+    if (at === undefined) return cron.latest(nowMs);
+    const timeMs = typeof at === 'string' ? parseTimeMs(at) : at.getTime();
+    if (timeMs === undefined || !(timeMs > 0)) {
+      const example = iso(cron.latest(nowMs));
+      throw invalidArgument(`${JSON.stringify(String(at))} is not a time with an offset, such as ${example}`);
+    }
+    if (timeMs > nowMs) {
+      throw invalidArgument(`${iso(timeMs)} lies in the future; the latest time is ${iso(cron.latest(nowMs))}`);
+    }
+    if (force === true || cron.next(timeMs - 1) === timeMs) return timeMs;
+    const nearest = `the nearest are ${iso(cron.latest(timeMs))} and ${iso(cron.next(timeMs))}`;
+    throw invalidArgument(`${iso(timeMs)} is no time of "${cron.expression}" in ${cron.timeZone}; ${nearest}`);
+  }
+
+  /** Keeps the request stored until the attempt has started, and resolves to the read that shows that. */
+  async #request(wanted: Omit<RunRequest, 'untilMs'>, signal: AbortSignal | undefined): Promise<Read> {
+    const { clock } = this.#core;
+    const { occurrence, attempt } = wanted;
+    const isOwn = ({ request }: Read): boolean => request?.occurrence === occurrence && request.attempt === attempt;
+    let act: ReturnType<typeof declare> | undefined = declare('job run');
+    let [freeSinceMs, recordRevision] = [0, -1n];
+    const poll = async (): Promise<Read | undefined> => {
+      const state = await this.#read({}, occurrence);
+      if (lastAttempt({ name: occurrence }, state) >= attempt) return state;
+      const leftMs = (state.request?.untilMs ?? 0) - state.nowMs;
+      const isBehindOther = state.isLocked || state.modRevision !== recordRevision || (leftMs > 0 && !isOwn(state));
+      if (isBehindOther) freeSinceMs = clock.monotonicMs();
+      recordRevision = state.modRevision;
+      if (signal?.aborted === true || clock.monotonicMs() - freeSinceMs > takeMsMax) {
+        // If an instance takes the request at this moment, the write fails, and the next read shows the run.
+        if (isOwn(state) && !(await this.#store.writeSchedule({ ...state, request: undefined }, state, {}))) return;
+        const message = `no instance has taken ${this.#subject} within ${takeMsMax / 1_000} s; start one with its schedule, or ${onceAdvice}`;
+        throw signal?.aborted === true ? cancelledError(signal) : new LeaseError('timeout', message);
+      }
+      if (state.scheduled === undefined || leftMs > (isOwn(state) ? requestMs / 2 : 0)) return;
+      const request = { ...wanted, untilMs: state.nowMs + requestMs };
+      if (await this.#store.writeSchedule({ ...state, request }, state, {}, act)) act = undefined;
+      return;
+    };
+    return await this.#poll(poll, signal);
+  }
+
+  async #awaitResult(
+    { occurrence, attempt }: Omit<RunRequest, 'untilMs'>,
+    started: Read,
+    hadSucceeded: boolean,
+    signal: AbortSignal | undefined,
+  ): Promise<RequestedRun> {
+    const findRun = ({ record }: Read): JobRun | undefined =>
+      runsOf(record).find((run) => parseTimeMs(run.occurrence) === parseTimeMs(occurrence) && run.attempt === attempt);
+    const poll = async (): Promise<Read | undefined> => {
+      const state = await this.#read({ signal }, occurrence);
+      return findRun(state)?.result === 'running' ? undefined : state;
+    };
+    const state = findRun(started)?.result === 'running' ? await this.#poll(poll, signal) : started;
+    const run = findRun(state);
+    if (run?.result === 'succeeded') return run;
+    if (run !== undefined) {
+      const outcome = run.result === 'lost' ? 'was lost' : 'failed';
+      const message = `${this.#subject} ${outcome} for ${occurrence} on ${formatIdentity(run)}: ${run.error ?? 'its process crashed or was cut off'}`;
+      throw new LeaseError('job_failed', message, { cause: run, mayHaveApplied: true });
+    }
+    if (!hadSucceeded && findStarted({ name: occurrence }, state)?.succeeded === true) return { occurrence, attempt };
+    const message = `${this.#subject} has run for ${occurrence}, but later runs have replaced its result`;
+    throw new LeaseError(hadSucceeded ? 'unknown' : 'job_failed', message, { mayHaveApplied: true });
+  }
+
+  /** Repeats `poll`, also through outages, until it has a result. It is called once more after `signal` aborts. */
+  async #poll(poll: () => Promise<Read | undefined>, signal: AbortSignal | undefined): Promise<Read> {
+    const core = this.#core;
+    for (let polls = 0; ; polls++) {
+      const state = await withAnySignal([signal, core.closed], (either) =>
+        retryOutages(core, { subject: this.#subject, signal: either }, poll),
+      );
+      if (state !== undefined) return state;
+      await this.#sleep(polls, signal);
+    }
+  }
+
+  async #sleep(polls: number, signal: AbortSignal | undefined): Promise<void> {
+    const { clock, closed } = this.#core;
+    const delayMs = Math.min(pollMsMax, pollDelayMs(clock, polls));
+    await withAnySignal([signal, closed], (either) => sleep(clock, delayMs, either));
+  }
+}
+
+const onceAdvice = 'run a job of "once" by calling it with the time as its occurrence, and with retry';
+const iso = (ms: number): string => occurrenceAt(ms).name;
+
+function exists({ record, scheduleRevision }: JobState): boolean {
+  return record !== undefined || scheduleRevision !== 0n;
+}
+
+function declare(act: JobAct): Readonly<Record<string, string>> {
+  return { [administrativeKey]: act };
+}
+
+/** Drops the pauses that have ended without a scheduled time in them, and stores the next time that is expected. */
+function withPauses(state: Read, pauses: readonly Pause[]): ScheduleValue {
+  const { scheduled, nowMs } = state;
+  if (scheduled === undefined) return { ...state, pauses: pauses.filter((each) => activePause([each], nowMs)) };
+  const cron = storedCron(scheduled);
+  const ended = pauses.filter((each) => activePause([each], nowMs) === undefined);
+  const isNeeded = (pause: Pause): boolean =>
+    !ended.includes(pause) || cron.next(pause.fromMs - 1) < (pause.untilMs ?? 0);
+  const value = { ...state, pauses: pauses.filter(isNeeded).slice(-pausesMax) };
+  return withPosition(value, cron, scheduled.afterMs, scheduled);
+}
+
+checkMethods(JobControl.prototype, [
+  'await job.show({ timeout, signal }?)',
+  'await job.pause({ for, why, timeout, signal }?)',
+  'await job.resume({ timeout, signal }?)',
+  'await job.run({ at, force, signal }?)',
+  'await job.unschedule({ timeout, signal }?)',
+]);

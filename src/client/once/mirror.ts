@@ -1,0 +1,141 @@
+/**
+ * A schedule's copy of its job's keys: the last read, and what the watches have shown since. With it, an instance sees
+ * without a request that another has started a run. The copy can be late, so it only decides how long to wait; every
+ * write follows a read.
+ */
+import { withAnySignal } from '../abort.ts';
+import { elapsedMs, type Instant, readClocks, sleep } from '../clock.ts';
+import type { KeyValue } from '../kv/results.ts';
+import { decodeJobRecord, decodeScheduleValue, jobLockName, jobRecordKey, jobScheduleKey } from '../listing/jobs.ts';
+import { repeatInBackground } from '../repeat.ts';
+import type { WatchStreamPool } from '../watch/stream-pool.ts';
+import { Watch } from '../watch/watch.ts';
+import type { JobState } from './record.ts';
+
+/** The job's keys, and the cluster's time. */
+export interface Observation {
+  readonly state: JobState;
+  readonly nowMs: number;
+}
+
+/** The copy is read again after this long, to notice deleted keys and corrected clocks. */
+const ageMsMax = 3_600_000;
+/** Timers stop while a machine is suspended, so a wait compares the clocks this often. */
+const sleepMsMax = 60_000;
+/** While a watch is refused or the lock is held, the keys are read this often. */
+const readIntervalMs = 60_000;
+/** Most runs end within this time, and their result shows it. Only for a longer one is the lock watched. */
+const lockWatchDelayMs = 1_000;
+
+export class JobMirror {
+  readonly #pool: WatchStreamPool;
+  readonly #name: string;
+  readonly #stop: AbortSignal;
+  #read: (Observation & { readonly at: Instant }) | undefined;
+  #isValid = false;
+  /** The latest puts since the last read began. */
+  #puts: { record?: KeyValue; schedule?: KeyValue } = {};
+  #change = new AbortController();
+
+  /** `stop` ends the watches and every wait. */
+  constructor(pool: WatchStreamPool, name: string, stop: AbortSignal) {
+    this.#pool = pool;
+    this.#name = name;
+    this.#stop = stop;
+  }
+
+  /** Replaces the copy by the result of `read`. */
+  async refresh(read: () => Promise<Observation>): Promise<Observation> {
+    [this.#puts, this.#change, this.#isValid] = [{}, new AbortController(), false];
+    const observation = await read();
+    this.#read = { ...observation, at: readClocks(this.#pool.core.clock) };
+    this.#isValid = true;
+    return observation;
+  }
+
+  invalidate(): void {
+    this.#isValid = false;
+    this.#change.abort(null);
+  }
+
+  /** Undefined if the keys must be read. Waits end at the first change after this call or `refresh`. */
+  observe(): Observation | undefined {
+    if (this.#change.signal.aborted) this.#change = new AbortController();
+    if (this.#read === undefined || !this.#isValid) return undefined;
+    const ageMs = elapsedMs(this.#pool.core.clock, this.#read.at);
+    const state = ageMs < ageMsMax ? this.#withPuts(this.#read.state) : undefined;
+    return state && { state, nowMs: this.#read.nowMs + ageMs };
+  }
+
+  /** Undefined if a value is not a job's, which a read reports. */
+  #withPuts(read: JobState): JobState | undefined {
+    const { record: recordKv, schedule: scheduleKv } = this.#puts;
+    let state = read;
+    if (scheduleKv !== undefined && scheduleKv.modRevision > read.revision) {
+      const value = decodeScheduleValue(scheduleKv.bytes);
+      if (value === undefined) return undefined;
+      state = { ...state, ...value };
+    }
+    if (recordKv !== undefined && recordKv.modRevision > read.revision) {
+      const record = decodeJobRecord(recordKv.bytes);
+      if (record === undefined) return undefined;
+      state = { ...state, record, revision: recordKv.modRevision, isLocked: record.lastRun.result === 'running' };
+    }
+    return state;
+  }
+
+  /** Starts the watches, after the first read. */
+  follow(): void {
+    void this.#follow('record', jobRecordKey(this.#name));
+    void this.#follow('schedule', jobScheduleKey(this.#name));
+  }
+
+  async #follow(which: 'record' | 'schedule', key: string): Promise<void> {
+    const signal = this.#stop;
+    await repeatInBackground(this.#pool.core.clock, { signal, backoffMs: () => readIntervalMs }, async () => {
+      const from = (this.#read?.state.revision ?? 0n) + 1n;
+      try {
+        for await (const event of new Watch(this.#pool, key, { from, only: 'put', signal })) {
+          if (event.type === 'put') this.#puts[which] = event.kv;
+          else this.#isValid = false;
+          this.#change.abort(null);
+        }
+      } catch {
+        // A read reports an error that would stop the job too, long before its next run.
+        this.invalidate();
+      }
+      return 'failed';
+    });
+  }
+
+  /** Runs `wait` with a signal that aborts at the next change, or after `ms`. */
+  async untilChange(ms: number, wait?: (signal: AbortSignal) => Promise<void>): Promise<void> {
+    const { clock } = this.#pool.core;
+    const [start, end] = [readClocks(clock), new AbortController()];
+    const ageMs = this.#read === undefined || !this.#isValid ? 0 : elapsedMs(clock, this.#read.at);
+    const totalMs = Math.min(ms, ageMsMax - ageMs);
+    await withAnySignal([this.#stop, this.#change.signal, end.signal], async (signal) => {
+      const time = async (): Promise<void> => {
+        for (let leftMs = totalMs; leftMs > 0 && !signal.aborted; leftMs = totalMs - elapsedMs(clock, start)) {
+          await sleep(clock, Math.min(leftMs, sleepMsMax), signal);
+        }
+      };
+      const finish = (): void => end.abort(null);
+      await Promise.all([time().finally(finish), wait?.(signal).finally(finish)]);
+    });
+  }
+
+  /** Waits until the lock that `state` shows may be free. A holder that crashes writes nothing, but its key ends. */
+  async untilUnlocked(state: JobState): Promise<void> {
+    const { clock } = this.#pool.core;
+    const change = this.#change.signal;
+    await this.untilChange(readIntervalMs, async (signal) => {
+      if (state.record?.lastRun.result === 'running') await sleep(clock, lockWatchDelayMs, signal);
+      if (signal.aborted) return;
+      const options = { from: state.revision + 1n, only: 'delete', signal } as const;
+      await using watch = new Watch(this.#pool, { prefix: `${jobLockName(this.#name)}/` }, options);
+      await watch.batch().catch(() => sleep(clock, lockWatchDelayMs, signal));
+    });
+    if (!change.aborted) this.invalidate();
+  }
+}

@@ -1,0 +1,127 @@
+/**
+ * Decides what an instance of a schedule does next. It depends only on the job's keys and the time, so any instance can
+ * do what another has left.
+ * Invariants: F14 (a scheduled time runs once), V18 (no scheduled time is lost unnoticed).
+ */
+import { activePause, overdueMs } from '../listing/job-status.ts';
+import type { MissedTimes, ScheduleValue } from '../listing/jobs.ts';
+import type { Cron } from './cron.ts';
+import { firstUnmissedMs, hasExpression, missedBetween, withPosition } from './due.ts';
+import { lastAttempt, occurrenceNamed } from './history.ts';
+import type { Observation } from './mirror.ts';
+import { type Occurrence, occurrenceAt } from './occurrences.ts';
+import type { ScheduleRequest } from './options.ts';
+import { nextPauseMs } from './pauses.ts';
+
+/** An observation, and where this instance stands in it. */
+export interface Position extends Observation {
+  /** This instance's expression, or first the stored one while that owes a time. */
+  readonly cron: Cron;
+  /** The times of the expression after this one are still to run. */
+  readonly afterMs: number;
+  /** Whether the cluster has had this instance's expression. */
+  readonly wasStored: boolean;
+  /** The last start is this instance's, which then could not run the job. */
+  readonly isOwnStart: boolean;
+}
+
+export interface RunPlan {
+  readonly type: 'run';
+  readonly occurrence: Occurrence;
+  readonly attempt: number;
+  /** The delay after a failed attempt. */
+  readonly delayMs: number;
+  /** The plan does not hold from this time on. */
+  readonly untilMs: number;
+  /** Stored together with the start. */
+  readonly value?: ScheduleValue;
+}
+
+/** Stores the schedule without a run. */
+export interface StorePlan {
+  readonly type: 'store';
+  readonly value: ScheduleValue;
+  /** The times that this gives up. */
+  readonly missed?: MissedTimes | undefined;
+}
+
+export type Plan =
+  RunPlan | StorePlan | { readonly type: 'idle'; readonly untilMs: number } | { readonly type: 'locked' };
+
+type Rules = Pick<ScheduleRequest, 'attempts' | 'catchUpMs'>;
+
+/** Bounds of the delay before another attempt. */
+const retryMsMin = 1_000;
+const retryMsMax = 300_000;
+const never = Number.POSITIVE_INFINITY;
+
+export function planNext(position: Position, rules: Rules): Plan {
+  const { state, nowMs } = position;
+  const pause = activePause(state.pauses, nowMs);
+  const work =
+    planRequest(position) ?? (pause ? undefined : (planAttempt(position, rules) ?? planDue(position, rules)));
+  if (work !== undefined) return state.isLocked ? { type: 'locked' } : work;
+  return planIdle(
+    position,
+    rules,
+    pause === undefined ? position.cron.next(position.afterMs) : (pause.untilMs ?? never),
+  );
+}
+
+/** The run that an operator waits for. */
+function planRequest({ state, nowMs }: Position): RunPlan | undefined {
+  if (state.request === undefined || nowMs >= state.request.untilMs) return undefined;
+  const { attempt, untilMs } = state.request;
+  const occurrence = occurrenceNamed(state.request.occurrence, state);
+  if (lastAttempt(occurrence, state) >= attempt) return undefined;
+  return { type: 'run', occurrence, attempt, delayMs: 0, untilMs, value: { ...state, request: undefined } };
+}
+
+/** A further attempt of the latest time, or the one whose start this instance has recorded but not run. */
+function planAttempt({ state, cron, nowMs, isOwnStart }: Position, rules: Rules): RunPlan | undefined {
+  const { period, lastRun } = state.record ?? {};
+  if (period?.succeeded !== false) return undefined;
+  const occurrence = occurrenceAt(period.startMs);
+  const resumes = isOwnStart && lastRun?.occurrence === occurrence.name;
+  if (period.attempt >= rules.attempts && !resumes) return undefined;
+  const untilMs = Math.max(cron.next(period.startMs), period.startMs + (rules.catchUpMs ?? 0));
+  if (nowMs >= untilMs) return undefined;
+  const delayMs = resumes ? 0 : Math.min(retryMsMax, retryMsMin * 2 ** (period.attempt - 1));
+  return { type: 'run', occurrence, attempt: period.attempt + (resumes ? 0 : 1), delayMs, untilMs };
+}
+
+/** Gives up the times that are not to run, and otherwise starts the first one that is due. */
+function planDue({ state, cron, nowMs, afterMs }: Position, { attempts, catchUpMs }: Rules): Plan | undefined {
+  const firstMs = cron.next(afterMs);
+  if (firstMs > nowMs) return undefined;
+  const dueMs = firstUnmissedMs(cron, afterMs, nowMs, catchUpMs);
+  let keptMs = dueMs;
+  if (firstMs <= state.recoveredMs) {
+    // The backup may lack the runs of these times. Only a job with several attempts is safe to repeat.
+    const knownMs = Math.min(nowMs, state.recoveredMs) + 1;
+    keptMs = attempts === 1 ? knownMs : Math.min(dueMs, knownMs);
+  }
+  const missed = missedBetween(cron, afterMs, Math.min(keptMs, nextPauseMs(afterMs, state.pauses)), state);
+  if (missed !== undefined) {
+    return { type: 'store', value: withPosition(state, cron, missed.toMs, { catchUpMs, missed }), missed };
+  }
+  const [occurrence, value] = [occurrenceAt(dueMs), withPosition(state, cron, dueMs, { catchUpMs })];
+  // An operator has run this time by its name.
+  if (lastAttempt(occurrence, state) > 0) return { type: 'store', value };
+  return { type: 'run', occurrence, attempt: 1, delayMs: 0, untilMs: never, value };
+}
+
+/** Keeps the stored schedule current, because the cluster judges by it whether the job is overdue. */
+function planIdle({ state, cron, nowMs, afterMs, wasStored }: Position, { catchUpMs }: Rules, untilMs: number): Plan {
+  const { scheduled } = state;
+  const positionMs = Math.min(nowMs, afterMs);
+  const isPaused = activePause(state.pauses, nowMs) !== undefined;
+  if (scheduled !== undefined && hasExpression(scheduled, cron)) {
+    if (isPaused || scheduled.nextMs > positionMs) return { type: 'idle', untilMs };
+  } else if (scheduled !== undefined && wasStored) {
+    // Another expression stays while its instances may be alive, that is, until nobody has started its next time.
+    const replaceAtMs = isPaused ? never : scheduled.nextMs + overdueMs / 2;
+    if (nowMs < replaceAtMs) return { type: 'idle', untilMs: Math.min(untilMs, replaceAtMs) };
+  }
+  return { type: 'store', value: withPosition(state, cron, positionMs, { catchUpMs }) };
+}

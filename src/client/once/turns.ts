@@ -1,0 +1,71 @@
+/**
+ * Chooses the instance for a run. All instances see that a run is due at the same moment. If all tried at once, the
+ * quickest would take every job, even one that it has just failed, and the others' requests would be wasted. So each
+ * waits for its turn, and gives up as soon as its watch shows another's start. No instance needs to know the others.
+ */
+import { type Clock, sleep } from '../clock.ts';
+
+/** The jobs that a client is running or starting. */
+export interface Load {
+  count: number;
+}
+
+/** What decides an instance's place for one start, besides its load. */
+export interface Standing {
+  /** The time between two scheduled runs, of which the wait may take only a small part. */
+  readonly intervalMs: number;
+  /** Every instance waits this long first. */
+  readonly delayMs: number;
+  /** It made the job's last run, and that succeeded. So an instance that is alone does not wait. */
+  readonly isIncumbent: boolean;
+  /** 1 if the occurrence has failed on its host, and 2 if in this very instance. */
+  readonly failures: number;
+}
+
+/** Without failures, every instance has its turn within this time, however busy it is. */
+const roundMsMax = 2_000;
+const roundsPerInterval = 16;
+/** An instance with this load has its turn in the middle of a round. */
+const middleLoad = 6;
+/** Among equally busy instances, up to about this many, the first is clearly ahead of the second. */
+const rivals = 400;
+/** A wait that a rising load has extended looks at the load at most this often. */
+const recheckMsMin = 50;
+
+/** One instance's wait for one start. */
+export class Turn {
+  readonly #clock: Clock;
+  readonly #load: Load;
+  readonly #roundMs: number;
+  /** When the round begins in which this instance has its turn. */
+  readonly #roundStartMs: number;
+  /** Orders instances with the same load. From 0 to 1, and rarely small. */
+  readonly #fraction: number;
+
+  constructor(clock: Clock, load: Load, { intervalMs, delayMs, isIncumbent, failures }: Standing) {
+    this.#clock = clock;
+    this.#load = load;
+    this.#roundMs = Math.min(roundMsMax, intervalMs / roundsPerInterval);
+    this.#roundStartMs = clock.monotonicMs() + delayMs + failures * this.#roundMs;
+    this.#fraction = isIncumbent ? 0 : Math.log1p(clock.random() * (rivals - 1)) / Math.log(rivals);
+  }
+
+  /** Runs `action` in this instance's turn, and counts it as load. Does nothing if `signal` aborts first. */
+  async take(signal: AbortSignal, action: () => Promise<void>): Promise<void> {
+    for (let msMin = 0; !signal.aborted && this.#remainingMs() > 0; msMin = recheckMsMin) {
+      await sleep(this.#clock, Math.max(msMin, this.#remainingMs()), signal);
+    }
+    if (signal.aborted) return;
+    this.#load.count++;
+    try {
+      await action();
+    } finally {
+      this.#load.count--;
+    }
+  }
+
+  #remainingMs(): number {
+    const rank = this.#load.count + this.#fraction;
+    return this.#roundStartMs + (this.#roundMs * rank) / (rank + middleLoad) - this.#clock.monotonicMs();
+  }
+}

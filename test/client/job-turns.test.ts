@@ -1,0 +1,84 @@
+/** Which instance of a schedule makes a run, and what that costs. */
+import { expect, test, vi } from 'vitest';
+import { onHost } from './on-host.ts';
+import { fail, scheduled } from './scheduled.ts';
+
+const onError = () => {};
+
+test.each([false, true])('24 jobs that are due together spread evenly over three instances (etcd: %s)', (etcd) =>
+  scheduled(
+    async ({ start, wait }) => {
+      const counts = [0, 0, 0];
+      for (const index of [0, 1, 2]) {
+        const { client } = await start({ cron: '@yearly' });
+        const job = () => wait(10_000 + counts[index]++);
+        for (let n = 0; n < 24; n++) await client.schedule(`job-${n}`, { cron: '1 0 * * *' }, job);
+      }
+      await wait(90_000);
+      expect([counts[0] + counts[1] + counts[2], Math.max(...counts) <= 9]).toEqual([24, true]);
+    },
+    { etcd },
+  ),
+);
+
+test('an instance that is alone starts 200 long jobs within two seconds', () =>
+  scheduled(async ({ clock, start, wait }) => {
+    const { client } = await start({ cron: '@yearly' });
+    const lateMs = [];
+    const job = ({ occurrence }) => wait(10_000 + lateMs.push(clock.wallMs() - Date.parse(occurrence)));
+    await Promise.all(Array.from({ length: 200 }, (_, n) => client.schedule(`job-${n}`, { cron: '1 0 * * *' }, job)));
+    await wait(90_000);
+    expect([lateMs.length, Math.min(...lateMs) < 50, Math.max(...lateMs) < 2_200]).toEqual([200, true, true]);
+  }));
+
+test('a further attempt goes to another host, then to another process, and last to the same one', () =>
+  scheduled(async ({ newHost, wait }) => {
+    const attempts = [];
+    const open = (host, name) =>
+      onHost(host, () => newHost().client()).schedule('a', { cron: '*/2 * * * *', attempts: 4, onError }, () =>
+        fail(attempts.push(name)),
+      );
+    await open('broken', 'first');
+    await Promise.all([open('broken', 'neighbour'), open('other', 'remote')]);
+    await wait(150_000);
+    expect(attempts).toEqual(['first', 'remote', 'neighbour', expect.any(String)]);
+  }));
+
+test('the host of a crashed run goes after the others, although its process is new', () =>
+  scheduled(async ({ newHost, wait }) => {
+    const attempts = [];
+    const open = (name, host = newHost()) =>
+      onHost(name, () => host.client()).schedule('a', { cron: '1 0 * * *', attempts: 2, ttl: '5s' }, () => {
+        attempts.push(name);
+        return name === 'crashing' ? new Promise(() => host.kill()) : undefined;
+      });
+    await open('crashing');
+    await wait(62_000);
+    await Promise.all(['crashing', 'crashing', 'crashing', 'crashing', 'healthy'].map((name) => open(name)));
+    await wait(8_000);
+    expect(attempts).toEqual(['crashing', 'healthy']);
+  }));
+
+test('an instance that always fails loses a job with one attempt to a healthy one', () =>
+  scheduled(async ({ start, wait, errors }) => {
+    await start({ cron: '* * * * *' }, fail);
+    await start({ cron: '* * * * *' });
+    await wait(20 * 60_000);
+    expect(errors.length).toBeLessThan(6);
+  }));
+
+test.each([
+  ['a short run', 1, 10],
+  ['a long run with further attempts', 3, 30_000],
+])('%s among 100 instances costs a few calls, also without the instance that ran last', (_, attempts, runMs) =>
+  scheduled(async ({ start, wait, runs }) => {
+    const open = () => start({ cron: '* * * * *', attempts }, () => wait(runMs));
+    const first = await open();
+    const instances = await Promise.all(Array.from({ length: 100 }, open));
+    await first.schedule.close();
+    const spies = instances.map(({ client }) => vi.spyOn(client.core.calls, 'call'));
+    await wait(170_000);
+    expect(runs).toEqual(['01 00:01', '01 00:02']);
+    expect(spies.flatMap((spy) => spy.mock.calls).length).toBeLessThan(2 * 25);
+  }),
+);
