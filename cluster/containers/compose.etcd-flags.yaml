@@ -36,7 +36,7 @@ x-running: &running
     test: [CMD, leasectl, endpoint, health]
     interval: 20s
     timeout: 10s
-    # After a recovery, the client port stays closed for up to a minute.
+    # A new member opens its client port only once it has caught up.
     start_period: 3m
 
 services:

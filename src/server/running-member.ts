@@ -5,7 +5,7 @@
  */
 
 import { randomBytes } from 'node:crypto';
-import { setImmediate as nextIteration } from 'node:timers/promises';
+import { setImmediate as nextIteration, setTimeout as sleep } from 'node:timers/promises';
 import { coldSteps } from '../base/steps.ts';
 import { readMembership } from '../core/node/join.ts';
 import { Node } from '../core/node/node.ts';
@@ -102,6 +102,8 @@ export class RunningMember {
   readonly #listeners: ConfiguredListener[] = [];
   readonly #timers: NodeJS.Timeout[] = [];
   readonly #result = Promise.withResolvers<ServingResult>();
+  /** Whether this is the first start of a member without any data. */
+  readonly #wasEmpty: boolean;
   #isStopping = false;
   #hasReportedStart = false;
   #clientUrls: readonly string[] = [];
@@ -112,6 +114,7 @@ export class RunningMember {
     const { clusterId, memberId } = booted.identity;
     const slowRequestLog = new SlowRequestLog(config.slowRequestMs, log.child('grpc'));
     const metrics = new Metrics({ processMetrics: true, slowRequestLog });
+    this.#wasEmpty = machine.revision === 1 && booted.identity.boot === 1;
     this.#lockMarkers = new LockMarkers(config);
     const options = buildNodeOptions(config, booted, metrics, {
       predecessor: this.#lockMarkers,
@@ -333,7 +336,7 @@ export class RunningMember {
       void catchUp
         .whenCurrent()
         .then(() => publish(publication, () => this.#isStopping))
-        .then((isPublished) => isPublished && this.#onPublished());
+        .then((isPublished) => (isPublished ? this.#onPublished() : undefined));
       return await this.#result.promise;
     } finally {
       signal.removeEventListener('abort', stop);
@@ -361,14 +364,18 @@ export class RunningMember {
     return clientUrls;
   }
 
-  #onPublished(): void {
-    this.#member.isPublished = true;
+  async #onPublished(): Promise<void> {
     const logRecovery = createRecoveryLog(this.#member, this.#deps.log);
     logRecovery();
-    this.#every(markerIntervalMs, () => {
-      logRecovery();
-      void this.#updateLockMarkers();
-    });
+    this.#every(markerIntervalMs, logRecovery);
+    // A script starts a new cluster, waits until it is ready, and then expects every kind of write to work. So during
+    // the first seconds, in which all keys with a lease wait, it serves without reporting that it is ready.
+    while (this.#wasEmpty && this.#member.recoveryWait.leasedKeysMs > 0) {
+      await sleep(leaderPollMs);
+      if (this.#isStopping) return;
+    }
+    this.#member.isPublished = true;
+    this.#every(markerIntervalMs, () => void this.#updateLockMarkers());
     if (this.#deps.isCopy) void recordLocation(dataPaths(this.#deps.config.dataDir));
     if (this.#deps.booted.foundDamage) void this.#deps.peerPort.peers.reportDiskDamage();
     void this.#logins.syncTokenActivity();

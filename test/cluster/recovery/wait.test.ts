@@ -26,9 +26,13 @@ async function prepareMachine() {
     restore: (file) => expect(cluster.restore(layout, file)).toMatchObject({ code: 0 }),
     stop: (signal) => member.stop(signal),
     ctl: (...args) => runLeasectl([...args, `--endpoints=${member.endpoint}`]),
-    async start() {
-      member = new MemberProcess(layout, [...buildMemberFlags(layout, cluster.layouts), '--recovery-wait=']);
+    launch(wait = '') {
+      member = new MemberProcess(layout, [...buildMemberFlags(layout, cluster.layouts), `--recovery-wait=${wait}`]);
       member.start();
+      return member;
+    },
+    async start() {
+      this.launch();
       await member.ready(60_000);
       const client = new Client({ endpoints: [member.endpoint] });
       onTestFinished(() => client.close().catch(() => undefined));
@@ -79,6 +83,20 @@ test('a restored cluster serves at once, and its locks wait for a TTL that only 
   expect((await next.ctl('recovery', 'end')).out).toContain('nothing to end');
   expect(member.logTail(40)).toContain('"msg":"recovery end"');
   await next.stop('SIGTERM');
+});
+
+test('a new cluster that must wait is alive and serves other writes, but is ready only afterwards', async () => {
+  const machine = await prepareMachine();
+  const member = machine.launch('10m');
+  const status = async (path) => (await fetch(`http://${member.endpoint}/${path}`)).status;
+  await expect.poll(() => member.logTail(40), { timeout: 60_000 }).toContain('recovery: locks wait');
+  expect([await status('livez'), await status('readyz'), (await machine.ctl('put', 'a', 'b')).code]).toEqual([
+    200, 503, 0,
+  ]);
+  expect(member.logTail(40)).not.toContain('ready to serve');
+  await machine.ctl('recovery', 'end');
+  await member.ready(60_000);
+  expect(await machine.ctl('put', 'a', 'b', '--ttl=5s')).toMatchObject({ code: 0 });
 });
 
 test('a directory that is put back from a copy waits, also after a restart', async () => {
