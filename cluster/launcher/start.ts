@@ -83,7 +83,7 @@ async function run(
   context: StartContext,
 ): Promise<number> {
   const startMs = performance.now();
-  const isRestart = specs.every((spec) => existsSync(spec.dataDir));
+  const isRestart = specs.every((spec) => existsSync(resolve(spec.dataDir, 'member')));
   context.log(`starting ${specs.map((spec) => spec.name).join(', ')}${isRestart ? ' with existing data' : ''} …`);
   const certs = resolve(dataDir, 'certs');
   const names = specs.map(({ name }) => name);

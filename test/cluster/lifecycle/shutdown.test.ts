@@ -130,7 +130,7 @@ test('SIGTERM does not wait for a pending write once the quorum is lost', async 
   expect(follower.exits.at(-1)).toBe('0');
 });
 
-test('SIGTERM while querying peers at bootstrap exits with 0 and leaves no data directory', async () => {
+test('SIGTERM while querying peers at bootstrap exits with 0 and creates no member', async () => {
   const cluster = await start({});
   const [bootstrapping, ...others] = cluster.members as [MemberProcess, ...MemberProcess[]];
   for (const member of cluster.members) await member.stop('SIGKILL');
@@ -139,7 +139,7 @@ test('SIGTERM while querying peers at bootstrap exits with 0 and leaves no data 
   bootstrapping.start();
   await waitUntil(() => countLogged(bootstrapping, 'waiting for a response') > before, 'it queries its peers');
   expect(await terminate(bootstrapping)).toBe('0');
-  expect(existsSync(bootstrapping.dataDir)).toBe(false);
+  expect(existsSync(join(bootstrapping.dataDir, 'member'))).toBe(false);
   for (const member of [bootstrapping, ...others]) member.start();
   await cluster.ready(60_000);
 });

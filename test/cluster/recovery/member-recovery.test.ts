@@ -220,7 +220,7 @@ test('a member whose whole data directory is gone refuses to start under its old
   expect(message[0]).toMatch(
     /^leasehold: --data-dir: .*is known to member .* with data .*restore its data directory, or /,
   );
-  expect(existsSync(lost.dataDir)).toBe(false);
+  expect(existsSync(join(lost.dataDir, 'member'))).toBe(false);
   // The other two keep serving.
   const other = cluster.members.find((member) => member.running) as MemberProcess;
   await retry(() => connectTo(other).put('b'));

@@ -104,7 +104,7 @@ test('a member of another cluster at a dead member’s address does not disturb 
   await until(() => rejection.test(misconfigured.logTail(50)), 'it logs the rejection');
   await misconfigured.stop('SIGTERM');
   expect(misconfigured.exits).toEqual(['0']);
-  expect(existsSync(misconfigured.dataDir)).toBe(false);
+  expect(existsSync(join(misconfigured.dataDir, 'member'))).toBe(false);
 
   third.start();
   await cluster.ready(60_000);
