@@ -15,6 +15,8 @@ export interface RepeatPolicy {
   readonly failures?: number;
   /** For work that should never end: an attempt that fails after running this long counts as the first failure. */
   readonly stableMs?: number;
+  /** Receives the number of consecutive failures after each, unless the signal has aborted. */
+  readonly onFailure?: (failures: number) => void;
 }
 
 /** Repeats `attempt`, and returns the result that ends the loop, or undefined after the signal. Catches no error. */
@@ -33,5 +35,6 @@ export async function repeatInBackground<T extends object | 'done' = never>(
     if (result === 'succeeded') failures = 0;
     else if (result === 'failed') failures = clock.monotonicMs() - startMs >= stableMs ? 1 : failures + 1;
     else return result;
+    if (failures > 0 && !signal.aborted) policy.onFailure?.(failures);
   }
 }

@@ -5,19 +5,15 @@
  */
 import { invalidArgument, LeaseError, withdrawnText } from '../errors.ts';
 import { keyHas } from '../kv/guard.ts';
-import { escapeSlashes } from '../listing/escape.ts';
+import { groupPrefix } from '../listing/partition-keys.ts';
 import { decodeUtf8 } from '../listing/text.ts';
 import { subtractRange, toRangeOp } from '../lock/queue-txns.ts';
 import { wireKey, wireRange } from '../values.ts';
 import type { RequestOf, ResponseOf } from '../wire/codec.ts';
 import type { PartitionsRequest } from './options.ts';
 
-function groupPrefix({ name }: PartitionsRequest): string {
-  return `partitions:${escapeSlashes(name)}/`;
-}
-
 function countPrefix(request: PartitionsRequest): string {
-  return `${groupPrefix(request)}${request.count}/`;
+  return `${groupPrefix(request.name)}${request.count}/`;
 }
 
 export function lockName(request: PartitionsRequest, partition: number): string {
@@ -45,15 +41,16 @@ export function joinTxn(
   namespace: Uint8Array,
   lease: bigint,
   lastLease: bigint | undefined,
+  value: Uint8Array,
 ): RequestOf<'txn'> {
   const otherCounts = subtractRange(
     wireRange({ prefix: countPrefix(request) }, namespace),
-    wireRange({ prefix: groupPrefix(request) }, namespace),
+    wireRange({ prefix: groupPrefix(request.name) }, namespace),
   );
   return {
     compare: otherCounts.map((range) => ({ ...range, ...keyHas(range.key, 'createRevision', 0n) })),
     success: [
-      { requestPut: { key: instanceKey(request, namespace, lease), lease } },
+      { requestPut: { key: instanceKey(request, namespace, lease), value, lease } },
       ...(lastLease === undefined ? [] : [{ requestDeleteRange: { key: instanceKey(request, namespace, lastLease) } }]),
     ],
     failure: otherCounts.map((range) => toRangeOp({ ...range, limit: 1n, keysOnly: true })),
@@ -68,7 +65,7 @@ export function countConflictError(
 ): LeaseError {
   const [found] = responses.flatMap(({ responseRange }) => responseRange?.kvs ?? []);
   const key = decodeUtf8(found?.key.subarray(namespace.length) ?? new Uint8Array());
-  const [, count] = /^(\d+)\//.exec(key.slice(groupPrefix(request).length)) ?? [];
+  const [, count] = /^(\d+)\//.exec(key.slice(groupPrefix(request.name).length)) ?? [];
   if (count === undefined) {
     return invalidArgument(`the key ${JSON.stringify(key)} is in the way of ${request.subject}; delete or rename it`);
   }
@@ -79,7 +76,7 @@ export function countConflictError(
 /** Adds the remedy to a `permission_denied` of `joinTxn`. */
 export function deniedError(request: PartitionsRequest, namespace: Uint8Array, cause: LeaseError): LeaseError {
   if (cause.message.includes(withdrawnText)) return cause;
-  const prefix = JSON.stringify(decodeUtf8(wireKey(groupPrefix(request), namespace)));
+  const prefix = JSON.stringify(decodeUtf8(wireKey(groupPrefix(request.name), namespace)));
   const remedy = `let the user read and write the prefix ${prefix}, or use a namespace that it may write`;
   return new LeaseError(cause.code, `cannot join ${request.subject}: ${cause.message}; ${remedy}`, { cause });
 }

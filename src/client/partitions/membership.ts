@@ -1,6 +1,7 @@
 /**
- * An instance's part in a group, for as long as one lease lasts (docs/decisions/0076). Every instance has a key, and
- * watches the keys of all. The oldest writes the plan into its own key, and the others remember it for their turn.
+ * An instance's part in a group, for as long as one lease lasts (docs/decisions/0076). Every instance keeps its state
+ * in a key, and watches the keys of all. The oldest adds the plan to its own key, and the others remember it for their
+ * turn.
  * Invariants: V19 (all partitions are owned, in equal shares).
  */
 import { withAnySignal } from '../abort.ts';
@@ -9,6 +10,7 @@ import type { Core } from '../core.ts';
 import { LeaseError } from '../errors.ts';
 import { keyHas } from '../kv/guard.ts';
 import type { KeyValue } from '../kv/results.ts';
+import { decodeInstance, encodeInstance, type InstanceState, latestFailures } from '../listing/partition-keys.ts';
 import { checkIntervalMs } from '../lock/blocker-checks.ts';
 import type { Session } from '../lock/session.ts';
 import { PauseDetector } from '../pause-detector.ts';
@@ -17,39 +19,47 @@ import { retryOutages } from '../retry-outages.ts';
 import { wireRange } from '../values.ts';
 import type { WatchStreamPool } from '../watch/stream-pool.ts';
 import { View } from '../watch/view.ts';
+import type { Health } from './health.ts';
 import { instanceId, instanceKey, instancePrefix } from './layout.ts';
+import { findUnanswered, type Member, type Newcomers } from './newcomers.ts';
 import type { PartitionsRequest } from './options.ts';
-import { decodePlan, encodePlan, type Plan, type Planner } from './plan.ts';
+import { decodePlan, type Plan, type Planner } from './plan.ts';
 
 /** What outlasts a lease. */
 export interface Instance {
   readonly core: Core;
   readonly watchPool: WatchStreamPool;
   readonly request: PartitionsRequest;
+  readonly health: Health;
+  readonly newcomers: Newcomers;
   readonly planner: Planner;
   /** The last plan that it has seen; empty before the first. */
   plan: Plan;
 }
 
+/** `failures` are the latest of each partition that the group reports as failing. */
+export type ShareListener = (partitions: readonly number[], failures: ReadonlyMap<number, number>) => void;
+
 export class Membership {
   readonly #instance: Instance;
   readonly #session: Session;
   readonly #signal: AbortSignal;
-  readonly #onShare: (partitions: readonly number[]) => void;
-  /** The version of the oldest key that was decoded last. */
-  #decoded = { modRevision: 0n, hasPlan: false };
+  readonly #onShare: ShareListener;
+  readonly #members = new WeakMap<KeyValue, Member>();
+  /** The version of the oldest key whose plan was adopted last. */
+  #adoptedRevision = 0n;
+  /** The version of the instance's key that it has replaced last. */
+  #replacedRevision = 0n;
+  /** What the key should say. It is renewed only at each check, so that many failures cause few writes. */
+  #state: InstanceState;
 
   /** The instance's key must have been put under the session. */
-  constructor(
-    instance: Instance,
-    session: Session,
-    signal: AbortSignal,
-    onShare: (partitions: readonly number[]) => void,
-  ) {
+  constructor(instance: Instance, session: Session, signal: AbortSignal, onShare: ShareListener) {
     this.#instance = instance;
     this.#session = session;
     this.#signal = signal;
     this.#onShare = onShare;
+    this.#state = instance.health.state();
   }
 
   /** Reports the instance's share in each plan. Rejects when the signal aborts, or the instance cannot take part. */
@@ -69,7 +79,8 @@ export class Membership {
   }
 
   async #followUntilStale(view: View): Promise<void> {
-    const { clock } = this.#instance.core;
+    const { core, health } = this.#instance;
+    const { clock } = core;
     let changed = new AbortController();
     const notify = async (): Promise<void> => {
       for await (const _ of view.changes()) changed.abort(null);
@@ -79,46 +90,59 @@ export class Membership {
       this.#signal.throwIfAborted();
       if (view.failure !== undefined) throw view.failure;
       changed = new AbortController();
-      const wakeMs = Math.min(checkMs, await this.#update(view));
+      const wakeMs = Math.min(checkMs, await this.#update(view), this.#state.isNew ? health.newUntilMs : checkMs);
       const delayMs = Math.ceil(wakeMs - clock.monotonicMs());
       await withAnySignal([this.#signal, changed.signal], (either) => sleep(clock, delayMs, either));
-      if (clock.monotonicMs() < checkMs) continue;
+      const nowMs = clock.monotonicMs();
+      if (nowMs >= checkMs || (this.#state.isNew && nowMs >= health.newUntilMs)) this.#state = health.state();
+      if (nowMs < checkMs) continue;
       if (!(await this.#retry(() => this.#isCurrent(view)))) return;
       checkMs = clock.monotonicMs() + checkIntervalMs;
     }
   }
 
-  /** Adopts the stored plan and, in the oldest instance, writes the next. Returns when a delay ends. */
+  /** Adopts the stored plan, and brings the instance's own key up to date. Returns when a delay ends. */
   async #update(view: View): Promise<number> {
     const instance = this.#instance;
     const keys = view.entries().toSorted((a, b) => Number(a.createRevision - b.createRevision));
-    const prefixLength = instancePrefix(instance.request).length;
-    const ids = keys.map(({ keyText }) => keyText.slice(prefixLength));
+    const members = keys.map((kv) => this.#members.getOrInsertComputed(kv, () => this.#decode(kv)));
     const ownId = instanceId(this.#session.id);
-    const [oldest] = keys;
-    if (oldest === undefined || !ids.includes(ownId)) {
+    const ownIndex = members.findIndex(({ id }) => id === ownId);
+    const [oldest, own] = [keys[0], keys[ownIndex]];
+    if (oldest === undefined || own === undefined) {
       throw new LeaseError('lease_lost', "the instance's key was deleted, or its lease has ended");
     }
-    if (oldest.modRevision !== this.#decoded.modRevision) {
-      const stored = decodePlan(oldest.bytes, instance.request.count);
-      this.#decoded = { modRevision: oldest.modRevision, hasPlan: stored !== undefined };
-      instance.plan = stored ?? instance.plan;
-      this.#onShare(instance.plan.get(ownId) ?? []);
+    if (oldest.modRevision !== this.#adoptedRevision) {
+      this.#adoptedRevision = oldest.modRevision;
+      instance.plan = decodePlan(oldest.bytes, instance.request.count) ?? instance.plan;
+      this.#onShare(instance.plan.get(ownId) ?? [], latestFailures(members));
     }
-    const { plan, dueMs } = instance.planner.next(instance.plan, ids, instance.core.clock.monotonicMs());
-    if (ids[0] === ownId && (plan !== instance.plan || !this.#decoded.hasPlan)) await this.#write(plan, oldest);
+    const nowMs = instance.core.clock.monotonicMs();
+    const candidates = instance.newcomers.selectCandidates(members, instance.plan, nowMs);
+    const { derive, dueMs } = instance.planner.next(instance.plan, candidates, nowMs);
+    if (own.modRevision === this.#replacedRevision) return dueMs;
+    const value = encodeInstance(this.#state, own === oldest ? derive() : undefined);
+    const mustAnswer = findUnanswered(members).some(({ id }) => id === ownId);
+    if (mustAnswer || Buffer.compare(value, own.bytes) !== 0) await this.#write(value, own);
     return dueMs;
   }
 
+  #decode({ keyText, bytes, createRevision, modRevision }: KeyValue): Member {
+    const { request } = this.#instance;
+    const id = keyText.slice(instancePrefix(request).length);
+    return { ...decodeInstance(bytes, request.count), id, createRevision, modRevision };
+  }
+
   /** Has no effect if the key has changed since it was seen. In both cases, the view reports a change. */
-  async #write(plan: Plan, { modRevision }: KeyValue): Promise<void> {
+  async #write(value: Uint8Array, { modRevision }: KeyValue): Promise<void> {
     const { core, request } = this.#instance;
     const key = instanceKey(request, core.namespace, this.#session.id);
     const txn = {
       compare: [keyHas(key, 'modRevision', modRevision)],
-      success: [{ requestPut: { key, value: encodePlan(plan), ignoreLease: true } }],
+      success: [{ requestPut: { key, value, ignoreLease: true } }],
     };
     await this.#retry(() => core.calls.call('txn', txn, { kind: 'repeatable' }, { signal: this.#signal }));
+    this.#replacedRevision = modRevision;
   }
 
   /** A silent watch proves nothing, so this asks for any key that the view has missed, and for the number of keys. */

@@ -1,6 +1,7 @@
 /** The arguments of `client.partitions`. */
 
 import { usageError } from '../arguments/check.ts';
+import { partitionCountMax } from '../listing/partition-keys.ts';
 import type { Held } from '../lock/held.ts';
 import { parseTimeoutMs } from '../lock/locks.ts';
 import { defaultSessionTtl } from '../lock/session.ts';
@@ -17,7 +18,7 @@ export interface PartitionsOptions {
   readonly rebalanceDelay?: Duration | undefined;
   /** How long the partitions of an instance that has crashed stay with it; 15 s by default. */
   readonly ttl?: Duration | undefined;
-  /** Text that lists of locks show beside the owner's host and process ID; by default the client's `label`. */
+  /** Text that lists of partitions and locks show beside the host and process ID; by default the client's `label`. */
   readonly label?: string | undefined;
   /**
    * Maximum wait to join. By default the wait is unlimited, but fails if the client has never reached the cluster and
@@ -65,9 +66,6 @@ export interface PartitionsRequest {
   readonly options: PartitionsOptions;
 }
 
-/** The plan lists every partition in one value, and a single instance holds a lock and a watch for each. */
-const countMax = 16_384;
-
 /** Throws `invalid_argument`. */
 export function parsePartitionsRequest(name: string, options: PartitionsOptions): PartitionsRequest {
   const { count, rebalanceDelay = 0, ttl = defaultSessionTtl, timeout } = options;
@@ -88,7 +86,7 @@ export function parsePartitionsRequest(name: string, options: PartitionsOptions)
 
 /** Throws `invalid_argument`, which shows `usage`. */
 export function checkCount(count: unknown, usage: string): void {
-  if (typeof count === 'number' && Number.isInteger(count) && count >= 1 && count <= countMax) return;
+  if (typeof count === 'number' && Number.isInteger(count) && count >= 1 && count <= partitionCountMax) return;
   const given = count === undefined ? 'missing' : typeof count === 'string' ? JSON.stringify(count) : String(count);
-  throw usageError(`count is ${given}, but must be an integer from 1 to ${countMax}`, usage);
+  throw usageError(`count is ${given}, but must be an integer from 1 to ${partitionCountMax}`, usage);
 }

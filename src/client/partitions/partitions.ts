@@ -2,11 +2,11 @@
  * Implements `client.partitions`: joins the group, joins it again after each loss, and leaves it on `close`.
  * Invariants: V19 (all partitions are owned, in equal shares).
  */
-import { inspect } from 'node:util';
 import { onAbort, withAnySignal } from '../abort.ts';
 import { retryBackoffMs } from '../backoff.ts';
 import { closedError, hasCode, withFlags, wrapError } from '../errors.ts';
 import type { LeaseContext } from '../lease/lease.ts';
+import { encodeInstance } from '../listing/partition-keys.ts';
 import type { Locks } from '../lock/locks.ts';
 import { leaveTxn } from '../lock/queue-txns.ts';
 import { openSession, type Session } from '../lock/session.ts';
@@ -14,8 +14,10 @@ import { Wait, type WaitOptions, waitToOpen } from '../lock/wait.ts';
 import { repeatInBackground } from '../repeat.ts';
 import { warn } from '../warnings.ts';
 import type { WatchStreamPool } from '../watch/stream-pool.ts';
+import { describe, Health } from './health.ts';
 import { countConflictError, deniedError, instanceKey, joinTxn } from './layout.ts';
-import { type Instance, Membership } from './membership.ts';
+import { type Instance, Membership, type ShareListener } from './membership.ts';
+import { Newcomers } from './newcomers.ts';
 import type { PartitionCallback, PartitionsRequest } from './options.ts';
 import { Planner } from './plan.ts';
 import { Workers } from './workers.ts';
@@ -39,10 +41,12 @@ export class Partitions implements AsyncDisposable {
     const { core, watchPool, locks } = context;
     const planner = new Planner(request.count, request.rebalanceDelayMs);
     const report = (error: unknown, partition: number): void => this.#report(error, partition);
+    const health = new Health(core.clock, locks.identify(request.options), request.ttlMs);
+    const newcomers = new Newcomers(request.ttlMs);
     this.#context = context;
     this.#request = request;
-    this.#instance = { core, watchPool, request, planner, plan: new Map() };
-    this.#workers = new Workers({ core, locks, request, callback, report });
+    this.#instance = { core, watchPool, request, health, newcomers, planner, plan: new Map() };
+    this.#workers = new Workers({ core, locks, request, callback, health, report });
   }
 
   /** @internal Use `client.partitions`. */
@@ -53,6 +57,7 @@ export class Partitions implements AsyncDisposable {
   ): Promise<Partitions> {
     const partitions = new Partitions(context, request, callback);
     const session = await partitions.#join(undefined, waitToOpen(context.core, request));
+    partitions.#instance.health.onJoined();
     partitions.#track(partitions.#run(session));
     return partitions;
   }
@@ -113,7 +118,8 @@ export class Partitions implements AsyncDisposable {
     const attempt = async (signal: AbortSignal): Promise<Session> => {
       const session = await openSession(this.#context, { ttl: request.ttlMs, signal });
       try {
-        const txn = joinTxn(request, core.namespace, session.id, lastLease);
+        const value = encodeInstance(this.#instance.health.state());
+        const txn = joinTxn(request, core.namespace, session.id, lastLease, value);
         const response = await core.calls.call('txn', txn, { kind: 'repeatable' }, { signal });
         if (!response.succeeded) throw countConflictError(request, core.namespace, response);
         return session;
@@ -130,7 +136,7 @@ export class Partitions implements AsyncDisposable {
   /** Works on the instance's share until it is closed or cannot continue, and then rejects with the reason. */
   #takePart(session: Session): Promise<never> {
     return withAnySignal([this.#closed.signal, session.signal], async (signal) => {
-      const onShare = (share: readonly number[]): void => this.#workers.assign(share, session);
+      const onShare: ShareListener = (share, failures) => this.#workers.assign(share, failures, session);
       // The callbacks learn of it at once, and not only after a pending call has been cancelled.
       const unsubscribe = onAbort(signal, () => void this.#workers.stopAll(signal.reason));
       try {
@@ -164,8 +170,4 @@ export class Partitions implements AsyncDisposable {
       warn(`${source}: ${describe(error)}; onError threw ${describe(thrown)}`),
     );
   }
-}
-
-function describe(error: unknown): string {
-  return Error.isError(error) ? error.message : inspect(error);
 }

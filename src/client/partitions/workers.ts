@@ -16,6 +16,7 @@ import type { Locks } from '../lock/locks.ts';
 import type { Session } from '../lock/session.ts';
 import { repeatInBackground } from '../repeat.ts';
 import { retryOutages } from '../retry-outages.ts';
+import type { Health } from './health.ts';
 import { lockName } from './layout.ts';
 import type { PartitionCallback, PartitionContext, PartitionsRequest } from './options.ts';
 
@@ -24,11 +25,13 @@ export interface WorkersContext {
   readonly locks: Locks;
   readonly request: PartitionsRequest;
   readonly callback: PartitionCallback;
+  readonly health: Health;
   /** Never throws. */
   readonly report: (error: unknown, partition: number) => void;
 }
 
-const restartBackoffMs = (clock: Clock, failures: number): number => backoffMs(clock, failures, 1_000, 30_000);
+const restartMsMin = 1_000;
+const restartMsMax = 30_000;
 /** After a run of this length, the backoff begins again at its minimum. */
 const stableMs = 60_000;
 /** A callback that runs this long after its signal has aborted is reported. */
@@ -46,12 +49,17 @@ export class Workers {
     this.#context = context;
   }
 
-  /** Starts the workers of new partitions, and stops those of all that are not listed. */
-  assign(partitions: readonly number[], session: Session): void {
+  /**
+   * Starts the workers of new partitions, and stops those of all that are not listed. `failures` are those that the
+   * group has reported.
+   */
+  assign(partitions: readonly number[], failures: ReadonlyMap<number, number>, session: Session): void {
     const wanted = new Set(partitions);
     const moved = [...this.#share.keys()].filter((partition) => !wanted.has(partition));
     this.#stop(moved, new LeaseError('cancelled', 'the partition moves to another instance'));
-    for (const partition of wanted.difference(this.#share)) this.#start(partition, session);
+    for (const partition of wanted.difference(this.#share)) {
+      this.#start(partition, failures.get(partition) ?? 0, session);
+    }
   }
 
   /** Whether the caller is one of the callbacks. */
@@ -72,31 +80,48 @@ export class Workers {
     }
   }
 
-  #start(partition: number, session: Session): void {
+  #start(partition: number, failures: number, session: Session): void {
     const stop = new AbortController();
-    const running = this.#work(partition, session, stop.signal).then(() => void this.#running.delete(running));
+    const running = this.#work(partition, failures, session, stop.signal).then(
+      () => void this.#running.delete(running),
+    );
     this.#share.set(partition, stop);
     this.#running.add(running);
   }
 
-  /** Each run has a lock of its own, so that a failed run's signal aborts and its token becomes stale. */
-  async #work(partition: number, session: Session, signal: AbortSignal): Promise<void> {
-    const { core, locks, request, report } = this.#context;
+  /**
+   * Each run has a lock of its own, so that a failed run's signal aborts and its token becomes stale. The backoff
+   * continues from the failures in other instances, or a partition that fails everywhere would circle at full speed.
+   * An instance without failures of its own is likely to succeed, so it skips the first pause.
+   */
+  async #work(partition: number, failures: number, session: Session, signal: AbortSignal): Promise<void> {
+    const { core, locks, request, health } = this.#context;
+    let lastError: unknown;
+    const report = (error: unknown): void => {
+      lastError = error;
+      this.#context.report(error, partition);
+    };
+    let skipsPause = failures > 0 && !health.hasFailed;
+    const pauseMs = (clock: Clock, earlier: number): number =>
+      skipsPause ? 0 : backoffMs(clock, earlier, restartMsMin, restartMsMax);
+    const onFailure = (times: number): void => health.recordFailure(partition, times, lastError);
     const call = { kind: 'lock', isTry: false, options: { session, signal, label: request.options.label } } as const;
     const run = (): Promise<unknown> =>
-      locks.run(call, lockName(request, partition), (held) => this.#call(partition, held as Held, signal));
-    await repeatInBackground(core.clock, { signal, backoffMs: restartBackoffMs, stableMs }, async () => {
+      locks.run(call, lockName(request, partition), (held) => this.#call(partition, held as Held, signal, report));
+    await repeatInBackground(core.clock, { signal, backoffMs: pauseMs, failures, stableMs, onFailure }, async () => {
+      skipsPause = false;
       await retryOutages(core, { subject: request.subject, signal }, run).catch((error) => {
         // The callback's signal has told of a loss.
-        if (!signal.aborted && !hasCode(error, 'lease_lost') && !hasCode(error, 'not_held')) report(error, partition);
+        if (!signal.aborted && !hasCode(error, 'lease_lost') && !hasCode(error, 'not_held')) report(error);
+        else lastError = error;
       });
       return 'failed';
     });
   }
 
   /** Never rejects. */
-  async #call(partition: number, held: Held, stop: AbortSignal): Promise<void> {
-    const { core, request, callback, report } = this.#context;
+  async #call(partition: number, held: Held, stop: AbortSignal, report: (error: unknown) => void): Promise<void> {
+    const { core, request, callback } = this.#context;
     const ended = new AbortController();
     const { signal } = ended;
     const unsubscribe = onAbort(stop, () => ended.abort(stop.reason));
@@ -104,7 +129,7 @@ export class Workers {
     checkOnRead(signal, () => held.held());
     let cancelReport = (): void => {};
     const stopTiming = onAbort(signal, () => {
-      const timer = core.clock.after(slowStopMs, () => report(slowStopError(), partition), 'background');
+      const timer = core.clock.after(slowStopMs, () => report(slowStopError()), 'background');
       cancelReport = () => timer.cancel();
     });
     const message = (): PartitionTraceMessage => ({ name: request.name, partition, token: held.token });
@@ -113,7 +138,7 @@ export class Workers {
       if (!signal.aborted) await trace(traces.partition, message, work);
       if (!signal.aborted) throw invalidArgument('the callback returned, but must run until its signal aborts');
     } catch (error) {
-      if (!isAbortOf(signal, error)) report(error, partition);
+      if (!isAbortOf(signal, error)) report(error);
     } finally {
       for (const cleanup of [unsubscribe, stopTiming, cancelReport]) cleanup();
     }

@@ -267,13 +267,13 @@ test('a join costs at most three calls for each partition that moves, however ma
     await using clients = new AsyncDisposableStack();
     const join = () => owners.join(clients.use(new Client(options)), 'a', { count: 63 });
     await Promise.all(Array.from({ length: 20 }, join));
-    await cluster.advance('1s');
+    await cluster.advance('16s');
     [owners.starts, traffic.calls] = [0, 0];
     await join();
     await cluster.advance('1s');
     expect(owners.starts).toBe(3);
-    // A grant, the key, the list of instances and the plan.
-    expect(traffic.calls).toBeLessThanOrEqual(4 + 3 * 3);
+    // A grant, the key, the list of instances and the plan, and the answers of eight instances.
+    expect(traffic.calls).toBeLessThanOrEqual(4 + 8 + 3 * 3);
     traffic.calls = 0;
     await cluster.advance('10s');
     expect(traffic.calls).toBe(2 * 21);

@@ -2,8 +2,11 @@
 import { expect, test } from 'vitest';
 import { Prng } from '../../../src/base/prng.ts';
 import { partitionOf } from '../../../src/client/client.ts';
-import { decodePlan, encodePlan, type Plan, Planner } from '../../../src/client/partitions/plan.ts';
+import { encodeInstance } from '../../../src/client/listing/partition-keys.ts';
+import { decodePlan, type Plan, Planner } from '../../../src/client/partitions/plan.ts';
 import { toBytes } from '../../../src/client/values.ts';
+
+const healthy = { isNew: false, isAvoided: false, failures: new Map(), error: undefined };
 
 /** Tries every choice of the instances that get one partition more. */
 function fewestMoves(sizes: readonly number[], count: number): number {
@@ -27,7 +30,8 @@ test('V19: after any joins and departures, shares differ by at most one, with th
       for (let n = random.between(instances.length === 0 ? 1 : 0, 3); n > 0 && instances.length < 8; n--) {
         instances.push(`i${serial++}`);
       }
-      const { plan } = planner.next(last, instances, step);
+      const candidates = instances.map((id) => ({ ...healthy, id }));
+      const plan = planner.next(last, candidates, step).derive();
       const shares = instances.map((id) => plan.get(id) ?? []);
       const sizes = shares.map(({ length }) => length);
       const moved = instances.flatMap((id, index) => shares[index].filter((each) => !last.get(id)?.includes(each)));
@@ -35,9 +39,31 @@ test('V19: after any joins and departures, shares differ by at most one, with th
       expect(shares.flat().sort((a, b) => a - b)).toEqual([...Array(count).keys()]);
       expect(Math.max(...sizes) - Math.min(...sizes)).toBeLessThanOrEqual(1);
       expect(moved.length).toBe(fewestMoves(sizesBefore, count));
-      expect(planner.next(plan, instances, step).plan).toBe(plan);
-      last = decodePlan(encodePlan(plan), count);
+      expect(planner.next(plan, candidates, step).derive()).toEqual(plan);
+      last = decodePlan(encodeInstance(healthy, plan), count);
     }
+  }
+});
+
+test('V20: with any failures, each partition has one place, not where it failed last, and the plan comes to rest', () => {
+  const random = new Prng(2n);
+  for (let round = 0; round < 500; round++) {
+    const count = random.pick([1, 3, 8, 20]);
+    const planner = new Planner(count, 0);
+    const ids = [...'abcde'].slice(0, random.between(2, 5));
+    const candidates = ids.map((id) => ({ id, isAvoided: false, failures: new Map<number, number>() }));
+    let plan = planner.next(new Map(), candidates, 0).derive();
+    const failedLast = new Map<number, string>();
+    for (let times = 3; times < 3 + 2 * count; times++) {
+      const [candidate, partition] = [random.pick(candidates), random.between(0, count - 1)];
+      candidate.isAvoided = random.chance(0.3);
+      candidate.failures.set(partition, times);
+      failedLast.set(partition, candidate.id);
+    }
+    plan = planner.next(plan, candidates, 0).derive();
+    expect([...plan.values()].flat().sort((a, b) => a - b)).toEqual([...Array(count).keys()]);
+    for (const [partition, id] of failedLast) expect(plan.get(id) ?? []).not.toContain(partition);
+    expect(planner.next(plan, candidates, 0).derive()).toEqual(plan);
   }
 });
 

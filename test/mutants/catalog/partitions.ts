@@ -1,8 +1,10 @@
 /** Planted bugs in `client.partitions`, which the simulation in `test/sim/partitions` finds. */
 import { edit, type Mutant } from '../mutant.ts';
 
+const health = 'src/client/partitions/health.ts';
 const layout = 'src/client/partitions/layout.ts';
 const membership = 'src/client/partitions/membership.ts';
+const newcomers = 'src/client/partitions/newcomers.ts';
 const partitions = 'src/client/partitions/partitions.ts';
 const plan = 'src/client/partitions/plan.ts';
 const workers = 'src/client/partitions/workers.ts';
@@ -68,7 +70,7 @@ export const partitionMutants: readonly Mutant[] = [
     'PT10',
     'the plan is forgotten when the oldest instance leaves',
     ['V19'],
-    edit(membership, 'stored ?? instance.plan', 'stored ?? new Map()'),
+    edit(membership, 'count) ?? instance.plan;', 'count) ?? new Map();'),
   ),
   mutant(
     'PT11',
@@ -80,12 +82,59 @@ export const partitionMutants: readonly Mutant[] = [
     'PT12',
     'a new instance does not take the share of one that has left',
     ['V19'],
-    edit(plan, 'plan: replace(last, departed, idle)', 'plan: last'),
+    edit(
+      plan,
+      'departed[idle.length] ?? (last.size < this.#count ? idle[departed.length] : undefined)',
+      'departed[0] ?? idle[0]',
+    ),
+    edit(plan, 'isDelayed || unpaired === undefined ? idle : []', '[]'),
   ),
   mutant(
     'PT13',
     'the delay starts again whenever the plan is considered',
     ['V19'],
     edit(plan, 'this.#mismatchedSinceMs.get(id) ?? nowMs', 'nowMs'),
+  ),
+  mutant(
+    'PT14',
+    'a new instance gets a share although an instance before it has not answered',
+    ['V20'],
+    edit(newcomers, ' && findUnanswered(members).length === 0', ''),
+  ),
+  mutant(
+    'PT15',
+    'the crash of a new instance is forgotten, so each restart of a slow loop gets a share',
+    ['V20'],
+    edit(newcomers, 'this.#cautiousUntilMs = nowMs + cautionMs', 'this.#cautiousUntilMs = nowMs'),
+  ),
+  mutant(
+    'PT16',
+    'an instance stays new, so it gets no share after a crash loop',
+    ['V19'],
+    edit(partitions, '    partitions.#instance.health.onJoined();\n', ''),
+  ),
+  mutant(
+    'PT17',
+    'a failing partition stays with its owner',
+    ['V20'],
+    edit(plan, '      passOnFailing(shares, candidates, failing);\n', ''),
+  ),
+  mutant(
+    'PT18',
+    'an instance whose partitions have failed is given others in their place',
+    ['V20'],
+    edit(health, 'const isAvoided = nowMs < this.#avoided.untilMs;', 'const isAvoided = false;'),
+  ),
+  mutant(
+    'PT19',
+    'the backoff of a failing partition starts again in each new owner',
+    ['V20'],
+    edit(workers, 'failures.get(partition) ?? 0, session', '0, session'),
+  ),
+  mutant(
+    'PT20',
+    'an instance whose callbacks have failed is avoided forever',
+    ['V20'],
+    edit(health, 'untilMs: nowMs + forMs }', 'untilMs: Number.POSITIVE_INFINITY }'),
   ),
 ];

@@ -1,4 +1,4 @@
-/** Checks the callbacks of one group of partitions (F15, V19), from what the callbacks themselves see. */
+/** Checks the callbacks of one group of partitions (F15, V19, V20), from what the callbacks themselves see. */
 import type { PartitionContext } from '../../../src/client/client.ts';
 import { Violation } from '../violation.ts';
 
@@ -13,6 +13,8 @@ export interface Run {
 export class PartitionChecks {
   /** The number of runs so far. */
   starts = 0;
+  /** The same, by partition. */
+  readonly startsOf = new Map<number, number>();
   /** Whether a fault may have taken a lock from a running callback. */
   mayLoseLocks = false;
   readonly #running = new Set<Run>();
@@ -37,6 +39,7 @@ export class PartitionChecks {
     this.#lastTokens.set(subject, context.token);
     this.#running.add(run);
     this.starts++;
+    this.startsOf.set(context.partition, (this.startsOf.get(context.partition) ?? 0) + 1);
   }
 
   onEnd(run: Run): void {

@@ -17,6 +17,8 @@ export interface World {
   readonly checks: PartitionChecks;
   readonly isEtcd: boolean;
   readonly fail: (error: unknown) => void;
+  /** The partitions whose callback fails in every instance. */
+  readonly poisoned: Set<number>;
 }
 
 export class Instance {
@@ -24,6 +26,10 @@ export class Instance {
   readonly process: ClientProcess;
   /** `silent`: its watches deliver nothing. `refused`: only its renewals and watches work. */
   sickness: 'silent' | 'refused' | undefined;
+  /** Some of its calls take effect, and then fail. */
+  losesResponses = false;
+  /** All its callbacks fail. */
+  isBroken = false;
   readonly #world: World;
   readonly #client: Client;
   /** Aborting one makes its callback throw. */
@@ -66,6 +72,15 @@ export class Instance {
     this.#hasFailed = true;
   }
 
+  /** Makes the running callbacks throw that would fail if they started now. */
+  failFaultyCallbacks(): void {
+    for (const [run, failure] of this.#runs) if (this.#mustFail(run)) failure.abort();
+  }
+
+  #mustFail({ context }: Run): boolean {
+    return this.isBroken || this.#world.poisoned.has(context.partition);
+  }
+
   /** A watch that has dropped events must start again. */
   recover(): void {
     if (this.sickness !== undefined) this.process.disconnect();
@@ -79,6 +94,10 @@ export class Instance {
       checks.onStart(run);
     } catch (error) {
       fail(error);
+    }
+    if (this.#mustFail(run)) {
+      checks.onEnd(run);
+      throw new Error('the callback cannot start');
     }
     const failure = new AbortController();
     this.#runs.set(run, failure);
@@ -97,10 +116,14 @@ export class Instance {
       endpoint,
       ready: (...args) => channel.ready(...args),
       close: () => channel.close(),
-      unary: (...args) =>
-        this.sickness === 'refused'
-          ? Promise.reject(new CallFailure(grpcCodes.resourceExhausted, 'etcdserver: too many requests', true))
-          : channel.unary(...args),
+      unary: async (...args) => {
+        if (this.sickness === 'refused') {
+          throw new CallFailure(grpcCodes.resourceExhausted, 'etcdserver: too many requests', true);
+        }
+        const response = await channel.unary(...args);
+        if (!this.losesResponses || this.#world.random.chance(0.6)) return response;
+        throw new CallFailure(grpcCodes.unavailable, 'the connection was reset', true);
+      },
       stream: (path, metadata, sink) =>
         channel.stream(path, metadata, {
           end: (failure) => sink.end(failure),

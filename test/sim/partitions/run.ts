@@ -1,11 +1,13 @@
 /**
- * Instances with skewed clocks share partitions on a simulated cluster. Each episode is either a planned change, whose
- * moves are counted, or a few overlapping faults. After each, all partitions must be owned in time.
+ * Instances with skewed clocks share partitions on a simulated cluster. Each episode is a planned change, whose moves
+ * are counted, one faulty instance or partition, whose cost is counted, or a few overlapping faults. After
+ * each, all partitions must be owned in time.
  */
 import { Prng } from '../../../src/base/prng.ts';
 import type { PartitionsOptions } from '../../../src/client/client.ts';
 import { sleep } from '../../../src/client/clock.ts';
 import { hasCode } from '../../../src/client/errors.ts';
+import { decodeInstance } from '../../../src/client/listing/partition-keys.ts';
 import { TestCluster } from '../../../src/testing/test-cluster.ts';
 import type { RunReport, Trace } from '../api/run.ts';
 import { Violation } from '../violation.ts';
@@ -21,6 +23,12 @@ const refusedMs = 5_000 + 5_000 + 3_000;
 /** Without faults, no timer is involved. */
 const handOverMs = 1_000;
 const instancesMax = 7;
+/** For this long after a new instance has crashed, others get partitions only once they have run for the TTL. */
+const cautionMs = 5 * 60_000;
+/** What V20 allows until the partitions of an instance whose callbacks fail are served by others. */
+const passOnMs = 30_000;
+/** The longest time for which an instance is avoided after its callbacks have failed, and one check. */
+const avoidedMsMax = 24 * 60_000 + 6_000;
 
 /** Rejects with a `Violation`. The lowest four bits of the seed choose the delay, etcd, and the count. */
 export async function runPartitions(seed: bigint, episodes: number, trace?: Trace): Promise<RunReport> {
@@ -30,7 +38,7 @@ export async function runPartitions(seed: bigint, episodes: number, trace?: Trac
   const { emitWarning } = process;
   process.emitWarning = () => {};
   try {
-    const counts = await cluster.until(new Run(cluster, seed, trace).run(episodes), { within: episodes * 300_000 });
+    const counts = await cluster.until(new Run(cluster, seed, trace).run(episodes), { within: episodes * 2_000_000 });
     return { fingerprint: cluster.fingerprint, simulatedMs: cluster.clock.monotonicMs() - startMs, counts };
   } finally {
     process.emitWarning = emitWarning;
@@ -48,6 +56,9 @@ class Run {
   /** Those that have joined, and are not leaving. Oldest first, unless one has joined again. */
   readonly #instances = new Set<Instance>();
   readonly #counts: Record<string, number> = {};
+  /** Those that have joined during the current episode. */
+  readonly #recent = new Set<Instance>();
+  #cautiousUntilMs = 0;
   #serial = 0;
 
   constructor(cluster: TestCluster, seed: bigint, trace: Trace | undefined) {
@@ -55,12 +66,12 @@ class Run {
     this.#random = new Prng(seed, 'partitions');
     this.#trace = trace;
     const isEtcd = (seed & 2n) !== 0n;
-    this.#world = { cluster, random: this.#random, checks: this.#checks, isEtcd, fail: this.#failed.reject };
+    const fail = this.#failed.reject;
+    this.#world = { cluster, random: this.#random, checks: this.#checks, isEtcd, fail, poisoned: new Set() };
     this.#options = {
       count: [16, 23, 4, 9][Number((seed >> 2n) & 3n)] as number,
       rebalanceDelay: (seed & 1n) === 0n ? 0 : rebalanceDelayMs,
       ttl: ttlMs,
-      onError: (error, { partition }) => this.#count('reported errors', `${partition ?? ''} ${error}`),
     };
   }
 
@@ -71,8 +82,14 @@ class Run {
   async #runEpisodes(episodes: number): Promise<Record<string, number>> {
     await Promise.all([this.#join(), this.#join(), this.#join()]);
     await this.#expectSettled(handOverMs);
+    await this.#sleep(ttlMs);
     for (let episode = 0; episode < episodes; episode++) {
-      if (this.#random.chance(0.4)) await this.#plannedChange();
+      const [roll, hasSeveral] = [this.#random.between(1, 100), this.#instances.size > 1];
+      this.#recent.clear();
+      if (roll <= 40) await this.#plannedChange();
+      else if (roll <= 46 && hasSeveral) await this.#crashLoop();
+      else if (roll <= 49 && hasSeveral) await this.#brokenInstance();
+      else if (roll <= 51) await this.#poisonedPartition();
       else await this.#faults();
     }
     await Promise.all([...this.#instances].map((instance) => this.#leave(instance)));
@@ -94,15 +111,21 @@ class Run {
   }
 
   /** Tries again while an instance with another count is in the group. */
-  async #join(): Promise<void> {
+  async #join(): Promise<Instance> {
     const instance = new Instance(this.#world, `instance ${++this.#serial}`);
     while (!(await this.#tryJoin(instance, this.#options))) await this.#sleep(1_000);
     this.#instances.add(instance);
+    this.#recent.add(instance);
+    return instance;
   }
 
   async #tryJoin(instance: Instance, options: PartitionsOptions): Promise<boolean> {
+    const onError: PartitionsOptions['onError'] = (error, { partition }) => {
+      this.#count('reported errors', `${instance.name} ${partition ?? ''} ${error}`);
+      if (partition === undefined && this.#recent.has(instance)) this.#noteLossOfNewInstance();
+    };
     try {
-      await instance.join(options);
+      await instance.join({ ...options, onError });
       return true;
     } catch (error) {
       if (!hasCode(error, 'invalid_argument')) throw error;
@@ -113,6 +136,16 @@ class Run {
   #leave(instance: Instance): Promise<void> {
     this.#instances.delete(instance);
     return instance.close();
+  }
+
+  #kill(instance: Instance): void {
+    this.#instances.delete(instance);
+    instance.kill();
+  }
+
+  /** The others notice it when its key has expired, which an outage can put off. */
+  #noteLossOfNewInstance(): void {
+    this.#cautiousUntilMs = this.#cluster.clock.monotonicMs() + 4 * ttlMs + recoveryMs + cautionMs;
   }
 
   /** Waits until the healthy instances own all partitions in equal shares. */
@@ -135,10 +168,11 @@ class Run {
   async #plannedChange(): Promise<void> {
     const { count, rebalanceDelay } = this.#options;
     const { size } = this.#instances;
+    const isCautious = this.#cluster.clock.monotonicMs() < this.#cautiousUntilMs;
     const change = this.#random.pick([
       ...(size < instancesMax ? ['join'] : []),
       ...(size > 1 ? ['departure'] : []),
-      ...(size > 1 && rebalanceDelay > 0 ? ['stop, then start', 'start, then stop'] : []),
+      ...(size > 1 && rebalanceDelay > 0 && !isCautious ? ['stop, then start', 'start, then stop'] : []),
     ]);
     const leaving = this.#pick();
     const [share] = this.#checks.shares([leaving.name]);
@@ -151,10 +185,106 @@ class Run {
       await this.#sleep(this.#random.between(0, rebalanceDelay - stopMsMax - handOverMs));
       await (change === 'start, then stop' ? leave() : join());
     }
-    await this.#expectSettled(change.includes('then') ? handOverMs - rebalanceDelay : handOverMs);
-    await this.#sleep(rebalanceDelay + stopMsMax + handOverMs);
+    const waitMs = change === 'join' && isCautious ? ttlMs : 0;
+    await this.#expectSettled(change.includes('then') ? handOverMs - rebalanceDelay : handOverMs + waitMs);
+    await this.#sleep(rebalanceDelay + ttlMs + handOverMs);
     const moves = this.#checks.starts - starts;
     if (moves !== expected) throw new Violation('V19', `${change} moved ${moves} partitions, not ${expected}`);
+  }
+
+  /** Checks at intervals that these instances work on at least `least` partitions. */
+  async #expectServed(owners: readonly Instance[], least: number, forMs: number, cause: string): Promise<void> {
+    for (let waitedMs = 0; waitedMs <= forMs; waitedMs += 250) {
+      const shares = this.#checks.shares(owners.map(({ name }) => name));
+      if (shares.reduce((sum, share) => sum + share) < least) {
+        throw new Violation('V20', `beside ${cause}, the healthy instances serve ${shares}, and not ${least} in all`);
+      }
+      await this.#sleep(250);
+    }
+  }
+
+  /** Kills the instance, and then each of its restarts before it has run for the TTL. Resolves between two of them. */
+  async #restartUntil(first: Instance, endMs: number, lifeMs: number, gapMs: number): Promise<void> {
+    for (let instance = first; ; await this.#sleep(lifeMs)) {
+      this.#kill(instance);
+      await this.#sleep(gapMs);
+      this.#noteLossOfNewInstance();
+      if (this.#cluster.clock.monotonicMs() >= endMs) return;
+      instance = await this.#join();
+    }
+  }
+
+  /** One of the instances begins to crash, or a new one does. It may cost one share, and soon nothing. */
+  async #crashLoop(): Promise<void> {
+    const { count, rebalanceDelay } = this.#options;
+    const random = this.#random;
+    const lifeMs = random.pick([random.between(20, 500), random.between(500, ttlMs - 500)]);
+    const gapMs = random.pick([random.between(300, 1_000), random.between(1_000, 2 * ttlMs)]);
+    const isNew = random.chance(0.5) && this.#instances.size < instancesMax;
+    const first = isNew ? await this.#join() : this.#pick();
+    this.#count('crash loop', `${first.name} lives ${lifeMs} ms, and is down for ${gapMs} ms`);
+    const healthy = [...this.#instances].filter((each) => each !== first);
+    // Its first restart may get the share too, and has expired after this time.
+    const costMs = gapMs + 2 * lifeMs + ttlMs + rebalanceDelay + stopMsMax + 2 * handOverMs;
+    const check = async (): Promise<void> => {
+      await this.#expectServed(healthy, count - Math.ceil(count / (healthy.length + 1)), costMs, 'a crash loop');
+      await this.#expectServed(healthy, count, 4 * ttlMs, 'a lasting crash loop');
+    };
+    const endMs = this.#cluster.clock.monotonicMs() + costMs + 4 * ttlMs;
+    const loop = this.#sleep(isNew ? lifeMs : 0).then(() => this.#restartUntil(first, endMs, lifeMs, gapMs));
+    await Promise.all([loop, check()]);
+    await this.#join();
+    await this.#expectSettled(ttlMs + handOverMs);
+    await this.#sleep(rebalanceDelay + ttlMs + handOverMs);
+  }
+
+  /** All callbacks of one instance fail. The others keep their partitions, and take its share. */
+  async #brokenInstance(): Promise<void> {
+    const { count } = this.#options;
+    const broken = this.#pick();
+    const healthy = [...this.#instances].filter((each) => each !== broken);
+    const [share = 0] = this.#checks.shares([broken.name]);
+    this.#count('broken instance', broken.name);
+    broken.isBroken = true;
+    broken.failFaultyCallbacks();
+    await this.#expectServed(healthy, count - share, passOnMs, 'an instance whose callbacks fail');
+    await this.#expectServed(healthy, count, 140_000, 'an instance whose callbacks keep failing');
+    broken.isBroken = false;
+    await this.#expectRecovered();
+  }
+
+  /** One partition fails in every instance. It must back off, and leave the others alone. */
+  async #poisonedPartition(): Promise<void> {
+    const { poisoned } = this.#world;
+    const { starts, startsOf } = this.#checks;
+    const partition = this.#random.between(0, this.#options.count - 1);
+    const before = startsOf.get(partition) as number;
+    this.#count('poisoned partition', String(partition));
+    poisoned.add(partition);
+    for (const instance of this.#instances) instance.failFaultyCallbacks();
+    await this.#sleep(150_000);
+    const attempts = (startsOf.get(partition) as number) - before;
+    const moves = this.#checks.starts - starts - attempts;
+    // At the shortest, the pauses are 0.5, 1, 2, 4 and 8 s, and then 15 s. Each instance may skip one.
+    if (attempts > 5 + 9 + this.#instances.size || attempts < 5 || moves > 1) {
+      throw new Violation('V20', `a partition that fails everywhere ran ${attempts} times, and moved ${moves} others`);
+    }
+    poisoned.clear();
+    await this.#expectRecovered();
+  }
+
+  /** Waits until no instance reports failures any more, and the shares are equal again. */
+  async #expectRecovered(): Promise<void> {
+    const { count, rebalanceDelay } = this.#options;
+    await using client = this.#cluster.client();
+    for (let waitedMs = 0; ; waitedMs += 5_000) {
+      await this.#sleep(5_000);
+      const { items } = await client.list({ prefix: `partitions:group/${count}/instance:` });
+      if (items.every(({ bytes }) => decodeInstance(bytes, count).error === undefined)) break;
+      if (waitedMs > avoidedMsMax) throw new Violation('V20', 'an instance that works again is still avoided');
+    }
+    await this.#expectSettled(handOverMs);
+    await this.#sleep(rebalanceDelay + stopMsMax + handOverMs);
   }
 
   /** A sickness lasts until the partitions have settled in spite of it. */
@@ -163,7 +293,7 @@ class Run {
     const healthy = [...this.#instances];
     const take = (): Instance => healthy.splice(healthy.indexOf(this.#pick(healthy)), 1)[0] as Instance;
     const sick = healthy.length > 1 && random.chance(0.3) ? take() : undefined;
-    const faults: (() => Promise<void>)[] = [];
+    const faults: (() => Promise<unknown>)[] = [];
     for (let n = random.between(1, 3); n > 0 && healthy.length > 0; n--) {
       const instance = take();
       faults.push(() => this.#faultInstance(instance));
@@ -192,18 +322,22 @@ class Run {
   async #faultInstance(instance: Instance): Promise<void> {
     const { process } = instance;
     const faults = ['crash', 'restart', 'pause', 'suspend', 'partition', 'clock jump', 'callback failure'] as const;
-    const [fault, ms] = [this.#random.pick(faults), this.#faultMs()];
+    const [fault, ms] = [this.#random.pick([...faults, 'crash loop', 'lost responses'] as const), this.#faultMs()];
     this.#count(`instance ${fault}`, `${instance.name} for ${ms} ms`);
     if (fault === 'callback failure') return instance.failCallback();
     if (fault === 'clock jump') return process.jumpWall(this.#random.pick([-ms, ms]));
-    if (fault === 'crash') {
-      this.#instances.delete(instance);
-      instance.kill();
-    } else if (fault === 'restart') await this.#leave(instance);
+    if (fault === 'crash loop') {
+      await this.#restartUntil(instance, this.#cluster.clock.monotonicMs() + ms, 300, 500);
+      return void (await this.#join());
+    }
+    if (fault === 'crash') this.#kill(instance);
+    else if (fault === 'lost responses') instance.losesResponses = true;
+    else if (fault === 'restart') await this.#leave(instance);
     else if (fault === 'partition') process.isolate(this.#random.pick(['both', 'requests', 'answers'] as const));
     else process[fault]();
     await this.#sleep(ms);
     if (fault === 'partition') process.heal();
+    else if (fault === 'lost responses') instance.losesResponses = false;
     else if (fault === 'pause' || fault === 'suspend') {
       process.resume({ first: this.#random.pick(['timers', 'messages']) });
     } else await this.#join();

@@ -1,0 +1,68 @@
+/** The keys and values of a group of partitions (docs/develop/partitions.md#key-layout), for all who read them. */
+import { escapeSlashes } from './escape.ts';
+import { decodeIdentity, encodeIdentity, type Identity, labelLengthMax } from './identity.ts';
+
+/** The plan lists every partition in one value, and a single instance holds a lock and a watch for each. */
+export const partitionCountMax = 16_384;
+
+/** What an instance says about itself in its key. One of release 0.6.0 says nothing, and has no `host`. */
+export interface InstanceState extends Pick<Identity, 'host' | 'pid' | 'label'> {
+  /** It has not yet run for its TTL. */
+  readonly isNew: boolean;
+  /** Callbacks have recently begun to fail in it, so it should get no further partitions. */
+  readonly isAvoided: boolean;
+  /** The partitions that have recently kept failing in it, with their consecutive failures in all instances. */
+  readonly failures: ReadonlyMap<number, number>;
+  /** The last error of those. */
+  readonly error: string | undefined;
+}
+
+const partitionKeyPrefix = 'partitions:';
+
+/** The start of all keys of the group. */
+export function groupPrefix(name: string): string {
+  return `${partitionKeyPrefix}${escapeSlashes(name)}/`;
+}
+
+/** The value of an instance's key. `shares` is the plan, which only the oldest instance writes. */
+export function encodeInstance(state: InstanceState, shares?: ReadonlyMap<string, readonly number[]>): Uint8Array {
+  const { host, pid, label, isNew, isAvoided, failures, error } = state;
+  const fields = {
+    host,
+    pid,
+    label,
+    new: isNew || undefined,
+    avoided: isAvoided || undefined,
+    failures: failures.size === 0 ? undefined : Object.fromEntries(failures),
+    error: error?.slice(0, labelLengthMax),
+    shares: shares && Object.fromEntries(shares),
+  };
+  return encodeIdentity(fields);
+}
+
+/** Ignores whatever is malformed. */
+export function decodeInstance(value: Uint8Array, count: number): InstanceState {
+  const { host, pid, label } = decodeIdentity(value);
+  const fields = host === undefined ? {} : JSON.parse(new TextDecoder().decode(value));
+  const failures = Object.entries(fields.failures ?? {})
+    .map(([partition, times]) => [Number(partition), times as number] as const)
+    .filter((entry) => entry.every((each) => Number.isSafeInteger(each) && each >= 0) && entry[0] < count);
+  return {
+    host,
+    pid,
+    label: host === undefined ? undefined : label,
+    isNew: fields.new === true,
+    isAvoided: fields.avoided === true,
+    failures: new Map(failures),
+    error: typeof fields.error === 'string' ? fields.error.slice(0, labelLengthMax) : undefined,
+  };
+}
+
+/** For each partition that an instance reports as failing, the count of its latest failure. */
+export function latestFailures(instances: Iterable<Pick<InstanceState, 'failures'>>): ReadonlyMap<number, number> {
+  const latest = new Map<number, number>();
+  for (const { failures } of instances) {
+    for (const [partition, times] of failures) latest.set(partition, Math.max(times, latest.get(partition) ?? 0));
+  }
+  return latest;
+}

@@ -1,0 +1,58 @@
+/**
+ * Decides when a new instance may be given partitions. The key of a process that has crashed stays for the TTL, so a
+ * crash loop looks like many instances, and each would take a share from those that work. A new instance therefore gets
+ * one at once only if it is not the restart of another: the instances before it answer its join by writing their keys,
+ * which a dead one cannot. Otherwise it waits until it has run for the TTL.
+ * Invariants: V20 (a faulty instance costs at most its share).
+ */
+import type { InstanceState } from '../listing/partition-keys.ts';
+import type { Plan } from './plan.ts';
+
+/** An instance's key. Lists of them are sorted oldest first. */
+export interface Member extends InstanceState {
+  readonly id: string;
+  readonly createRevision: bigint;
+  readonly modRevision: bigint;
+}
+
+/** Only the youngest instances answer, so that a join costs the same in a large group. The last restart is one. */
+const answersMax = 8;
+/** How long new instances wait after one has crashed. Kubernetes restarts a container after five minutes at most. */
+const cautionMs = 5 * 60_000;
+
+export class Newcomers {
+  readonly #ttlMs: number;
+  /** The instances that are new, with the time at which each was first seen. */
+  #known = new Map<string, { readonly seenMs: number; readonly isAccepted: boolean }>();
+  #cautiousUntilMs = Number.NEGATIVE_INFINITY;
+
+  constructor(ttlMs: number) {
+    this.#ttlMs = ttlMs;
+  }
+
+  /** Returns those that may be given partitions. Every instance calls this after each change, to be ready to plan. */
+  selectCandidates(members: readonly Member[], plan: Plan, nowMs: number): readonly Member[] {
+    const present = new Set(members.map(({ id }) => id));
+    for (const [id, { seenMs }] of this.#known) {
+      // In a slow loop, no dead predecessor is left to miss its answer. A key that went sooner than this was closed.
+      if (!present.has(id) && nowMs - seenMs >= 0.8 * this.#ttlMs) this.#cautiousUntilMs = nowMs + cautionMs;
+    }
+    const mayAccept = nowMs >= this.#cautiousUntilMs && findUnanswered(members).length === 0;
+    const known = this.#known;
+    this.#known = new Map();
+    for (const { id } of members.filter(({ isNew }) => isNew)) {
+      const { seenMs = nowMs, isAccepted = false } = known.get(id) ?? {};
+      this.#known.set(id, { seenMs, isAccepted: isAccepted || mayAccept || plan.has(id) });
+    }
+    // The oldest writes the plan, so it is alive if that has any effect.
+    return members.filter(({ id }, index) => index === 0 || this.#known.get(id)?.isAccepted !== false);
+  }
+}
+
+/** The instances that have yet to answer the last join. Those of release 0.6.0 have no host, and never answer. */
+export function findUnanswered(members: readonly Member[]): readonly Member[] {
+  const index = members.findLastIndex(({ isNew }) => isNew);
+  const joined = members[index]?.createRevision ?? 0n;
+  const asked = members.slice(1, Math.max(1, index)).filter(({ host }) => host !== undefined);
+  return asked.slice(-answersMax).filter(({ modRevision }) => modRevision < joined);
+}
