@@ -15,6 +15,7 @@ fault, and checks that the clients of that member leave no lock unused. See docs
   --enrollment  instead, simulate members with a cluster file, under wiped disks, moves, clones, partitions and crashes
   --once        instead, simulate five instances that call client.once for 1,000 periods, and a year of client.schedule
   --partitions  instead, simulate instances that call client.partitions, through 100 episodes of changes or faults
+  --short       with --once, run seeds of a few simulated minutes, so that thousands are affordable
   --seeds=N     number of seeds (default 50; 8 with --once or --partitions)
   --seed=0x…    run this seed and print its faults; with --seeds, the first seed (default: random)
   --jobs=N      parallel processes (default 1; this machine has ${availableParallelism()} cores)
@@ -27,11 +28,11 @@ const commandLine: CommandLine = new CommandLine({
   name: 'sim:api',
   help,
   values: ['seeds', 'seed', 'jobs'],
-  switches: ['enrollment', 'once', 'partitions'],
+  switches: ['enrollment', 'once', 'partitions', 'short'],
 });
 const { flags } = commandLine;
 const variant = ['enrollment', 'once', 'partitions'].find((name) => flags.has(name));
-const hasLongSeeds = variant === 'once' || variant === 'partitions';
+const hasLongSeeds = (variant === 'once' || variant === 'partitions') && !flags.has('short');
 process.exitCode = await main();
 
 async function main(): Promise<number> {
@@ -55,14 +56,13 @@ async function main(): Promise<number> {
       : await runWorkers<ApiSeedPassed, ApiSeedFailed>(
           worker,
           { first, count, jobs },
-          count === 1 ? ['trace'] : [],
+          [...(count === 1 ? ['trace'] : []), ...(flags.has('short') ? ['short'] : [])],
           onPassed,
         );
   if (failed !== undefined) {
     printLine(`FAILED in seed ${failed.seed}, after ${passed} that passed: ${failed.message}`);
-    printLine(
-      `commit ${commit}; replay: npm run sim:api -- ${variant === undefined ? '' : `--${variant} `}--seed=${failed.seed}`,
-    );
+    const switches = [variant, 'short'].flatMap((name) => (name !== undefined && flags.has(name) ? `--${name} ` : []));
+    printLine(`commit ${commit}; replay: npm run sim:api -- ${switches.join('')}--seed=${failed.seed}`);
     return 1;
   }
   printLine(

@@ -37,7 +37,7 @@ export async function runSearch(name: SearchName, seed: number): Promise<void> {
   } else if (name === 'once') {
     await runJobs(BigInt(seed), 100);
   } else if (name === 'operation') {
-    await runOperation(BigInt(seed));
+    await runOperation(BigInt(seed), { members: 1 });
   } else if (name === 'schedule') {
     // The weeks in which the clocks change.
     await runYear(BigInt(seed), { firstDay: seed % 4 < 2 ? 84 : 290, days: 20 });

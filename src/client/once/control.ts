@@ -1,6 +1,7 @@
 /**
  * Implements `client.job`, with which an operator sees and controls a job from any process. Pauses and requests are
  * stored in the schedule's key, which every start compares, so no run starts on a state from before them.
+ * Invariants: F17 (a pause holds, and a requested run has its true result).
  */
 import { administrativeKey, type JobAct } from '../../proto/administrative.ts';
 import { withAnySignal } from '../abort.ts';

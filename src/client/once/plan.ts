@@ -1,7 +1,7 @@
 /**
  * Decides what an instance of a schedule does next. It depends only on the job's keys and the time, so any instance can
  * do what another has left.
- * Invariants: F14 (a scheduled time runs once), V18 (no scheduled time is lost unnoticed).
+ * Invariants: F14 (a scheduled time runs once), V18 (no scheduled time is lost unnoticed), F17 (a pause holds).
  */
 import { activePause, overdueMs } from '../listing/job-status.ts';
 import type { MissedTimes, ScheduleValue } from '../listing/jobs.ts';

@@ -2,6 +2,7 @@
  * Chooses the instance for a run. All instances see that a run is due at the same moment. If all tried at once, the
  * quickest would take every job, even one that it has just failed, and the others' requests would be wasted. So each
  * waits for its turn, and gives up as soon as its watch shows another's start. No instance needs to know the others.
+ * Invariants: V21 (a run goes to an instance that can make it).
  */
 import { type Clock, sleep } from '../clock.ts';
 

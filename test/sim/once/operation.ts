@@ -28,8 +28,12 @@ interface Instance {
 class JobFailure extends Error {}
 
 /** Rejects with a `Violation`. An odd seed hides the cluster's time, as on etcd. */
-export async function runOperation(seed: bigint, minutes = 20, trace?: Trace): Promise<RunReport> {
-  await using cluster = await TestCluster.start({ seed });
+export async function runOperation(
+  seed: bigint,
+  { minutes = 20, members = 3 } = {},
+  trace?: Trace,
+): Promise<RunReport> {
+  await using cluster = await TestCluster.start({ seed, members });
   // The library warns if it cannot record a result.
   const { emitWarning } = process;
   process.emitWarning = () => {};

@@ -1,6 +1,6 @@
 /**
  * A worker process that prints one JSON line for each seed, and stops at the first failure. Arguments: first seed,
- * number of seeds, stride, and optionally `trace`.
+ * number of seeds, stride, and optionally `trace` and `short`.
  */
 
 import type { RunReport } from '../api/run.ts';
@@ -10,14 +10,15 @@ import { runJobs } from './run.ts';
 import { runYear } from './year.ts';
 
 const periods = 1_000;
-const [first = '1', count, stride = '1', option] = process.argv.slice(2);
-const trace = option === 'trace' ? (line: string): void => void process.stderr.write(`${line}\n`) : undefined;
+const [first = '1', count, stride = '1', ...options] = process.argv.slice(2);
+const trace = options.includes('trace') ? (line: string): void => void process.stderr.write(`${line}\n`) : undefined;
 
 async function runAll(seed: bigint): Promise<RunReport> {
+  if (options.includes('short')) return await runOperation(seed, { minutes: 4, members: 1 }, trace);
   const report = await runJobs(seed, periods, trace);
   const named = (prefix: string, { counts }: RunReport): Record<string, number> =>
     Object.fromEntries(Object.entries(counts).map(([name, count]) => [`${prefix}: ${name}`, count]));
-  const operation = named('operation', await runOperation(seed, 120, trace));
+  const operation = named('operation', await runOperation(seed, { minutes: 120 }, trace));
   const year = named('schedule', await runYear(seed, {}, trace));
   return { ...report, counts: { ...report.counts, ...operation, ...year } };
 }
