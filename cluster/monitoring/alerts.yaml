@@ -194,6 +194,16 @@ groups:
         annotations:
           summary: "{{ with $labels.name }}The job {{ . }}{{ else }}A job{{ end }}{{ with $labels.team }} of the team {{ . }}{{ end }} has the status {{ $labels.status }}. Run leasectl jobs."
           runbook_url: cluster/monitoring/README.md#leaseholdjobfailed
+      - alert: LeaseholdPartitionProblem
+        expr: >-
+          count by (job, team, name, status) (leasehold_partition_problems{job="leasehold"})
+          > on (job) group_left count by (job) (leasehold_jobs{job="leasehold",status="ok"}) / 2
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ with $labels.name }}The group {{ . }}{{ else }}A group{{ end }}{{ with $labels.team }} of the team {{ . }}{{ end }} has {{ $labels.status }} {{ if eq $labels.status "avoided" }}instances{{ else }}partitions{{ end }}. Run leasectl partitions.'
+          runbook_url: cluster/monitoring/README.md#leaseholdpartitionproblem
       # An election is left out, because its candidates are meant to wait.
       - alert: LeaseholdLockHeldLong
         expr: quantile by (job, kind) (0.5, leasehold_contended_lock_held_seconds{job="leasehold",kind!="election"}) > 600

@@ -43,15 +43,15 @@ export const topics: readonly Topic[] = [
     module,
     guide: 'locks.md',
     methods: 'lock tryLock readLock tryReadLock semaphore trySemaphore session scanLocks unlock',
-    sources: /client\/(lock|listing)\//,
+    sources: /client\/(lock\/|listing\/(?!partition))/,
   },
   {
     page: 'partitions',
     title: 'Partitions',
     module,
     guide: 'partitions.md',
-    methods: 'partitions',
-    sources: /client\/partitions\//,
+    methods: 'partitions listPartitions',
+    sources: /client\/(partitions\/|listing\/partition)/,
   },
   {
     page: 'leases',

@@ -16,6 +16,7 @@ import { LeaseClient } from './lease/lease-client.ts';
 import { startThread } from './lease/thread/start.ts';
 import { Limiter } from './limiter.ts';
 import { formatIdentity } from './listing/identity.ts';
+import type { PartitionGroup } from './listing/partitions.ts';
 import type { LockHolder, LockInfo } from './listing/read.ts';
 import { BlockerChecks } from './lock/blocker-checks.ts';
 import { Cleanup, deleteKeys } from './lock/cleanup.ts';
@@ -52,6 +53,7 @@ import type { OnceResult } from './once/result.ts';
 import { Schedule } from './once/schedule.ts';
 import type { OnceContext } from './once/start.ts';
 import { type ClientOptions, type ClusterFileOptions, resolveOptions } from './options.ts';
+import { type ListPartitionsOptions, listPartitions } from './partitions/list.ts';
 import {
   type PartitionCallback,
   type PartitionsOptions,
@@ -115,6 +117,7 @@ export type { LeaseInfo, ScanLeasesOptions } from './lease/scan.ts';
 export type { LostReason, Renewed } from './lease/tracked-lease.ts';
 export type { JobStatus } from './listing/job-status.ts';
 export type { JobRun } from './listing/jobs.ts';
+export type { PartitionGroup, PartitionInstance } from './listing/partitions.ts';
 export type { LockParticipant, LockQueue } from './listing/queues.ts';
 export type { LockHolder, LockInfo } from './listing/read.ts';
 export type { CampaignOptions, Election, ElectionOptions, TermCallback } from './lock/election.ts';
@@ -132,6 +135,7 @@ export type { OnceResult, Skipped } from './once/result.ts';
 export type { CloseOptions, Schedule } from './once/schedule.ts';
 export type { ClientOptions, ClusterFileOptions } from './options.ts';
 export { partitionOf } from './partitions/hash.ts';
+export type { ListPartitionsOptions } from './partitions/list.ts';
 export type { PartitionCallback, PartitionContext, PartitionsOptions } from './partitions/options.ts';
 export type { Partitions } from './partitions/partitions.ts';
 export type { RegisteredEvent, RegistrationLostEvent, RegistrationLostReason } from './registry/events.ts';
@@ -466,6 +470,16 @@ export class Client extends LeaseClient implements AsyncDisposable {
   }
 
   /**
+   * Lists the groups of partitions in the client's namespace, with their instances and what is unowned or failing.
+   * @example
+   * const [tenants] = await client.listPartitions({ group: 'tenants' });
+   * tenants?.instances.find(({ partitions }) => partitions.includes(12))?.host;
+   */
+  listPartitions(options: ListPartitionsOptions = {}): Promise<readonly PartitionGroup[]> {
+    return listPartitions(this.core, options);
+  }
+
+  /**
    * Iterates over the locks, semaphores and elections in use, including those of etcd's clients. It reads page by page
    * at one revision, and throws `compacted` if that revision is compacted meanwhile.
    * @example
@@ -567,6 +581,7 @@ checkMethods(Client.prototype, [
   unlockUsage,
   onceUsage,
   partitionsUsage,
+  'await client.listPartitions({ group, timeout, signal }?)',
   scheduleUsage,
   ...['lock(names', 'tryLock(names', 'readLock(name', 'tryReadLock(name'].flatMap((start) => [
     `await client.${start}, { ttl, timeout, signal, session, label, maxHold }?, callback?)`,

@@ -1,4 +1,5 @@
 /** The keys and values of a group of partitions (docs/develop/partitions.md#key-layout), for all who read them. */
+import { leaseOfLockKey } from '../../proto/lock-key.ts';
 import { escapeSlashes } from './escape.ts';
 import { decodeIdentity, encodeIdentity, type Identity, labelLengthMax } from './identity.ts';
 
@@ -17,11 +18,42 @@ export interface InstanceState extends Pick<Identity, 'host' | 'pid' | 'label'> 
   readonly error: string | undefined;
 }
 
-const partitionKeyPrefix = 'partitions:';
+export const partitionKeyPrefix = 'partitions:';
 
 /** The start of all keys of the group. */
 export function groupPrefix(name: string): string {
   return `${partitionKeyPrefix}${escapeSlashes(name)}/`;
+}
+
+export interface PartitionKey {
+  readonly namespace: string;
+  readonly name: string;
+  readonly count: number;
+  /** The start of the key, up to the slash after the count. */
+  readonly prefix: string;
+  /** Undefined for an instance's key. */
+  readonly partition: number | undefined;
+  readonly lease: bigint;
+}
+
+/** What follows the group's name. */
+const suffixPattern = /\/([1-9]\d{0,4})\/(?:instance:(-?[0-9a-f]{1,16})|(0|[1-9]\d{0,4})\/([^/]{1,48}))$/;
+
+/** Returns undefined unless the key is an instance's, or in the queue of a partition's lock. */
+export function parsePartitionKey(key: string): PartitionKey | undefined {
+  const match = key.includes(partitionKeyPrefix) ? suffixPattern.exec(key) : null;
+  if (match === null) return undefined;
+  const [, countText, instanceId, partitionText, lockSuffix] = match;
+  const group = key.slice(0, match.index);
+  const start = group.indexOf(partitionKeyPrefix, group.lastIndexOf('/') + 1);
+  const [count, partition] = [Number(countText), partitionText === undefined ? undefined : Number(partitionText)];
+  const lease = leaseOfLockKey(`/${instanceId ?? lockSuffix}`);
+  if (start < 0 || lease === undefined || count > partitionCountMax || (partition ?? 0) >= count) return undefined;
+  const name = group
+    .slice(start + partitionKeyPrefix.length)
+    .replaceAll('%2F', '/')
+    .replaceAll('%25', '%');
+  return { namespace: group.slice(0, start), name, count, prefix: `${group}/${count}/`, partition, lease };
 }
 
 /** The value of an instance's key. `shares` is the plan, which only the oldest instance writes. */

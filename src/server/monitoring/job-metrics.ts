@@ -20,6 +20,7 @@ import type { KeyValue } from '../../core/store/commands/outcome.ts';
 import { defaultRange } from '../../core/store/mvcc/range.ts';
 import type { Scheduler } from '../../platform/scheduler.ts';
 import { NamedGauge, type NamedSeries } from '../metrics/named-gauge.ts';
+import { PartitionMetrics } from './partition-metrics.ts';
 
 export interface JobMetricsDeps {
   /** Installing a snapshot replaces it. */
@@ -51,7 +52,9 @@ const zero = Uint8Array.of(0);
 
 export class JobMetrics {
   readonly name = 'leasehold_jobs';
+  readonly #partitions = new PartitionMetrics((key, bytesMax) => this.#value(key, bytesMax));
   readonly related = [
+    this.#partitions.gauge,
     new NamedGauge(
       'leasehold_job_problems',
       'Jobs that are overdue, missed or failed.',
@@ -97,6 +100,10 @@ export class JobMetrics {
       for (const { key } of keys) {
         work += 1 + Math.floor(key.length / 256);
         this.#from = key;
+        const partitionWork = this.#partitions.visit(key);
+        work += partitionWork;
+        if (partitionWork > 0 && work >= keysPerScrapeMax) break;
+        if (partitionWork > keysPerStep) yield;
         // One character for each byte, so that the related keys can be derived from any key.
         const job = parseJobKey(byteString(key));
         if (job === undefined) continue;
@@ -109,6 +116,7 @@ export class JobMetrics {
       this.#from = Buffer.concat([this.#from, zero]);
       if (keys.length < keysPerStep && work < keysPerScrapeMax) {
         [this.#counted, this.#counting, this.#from] = [this.#counting, newPass(), zero];
+        this.#partitions.endPass();
         return;
       }
     }
@@ -142,10 +150,10 @@ export class JobMetrics {
   }
 
   /** Empty if the key does not exist, or has a value that is too long. */
-  #value(key: string): Uint8Array {
+  #value(key: string, bytesMax = valueBytesMax): Uint8Array {
     const [machine, range] = [this.#deps.machine(), defaultRange(toBytes(key))];
     const found = machine.findKey(range);
-    if ('reason' in found || (found.versions.at(0)?.valueLength ?? 0) > valueBytesMax) return emptyBytes;
+    if ('reason' in found || (found.versions.at(0)?.valueLength ?? 0) > bytesMax) return emptyBytes;
     const result = machine.range(range);
     return 'reason' in result ? emptyBytes : (result.kvs[0]?.value ?? emptyBytes);
   }

@@ -17,6 +17,7 @@ import { maintenanceCommands } from './commands/maintenance.ts';
 import { memberCommands } from './commands/member.ts';
 import { makeMirror } from './commands/mirror.ts';
 import { once } from './commands/once.ts';
+import { partitions } from './commands/partitions.ts';
 import { recoveryCommands } from './commands/recovery.ts';
 import { roleCommands } from './commands/role.ts';
 import { snapshotCommands } from './commands/snapshot.ts';
@@ -33,7 +34,10 @@ import { type Exit, generalError } from './exit.ts';
 export const groups: readonly CommandGroup[] = [
   { title: 'Keys', commands: [...keyCommands, txn, watch] },
   { title: 'Leases', commands: [...leaseCommands, why] },
-  { title: 'Locks, elections and jobs', commands: [...lockCommands, locks, unlock, once, jobs, ...jobCommands] },
+  {
+    title: 'Locks, elections and jobs',
+    commands: [...lockCommands, locks, unlock, once, jobs, ...jobCommands, partitions],
+  },
   {
     title: 'The cluster',
     commands: [

@@ -1,6 +1,7 @@
 /** Lists jobs through the JSON API. */
-import { JobScan, type JobSource } from '../../client/listing/job-scan.ts';
+import { JobScan } from '../../client/listing/job-scan.ts';
 import { type JobInfo, type JobStatus, jobStatus } from '../../client/listing/job-status.ts';
+import type { KeySource } from '../../client/listing/key-scan.ts';
 import { ApiError, callUnary } from './api.ts';
 import { encodeBase64, type Found, type JsonKey, namesMax, parseKeyValue } from './keys.ts';
 import { currentScope, mayRead, type Scope } from './scope.ts';
@@ -55,7 +56,7 @@ async function findNamespaces(isLocal: boolean): Promise<Found<string>> {
   return search;
 }
 
-function jobSource(serializable: boolean): JobSource {
+function jobSource(serializable: boolean): KeySource {
   return {
     async read({ key, rangeEnd, keysOnly, limit, revision }) {
       // The member would log its refusal.

@@ -1,5 +1,5 @@
 /** Reads keys through the JSON API. */
-import type { ByteRange } from '../../client/listing/job-scan.ts';
+import type { ByteRange } from '../../client/listing/key-scan.ts';
 import type { StoredKey } from '../../client/listing/queues.ts';
 import { callUnary } from './api.ts';
 import { decodeBase64 } from './format.ts';

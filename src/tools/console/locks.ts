@@ -1,6 +1,6 @@
 /** Lists locks through the JSON API. It finds them by the names of keys, and reads values only for those shown. */
 import { addHeld } from '../../client/listing/held.ts';
-import type { ByteRange } from '../../client/listing/job-scan.ts';
+import type { ByteRange } from '../../client/listing/key-scan.ts';
 import { type LockQueue, QueueBuilder, type StoredKey } from '../../client/listing/queues.ts';
 import { addRemaining, type LockInfo, type LockSource, readQueues } from '../../client/listing/read.ts';
 import { decodeUtf8 } from '../../client/listing/text.ts';

@@ -1,5 +1,5 @@
 /** Keeps who the user is and which keys they may read, and converts between full names and those in their namespace. */
-import type { ByteRange } from '../../client/listing/job-scan.ts';
+import type { ByteRange } from '../../client/listing/key-scan.ts';
 import { decodeUtf8 } from '../../client/listing/text.ts';
 import { ApiError, type ClusterStatus } from './api.ts';
 import { decodeBase64, formatError, formatList, shorten } from './format.ts';

@@ -70,6 +70,13 @@ test('the first team locks out no running client, and its file keeps every tool 
     .client({ clusterFile: path('billing'), namespace: 'billing/eu/' })
     .once('tax', { occurrence: 'a' }, () => {});
   expect(await team('jobs')).toMatch(/^eu\/tax .*\nreport /m);
+  const work = ({ signal }) => new Promise((resolve) => signal.addEventListener('abort', resolve));
+  {
+    await using _own = await cluster.client({ clusterFile: path('billing') }).partitions('mail', { count: 1 }, work);
+    await using _other = await cluster.client().partitions('carts', { count: 1 }, work);
+    await expect.poll(() => team('partitions'), { timeout: 20_000 }).toMatch(/^GROUP .*\nmail .* 1\/1 +0\n$/);
+    expect(await admin('partitions')).toMatch(/^billing\/mail .*\ncarts /m);
+  }
   expect(await team('why', 'invoice/42')).toContain(`pid ${process.pid}`);
   expect(await admin('why', 'invoice/42', '--namespace=billing/')).toContain(`pid ${process.pid}`);
   expect(await team('lock', 'cron', '--', 'true')).toBe('');
@@ -235,7 +242,7 @@ test('administrative acts leave one audit line each, ordinary locks none, and a 
   await billing.lock('a', () => {});
   await (await billing.lease({ ttl: '5s' })).revoke();
   await succeed(path('billing'), 'lock', 'b', '--', 'true');
-  for (const args of [['jobs'], ['locks'], ['why', 'b'], ['endpoint', 'health']]) {
+  for (const args of [['jobs'], ['partitions'], ['locks'], ['why', 'b'], ['endpoint', 'health']]) {
     await succeed(path('billing'), ...args);
   }
 

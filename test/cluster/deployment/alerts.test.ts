@@ -161,6 +161,14 @@ describe('alerts fire for', { timeout: 180_000, tags: ['linux'] }, () => {
     );
   });
 
+  test('a partition that keeps failing, and the instance in which it does', async () => {
+    const { members } = await start({ members: 1 });
+    await using client = new Client({ endpoints: [members[0].endpoint], namespace: 'shop/' });
+    await expectAlerts(members, { LeaseholdPartitionProblem: { name: 'shop/tenants' } }, () =>
+      client.partitions('tenants', { count: 1, onError() {} }, () => Promise.reject(new Error('no database'))),
+    );
+  });
+
   test('a lock that others wait for, but not an election, and not once it is unlocked', async () => {
     const { members } = await start({ members: 1 });
     await using client = new Client({ endpoints: [members[0].endpoint], namespace: 'shop/' });

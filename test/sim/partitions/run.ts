@@ -30,15 +30,39 @@ const passOnMs = 30_000;
 /** The longest time for which an instance is avoided after its callbacks have failed, and one check. */
 const avoidedMsMax = 24 * 60_000 + 6_000;
 
+type Episode = 'planned change' | 'crash loop' | 'broken instance' | 'poisoned partition' | 'faults';
+
+function pickEpisode(random: Prng, weights: Partial<Record<Episode, number>>): Episode {
+  return random.pick(Object.entries(weights).flatMap(([episode, weight]) => Array(weight).fill(episode)));
+}
+
+const longWeights = {
+  'planned change': 40,
+  'crash loop': 6,
+  'broken instance': 3,
+  'poisoned partition': 2,
+  faults: 49,
+};
+const shortWeights = { 'crash loop': 3, 'broken instance': 1, 'poisoned partition': 1, faults: 3 };
+
 /** Rejects with a `Violation`. The lowest four bits of the seed choose the delay, etcd, and the count. */
-export async function runPartitions(seed: bigint, episodes: number, trace?: Trace): Promise<RunReport> {
-  await using cluster = await TestCluster.start({ seed, drifts: [0.001, 0, -0.001] });
+export async function runPartitions(seed: bigint, length: number | 'one fault', trace?: Trace): Promise<RunReport> {
+  const random = new Prng(seed, 'episodes');
+  const episodes =
+    length === 'one fault'
+      ? [pickEpisode(random, shortWeights)]
+      : Array.from({ length }, () => pickEpisode(random, longWeights));
+  // One member is quicker to simulate, and suffices if none fails.
+  const drifts = episodes.includes('faults') ? [0.001, 0, -0.001] : [0.001];
+  await using cluster = await TestCluster.start({ seed, members: drifts.length, drifts });
   const startMs = cluster.clock.monotonicMs();
   // The library warns of refusals.
   const { emitWarning } = process;
   process.emitWarning = () => {};
   try {
-    const counts = await cluster.until(new Run(cluster, seed, trace).run(episodes), { within: episodes * 2_000_000 });
+    const counts = await cluster.until(new Run(cluster, seed, trace).run(episodes), {
+      within: episodes.length * 2_000_000,
+    });
     return { fingerprint: cluster.fingerprint, simulatedMs: cluster.clock.monotonicMs() - startMs, counts };
   } finally {
     process.emitWarning = emitWarning;
@@ -75,21 +99,21 @@ class Run {
     };
   }
 
-  run(episodes: number): Promise<Record<string, number>> {
+  run(episodes: readonly Episode[]): Promise<Record<string, number>> {
     return Promise.race([this.#failed.promise, this.#runEpisodes(episodes)]);
   }
 
-  async #runEpisodes(episodes: number): Promise<Record<string, number>> {
+  async #runEpisodes(episodes: readonly Episode[]): Promise<Record<string, number>> {
     await Promise.all([this.#join(), this.#join(), this.#join()]);
     await this.#expectSettled(handOverMs);
     await this.#sleep(ttlMs);
-    for (let episode = 0; episode < episodes; episode++) {
-      const [roll, hasSeveral] = [this.#random.between(1, 100), this.#instances.size > 1];
+    for (const episode of episodes) {
+      const hasSeveral = this.#instances.size > 1;
       this.#recent.clear();
-      if (roll <= 40) await this.#plannedChange();
-      else if (roll <= 46 && hasSeveral) await this.#crashLoop();
-      else if (roll <= 49 && hasSeveral) await this.#brokenInstance();
-      else if (roll <= 51) await this.#poisonedPartition();
+      if (episode === 'planned change') await this.#plannedChange();
+      else if (episode === 'crash loop' && hasSeveral) await this.#crashLoop();
+      else if (episode === 'broken instance' && hasSeveral) await this.#brokenInstance();
+      else if (episode === 'poisoned partition') await this.#poisonedPartition();
       else await this.#faults();
     }
     await Promise.all([...this.#instances].map((instance) => this.#leave(instance)));

@@ -1,19 +1,15 @@
 /** `leasectl jobs` shows how each job is doing. */
-import { X509Certificate } from 'node:crypto';
 import { hasCode } from '../../../client/errors.ts';
 import { escapeControls } from '../../../client/listing/escape.ts';
-import { type ByteRange, JobScan, type JobSource } from '../../../client/listing/job-scan.ts';
+import { JobScan } from '../../../client/listing/job-scan.ts';
 import { type JobInfo, jobHistory, jobRow, jobStatus, runCells } from '../../../client/listing/job-status.ts';
-import { getHeader } from '../../../client/wire/codec.ts';
-import { PermissionType } from '../../../proto/generated/enums.ts';
 import { formatDuration } from '../../diagnosis/rows.ts';
-import { type Command, type Context, localRead } from '../context.ts';
+import type { Command, Context } from '../context.ts';
 import { badArgs, formatError, generalError } from '../exit.ts';
 import { switchFlag, valueFlag } from '../flags.ts';
-import type { FlagValues } from '../global-flags.ts';
+import { openKeySource } from '../key-source.ts';
 import { readOrUseLocalCopy } from '../local-copy.ts';
 import { alignColumns, formatTable } from '../output/table.ts';
-import { loadTlsOptions } from '../tls.ts';
 
 interface Listing {
   readonly found: readonly JobInfo[];
@@ -101,9 +97,7 @@ leader, it shows one member's local copy. See docs/develop/jobs.md.`,
 };
 
 export async function readJobs(context: Context, prefix: string, isLocal: boolean): Promise<Listing> {
-  const { core } = await context.client();
-  const look = await core.calls.callIfServed('look', {}, localRead, { signal: context.interrupted });
-  const scan = new JobScan({ ...jobSource(context, isLocal), limits: look?.readable });
+  const scan = new JobScan(await openKeySource(context, isLocal));
   const namespace = context.values.text('namespace');
   try {
     const namespaces = context.values.isGiven('namespace') ? [namespace] : await scan.findNamespaces();
@@ -117,36 +111,4 @@ export async function readJobs(context: Context, prefix: string, isLocal: boolea
       `${formatError(error)}; give a --namespace, or --namespace= and a prefix, that the user may read`,
     );
   }
-}
-
-function jobSource({ call, values, interrupted }: Context, isLocal: boolean): JobSource {
-  const settings = { signal: interrupted };
-  return {
-    async read(range) {
-      const request = { success: [{ requestRange: { ...range, serializable: isLocal } }], withClocks: true };
-      const response = await call('txn', request, isLocal ? localRead : 'read', settings);
-      const { kvs = [], more = false } = response.responses[0]?.responseRange ?? {};
-      return { kvs, more, revision: getHeader(response).revision, clocksMs: response.clocksMs.map(Number) };
-    },
-    isDenied: (error) => hasCode(error, 'permission_denied'),
-    async readableRanges() {
-      const name = userName(values);
-      if (name === undefined) return undefined;
-      const ranges: ByteRange[] = [];
-      for (const role of (await call('userGet', { name }, 'read', settings)).roles) {
-        const { perm } = await call('roleGet', { role }, 'read', settings);
-        ranges.push(...perm.filter(({ permType }) => permType !== PermissionType.WRITE));
-      }
-      return ranges;
-    },
-  };
-}
-
-/** Undefined with a token, which need not show it. */
-function userName(values: FlagValues): string | undefined {
-  if (values.text('auth-jwt-token') !== '') return undefined;
-  const user = values.text('user');
-  if (user !== '') return values.text('password') === '' ? user.split(':')[0] : user;
-  const cert = loadTlsOptions(values)?.cert;
-  return cert === undefined ? undefined : /^CN=(.*)$/m.exec(new X509Certificate(cert).subject)?.[1];
 }

@@ -3,6 +3,8 @@
 import type { LockHolder, LockInfo } from '../../../client/client.ts';
 import { hasCode } from '../../../client/errors.ts';
 import { formatHeld, formatParticipants, lockRows } from '../../../client/listing/format.ts';
+import { parsePartitionKey } from '../../../client/listing/partition-keys.ts';
+import { decodeUtf8 } from '../../../client/listing/text.ts';
 import { scanLocks } from '../../../client/lock/scan.ts';
 import type { Command, Context } from '../context.ts';
 import { badArgs, formatError, generalError } from '../exit.ts';
@@ -17,6 +19,8 @@ type Row = readonly string[];
 interface Query {
   readonly prefix: string;
   readonly limit: number;
+  /** Whether it looks for holders that are stuck. */
+  readonly isHeldOver: boolean;
   /** Whether a holder is to be listed. Undefined if its hold time cannot tell. */
   readonly selects: (holder: LockHolder) => boolean | undefined;
 }
@@ -48,7 +52,12 @@ shows one member's local copy. Needs permission to read all keys with the prefix
   flags: [
     valueFlag('namespace', '', 'The namespace of the locks'),
     valueFlag('limit', '0', 'Maximum number of locks; 0 lists all', 'number'),
-    valueFlag('held-over', '0', 'Only holders that are known to have held for this long', 'duration'),
+    valueFlag(
+      'held-over',
+      '0',
+      'Only holders that are known to have held for this long, and of partitions only those that block the next owner',
+      'duration',
+    ),
   ],
   prints: 'rows',
   noAbbreviation: true,
@@ -100,15 +109,17 @@ function parseQuery({ args, values }: Context): Query {
     if ((heldMs ?? 0) >= heldMsMin) return true;
     return heldMs === undefined || isHeldLowerBound ? undefined : false;
   };
-  return { prefix: args[0] ?? '', limit: limit || Number.POSITIVE_INFINITY, selects };
+  return { prefix: args[0] ?? '', limit: limit || Number.POSITIVE_INFINITY, isHeldOver: heldMsMin > 0, selects };
 }
 
-async function readLocks(context: Context, { prefix, limit, selects }: Query, isLocal: boolean): Promise<Listing> {
+async function readLocks(context: Context, query: Query, isLocal: boolean): Promise<Listing> {
+  const { prefix, limit, isHeldOver, selects } = query;
   const { sink, interrupted: signal, isStderrTerminal } = context;
   const listing = { found: [] as LockInfo[], more: false, isLocal, undecided: 0, hasTimes: false };
   let readCount = 0;
   try {
     for await (const lock of scanLocks((await context.client()).leaseParts, { prefix, signal }, { isLocal })) {
+      if (isHeldOver && isSettledPartition(lock)) continue;
       const isSelected = lock.holders.some(selects);
       if (isSelected && listing.found.length === limit) return { ...listing, more: true };
       if (isSelected) listing.found.push(lock);
@@ -128,6 +139,11 @@ async function readLocks(context: Context, { prefix, limit, selects }: Query, is
   } finally {
     if (readCount >= progressInterval && isStderrTerminal) sink.err('\n');
   }
+}
+
+/** A partition is meant to be held for as long as its owner runs, unless its next owner is waiting. */
+function isSettledPartition({ holders, waiters }: LockInfo): boolean {
+  return waiters.length === 0 && holders.every(({ key }) => parsePartitionKey(decodeUtf8(key)) !== undefined);
 }
 
 /** Only the first row of a lock names its waiters. */
