@@ -5,8 +5,8 @@
 
 import { NO_MEMBER } from '../../core/raft/entry.ts';
 import { onCallEnd } from '../../transport/rpc/service.ts';
-import type { ServiceMethods } from './access-levels.ts';
 import { type Api, unary } from './method.ts';
+import type { ServiceMethods } from './rpc-traits.ts';
 import { rpcError } from './wire/errors.ts';
 import { wire } from './wire/messages.ts';
 

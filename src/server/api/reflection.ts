@@ -5,7 +5,7 @@
 
 import { type BidiStream, splitMethodName } from '../../transport/rpc/service.ts';
 import { codes } from '../../transport/rpc/status.ts';
-import type { ServiceMethods } from './access-levels.ts';
+import type { ServiceMethods } from './rpc-traits.ts';
 import { loadTypes, type Sparse } from './wire/codec.ts';
 import { rpcError } from './wire/errors.ts';
 import { describeFiles, type FileDescriptor, type FileDescriptors } from './wire/file-descriptors.ts';

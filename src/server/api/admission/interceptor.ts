@@ -14,6 +14,7 @@ import {
   type UnaryResponse,
 } from '../../../transport/rpc/service.ts';
 import type { CallContext, TaskOutcome } from '../call-context.ts';
+import { type RpcTraits, traitsOf } from '../rpc-traits.ts';
 import { rpcError, UnavailableError, unknownError } from '../wire/errors.ts';
 import type { Admission } from './admission.ts';
 import type { Client } from './client.ts';
@@ -22,35 +23,20 @@ import type { FairQueue, Permit, Task } from './fair-queue.ts';
 
 type Cost = (requestBytes: number) => number;
 
-const writeCosts: Readonly<Record<string, Cost>> = {
-  '/etcdserverpb.KV/Put': requestCostUs,
-  '/etcdserverpb.KV/DeleteRange': requestCostUs,
-  '/etcdserverpb.KV/Txn': txnCostUs,
-  '/leasehold.v1.KV/Txn': txnCostUs,
-  '/etcdserverpb.Lease/LeaseGrant': requestCostUs,
-  '/etcdserverpb.Lease/LeaseRevoke': requestCostUs,
-  '/leasehold.v1.Lease/Grant': requestCostUs,
-  '/v3lockpb.Lock/Unlock': requestCostUs,
-  '/v3electionpb.Election/Proclaim': requestCostUs,
-  '/v3electionpb.Election/Resign': requestCostUs,
-};
-
-/** These wait indefinitely, and are admitted by `LockQueues`. */
-const lockMethods: readonly string[] = ['/v3lockpb.Lock/Lock', '/v3electionpb.Election/Campaign'];
-/** These stay open indefinitely, and count as watchers. */
-const watchMethods: readonly string[] = ['/v3electionpb.Election/Observe', '/grpc.health.v1.Health/Watch'];
+const writeCosts: Partial<Record<RpcTraits['admission'], Cost>> = { write: requestCostUs, txn: txnCostUs };
 
 /** Wraps a method in admission control. */
 export function admitMethod(method: Method, name: string, admission: Admission): Method {
+  const { admission: kind } = traitsOf(name);
   switch (method.kind) {
     case 'unary':
-      if (lockMethods.includes(name)) return method;
-      return { kind: 'unary', call: admitUnary(method.call, admission, writeCosts[name]) };
+      if (kind === 'lock') return method;
+      return { kind: 'unary', call: admitUnary(method.call, admission, writeCosts[kind]) };
     case 'serverStream':
       return {
         kind: 'serverStream',
         call: (request, outgoing, ctx) => {
-          if (!hasCallEnded(ctx)) holdRequest(countStream(admission, ctx), ctx, request.length, name);
+          if (!hasCallEnded(ctx)) holdRequest(countStream(admission, ctx), ctx, request.length, kind === 'watcher');
           method.call(request, outgoing, ctx);
         },
       };
@@ -87,8 +73,7 @@ function countStream(admission: Admission, ctx: CallContext): Client {
 }
 
 /** Counts the request of a server stream until the stream ends. Throws if it exceeds the limit. */
-function holdRequest(client: Client, ctx: CallContext, bytes: number, methodName: string): void {
-  const isWatch = watchMethods.includes(methodName);
+function holdRequest(client: Client, ctx: CallContext, bytes: number, isWatch: boolean): void {
   const resource = isWatch ? 'watchers' : 'request_bytes';
   const weight = isWatch ? watcherWeight(bytes) : requestWeight(bytes);
   if (!client.tryReserve(resource, weight)) {

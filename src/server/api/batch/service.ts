@@ -14,10 +14,10 @@ import {
   type Sink,
 } from '../../../transport/rpc/service.ts';
 import { callEnded, RpcError } from '../../../transport/rpc/status.ts';
-import type { ServiceMethods } from '../access-levels.ts';
 import { requestWeight } from '../admission/costs.ts';
 import type { CallContext } from '../call-context.ts';
 import type { Api } from '../method.ts';
+import { rpcTraits, type ServiceMethods } from '../rpc-traits.ts';
 import { rpcError, toRpcError } from '../wire/errors.ts';
 import { type Message, wire } from '../wire/messages.ts';
 import { BatchedCall } from './call.ts';
@@ -25,18 +25,6 @@ import { CallSlots } from './call-slots.ts';
 import { ResultWriter } from './result-writer.ts';
 
 export const batchMethod = '/leasehold.v1.Batch/Call';
-
-/** Unary methods that end soon, and need no connection of their own. */
-const batchableMethods: ReadonlySet<string> = new Set([
-  '/etcdserverpb.KV/Range',
-  '/etcdserverpb.KV/Put',
-  '/etcdserverpb.KV/DeleteRange',
-  '/etcdserverpb.KV/Txn',
-  '/etcdserverpb.Lease/LeaseGrant',
-  '/etcdserverpb.Lease/LeaseRevoke',
-  '/leasehold.v1.KV/Txn',
-  '/leasehold.v1.Lease/Grant',
-]);
 
 /** `served` returns the methods with their interceptors. */
 export function batchService(api: Api, served: () => ServiceTable): ServiceMethods {
@@ -152,7 +140,7 @@ function runCall(table: ServiceTable, message: Message<'BatchedCall'>, call: Bat
       call.failed(error);
     },
   };
-  const method = batchableMethods.has(message.method) ? table[message.method] : undefined;
+  const method = rpcTraits.get(message.method)?.transport === 'batch' ? table[message.method] : undefined;
   if (method?.kind !== 'unary') reply.failed(new RpcError('Unimplemented', notBatchableText));
   else if (call.timeoutMs !== undefined && call.timeoutMs <= 0) reply.failed(rpcError('deadlineExceeded'));
   else method.call(message.request, call, reply);

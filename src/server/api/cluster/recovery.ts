@@ -1,6 +1,7 @@
 /** leasehold.v1.Cluster/EndRecovery, with which an operator ends the wait after a recovery. */
-import type { ServiceMethods } from '../access-levels.ts';
+
 import { type Api, unary, write } from '../method.ts';
+import type { ServiceMethods } from '../rpc-traits.ts';
 
 export function recoveryService({ member, headers }: Api): ServiceMethods {
   return {

@@ -4,9 +4,9 @@ import { randomBytes } from 'node:crypto';
 import { skipDataFormat } from '../../../base/data-format.ts';
 import type { MemberChange } from '../../../core/raft/confchange/member-change.ts';
 import { memberNameKey, memberNameLengthMax } from '../../../proto/member-name.ts';
-import type { ServiceMethods } from '../access-levels.ts';
 import type { CallContext } from '../call-context.ts';
 import { type Api, unary } from '../method.ts';
+import type { ServiceMethods } from '../rpc-traits.ts';
 import { rejectionError, UnavailableError } from '../wire/errors.ts';
 import { type Int, toBigInt, toInt64 } from '../wire/int64.ts';
 

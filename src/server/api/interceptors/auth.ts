@@ -4,7 +4,6 @@
  * them for each service, because clients log in again only when they recognize that form.
  * Invariants: A1 (roles limit access).
  */
-import { assert } from '../../../base/assert.ts';
 import { parseTeamUser } from '../../../proto/team.ts';
 import { deliver } from '../../../transport/rpc/framed-messages.ts';
 import {
@@ -16,12 +15,12 @@ import {
 } from '../../../transport/rpc/service.ts';
 import type { RpcError } from '../../../transport/rpc/status.ts';
 import { settle } from '../../../transport/rpc/waiter.ts';
-import { type AccessLevel, accessLevels } from '../access-levels.ts';
 import { admitUnary } from '../admission/interceptor.ts';
 import type { Logins } from '../auth/logins.ts';
 import type { CallContext } from '../call-context.ts';
 import type { Member } from '../member.ts';
 import type { Api, Interceptor } from '../method.ts';
+import { type AccessLevel, traitsOf } from '../rpc-traits.ts';
 import { goErrorText, rpcError, toAuthError, unknownError } from '../wire/errors.ts';
 import { wire } from '../wire/messages.ts';
 import { withGuard } from './guards.ts';
@@ -46,8 +45,7 @@ const metricReasons = {
 /** Adds authentication to every method that requires it. */
 export function guardAuth(api: Api, logins: Logins): Interceptor {
   return (method, name) => {
-    const level = accessLevels.get(name);
-    assert(level !== undefined, 'A1: every method must have an access level');
+    const level = traitsOf(name).access;
     if (level === 'none') return method;
     const guard = { name, level, logins, ...api };
     if (method.kind === 'unary') return { kind: 'unary', call: guardUnary(method.call, guard) };

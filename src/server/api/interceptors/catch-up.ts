@@ -15,6 +15,7 @@ import type { CallContext } from '../call-context.ts';
 import { isReleaseRequest } from '../lock/release-request.ts';
 import type { Member } from '../member.ts';
 import type { Api, Interceptor } from '../method.ts';
+import { traitsOf } from '../rpc-traits.ts';
 import { rpcError, toRpcError } from '../wire/errors.ts';
 import { wire } from '../wire/messages.ts';
 import { clientVersionKey, forwardsRenewals } from './guards.ts';
@@ -37,16 +38,6 @@ export function delayPreface({ catchUp, clock }: Member): Promise<void> | undefi
   });
 }
 
-/** The RPCs that examine or maintain one particular member. */
-const memberMethods: ReadonlySet<string> = new Set([
-  '/etcdserverpb.Maintenance/Status',
-  '/etcdserverpb.Maintenance/Hash',
-  '/etcdserverpb.Maintenance/HashKV',
-  '/etcdserverpb.Maintenance/Defragment',
-  '/leasehold.v1.Cluster/Look',
-  '/leasehold.v1.Lease/Explain',
-  '/leasehold.v1.Lease/Soonest',
-]);
 const snapshotMethod = '/etcdserverpb.Maintenance/Snapshot';
 const txnMethod = '/etcdserverpb.KV/Txn';
 const memberListMethod = '/etcdserverpb.Cluster/MemberList';
@@ -65,7 +56,7 @@ export function guardCatchUp(api: Api): Interceptor {
   const { member } = api;
   const held = new HeldCalls(api);
   return (method, name) => {
-    if (memberMethods.has(name) || name.startsWith('/grpc.')) return method;
+    if (traitsOf(name).catchUp === 'served') return method;
     const isKeepAlive = name.endsWith('KeepAlive');
     const isServed = (ctx: CallContext, request?: Uint8Array): boolean => {
       if (!member.catchUp.isInProgress) return true;

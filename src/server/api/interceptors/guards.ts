@@ -14,6 +14,7 @@ import type { CallContext } from '../call-context.ts';
 import type { HostTimer } from '../host-clock.ts';
 import type { Member } from '../member.ts';
 import type { Interceptor } from '../method.ts';
+import { type RpcTraits, traitsOf } from '../rpc-traits.ts';
 import { rpcError } from '../wire/errors.ts';
 import { wire } from '../wire/messages.ts';
 
@@ -93,10 +94,6 @@ class OpenStreams {
 
 /** The metadata key in which clientv3 sends its version. */
 export const clientVersionKey = 'client-api-version';
-const statusMethod = '/etcdserverpb.Maintenance/Status';
-const lookMethod = '/leasehold.v1.Cluster/Look';
-const rangeMethod = '/etcdserverpb.KV/Range';
-const snapshotMethod = '/etcdserverpb.Maintenance/Snapshot';
 /** Versions 3.3 to 3.5, as their clients send them. */
 const olderClient = /^3\.[345](\.|$)/;
 const ascii = /^[ -~]*$/;
@@ -106,22 +103,23 @@ const ascii = /^[ -~]*$/;
  * rejects tries another member only if it recognizes the status code, which etcd changed in 3.6.
  */
 export function guardClients(member: Member): Interceptor {
-  const check = (name: string, ctx: CallContext, request?: Uint8Array): RpcError | undefined => {
+  const check = (traits: RpcTraits, ctx: CallContext, request?: Uint8Array): RpcError | undefined => {
     const version = ctx.metadata.get(clientVersionKey) ?? '';
-    if (member.isLearner && !name.startsWith('/grpc.') && !isServedByLearner(name, request)) {
-      return learnerError(version);
-    }
+    if (member.isLearner && !isServedByLearner(traits, request)) return learnerError(version);
     // Metadata strings hold one byte per character.
     return version === '' || ascii.test(version) || isUtf8(Buffer.from(version, 'latin1'))
       ? undefined
       : rpcError('invalidClientVersion');
   };
-  return (method, name) => withGuard(method, { check: (ctx, request) => check(name, ctx, request) });
+  return (method, name) => {
+    const traits = traitsOf(name);
+    return withGuard(method, { check: (ctx, request) => check(traits, ctx, request) });
+  };
 }
 
-function isServedByLearner(name: string, request: Uint8Array | undefined): boolean {
-  if (name === statusMethod || name === snapshotMethod || name === lookMethod) return true;
-  return name === rangeMethod && request !== undefined && wire.RangeRequest.decode(request).serializable;
+function isServedByLearner({ servedBy }: RpcTraits, request: Uint8Array | undefined): boolean {
+  if (servedBy !== 'serializable') return servedBy === 'learner';
+  return request !== undefined && wire.RangeRequest.decode(request).serializable;
 }
 
 function learnerError(version: string): RpcError {

@@ -12,10 +12,9 @@ import { RpcError } from '../../../transport/rpc/status.ts';
 import { requestWeight } from '../admission/costs.ts';
 import type { CallContext } from '../call-context.ts';
 import type { Api, Interceptor } from '../method.ts';
+import { traitsOf } from '../rpc-traits.ts';
 import { errorText, rpcError, toRpcError } from '../wire/errors.ts';
 
-/** The methods that can put a key with a lease. */
-const leasedPutPattern = /\/(Put|Txn|Lock|Campaign|Proclaim)$/;
 const pollMs = 100;
 const reasons: readonly WaitReason[] = ['locksWait', 'leasedKeysWait'];
 
@@ -75,7 +74,7 @@ export function awaitRecovery({ member, onBug }: Api): Interceptor {
   }
 
   return (method, name) => {
-    if (method.kind !== 'unary' || !leasedPutPattern.test(name)) return method;
+    if (method.kind !== 'unary' || traitsOf(name).admission === 'counted') return method;
     return {
       kind: 'unary',
       call(request, ctx, reply) {

@@ -8,10 +8,10 @@ import type { Incident, RevocationRecord } from '../../../core/node/lease-histor
 import type { LeaseId } from '../../../core/store/commands/command.ts';
 import { containsKey } from '../../../core/store/mvcc/intervals.ts';
 import { IncidentKind, LeaseEndCause, LeaseRenewalsClient } from '../../../proto/generated/enums.ts';
-import type { ServiceMethods } from '../access-levels.ts';
 import type { CallContext } from '../call-context.ts';
 import type { Member } from '../member.ts';
 import { type Api, unary } from '../method.ts';
+import type { ServiceMethods } from '../rpc-traits.ts';
 import type { Sparse } from '../wire/codec.ts';
 import { throwIfDenied } from '../wire/errors.ts';
 import { toBigInt, toInt64 } from '../wire/int64.ts';

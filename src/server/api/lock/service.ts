@@ -11,12 +11,12 @@ import { type LeaseId, NO_LEASE } from '../../../core/store/commands/command.ts'
 import { leaseOfLockKey, parseLockKey } from '../../../proto/lock-key.ts';
 import type { Method } from '../../../transport/rpc/service.ts';
 import { RpcError } from '../../../transport/rpc/status.ts';
-import type { ServiceMethods } from '../access-levels.ts';
 import type { CallContext } from '../call-context.ts';
 import { readRange } from '../kv/read.ts';
 import { checkDeleteRange } from '../kv/validate.ts';
 import type { Member } from '../member.ts';
 import { type Api, type UnaryHandler, unary, write } from '../method.ts';
+import type { ServiceMethods } from '../rpc-traits.ts';
 import type { Sparse } from '../wire/codec.ts';
 import { keyValueMessage, normalizeBytes } from '../wire/convert.ts';
 import { rpcError, UnavailableError, unavailableError, unknownError } from '../wire/errors.ts';

@@ -5,9 +5,9 @@
 
 import { etcdClusterVersion, etcdVersion } from '../../../base/version.ts';
 import { NO_MEMBER } from '../../../core/raft/entry.ts';
-import type { ServiceMethods } from '../access-levels.ts';
 import type { Member, MemberStatus } from '../member.ts';
 import { type Api, unary } from '../method.ts';
+import type { ServiceMethods } from '../rpc-traits.ts';
 import { errorText, rejectionError, rpcError } from '../wire/errors.ts';
 import { toBigInt, toInt64, toNumber } from '../wire/int64.ts';
 import { alarmMessage, alarmText, runAlarmAction } from './alarm.ts';

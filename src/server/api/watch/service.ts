@@ -2,8 +2,8 @@
 
 import { watchProgressMsDefault } from '../../../base/limits.ts';
 import type { Method } from '../../../transport/rpc/service.ts';
-import type { ServiceMethods } from '../access-levels.ts';
 import type { Api } from '../method.ts';
+import type { ServiceMethods } from '../rpc-traits.ts';
 import { EventCache } from '../wire/encode/watch-responses.ts';
 import { WatchStream } from './stream.ts';
 

@@ -1,8 +1,8 @@
 /** Which requests of clients other than the library leave an audit line, and the bound on refusals. */
 import { expect, onTestFinished, test } from 'vitest';
-import { accessLevels } from '../../../../src/server/api/access-levels.ts';
 import { acts } from '../../../../src/server/api/audit/acts.ts';
 import { AuditLog } from '../../../../src/server/api/audit/log.ts';
+import { rpcTraits } from '../../../../src/server/api/rpc-traits.ts';
 import { probeOnce } from '../../../support/rpc-probe.ts';
 import { Fixture } from '../wire-client.ts';
 
@@ -13,7 +13,7 @@ function createLog() {
 }
 
 test('every method that needs root is audited, unless it only reads', () => {
-  const unaudited = [...accessLevels].filter(([name, level]) => level === 'root' && acts[name] === undefined);
+  const unaudited = [...rpcTraits].filter(([name, { access }]) => access === 'root' && acts[name] === undefined);
   expect(unaudited.map(([name]) => name.split('/').at(-1))).toEqual([
     'Hash',
     'HashKV',
