@@ -32,6 +32,7 @@ import { publish } from './bootstrap/publish.ts';
 import type { MemberConfig } from './config/config.ts';
 import { announcePeerUrls, answerInquiry } from './enrollment/enrolled-member.ts';
 import { askIfStillAlone } from './enrollment/sole-voter.ts';
+import { Withdrawals } from './enrollment/withdrawals.ts';
 import { createHostPorts } from './host-ports.ts';
 import { LocalMember } from './local-member.ts';
 import type { Logger } from './log/logger.ts';
@@ -98,6 +99,7 @@ export class RunningMember {
   readonly #integrity: DiskIntegrity;
   readonly #logins: Logins;
   readonly #lockMarkers: LockMarkers;
+  readonly #withdrawals: Withdrawals;
   readonly #portOptions: ClientPortOptions;
   readonly #listeners: ConfiguredListener[] = [];
   readonly #timers: NodeJS.Timeout[] = [];
@@ -116,6 +118,7 @@ export class RunningMember {
     const metrics = new Metrics({ processMetrics: true, slowRequestLog });
     this.#wasEmpty = machine.revision === 1 && booted.identity.boot === 1;
     this.#lockMarkers = new LockMarkers(config);
+    this.#withdrawals = new Withdrawals(config.clusterFile);
     const options = buildNodeOptions(config, booted, metrics, {
       predecessor: this.#lockMarkers,
       lastWriteMs: deps.lastWriteMs,
@@ -136,6 +139,7 @@ export class RunningMember {
         observe: (entry, commands) => {
           observe(entry, commands);
           this.#lockMarkers.onApplied(commands, this.#node.machine.lessor);
+          this.#withdrawals.onApplied(commands);
         },
       },
       {
@@ -178,6 +182,7 @@ export class RunningMember {
     this.#member = new LocalMember(this.#node, {
       name: config.name,
       clusterId,
+      withdrawnUsers: this.#withdrawals.users,
       maxTxnOps: config.txnOpsMax,
       maxRequestBytes: config.requestBytesMax,
       electionTimeoutMs: config.electionMs,
@@ -368,6 +373,7 @@ export class RunningMember {
     const logRecovery = createRecoveryLog(this.#member, this.#deps.log);
     logRecovery();
     this.#every(markerIntervalMs, logRecovery);
+    await this.#withdrawals.deleteAgain(this.#member, this.#deps.log);
     // A script starts a new cluster, waits until it is ready, and then expects every kind of write to work. So during
     // the first seconds, in which all keys with a lease wait, it serves without reporting that it is ready.
     while (this.#wasEmpty && this.#member.recoveryWait.leasedKeysMs > 0) {

@@ -367,7 +367,7 @@ export class Held implements AsyncDisposable {
 checkMethods(Held.prototype, ['await held.release(settings?)']);
 
 function keyDeletedError(): LeaseError {
-  return new LeaseError('not_held', 'the lock key was deleted by another client');
+  return new LeaseError('not_held', 'the lock key was deleted by another client, or lost in a recovery of the cluster');
 }
 
 function releaseAfterCloseError(cause: LeaseError): LeaseError {

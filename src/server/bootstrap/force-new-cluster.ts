@@ -49,5 +49,9 @@ export async function handleForceNewCluster(
     index,
     term,
   });
+  if (config.recoveryWaitMs === undefined) {
+    const limit = 'locks wait for the longest TTL that this member knows of';
+    log.warn(`--force-new-cluster: ${limit}; stop the holders of any longer one that came into use while it was down`);
+  }
   return await inspectMember(paths.member);
 }

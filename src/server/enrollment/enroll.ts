@@ -124,10 +124,10 @@ function describeRefusal(
       return `${cause}; check --name, and give the running members the new file or run \`${add}\``;
     }
     case 'addressTaken':
-      return `another member is listed at ${url}; use its name, or first remove it with \`leasectl member remove\``;
+      return `another member is listed at ${url}; find it with \`leasectl member list\`, and use its name or remove it by its ID`;
     case 'unhealthy':
       return 'waiting until the other voters have a healthy majority';
     case 'unreachable':
-      return `the leader does not reach this member at ${url}; check its address in the cluster file, DNS and firewalls`;
+      return `the leader does not reach this member at ${url}; check --name, its address in the cluster file, DNS and firewalls`;
   }
 }

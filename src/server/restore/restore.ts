@@ -14,7 +14,9 @@ import { type InitialMembership, restoredClusterId } from '../../core/raft/confc
 import { encodeMembership } from '../../core/raft/confchange/membership.ts';
 import { NO_MEMBER } from '../../core/raft/entry.ts';
 import { skippedRevisionMax } from '../../core/store/mvcc/revision.ts';
+import type { User } from '../../core/store/records/auth-record.ts';
 import { removePath } from '../../platform/files.ts';
+import { parseTeamUser } from '../../proto/team.ts';
 import { DataDirError, fileSystemError, isSyscallError } from '../../storage/datadir/error.ts';
 import { memberExists } from '../../storage/datadir/inspect.ts';
 import { lockDataDir } from '../../storage/datadir/lock.ts';
@@ -23,6 +25,7 @@ import { markMigration, unmarkMigration } from '../../storage/datadir/migration-
 import { type DataPaths, dataPaths } from '../../storage/datadir/paths.ts';
 import { EtcdFileError } from '../../storage/format/bbolt/reader.ts';
 import { makeDirectory, pathExists } from '../../storage/fs/durable.ts';
+import { fileStateOf } from '../../transport/tls/team-file-state.ts';
 import { checkSameAddresses } from '../bootstrap/initial-cluster.ts';
 import { deriveCluster } from '../bootstrap/membership.ts';
 import { systemResolver } from '../bootstrap/resolve-urls.ts';
@@ -30,6 +33,7 @@ import type { MemberConfig } from '../config/config.ts';
 import { checkDataDir } from '../config/preflight.ts';
 import { StartupError } from '../startup-error.ts';
 import { type BatchWriter, buildRestoredBackend, type RestoredRevision, restoredAt } from './backend.ts';
+import type { Contents } from './contents.ts';
 import { reportDryRun } from './dry-run.ts';
 import { RestoreError } from './error.ts';
 import { readLocations } from './locations.ts';
@@ -145,6 +149,7 @@ async function restoreInto(
   const source = await openSource(sourcePath, { ...options, scratch: join(paths.memberNew, 'source'), progress });
   const migration = options.migrate ? planMigration(source, options) : undefined;
   const { contents } = migration ?? source;
+  if (!options.dryRun) checkEarlierFilesEnded(contents, config);
   const start = migration?.start ?? restoredRevision(contents.revision, bump);
   // A pass without writing detects damage, and computes the digest from which the IDs are derived.
   const onRead = (keys: number): void => progress.show(`reading: ${keys} keys`);
@@ -170,6 +175,20 @@ async function restoreInto(
     },
   });
   return { options, source, sourcePath, migration, paths, ...start, state, clusterId, self, membership };
+}
+
+/** The backup has the teams' users of its time, so it would bring back any file that has been withdrawn since (A3). */
+function checkEarlierFilesEnded(contents: Contents, { clusterFile }: MemberConfig): void {
+  if (clusterFile === undefined) return;
+  const users = contents.auth().flatMap((record) => ('user' in record ? [record.user] : []));
+  const works = ({ name, roles }: User): boolean =>
+    parseTeamUser(name) !== undefined &&
+    ['current', 'rotating'].includes(fileStateOf(roles, clusterFile.contents.member));
+  if (!users.some(works)) return;
+  const cause = "the teams' files of the backup's time would work again, even those that you have withdrawn";
+  const remedy =
+    'first run `leasehold init --start-over --found-within=0`, and use the new file (docs/BACKUPS.md#restore)';
+  throw new RestoreError(`--cluster-file: ${cause}; ${remedy}`);
 }
 
 /** Does not read the clock, because members that are restored at different times must get equal backends. */

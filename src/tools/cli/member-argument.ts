@@ -35,6 +35,11 @@ export async function resolveMemberId(
   });
   const member = findMember(list?.members ?? [], text);
   if (member !== undefined) return member.ID;
+  const unstarted = list?.members.filter(({ name }) => name === '') ?? [];
+  if (unstarted.length > 0) {
+    const choices = unstarted.map(({ ID, peerURLs }) => `${ID.toString(16)} at ${peerURLs.join()}`).join(', ');
+    throw badArgs(`no member has this name or ID; one that has never started has no name, so give its ID: ${choices}`);
+  }
   if (id.ok) return id.value;
   throw badArgs(describeInvalid(id.error));
 }

@@ -117,6 +117,7 @@ test('S14: the cluster grows and shrinks, and a removed name returns only when i
   );
   expect(await cluster.start('e').exited).toBe('exit code 1');
   const added = (await cluster.client().members()).find(({ isLearner, clientUrls }) => isLearner || !clientUrls.length);
+  expect(cluster.leasectl('member', 'remove', 'f').stderr).toContain(`give its ID: ${added.id.toString(16)} at`);
   await until(() => cluster.leasectl('member', 'remove', added.id.toString(16)).status === 0);
 
   const [, command] = /an operator has removed e .*`leasectl (.*?)`/.exec(cluster.log('e'));

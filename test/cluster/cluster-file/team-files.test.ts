@@ -2,7 +2,7 @@
  * The files of teams through a change of addresses, a rotation and each kind of recovery (A3).
  * @module-tag slow
  */
-import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { cpSync, existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test, vi } from 'vitest';
 import { readClusterFile } from '../../../src/credentials/cluster-file.ts';
@@ -58,8 +58,11 @@ test('A3: a restore readmits no withdrawn file, and only the teams that are name
   await admin('user', 'delete', 'client');
 
   await cluster.wipe('a');
-  const output = cluster.init('--start-over', '--found-within=0');
   const flags = [`--cluster-file=${cluster.memberFile}`, '--name=a', `--data-dir=${cluster.dataDir('a')}`];
+  expect((await runProgram(['restore', at('backup.db'), ...flags])).stderr).toContain(
+    'first run `leasehold init --start-over',
+  );
+  const output = cluster.init('--start-over', '--found-within=0');
   expect(await runProgram(['restore', at('backup.db'), ...flags])).toMatchObject({ code: 0 });
   await restart();
   expect(await works('leaked', 'gone', 'client')).toEqual([false, false, false]);
@@ -97,6 +100,22 @@ test('a withdrawal names the member from which a forced start would undo it', as
   await cluster.kill('c');
   await cluster.client({ timeout: '30s' }).get('a');
   expect(await admin('team', 'remove', 'billing')).toContain('c does not respond. If you force a new cluster from it');
+});
+
+test('A3: a copy of the directory readmits no withdrawn file', async () => {
+  const { cluster, at, admin, works, restart, listStates } = await start();
+  await admin('team', 'add', 'shop', `--out=${at('leaked')}`);
+  await cluster.kill('a');
+  cpSync(cluster.dataDir('a'), at('copy'), { recursive: true });
+  await restart();
+  await admin('team', 'rekey', 'shop', `--out=${at('lost')}`);
+  await cluster.wipe('a');
+  cpSync(at('copy'), cluster.dataDir('a'), { recursive: true });
+  await restart();
+  expect(await works('leaked')).toEqual([false]);
+  await expect.poll(listStates).toEqual([]);
+  await admin('team', 'add', 'shop', `--out=${at('shop')}`);
+  expect(await works('leaked', 'shop')).toEqual([false, true]);
 });
 
 test('the command that `init --update` prints gives each team the new addresses, for its newest user', async () => {

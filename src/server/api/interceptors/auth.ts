@@ -168,6 +168,7 @@ export function authenticate(
     ctx.caller = logins.certificateCaller(certificateName);
     return undefined;
   }
+  if (certificateName !== undefined && member.options.withdrawnUsers?.has(certificateName)) return 'teamWithdrawn';
   if (logins.isTokenAhead(ctx)) return 'catchingUp';
   const caller = logins.identifyCaller(ctx);
   if (caller === 'permissionDenied' && parseTeamUser(certificateName) !== undefined) return 'teamWithdrawn';

@@ -87,6 +87,6 @@ export function awaitRecovery({ member, onBug }: Api): Interceptor {
 
 function refusal(reason: WaitReason, leftMs: number): RpcError {
   const { code, message } = rpcError(reason);
-  const remedy = 'if no such holder is running, `leasectl recovery end` ends the wait';
+  const remedy = 'if no such holder is running, an operator can end the wait with `leasectl recovery end`';
   return new RpcError(code, `${message}; ${Math.max(1, Math.ceil(leftMs / 1_000))} s are left; ${remedy}`);
 }

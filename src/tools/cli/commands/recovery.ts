@@ -20,7 +20,7 @@ const status: Command = {
     const lines = [
       `locks wait for another ${formatLeft(locksLeftMs)}${others}`,
       `the cluster was recovered or founded at ${new Date(Number(timeMs)).toISOString()}, and holders from before may still rely on their locks`,
-      'if none of them is running, `leasectl recovery end` ends the wait',
+      'if none of them is running, an operator can end the wait with `leasectl recovery end`',
     ];
     const text = locksLeftMs > 0n ? lines.join('\n') : 'locks do not wait';
     context.output.show({ type: 'RecoveryState', message, simple: () => [`${text}\n`] });
@@ -35,7 +35,7 @@ If such a holder is still running, its lock can get a second holder, with a high
   async run(context) {
     requireNoArguments(context, 'recovery end command accepts no arguments');
     const message = await context.call('endRecovery', {}, 'repeatable').catch(explainUnimplemented);
-    const ended = `the wait has ended ${formatLeft(message.leftMs)} early; \`leasectl locks\` shows the locks that remain from before`;
+    const ended = `the wait has ended ${formatLeft(message.leftMs)} early; \`leasectl locks\` shows the locks that remain from before, and \`leasectl unlock\` ends one`;
     context.output.confirm(message, message.leftMs > 0n ? ended : 'locks do not wait; there is nothing to end');
   },
 };

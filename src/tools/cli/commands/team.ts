@@ -7,6 +7,7 @@ import { readClusterFile } from '../../../credentials/cluster-file.ts';
 import type { FileUse } from '../../../proto/generated/messages.ts';
 import { teamNamePattern, teamNamespace } from '../../../proto/team.ts';
 import type { MemberFile } from '../../../transport/tls/member-file.ts';
+import type { FileState } from '../../../transport/tls/team-file-state.ts';
 import { formatDuration } from '../../diagnosis/rows.ts';
 import { type Command, type Context, requireNoArguments, requireOneArgument } from '../context.ts';
 import { badArgs, generalError } from '../exit.ts';
@@ -21,7 +22,7 @@ import {
   nextAccount,
 } from '../team/accounts.ts';
 import { prepareCluster, sharedUser } from '../team/enable.ts';
-import { type FileState, issueFile, readFileState, type Target, writeFile } from '../team/files.ts';
+import { issueFile, readFileState, type Target, writeFile } from '../team/files.ts';
 import { findLastUses, type LastUses, waitForMembers } from '../team/members.ts';
 import { loadMemberFile } from '../tls.ts';
 

@@ -2,6 +2,7 @@
 import { ClusterAuthority } from '../../../transport/tls/cluster-authority.ts';
 import { formatClientFile, type MemberFile } from '../../../transport/tls/member-file.ts';
 import { StagedFiles } from '../../../transport/tls/staged-files.ts';
+import { type FileState, fileStateOf, issuerRolesOf } from '../../../transport/tls/team-file-state.ts';
 import type { Context } from '../context.ts';
 import { generalError } from '../exit.ts';
 import { type Account, addRole, addTeamRole, addUser, deleteUsers, roleOf } from './accounts.ts';
@@ -12,30 +13,14 @@ export interface Target {
   readonly path: string;
 }
 
-/** A file is `rotating` if the old secret of a rotation in progress has signed it, and `ended` if no secret has. */
-export type FileState = 'current' | 'rotating' | 'ended' | 'unknown';
-
-/** A team's user has a role without permissions, whose name identifies the CA of its file. */
-const issuerRolePrefix = 'signed-by-';
-
-/** The newest first. */
-function issuerRolesOf({ member }: MemberFile): readonly string[] {
-  return ClusterAuthority.fingerprintsForClients(member.secrets).map((each) => issuerRolePrefix + each);
-}
-
 export async function readFileState(context: Context, { user }: Account, file: MemberFile): Promise<FileState> {
   const { roles } = await context.call('userGet', { name: user }, 'read');
-  const role = roles.find((each) => each.startsWith(issuerRolePrefix));
-  const { epoch, rotationSteps = 0 } = file.member;
-  // A user from 0.6 has no such role. Its file has worked for as long as the cluster's first secret.
-  if (role === undefined && (epoch > 0 || rotationSteps > 1)) return 'unknown';
-  const age = role === undefined ? rotationSteps : issuerRolesOf(file).indexOf(role);
-  return age < 0 ? 'ended' : age === 0 ? 'current' : 'rotating';
+  return fileStateOf(roles, file.member);
 }
 
 /** Adds the user, and writes its file. */
 export async function issueFile(context: Context, account: Account, target: Target): Promise<void> {
-  const [issuerRole] = issuerRolesOf(target.file) as readonly [string];
+  const [issuerRole] = issuerRolesOf(target.file.member) as readonly [string];
   await addRole(context, issuerRole);
   await addTeamRole(context, account.team);
   try {
