@@ -59,7 +59,7 @@ test('A3: a restore readmits no withdrawn file, and only the teams that are name
 
   await cluster.wipe('a');
   const flags = [`--cluster-file=${cluster.memberFile}`, '--name=a', `--data-dir=${cluster.dataDir('a')}`];
-  expect((await runProgram(['restore', at('backup.db'), ...flags])).stderr).toContain(
+  expect((await runProgram(['restore', at('backup.db'), ...flags])).lines.join()).toContain(
     'first run `leasehold init --start-over',
   );
   const output = cluster.init('--start-over', '--found-within=0');
