@@ -112,10 +112,12 @@ class Operation {
     const operators = this.#jobs.slice(0, jobCount / 2).map((checks) => this.#operate(checks, endMs));
     await Promise.all([this.#injectFaults(endMs), ...operators]);
     [this.#sickness, this.#isEnding] = ['healthy', true];
-    const lastMs = this.#nowMs;
-    await this.#sleep(3 * intervalMs);
+    await this.#sleep(Math.max(0, this.#calmFromMs - this.#nowMs));
+    // The start of this time reports an earlier run that was lost.
+    const lastMs = this.#nextTimeMs;
+    await this.#sleep(lastMs + recoveryMs - this.#nowMs);
     for (const checks of this.#jobs) {
-      for (let timeMs = firstMs; timeMs < lastMs + intervalMs; timeMs += intervalMs) {
+      for (let timeMs = firstMs; timeMs <= lastMs; timeMs += intervalMs) {
         this.#count(checks.checkFate(timeMs));
       }
     }

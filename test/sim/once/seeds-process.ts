@@ -14,7 +14,7 @@ const [first = '1', count, stride = '1', ...options] = process.argv.slice(2);
 const trace = options.includes('trace') ? (line: string): void => void process.stderr.write(`${line}\n`) : undefined;
 
 async function runAll(seed: bigint): Promise<RunReport> {
-  if (options.includes('short')) return await runOperation(seed, { minutes: 4, members: 1 }, trace);
+  if (options.includes('short')) return await runOperation(seed, { minutes: 2, members: 1 }, trace);
   const report = await runJobs(seed, periods, trace);
   const named = (prefix: string, { counts }: RunReport): Record<string, number> =>
     Object.fromEntries(Object.entries(counts).map(([name, count]) => [`${prefix}: ${name}`, count]));

@@ -8,6 +8,7 @@ import { sleep } from '../../../src/client/clock.ts';
 import type { TestMember } from '../../../src/testing/member.ts';
 import { type ClientProcess, TestCluster } from '../../../src/testing/test-cluster.ts';
 import { asOnEtcd } from '../../client/as-on-etcd.ts';
+import { onHost } from '../../client/on-host.ts';
 import type { RunReport, Trace } from '../api/run.ts';
 import { Violation } from '../violation.ts';
 import { scheduledTimes } from './calendar.ts';
@@ -148,7 +149,8 @@ class Year {
     process.jumpWall(this.#isEtcd ? smallMs : random.pick([0, smallMs, -5 * hourMs, 2 * dayMs, 300 * dayMs]));
     const instance: Instance = { process, clock, jobs: new Set() };
     this.#instances[index] = instance;
-    const client = new Client({ endpoints: cluster.endpoints, clock, connect: process.connect });
+    const settings = { endpoints: cluster.endpoints, clock, connect: process.connect };
+    const client = onHost(`host-${index}`, () => new Client(settings));
     if (this.#isEtcd) asOnEtcd(client);
     const seconds = random.pick(['', '0 ']);
     const onError = (error: unknown, { kind }: ScheduleFailure): void => {
