@@ -115,7 +115,7 @@ test('a mistake fails with the right call, and changes nothing', () =>
 test('every method of the client checks its arguments, and those that return a promise reject', () =>
   simulated(async ({ client }) => {
     const names = [Client.prototype, Object.getPrototypeOf(Client.prototype)].flatMap(Object.getOwnPropertyNames);
-    const synchronous = ['scan', 'txn', 'watch', 'scanLocks', 'election', 'registry', 'keepAlive', 'scanLeases'];
+    const synchronous = ['scan', 'txn', 'watch', 'scanLocks', 'election', 'registry', 'keepAlive', 'scanLeases', 'job'];
     for (const name of names.filter((each) => !['constructor', 'close', 'leaseParts'].includes(each))) {
       if (synchronous.includes(name)) expect(() => client[name](work)).toThrow(`client.${name}(`);
       else await expect(client[name](work)).rejects.toThrow(`client.${name}(`);
