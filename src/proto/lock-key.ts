@@ -30,6 +30,12 @@ export function leaseOfLockKey(key: string): bigint | undefined {
 /** A generated lease ID has 12 to 16 hexadecimal digits, with rare exceptions. A time in milliseconds is not one. */
 const generatedIdPattern = /^(?!\d{1,13}$)[0-9a-f]{12,16}$/;
 
+/** Whether a key is named like a lock's whose lease has a generated ID. Its lease may be any. */
+export function hasGeneratedLockName(key: string): boolean {
+  const slash = key.lastIndexOf('/');
+  return slash >= 0 && generatedIdPattern.test(parseSuffix(key.slice(slash + 1))?.leaseDigits ?? '');
+}
+
 /**
  * Returns the mode if the key belongs to a lock or an election. The lock's name is the part before the last slash.
  *

@@ -14,6 +14,7 @@ import type {
   ProposalResponse,
   UnavailableReason,
 } from '../core/node/requests/response.ts';
+import type { TeamSize } from '../core/node/space/shares.ts';
 import { decodeMembership } from '../core/raft/confchange/membership.ts';
 import { type MemberId, NO_MEMBER } from '../core/raft/entry.ts';
 import type { WatchHub } from '../core/state/watch/hub.ts';
@@ -269,6 +270,10 @@ export class LocalMember implements Member {
 
   findNextToExpire(countMax: number): Steps<readonly LeaseId[]> {
     return findNextToExpire(this.#node.machine.lessor, this.#node, countMax);
+  }
+
+  get teamSizes(): readonly TeamSize[] {
+    return this.#node.space.teamSizes;
   }
 
   status(): MemberStatus {

@@ -4,6 +4,7 @@
 
 import { threadScenarios } from '../client/lease/thread-scenarios.ts';
 import { recoveryScenarios } from '../core/node/recovery-scenarios.ts';
+import { fillSpace } from '../core/node/space/team-scenario.ts';
 import { checkConflictingAppends } from '../core/raft/support/conflicting-appends.ts';
 import { checkFollowerCommits, checkWithheldAnnouncements } from '../core/raft/support/follower-commits.ts';
 import { shorterAppend } from '../core/raft/support/shorter-append.ts';
@@ -157,6 +158,7 @@ export const scenarios: Readonly<Record<string, Scenario>> = {
   'lease-listing': checkLeaseListing,
   'leased-txns': checkTxnLeases,
   'auth-model': runAuthModel,
+  'team-fills-space': fillSpace,
   'lease-cache-invalidation': checkLeaseCacheInvalidation,
   'permission-revoked': permissionRevoked,
   'password-changed': passwordChanged,

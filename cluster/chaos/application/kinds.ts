@@ -2,7 +2,7 @@
  * Sorts the application's locks into kinds, and counts the faults that hit each. A kind is a type of lock with a
  * pattern of names, and stands for one piece of the application's code.
  */
-import { jobKeyPrefix } from '../../../src/client/listing/jobs.ts';
+import { jobKeyPrefix } from '../../../src/proto/coordination-key.ts';
 import type { LockMode } from '../../../src/proto/lock-key.ts';
 import { beginsWith, patternOf, widerPatterns } from './names.ts';
 import type { Fault, Selection } from './options.ts';

@@ -1,7 +1,7 @@
 /** Follows the locks and elections of the application from the events of their keys. Times are the journal's. */
 import type { DeleteEvent, KeyValue } from '../../../src/client/client.ts';
 import { decodeIdentity, type Identity } from '../../../src/client/listing/identity.ts';
-import { jobKeyPrefix } from '../../../src/client/listing/jobs.ts';
+import { jobKeyPrefix } from '../../../src/proto/coordination-key.ts';
 import { isAdmitted, type LockMode, parseLockKey } from '../../../src/proto/lock-key.ts';
 import { Activity } from './activity.ts';
 import { type Subject, subjectOf } from './kinds.ts';

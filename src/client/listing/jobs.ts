@@ -1,5 +1,6 @@
 /** The keys of a job, and the records in them (docs/develop/jobs.md#key-layout). */
 
+import { jobKeyPrefix } from '../../proto/coordination-key.ts';
 import { escapeSlashes } from './escape.ts';
 import { decodeUtf8 } from './text.ts';
 
@@ -130,8 +131,6 @@ export interface ScheduleValue {
 export const noSchedule: ScheduleValue = { scheduled: undefined, pauses: [], request: undefined };
 
 export const earlierRunsMax = 4;
-/** The start of every job's keys. */
-export const jobKeyPrefix = 'once:';
 const recordSuffix = ':last';
 /** No escaped name contains `%s`. */
 const scheduleSuffix = '%schedule';

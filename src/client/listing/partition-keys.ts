@@ -1,4 +1,5 @@
 /** The keys and values of a group of partitions (docs/develop/partitions.md#key-layout), for all who read them. */
+import { partitionKeyPrefix } from '../../proto/coordination-key.ts';
 import { leaseOfLockKey } from '../../proto/lock-key.ts';
 import { escapeSlashes } from './escape.ts';
 import { decodeIdentity, encodeIdentity, type Identity, labelLengthMax } from './identity.ts';
@@ -17,8 +18,6 @@ export interface InstanceState extends Pick<Identity, 'host' | 'pid' | 'label'> 
   /** The last error of those. */
   readonly error: string | undefined;
 }
-
-export const partitionKeyPrefix = 'partitions:';
 
 /** The start of all keys of the group. */
 export function groupPrefix(name: string): string {

@@ -1,7 +1,9 @@
 /** Implements `client.listPartitions`. */
+
+import { partitionKeyPrefix } from '../../proto/coordination-key.ts';
 import type { Core } from '../core.ts';
 import { listAll } from '../kv/pages.ts';
-import { groupPrefix, partitionKeyPrefix } from '../listing/partition-keys.ts';
+import { groupPrefix } from '../listing/partition-keys.ts';
 import { type PartitionGroup, toPartitionGroups } from '../listing/partitions.ts';
 import type { CallSettings } from '../transport/calls.ts';
 

@@ -35,6 +35,7 @@ import { Float64Column } from '../../base/collections/columns.ts';
 import { IdTable, NO_SLOT } from '../../base/collections/id-table.ts';
 import type { Sequence } from '../../base/collections/paged-list.ts';
 import { runToCompletion, type Steps } from '../../base/steps.ts';
+import { teamNumberMin, teamsMax } from '../../proto/team.ts';
 import type { BackendOp } from '../store/backend.ts';
 import type { LeaseId } from '../store/commands/command.ts';
 import type { LeaseAttachments } from '../store/leases.ts';
@@ -64,6 +65,8 @@ export class Lessor implements LeaseAttachments {
   /** The remaining TTL at the last checkpoint, or 0 without one. */
   readonly #remainingMs = new Float64Column();
   readonly #attached: AttachedKeys;
+  /** The number of leases for each team's number, from `teamNumberMin` on. */
+  readonly #teamCounts = new Int32Array(teamsMax);
   /** Incremented whenever a lease is granted or revoked, or a key is attached or detached. */
   changeCount = 0;
   #lastStamp = 0;
@@ -88,6 +91,10 @@ export class Lessor implements LeaseAttachments {
 
   get count(): number {
     return this.#ids.size;
+  }
+
+  countOfTeam(number: number | undefined): number {
+    return number === undefined ? 0 : (this.#teamCounts[number - teamNumberMin] ?? 0);
   }
 
   get attachedKeyCount(): number {
@@ -190,6 +197,7 @@ export class Lessor implements LeaseAttachments {
     this.changeCount++;
     this.#stamps.set(slot, 0);
     if (this.remainingMsAt(slot) !== 0) this.#remainingMs.set(slot, 0);
+    this.#countForTeam(slot, -1);
     this.#ids.remove(slot);
   }
 
@@ -289,6 +297,12 @@ export class Lessor implements LeaseAttachments {
     this.#stamps.set(slot, stamp);
     this.#grantedMs.set(slot, grantedMs);
     if (remainingMs !== 0) this.#remainingMs.set(slot, remainingMs);
+    this.#countForTeam(slot, 1);
+  }
+
+  #countForTeam(slot: number, change: number): void {
+    const at = (this.#ids.hiAt(slot) >> 16) - teamNumberMin;
+    if (at >= 0) this.#teamCounts[at] = (this.#teamCounts[at] as number) + change;
   }
 
   #addToChecksum(slot: number): void {

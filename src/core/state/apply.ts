@@ -20,6 +20,7 @@ import { applyFreeze, applyFreezeCheckpoint, isFrozen } from '../lessor/freeze.t
 import type { Lessor } from '../lessor/lessor.ts';
 import { revokeEmptiedLeases, TxnLeases } from '../lessor/txn-leases.ts';
 import type { Term } from '../raft/entry.ts';
+import type { AuthChange } from '../store/commands/auth-change.ts';
 import type { Command, DeleteRange, OriginatedCommand } from '../store/commands/command.ts';
 import type { AppliedCommand, DoneResult, Outcome, Result } from '../store/commands/outcome.ts';
 import { applyBump } from '../store/mvcc/bump.ts';
@@ -136,7 +137,7 @@ function dispatch(
     case 'changeMember':
       return { type: 'done', touched: 0 };
     case 'authChange':
-      return users.apply(command);
+      return applyAuthChange(users, kv, command);
     case 'raise':
       return { type: 'done', touched: Number(raiseFormat(scalars, command.format)) };
     case 'freeze':
@@ -189,4 +190,11 @@ function finishCommand({ lessor, kv }: StateParts, result: Result | Rejection, o
   const revision = kv.revisions.current;
   if (result.type === 'rejected') return { ok: false, revision, reason: result.reason };
   return { ok: true, revision, result };
+}
+
+function* applyAuthChange(users: AuthStore, kv: KvStore, change: AuthChange): Steps<DoneResult | Rejection> {
+  const result = users.apply(change);
+  if (users.user(change.user) === undefined) kv.teamUsage.removeUser(change.user);
+  else yield* kv.teamUsage.addUsers([change.user]);
+  return result;
 }

@@ -16,6 +16,8 @@ import { StateMachine } from './state-machine.ts';
 
 /** Each record costs one work unit (see `base/load-steps.ts`), plus one per this many bytes. */
 const smallRecordBytes = 512;
+/** The work units of one step in which the teams' keys are counted. */
+const countingStepWork = 200;
 const inconsistentKeys: Readonly<BackendCorruption> = new BackendCorruption('key records are inconsistent');
 
 /** A loader is single-use, and must be discarded after it reports corruption. */
@@ -72,6 +74,7 @@ export class StateLoader {
       return new BackendCorruption('a lease has a stamp that was never issued');
     }
     if (!(yield* machine.restoreKeys(this.#versions, sums.version))) return inconsistentKeys;
+    for (const _ of machine.teamUsage.addUsers(machine.users.userNames())) yield countingStepWork;
     assert(machine.digest() === meta.digest, 'D3: a restored state must match the stored digest');
     return machine;
   }

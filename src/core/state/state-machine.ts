@@ -47,6 +47,7 @@ import { sealRecord } from '../store/records/records.ts';
 import { type StateCounters, stateDigest } from '../store/records/state-digest.ts';
 import type { WriteQueue } from '../store/records/write-queue.ts';
 import { Scalars } from '../store/scalars.ts';
+import type { TeamUsage } from '../store/team-usage.ts';
 import { Alarms } from './alarms.ts';
 import { applyCommands, type StateParts } from './apply.ts';
 import { Authorizer } from './auth/authorizer.ts';
@@ -146,6 +147,10 @@ export class StateMachine {
   /** `sizeBytes` without the history: replaced values, and deleted keys with their tombstones. */
   get liveBytes(): number {
     return this.#kv.liveBytes + this.lessor.sizeBytes + this.users.sizeBytes;
+  }
+
+  get teamUsage(): TeamUsage {
+    return this.#kv.teamUsage;
   }
 
   /** Returns the `stateDigest`. */

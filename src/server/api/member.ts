@@ -11,6 +11,7 @@ import type { LeaseQueryInput } from '../../core/node/input.ts';
 import type { LeaseHistory } from '../../core/node/lease-history.ts';
 import type { WaitLeft } from '../../core/node/recovery.ts';
 import type { ClientLeaseResponse } from '../../core/node/requests/response.ts';
+import type { TeamSize } from '../../core/node/space/shares.ts';
 import type { MemberId } from '../../core/raft/entry.ts';
 import type { StateMachine } from '../../core/state/state-machine.ts';
 import type { WatchHub } from '../../core/state/watch/hub.ts';
@@ -181,6 +182,8 @@ export interface Member {
   readonly leaseHistory: LeaseHistory;
   readonly leaseCallers: LeaseCallers;
   readonly fileUses: FileUses;
+  /** Empty without teams. */
+  readonly teamSizes: readonly TeamSize[];
   readonly lostLeases: LostLeases;
   /** Tells how long a lock has been held. */
   readonly holdTimer: HoldTimer;

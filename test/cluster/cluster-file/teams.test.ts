@@ -281,3 +281,23 @@ test('administrative acts leave one audit line each, ordinary locks none, and a 
   await cluster.complete();
   expect(cluster.log('c').slice(logged)).not.toMatch(/"audit"|frozen/);
 });
+
+test('a team that fills the quota is refused and named, while locks and jobs of all teams continue (A4)', async () => {
+  const cluster = await createCluster(['a']);
+  await cluster.startAll(['--quota-backend-bytes=5000000']);
+  const { path, run, admin, issue } = tools(cluster);
+  for (const team of ['billing', 'search']) await issue('add', team, team);
+  const [billing, search] = ['billing', 'search'].map((team) => cluster.client({ clusterFile: path(team) }));
+  const fill = async () => {
+    for (let serial = 0; serial < 100; serial++) await search.put(`cache/${serial}`, Buffer.alloc(100_000));
+  };
+  await expect(fill()).rejects.toMatchObject({ code: 'no_space' });
+  for (const client of [billing, search]) {
+    await client.lock('invoice/42', () => {});
+    await client.once('report', { occurrence: 'first' }, () => {});
+  }
+  await billing.put('invoice/42/total', Buffer.alloc(100_000));
+  expect(await admin('team', 'list')).toMatch(/^billing +billing\/ +10\d kB .*\nsearch +search\/ +4\.4 MB /m);
+  expect((await run(cluster.memberFile, 'doctor')).out).toMatch(/^FAIL +teams +search takes 4\.4 MB, and may add/m);
+  expect((await run(path('billing'), 'doctor')).out).not.toContain('search takes');
+});

@@ -164,4 +164,38 @@ export const authMutants: readonly Mutant[] = [
     caughtBy: ['D1', 'A1', 'D3', 'R11'],
     searches: ['sim:users'],
   },
+  {
+    id: 'U15',
+    what: 'the largest team is not refused first',
+    edits: [
+      edit(
+        'src/core/node/space/space.ts',
+        "if (share === 'exceeded' && this.usedBytes < this.#quotaBytes) return false;",
+        '',
+      ),
+    ],
+    caughtBy: ['A4'],
+    searches: ['scenario:team-fills-space'],
+  },
+  {
+    id: 'U16',
+    what: 'locks get no space beyond the quota',
+    edits: [edit('src/core/node/space/space.ts', "if (share === 'guaranteed') return true;", '')],
+    caughtBy: ['A4'],
+    searches: ['scenario:team-fills-space'],
+  },
+  {
+    id: 'U17',
+    what: "leases do not count towards a team's size",
+    edits: [edit('src/core/node/space/shares.ts', ' + leases * leaseQuotaBytes;', ';')],
+    caughtBy: ['A4'],
+    searches: ['scenario:team-fills-space'],
+  },
+  {
+    id: 'U18',
+    what: "history does not count towards a team's size",
+    edits: [edit('src/core/node/space/shares.ts', "countsHistory ? 'retainedBytes' : 'liveBytes'", "'liveBytes'")],
+    caughtBy: ['A4'],
+    searches: ['scenario:team-fills-space'],
+  },
 ];

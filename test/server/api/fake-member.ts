@@ -49,6 +49,7 @@ export class FakeMember implements Member {
   readonly leaseHistory = new LeaseHistory();
   readonly leaseCallers = new LeaseCallers();
   readonly fileUses = new FileUses();
+  readonly teamSizes = [];
   readonly lostLeases = new LostLeases(
     this.leaseHistory,
     this.leaseCallers,

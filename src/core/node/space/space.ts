@@ -24,6 +24,7 @@ import type { HealthReport, SpaceStatus } from '../peer-message.ts';
 import type { Ports } from '../ports.ts';
 import { type HistoryBounds, HistoryLimit } from './history-limit.ts';
 import { LocalSpace } from './local-space.ts';
+import { Shares, type TeamSize } from './shares.ts';
 
 /** Below this share of the quota, a command that does not fit is rejected without an alarm. */
 const alarmRatioMin = 0.5;
@@ -49,6 +50,8 @@ export class Space {
   readonly #machine: () => StateMachine;
   /** The largest quota that a majority has. */
   #quotaBytes: number;
+  /** The largest state for which a majority has disk space and memory. */
+  #capacityBytes = Number.POSITIVE_INFINITY;
   /** See `SpaceStatus.rejectedBytes`. */
   #rejectedBytes = 0;
   /** The voters with a shortage if no majority has room, and otherwise none. */
@@ -91,7 +94,12 @@ export class Space {
 
   /** Whether a delete could decide if the next write fits. */
   get isNearQuota(): boolean {
-    return this.usedBytes + ampleQuotaBytes > this.#quotaBytes;
+    return this.usedBytes + ampleQuotaBytes > this.#quotaBytes || this.#shares()?.isAmple(ampleQuotaBytes) === false;
+  }
+
+  /** Empty without teams. */
+  get teamSizes(): readonly TeamSize[] {
+    return this.#shares()?.sizes() ?? [];
   }
 
   /** Why commands that grow the state are rejected, apart from an operator's alarm. */
@@ -138,6 +146,7 @@ export class Space {
     this.local.tick(nowMs);
     this.#updateMajority();
     this.#quotaBytes = majorityValue(this.#ofVoters('quotaBytes'));
+    this.#capacityBytes = majorityValue(this.#ofVoters('capacityBytes', Infinity));
     if (this.#options.limitsHistory !== false) this.historyLimit.setBounds(this.#historyBounds(), nowMs);
     // Followers do this too, so that a new leader does not begin by sending a snapshot.
     this.#raft.pauseReplication([...this.#health.peers.keys()].filter((member) => this.#shouldPause(member)));
@@ -158,10 +167,27 @@ export class Space {
       return false;
     }
     const bytes = newBytes + rewrittenBytes(command, machine.valueBytes);
+    const share = this.#judgeShare(command, bytes);
+    if (share === 'guaranteed') return true;
+    // An alarm would stop the other teams too.
+    if (share === 'exceeded' && this.usedBytes < this.#quotaBytes) return false;
     if (this.usedBytes + bytes < this.#quotaBytes) return this.#rejectedBytes === 0;
     this.#rejectionTick = this.#ticks;
     if (this.#rejectedBytes === 0 && this.usedBytes >= alarmRatioMin * this.#quotaBytes) this.#setRejectedBytes(bytes);
     return false;
+  }
+
+  #judgeShare(command: Command, bytes: number): ReturnType<Shares['judge']> {
+    const shares = this.#shares();
+    if (shares === undefined || (this.#rejectedBytes === 0 && shares.isAmple(bytes))) return 'within';
+    return shares.judge(command, bytes);
+  }
+
+  /** Undefined without teams. */
+  #shares(): Shares | undefined {
+    const machine = this.#machine();
+    if (machine.teamUsage.teams.size === 0) return undefined;
+    return new Shares(machine, Math.min(this.#quotaBytes, this.#capacityBytes), this.#options.limitsHistory === false);
   }
 
   /** The reports precede the rejection or the response, so that its client finds the alarm as it is now. */
@@ -218,7 +244,7 @@ export class Space {
   }
 
   /** A voter that is down keeps its last value. One that has reported none has `assumed`, or else ours. */
-  #ofVoters(field: 'quotaBytes' | 'safeCapacityBytes' | 'diskCapacityBytes', assumed?: number): number[] {
+  #ofVoters(field: Exclude<keyof SpaceStatus, 'shortage' | 'rejectedBytes'>, assumed?: number): number[] {
     const { id, configuration } = this.#raft;
     const own = this.status[field];
     return configuration.voters.map((voter) =>

@@ -167,6 +167,21 @@ export class KeyIndex {
     return sortedByKey(versions).slice(0, count);
   }
 
+  /** Yields the newest versions of the live keys with the prefix, and then of the dead ones. No key may change. */
+  *newestWithPrefix(prefix: ByteString): Generator<KeyVersion> {
+    for (const tree of [this.#live, this.#dead]) {
+      for (let from: ByteString | undefined = prefix; from !== undefined;) {
+        const page: KeyVersion[] = [];
+        tree.scan(from, undefined, (slot) => {
+          const newest = this.keys.newest(slot);
+          return newest.key.startsWith(prefix) && page.push(newest) < pageKeys;
+        });
+        from = page.length < pageKeys ? undefined : `${(page.at(-1) as KeyVersion).key}\0`;
+        yield* page;
+      }
+    }
+  }
+
   countLive(interval: Interval): number {
     return this.#live.count(interval.from, interval.to);
   }

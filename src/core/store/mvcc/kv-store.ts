@@ -30,6 +30,7 @@ import { chargedVersionBytes, quotaSize, versionQuotaBytes } from '../quota.ts';
 import { RecordSum } from '../records/record-sum.ts';
 import { WriteQueue } from '../records/write-queue.ts';
 import type { Scalars } from '../scalars.ts';
+import { TeamUsage } from '../team-usage.ts';
 import { Compaction } from './compaction.ts';
 import { type DeleteCause, deleteCauses } from './delete-cause.ts';
 import { History } from './history.ts';
@@ -66,6 +67,7 @@ export class KvStore {
   /** The sum of the hashes of all versions removed by sweeps. HashKV includes them. */
   readonly swept = new RecordSum();
   readonly compaction: Compaction;
+  readonly teamUsage: TeamUsage;
   /** The current or most recent scan for versions that were corrupted in memory. */
   memoryCheck: MemoryCheck | undefined;
   /** Step sizes for reads and writes. Tests lower them. */
@@ -82,6 +84,7 @@ export class KvStore {
     this.index = new KeyIndex(keys, seed);
     this.history = new History(keys, revisions);
     this.compaction = new Compaction(this);
+    this.teamUsage = new TeamUsage(this.index);
     this.#lessor = lessor;
     this.#scalars = scalars;
   }
@@ -194,6 +197,7 @@ export class KvStore {
     for (let i = 0; i < count; i++) {
       const version = this.index.keys.versionAt(slot, i);
       this.memoryCheck?.onSwept(version);
+      this.teamUsage.onSwept(version);
       this.records.removeVersion(version, this.swept);
       this.#contentBytes -= version.keyLength + version.valueLength;
     }
@@ -234,6 +238,7 @@ export class KvStore {
     const version = this.index.keys.blocks.at(address);
     this.#contentBytes += content.key.length + content.value.length;
     this.#versionCount += 1;
+    this.teamUsage.onAdded(version, previous);
     return version;
   }
 

@@ -7,6 +7,7 @@ import { emptyBytes, toBytes } from '../../../base/bytes.ts';
 import { lessorClockStepMsMax } from '../../../base/limits.ts';
 import { release } from '../../../base/release.ts';
 import type { MemberId } from '../../../core/raft/entry.ts';
+import { parseTeamUser } from '../../../proto/team.ts';
 import type { RecentLine } from '../../log/recent-lines.ts';
 import type { Metrics } from '../../metrics/metrics.ts';
 import { statusErrors } from '../maintenance/service.ts';
@@ -38,7 +39,7 @@ export function lookService({ member, headers, metrics }: Api): ServiceMethods {
   let cached: Promise<readonly Sparse<MemberLook>[]> | undefined;
   let cachedAtMs = Number.NEGATIVE_INFINITY;
   return {
-    '/leasehold.v1.Cluster/Look': unary('Look', async ({ history }, ctx) => {
+    '/leasehold.v1.Cluster/Look': unary('Look', async ({ history, teamSizes: withSizes }, ctx) => {
       const nowMs = member.clock.nowMs();
       if (cached === undefined || nowMs - cachedAtMs >= cacheTtlMs) {
         cachedAtMs = nowMs;
@@ -58,7 +59,9 @@ export function lookService({ member, headers, metrics }: Api): ServiceMethods {
         rangeEnd: toBytes(to ?? '\0'),
       }));
       const user = authorizer.enabled ? ctx.caller?.user : '';
-      return { header: headers.now(), members: redacted, user, readable, ...describeRecovery(member) };
+      const ownTeam = parseTeamUser(user)?.team;
+      const teamSizes = withSizes ? member.teamSizes.filter(({ team }) => isRoot || team === ownTeam) : [];
+      return { header: headers.now(), members: redacted, user, readable, teamSizes, ...describeRecovery(member) };
     }),
   };
 }

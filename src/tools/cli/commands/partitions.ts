@@ -1,7 +1,7 @@
 /** `leasectl partitions` shows who owns the partitions of each group, and which have no owner or keep failing. */
 import { hasCode } from '../../../client/errors.ts';
 import { KeyScan } from '../../../client/listing/key-scan.ts';
-import { type PartitionKey, partitionKeyPrefix } from '../../../client/listing/partition-keys.ts';
+import type { PartitionKey } from '../../../client/listing/partition-keys.ts';
 import {
   formatPartitions,
   type PartitionGroup,
@@ -9,6 +9,7 @@ import {
   partitionTitles,
   readPartitionGroups,
 } from '../../../client/listing/partitions.ts';
+import { partitionKeyPrefix } from '../../../proto/coordination-key.ts';
 import type { Command, Context } from '../context.ts';
 import { badArgs, formatError, generalError } from '../exit.ts';
 import { openKeySource } from '../key-source.ts';

@@ -12,6 +12,7 @@ import { formatDuration } from '../../diagnosis/rows.ts';
 import { type Command, type Context, requireNoArguments, requireOneArgument } from '../context.ts';
 import { badArgs, generalError } from '../exit.ts';
 import { switchFlag, valueFlag } from '../flags.ts';
+import { formatBytes } from '../output/go-format.ts';
 import { alignColumns, formatTable } from '../output/table.ts';
 import {
   type Account,
@@ -23,7 +24,7 @@ import {
 } from '../team/accounts.ts';
 import { prepareCluster, sharedUser } from '../team/enable.ts';
 import { issueFile, readFileState, type Target, writeFile } from '../team/files.ts';
-import { findLastUses, type LastUses, waitForMembers } from '../team/members.ts';
+import { findLastUses, type LastUses, readTeamSizes, waitForMembers } from '../team/members.ts';
 import { loadMemberFile } from '../tls.ts';
 
 const outFlag = valueFlag('out', '', "Folder for the team's client.json; by default its name");
@@ -186,35 +187,40 @@ const stateTexts: Readonly<Record<FileState, string>> = {
 
 const list: Command = {
   name: 'team list',
-  summary: 'List the teams, with a line for each file that is not withdrawn, and its last use',
+  summary: 'List the teams and their sizes, with a line for each file that is not withdrawn, and its last use',
   about: 'With member.json, it shows whether a rotation, a restore or a start-over has ended the file.',
   prints: 'rows',
   async run(context) {
     requireNoArguments(context, 'team list takes no arguments');
     const lastUses = await findLastUses(context);
     const { uses, absent } = lastUses;
+    const sizes = new Map(
+      (await readTeamSizes(context)).map((size) => [size.team, Number(size.dataBytes + size.coordinationBytes)]),
+    );
     const teams = (await listFiles(context)).map(({ team, user, state }) => ({
       team,
       namespace: teamNamespace(team),
+      sizeBytes: sizes.get(team),
       user,
       state,
       usedFrom: uses.get(user)?.address,
       usedAgoMs: uses.has(user) ? Number(uses.get(user)?.agoMs) : undefined,
     }));
-    const titles = ['TEAM', 'NAMESPACE', 'USER', 'FILE', 'LAST USED'];
-    const rows = teams.map(({ team, namespace, user, state }) =>
-      [team, namespace, user, stateTexts[state], describeUse(uses.get(user), lastUses)].map((text) =>
-        escapeControls(text),
-      ),
-    );
+    const titles = ['TEAM', 'NAMESPACE', 'SIZE', 'USER', 'FILE', 'LAST USED'];
+    const rows = teams.map(({ team, namespace, sizeBytes, user, state }) => {
+      const size = sizeBytes === undefined ? 'not known' : formatBytes(BigInt(sizeBytes));
+      const cells = [team, namespace, size, user, stateTexts[state], describeUse(uses.get(user), lastUses)];
+      return cells.map((text) => escapeControls(text));
+    });
     context.output.rows({
       simple: () => alignColumns([titles, ...rows], { leftAligned: titles.length }).map((line) => `${line}\n`),
       table: () => formatTable(titles, rows),
       json: () => ({ teams, absentMembers: absent }),
       fields: (lines) => {
-        for (const { team, namespace, user, state, usedFrom = '', usedAgoMs } of teams) {
+        for (const { team, namespace, sizeBytes, user, state, usedFrom = '', usedAgoMs } of teams) {
           lines.quoted('Team', team).quoted('Namespace', namespace).quoted('User', user).quoted('UsedFrom', usedFrom);
           lines.quoted('State', state);
+          if (sizeBytes !== undefined) lines.plain('SizeBytes', sizeBytes);
           if (usedAgoMs !== undefined) lines.plain('UsedAgoMs', usedAgoMs);
         }
       },

@@ -156,7 +156,7 @@ const metricChecks: readonly MetricCheck[] = [
       if (live === undefined) return formatUsage(ratio);
       return `${formatUsage(total)}: ${formatPercent(live)} live data, ${formatPercent(total - live)} history`;
     },
-    fix: 'compact (leasectl compaction REVISION), delete keys, or raise --quota-backend-bytes on all members',
+    fix: 'delete keys, or raise --quota-backend-bytes on all members; if history takes much, compact (leasectl compaction REVISION)',
   },
 ];
 

@@ -1,6 +1,6 @@
-/** Asks every member what it has applied, and which files of teams it has seen. */
+/** Asks every member what it has applied, which files of teams it has seen, and how large the teams are. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { FileUse, MemberLook } from '../../../proto/generated/messages.ts';
+import type { FileUse, MemberLook, TeamSize } from '../../../proto/generated/messages.ts';
 import type { Context } from '../context.ts';
 
 const pollMs = 200;
@@ -37,4 +37,9 @@ export async function findLastUses(context: Context): Promise<LastUses> {
 
 export async function lookAtMembers(context: Context): Promise<readonly MemberLook[]> {
   return (await context.call('look', {}, 'read')).members;
+}
+
+/** A member of release 0.6.0 reports none. */
+export async function readTeamSizes(context: Context): Promise<readonly TeamSize[]> {
+  return (await context.call('look', { teamSizes: true }, 'read')).teamSizes;
 }
