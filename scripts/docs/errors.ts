@@ -47,6 +47,10 @@ const remedies: Readonly<Partial<Record<ErrorName, string>>> = {
   memberLags:
     'Ends a `Lock` or `Campaign` that was waiting. Its key may remain; see [the rules](../develop/other-languages.md#using-the-lock-and-election-rpcs).',
   behindLeader: 'Not applied. Use another member; see [Catching up](../operate/availability.md#catching-up).',
+  badLockRequest: 'The rest of the message names the field and its form.',
+  lockHeld: 'The rest of the message names the holder. Set `wait` to queue for the lock.',
+  lockLost: 'Stop the work. The rest of the message gives the cause.',
+  placeLost: 'The key of a waiting [HTTP lock](../develop/other-languages.md) was deleted, or could not be renewed.',
   internal: 'A bug. Report it with the log of the member.',
 };
 

@@ -2,6 +2,7 @@
 
 import * as limits from '../../src/base/limits.ts';
 import { batchBytesMax, batchCallsMax } from '../../src/proto/batch-limits.ts';
+import { lockNameBytesMax, lockTtlHoursMax, lockWaitHoursMax } from '../../src/server/api/lock/http/options.ts';
 import { type ErrorName, errorText } from '../../src/server/api/wire/errors.ts';
 import { findFlag } from '../../src/server/config/flags/flags.ts';
 import { code, type Sections, table } from './markdown.ts';
@@ -36,10 +37,12 @@ export function limitSections(): Sections {
     ],
     ['Leases', count(limits.leasesMax), error('noSpace')],
     ['TTL', `${count(limits.leaseTtlSecondsMax)} s`, error('leaseTtlTooLarge')],
+    ['Name of an HTTP lock', size(lockNameBytesMax), error('badLockRequest')],
+    ['TTL and wait of an HTTP lock', `${lockTtlHoursMax} h and ${lockWaitHoursMax} h`, error('badLockRequest')],
     ['Leases in a batched keep-alive', count(limits.leasesPerKeepAliveMax), error('tooManyKeepAlives')],
     ['Watchers (shared)', count(limits.watchersMax), error('tooManyWatchers')],
     ['Watchers per stream', count(limits.watchersPerStreamMax), error('tooManyWatchers')],
-    ['Waiting Lock and Campaign requests (shared)', count(limits.lockWaitersMax), error('tooManyRequests')],
+    ['Waiting Lock, Campaign and Acquire requests (shared)', count(limits.lockWaitersMax), error('tooManyRequests')],
     [
       'Pending requests, each counted with 4 KiB extra (shared)',
       size(limits.pendingRequestBytesMax),

@@ -46,7 +46,9 @@ test('every leasehold.v1 method has an example, and all examples work', async ()
   const cluster = await ProcessCluster.start({ members: 1, proxied: false, flags: [etcdRevisions] });
   onTestFinished(() => cluster.stop());
   await cluster.ready(60_000);
-  for (const [, path, body, expected] of examples) {
+  let lockId = '';
+  for (const [, path, template, expected] of examples) {
+    const body = template.replace('"id":"ID"', `"id":"${lockId}"`);
     const response = await fetch(`http://${cluster.endpoints[0]}${path}`, { method: 'POST', body });
     let text = '';
     for await (const chunk of response.body) {
@@ -54,5 +56,6 @@ test('every leasehold.v1 method has an example, and all examples work', async ()
       if (text.includes(expected)) break;
     }
     expect(text, path).toContain(expected);
+    if (path.endsWith('/acquire')) lockId = JSON.parse(text).id;
   }
 });

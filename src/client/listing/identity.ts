@@ -3,6 +3,7 @@ import { escapeControls } from './escape.ts';
 
 export interface Identity {
   readonly host?: string | undefined;
+  /** 0 for an HTTP lock, whose `host` is the address that its member saw. */
   readonly pid?: number | undefined;
   readonly label?: string | undefined;
   /** The slot that the holder of a semaphore has claimed. */
@@ -56,5 +57,5 @@ function parseObject(text: string): Readonly<Record<string, unknown>> {
 /** Returns one line, such as `web-1 pid 812 (order 42)`. It is empty if nothing is known. */
 export function formatIdentity({ host, pid, label = '', slot }: Identity): string {
   const details = `${label === '' ? '' : ` (${label})`}${slot === undefined ? '' : `, slot ${slot}`}`;
-  return escapeControls(host === undefined ? label : `${host} pid ${pid}${details}`);
+  return escapeControls(host === undefined ? label : `${host}${pid === 0 ? '' : ` pid ${pid}`}${details}`);
 }

@@ -14,7 +14,9 @@ export interface LockParticipant {
   /** Its fencing token. */
   readonly token: bigint;
   readonly lease: bigint;
-  /** The host name and process ID. Undefined for elections and for etcd's clients. */
+  /**
+   * The host name and process ID. Undefined for elections and for etcd's clients. An HTTP lock has an address and 0.
+   */
   readonly host: string | undefined;
   readonly pid: number | undefined;
   /** The lock's `label`, or the start of an election candidate's value. */

@@ -63,6 +63,9 @@ export const methods = {
   '/leasehold.v1.Lease/Soonest': { kind: 'unary', request: 'SoonestRequest', response: 'SoonestResponse', paths: [ '/v1/lease/soonest' ] },
   '/leasehold.v1.Lease/List': { kind: 'unary', request: 'ListRequest', response: 'ListResponse', paths: [ '/v1/lease/list' ] },
   '/leasehold.v1.Lease/Explain': { kind: 'unary', request: 'ExplainRequest', response: 'ExplainResponse', paths: [ '/v1/lease/explain' ] },
+  '/leasehold.v1.Lock/Acquire': { kind: 'unary', request: 'AcquireRequest', response: 'AcquireResponse', paths: [ '/v1/locks/acquire' ] },
+  '/leasehold.v1.Lock/Renew': { kind: 'unary', request: 'RenewRequest', response: 'RenewResponse', paths: [ '/v1/locks/renew' ] },
+  '/leasehold.v1.Lock/Release': { kind: 'unary', request: 'ReleaseRequest', response: 'ReleaseResponse', paths: [ '/v1/locks/release' ] },
   '/leasehold.v1.Lock/HoldTimes': { kind: 'unary', request: 'HoldTimesRequest', response: 'HoldTimesResponse', paths: [ '/v1/lock/holdtimes' ] },
   '/leasehold.v1.Watch/Watch': { kind: 'bidi_stream', request: 'WatchRequest', response: 'WatchCausesResponse', paths: [ '/v1/watch' ] },
 } as const;

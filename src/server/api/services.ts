@@ -31,6 +31,7 @@ import { leaseListService } from './lease/list.ts';
 import { leaseService } from './lease/service.ts';
 import { soonestService } from './lease/soonest.ts';
 import { holdTimesService } from './lock/hold-times.ts';
+import { httpLockService } from './lock/http/service.ts';
 import { LockQueues } from './lock/queues.ts';
 import { electionService, lockService } from './lock/service.ts';
 import { maintenanceService } from './maintenance/service.ts';
@@ -67,6 +68,7 @@ export function createServices(member: Member, { metrics, onBug, ...options }: S
     ...leaseListService(api),
     ...explainService(api),
     ...lockService(api, queues),
+    ...httpLockService(api, queues),
     ...holdTimesService(api),
     ...electionService(api, queues),
   };

@@ -60,9 +60,13 @@ async function startMember() {
     await post('kv/txn', { success: keys.map((key) => ({ requestPut: { key, value, lease: leaseId } })) });
   }
   await Promise.all(Array.from({ length: 1_000 }, () => post('lease/grant', { TTL: 600 })));
-  // Calls of Lock and Campaign wait behind this one.
+  // Calls of Lock, Campaign and Acquire wait behind this one.
   await client.lock('name');
-  return { member, client, firstRevision: Number(header.revision) };
+  const acquired = await fetch(`http://${member.endpoint}/v1/locks/acquire`, {
+    method: 'POST',
+    body: '{"name":"own","ttl":"10m"}',
+  });
+  return { member, client, lockId: (await acquired.json()).id, firstRevision: Number(header.revision) };
 }
 
 /** Opens as many streams as one connection may have. Resolves when the member has parsed them, or has hung up. */
@@ -92,12 +96,18 @@ function frame(message: Uint8Array): Buffer {
 }
 
 test.for(Object.entries(methods))('%s', { timeout: 300_000 }, async ([path, { kind, request }]) => {
-  const { member, client, firstRevision } = await startMember();
-  const name = /Lock|Election/.test(path) ? Buffer.from('name') : 'name';
+  const { member, client, lockId, firstRevision } = await startMember();
+  const name = path.startsWith('/v3') ? Buffer.from('name') : 'name';
+  const id = /Renew|Release/.test(path) ? lockId : leaseId;
   const isOpen = kind === 'bidi_stream';
   for (const isRead of [false, true]) {
     const floods = Array.from({ length: streamsMax / streamsPerConnectionMax }, (_, n) => {
-      const fields = { ...costlyRequest(n % 2 === 0 ? smallKeyCount : keyCount, firstRevision), name };
+      const fields = {
+        ...costlyRequest(n % 2 === 0 ? smallKeyCount : keyCount, firstRevision),
+        name,
+        id,
+        wait: n % 2 === 0 ? '10m' : '',
+      };
       const message = frame(wire[request].encode(fields));
       // A stream may have only one batch in progress.
       const repeats = isOpen && request !== 'BatchRequest' ? 3 : 1;

@@ -41,7 +41,7 @@ const streamed = ['/etcdserverpb.Watch/Watch', '/etcdserverpb.Lease/LeaseKeepAli
 const lockMethods = /^\/v3(lock|election)pb\./;
 const isKnownError = (name: string, error: unknown): boolean =>
   error instanceof RpcError &&
-  (rows.has(`${error.code} ${error.message}`) ||
+  (rows.has(`${error.code} ${error.message.replace(/(?<=lock request|lock is held): .*/s, '')}`) ||
     (lockMethods.test(name) && error.code === 'Unknown' && texts.has(error.message)));
 const rows = new Set([...errorTable().values()].map(([code, text]) => `${code} ${text}`));
 const texts = new Set<string>([...errorTable().values()].map(([, text]) => text));

@@ -20,6 +20,9 @@ export const paths = {
   unlock: '/v3lockpb.Lock/Unlock',
   campaign: '/v3electionpb.Election/Campaign',
   resign: '/v3electionpb.Election/Resign',
+  acquire: '/leasehold.v1.Lock/Acquire',
+  renew: '/leasehold.v1.Lock/Renew',
+  release: '/leasehold.v1.Lock/Release',
 } as const;
 export type Method = keyof typeof paths;
 

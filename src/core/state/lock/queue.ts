@@ -10,7 +10,17 @@
  */
 import { assert } from '../../../base/assert.ts';
 import { emptyBytes, toBytes } from '../../../base/bytes.ts';
-import type { Compare, LeaseId, Put, Range, Txn, TxnOp } from '../../store/commands/command.ts';
+import {
+  type Compare,
+  type DeleteRange,
+  type LeaseId,
+  type NewLease,
+  type Put,
+  type Range,
+  type Txn,
+  type TxnOp,
+  withLeases,
+} from '../../store/commands/command.ts';
 import type { KeyValue, RangeResult, TxnResult } from '../../store/commands/outcome.ts';
 import type { Rejection } from '../../store/mvcc/kv-store.ts';
 import { defaultRange } from '../../store/mvcc/range.ts';
@@ -70,6 +80,11 @@ export function joinCommand(prefix: Uint8Array, lease: LeaseId, value: Uint8Arra
     success: [putCommand(key, value, lease), oldest],
     failure: [defaultRange(key), oldest],
   };
+}
+
+/** Like `joinCommand`, but also grants the lease, which ends with the key (L18). It is rejected if the ID is in use. */
+export function grantAndJoinCommand(prefix: Uint8Array, lease: NewLease, value: Uint8Array | undefined): Txn {
+  return withLeases({ ...joinCommand(prefix, lease.id, value), compares: [], failure: [] }, [lease]);
 }
 
 /** `revision` is the store revision after the txn. */
@@ -227,6 +242,6 @@ function putCommand(key: Uint8Array, value: Uint8Array, lease: LeaseId): Put {
   return { type: 'put', key, value, lease, prevKv: false, ignoreValue: false, ignoreLease: false };
 }
 
-function deleteCommand(key: Uint8Array): TxnOp {
+export function deleteCommand(key: Uint8Array): DeleteRange {
   return { type: 'deleteRange', key, rangeEnd: emptyBytes, prevKv: false };
 }

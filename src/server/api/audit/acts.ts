@@ -6,6 +6,7 @@ import { parseTeamUser, teamOfLease } from '../../../proto/team.ts';
 import { libraryUserAgent } from '../../../proto/user-agent.ts';
 import type { LogFields } from '../../log/logger.ts';
 import type { CallContext } from '../call-context.ts';
+import { parseLockId } from '../lock/http/id.ts';
 import type { Member } from '../member.ts';
 import type { WireType } from '../wire/codec.ts';
 import { toBigInt, toNumber } from '../wire/int64.ts';
@@ -40,6 +41,7 @@ export const acts: Readonly<Record<string, Describe>> = {
     revision: toNumber(revision),
   })),
   '/etcdserverpb.Lease/LeaseRevoke': describeRevoke,
+  '/leasehold.v1.Lock/Release': describeRelease,
   '/leasehold.v1.Lease/Freeze': (request) => {
     const { forMs, why } = wire.FreezeRequest.decode(request);
     return { action: 'lease freeze', object: { seconds: toNumber(forMs) / 1_000, why } };
@@ -127,6 +129,13 @@ function describeDeletion(request: Uint8Array, ctx: CallContext, { state }: Memb
   const lease = leaseOfLockKey(key);
   const isUnlock = lease !== undefined && (isDeclared || isOfOtherTeam(lease, ctx));
   return isUnlock ? { action: 'unlock', object: ofLockKey(key), hadEffect } : undefined;
+}
+
+/** A holder's own release is no act. */
+function describeRelease(request: Uint8Array, ctx: CallContext): Act | undefined {
+  const { key, lease } = parseLockId(wire.ReleaseRequest.decode(request).id);
+  const hadEffect = (response: Uint8Array): boolean => wire.ReleaseResponse.decode(response).released;
+  return isOfOtherTeam(lease, ctx) ? { action: 'unlock', object: ofLockKey(text(key)), hadEffect } : undefined;
 }
 
 function describeJobAct(ctx: CallContext, key: Uint8Array | undefined, value?: Uint8Array): Act | undefined {

@@ -5,14 +5,29 @@
  */
 import type { Caller } from '../../../core/store/commands/caller.ts';
 import { type Command, type LeaseId, NO_LEASE, type TxnOp } from '../../../core/store/commands/command.ts';
-import { parseTeamUser, teamOfLease, toTeamLease } from '../../../proto/team.ts';
+import { parseTeamUser, teamNamespace, teamOfLease, toTeamLease } from '../../../proto/team.ts';
+import type { RpcError } from '../../../transport/rpc/status.ts';
 import type { Member } from '../member.ts';
-import { rpcError } from '../wire/errors.ts';
+import { detailedError, isError, rpcError } from '../wire/errors.ts';
 
 /** Returns an ID in the caller's range. */
 export function newLeaseId({ options }: Member, caller: Caller | undefined): LeaseId {
   const [id, user] = [options.newLeaseId(), parseTeamUser(caller?.user)];
   return user === undefined ? id : toTeamLease(user.number, id);
+}
+
+/**
+ * etcd's clients do not add a team's prefix, and "permission denied" does not tell their users what is missing. Returns
+ * an error that names it, or undefined if `error` is no denial of a team.
+ */
+export function explainTeamDenial(error: unknown, caller: Caller | undefined): RpcError | undefined {
+  const user = parseTeamUser(caller?.user);
+  if (user === undefined || !isError(error, 'permissionDenied')) return undefined;
+  const prefix = teamNamespace(user.team);
+  return detailedError(
+    'permissionDenied',
+    `this team may use only its own leases, and names that begin with ${prefix}`,
+  );
 }
 
 /** Throws if a team's command names a lease that is not the team's to use. */

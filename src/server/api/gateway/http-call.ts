@@ -48,6 +48,7 @@ export class HttpCall implements CallContext, Outgoing {
   readonly upload: BodyUpload;
   timeoutMs: number | undefined;
   certificateName: string | undefined;
+  caller: CallContext['caller'];
   readonly metadata = { get: (name: string): string | undefined => this.#getMetadata(name) };
   readonly #response: HttpResponse;
   readonly #abort = new AbortController();

@@ -15,13 +15,16 @@ import {
   type Sink,
 } from '../../../transport/rpc/service.ts';
 import { type CodeName, RpcError } from '../../../transport/rpc/status.ts';
+import { explainTeamDenial } from '../auth/team-leases.ts';
 import type { Api } from '../method.ts';
+import { traitsOf } from '../rpc-traits.ts';
 import { LargeResponse } from '../wire/encode/large-response.ts';
 import { toRpcError } from '../wire/errors.ts';
 import type { HttpConnections, HttpRequest, HttpResponse } from './exchange.ts';
 import { HttpCall, type HttpCallOptions } from './http-call.ts';
 import { JsonBody, type NextValue } from './json/body.ts';
 import { JsonError, jsonToProtobuf } from './json/decode.ts';
+import { checkPlainRequest, malformedError } from './json/plain.ts';
 import { buildRoutes, type Route } from './routes.ts';
 
 export interface JsonApiOptions extends Pick<Api, 'metrics' | 'onBug'> {
@@ -35,8 +38,6 @@ export interface JsonApiOptions extends Pick<Api, 'metrics' | 'onBug'> {
 
 export type RouteMatch = Route | 'notFound' | 'notAllowed';
 
-/** RPCs that may wait indefinitely for a lock, and then block others by holding it. */
-const lockingMethods = /\/(Lock|Campaign)$/;
 const tooLargeText = 'grpc: received message larger than max';
 
 export class JsonApi {
@@ -122,7 +123,9 @@ export class JsonApi {
       method.call(message, call, call);
     } else {
       // A client that is gone must not get a lock.
-      if (lockingMethods.test(call.route.name)) call.connections.onClientEnd(call.request, () => call.abort());
+      if (traitsOf(call.route.name).admission === 'lock') {
+        call.connections.onClientEnd(call.request, () => call.abort());
+      }
       callUnary(method.call, message, call)
         .then(
           (response) => {
@@ -132,7 +135,11 @@ export class JsonApi {
               ? call.respond(response)
               : call.respondLarge(new LargeResponse([response]));
           },
-          (error: unknown) => call.reject(toRpcError(error, onBug)),
+          (error: unknown) => {
+            // Over gRPC, Go's client recognizes a denial only by etcd's exact text.
+            const denial = call.route.name.includes('.KV/') ? explainTeamDenial(error, call.caller) : undefined;
+            call.reject(denial ?? toRpcError(error, onBug));
+          },
         )
         .catch((error: unknown) => call.fail(toRpcError(error, onBug)));
     }
@@ -204,13 +211,16 @@ export class JsonApi {
   #toProtobuf(route: Route, next: Exclude<NextValue, { type: 'more' }>, badJsonCode: CodeName): Uint8Array | RpcError {
     switch (next.type) {
       case 'bad':
-        return new RpcError(badJsonCode, next.reason);
+        return route.request.isPlain
+          ? malformedError(route.request, next.reason)
+          : new RpcError(badJsonCode, next.reason);
       case 'tooLong':
         return new RpcError('ResourceExhausted', tooLargeText);
       case 'empty':
         return new Uint8Array(0);
       case 'value':
         try {
+          if (route.request.isPlain) checkPlainRequest(route.request, next.json);
           return jsonToProtobuf(route.request, next.json);
         } catch (error) {
           if (error instanceof JsonError) return new RpcError(badJsonCode, error.message);

@@ -39,6 +39,7 @@ export function delayPreface({ catchUp, clock }: Member): Promise<void> | undefi
 }
 
 const snapshotMethod = '/etcdserverpb.Maintenance/Snapshot';
+const renewLockMethod = '/leasehold.v1.Lock/Renew';
 const txnMethod = '/etcdserverpb.KV/Txn';
 const memberListMethod = '/etcdserverpb.Cluster/MemberList';
 
@@ -57,7 +58,7 @@ export function guardCatchUp(api: Api): Interceptor {
   const held = new HeldCalls(api);
   return (method, name) => {
     if (traitsOf(name).catchUp === 'served') return method;
-    const isKeepAlive = name.endsWith('KeepAlive');
+    const isKeepAlive = name.endsWith('KeepAlive') || name === renewLockMethod;
     const isServed = (ctx: CallContext, request?: Uint8Array): boolean => {
       if (!member.catchUp.isInProgress) return true;
       // The leader responds to renewals, and they have no time to wait.

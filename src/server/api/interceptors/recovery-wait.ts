@@ -13,9 +13,9 @@ import { requestWeight } from '../admission/costs.ts';
 import type { CallContext } from '../call-context.ts';
 import type { Api, Interceptor } from '../method.ts';
 import { traitsOf } from '../rpc-traits.ts';
-import { errorText, rpcError, toRpcError } from '../wire/errors.ts';
+import { isError, rpcError, toRpcError } from '../wire/errors.ts';
 
-const pollMs = 100;
+export const recoveryPollMs = 100;
 const reasons: readonly WaitReason[] = ['locksWait', 'leasedKeysWait'];
 
 interface Call {
@@ -39,11 +39,10 @@ export function awaitRecovery({ member, onBug }: Api): Interceptor {
     call.method(call.request, call.ctx, {
       done: (response) => call.reply.done(response),
       failed(error) {
-        // The lock services change an error's code, but keep its text.
-        const reason = reasons.find((each) => error instanceof RpcError && error.message === errorText(each));
+        const reason = reasons.find((each) => isError(error, each));
         if (reason === undefined) call.reply.failed(error);
         else if (mayWait(call, reason)) wait(call, reason);
-        else call.reply.failed(refusal(reason, leftMsOf(reason)));
+        else call.reply.failed(recoveryRefusal(reason, leftMsOf(reason)));
       },
     });
   }
@@ -58,12 +57,12 @@ export function awaitRecovery({ member, onBug }: Api): Interceptor {
   function wait(call: Call, reason: WaitReason): void {
     const { ctx, request, reply, deadlineMs } = call;
     waitingBytes += requestWeight(request.length);
-    const timer = clock.every(pollMs, () => {
+    const timer = clock.every(recoveryPollMs, () => {
       if (leftMsOf(reason) > 0 && !hasCallEnded(ctx) && !member.isStopping) return;
       timer.cancel();
       waitingBytes -= requestWeight(request.length);
       if (hasCallEnded(ctx)) return reply.failed(rpcError('canceled'));
-      if (leftMsOf(reason) > 0) return reply.failed(refusal(reason, leftMsOf(reason)));
+      if (leftMsOf(reason) > 0) return reply.failed(recoveryRefusal(reason, leftMsOf(reason)));
       ctx.timeoutMs = Number.isFinite(deadlineMs) ? deadlineMs - clock.nowMs() : undefined;
       try {
         run(call);
@@ -85,7 +84,7 @@ export function awaitRecovery({ member, onBug }: Api): Interceptor {
   };
 }
 
-function refusal(reason: WaitReason, leftMs: number): RpcError {
+export function recoveryRefusal(reason: WaitReason, leftMs: number): RpcError {
   const { code, message } = rpcError(reason);
   const remedy = 'if no such holder is running, an operator can end the wait with `leasectl recovery end`';
   return new RpcError(code, `${message}; ${Math.max(1, Math.ceil(leftMs / 1_000))} s are left; ${remedy}`);

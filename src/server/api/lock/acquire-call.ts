@@ -1,6 +1,6 @@
 /**
- * Takes one Lock or Campaign RPC through its wait queue: as in etcd, the keys under the lock's prefix, ordered by
- * create revision. A call joins by creating its key, and holds the lock when that key is first. It uses callbacks
+ * Takes one Lock, Campaign or Acquire RPC through its wait queue: as in etcd, the keys under the lock's prefix, ordered
+ * by create revision. A call joins by creating its key, and holds the lock when that key is first. It uses callbacks
  * because thousands may wait, and a suspended async function costs a kilobyte. After a wait, success is reported only
  * when the key is found to be first after a linearizable read barrier.
  *
@@ -13,6 +13,7 @@
 
 import {
   type Candidate,
+  grantAndJoinCommand,
   isFirstAfter,
   joinCommand,
   leaveCommand,
@@ -29,6 +30,7 @@ import type { LeaseId, Txn } from '../../../core/store/commands/command.ts';
 import { hasCallEnded, onCallEnd } from '../../../transport/rpc/service.ts';
 import type { Waiter } from '../../../transport/rpc/waiter.ts';
 import type { CallContext } from '../call-context.ts';
+import type { HostTimer } from '../host-clock.ts';
 import type { Member } from '../member.ts';
 import { type WriteResult, write } from '../method.ts';
 import { isNoLeaderOrTimeout, rpcError, throwIfDenied } from '../wire/errors.ts';
@@ -41,6 +43,10 @@ export interface AcquireRequest {
   /** The value of a Campaign. A Lock has none, and keeps the value of a key that is already in the queue. */
   readonly value: Uint8Array | undefined;
   readonly requestBytes: number;
+  /** If set, the write that joins the queue also grants `lease`, with this TTL. */
+  readonly grantTtlMs?: number;
+  /** From this time on the member's clock, the call fails with `lockHeld` instead of waiting. */
+  readonly waitUntilMs?: number;
 }
 
 /** Describes a key that has reached the front of its queue. */
@@ -69,6 +75,8 @@ export class AcquireCall {
   #writeRevision = 0;
   #queueWaiter: QueueWaiter | undefined;
   #unsubscribe: (() => void) | undefined;
+  #waitTimer: HostTimer | undefined;
+  #isWaitOver = false;
   #memberLags = false;
   /** Whether the RPC is idle until the next call of `#wake`. */
   #isIdle = false;
@@ -94,14 +102,18 @@ export class AcquireCall {
 
   /** Enters the queue. If that fails, the returned promise rejects and `result` is not notified. */
   async start(): Promise<void> {
-    const { name, lease, value } = this.#request;
+    const { name, lease, value, grantTtlMs } = this.#request;
     const prefix = queuePrefix(name);
+    const join =
+      grantTtlMs === undefined
+        ? joinCommand(prefix, lease, value)
+        : grantAndJoinCommand(prefix, { id: lease, ttlMs: grantTtlMs }, value);
     // Only a write with a known outcome can be undone, so the member waits for it beyond the client's deadline.
     this.#ctx.timeoutMs = undefined;
     // The cleanup of an earlier call may delete an existing key before this call has rewritten it. The call then joins
     // again.
     for (;;) {
-      const { result, revision } = await this.#write(joinCommand(prefix, lease, value));
+      const { result, revision } = await this.#write(join);
       const { candidate, created, first } = parseJoinResult(prefix, lease, result, revision);
       this.#candidate = candidate;
       this.#joinRevision = revision;
@@ -144,6 +156,14 @@ export class AcquireCall {
       this.#memberLags = true;
       this.#wake();
     });
+    const { clock } = this.#member;
+    const { waitUntilMs } = this.#request;
+    if (waitUntilMs !== undefined) {
+      this.#waitTimer = clock.after(Math.max(0, waitUntilMs - clock.nowMs()), () => {
+        this.#isWaitOver = true;
+        this.#wake();
+      });
+    }
     this.#scheduleCheck();
   }
 
@@ -170,6 +190,7 @@ export class AcquireCall {
     if (state.authorizer.enabled) this.#checkPermissions();
     this.#isIdle = true;
     const position = (this.#queueWaiter as QueueWaiter).check(state);
+    if (position === 'waiting' && this.#isWaitOver) throw rpcError('lockHeld');
     if (position === 'waiting') return;
     this.#isIdle = false;
     if (position === 'gone') {
@@ -217,14 +238,18 @@ export class AcquireCall {
   }
 
   #end(result: AcquireResult): void {
-    this.#queueWaiter?.close();
-    this.#unsubscribe?.();
+    this.#stopWaiting();
     this.#result.done(result);
   }
 
   readonly #fail = (error: unknown): void => {
-    this.#queueWaiter?.close();
-    this.#unsubscribe?.();
+    this.#stopWaiting();
     this.#result.failed(error);
   };
+
+  #stopWaiting(): void {
+    this.#queueWaiter?.close();
+    this.#unsubscribe?.();
+    this.#waitTimer?.cancel();
+  }
 }

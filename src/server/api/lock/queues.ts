@@ -1,8 +1,8 @@
 /**
- * Manages the Lock and Campaign RPCs waiting on this member: admission, server-granted leases and cleanup. An RPC that
- * ends before it acquires the lock deletes its key, unless another call has written it since, and revokes any lease
- * that was granted for it. A member that shuts down deletes no keys, so that clients can retry on another member and
- * keep their position.
+ * Manages the Lock, Campaign and Acquire RPCs waiting on this member: admission, server-granted leases and cleanup. An
+ * RPC that ends before it acquires the lock deletes its key, unless another call has written it since, and revokes any
+ * lease that was granted for it. A member that shuts down deletes no keys, so that clients can retry on another member
+ * and keep their position.
  * Invariants: F10 (cleanup releases no lock).
  */
 
@@ -31,9 +31,8 @@ const internalContext: RequestContext = {
   signal: new AbortController().signal,
 };
 
-/** A Lock or Campaign RPC that is within the limit on lock waiters. */
-interface AdmittedRpc {
-  readonly request: AcquireRequest;
+/** An RPC that is within the limit on lock waiters. */
+export interface AdmittedRpc {
   readonly ctx: CallContext;
   readonly client: Client;
   /** The admission cost of each of its writes. */
@@ -62,13 +61,20 @@ export class LockQueues {
 
   /** Joins the queue. Resolves when the key is first, or with 'gone' if it is deleted before that. */
   acquire(request: AcquireRequest, ctx: CallContext): Promise<AcquireResult> {
+    return this.admit(request.requestBytes, ctx, (rpc) =>
+      request.lease === NO_LEASE ? this.#joinWithNewLease(rpc, request) : this.#joinWithGivenLease(rpc, request),
+    );
+  }
+
+  /** Calls `run`, unless there are too many lock waiters. */
+  admit<T>(requestBytes: number, ctx: CallContext, run: (rpc: AdmittedRpc) => Promise<T>): Promise<T> {
     const client = this.#api.admission.getClient(ctx);
-    const weight = lockWaiterWeight(request.requestBytes);
-    const costUs = lockCostUs(request.requestBytes);
-    client.recordRequest(request.requestBytes, costUs);
+    const weight = lockWaiterWeight(requestBytes);
+    const costUs = lockCostUs(requestBytes);
+    client.recordRequest(requestBytes, costUs);
     if (!client.tryReserve('lock_waiters', weight)) return Promise.reject(rpcError('tooManyRequests'));
-    const rpc: AdmittedRpc = { request, ctx, client, costUs };
-    const result = request.lease === NO_LEASE ? this.#joinWithNewLease(rpc) : this.#joinWithGivenLease(rpc);
+    const rpc: AdmittedRpc = { ctx, client, costUs };
+    const result = run(rpc);
     // An RPC counts against the limit on lock waiters until its key is deleted, which limits pending cleanups too.
     const release = (): void => client.release('lock_waiters', weight);
     const onEnd = (): void => (rpc.cleanup === undefined ? release() : void rpc.cleanup.then(release, release));
@@ -86,18 +92,19 @@ export class LockQueues {
     return result.id;
   }
 
-  #join(rpc: AdmittedRpc, lease: LeaseId): Promise<AcquireResult> {
-    const { request, ctx, client, costUs } = rpc;
+  /** Like `acquire`, but the caller cleans up. */
+  join(rpc: AdmittedRpc, request: AcquireRequest): Promise<AcquireResult> {
+    const { ctx, client, costUs } = rpc;
     const { member, admission } = this.#api;
     return toPromise((waiter) => {
-      const call = new AcquireCall(member, this.#lagMonitor, { ...request, lease }, ctx, waiter);
+      const call = new AcquireCall(member, this.#lagMonitor, request, ctx, waiter);
       rpc.call = call;
       admission.writes.run(client.writes, costUs, () => call.start()).catch((error: unknown) => waiter.failed(error));
     });
   }
 
-  #joinWithGivenLease(rpc: AdmittedRpc): Promise<AcquireResult> {
-    const { name, lease } = rpc.request;
+  #joinWithGivenLease(rpc: AdmittedRpc, request: AcquireRequest): Promise<AcquireResult> {
+    const { name, lease } = request;
     const id = `${lease} ${byteString(name)}`;
     const usage = this.#keyUsage.get(id) ?? { calls: 0, abandonedRevision: 0 };
     this.#keyUsage.set(id, usage);
@@ -108,10 +115,10 @@ export class LockQueues {
       if (--usage.calls > 0) return;
       this.#keyUsage.delete(id);
       if (usage.abandonedRevision > 0) {
-        this.#cleanUp(rpc, abandonCommand(candidateKey(queuePrefix(name), lease), usage.abandonedRevision));
+        this.cleanUp(rpc, abandonCommand(candidateKey(queuePrefix(name), lease), usage.abandonedRevision));
       }
     };
-    const result = this.#join(rpc, lease);
+    const result = this.join(rpc, request);
     result.then(
       () => onEnd(false),
       () => onEnd(true),
@@ -120,19 +127,19 @@ export class LockQueues {
   }
 
   /** The new lease is not shared, so cleanup revokes it. That deletes the key even if the join's outcome is unknown. */
-  async #joinWithNewLease(rpc: AdmittedRpc): Promise<AcquireResult> {
+  async #joinWithNewLease(rpc: AdmittedRpc, request: AcquireRequest): Promise<AcquireResult> {
     const lease = await this.#api.admission.writes.run(rpc.client.writes, rpc.costUs, () => this.grant(rpc.ctx));
     let result: AcquireResult = 'gone';
     try {
-      result = await this.#join(rpc, lease);
+      result = await this.join(rpc, { ...request, lease });
       return result;
     } finally {
-      if (result === 'gone') this.#cleanUp(rpc, { type: 'revoke', id: lease });
+      if (result === 'gone') this.cleanUp(rpc, { type: 'revoke', id: lease });
     }
   }
 
   /** Deletes the key of an RPC in the background. No client receives an error from this, so only a bug is reported. */
-  #cleanUp(rpc: AdmittedRpc, command: Command): void {
+  cleanUp(rpc: AdmittedRpc, command: Command): void {
     rpc.cleanup = this.#proposeWithRetries(rpc, command).catch(
       (error: unknown) => void toRpcError(error, this.#api.onBug),
     );

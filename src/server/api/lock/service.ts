@@ -11,6 +11,7 @@ import { type LeaseId, NO_LEASE } from '../../../core/store/commands/command.ts'
 import { leaseOfLockKey, parseLockKey } from '../../../proto/lock-key.ts';
 import type { Method } from '../../../transport/rpc/service.ts';
 import { RpcError } from '../../../transport/rpc/status.ts';
+import { explainTeamDenial } from '../auth/team-leases.ts';
 import type { CallContext } from '../call-context.ts';
 import { readRange } from '../kv/read.ts';
 import { checkDeleteRange } from '../kv/validate.ts';
@@ -93,10 +94,14 @@ export function electionService(api: Api, queues: LockQueues): ServiceMethods {
 
 /** Like `unary`, but the handler's errors get the code Unknown, as in etcd. `handler` must not throw, only reject. */
 function lockUnary<Name extends RpcName>(name: Name, handler: NoInfer<UnaryHandler<Name>>): Method {
-  return unary<Name>(name, (message, ctx, requestBytes) => handler(message, ctx, requestBytes).catch(throwUnknown));
+  return unary<Name>(name, (message, ctx, requestBytes) =>
+    handler(message, ctx, requestBytes).catch((error: unknown) => throwUnknown(error, ctx)),
+  );
 }
 
-function throwUnknown(error: unknown): never {
+function throwUnknown(error: unknown, { caller }: CallContext): never {
+  const denial = explainTeamDenial(error, caller);
+  if (denial !== undefined) throw denial;
   if (error instanceof UnavailableError) throw unknownError(unavailableError(error.reason));
   throw error instanceof RpcError && !endsWaitOnThisMember(error) ? unknownError(error) : error;
 }

@@ -137,6 +137,11 @@ const errorsByName = {
     'Unavailable',
     'leasehold: keys with a lease wait after a recovery, because earlier holders may still rely on them as locks',
   ],
+  // Details are appended to these three.
+  badLockRequest: ['InvalidArgument', 'leasehold: invalid lock request'],
+  lockHeld: ['Aborted', 'leasehold: the lock is held'],
+  lockLost: ['NotFound', 'leasehold: the lock is lost'],
+  placeLost: ['Unavailable', 'leasehold: the request lost its place in the queue of the lock; try again'],
   internal: ['Internal', 'leasehold: internal error'],
 } as const satisfies Record<string, readonly [CodeName, string]>;
 
@@ -145,6 +150,16 @@ export type ErrorName = keyof typeof errorsByName;
 export function rpcError(name: ErrorName): RpcError {
   const [code, text] = errorsByName[name];
   return new RpcError(code, text);
+}
+
+export function detailedError(name: ErrorName, details: string): RpcError {
+  const [code, text] = errorsByName[name];
+  return new RpcError(code, `${text}: ${details}`);
+}
+
+/** Compares the text, because the lock services change an error's code. */
+export function isError(error: unknown, name: ErrorName): error is RpcError {
+  return error instanceof RpcError && error.message === errorText(name);
 }
 
 /** Returns the text of an error, for fields in which etcd sends it without a code (`cancel_reason`). */

@@ -70,6 +70,10 @@ function requestsFor(method) {
     const holders = ['b/1', 'y/1'].flatMap((key) => [2, 3, 4, 5, 6, 7].map((token) => ({ key: btoa(key), token })));
     return holders.map((holder) => ({ holders: [holder] }));
   }
+  if (method.endsWith('Acquire')) return [{ name: 'b' }, { name: 'y' }];
+  if (/Lock\/Re(new|lease)/.test(method)) {
+    return ['b/1', 'y/1', 'k/1', 'k/8'].flatMap((key) => [2, 7, 999].map((token) => ({ id: `${btoa(key)}.${token}` })));
+  }
   if (/Lease\/.*(Revoke|KeepAlive|TimeToLive|Explain)/.test(method)) {
     return ids.map((id) => ({ ID: id, id, ids: [id], keys: true }));
   }

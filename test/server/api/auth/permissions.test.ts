@@ -40,6 +40,8 @@ const roles = [
 
 /** The key is attached to the lease, and holds the lock or leads the election of this name. */
 const [name, key, lease] = [btoa('k'), btoa('k/5'), 5];
+/** Its token is ahead of the revision, as on a member that has not applied the acquisition yet. */
+const lockId = `${key}.1000000`;
 const txn = { compare: [{ key }], success: [{ request_put: { key } }] };
 
 /**
@@ -69,6 +71,10 @@ const table: Record<string, readonly [allowed: string[], request?: object, resul
   '/leasehold.v1.Lease/List': [anyUser],
   '/leasehold.v1.Lease/Explain': [readers, { id: lease }],
   '/leasehold.v1.Lock/HoldTimes': [readers, { holders: [{ key, token: 2 }] }],
+  '/leasehold.v1.Lock/Acquire': [readWriters, { name: 'k/free' }],
+  '/leasehold.v1.Lock/Acquire of a held lock': [readWriters, { name: 'k', wait: '1ms' }, /is held/],
+  '/leasehold.v1.Lock/Renew': [readWriters, { id: lockId }],
+  '/leasehold.v1.Lock/Release': [readWriters, { id: lockId }],
   '/v3lockpb.Lock/Lock': [readWriters, { name, lease }],
   '/v3lockpb.Lock/Unlock': [writers, { key }],
   '/v3electionpb.Election/Campaign': [readWriters, { name, lease }],

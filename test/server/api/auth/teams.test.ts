@@ -45,10 +45,10 @@ async function startMember(teams) {
   onTestFinished(() => fixture.stop());
   const tokens = new Tokens(member.header().clusterId, 300_000);
   const { users: store } = member.state;
-  return (team, method, request) =>
+  return (team, method, request, transport = 'gRPC') =>
     probeOnce(method, request, {
       endpoint: `127.0.0.1:${fixture.port}`,
-      transport: 'gRPC',
+      transport,
       token: tokens.issue(store.settings, store.user(users[team])),
     });
 }
@@ -58,12 +58,18 @@ const keys = [
   ...['shop', 'billing'].flatMap((team) => [`${team}/`, `${team}0`, `${team}/data`, lockKeyOf(team)]),
 ];
 const leaseIds = ['shop', 'billing'].flatMap(leasesOf).map(String);
+/** IDs of HTTP locks, with either team's name and lease. No lock has the token, so only the lease can refuse them. */
+const lockIds = ['shop', 'billing'].flatMap((team) =>
+  leaseIds.map((id) => `${Buffer.from(`${team}/lock/${BigInt(id).toString(16)}`).toString('base64url')}.999999`),
+);
 
 /** A request in JSON. `name` is that of any lock in it, and the team's own are free, so that no call waits. */
 function randomMessage(type, random, name, depth = 0) {
   const value = (field) => {
     if (field.resolvedType instanceof protobuf.Type) return randomMessage(field.resolvedType, random, name, depth + 1);
     if (field.type === 'bool') return random.chance(0.2);
+    if (type.name === 'AcquireRequest') return field.name === 'name' ? name : field.name === 'ttl' ? '60s' : '';
+    if (field.name === 'id' && field.type === 'string') return random.pick(lockIds);
     if (field.name === 'name') return field.type === 'bytes' ? btoa(name) : 'billing';
     if (field.type === 'bytes') return btoa(random.chance(0.5) ? 'shop/data' : random.pick(keys));
     if (field.type === 'string') return random.pick(['billing', users.billing]);
@@ -83,7 +89,13 @@ function randomMessage(type, random, name, depth = 0) {
 
 /** All teams share the cluster's revision, its status and its clock. */
 const mask = (response) =>
-  JSON.stringify(response, (name, value) => (/^(header|members|rev)$|(revision|_ms)$/.test(name) ? undefined : value));
+  JSON.stringify(response, (name, value) =>
+    /^(header|members|rev|token)$|(revision|_ms)$/.test(name)
+      ? undefined
+      : typeof value === 'string'
+        ? value.replace(/(\.|token )\d+$/, '')
+        : value,
+  );
 
 function observeBilling(call) {
   const ofLeases = ['/etcdserverpb.Lease/LeaseTimeToLive', '/leasehold.v1.Lease/Explain'].flatMap((method) =>
@@ -120,14 +132,40 @@ test("A3: whatever a team calls, another team's locks, leases and responses are 
     const name = method.endsWith('Observe') || random.chance(0.5) ? 'billing/lock' : `shop/free-${round}`;
     return [method, randomMessage(lookupType(methodTypes(method).request), random, name)];
   });
-  for (const [method, request] of [...drawn, ...aimed]) {
+  for (const [method, request] of [...drawn, ...lockIds.map((id) => ['/leasehold.v1.Lock/Renew', { id }]), ...aimed]) {
     const [first, second] = await Promise.all([shared, alone].map((call) => call('shop', method, request)));
     expect(mask(first), `seed ${seed}: ${method} ${JSON.stringify(request)}`).toBe(mask(second));
     outcomes.add(`${method.split('/').at(-1)} ${first.outcome}`);
   }
   expect(await observeBilling(shared)).toEqual(before);
-  expect([...outcomes]).toEqual(expect.arrayContaining(['List ok', 'LeaseLeases ok', 'Put ok']));
+  expect([...outcomes]).toEqual(expect.arrayContaining(['List ok', 'LeaseLeases ok', 'Put ok', 'Acquire ok']));
 });
+
+test('A3: the name of an HTTP lock is relative to the team, and its ID is of no use to another team', async () => {
+  const call = await startMember([]);
+  const lock = (team, verb, request) => call(team, `/leasehold.v1.Lock/${verb}`, request);
+  const { id } = (await lock('billing', 'Acquire', { name: 'x' })).message;
+  expect((await lock('shop', 'Acquire', { name: 'x' })).outcome).toBe('ok');
+  expect((await lock('root', 'Acquire', { name: 'billing/x' })).outcome).toContain('the lock is held');
+  for (const verb of ['Renew', 'Release']) {
+    expect((await lock('shop', verb, { id })).outcome).toBe('PERMISSION_DENIED: etcdserver: permission denied');
+  }
+  expect((await lock('billing', 'Renew', { id })).outcome).toBe('ok');
+});
+
+test.each([
+  ['/v3lockpb.Lock/Lock', 'JSON', { name: btoa('x') }],
+  ['/v3lockpb.Lock/Lock', 'gRPC', { name: btoa('x') }],
+  ['/v3electionpb.Election/Campaign', 'JSON', { name: btoa('x') }],
+  ['/etcdserverpb.KV/Put', 'JSON', { key: btoa('x') }],
+])(
+  "%s over %s without the team's prefix is denied with a message that names it",
+  async (method, transport, request) => {
+    const { outcome, httpStatus } = await (await startMember([]))('shop', method, request, transport);
+    expect(outcome).toMatch(/^PERMISSION_DENIED: etcdserver: permission denied: .* begin with shop\/$/);
+    expect(httpStatus).toBe(transport === 'JSON' ? 403 : undefined);
+  },
+);
 
 test("a team's leases have its number, and root's have none and are hidden while they have no keys", async () => {
   const call = await startMember([]);

@@ -84,7 +84,7 @@ describe('proto files', () => {
     expect(methods.get('/etcdserverpb.Lease/LeaseKeepAlive')).toBe('bidi_stream');
     expect(methods.get('/etcdserverpb.Maintenance/Snapshot')).toBe('server_stream');
     expect(methods.get('/etcdserverpb.KV/Txn')).toBe('unary');
-    expect(methods.size).toBe(6 + 1 + 5 + 5 + 8 + 17 + 2 + 5 + 2 + 2 + 12);
+    expect(methods.size).toBe(6 + 1 + 5 + 5 + 8 + 17 + 2 + 5 + 2 + 2 + 15);
     expect(methodTypes('/etcdserverpb.KV/Compact')).toEqual({
       request: 'etcdserverpb.CompactionRequest',
       response: 'etcdserverpb.CompactionResponse',

@@ -18,9 +18,11 @@ function formatMessage(message: JsonMessage, decoded: object): string {
   let members = '';
   for (const field of message.fields) {
     // Received fields are own properties; all others are defaults of the prototype.
-    if (!Object.hasOwn(decoded, field.property)) continue;
+    if (!message.isPlain && !Object.hasOwn(decoded, field.property)) continue;
     const value: unknown = Reflect.get(decoded, field.property);
-    const json = field.repeated ? formatList(field, value as readonly unknown[]) : formatValue(field, value);
+    const json = field.repeated
+      ? formatList(field, value as readonly unknown[])
+      : formatValue(field, value, message.isPlain);
     if (json !== undefined) members = appendItem(members, `"${field.name}":${json}`);
   }
   return `{${members}}`;
@@ -40,9 +42,9 @@ function appendItem(list: string, item: string): string {
   return list + suffix;
 }
 
-/** Returns undefined for a zero value, except in a list or a oneof. */
-function formatValue(field: JsonField, value: unknown): string | undefined {
-  const emitDefault = field.repeated || field.oneof !== undefined;
+/** Returns undefined for a zero value, except in a list, a oneof or a plain message. */
+function formatValue(field: JsonField, value: unknown, isPlain = false): string | undefined {
+  const emitDefault = isPlain || field.repeated || field.oneof !== undefined;
   switch (field.kind) {
     case 'message':
       return value === null ? undefined : formatMessage(field.message(), value as object);

@@ -30,7 +30,14 @@ export interface JsonMessage {
   readonly fields: readonly JsonField[];
   /** By both names of each field. */
   readonly byName: ReadonlyMap<string, JsonField>;
+  /**
+   * The messages of HTTP locks, which people write and read by hand. Unlike in etcd's gateway, an unknown field is an
+   * error, and a default value is printed.
+   */
+  readonly isPlain: boolean;
 }
+
+const plainMessage = /^\.leasehold\.v1\.(Acquire|Renew|Release)Re/;
 
 /** Cache of all types, filled when a type is first used. */
 export class JsonTypes {
@@ -49,6 +56,7 @@ export class JsonTypes {
       type,
       fields,
       byName: new Map(fields.flatMap((field) => [[field.name, field] as const, [field.camelName, field] as const])),
+      isPlain: plainMessage.test(type.fullName),
     };
     this.#messages.set(type, description);
     return description;
