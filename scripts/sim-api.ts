@@ -10,8 +10,10 @@ const help = `Usage: npm run sim:api [-- flags]
 Simulated clients use etcd's lease, lock and election RPCs on members with the real API layer. They set short deadlines, cancel
 calls, and retry with the same lease on any member, under faults that include limited bandwidth and expensive requests. What they
 saw is checked for mutual exclusion, rising tokens and the lease guarantees. Every fourth seed instead gives one member a long
-fault, and checks that the clients of that member leave no lock unused. See docs/internals/testing.md.
+fault, and checks that the clients of that member leave no lock unused. In another fourth, HTTP locks contend with
+those of the library and of Go. See docs/internals/testing.md.
 
+  --http        every seed has HTTP locks
   --enrollment  instead, simulate members with a cluster file, under wiped disks, moves, clones, partitions and crashes
   --once        instead, simulate five instances that call client.once for 1,000 periods, and a year of client.schedule
   --partitions  instead, simulate instances that call client.partitions, through 100 episodes of changes or faults
@@ -28,7 +30,7 @@ const commandLine: CommandLine = new CommandLine({
   name: 'sim:api',
   help,
   values: ['seeds', 'seed', 'jobs'],
-  switches: ['enrollment', 'once', 'partitions', 'short'],
+  switches: ['enrollment', 'once', 'partitions', 'short', 'http'],
 });
 const { flags } = commandLine;
 const variant = ['enrollment', 'once', 'partitions'].find((name) => flags.has(name));
@@ -52,16 +54,20 @@ async function main(): Promise<number> {
   const worker = `test/sim/${variant ?? 'api'}/seeds-process.ts`;
   const failed =
     count === 1 && variant === undefined
-      ? await runApiSeed(first, printLine).then((result) => (result.type === 'failed' ? result : onPassed(result)))
+      ? await runApiSeed(first, printLine, flags.has('http') || undefined).then((result) =>
+          result.type === 'failed' ? result : onPassed(result),
+        )
       : await runWorkers<ApiSeedPassed, ApiSeedFailed>(
           worker,
           { first, count, jobs },
-          [...(count === 1 ? ['trace'] : []), ...(flags.has('short') ? ['short'] : [])],
+          [...(count === 1 ? ['trace'] : []), ...['short', 'http'].filter((name) => flags.has(name))],
           onPassed,
         );
   if (failed !== undefined) {
     printLine(`FAILED in seed ${failed.seed}, after ${passed} that passed: ${failed.message}`);
-    const switches = [variant, 'short'].flatMap((name) => (name !== undefined && flags.has(name) ? `--${name} ` : []));
+    const switches = [variant, 'short', 'http'].flatMap((name) =>
+      name !== undefined && flags.has(name) ? `--${name} ` : [],
+    );
     printLine(`commit ${commit}; replay: npm run sim:api -- ${switches.join('')}--seed=${failed.seed}`);
     return 1;
   }

@@ -24,6 +24,7 @@ export type SearchName =
   | 'holders'
   | 'busy-holders'
   | 'api'
+  | 'http-locks'
   | 'enrollment'
   | 'once'
   | 'schedule'

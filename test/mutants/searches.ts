@@ -6,6 +6,7 @@ import { runBusyRound } from '../client/faults/busy-round.ts';
 import { generatePlan } from '../client/faults/plan.ts';
 import { runRound } from '../client/faults/round.ts';
 import { PrimarySimulation } from '../core/lessor/primary/simulation.ts';
+import { runHttpLocks } from '../sim/api/http-locks/run.ts';
 import { runApiSimulation } from '../sim/api/run.ts';
 import { runEnrollment } from '../sim/enrollment/run.ts';
 import { runOperation } from '../sim/once/operation.ts';
@@ -32,6 +33,8 @@ export async function runSearch(name: SearchName, seed: number): Promise<void> {
     await runBusyRound(BigInt(seed));
   } else if (name === 'api') {
     await runApiSimulation(BigInt(seed));
+  } else if (name === 'http-locks') {
+    await runHttpLocks(BigInt(seed));
   } else if (name === 'enrollment') {
     await runEnrollment(BigInt(seed));
   } else if (name === 'once') {

@@ -3,6 +3,8 @@ import { edit, type Mutant } from '../mutant.ts';
 
 const queue = 'src/core/state/lock/queue.ts';
 const acquireCall = 'src/server/api/lock/acquire-call.ts';
+const httpAcquisition = 'src/server/api/lock/http/acquisition.ts';
+const httpService = 'src/server/api/lock/http/service.ts';
 const lockInvariants = ['F3', 'F1', 'F2', 'F4'];
 
 export const lockMutants: readonly Mutant[] = [
@@ -130,5 +132,58 @@ export const lockMutants: readonly Mutant[] = [
     edits: [edit(acquireCall, "if (this.#memberLags) throw rpcError('memberLags');", '')],
     caughtBy: ['V14'],
     searches: ['scenario:locks-on-isolated-member'],
+  },
+  {
+    id: 'Y11',
+    what: 'an HTTP lock counts as valid for a TTL from its grant to the waiter, without a renewal',
+    edits: [
+      edit(httpAcquisition, 'await this.#renewForHolder();', 'this.#renewedMs = this.#api.member.clock.nowMs();'),
+    ],
+    caughtBy: ['F6', 'L1'],
+    searches: ['http-locks'],
+  },
+  {
+    id: 'Y12',
+    what: 'the renewal of an HTTP lock succeeds after its key was deleted',
+    edits: [
+      edit('src/core/lessor/txn-leases.ts', 'grant(id, ttlMs, true)', 'grant(id, ttlMs, false)'),
+      edit(httpService, 'if (state.revision < token) return false;', 'if (token > 0) return false;'),
+    ],
+    caughtBy: ['L18'],
+    searches: ['http-locks'],
+    without: "the renewal's check of the key in the member's own state",
+  },
+  {
+    id: 'Y13',
+    what: 'the release of an HTTP lock deletes whichever key holds the name',
+    edits: [
+      edit(
+        httpService,
+        "write(member, leaveCommand(key, token), 'txn'",
+        "write(member, ((prefix) => { const [kv] = member.state.range({ ...defaultRange(prefix, Buffer.concat([prefix, Buffer.from('~')])), limit: 1, sortOrder: 'ascend', sortTarget: 'create' }).kvs; return leaveCommand(kv?.key ?? key, kv?.createRevision ?? token); })(key.subarray(0, key.lastIndexOf(47) + 1)), 'txn'",
+      ),
+    ],
+    caughtBy: ['F6', 'L1'],
+    searches: ['http-locks'],
+  },
+  {
+    id: 'Y14',
+    what: 'a member goes on renewing an HTTP lock after its Acquire call has ended',
+    edits: [edit(httpAcquisition, 'this.#renewalTimer?.cancel();\n      this.#renewalTimer = undefined;', '')],
+    caughtBy: ['V9', 'V14'],
+    searches: ['http-locks'],
+  },
+  {
+    id: 'Y15',
+    what: 'a renewal of an HTTP lock whose outcome is unknown is acknowledged',
+    edits: [
+      edit(
+        'src/server/api/lock/http/renewal.ts',
+        'const ttlMs = unwrapTtl(',
+        "const ttlMs = response.type === 'unavailable' ? 2_000 : unwrapTtl(",
+      ),
+    ],
+    caughtBy: ['F1', 'F6', 'L1', 'L18'],
+    searches: ['http-locks'],
   },
 ];

@@ -1,5 +1,6 @@
 /** The result of one seed, as `npm run sim:api` receives it from its workers. */
 import { Violation } from '../violation.ts';
+import { runHttpLocks } from './http-locks/run.ts';
 import { type RunReport, runApiSimulation, type Trace } from './run.ts';
 import { runUnusedLocks } from './unused-locks/run.ts';
 
@@ -13,9 +14,13 @@ export interface ApiSeedFailed {
   readonly message: string;
 }
 
-/** Every fourth seed has one long fault instead of many short ones. */
-export function runApiSeed(seed: bigint, trace?: Trace): Promise<ApiSeedPassed | ApiSeedFailed> {
-  const run = seed % 4n === 3n ? runUnusedLocks : runApiSimulation;
+/** Of four seeds, one has HTTP locks, and one has a long fault instead of many short ones. */
+export function runApiSeed(
+  seed: bigint,
+  trace?: Trace,
+  isHttp = seed % 4n === 1n,
+): Promise<ApiSeedPassed | ApiSeedFailed> {
+  const run = isHttp ? runHttpLocks : seed % 4n === 3n ? runUnusedLocks : runApiSimulation;
   return toSeedResult(seed, run(seed, trace));
 }
 

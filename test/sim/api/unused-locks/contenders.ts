@@ -1,4 +1,4 @@
-/** Clients that acquire and release one lock in a loop: through the library, or through the Lock and Campaign RPCs. */
+/** Clients that acquire and release one lock in a loop: through the library, the Lock and Campaign RPCs, or HTTP. */
 
 import type { Prng } from '../../../../src/base/prng.ts';
 import type { Client, Held, LockOptions } from '../../../../src/client/client.ts';
@@ -7,6 +7,7 @@ import type { Int } from '../../../../src/server/api/wire/int64.ts';
 import type { TestMember } from '../../../../src/testing/member.ts';
 import type { Cluster } from '../cluster.ts';
 import { emptyHistory, validUntilMs } from '../history.ts';
+import { HttpLock } from '../http-locks/http-lock.ts';
 import { Session } from '../session.ts';
 import { Stub } from '../stub.ts';
 import type { LockUsage } from './usage.ts';
@@ -93,6 +94,19 @@ export async function contendByRpc(context: ContenderContext, members: readonly 
     }
     session.stop();
     await stub.call('revoke', { ID: session.id });
+  }
+}
+
+/** Waits on `members[0]` or, after a failure, on the next member. It releases on any, and does not repeat that. */
+export async function contendByHttp(context: ContenderContext, members: readonly TestMember[]): Promise<void> {
+  const { cluster, random, usage, ttlMs, stop } = context;
+  const stub = new Stub(cluster, random, members);
+  for (let member = 0; !stop.aborted; await cluster.sleep(random.between(50, 500))) {
+    const lock = await HttpLock.acquire(stub, { name: usage.name, ttlMs, waitMs: 600_000 }, { member, signal: stop });
+    member = typeof lock === 'string' ? (member + 1) % members.length : 0;
+    if (typeof lock === 'string') continue;
+    await usage.hold({ isExclusive: true, held: () => lock.held() }, random.between(200, 2_000));
+    await lock.release();
   }
 }
 

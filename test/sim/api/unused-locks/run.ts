@@ -12,7 +12,15 @@ import { emptyHistory } from '../history.ts';
 import { liveTtlSeconds } from '../lease-clients.ts';
 import type { RunReport, Trace } from '../run.ts';
 import { Stub } from '../stub.ts';
-import { type ContenderContext, contend, contendByRpc, type Method, methods, witness } from './contenders.ts';
+import {
+  type ContenderContext,
+  contend,
+  contendByHttp,
+  contendByRpc,
+  type Method,
+  methods,
+  witness,
+} from './contenders.ts';
 import { type MemberFault, memberFaults, shortages } from './member-faults.ts';
 import { LockUsage, marginMs } from './usage.ts';
 
@@ -103,11 +111,18 @@ class Run {
   async #contend(context: ContenderContext, role: string): Promise<void> {
     const { cluster, random, usage, ttlMs } = context;
     const members = [this.#member, ...(random.chance(0.65) ? [] : cluster.others(this.#member))];
-    const method = random.pick<Method | 'rpc'>([...(Object.keys(methods) as Method[]), 'rpc', 'rpc']);
+    const method = random.pick<Method | 'rpc' | 'http'>([
+      ...(Object.keys(methods) as Method[]),
+      'rpc',
+      'rpc',
+      'http',
+      'http',
+    ]);
     const lease = random.pick(['own', 'shared', 'session']);
-    const leaseText = method === 'rpc' ? '' : `, ${lease} lease`;
+    const leaseText = method === 'rpc' || method === 'http' ? '' : `, ${lease} lease`;
     this.#trace?.(`${usage.name}: ${method} with ${members.length} endpoints${leaseText}, TTL ${ttlMs} ms`);
     if (method === 'rpc') return await contendByRpc(context, members);
+    if (method === 'http') return await contendByHttp(context, members);
     const client = this.#newClient(members);
     const options = lease === 'session' ? { session: await client.session({ ttl: ttlMs }) } : { ttl: ttlMs };
     if (lease !== 'own') this.#secondLocks.push(await client.lock(`${role} of ${usage.name}`, options));
