@@ -56,7 +56,7 @@ export async function trafficPerHandOff(
       await releases;
     };
     const drained = Promise.all(Array.from({ length: waiters }, (_, index) => hold(index)));
-    while ((await gatekeeper.count({ prefix: `${name}/` })) <= waiters) {
+    while ((await gatekeeper.count({ prefix: `${name}/` }, { withLocks: true })) <= waiters) {
       await Promise.race([sleep(clock, 100), drained]);
     }
     await Promise.all([gate.release(), drained]);

@@ -31,7 +31,7 @@ async function measure(endpoints: readonly string[]): Promise<string> {
     for (const call of calls) medians.push(await medianMs(call));
     rows.push([count, ...medians]);
   }
-  await client.delete({ all: true });
+  await client.delete({ all: true }, { withLocks: true });
   return table(['Other keys', '`lock`, ms', '`tryLock`, ms', '`leader`, ms'], rows) + machineLine();
 }
 

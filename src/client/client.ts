@@ -7,7 +7,7 @@
 
 import { checkMethods } from './arguments/check.ts';
 import { type CompactOptions, Kv, type PutSettings } from './kv/kv.ts';
-import type { DeleteOptions, ListOptions, PutOptions, ReadOptions } from './kv/operations.ts';
+import type { DeleteOptions, ListOptions, PutOptions, RangeOptions, ReadOptions } from './kv/operations.ts';
 import { listOptions } from './kv/operations.ts';
 import type { ScanOptions } from './kv/pages.ts';
 import type { Deleted, KeyValue, Listing, Written } from './kv/results.ts';
@@ -94,7 +94,15 @@ export { type ErrorCode, LeaseError, type LeaseErrorOptions } from './errors.ts'
 export type { Comparable, Comparables, Compares } from './kv/compare.ts';
 export type { Guard } from './kv/guard.ts';
 export type { CompactOptions, PutSettings } from './kv/kv.ts';
-export type { DeleteOptions, LeaseLike, ListOptions, PutOptions, ReadOptions, SortTarget } from './kv/operations.ts';
+export type {
+  DeleteOptions,
+  LeaseLike,
+  ListOptions,
+  PutOptions,
+  RangeOptions,
+  ReadOptions,
+  SortTarget,
+} from './kv/operations.ts';
 export type { ScanOptions } from './kv/pages.ts';
 export type { Deleted, KeyValue, Listing, Written } from './kv/results.ts';
 export type {
@@ -244,13 +252,13 @@ export class Client extends LeaseClient implements AsyncDisposable {
     return this.#kv.get(key, options);
   }
 
-  /** Lists the keys of a range in a single request. Use `scan` to read large ranges page by page. */
+  /** Lists the keys of a range at once, without those of locks. Use `scan` to read large ranges page by page. */
   list<T = Uint8Array>(range: KeyRange, options: ListOptions<T> & CallSettings = {}): Promise<Listing<T>> {
     return this.#kv.list(range, options);
   }
 
-  /** Counts the keys of a range. */
-  count(range: KeyRange, options: ReadOptions & CallSettings = {}): Promise<number> {
+  /** Counts the keys of a range, without those of locks. */
+  count(range: KeyRange, options: ReadOptions & RangeOptions & CallSettings = {}): Promise<number> {
     return this.#kv.count(range, options);
   }
 
@@ -266,7 +274,7 @@ export class Client extends LeaseClient implements AsyncDisposable {
     return this.#kv.put(key, value, options);
   }
 
-  /** Deletes a key or a range. Never retried if it may have been applied. */
+  /** Deletes a key, or a range without the keys of locks. Never retried if it may have been applied. */
   delete<T = Uint8Array>(range: KeyRange, options: DeleteOptions<T> & CallSettings = {}): Promise<Deleted<T>> {
     return this.#kv.delete(range, options);
   }
@@ -298,7 +306,11 @@ export class Client extends LeaseClient implements AsyncDisposable {
   }
 
   /** Creates a local map that mirrors a range until it is closed. Resolves once the map holds all current keys. */
-  view<T = Uint8Array>(range: KeyRange, codec?: Codec<T>, settings: CallSettings = {}): Promise<View<T>> {
+  view<T = Uint8Array>(
+    range: KeyRange,
+    codec?: Codec<T>,
+    settings: RangeOptions & CallSettings = {},
+  ): Promise<View<T>> {
     return View.open(this.watchPool, range, codec, settings);
   }
 
@@ -563,14 +575,14 @@ export class Client extends LeaseClient implements AsyncDisposable {
 checkMethods(Client.prototype, [
   'await client.get(key, { codec, revision, serializable, timeout, signal }?)',
   `await client.list(range, { ${listOptions}, timeout, signal }?)`,
-  'await client.count(range, { revision, serializable, codec, timeout, signal }?)',
-  'for await (const kv of client.scan(range, { codec, pageSize, keysOnly, revision, timeout, signal }?))',
+  'await client.count(range, { revision, serializable, withLocks, codec, timeout, signal }?)',
+  'for await (const kv of client.scan(range, { codec, pageSize, keysOnly, revision, withLocks, timeout, signal }?))',
   'await client.put(key, value, { codec, lease, ttl, prevKv, ignoreValue, ignoreLease, timeout, signal }?)',
-  'await client.delete(range, { codec, prevKv, timeout, signal }?)',
+  'await client.delete(range, { codec, prevKv, withLocks, timeout, signal }?)',
   'await client.compact(revision, { physical, timeout, signal }?)',
   'client.txn().if(…).then(…).commit()',
   'for await (const event of client.watch(range, { codec, from, only, prevKv, progress, signal }?))',
-  'await client.view(range, codec?, { pageSize, timeout, signal }?)',
+  'await client.view(range, codec?, { pageSize, withLocks, timeout, signal }?)',
   'await client.members({ timeout, signal }?)',
   'await client.session({ ttl, exact, id, label, timeout, signal }?)',
   'for await (const lock of client.scanLocks({ prefix, pageSize, timeout, signal }?))',

@@ -11,6 +11,8 @@ export function asOnEtcd(client: Client): Client {
 function withoutExtensions<T>(message: T): T {
   if (Array.isArray(message)) return message.map(withoutExtensions) as T;
   if (typeof message !== 'object' || message === null || message instanceof Uint8Array) return message;
-  const fields = Object.entries(message).filter(([name]) => name !== 'lockSuffixLength' && name !== 'withClocks');
+  const fields = Object.entries(message).filter(
+    ([name]) => !['lockSuffixLength', 'onlyLockKeys', 'withClocks'].includes(name),
+  );
   return Object.fromEntries(fields.map(([name, value]) => [name, withoutExtensions(value)])) as T;
 }

@@ -258,7 +258,7 @@ test('the record has one entry for consecutive successes, and calls a time unkno
 describe('after a restore of the keys', () => {
   /** Returns a function that puts the job's present keys back, and makes the member report that as a recovery. */
   async function backUp({ other, clock }) {
-    const { items } = await other.list({ prefix: 'once:a' });
+    const { items } = await other.list({ prefix: 'once:a' }, { withLocks: true });
     return async (...clients) => {
       for (const { key, bytes } of items) await other.put(key, bytes);
       const recovery = {

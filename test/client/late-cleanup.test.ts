@@ -46,7 +46,9 @@ describe('locks', () => {
       await first?.release();
       const second = await acquire(client, session);
       await late.deliver();
-      expect((await other.list({ prefix: 'a/' })).items).toMatchObject([{ createRevision: second?.token }]);
+      expect((await other.list({ prefix: 'a/' }, { withLocks: true })).items).toMatchObject([
+        { createRevision: second?.token },
+      ]);
     });
   }
 

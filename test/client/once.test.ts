@@ -349,7 +349,7 @@ test('on etcd, the leases do not grow', () =>
 test('a lease that someone has written into the record is not revoked', () =>
   onEtcd(async ({ cluster, client, other }) => {
     const held = await other.lock('payments');
-    const [{ lease }] = (await other.list({ prefix: 'payments/' })).items;
+    const [{ lease }] = (await other.list({ prefix: 'payments/' }, { withLocks: true })).items;
     await client.once('a', { every }, () => {});
     const record = (await other.get('once:a:last')).json();
     await other.put('once:a:last', JSON.stringify({ ...record, period: { ...record.period, lease: String(lease) } }));
@@ -463,5 +463,5 @@ test('a thrown value that has no text leaves no lock', () =>
     expect((await client.once('a', { every }, () => Promise.reject(thrown)).catch((error) => error)) === thrown).toBe(
       true,
     );
-    expect(await client.count({ prefix: 'once:a/' })).toBe(0);
+    expect(await client.count({ prefix: 'once:a/' }, { withLocks: true })).toBe(0);
   }));

@@ -61,7 +61,7 @@ describe.each([
       expect(warnings).toEqual([expect.stringMatching(`^election "job" is delayed .*${text}.*leasectl alarm list`)]);
       await setAlarm(other, alarm, 'DEACTIVATE');
       expect((await elected).value?.held()).toBe(true);
-      expect(await other.count({ prefix: 'job/' })).toBe(1);
+      expect(await other.count({ prefix: 'job/' }, { withLocks: true })).toBe(1);
       await terms.return();
     }),
   );

@@ -337,7 +337,7 @@ test('on etcd, a run by a clock far ahead is reported once by the others, which 
       expect(errors.filter((text) => text.startsWith('stuck'))).toEqual([
         expect.stringMatching(/has reached 2026-01-11.*delete the keys once:a:last and once:a%schedule/),
       ]);
-      await other.delete({ prefix: 'once:a' });
+      await other.delete({ prefix: 'once:a' }, { withLocks: true });
       await wait(120_000);
       expect(runs.at(-1)).toMatch(/^01 00:0[56]/);
     },

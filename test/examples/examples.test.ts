@@ -30,7 +30,7 @@ beforeEach(() => {
 });
 afterEach(async () => {
   await Promise.all(running.splice(0).map((example) => example.stop()));
-  await client.delete({ all: true });
+  await client.delete({ all: true }, { withLocks: true });
   await client.close();
 });
 
@@ -158,14 +158,14 @@ test('graceful-shutdown: finishes the job and cleans up long before the TTL', as
   expect(await waiting.waitForExit()).toBe(0);
   staying.signal('SIGTERM');
   expect(await staying.waitForExit()).toBe(0);
-  expect(await client.count({ all: true })).toBe(0);
+  expect(await client.count({ all: true }, { withLocks: true })).toBe(0);
   expect(await client.leases()).toEqual([]);
 });
 
 test('three-workers: three workers run and the others wait', async () => {
   const example = run('three-workers', ['--workers', '5', '--work', '600000', ...endpoints], 'built');
   await example.line(/started/, 2);
-  await expect.poll(() => client.count({ prefix: 'encoders/' }), { timeout: 30_000 }).toBe(5);
+  await expect.poll(() => client.count({ prefix: 'encoders/' }, { withLocks: true }), { timeout: 30_000 }).toBe(5);
   expect(example.lines.filter((line) => /started/.test(line))).toHaveLength(3);
 });
 
@@ -254,7 +254,7 @@ test.for([
   );
   let output = '';
   exited.child.stdout.on('data', (text) => (output += text));
-  await expect.poll(() => client.count({ prefix: name })).toBe(2);
+  await expect.poll(() => client.count({ prefix: name }, { withLocks: true })).toBe(2);
   await sleep(500);
   expect(output).toBe('');
   await ours.release();

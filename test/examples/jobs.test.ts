@@ -50,7 +50,7 @@ beforeAll(async () => {
   target = await startTarget();
   client = new Client({ endpoints: target.endpoints });
 }, 300_000);
-afterEach(() => client.delete({ all: true }));
+afterEach(() => client.delete({ all: true }, { withLocks: true }));
 afterAll(async () => {
   await client?.close();
   await target?.stop();

@@ -7,8 +7,15 @@ import { hasCode, invalidArgument } from '../errors.ts';
 import type { LeasedTxns } from '../lease/leased-txn.ts';
 import type { CallPlan, CallSettings } from '../transport/calls.ts';
 import { checkNonNegativeInt64, type Duration, type KeyLike, type KeyRange, type ValueLike } from '../values.ts';
-import { deleteAroundHeldKeys, joinDeletions } from './held-keys.ts';
-import { type DeleteOptions, type ListOptions, Operations, type PutOptions, type ReadOptions } from './operations.ts';
+import { DataCall } from './data-calls.ts';
+import {
+  type DeleteOptions,
+  type ListOptions,
+  Operations,
+  type PutOptions,
+  type RangeOptions,
+  type ReadOptions,
+} from './operations.ts';
 import { listPages, type ScanOptions } from './pages.ts';
 import type { Deleted, KeyValue, Listing, Written } from './results.ts';
 
@@ -44,16 +51,17 @@ export class Kv {
 
   async list<T>(range: KeyRange, options: ListOptions<T> & CallSettings): Promise<Listing<T>> {
     const { request, read } = this.#operations.list(range, options);
-    return read(await this.#core.calls.call('range', request, readPlan(options), options));
+    return read(await new DataCall(this.#core, readPlan(options), options).range(request));
   }
 
-  async count(range: KeyRange, options: ReadOptions & CallSettings): Promise<number> {
+  async count(range: KeyRange, options: ReadOptions & RangeOptions & CallSettings): Promise<number> {
     const { request, read } = this.#operations.count(range, options);
-    return read(await this.#core.calls.call('range', request, readPlan(options), options));
+    return read(await new DataCall(this.#core, readPlan(options), options).range(request));
   }
 
   async *scan<T>(range: KeyRange, options: ScanOptions<T>): AsyncGenerator<KeyValue<T>, void, undefined> {
-    for await (const page of listPages(this.#core, range, options)) yield* page.items;
+    const withLocks = options.withLocks === true;
+    for await (const page of listPages(this.#core, range, { ...options, withLocks })) yield* page.items;
   }
 
   async put<T>(key: KeyLike, value: T | ValueLike, options: PutOptions<T> & PutSettings): Promise<Written<T>> {
@@ -73,11 +81,7 @@ export class Kv {
 
   async delete<T>(range: KeyRange, options: DeleteOptions<T> & CallSettings): Promise<Deleted<T>> {
     const { request, read } = this.#operations.delete(range, options);
-    const txn = deleteAroundHeldKeys(this.#core, request);
-    if (txn !== undefined) {
-      return read(joinDeletions(await this.#core.calls.call('txn', txn, { kind: 'once' }, options)));
-    }
-    return read(await this.#core.calls.call('deleteRange', request, { kind: 'once' }, options));
+    return read(await new DataCall(this.#core, { kind: 'once' }, options).deleteRange(request));
   }
 
   /** Ignores `compacted` on a retry, since an earlier attempt may have succeeded. */

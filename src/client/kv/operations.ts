@@ -21,6 +21,7 @@ import {
   type LeaseIdLike,
   parseLeaseId,
   type ValueLike,
+  type WireRange,
   wireKey,
   wireRange,
 } from '../values.ts';
@@ -49,16 +50,22 @@ export interface ReadOptions<T = Uint8Array> {
   readonly serializable?: boolean | undefined;
 }
 
+/** Options of calls on ranges. */
+export interface RangeOptions {
+  /** Include the keys of locks and elections, which a range leaves out by default. Deleting one ends its lock. */
+  readonly withLocks?: boolean | undefined;
+}
+
 /** Sort keys for listings. */
 export type SortTarget = 'key' | 'version' | 'createRevision' | 'modRevision' | 'value';
 
 /** The names in `ListOptions`, for usages. */
 export const listOptions =
-  'codec, limit, sort, keysOnly, revision, serializable, ' +
+  'codec, limit, sort, keysOnly, revision, serializable, withLocks, ' +
   'minCreateRevision, maxCreateRevision, minModRevision, maxModRevision';
 
 /** Selects and sorts the keys of a range. */
-export interface ListOptions<T = Uint8Array> extends ReadOptions<T> {
+export interface ListOptions<T = Uint8Array> extends ReadOptions<T>, RangeOptions {
   /** Maximum number of keys; 0 means all. */
   readonly limit?: number | bigint | undefined;
   /** By `key`, ascending, by default. */
@@ -88,7 +95,7 @@ export interface PutOptions<T = Uint8Array> {
 }
 
 /** Options of deletes. */
-export interface DeleteOptions<T = Uint8Array> {
+export interface DeleteOptions<T = Uint8Array> extends RangeOptions {
   /** Decodes the deleted values; by default they are bytes. */
   readonly codec?: Codec<T> | undefined;
   /** Return the deleted keys and values. */
@@ -123,7 +130,7 @@ export class Operations {
     const decoding = decodeOptions(this.#namespace, options.codec);
     const { limit = 0n, sort, keysOnly = false } = options;
     const request = {
-      ...wireRange(range, this.#namespace),
+      ...this.#rangeFields(range, options),
       ...readFields(options),
       ...revisionBoundFields(options),
       limit: checkNonNegativeInt64(Number.isSafeInteger(limit) ? BigInt(limit) : (limit as bigint), 'limit'),
@@ -141,8 +148,8 @@ export class Operations {
     };
   }
 
-  count(range: KeyRange, options: ReadOptions): RangeOperation<number> {
-    const request = { ...wireRange(range, this.#namespace), ...readFields(options), countOnly: true };
+  count(range: KeyRange, options: ReadOptions & RangeOptions): RangeOperation<number> {
+    const request = { ...this.#rangeFields(range, options), ...readFields(options), countOnly: true };
     return { request, read: ({ count }) => Number(count) };
   }
 
@@ -173,7 +180,7 @@ export class Operations {
     options: DeleteOptions<T>,
   ): Operation<Sparse<DeleteRangeRequest>, DeleteRangeResponse, Deleted<T>> {
     const decoding = decodeOptions(this.#namespace, options.codec);
-    const request = { ...wireRange(range, this.#namespace), prevKv: options.prevKv === true };
+    const request = { ...this.#rangeFields(range, options), prevKv: options.prevKv === true };
     return {
       request,
       read: (response) => ({
@@ -182,6 +189,10 @@ export class Operations {
         prev: response.prevKvs.map((kv) => new KeyValue(kv, decoding)),
       }),
     };
+  }
+
+  #rangeFields(range: KeyRange, { withLocks }: RangeOptions): WireRange & RangeOptions {
+    return { ...wireRange(range, this.#namespace), ...(withLocks === true && { withLocks }) };
   }
 }
 

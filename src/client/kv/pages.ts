@@ -5,12 +5,13 @@
 import type { Core } from '../core.ts';
 import { hasCode, invalidArgument } from '../errors.ts';
 import type { CallSettings } from '../transport/calls.ts';
-import { checkNonNegativeInt64, concatBytes, type KeyRange, wireRange } from '../values.ts';
+import { checkNonNegativeInt64, type KeyRange, type WireRange, wireRange } from '../values.ts';
 import { getHeader, type RequestOf, type ResponseOf } from '../wire/codec.ts';
-import type { ReadOptions } from './operations.ts';
+import { dropLockKeys, keyAfter, leavesOutLocks, type Reader } from './lock-keys.ts';
+import type { RangeOptions, ReadOptions } from './operations.ts';
 import { decodeOptions, KeyValue } from './results.ts';
 
-export interface ScanOptions<T = Uint8Array> extends CallSettings, Omit<ReadOptions<T>, 'serializable'> {
+export interface ScanOptions<T = Uint8Array> extends CallSettings, RangeOptions, Omit<ReadOptions<T>, 'serializable'> {
   /** Keys per request; 1,000 by default. */
   readonly pageSize?: number | undefined;
   /** Return keys without values. */
@@ -27,9 +28,11 @@ export interface Page<T> {
 
 const pageSizeDefault = 1_000;
 const attemptsMax = 5;
-const zero = Uint8Array.of(0);
 
-/** Yields at least one page; the last may be empty. The timeout applies to each page. Keys are in byte order. */
+/**
+ * Yields at least one page; any may be empty. The timeout applies to each page. Keys are in byte order, and include
+ * those of locks unless `withLocks` is false.
+ */
 export async function* listPages<T>(
   core: Core,
   range: KeyRange,
@@ -41,6 +44,7 @@ export async function* listPages<T>(
     codec,
     keysOnly = false,
     serializable = false,
+    withLocks = true,
     ...settings
   } = options;
   if (!Number.isSafeInteger(pageSize) || pageSize < 1) {
@@ -48,38 +52,49 @@ export async function* listPages<T>(
   }
   const decoding = decodeOptions(core.namespace, codec);
   const revision = checkNonNegativeInt64(requestedRevision, 'revision');
-  const { key, rangeEnd } = wireRange(range, core.namespace);
-  const requestFrom = (start: Uint8Array): PageRequest => ({
-    key: start,
-    rangeEnd,
-    limit: BigInt(pageSize),
-    revision,
-    keysOnly,
-    serializable,
-  });
-  for await (const page of wirePages(core, key, requestFrom, settings)) {
+  const request = { ...wireRange(range, core.namespace), limit: BigInt(pageSize), revision, keysOnly, serializable };
+  const reader = readerOf(core, settings);
+  const pages = leavesOutLocks({ ...request, withLocks })
+    ? dataPages(reader, request)
+    : wirePages(reader, request.key, (key) => ({ ...request, key }));
+  for await (const page of pages) {
     yield { items: page.kvs.map((kv) => new KeyValue(kv, decoding)), revision: page.revision };
   }
 }
 
 type PageRequest = RequestOf<'range'>;
+type WirePages = AsyncGenerator<Pick<ResponseOf<'range'>, 'kvs'> & { readonly revision: bigint }, void, undefined>;
+
+export function readerOf({ calls }: Core, settings: CallSettings): Reader {
+  return {
+    range: (request) =>
+      calls.call('range', request, { kind: 'read', withoutLeader: request.serializable === true }, settings),
+    txn: (request) => calls.call('txn', request, { kind: 'read' }, settings),
+  };
+}
+
+/** Like `wirePages`, without the keys of locks. */
+export async function* dataPages(reader: Reader, request: PageRequest & WireRange): WirePages {
+  for await (const { kvs, revision } of wirePages(reader, request.key, (key) => ({ ...request, key }))) {
+    const [first, last] = [kvs[0], kvs.at(-1)];
+    const page = first && last && { ...request, key: first.key, rangeEnd: keyAfter(last.key), revision };
+    yield { kvs: page === undefined ? kvs : await dropLockKeys(reader, page, kvs), revision };
+  }
+}
 
 /** Like `listPages`, without decoding. `requestFrom` builds the request for the page that begins at a key. */
 export async function* wirePages(
-  { calls }: Core,
+  reader: Reader,
   firstKey: Uint8Array,
   requestFrom: (key: Uint8Array) => PageRequest,
-  settings: CallSettings,
-): AsyncGenerator<Pick<ResponseOf<'range'>, 'kvs'> & { readonly revision: bigint }, void, undefined> {
+): WirePages {
   for (let request = requestFrom(firstKey); ;) {
-    const plan = { kind: 'read', withoutLeader: request.serializable === true } as const;
-    const response = await calls.call('range', request, plan, settings);
+    const response = await reader.range(request);
     const revision = request.revision || getHeader(response).revision;
     yield { kvs: response.kvs, revision };
     const last = response.kvs.at(-1);
     if (!response.more || last === undefined) return;
-    // The smallest key after `last`.
-    request = { ...requestFrom(concatBytes(last.key, zero)), revision };
+    request = { ...requestFrom(keyAfter(last.key)), revision };
   }
 }
 

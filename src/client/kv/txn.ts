@@ -11,8 +11,8 @@ import type { CallSettings } from '../transport/calls.ts';
 import type { Codec, KeyLike, KeyRange, ValueLike } from '../values.ts';
 import { getHeader, type Sparse } from '../wire/codec.ts';
 import { Compares } from './compare.ts';
+import { DataCall } from './data-calls.ts';
 import type { Guard } from './guard.ts';
-import { deleteAroundHeldKeys, joinDeletions } from './held-keys.ts';
 import {
   type DeleteOptions,
   type ListOptions,
@@ -21,6 +21,7 @@ import {
   Operations,
   type PutOptions,
   type RangeOperation,
+  type RangeOptions,
   type ReadOptions,
 } from './operations.ts';
 import type { Deleted, KeyValue, Listing, Written } from './results.ts';
@@ -145,7 +146,7 @@ export class Txn<S extends AnyOperations = readonly [], F extends AnyOperations 
     if (this.#committed) throw invalidArgument('the txn was already committed; build a new one');
     this.#committed = true;
     const { request, readOnly, read } = this.compiled();
-    return read(await this.#core.calls.call('txn', request, { kind: readOnly ? 'read' : 'once' }, settings));
+    return read(await new DataCall(this.#core, { kind: readOnly ? 'read' : 'once' }, settings).txn(request));
   }
 
   /** @internal Returns the request and its response reader. Also used for nested transactions. */
@@ -202,7 +203,7 @@ export class TxnOperations {
   }
 
   /** See `client.count`. */
-  count(range: KeyRange, options: ReadOptions = {}): TxnOperation<number> {
+  count(range: KeyRange, options: ReadOptions & RangeOptions = {}): TxnOperation<number> {
     return rangeOperation(this.#operations.count(range, options));
   }
 
@@ -221,11 +222,10 @@ export class TxnOperations {
   /** See `client.delete`. */
   delete<T = Uint8Array>(range: KeyRange, options: DeleteOptions<T> = {}): TxnOperation<Deleted<T>> {
     const { request, read } = this.#operations.delete(range, options);
-    const txn = deleteAroundHeldKeys(this.#core, request);
     return {
-      request: txn === undefined ? { requestDeleteRange: request } : { requestTxn: txn },
+      request: { requestDeleteRange: request },
       readOnly: false,
-      read: (response) => read(response?.responseDeleteRange ?? joinDeletions(requireResponse(response?.responseTxn))),
+      read: (response) => read(requireResponse(response?.responseDeleteRange)),
     };
   }
 
@@ -248,9 +248,9 @@ export class TxnOperations {
 checkMethods(TxnOperations.prototype, [
   't.get(key, { codec, revision, serializable }?)',
   `t.list(range, { ${listOptions} }?)`,
-  't.count(range, { revision, serializable, codec }?)',
+  't.count(range, { revision, serializable, withLocks, codec }?)',
   't.put(key, value, { codec, lease, prevKv, ignoreValue, ignoreLease }?)',
-  't.delete(range, { codec, prevKv }?)',
+  't.delete(range, { codec, prevKv, withLocks }?)',
   't.txn(callback)',
 ]);
 

@@ -10,7 +10,6 @@ import { type Clock, elapsedMs, type Instant, readClocks, type Timer } from '../
 import { channels, type LockLossMessage, type LockMessage } from '../diagnostics.ts';
 import { invalidArgument, LeaseError } from '../errors.ts';
 import type { Guard } from '../kv/guard.ts';
-import { heldKeysOf } from '../kv/held-keys.ts';
 import { encodeIdentity, type Identity } from '../listing/identity.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import { withoutNamespace } from '../values.ts';
@@ -85,7 +84,6 @@ export class Held implements AsyncDisposable {
     this.token = acquired.token;
     this.#identity = identity;
     this.#lock = lock;
-    heldKeysOf(context.core).add(acquired.key);
     if (channels.hold.hasSubscribers) this.#acquiredAt = readClocks(context.core.clock);
     const { session } = acquired.handle;
     this.#unsubscribe = onAbort(session.signal, () => this.#lose('lease', lostError(session.signal)));
@@ -284,7 +282,6 @@ export class Held implements AsyncDisposable {
   #end(reason: LeaseError | 'released'): void {
     if (this.#ended !== undefined) return;
     this.#ended = reason;
-    heldKeysOf(this.context.core).delete(this.acquired.key);
     this.#unsubscribe();
     this.#watchTimer?.cancel();
     this.#abort?.abort(this.#reason());

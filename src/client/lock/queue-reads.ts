@@ -8,7 +8,7 @@
 import type { KeyValue } from '../../proto/generated/messages.ts';
 import type { Core } from '../core.ts';
 import { sortFields } from '../kv/operations.ts';
-import { restartIfCompacted, wirePages } from '../kv/pages.ts';
+import { readerOf, restartIfCompacted, wirePages } from '../kv/pages.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import type { WireRange } from '../values.ts';
 import { getHeader, type RequestOf } from '../wire/codec.ts';
@@ -115,7 +115,7 @@ export function listCandidates(core: Core, queue: WireRange, settings: CallSetti
   return restartIfCompacted(async () => {
     const kvs: KeyValue[] = [];
     let revision = 0n;
-    for await (const page of wirePages(core, queue.key, requestFrom, settings)) {
+    for await (const page of wirePages(readerOf(core, settings), queue.key, requestFrom)) {
       kvs.push(...page.kvs.filter((kv) => isCandidate(queue, kv)));
       revision = page.revision;
     }

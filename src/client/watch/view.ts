@@ -6,11 +6,13 @@
 import { onAbort } from '../abort.ts';
 import { checkMethods } from '../arguments/check.ts';
 import { type LeaseError, wrapError } from '../errors.ts';
+import { isLockKey, leavesOutLocks } from '../kv/lock-keys.ts';
+import type { RangeOptions } from '../kv/operations.ts';
 import { listAll, type Page } from '../kv/pages.ts';
 import type { KeyValue } from '../kv/results.ts';
 import { type Stoppable, stoppable } from '../stoppable.ts';
 import type { CallSettings } from '../transport/calls.ts';
-import { type Codec, type KeyLike, type KeyRange, keyId, toBytes } from '../values.ts';
+import { type Codec, concatBytes, type KeyLike, type KeyRange, keyId, toBytes, wireRange } from '../values.ts';
 import type { DeletionCause } from './causes.ts';
 import { type Change, ChangeQueue } from './changes.ts';
 import type { WatchEvent } from './events.ts';
@@ -18,7 +20,7 @@ import type { WatchStreamPool } from './stream-pool.ts';
 import { Watch } from './watch.ts';
 
 /**
- * A map that mirrors a range until it is closed.
+ * A map that mirrors a range, without the keys of locks, until it is closed.
  * @example
  * await using config = await client.view({ prefix: 'config/' }, json<Config>());
  * config.get('config/db')?.value.host;
@@ -28,12 +30,23 @@ export class View<T = Uint8Array> implements AsyncDisposable {
   readonly #map = new Map<string, KeyValue<T>>();
   readonly #watch: Watch<T>;
   readonly #subscribers = new Set<ChangeQueue<T>>();
+  readonly #isLeftOut: (kv: KeyValue<T>) => boolean;
   #revision: bigint;
   #closed = false;
   #failure: LeaseError | undefined;
 
-  private constructor(pool: WatchStreamPool, range: KeyRange, codec: Codec<T> | undefined, initial: Page<T>) {
-    for (const kv of initial.items) this.#map.set(keyId(kv.key), kv);
+  private constructor(
+    pool: WatchStreamPool,
+    range: KeyRange,
+    codec: Codec<T> | undefined,
+    initial: Page<T>,
+    { withLocks }: RangeOptions,
+  ) {
+    const { namespace } = pool.core;
+    const isDataOnly = leavesOutLocks({ ...wireRange(range, namespace), withLocks });
+    this.#isLeftOut = ({ key, lease, version }) =>
+      isDataOnly && isLockKey({ key: concatBytes(namespace, key), lease, version });
+    for (const kv of initial.items) if (!this.#isLeftOut(kv)) this.#map.set(keyId(kv.key), kv);
     this.#revision = initial.revision;
     this.#watch = new Watch<T>(pool, range, { from: initial.revision + 1n, codec, progress: true });
     void this.#follow();
@@ -44,9 +57,9 @@ export class View<T = Uint8Array> implements AsyncDisposable {
     pool: WatchStreamPool,
     range: KeyRange,
     codec: Codec<T> | undefined,
-    settings: CallSettings,
+    settings: RangeOptions & CallSettings,
   ): Promise<View<T>> {
-    return new View(pool, range, codec, await listAll(pool.core, range, { ...settings, codec }));
+    return new View(pool, range, codec, await listAll(pool.core, range, { ...settings, codec }), settings);
   }
 
   /** Reads a key from the map, without a request; undefined if it does not exist. */
@@ -145,7 +158,8 @@ export class View<T = Uint8Array> implements AsyncDisposable {
     for (const id of deleted) this.#set(id, undefined);
   }
 
-  #set(id: string, kv: KeyValue<T> | undefined, cause?: DeletionCause): void {
+  #set(id: string, stored: KeyValue<T> | undefined, cause?: DeletionCause): void {
+    const kv = stored !== undefined && this.#isLeftOut(stored) ? undefined : stored;
     const prev = this.#map.get(id);
     if (kv === undefined) this.#map.delete(id);
     else this.#map.set(id, kv);

@@ -32,6 +32,7 @@ import type { LoadedVersions } from '../store/load/loaded-versions.ts';
 import type { Compaction } from '../store/mvcc/compaction.ts';
 import { hashKv, type KvHash } from '../store/mvcc/hash-kv.ts';
 import type { History } from '../store/mvcc/history.ts';
+import { type RequestRange, requestInterval } from '../store/mvcc/key-index.ts';
 import { KvStore, type Rejection } from '../store/mvcc/kv-store.ts';
 import { KeyTable } from '../store/mvcc/memory/key-table.ts';
 import type { KeyVersion } from '../store/mvcc/memory/key-version.ts';
@@ -175,6 +176,10 @@ export class StateMachine {
   }
 
   // ── reads ──
+
+  hasLockKeys(range: RequestRange): boolean {
+    return this.#kv.index.lockSlots(requestInterval(range), 0) === undefined;
+  }
 
   /** Events by revision, for watchers. */
   get history(): History {

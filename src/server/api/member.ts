@@ -55,7 +55,8 @@ export type MemberState = Pick<StateMachine, StateProperties | KeyReads | LeaseR
   readonly scalars: Pick<StateMachine['scalars'], 'get'>;
 };
 type StateProperties = 'revision' | 'compactRevision' | 'isBetweenEntries' | 'users' | 'authorizer';
-type KeyReads = 'range' | 'findKey' | 'openRange' | 'openTxn' | 'valueBytes' | 'hashKv' | 'newestVersionsFrom';
+type KeyReads =
+  'range' | 'findKey' | 'openRange' | 'openTxn' | 'valueBytes' | 'hasLockKeys' | 'hashKv' | 'newestVersionsFrom';
 type LeaseReads = 'listLeasesInSteps' | 'listLeaseKeysInSteps' | 'findLeases';
 
 /** The status that Maintenance.Status, health checks and the `hasleader` guard use. */

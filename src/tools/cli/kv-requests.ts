@@ -1,6 +1,7 @@
 /** Builds `put`, `get` and `del` requests from arguments and flags, for these commands and for transactions. */
 
 import { emptyBytes } from '../../base/bytes.ts';
+import type { RangeOptions } from '../../client/kv/operations.ts';
 import { type KeyRange, type WireRange, wireRange } from '../../client/values.ts';
 import type { RequestOf } from '../../client/wire/codec.ts';
 import { SortOrder, SortTarget } from '../../proto/generated/enums.ts';
@@ -59,6 +60,8 @@ export const rangeFlags: readonly Flag[] = [
   switchFlag('from-key', 'All keys greater than or equal to <key>, in byte order'),
 ];
 
+const withLocksFlag = switchFlag('with-locks', 'Include the keys of locks and elections, which a range leaves out');
+
 export const consistencyFlag: Flag = {
   ...valueFlag('consistency', 'l', 'l for linearizable, or s for serializable (local, possibly stale)'),
   choices: ['l', 's'],
@@ -66,6 +69,7 @@ export const consistencyFlag: Flag = {
 
 export const getFlags: readonly Flag[] = [
   ...rangeFlags,
+  withLocksFlag,
   valueFlag('limit', '0', 'Maximum number of keys; 0 for no limit', 'number'),
   { ...valueFlag('order', '', 'Sort order: ASCEND or DESCEND'), choices: [...sortOrders.keys()] },
   {
@@ -83,7 +87,7 @@ export const getFlags: readonly Flag[] = [
   valueFlag('max-mod-rev', '0', 'Maximum modification revision', 'number'),
 ];
 
-export function getRequest(args: readonly string[], values: FlagValues): RequestOf<'range'> {
+export function getRequest(args: readonly string[], values: FlagValues): RequestOf<'range'> & RangeOptions {
   const [key, rangeEnd] = args;
   if (key === undefined) throw badArgs('get command needs one argument as key and an optional argument as range_end');
   const [order, target] = [values.text('order').toUpperCase(), values.text('sort-by').toUpperCase()];
@@ -102,6 +106,7 @@ export function getRequest(args: readonly string[], values: FlagValues): Request
   }
   return {
     ...range,
+    withLocks: values.isOn('with-locks'),
     limit: values.number('limit'),
     revision: values.number('rev'),
     // Ascending key order is the default; etcd's client leaves it out as well.
@@ -125,11 +130,12 @@ export function isSerializable(values: FlagValues): boolean {
 
 export const deleteFlags: readonly Flag[] = [
   ...rangeFlags,
+  withLocksFlag,
   switchFlag('prev-kv', 'Print the deleted keys and values'),
   switchFlag('range', 'Allow range_end, and delete every key from <key> up to it'),
 ];
 
-export function deleteRequest(args: readonly string[], values: FlagValues): RequestOf<'deleteRange'> {
+export function deleteRequest(args: readonly string[], values: FlagValues): RequestOf<'deleteRange'> & RangeOptions {
   const [key, rangeEnd] = args;
   if (key === undefined || args.length > 2) {
     throw badArgs('del command needs one argument as key and an optional argument as range_end');
@@ -138,7 +144,7 @@ export function deleteRequest(args: readonly string[], values: FlagValues): Requ
   if (rangeEnd !== undefined && !values.isOn('range')) {
     throw badArgs('two arguments mean every key between them; add --range for that, or delete each key by itself');
   }
-  return { ...range, prevKv: values.isOn('prev-kv') };
+  return { ...range, withLocks: values.isOn('with-locks'), prevKv: values.isOn('prev-kv') };
 }
 
 function parseRange(key: string, rangeEnd: string | undefined, values: FlagValues): WireRange {

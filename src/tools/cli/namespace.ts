@@ -1,4 +1,5 @@
 /** Adds the client's namespace to the keys of raw requests, and removes it from those of their responses. */
+import { DataCall } from '../../client/kv/data-calls.ts';
 import type { CallSettings } from '../../client/transport/calls.ts';
 import { concatBytes, wireRange, withoutNamespace } from '../../client/values.ts';
 import type { RequestOf, ResponseOf } from '../../client/wire/codec.ts';
@@ -6,16 +7,22 @@ import type { Context, RetryPlan } from './context.ts';
 
 type Fields = Readonly<Record<string, unknown>>;
 
-/** Like `context.call`, within the namespace of a team's file. */
+/** Like `context.call`, within the namespace of a team's file. Ranges leave out locks, as in the library. */
 export async function callOnKeys<N extends 'range' | 'put' | 'deleteRange' | 'txn'>(
   context: Context,
   name: N,
   request: RequestOf<N>,
   plan: RetryPlan,
-  settings?: CallSettings,
+  settings: CallSettings = {},
 ): Promise<ResponseOf<N>> {
-  const { namespace } = (await context.client()).core;
-  return removeNamespace(await context.call(name, addNamespace(request, namespace), plan, settings), namespace);
+  const { core } = await context.client();
+  const prefixed = addNamespace(request, core.namespace);
+  const call = new DataCall(core, typeof plan === 'string' ? { kind: plan } : plan, settings);
+  const response =
+    name === 'put'
+      ? await context.call(name, prefixed, plan, settings)
+      : await call[name as Exclude<N, 'put'>](prefixed);
+  return removeNamespace(response as ResponseOf<N>, core.namespace);
 }
 
 export function addNamespace<Request>(request: Request, namespace: Uint8Array): Request {

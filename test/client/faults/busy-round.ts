@@ -75,7 +75,7 @@ export async function runBusyRound(seed: bigint) {
   const operate = async (random: Prng) => {
     while (clock.monotonicMs() < endMs) {
       await sleep(clock, random.between(200, 1_500));
-      await operator.delete({ prefix: `${random.pick(names)}/` });
+      await operator.delete({ prefix: `${random.pick(names)}/` }, { withLocks: true });
     }
   };
 
@@ -112,7 +112,7 @@ export async function runBusyRound(seed: bigint) {
     await cluster.advance(1_500);
   }
   for (const name of names) {
-    const [left] = (await cluster.until(operator.list({ prefix: `${name}/` }))).items;
+    const [left] = (await cluster.until(operator.list({ prefix: `${name}/` }, { withLocks: true }))).items;
     if (left !== undefined) throw fail('V14', `the key ${Buffer.from(left.key)} is still in its queue`);
   }
   const history = await cluster.until(readHistory(operator));

@@ -29,7 +29,7 @@ export async function acquireAsGo({ client, clock, ttlMs, stop }: HoldRequest): 
   try {
     await client.put(key, '', { lease, signal: stop });
     for (let polls = 0; polls < 10 && hold === undefined && !stop.aborted; polls++) {
-      const { items } = await client.list({ prefix: `${lockName}/` }, { signal: stop });
+      const { items } = await client.list({ prefix: `${lockName}/` }, { withLocks: true, signal: stop });
       const [oldest] = items.toSorted((a, b) => Number(a.createRevision - b.createRevision));
       if (oldest?.keyText === key) hold = wrapLease(lease, oldest.createRevision, key);
       else await sleep(clock, 100, stop);

@@ -54,7 +54,7 @@ test('a read-only txn is retried', async () => {
   members.onOther = failingOnce(
     encode('TxnResponse', { succeeded: true, responses: [{ responseRange: { count: 3n } }] }),
   );
-  const txn = client.txn().then((t) => t.count({ all: true }));
+  const txn = client.txn().then((t) => t.count({ all: true }, { withLocks: true }));
   expect(await outcome(txn.commit())).toMatchObject({ succeeded: true, responses: [3] });
   expect(members.unaryCalls).toEqual([calls.txn, calls.txn]);
 });

@@ -73,5 +73,5 @@ test('a request that arrives late cannot put its key under the lease of later lo
     await late.client.lock('a', () => {});
     await using _later = await late.client.lock('b');
     await late.deliver();
-    expect(await other.count({ prefix: 'a/' })).toBe(0);
+    expect(await other.count({ prefix: 'a/' }, { withLocks: true })).toBe(0);
   }));

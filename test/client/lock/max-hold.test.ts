@@ -22,7 +22,7 @@ test.each([
     expect(error).toMatchObject({ code: 'not_held', mayHaveApplied: true, retryable: false });
     expect(signal.reason.message).toContain('maxHold of 60000 ms');
     expect(Math.floor(ms / 100)).toBe(600);
-    expect(await other.count({ all: true })).toBe(0);
+    expect(await other.count({ all: true }, { withLocks: true })).toBe(0);
   }),
 );
 

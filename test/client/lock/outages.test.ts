@@ -25,7 +25,7 @@ describe.each([
       await cluster.advance('15s');
       cluster.restart(0);
       await cluster.advance('6s');
-      expect(await other.count(queue)).toBe(0);
+      expect(await other.count(queue, { withLocks: true })).toBe(0);
     }));
 
   test('returns the result if the lease expires during the release', () =>
@@ -102,7 +102,7 @@ describe.each([
       await other.lock('job');
       const waiting = timed(lock(client, {}));
       await cluster.advance('1s');
-      await other.delete(queue);
+      await other.delete(queue, { withLocks: true });
       expect(await waiting).toMatchObject({ error: { code: 'lease_lost', retryable: true, mayHaveApplied: false } });
     }));
 
@@ -110,11 +110,11 @@ describe.each([
     simulated(async ({ client, other }) => {
       for (const timeout of [0, Number.POSITIVE_INFINITY]) expect(await lock(client, { timeout }, ran)).toBe('ran');
       expect(await tryLock(client, {}, ran)).toBe('ran');
-      expect(await other.count(queue)).toBe(0);
+      expect(await other.count(queue, { withLocks: true })).toBe(0);
       await other.lock('job');
       expect(await tryLock(client, {}, ran)).toBeUndefined();
       await expect(lock(client, { timeout: 0 }, ran)).rejects.toMatchObject({ code: 'timeout', retryable: true });
-      expect(await other.count(queue)).toBe(1);
+      expect(await other.count(queue, { withLocks: true })).toBe(1);
     }));
 
   test('close removes waiters, including one that was just cancelled, and keeps held locks', () =>
@@ -127,11 +127,13 @@ describe.each([
       );
       const cancelled = timed(lock(client, { signal: stop.signal }));
       await cluster.advance('1s');
-      expect(await other.count(queue)).toBe(5);
+      expect(await other.count(queue, { withLocks: true })).toBe(5);
       stop.abort();
       await cancelled;
       await client.close();
-      expect((await other.list(queue)).items.map(({ createRevision }) => createRevision)).toEqual([held.token]);
+      expect((await other.list(queue, { withLocks: true })).items.map(({ createRevision }) => createRevision)).toEqual([
+        held.token,
+      ]);
       expect(await Promise.all(waits)).toMatchObject(Array(3).fill({ error: { code: 'closed' } }));
       expect(host.pending).toBe(0);
     }));
@@ -156,7 +158,7 @@ test('close removes more waiters than fit in a transaction, even if the test doe
   for (let i = 0; i < 130; i++) client.lock('job').catch(() => {});
   await cluster.advance('1s');
   await client.close();
-  expect(await cluster.until(cluster.client().count(queue))).toBe(1);
+  expect(await cluster.until(cluster.client().count(queue, { withLocks: true }))).toBe(1);
   await cluster.close();
   await expect(cluster.advance(1)).rejects.toMatchObject({ code: 'closed' });
 });
@@ -168,7 +170,7 @@ test('a release that failed with a retryable error can be retried', () =>
     await expect(held.release({ timeout: 100 })).rejects.toMatchObject({ retryable: true });
     cluster.restart(0);
     await held.release();
-    expect(await client.count(queue)).toBe(0);
+    expect(await client.count(queue, { withLocks: true })).toBe(0);
   }));
 
 test('a lost lock is marked as lost before its deletion, even if the client is closed at once', () =>
@@ -180,6 +182,6 @@ test('a lost lock is marked as lost before its deletion, even if the client is c
     await cluster.advance('5s');
     await expect(held.release()).rejects.toMatchObject({ code: 'lease_lost' });
     await client.close();
-    const { items, revision } = await other.list(queue);
+    const { items, revision } = await other.list(queue, { withLocks: true });
     expect([items, (await other.get(held.key, { revision: revision - 1n })).json().lost]).toEqual([[], true]);
   }));

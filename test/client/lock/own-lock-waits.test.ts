@@ -40,7 +40,7 @@ describe('a request from a callback', () => {
       expect(message).toContain(`would wait forever: it waits for the key "${key}", which is held by the callback`);
       expect(message).toContain('not reentrant');
       await cluster.advance('1s');
-      expect([await client.count({ prefix: 'a/' }), warnings]).toEqual([0, []]);
+      expect([await client.count({ prefix: 'a/' }, { withLocks: true }), warnings]).toEqual([0, []]);
     }),
   );
 

@@ -4,7 +4,7 @@ import { Prng } from '../../../src/base/prng.ts';
 import { sleep } from '../../../src/client/clock.ts';
 import { simulated } from '../simulated.ts';
 
-const keyCount = (client) => client.count({ all: true });
+const keyCount = (client) => client.count({ all: true }, { withLocks: true });
 
 test('V17: random sets of nested and similar names do not deadlock', () =>
   simulated(async ({ cluster }) => {
@@ -38,7 +38,7 @@ test('V17: a call that is refused, times out or is cancelled holds nothing when 
       code: 'cancelled',
       cause: 'why',
     });
-    expect(await other.count({ prefix: 'a/' })).toBe(0);
+    expect(await other.count({ prefix: 'a/' }, { withLocks: true })).toBe(0);
     // The timeout covers the waits for all names.
     const b = await other.lock('b');
     cluster.clock.after(2_000, () => void b.release());
@@ -90,7 +90,11 @@ test('the loss of one name aborts the signal, fails the guard and rejects the ca
       await other.unlock('b', { token: held.tokens.b });
       expect((await txn.commit()).succeeded).toBe(false);
       await sleep(cluster.clock, 5_000, held.signal);
-      expect([held.signal.aborted, held.held(), await other.count({ prefix: 'a/' })]).toEqual([true, false, 1]);
+      expect([held.signal.aborted, held.held(), await other.count({ prefix: 'a/' }, { withLocks: true })]).toEqual([
+        true,
+        false,
+        1,
+      ]);
     });
     await expect(call).rejects.toMatchObject({ code: 'not_held', mayHaveApplied: true });
     expect(await keyCount(other)).toBe(0);

@@ -99,7 +99,7 @@ test.each(['implicit', 'explicit'])(
       faults.reject = (path, request) => (isRelease(path, request) ? void releases++ : noSpace);
       await held.release();
       await cluster.advance('11s');
-      expect(await other.count(queue)).toBe(0);
+      expect(await other.count(queue, { withLocks: true })).toBe(0);
       // A request that was refused left no key to delete.
       await cluster.advance('60s');
       expect(releases).toBe(1);
@@ -116,10 +116,10 @@ test('a lease whose key cannot be deleted expires after its last holder, althoug
     await expect(held.release()).rejects.toMatchObject({ code: 'unavailable' });
     void client.lock('next', { ttl: '3s' }).catch(() => {});
     await cluster.advance('1s');
-    expect([kept.held(), await other.count(queue)]).toEqual([true, 1]);
+    expect([kept.held(), await other.count(queue, { withLocks: true })]).toEqual([true, 1]);
     await expect(kept.release({ timeout: '1s' })).rejects.toMatchObject({ code: 'unavailable' });
     await cluster.advance('3500ms');
-    expect(await other.count(queue)).toBe(0);
+    expect(await other.count(queue, { withLocks: true })).toBe(0);
   }));
 
 test('a release that failed with a permanent error is repeated while its session lives', () =>
@@ -132,7 +132,7 @@ test('a release that failed with a permanent error is repeated while its session
     await cluster.advance('120s');
     faults.reject = () => undefined;
     await cluster.advance('3100ms');
-    expect([await other.count(queue), session.held()]).toEqual([0, true]);
+    expect([await other.count(queue, { withLocks: true }), session.held()]).toEqual([0, true]);
   }));
 
 /** Like a member with a full disk, which passes on only renewals and releases. */
@@ -146,7 +146,7 @@ test('a finished job whose result is refused releases its lock', () =>
       faults.reject = allButReleases;
     });
     await cluster.advance('30s');
-    expect(await other.count({ prefix: 'once:job/' })).toBe(0);
+    expect(await other.count({ prefix: 'once:job/' }, { withLocks: true })).toBe(0);
     expect(await result).toMatchObject({ ran: true });
     expect(warn.mock.calls.at(-1)[0]).toContain('could not record that');
   }));

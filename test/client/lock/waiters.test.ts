@@ -89,7 +89,10 @@ test.each([0, 10])('a waiter behind %i other clients and one of its own notices 
     await cluster.advance('100ms');
     const last = timed(client.lock('job'));
     await cluster.advance('100ms');
-    const { items } = await other.list({ prefix: 'job/' }, { sort: { by: 'createRevision', order: 'descending' } });
+    const { items } = await other.list(
+      { prefix: 'job/' },
+      { withLocks: true, sort: { by: 'createRevision', order: 'descending' } },
+    );
     await other.delete(items[0].key);
     const { error, ms } = await last;
     expect(error).toMatchObject({ code: 'lease_lost' });

@@ -145,7 +145,7 @@ test('an unlocked partition, and those of an instance whose key is deleted, are 
     await cluster.advance('1s');
     await other.unlock('partitions:tenants/2/1');
     await cluster.advance('2s');
-    await other.delete({ prefix: 'partitions:tenants/2/instance:' });
+    await other.delete({ prefix: 'partitions:tenants/2/instance:' }, { withLocks: true });
     await cluster.advance('2s');
     expect([reasons, owners.starts, owners.shares]).toEqual([['not_held', 'lease_lost', 'lease_lost'], 5, 'aa']);
   }));
@@ -165,7 +165,7 @@ test('F15: another count is rejected until the last callback has ended, and then
     }
     await closed;
     await (await owners.join(other, 'b', { count: 64 })).close();
-    expect([await other.count({ all: true }), await other.leases()]).toEqual([0, []]);
+    expect([await other.count({ all: true }, { withLocks: true }), await other.leases()]).toEqual([0, []]);
   }));
 
 test('longer names and other namespaces are separate groups, and data in the way is named', () =>
@@ -179,7 +179,7 @@ test('longer names and other namespaces are separate groups, and data in the way
     await join(cluster.client({ namespace: 'shop/' }), 'a', 4);
     await cluster.advance('1s');
     expect(started).toHaveLength(10);
-    expect(await client.count({ prefix: 'shop/partitions:a/4/' })).toBe(5);
+    expect(await client.count({ prefix: 'shop/partitions:a/4/' }, { withLocks: true })).toBe(5);
     await client.put('partitions:b/notes', '');
     await expect(join(client, 'b', 1)).rejects.toThrow('the key "partitions:b/notes" is in the way of partitions "b"');
   }));
@@ -348,7 +348,7 @@ test('a callback can close its own group', () =>
       isClosed = true;
     });
     await cluster.advance('2s');
-    expect([isClosed, await other.count({ all: true })]).toEqual([true, 0]);
+    expect([isClosed, await other.count({ all: true }, { withLocks: true })]).toEqual([true, 0]);
   }));
 
 test('with a signal, it waits for a cluster that has yet to start, as a lock does', () =>

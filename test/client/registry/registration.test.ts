@@ -120,7 +120,7 @@ test('under a session, registers again until the session ends and deletes only i
   await expect(two.update('z')).rejects.toMatchObject({ code: 'closed' });
   await expect(client.register('two', 'y', { session })).rejects.toMatchObject({ code: 'lease_lost' });
   await expect(client.register('two', 'y', { session, ttl: '5s' })).rejects.toMatchObject({ code: 'invalid_argument' });
-  expect(await other.count({ all: true })).toBe(0);
+  expect(await other.count({ all: true }, { withLocks: true })).toBe(0);
 });
 
 test('rejects invalid registrations and leaves nothing behind', async () => {
@@ -130,7 +130,7 @@ test('rejects invalid registrations and leaves nothing behind', async () => {
   const aborted = AbortSignal.abort();
   await expect(client.register('a', 'x', { signal: aborted })).rejects.toMatchObject({ code: 'cancelled' });
   await expect.poll(async () => (await client.leases()).length, { timeout: 10_000 }).toBe(before);
-  expect(await client.count({ all: true })).toBe(0);
+  expect(await client.count({ all: true }, { withLocks: true })).toBe(0);
 });
 
 test('reports closed when the client is closed', async () => {

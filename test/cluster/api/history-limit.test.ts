@@ -37,7 +37,7 @@ test('no lock is refused through leader changes, space levels off, and a waiting
   const holder = lock();
   await holder.waitForOutput('long/');
   const waiter = lock();
-  await expect.poll(async () => (await leasectl('get --prefix long/')).match(/long/g)).toHaveLength(2);
+  await expect.poll(async () => (await leasectl('get --prefix --with-locks long/')).match(/long/g)).toHaveLength(2);
   const client = new Client({ endpoints, timeout: '30s', auth: { user: 'root', password: 'secret' } });
   onTestFinished(() => client.close());
 

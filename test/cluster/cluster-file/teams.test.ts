@@ -301,3 +301,24 @@ test('a team that fills the quota is refused and named, while locks and jobs of 
   expect((await run(cluster.memberFile, 'doctor')).out).toMatch(/^FAIL +teams +search takes 4\.4 MB, and may add/m);
   expect((await run(path('billing'), 'doctor')).out).not.toContain('search takes');
 });
+
+test('deletions are logged if leasectl makes them, or if they end the lock of another user', async () => {
+  const cluster = await startSingle();
+  const { path, admin, issue, auditLines } = tools(cluster);
+  await admin('cert', '--client=reports', `--out=${cluster.folder}`);
+  const [shared, reports] = [cluster.client(), cluster.client({ clusterFile: path('reports') })];
+  await reports.get('a');
+  await issue('add', 'billing', 'billing');
+  const skipped = auditLines().length;
+  await shared.delete((await shared.lock('a/own')).key);
+  const { key } = await shared.lock('a/1');
+  await shared.put('a/1/total', '');
+  await admin('del', 'a/', '--prefix');
+  await reports.delete(key);
+  await expect
+    .poll(() => auditLines().filter(({ msg }, index) => index >= skipped && ['del', 'unlock'].includes(msg)))
+    .toMatchObject([
+      { msg: 'del', key: 'a/', rangeEnd: 'a0' },
+      { msg: 'unlock', lock: 'a/1' },
+    ]);
+});

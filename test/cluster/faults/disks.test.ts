@@ -403,13 +403,19 @@ test('V14: an embedded member with a full disk passes on releases, ends the wait
       runLeasectl(['--endpoints', url, 'lock', '--ttl=3', 'awaited']),
       runLeasectl(['--endpoints', url, 'elect', '--ttl=3', 'awaited', 'proposal']),
     ];
-    await until(async () => (await healthy.count({ prefix: 'awaited/' })) === 3, 'both commands wait');
+    await until(
+      async () => (await healthy.count({ prefix: 'awaited/' }, { withLocks: true })) === 3,
+      'both commands wait',
+    );
     const interrupt = new AbortController();
     const holders = [
       ['lock', 'long/a'],
       ['elect', 'long/b', 'proposal'],
     ].map((args) => runLeasectl(['--endpoints', url, ...args, '--ttl=600'], {}, '', interrupt.signal));
-    await until(async () => (await healthy.count({ prefix: 'long/' })) === 2, 'both commands hold their keys');
+    await until(
+      async () => (await healthy.count({ prefix: 'long/' }, { withLocks: true })) === 2,
+      'both commands hold their keys',
+    );
 
     const { bavail, bsize } = statfsSync(mount);
     writeFileSync(join(mount, 'ballast'), Buffer.alloc(bavail * bsize - 40 * mebibyte));
@@ -417,10 +423,16 @@ test('V14: an embedded member with a full disk passes on releases, ends the wait
     await released.release({ timeout: '20s' });
     expect(await healthy.tryLock('released', () => 'free')).toBe('free');
     for (const { code, err } of await Promise.all(waits)) expect([code, err]).toEqual([1, 'Error: session expired\n']);
-    await until(async () => (await healthy.count({ prefix: 'awaited/' })) === 1, 'their keys are gone');
+    await until(
+      async () => (await healthy.count({ prefix: 'awaited/' }, { withLocks: true })) === 1,
+      'their keys are gone',
+    );
     interrupt.abort();
     await Promise.all(holders);
-    await until(async () => (await healthy.count({ prefix: 'long/' })) === 0, 'the commands have released their keys');
+    await until(
+      async () => (await healthy.count({ prefix: 'long/' }, { withLocks: true })) === 0,
+      'the commands have released their keys',
+    );
     await expect(sick.put('key', 'value')).rejects.toThrow('this member is short of disk space or memory');
     expect(kept.held()).toBe(true);
 

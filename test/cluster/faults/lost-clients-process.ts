@@ -63,7 +63,7 @@ try {
   ended.child.kill('SIGKILL');
   execFileSync('tc', ['qdisc', 'replace', 'dev', 'cut', 'root', 'blackhole']);
   leader.signal('SIGKILL');
-  while ((await client.count({ prefix: 'lock/' })) > 0) await pause(50);
+  while ((await client.count({ prefix: 'lock/' }, { withLocks: true })) > 0) await pause(50);
   process.stdout.write(JSON.stringify(await Promise.all(holders.map(why))));
   await client.close();
 } finally {

@@ -402,7 +402,7 @@ describe('requests', () => {
     });
     expect(await sent(['get', '', '--prefix'])).toMatchObject({ key: Buffer.of(0), range_end: Buffer.of(0) });
     expect(await sent(['get', 'a', '--from-key'])).toMatchObject({ key: Buffer.from('a'), range_end: Buffer.of(0) });
-    expect(await sent(['del', 'a', 'c', '--range'])).toMatchObject({
+    expect(await sent(['del', 'a', 'c', '--range', '--with-locks'])).toMatchObject({
       key: Buffer.from('a'),
       range_end: Buffer.from('c'),
     });

@@ -34,7 +34,7 @@ test.each(['lock job -- true', 'lock other', 'elect leader me'])(
     await using _held = await host.client.lock('job');
     const bytes = await bash(`{
     "$NODE" "$CTL" ${line} &
-    for _ in $(seq 100); do [ "$(leasectl get --prefix --keys-only '' 2>&1 | grep -c /)" = 2 ] && break; done
+    for _ in $(seq 100); do [ "$(leasectl get --prefix --with-locks --keys-only '' 2>&1 | grep -c /)" = 2 ] && break; done
     head -c 3000000 /dev/zero; kill $!; wait
   } 2>&1 | gzip | gunzip | tr -cd '\\0' | wc -c`);
     expect(bytes).toBe('3000000\n');

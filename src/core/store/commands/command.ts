@@ -81,6 +81,8 @@ export interface Range {
   readonly maxCreateRevision: number;
   /** Selects only the queue of the lock whose name has this length. It is not encoded in the log. */
   readonly lockNameLength?: number;
+  /** Selects only the keys of locks and elections. It is not encoded either. */
+  readonly onlyLockKeys?: true;
 }
 export type CompareTarget = 'version' | 'create' | 'mod' | 'value' | 'lease';
 export interface Compare {

@@ -11,6 +11,7 @@ import { type ByteString, byteString } from '../../../base/bytes.ts';
 import { SlotHashTable } from '../../../base/collections/slot-hash-table.ts';
 import { SlotTree } from '../../../base/collections/slot-tree.ts';
 import { valueCost } from '../../../base/steps.ts';
+import { parseLockKey } from '../../../proto/lock-key.ts';
 import type { KeyBatch } from '../load/key-batch.ts';
 import { keyStartAt } from './memory/block.ts';
 import type { VersionAddress } from './memory/blocks.ts';
@@ -69,6 +70,8 @@ export class KeyIndex {
   readonly #lookup: SlotHashTable;
   readonly #live: SlotTree;
   readonly #dead: SlotTree;
+  /** The live keys that belong to a lock or an election. */
+  readonly #locks: SlotTree;
   /** The keys of locks and elections, by create revision. */
   readonly queues = new QueueCache();
   /** A running count of work, to decide when to yield. Writing a value below 2 KiB adds 1, and a read adds less. */
@@ -79,6 +82,7 @@ export class KeyIndex {
     this.keys = keys;
     this.#live = new SlotTree(keys);
     this.#dead = new SlotTree(keys);
+    this.#locks = new SlotTree(keys);
     this.#lookup = new SlotHashTable(keys, seed);
   }
 
@@ -114,6 +118,8 @@ export class KeyIndex {
     const wasLive = previous !== undefined && previous.version > 0;
     const slot = previous === undefined ? this.keys.newSlot() : previous.slot;
     const address = this.keys.add(slot, content);
+    // From its third version on, only its lease or a deletion changes whether a key is a lock's.
+    if (content.version < 3 || content.lease !== 0n || previous?.hasLease === true) this.#updateLocks(slot, previous);
     if (previous !== undefined && wasLive === isLive) return address;
     const key = byteString(content.key);
     if (previous === undefined) this.#lookup.add(slot, hash ?? this.#lookup.hash(content.key));
@@ -124,11 +130,21 @@ export class KeyIndex {
     return address;
   }
 
+  #updateLocks(slot: KeySlot, previous: KeyVersion | undefined): void {
+    const newest = this.keys.newest(slot);
+    const isLock = isLockVersion(newest);
+    if (isLock === (previous !== undefined && isLockVersion(previous))) return;
+    if (isLock) this.#locks.add(newest.key, slot);
+    else this.#locks.delete(newest.key, slot);
+  }
+
   /** Adds the first `count` keys of a loaded batch. Keys must ascend, with slots consecutive from 0. */
   restore({ first, newest, dead }: KeyBatch, count: number): void {
     this.keys.restore(first, newest, count);
     for (let slot = first; slot < first + count; slot++) {
-      const { block, at, keyLength } = this.keys.newest(slot);
+      const version = this.keys.newest(slot);
+      const { block, at, keyLength } = version;
+      if (isLockVersion(version)) this.#locks.append(slot, slot + 1);
       this.#lookup.restore(slot, block.bytes, keyStartAt(block, at), keyLength, block.view);
     }
     let next = first;
@@ -184,6 +200,13 @@ export class KeyIndex {
 
   countLive(interval: Interval): number {
     return this.#live.count(interval.from, interval.to);
+  }
+
+  /** The slots of the interval's lock keys, in order; undefined if there are more than `countMax`. */
+  lockSlots({ from, to }: Interval, countMax: number): KeySlot[] | undefined {
+    const slots: KeySlot[] = [];
+    this.#locks.scan(from, to, (slot) => slots.push(slot) <= countMax);
+    return slots.length > countMax ? undefined : slots;
   }
 
   /** The newest values of the interval's first `keysMax` live keys. */
@@ -257,7 +280,14 @@ export function isValidSuccessor(
   return isLater && (next.version === 0 ? version > 0 : next.version === expected);
 }
 
-function sortedByKey(versions: readonly KeyVersion[]): KeyVersion[] {
+/** Whether the version is a value of a key that belongs to a lock or an election. */
+export function isLockVersion(version: KeyVersion): boolean {
+  const isRewritten = version.version > 1;
+  const mayBeLock = isRewritten || (version.version === 1 && version.hasLease);
+  return mayBeLock && parseLockKey(version.key, version.lease, isRewritten) !== undefined;
+}
+
+export function sortedByKey(versions: readonly KeyVersion[]): KeyVersion[] {
   return versions
     .map((version) => ({ key: version.key, version }))
     .sort((x, y) => (x.key < y.key ? -1 : 1))

@@ -10,7 +10,7 @@ import { appendToList, type GrowingList, type Sequence } from '../../../base/col
 import { PauseCounter, type Steps, sortInSteps } from '../../../base/steps.ts';
 import { isInQueue } from '../../../proto/lock-key.ts';
 import type { Range } from '../commands/command.ts';
-import { type Interval, type Page, requestInterval } from './key-index.ts';
+import { type Interval, isLockVersion, type Page, requestInterval, sortedByKey } from './key-index.ts';
 import type { KvStore } from './kv-store.ts';
 import { compareKeyAt } from './memory/block.ts';
 import type { KeyVersion } from './memory/key-version.ts';
@@ -49,6 +49,8 @@ const versionsMovedPerStep = 4_096;
 const valueBytesPerCompare = 512;
 /** Up to this limit, the top versions are selected in one pass instead of by a full sort. */
 const topLimitMax = 16;
+/** Up to this many lock keys, and as many later changes, a range's locks are found in one step, without a scan. */
+const indexedLocksMax = 2_048;
 
 /**
  * Selects the range at `revision`, which must be neither compacted nor in the future. Except for `LATEST_REVISION`, a
@@ -57,6 +59,12 @@ const topLimitMax = 16;
 export function* selectRange(kv: KvStore, range: Range, revision: number): Steps<Selection> {
   const { index, revisions, keysPerStep } = kv;
   const interval = requestInterval(range);
+  const locks = range.onlyLockKeys && !range.countOnly ? findLocks(kv, interval, revision) : undefined;
+  if (locks !== undefined) {
+    const collector = createCollector(range);
+    for (const version of locks) if (passesFilters(range, version)) collector.add(version);
+    return yield* finishSelection(range, collector, locks.length);
+  }
   const countLive = revisions.isLatest(revision) ? index.countLive(interval) : undefined;
   if (countLive === 0 || (range.countOnly && countLive !== undefined)) {
     return { versions: [], more: false, count: countLive };
@@ -94,10 +102,34 @@ export function* selectRange(kv: KvStore, range: Range, revision: number): Steps
   }
   const count = knownCount ?? counted;
   if (range.countOnly) return { versions: [], more: false, count };
+  return yield* finishSelection(range, collector, count);
+}
+
+function* finishSelection(range: Range, collector: Collector, count: number): Steps<Selection> {
   const ordered = collector.finish();
   const sorted = 'next' in ordered ? yield* ordered : ordered;
   const more = range.limit > 0 && collector.count > range.limit;
   return { versions: more && sorted.length > range.limit ? truncate(sorted, range.limit) : sorted, more, count };
+}
+
+/** The interval's locks at the revision, from the index and the later changes. Undefined if they are too many. */
+function findLocks({ index, history }: KvStore, interval: Interval, revision: number): KeyVersion[] | undefined {
+  const { revisions } = history;
+  const slots = index.lockSlots(interval, indexedLocksMax);
+  if (slots === undefined) return undefined;
+  if (revisions.isLatest(revision)) return slots.map((slot) => index.keys.newest(slot));
+  if (revisions.hasPendingChanges || history.countAfter(revision) > indexedLocksMax) return undefined;
+  for (const change of changesAfter(history, revision)) if (isInInterval(interval, change)) slots.push(change.slot);
+  const versions = [...new Set(slots)].flatMap((slot) => index.keys.valueAt(slot, revision) ?? []);
+  return sortedByKey(versions.filter(isLockVersion));
+}
+
+/** Yields the changes up to the revision that is current at its start. */
+function* changesAfter(history: KvStore['history'], revision: number): Generator<KeyVersion> {
+  const { current } = history.revisions;
+  for (let later = history.roundUp(revision + 1); later <= current; later = history.roundUp(later + 1)) {
+    for (let at = history.changeCount(later) - 1; at >= 0; at--) yield history.changeAt(later, at);
+  }
 }
 
 /**
@@ -107,17 +139,14 @@ export function* selectRange(kv: KvStore, range: Range, revision: number): Steps
  */
 function* countAtRevision(kv: KvStore, interval: Interval, revision: number): Steps<number | undefined> {
   const { index, history, keysPerStep } = kv;
-  const { current, hasPendingChanges } = history.revisions;
+  const { hasPendingChanges } = history.revisions;
   let count = index.countLive(interval);
   if (hasPendingChanges || history.countAfter(revision) > count) return undefined;
   const pauses = new PauseCounter(keysPerStep);
-  for (let later = history.roundUp(revision + 1); later <= current; later = history.roundUp(later + 1)) {
-    for (let at = history.changeCount(later) - 1; at >= 0; at--) {
-      const change = history.changeAt(later, at);
-      // Undo each deletion (version 0) and creation (version 1).
-      if (change.version <= 1 && isInInterval(interval, change)) count += change.version === 0 ? 1 : -1;
-      if (pauses.due()) yield;
-    }
+  for (const change of changesAfter(history, revision)) {
+    // Undo each deletion (version 0) and creation (version 1).
+    if (change.version <= 1 && isInInterval(interval, change)) count += change.version === 0 ? 1 : -1;
+    if (pauses.due()) yield;
   }
   return count;
 }
@@ -178,13 +207,14 @@ function isQueuePrefix({ from, to }: Interval): boolean {
 
 function isFiltered(range: Range): boolean {
   const { minModRevision, maxModRevision, minCreateRevision, maxCreateRevision } = range;
-  if (range.lockNameLength !== undefined) return true;
+  if (range.lockNameLength !== undefined || range.onlyLockKeys) return true;
   return minModRevision !== 0 || maxModRevision !== 0 || minCreateRevision !== 0 || maxCreateRevision !== 0;
 }
 
 function passesFilters(range: Range, version: KeyVersion): boolean {
   const { lockNameLength } = range;
   if (lockNameLength !== undefined && !isLockKey(lockNameLength, version)) return false;
+  if (range.onlyLockKeys && !isLockVersion(version)) return false;
   const { modRevision, createRevision } = version;
   return (
     modRevision >= range.minModRevision &&

@@ -109,25 +109,51 @@ function ofRange({ key, rangeEnd }: { readonly key: Uint8Array; readonly rangeEn
 /** `client.unlock` and `client.job` write as a holder or a schedule itself would. */
 function describeTxn(request: Uint8Array, ctx: CallContext): Act | undefined {
   if (ctx.metadata.get(administrativeKey) === undefined) return undefined;
-  const { requestDeleteRange: deletion, requestPut: put } = wire.TxnRequest.decode(request).success[0] ?? {};
+  const {
+    requestDeleteRange: deletion,
+    requestPut: put,
+    requestTxn,
+  } = wire.TxnRequest.decode(request).success[0] ?? {};
+  if (requestTxn) return describeDataDeletion(requestTxn);
   const hadEffect = (response: Uint8Array): boolean => wire.TxnResponse.decode(response).succeeded;
   const jobAct = describeJobAct(ctx, (put ?? deletion)?.key, put?.value);
   if (jobAct !== undefined) return { ...jobAct, hadEffect };
   return deletion ? { action: 'unlock', object: ofLockKey(text(deletion.key)), hadEffect } : undefined;
 }
 
-function describeDeletion(request: Uint8Array, ctx: CallContext, { state }: Member): Act | undefined {
+/** `leasectl del` deletes a range in nested parts, between the keys of its locks. */
+function describeDataDeletion(txn: Message<'TxnRequest'>): Act | undefined {
+  const partsOf = ({ success }: Message<'TxnRequest'>): Message<'DeleteRangeRequest'>[] =>
+    success.flatMap(({ requestTxn, requestDeleteRange }) =>
+      requestTxn ? partsOf(requestTxn) : (requestDeleteRange ?? []),
+    );
+  const hasDeleted = ({ responses }: Message<'TxnResponse'>): boolean =>
+    responses.some(({ responseTxn: inner, responseDeleteRange: part }) =>
+      inner ? hasDeleted(inner) : toNumber(part?.deleted ?? 0) > 0,
+    );
+  const parts = partsOf(txn);
+  const [first, last] = [parts[0], parts.at(-1)];
+  if (first === undefined || last === undefined) return undefined;
+  const object = ofRange({ key: first.key, rangeEnd: last.rangeEnd.length > 0 ? last.rangeEnd : last.key });
+  return { action: 'del', object, hadEffect: (response) => hasDeleted(wire.TxnResponse.decode(response)) };
+}
+
+function describeDeletion(request: Uint8Array, ctx: CallContext, member: Member): Act | undefined {
   const isDeclared = ctx.metadata.get(administrativeKey) !== undefined;
-  if (!isDeclared && !state.authorizer.enabled) return undefined;
   const range = wire.DeleteRangeRequest.decode(request);
   const hadEffect = (response: Uint8Array): boolean => toNumber(wire.DeleteRangeResponse.decode(response).deleted) > 0;
-  // A range may contain locks.
-  if (range.rangeEnd.length > 0) return isDeclared ? { action: 'del', object: ofRange(range), hadEffect } : undefined;
+  if (range.rangeEnd.length > 0) {
+    return isDeclared || member.state.hasLockKeys(range)
+      ? { action: 'del', object: ofRange(range), hadEffect }
+      : undefined;
+  }
+  if (!isDeclared && !member.state.authorizer.enabled) return undefined;
   const jobAct = describeJobAct(ctx, range.key);
   if (jobAct !== undefined) return { ...jobAct, hadEffect };
   const key = text(range.key);
   const lease = leaseOfLockKey(key);
-  const isUnlock = lease !== undefined && (isDeclared || isOfOtherTeam(lease, ctx));
+  const isUnlock =
+    lease !== undefined && (isDeclared || isOfOtherTeam(lease, ctx) || isOfOtherUser(lease, ctx, member));
   return isUnlock ? { action: 'unlock', object: ofLockKey(key), hadEffect } : undefined;
 }
 
@@ -170,4 +196,10 @@ function describeRevoke(request: Uint8Array, ctx: CallContext, { state, leaseCal
 function isOfOtherTeam(lease: bigint, { caller }: CallContext): boolean {
   const team = teamOfLease(lease);
   return caller !== undefined && team !== undefined && team !== parseTeamUser(caller.user)?.number;
+}
+
+/** Only a member through which the lease was granted or renewed knows its user. A team's files count as one user. */
+function isOfOtherUser(lease: bigint, { caller }: CallContext, { leaseCallers }: Member): boolean {
+  const holder = leaseCallers.getLastRenewal(lease)?.caller.user;
+  return teamOfLease(lease) === undefined && caller !== undefined && Boolean(holder) && holder !== caller.user;
 }

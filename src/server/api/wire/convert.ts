@@ -81,6 +81,7 @@ export function toRange(message: RangeRequest): Range {
     minCreateRevision: toNumber(message.minCreateRevision),
     maxCreateRevision: toNumber(message.maxCreateRevision),
   };
+  if (message.onlyLockKeys) return { ...range, onlyLockKeys: true };
   return message.lockSuffixLength > 0
     ? { ...range, lockNameLength: range.key.length - message.lockSuffixLength }
     : range;

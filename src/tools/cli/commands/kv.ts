@@ -1,6 +1,7 @@
 /** `leasectl put`, `get`, `del` and `compaction`, with the flags, output and errors of etcdctl. */
 import type { Client } from '../../../client/client.ts';
 import { LeaseError } from '../../../client/errors.ts';
+import { DataCall } from '../../../client/kv/data-calls.ts';
 import { streamResponses } from '../../../client/transport/server-stream.ts';
 import type { RequestOf } from '../../../client/wire/codec.ts';
 import { administrative } from '../../../proto/administrative.ts';
@@ -99,7 +100,9 @@ async function streamRange(
     if (error instanceof LeaseError && error.code === 'unimplemented') return undefined;
     throw error;
   }
-  return last === undefined ? undefined : { ...last, kvs: removeNamespace(kvs, core.namespace) };
+  if (last === undefined) return undefined;
+  const call = new DataCall(core, { kind: 'read' }, { signal });
+  return removeNamespace(await call.correct(addNamespace(request, core.namespace), { ...last, kvs }), core.namespace);
 }
 
 const del: Command = {

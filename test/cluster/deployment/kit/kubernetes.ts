@@ -162,7 +162,7 @@ export async function holdLock(leasectl) {
   const key = String(await until(() => holder.stdout.read())).trim();
   const stopWriting = writeSteadily();
   return async () => {
-    assert.equal((await leasectl('get --prefix held/')).trim(), key);
+    assert.equal((await leasectl('get --prefix --with-locks held/')).trim(), key);
     log(`etcdctl has kept its lock, and the longest time without a write was ${stopWriting()} ms`);
     holder.off('exit', onLoss).kill();
   };

@@ -170,7 +170,10 @@ export class Model {
     const typesOf = (one: Command | Range): string[] =>
       one.type === 'txn' ? [...one.success, ...one.failure].flatMap(typesOf) : [one.type];
     const does = (...types: string[]) => typesOf(command).some((type) => types.includes(type));
-    if (raised('corrupt') && does('grant', 'revoke', 'put', 'deleteRange', 'expire', 'compact')) return 'corrupt';
+    // As in etcd, a nested txn counts as a write.
+    const isNested = command.type === 'txn' && [...command.success, ...command.failure].some((op) => op.type === 'txn');
+    const writes = isNested || does('grant', 'revoke', 'put', 'deleteRange', 'expire', 'compact');
+    if (raised('corrupt') && writes) return 'corrupt';
     const adds = command.type === 'authChange' && /^(add|grantPermission)/.test(command.action);
     return raised('noSpace') && (adds || does('grant', 'put')) ? 'noSpace' : undefined;
   }

@@ -36,6 +36,20 @@ test('a revoke is logged if it deletes keys and comes from another connection th
   expect(lines).toMatchObject([{ msg: 'lease revoke', lease: 2n, key: 'job/2' }]);
 });
 
+test('a range deletion is logged if it has the key of a lock', async () => {
+  const { lines, audit } = createLog();
+  const fixture = await Fixture.start({ audit });
+  onTestFinished(() => fixture.stop());
+  const call = (method, request) =>
+    probeOnce(`/etcdserverpb.${method}`, request, { transport: 'gRPC', endpoint: `127.0.0.1:${fixture.port}` });
+  await call('Lease/LeaseGrant', { ID: 1, TTL: 60 });
+  for (const key of ['cache/2', 'job/1']) await call('KV/Put', { key: btoa(key), lease: 1 });
+  for (const name of ['cache', 'job']) {
+    await call('KV/DeleteRange', { key: btoa(`${name}/`), rangeEnd: btoa(`${name}0`) });
+  }
+  expect(lines).toMatchObject([{ msg: 'del', key: 'job/', rangeEnd: 'job0' }]);
+});
+
 test('refusals are logged at a bounded rate, and the omitted ones are counted', () => {
   const log = createLog();
   const refuse = (host) => log.audit.refusal('/Put', 'not_permitted', { peer: `10.0.0.${host}:${log.nowMs}` });

@@ -193,7 +193,7 @@ function lockTests(getEndpoint) {
   ])('%j fails when its key is deleted', async (argv, err) => {
     const holder = new RunningCommand(endpoint, argv);
     await holder.waitForOutput(/^mutex/);
-    await runLeasectl([`--endpoints=${endpoint}`, 'del', '--prefix', 'mutex/']);
+    await runLeasectl([`--endpoints=${endpoint}`, 'del', '--prefix', '--with-locks', 'mutex/']);
     expect([await holder.ended, holder.err]).toEqual([1, err]);
   });
 

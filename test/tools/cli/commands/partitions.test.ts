@@ -66,7 +66,7 @@ function defineTests(start: () => Promise<Target>, hasHoldTimes: boolean): void 
       ['idle', '-', 'unowned', '11/11', '0-10'],
     ]);
     expect(await finding()).toMatchObject({ ok: false, says: 'idle: 11 of 11 unowned' });
-    await other.delete({ prefix: 'partitions:idle/' });
+    await other.delete({ prefix: 'partitions:idle/' }, { withLocks: true });
   });
 
   test('shows an instance whose callbacks fail, with its error as plain text', async () => {

@@ -39,7 +39,7 @@ test('the command gets standard input and the token, and its exit code is return
   run.child.stdin.end('input');
   expect([await run.closed, run.err]).toEqual([7, 'Error: exit status 7\n']);
   expect(run.out).toMatch(/^input plain\/[0-9a-f]+ (\d+) \1\n$/);
-  expect(await host.client.count({ prefix: 'plain/' })).toBe(0);
+  expect(await host.client.count({ prefix: 'plain/' }, { withLocks: true })).toBe(0);
 });
 
 test.each([
@@ -48,13 +48,13 @@ test.each([
 ])('the lock is released if the program %j cannot start', { tags: ['slow'] }, async (program, error) => {
   const run = host.lock(['missing', '--', program]);
   expect([await run.closed, run.err]).toEqual([1, expect.stringMatching(error)]);
-  expect(await host.client.count({ prefix: 'missing/' })).toBe(0);
+  expect(await host.client.count({ prefix: 'missing/' }, { withLocks: true })).toBe(0);
 });
 
 test('deleting the key kills a detached grandchild', async (ctx) => {
   requireProcessTable(ctx);
   const run = await hold('deleted');
-  await host.client.delete({ prefix: 'deleted/' });
+  await host.client.delete({ prefix: 'deleted/' }, { withLocks: true });
   expect(await run.closed).not.toBe(0);
   expect(run.err).toContain('lock lost: its key was deleted; stopping the command\n');
 });
@@ -64,14 +64,14 @@ test('killing leasectl kills a detached grandchild while the lock is still held'
   const run = await hold('killed');
   run.child.kill('SIGKILL');
   await run.closed;
-  expect(await host.client.count({ prefix: 'killed/' })).toBe(1);
+  expect(await host.client.count({ prefix: 'killed/' }, { withLocks: true })).toBe(1);
 });
 
 test('the lock is held until background processes exit', { tags: ['slow'] }, async (ctx) => {
   requireProcessTable(ctx);
   const run = host.lock(['waits', ...node(`${startWorker('waits')}.unref()`)]);
   await until(() => run.err.includes('background processes') && host.read('waits'));
-  expect(await host.client.count({ prefix: 'waits/' })).toBe(1);
+  expect(await host.client.count({ prefix: 'waits/' }, { withLocks: true })).toBe(1);
   rmSync(host.path('waits'));
   expect(await run.closed).toBe(0);
 });
@@ -79,7 +79,7 @@ test('the lock is held until background processes exit', { tags: ['slow'] }, asy
 test('--leave-background releases the lock and leaves them running', async () => {
   const run = host.lock(['leaves', '--leave-background', ...node(`${startWorker('leaves')}.unref()`)]);
   await until(() => run.child.exitCode === 0);
-  expect(await host.client.count({ prefix: 'leaves/' })).toBe(0);
+  expect(await host.client.count({ prefix: 'leaves/' }, { withLocks: true })).toBe(0);
   const { length } = host.read('leaves');
   await until(() => host.read('leaves').length > length + 10);
   rmSync(host.path('leaves'));

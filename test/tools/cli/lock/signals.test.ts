@@ -102,7 +102,8 @@ test('--wait outlasts an outage in which the lease of the waiter expires', async
   const held = await host.client.lock('patient', { ttl: '10m' });
   const { proxies, endpoints } = await host.proxies();
   const run = host.lock(['patient', '--wait=5m', '--ttl=4', 'echo', 'ran'], endpoints);
-  const queued = (count) => until(async () => (await host.client.count({ prefix: 'patient/' })) === count);
+  const queued = (count) =>
+    until(async () => (await host.client.count({ prefix: 'patient/' }, { withLocks: true })) === count);
   await queued(2);
   proxies[0].cut();
   await queued(1);

@@ -17,7 +17,7 @@ beforeAll(async () => {
   lease = session.lease.id.toString(16).padStart(16, '0');
   await client.lock(name, { session, label: name });
   client.lock(name, { session }).catch(() => {});
-  await vi.waitUntil(async () => (await client.count({ prefix: name })) === 2, 30_000);
+  await vi.waitUntil(async () => (await client.count({ prefix: name }, { withLocks: true })) === 2, 30_000);
   await client.put(`${name}/other`, name);
   await run(['role', 'add', name]);
   await run(['user', 'add', '--no-password', name]);
@@ -56,7 +56,7 @@ test.each(['simple', 'table', 'fields'])('the %s format of reports escapes names
 
 test("etcdctl's commands escape names on a terminal, and give programs the exact bytes", async () => {
   const commands = [
-    ['get', '--prefix', 'job'],
+    ['get', '--prefix', '--with-locks', 'job'],
     ['lease', 'timetolive', '--keys', lease],
     ['user', 'list'],
     ['user', 'get', name],

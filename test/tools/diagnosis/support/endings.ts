@@ -239,7 +239,7 @@ export async function explainEnding({
   if (isDistractedFirst) distract();
   await wait(0, 0.1);
   // The operator's deletion is not retried if the leader changes meanwhile.
-  if (ending === 'delete') await cluster.until(operator.count({ prefix: lock }));
+  if (ending === 'delete') await cluster.until(operator.count({ prefix: lock }, { withLocks: true }));
   await endings[ending]({
     cluster,
     random,
