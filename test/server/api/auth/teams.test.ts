@@ -7,6 +7,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { Prng } from '../../../../src/base/prng.ts';
 import { authChange } from '../../../../src/core/store/commands/auth-change.ts';
 import { internalCaller } from '../../../../src/core/store/commands/caller.ts';
+import { AuditLog } from '../../../../src/server/api/audit/log.ts';
 import { Logins } from '../../../../src/server/api/auth/logins.ts';
 import { Tokens } from '../../../../src/server/api/auth/tokens.ts';
 import { declaredMethods, lookupType, methodTypes } from '../../../../src/server/api/wire/codec.ts';
@@ -21,7 +22,7 @@ const firstIds = { shop: 0x7801_0000_0000_0000n, billing: 0x7802_0000_0000_0000n
 const leasesOf = (team) => [1n, 2n, 3n, 4n].map((serial) => firstIds[team] + serial);
 const lockKeyOf = (team) => `${team}/lock/${leasesOf(team)[0].toString(16)}`;
 
-async function startMember(teams) {
+async function startMember(teams, audit) {
   const member = new FakeMember();
   const apply = (command) => member.apply(command, internalCaller);
   const change = (...args) => apply(authChange(...args));
@@ -41,7 +42,11 @@ async function startMember(teams) {
     apply(put(`${team}/data`, team));
     apply({ type: 'revoke', id: revoked });
   }
-  const fixture = await Fixture.start({ member, logins: new Logins(member, { tokenTtlMs: 300_000, bcryptCost: 4 }) });
+  const fixture = await Fixture.start({
+    member,
+    audit,
+    logins: new Logins(member, { tokenTtlMs: 300_000, bcryptCost: 4 }),
+  });
   onTestFinished(() => fixture.stop());
   const tokens = new Tokens(member.header().clusterId, 300_000);
   const { users: store } = member.state;
@@ -151,6 +156,16 @@ test('A3: the name of an HTTP lock is relative to the team, and its ID is of no 
     expect((await lock('shop', verb, { id })).outcome).toBe('PERMISSION_DENIED: etcdserver: permission denied');
   }
   expect((await lock('billing', 'Renew', { id })).outcome).toBe('ok');
+});
+
+test("the release of a team's HTTP lock is audited only if another user asks for it", async () => {
+  const lines = [];
+  const call = await startMember([], new AuditLog({ info: (msg, { lock }) => lines.push([msg, lock]) }, () => 0));
+  for (const user of ['shop', 'root']) {
+    const { id } = (await call('shop', '/leasehold.v1.Lock/Acquire', { name: `by-${user}` })).message;
+    await call(user, '/leasehold.v1.Lock/Release', { id });
+  }
+  expect(lines).toEqual([['unlock', 'shop/by-root']]);
 });
 
 test.each([

@@ -127,6 +127,18 @@ test.each([
   expect(member.proposed).toEqual([]);
 });
 
+test('a renewal just after the expiry is not reported as the last one before it', async () => {
+  const { member, post, call, keys } = await start();
+  const { id } = await call('acquire', { name: 'x' });
+  const [{ lease }] = await keys();
+  const { lessor } = member.state;
+  Object.assign(member.leaseHistory, { hostMs: 1, monoMs: performance.now() });
+  const expired = { id: BigInt(lease), stamp: lessor.stampAt(lessor.slotOf(BigInt(lease))) };
+  member.apply({ type: 'expire', term: member.term, leases: [expired] });
+  expect(await call('renew', { id })).toMatchObject({ status: 404, message: expect.stringContaining('it expired') });
+  expect((await post('/v1/lease/explain', { id: lease })).renewals).toMatchObject({ only_granted: true });
+});
+
 test('the ID of the longest name is accepted', async () => {
   const { call } = await start();
   const { id } = await call('acquire', { name: 'ü'.repeat(512) });

@@ -42,9 +42,12 @@ export function httpLockService(api: Api, queues: LockQueues): ServiceMethods {
       const id = parseLockId(message.id);
       refuseIfCutOff(member);
       await authorizeRenewal(member, id, ctx);
+      const hasEnded = isKeyDeleted(member, id);
+      // `leasectl why` must learn of the last renewal before an expiry, which this one is about to replace.
+      if (hasEnded) member.lostLeases.poll();
       const { hi, lo } = splitInt64(id.lease);
       member.leaseCallers.recordRenewal(hi, lo, toLeaseCaller(ctx, 'renewal'), member.clock.nowMs());
-      const ttlMs = isKeyDeleted(member, id) ? undefined : await renewLease(api, id.lease, ctx);
+      const ttlMs = hasEnded ? undefined : await renewLease(api, id.lease, ctx);
       if (ttlMs === undefined) throw detailedError('lockLost', await explainLoss(member, id, ctx));
       return { validMs: validMs(0, ttlMs), ttlMs };
     }),
