@@ -2,19 +2,55 @@
  * One round of `npm run bench -- locks`: takes locks through one library, and prints the rate and the median duration
  * as JSON. Each library is called as its README shows. Exits with 1 if a lock has two holders, or a token does not rise.
  */
+import { Agent, request } from 'node:http';
 import { createRequire } from 'node:module';
 import { setImmediate as nextIteration, setTimeout as sleep } from 'node:timers/promises';
 
 const load = JSON.parse(process.argv[2]);
 const { system, endpoints, packages, prefix, clients, callers, isOneName, pauseMs, millis } = load;
 const requireOwn = createRequire(import.meta.url);
-const requirePeer = createRequire(`${packages}/`);
+const requirePeer = (name) => createRequire(`${packages}/`)(name);
+const agent = new Agent({ keepAlive: true });
+let nextEndpoint = 0;
+
+/** Returns a function that posts JSON to the next member, so that no result depends on which one leads. */
+function nextMember() {
+  const endpoint = endpoints[nextEndpoint++ % endpoints.length];
+  return (path, message) =>
+    new Promise((resolve, reject) => {
+      const call = request(`http://${endpoint}${path}`, { method: 'POST', agent }, (response) => {
+        let text = '';
+        response.on('data', (chunk) => (text += chunk));
+        response.on('end', () => (response.statusCode === 200 ? resolve(JSON.parse(text)) : reject(new Error(text))));
+      });
+      call.on('error', reject).end(JSON.stringify(message));
+    });
+}
 
 /** Each creates a client, and returns a function that gives a caller its way to run a callback under a lock. */
 const connectors = {
   leasehold() {
     const client = new (requireOwn('leasehold/client').Client)({ endpoints });
     return () => (name, body) => client.lock(name, ({ token }) => body(token));
+  },
+  'leasehold HTTP'() {
+    return () => async (name, body) => {
+      const post = nextMember();
+      const { id, token } = await post('/v1/locks/acquire', { name, ttl: '15s', wait: '1m' });
+      await body(BigInt(token));
+      await post('/v1/locks/release', { id });
+    };
+  },
+  // The fewest calls that give a lock with its own lease and a token.
+  'etcd gateway'() {
+    return () => async (name, body) => {
+      const post = nextMember();
+      const { ID } = await post('/v3/lease/grant', { TTL: 15 });
+      const { key } = await post('/v3/lock/lock', { name: btoa(name), lease: ID });
+      const { kvs } = await post('/v3/kv/range', { key });
+      await body(BigInt(kvs[0].create_revision));
+      await post('/v3/lease/revoke', { ID });
+    };
   },
   etcd3() {
     const { Etcd3, EtcdLockFailedError } = requireOwn('etcd3');

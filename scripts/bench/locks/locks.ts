@@ -21,6 +21,8 @@ interface Workload {
   readonly pauseMs?: number;
   /** Each round starts new servers. Otherwise they have served the earlier rows. */
   readonly isCold?: boolean;
+  /** It compares `httpSystems` instead of `systems`. */
+  readonly isHttp?: boolean;
 }
 
 const workloads: Readonly<Record<string, Workload>> = {
@@ -30,9 +32,12 @@ const workloads: Readonly<Record<string, Workload>> = {
   '10 callers, one name': { clients: 1, callers: 10, isOneName: true },
   '10 clients, one name': { clients: 10, callers: 10, isOneName: true },
   '20 locks a second, warm servers': { clients: 1, callers: 1, pauseMs: 50 },
+  'HTTP, 1 caller': { clients: 1, callers: 1, isHttp: true },
+  'HTTP, 100 callers': { clients: 1, callers: 100, isHttp: true },
 };
 
 const systems = ['leasehold', 'etcd3', 'Redlock', 'PostgreSQL'] as const;
+const httpSystems = ['leasehold HTTP', 'etcd gateway'] as const;
 
 interface Result {
   /** Locks per second. */
@@ -40,30 +45,33 @@ interface Result {
   readonly medianMs: number;
 }
 
-/** The results of one round, in the order of `systems`. */
+/** The results of one round, in the order of its systems. */
 type Round = readonly Result[];
 
 const peerPackages = ['ioredis@6.2.0', 'redlock@5.0.0-beta.2', 'pg@8.23.1'];
 const loadProgram = fileURLToPath(new URL('load-process.mjs', import.meta.url));
 
 export const locks: Benchmark = {
-  summary: 'locks from Node.js, beside etcd3, Redlock and PostgreSQL (needs Go, Redis and PostgreSQL)',
+  summary: 'locks from Node.js and over HTTP, beside etcd, Redlock and PostgreSQL (needs Go, Redis and PostgreSQL)',
   defaults: { delay: 0, rounds: 3, millis: 3_000, only: '' },
   async run(options) {
     prepareTargets('both');
-    const packages = await installPeerPackages();
     const selected = select(Object.keys(workloads), options.only);
+    const needsPeers = selected.some((name) => workloads[name]?.isHttp !== true);
+    const packages = needsPeers ? await installPeerPackages() : undefined;
     const rounds = selected.flatMap((name) => Array.from({ length: options.rounds }, (_, index) => ({ name, index })));
     const results = new Map(selected.map((name): [string, Round[]] => [name, []]));
     const run = async (servers: readonly Servers[], { name, index }: (typeof rounds)[number]): Promise<void> => {
       progress(`${name}: round ${index + 1} of ${options.rounds}`);
       const load = { ...workloads[name], packages, prefix: `${selected.indexOf(name)}-${index}` };
-      results.get(name)?.push(await measure(servers, { ...load, millis: options.millis }));
+      results
+        .get(name)
+        ?.push(await measure(load.isHttp ? httpSystems : systems, servers, { ...load, millis: options.millis }));
     };
     const { cold = [], warm } = Object.groupBy(rounds, ({ name }) => (workloads[name]?.isCold ? 'cold' : 'warm'));
-    for (const round of cold) await withServers(options.delay, (servers) => run(servers, round));
+    for (const round of cold) await withServers(options.delay, needsPeers, (servers) => run(servers, round));
     if (warm !== undefined) {
-      await withServers(options.delay, async (servers) => {
+      await withServers(options.delay, needsPeers, async (servers) => {
         for (const round of warm) await run(servers, round);
       });
     }
@@ -71,9 +79,13 @@ export const locks: Benchmark = {
   },
 };
 
-/** `work` receives the servers in the order of `systems`. */
-function withServers(delayMs: number, work: (servers: readonly Servers[]) => Promise<void>): Promise<void> {
-  return withClusters([startRedis, startPostgres], (...others) =>
+/** `work` receives the servers in the order of `systems`; without `needsPeers`, only the first two. */
+function withServers(
+  delayMs: number,
+  needsPeers: boolean,
+  work: (servers: readonly Servers[]) => Promise<void>,
+): Promise<void> {
+  return withClusters(needsPeers ? [startRedis, startPostgres] : [], (...others) =>
     withFreshClusters(['leasehold', 'etcd'], { delayMs }, (clusters) => {
       const starts = [...clusters, ...others].map((each) => () => behindDelay(each.endpoints, delayMs));
       return withClusters(starts, (...servers) => work(servers));
@@ -105,9 +117,9 @@ async function behindDelay(endpoints: readonly string[], delayMs: number): Promi
 }
 
 /** `load` is the argument of load-process.mjs, without the system. */
-async function measure(servers: readonly Servers[], load: object): Promise<Round> {
+async function measure(names: readonly string[], servers: readonly Servers[], load: object): Promise<Round> {
   const round: Result[] = [];
-  for (const [index, system] of systems.entries()) {
+  for (const [index, system] of names.entries()) {
     const argument = JSON.stringify({ ...load, system, endpoints: servers[index]?.endpoints });
     round.push(JSON.parse(await runCommand(process.execPath, [loadProgram, argument])) as Result);
   }
@@ -117,15 +129,19 @@ async function measure(servers: readonly Servers[], load: object): Promise<Round
 function report(results: ReadonlyMap<string, readonly Round[]>): string {
   const durations: Row[] = [];
   const rates: Row[] = [];
+  const httpRates: Row[] = [];
   for (const [name, rounds] of results) {
     const isPaced = workloads[name]?.pauseMs !== undefined;
+    const isHttp = workloads[name]?.isHttp === true;
     const figures = rounds.map((round) => round.map(({ rate, medianMs }) => (isPaced ? medianMs : rate)));
     const ratios = figures.map((round) => {
-      const [ours = 0, etcd3 = 0, redlock = 0] = round.map((figure) => (isPaced ? 1 / figure : figure));
-      return ours / Math.max(etcd3, redlock);
+      const [ours = 0, etcd = 0, redlock = 0] = round.map((figure) => (isPaced ? 1 / figure : figure));
+      return ours / Math.max(etcd, redlock);
     });
-    const medians = systems.map((_, index) => median(figures.map((round) => round[index] ?? 0)));
-    (isPaced ? durations : rates).push([
+    const medians = (isHttp ? httpSystems : systems).map((_, index) =>
+      median(figures.map((round) => round[index] ?? 0)),
+    );
+    (isPaced ? durations : isHttp ? httpRates : rates).push([
       name,
       ...(isPaced ? medians : medians.map(Math.round)),
       medianWithRange(ratios),
@@ -134,5 +150,6 @@ function report(results: ReadonlyMap<string, readonly Round[]>): string {
   return [
     ...(durations.length > 0 ? [table(['Lock and release, ms', ...systems, 'Ratio'], durations)] : []),
     ...(rates.length > 0 ? [table(['Locks/s', ...systems, 'Ratio'], rates)] : []),
+    ...(httpRates.length > 0 ? [table(['Locks/s', ...httpSystems, 'Ratio'], httpRates)] : []),
   ].join('\n');
 }
