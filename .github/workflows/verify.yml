@@ -12,7 +12,7 @@ jobs:
       fail-fast: false
       matrix:
         parts:
-          - sim api-sim enrollment-sim once-sim partitions-sim holders replayable model
+          - sim api-sim http-locks-sim enrollment-sim once-sim partitions-sim holders replayable model
           - mutants fuzz
           - tests
           - extended anywhere

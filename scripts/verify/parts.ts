@@ -76,6 +76,7 @@ function deterministicParts(seed: number, jobs: number): readonly Part[] {
   return [
     ...simParts(Object.keys(profiles), 20, seed, jobs),
     npmPart('api-sim', 'sim:api', `--seeds=1000 ${seedFlags}`),
+    npmPart('http-locks-sim', 'sim:api', `--http --seeds=2000 ${seedFlags}`),
     npmPart('once-sim', 'sim:api', `--once --seeds=8 ${seedFlags}`),
     npmPart('partitions-sim', 'sim:api', `--partitions --seeds=16 ${seedFlags}`),
     npmPart('enrollment-sim', 'sim:api', `--enrollment --seeds=2000 ${seedFlags}`),
