@@ -45,7 +45,7 @@ const remedies: Readonly<Partial<Record<ErrorName, string>>> = {
   memberLacksSpace:
     'Use another member; see [Space](../OPERATING.md#space). Not applied, except for a `Lock` or `Campaign` that was waiting.',
   memberLags:
-    'Ends a `Lock` or `Campaign` that was waiting. Its key may remain; see [the rules](../develop/other-languages.md#using-the-lock-and-election-rpcs).',
+    'Ends a `Lock` or `Campaign` that was waiting. Its key may remain; see [the rules](etcd-clients.md#the-lock-and-election-rpcs).',
   behindLeader: 'Not applied. Use another member; see [Catching up](../operate/availability.md#catching-up).',
   badLockRequest: 'The rest of the message names the field and its form.',
   lockHeld: 'The rest of the message names the holder. Set `wait` to queue for the lock.',

@@ -22,7 +22,7 @@ export const cert: Command = {
   summary: 'Create TLS certificates for members and clients',
   about: `Creates a folder for each member and client. Two CAs in the folder authority sign the certificates; keep their keys secret.
 Run it again to add members and clients. Certificates are valid for a year, and members reload changed files without a restart.
-With --cluster-file, it exports that file's certificate for etcd's clients and browsers instead. member.json can also issue one per user.`,
+With --cluster-file, it exports that file's certificate and endpoints for other languages and browsers instead. member.json can also issue one per user.`,
   examples: [
     'cert n1=10.0.0.1 n2=10.0.0.2,db2.example n3=10.0.0.3',
     'cert --client=backup  # one more client',

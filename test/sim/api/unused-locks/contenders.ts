@@ -68,7 +68,7 @@ export async function witness(
 }
 
 /**
- * Follows the rules of docs/develop/other-languages.md: it has a lease for each acquisition, repeats a failed call once
+ * Follows the rules of docs/reference/etcd-clients.md: it has a lease for each acquisition, repeats a failed call once
  * on another member if it has one, and then stops renewing. It waits on `members[0]`, and renews on any of `members`.
  */
 export async function contendByRpc(context: ContenderContext, members: readonly TestMember[]): Promise<void> {
