@@ -8,7 +8,7 @@
  */
 import { constants, lstatSync, readFileSync } from 'node:fs';
 import { appendFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { authChange } from '../../core/store/commands/auth-change.ts';
 import { internalCaller } from '../../core/store/commands/caller.ts';
 import type { AppliedCommand } from '../../core/store/commands/outcome.ts';
@@ -31,10 +31,11 @@ export class Withdrawals {
   readonly #paths: readonly string[];
 
   constructor(file: ClusterFileConfig | undefined) {
-    const besideFile = file?.path === undefined ? [] : [`${file.path}.withdrawn`];
-    const inTempDir =
-      file === undefined ? [] : [join(lastingTempDir(), `leasehold-${file.contents.member.id}.withdrawn`)];
-    this.#paths = [...besideFile, ...inTempDir];
+    // A start-over has ended all earlier files, so each epoch has its own list.
+    const { id, epoch } = file?.contents.member ?? {};
+    const name = `leasehold-${id}-${epoch}.withdrawn`;
+    const folders = [...(file?.path === undefined ? [] : [dirname(file.path)]), lastingTempDir()];
+    this.#paths = file === undefined ? [] : folders.map((folder) => join(folder, name));
     this.users = new Set(this.#paths.flatMap(readUsers));
   }
 
