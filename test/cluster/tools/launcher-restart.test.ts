@@ -73,7 +73,7 @@ async function withClient<T>(port: number, action: (client: TestClient) => Promi
 
 test('the launcher reuses its data on any ports', async () => {
   const [first, other] = [await freeBasePort(), await freeBasePort()];
-  expect(await start(`--base-port=${first}`)).toContain('3 members serve');
+  expect(await start(`--base-port=${first}`)).toMatch(/^starting n1, n2, n3 …\n.*3 members serve/s);
   await withClient(first, (client) => client.put('kept'));
   await stop();
 
@@ -84,7 +84,9 @@ test('the launcher reuses its data on any ports', async () => {
   // Use new ports, with and without the stored member list.
   for (const list of ['kept', 'gone']) {
     if (list === 'gone') for (const name of ['n1', 'n2', 'n3']) rmSync(join(home, name, 'member', 'MEMBERS'));
-    expect(await start(`--base-port=${other}`)).toContain(`n3  http://127.0.0.1:${other + 20}`);
+    const output = await start(`--base-port=${other}`);
+    expect(output).toContain('starting n1, n2, n3 with existing data …');
+    expect(output).toContain(`n3  http://127.0.0.1:${other + 20}`);
     expect(await withClient(other + 20, (client) => client.count('kept'))).toBe(1);
     await stop();
   }
