@@ -2,9 +2,11 @@
  * The program behind `npm start` and `leasehold-cluster`: connects `start.ts` to terminal, colours and signals. The
  * build bundles it as `dist/programs/cluster.cjs`; the programs that it starts are in `dist/bin`.
  */
+
 import { relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import pc from 'picocolors';
+import { shell } from '../../src/base/shell.ts';
 import { isUnderNohup } from '../../src/platform/hangup.ts';
 import { hasParentExited, shutdownSignals } from '../../src/platform/shutdown.ts';
 import { start } from './start.ts';
@@ -44,7 +46,7 @@ const testApplication: typeof start = async (...args) =>
 void (ownWords.includes('--chaos') ? testApplication : start)(argv, {
   memberProgram: binPath('leasehold.js'),
   command: process.env['npm_lifecycle_event'] === 'start' ? 'npm start --' : 'leasehold-cluster',
-  toolCommand: `node ${relative('.', binPath('leasectl.js'))}`,
+  toolCommand: shell`node ${relative('.', binPath('leasectl.js'))}`,
   log: (line) => void process.stdout.write(`${line}\n`),
   logError: (line) => void process.stderr.write(`${line}\n`),
   colors,

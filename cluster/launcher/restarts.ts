@@ -3,10 +3,12 @@
  * `NAME.down` exists beside its directory. Unlike a key press, deleting a file works from a script and for a background
  * job, and unlike a signal, it works on Windows.
  */
+
 import { existsSync, writeFileSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { shellWord } from '../../src/base/shell.ts';
 import type { MemberProcess } from './member-process.ts';
 import { displayPath, type Output, showTail } from './output.ts';
 
@@ -68,7 +70,7 @@ function offerRestart(member: MemberProcess, output: Output): boolean {
     output.logError(`  to restart it, stop and start the cluster (${(error as Error).message})`);
     return false;
   }
-  output.logError(`  restart it with: ${process.platform === 'win32' ? `del "${file}"` : `rm ${shellQuote(file)}`}`);
+  output.logError(`  restart it with: ${process.platform === 'win32' ? `del "${file}"` : `rm ${shellWord(file)}`}`);
   return true;
 }
 
@@ -92,8 +94,4 @@ function downFile(member: MemberProcess): string {
 
 function countRunning(members: readonly MemberProcess[]): number {
   return members.filter(({ running }) => running).length;
-}
-
-function shellQuote(word: string): string {
-  return /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
 }

@@ -2,9 +2,11 @@
  * Implements `npm start`: validates the flags, starts the members, prints their addresses and example commands, and
  * restarts or stops them on request.
  */
+
 import { existsSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { parseArgv, parseBool, parseDurationMs } from '../../src/base/argv.ts';
+import { shell } from '../../src/base/shell.ts';
 import { checkDataDir } from '../../src/server/config/preflight.ts';
 import { DataDirError } from '../../src/storage/datadir/error.ts';
 import { browserPassword } from '../../src/transport/tls/certificate-folder.ts';
@@ -203,7 +205,7 @@ function printSummary(summary: ClusterSummary, context: StartContext): void {
   const files =
     client === undefined
       ? ''
-      : ` --cacert=${displayPath(client.paths.ca)} --cert=${displayPath(client.paths.cert)} --key=${displayPath(client.paths.key)}`;
+      : shell` --cacert=${displayPath(client.paths.ca)} --cert=${displayPath(client.paths.cert)} --key=${displayPath(client.paths.key)}`;
   context.log(green('the cluster is ready for clients'));
   // Scripts wait for this line, and parse those of the members.
   context.log(

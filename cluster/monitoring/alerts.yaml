@@ -3,17 +3,21 @@ groups:
   - name: leasehold
     rules:
       - alert: LeaseholdMemberDown
-        expr: up{job="leasehold"} == 0
+        expr: |
+          up{job="leasehold"} == 0
+          or max by (job) (count by (job, instance) (etcd_network_known_peers{job="leasehold"}))
+          > count by (job) (up{job="leasehold"})
         for: 2m
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.instance }} cannot be scraped. Start it before another member fails."
+          summary: '{{ or $labels.instance "A member" }} cannot be scraped. Start it before another member fails.'
           runbook_url: cluster/monitoring/README.md#leaseholdmemberdown
       - alert: LeaseholdNoLeader
         expr: |
           max by (job) (etcd_server_has_leader{job="leasehold"}) == 0
           or sum by (job) (up{job="leasehold"}) <= count by (job) (up{job="leasehold"}) / 2
+          or absent(up{job="leasehold"})
         for: 1m
         labels:
           severity: critical

@@ -30,7 +30,7 @@ const layers: ReadonlyMap<string, Layer> = new Map([
   ['platform', impure('base')],
   ['credentials', impure()],
   ['client/listing', impure('proto')],
-  ['tools/diagnosis', impure('proto', 'client/listing')],
+  ['tools/diagnosis', impure('base', 'proto', 'client/listing')],
   ['tools/console', impure('proto', 'client/listing', 'tools/diagnosis')],
   ['client', impure('proto', 'credentials', 'client/listing')],
   ['storage', impure('base', 'core/raft', 'core/store', 'core/state', 'storage/format', 'platform')],

@@ -231,6 +231,7 @@ export class Client extends LeaseClient implements AsyncDisposable {
     const blockerChecks = new BlockerChecks(this.core);
     this.#queueContext = {
       core: this.core,
+      renewer: this.leaseParts.renewer,
       watchPool,
       cleanup,
       monitors: new QueueMonitors({ core: this.core, watchPool, blockerChecks }),

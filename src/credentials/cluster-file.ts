@@ -16,6 +16,8 @@ export function serverNameOfEpoch(epoch = 0): string {
 }
 
 export const clusterFileFormat = 1;
+/** The label of a file whose contents were given instead of its path. */
+export const givenTextLabel = 'the given text';
 
 /** The message names the cause and the remedy. */
 export class ClusterFileError extends Error {}
@@ -67,13 +69,13 @@ export function isFileContents(source: string): boolean {
 
 /** `source` is a path, or the contents. Throws a `ClusterFileError`. */
 export function readClusterFile(source: string): ClusterFile {
-  if (isFileContents(source)) return parseClusterFile(source, 'the given text');
+  if (isFileContents(source)) return parseClusterFile(source, givenTextLabel);
   try {
     const stats = statSync(source);
     if (stats.isDirectory() || stats.size > bytesMax) {
       throw new ClusterFileError(`${source} is not a cluster file; name member.json or client.json`);
     }
-    const text = pipedTexts.get(source) ?? readFileSync(source, 'utf8');
+    const text = pipedTexts.get(source) ?? decodeFile(readFileSync(source));
     if (!stats.isFile()) pipedTexts.set(source, text);
     return parseClusterFile(text, source);
   } catch (error) {
@@ -81,6 +83,12 @@ export function readClusterFile(source: string): ClusterFile {
     const { code = '', message } = error as NodeJS.ErrnoException;
     throw new ClusterFileError(`${source}: ${readErrors[code] ?? message}`);
   }
+}
+
+/** Windows PowerShell writes redirected output in UTF-16, with a byte order mark. */
+function decodeFile(bytes: Buffer): string {
+  const mark = bytes.toString('hex', 0, 2);
+  return new TextDecoder(mark === 'fffe' ? 'utf-16le' : mark === 'feff' ? 'utf-16be' : 'utf-8').decode(bytes);
 }
 
 /**
@@ -114,11 +122,22 @@ export function parseClusterFile(text: string, label: string): ClusterFile {
   if (format !== clusterFileFormat) throw new ClusterFileError(`${label} has the format ${format}; upgrade leasehold`);
   const credentials = readSection(json, 'client', label) as unknown as ClientCredentials;
   try {
-    const list = parseMembers(isObject(members) ? Object.entries(members) : []);
+    const list = parseMembers(isObject(members) ? listEntries(text, members) : []);
     return { label, members: list, client: credentials, json };
   } catch (error) {
     throw new ClusterFileError(`${label}: "members": ${(error as Error).message}`);
   }
+}
+
+/** `JSON.parse` keeps only the last of two equal names, so a copied line would silently replace a member. */
+function listEntries(
+  text: string,
+  members: Readonly<Record<string, unknown>>,
+): readonly (readonly [string, unknown])[] {
+  const [, lines = ''] = /"members"\s*:\s*\{([^}]*)\}/.exec(text) ?? [];
+  const names = [...lines.matchAll(/"([\w.-]+)"\s*:/g)].map(([, name = '']) => name);
+  const repeated = names.filter((name, index) => names.indexOf(name) < index);
+  return [...Object.entries(members), ...repeated.map((name) => [name, members[name]] as const)];
 }
 
 function parseObject(text: string, label: string): Readonly<Record<string, unknown>> {
@@ -126,6 +145,9 @@ function parseObject(text: string, label: string): Readonly<Record<string, unkno
     const json: unknown = JSON.parse(text);
     return isObject(json) ? json : {};
   } catch (error) {
+    if (/^\s*e[wy][\w+/=\s-]{20,}$/.test(text)) {
+      throw new ClusterFileError(`${label} is encoded in base64; decode it, for example with base64 -d`);
+    }
     // The parser's message can quote the text.
     const position = /at position (\d+)/.exec((error as Error).message)?.[1];
     const where = position === undefined ? '' : ` in line ${text.slice(0, Number(position)).split('\n').length}`;

@@ -1,8 +1,10 @@
 /** `leasehold init` creates the two cluster files, and changes them later (docs/decisions/0073). */
+
 import { randomBytes } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { type FlagSpec, type ParsedArgv, parseArgv, parseDurationMs } from '../base/argv.ts';
+import { shell } from '../base/shell.ts';
 import { ClusterFileError, type ListedMember, parseMembers, readClusterFile } from '../credentials/cluster-file.ts';
 import { ClusterAuthority } from '../transport/tls/cluster-authority.ts';
 import {
@@ -179,17 +181,18 @@ function nextSteps(action: Action, file: MemberFile, clientPath: string): readon
       ? `All members must be running by ${new Date(untilMs).toISOString().replace(/\.\d+/, '')} to found the cluster.`
       : 'These files cannot found a cluster. Members need existing or restored data, or join those that have it.';
   const risks = describeRisks(members);
-  const reissue = `  leasectl --cluster-file=${label} team reissue --out=${join(dirname(label), 'teams')}`;
+  const reissue = shell`  leasectl --cluster-file=${label} team reissue --out=${join(dirname(label), 'teams')}`;
   switch (action) {
     case 'create':
       return [
         'Copy member.json to each machine, and start its member:',
         ...members.map(
-          ({ name }) => `  leasehold --cluster-file=${label} --name=${name} --data-dir=${dataDirOf(name, members)}`,
+          ({ name }) =>
+            shell`  leasehold --cluster-file=${label} --name=${name} --data-dir=${dataDirOf(name, members)}`,
         ),
         deadline,
         'To connect:',
-        `  leasectl --cluster-file=${clientPath} member list`,
+        shell`  leasectl --cluster-file=${clientPath} member list`,
         ...risks,
       ];
     case 'update':
@@ -212,7 +215,7 @@ function nextSteps(action: Action, file: MemberFile, clientPath: string): readon
       ];
     case 'finish-rotation':
       return [
-        `First check that every team uses a file that keeps working: leasectl --cluster-file=${label} team list`,
+        shell`First check that every team uses a file that keeps working: leasectl --cluster-file=${label} team list`,
         'Copy the files to all members and clients. Members then refuse the files from before the rotation.',
       ];
     case 'start-over':

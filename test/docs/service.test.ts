@@ -138,6 +138,19 @@ const pausedReader = `
     return query("select pg_sleep(case n when 1 then 1 else 0 end), repeat('x', 100000) from generate_series(1, 10000) n");
   });`;
 
+/** The value is too large for the socket's buffers, so the process stops in the middle of sending it. */
+const pausedSender = `
+  import { transaction } from './db.ts';
+  await transaction('sender', { token: 1n, held: () => true }, (query) => {
+    setImmediate(() => process.kill(process.pid, 'SIGSTOP'));
+    return query('select length($1::text) as sent', ['x'.repeat(20e6)]);
+  });`;
+
+const sendersSuccessor = `
+  import { pool, transaction } from './db.ts';
+  await transaction('sender', { token: 2n, held: () => true }, async () => {});
+  await pool.end();`;
+
 async function checkHelper({ project, env, sql }) {
   const options = { cwd: project, env, timeout: 120_000 };
   const { stdout } = await exec(process.execPath, ['--input-type=module', '-e', helperCases], options);
@@ -158,6 +171,14 @@ async function checkHelper({ project, env, sql }) {
     sql("select wait_event from pg_stat_activity where query like 'select pg_sleep(case%' and backend_xid is not null");
   await poll(waits).toBe('ClientWrite');
   await poll(waits).toBe('');
+
+  const sender = spawn(process.execPath, ['--input-type=module', '-e', pausedSender], { cwd: project, env });
+  onTestFinished(() => void sender.kill('SIGKILL'));
+  await poll(() => sql("select state, wait_event from pg_stat_activity where query like 'select length%'")).toBe(
+    'active|ClientRead',
+  );
+  await exec(process.execPath, ['--input-type=module', '-e', sendersSuccessor], options);
+  expect(await sql("select token from fences where name = 'sender'")).toBe('2');
 }
 
 async function checkAlert({ ports, run, charge }) {

@@ -1,4 +1,5 @@
 /** The command line of `leasehold-cluster --chaos`. */
+import { shellWord } from '../../../src/base/shell.ts';
 import { CommandLine } from '../../command-line.ts';
 
 export const holderFaults = ['pause-holder', 'kill-holder', 'isolate-holder', 'delay-holder'] as const;
@@ -101,7 +102,7 @@ export function parseOptions(argv: readonly string[]): Options {
   const seed = commandLine.seed();
   const repeated = [...flags]
     .filter(([name]) => name !== 'seed' && name !== 'write-out')
-    .map(([name, value]) => (values.includes(name) ? `--${name}=${quote(value)}` : `--${name}`));
+    .map(([name, value]) => (values.includes(name) ? `--${name}=${shellWord(value)}` : `--${name}`));
   return {
     command,
     instances,
@@ -114,9 +115,13 @@ export function parseOptions(argv: readonly string[]): Options {
     mayStayVacant: flags.get('allow-vacant')?.split(',') ?? [],
     reportDirectory: flags.get('report') ?? 'chaos-report',
     isJson: commandLine.choice('write-out', ['text', 'json']) === 'json',
-    repeat: ['npx leasehold-cluster', ...repeated, `--seed=0x${seed.toString(16)}`, '--', ...command.map(quote)].join(
-      ' ',
-    ),
+    repeat: [
+      'npx leasehold-cluster',
+      ...repeated,
+      `--seed=0x${seed.toString(16)}`,
+      '--',
+      ...command.map(shellWord),
+    ].join(' '),
   };
 }
 
@@ -137,9 +142,4 @@ function parseFaults(commandLine: CommandLine): readonly Fault[] {
     return matches;
   });
   return all.filter((fault) => selected.includes(fault));
-}
-
-/** Quotes a word for a Unix shell. */
-export function quote(word: string): string {
-  return /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
 }

@@ -3,10 +3,12 @@
  * selected fault of holders is required: it finds the most bugs, so it must hit each kind. If it is a pause and there
  * is a check, it must hit each pause point too.
  */
+
 import { Prng } from '../../../src/base/prng.ts';
+import { shellWord } from '../../../src/base/shell.ts';
 import type { Target, Wanted } from './aim.ts';
 import { count, describeKind, type Kind, type Kinds, type PausePoint } from './kinds.ts';
-import { type Fault, isHolderFault, quote } from './options.ts';
+import { type Fault, isHolderFault } from './options.ts';
 
 export interface Turn {
   readonly fault: Fault;
@@ -137,7 +139,7 @@ export class Plan {
     const { notHit, requiredFault } = this;
     const [unmatched] = this.#kinds.unmatched;
     if (unmatched !== undefined) {
-      return `no lock matched --lock=${quote(unmatched)}; give the start of its name, with any namespace, or raise --minutes`;
+      return `no lock matched --lock=${shellWord(unmatched)}; give the start of its name, with any namespace, or raise --minutes`;
     }
     if (notHit.length === 0) return undefined;
     const listed = notHit.slice(0, listedKindsMax);
@@ -149,7 +151,7 @@ export class Plan {
       requiredFault === undefined ? 'add a fault of holders to --fault' : 'raise --minutes',
       `make the application take ${notHit.length === 1 ? 'it' : 'them'} more often`,
       ...(more === '' ? [] : ["make names that differ only in an ID one kind, as with --lock='user/*'"]),
-      `or use --skip-lock=${quote(listed.map(({ pattern }) => pattern).join())}`,
+      `or use --skip-lock=${shellWord(listed.map(({ pattern }) => pattern).join())}`,
     ];
     const fault = requiredFault ?? 'fault';
     const subject = listed.some((kind) => this.#hitsOf(kind) > 0) ? `${fault} has yet to` : `no ${fault}`;

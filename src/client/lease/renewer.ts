@@ -4,10 +4,13 @@
  * first. If a lease's safe deadline passes or a member reports it missing, its listeners are notified and it is never
  * renewed again.
  */
+
 import { onAbort } from '../abort.ts';
 import { type Clock, elapsedMs, type Instant, readClocks } from '../clock.ts';
 import type { Core } from '../core.ts';
 import type { LeaseError } from '../errors.ts';
+import type { DeletionCause } from '../watch/causes.ts';
+import type { HeldKey } from '../watch/deletion.ts';
 import { ReadyQueue } from './ready-queue.ts';
 import { RenewalStream, type RenewalStreamListener } from './renewal-stream.ts';
 import { Schedule } from './schedule.ts';
@@ -38,6 +41,8 @@ export interface RenewalPartner {
   onConfirmed?(lease: TrackedLease, sent: Instant, ttlMs: number): void;
   /** Called before any listener learns that the lease is lost. */
   onRemoved?(lease: TrackedLease): void;
+  /** Has the other thread watch a key. `receive` reports its deletion. Returns a function that ends the watch. */
+  watchKey?(held: HeldKey, onDeleted: (cause: DeletionCause | undefined) => void): () => void;
   /** Says why a pause of this length has cost a lease. */
   explainPause?(pausedMs: number): string;
 }

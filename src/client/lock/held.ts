@@ -14,7 +14,7 @@ import { encodeIdentity, type Identity } from '../listing/identity.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import { withoutNamespace } from '../values.ts';
 import type { DeletionCause } from '../watch/causes.ts';
-import { Watch } from '../watch/watch.ts';
+import { watchForDeletion } from '../watch/deletion.ts';
 import type { AcquiredKey, QueueContext } from './queue.ts';
 import { heldCompares } from './queue-txns.ts';
 import { lostError } from './wait.ts';
@@ -60,6 +60,8 @@ export class Held implements AsyncDisposable {
   /** Stops listening to the session's signal. */
   readonly #unsubscribe: () => void = () => {};
   readonly #watchTimer: Timer | undefined;
+  /** Ends the watch that the thread of `maxBlocked` has on the key. */
+  readonly #stopThreadWatch: (() => void) | undefined;
   readonly #identity: Identity | undefined;
   readonly #lock: LockMessage | undefined;
   /** Undefined if the channel for holds had no subscriber. */
@@ -87,6 +89,9 @@ export class Held implements AsyncDisposable {
     if (channels.hold.hasSubscribers) this.#acquiredAt = readClocks(context.core.clock);
     const { session } = acquired.handle;
     this.#unsubscribe = onAbort(session.signal, () => this.#lose('lease', lostError(session.signal)));
+    if (this.#ended === undefined) {
+      this.#stopThreadWatch = context.renewer.partner?.watchKey?.(acquired, (cause) => this.#onDeleted(cause));
+    }
     if (watchDelayMs === undefined) void this.#watchKey();
     else if (this.#ended === undefined) {
       this.#watchTimer = context.core.clock.after(watchDelayMs, () => void this.#watchKey());
@@ -284,6 +289,7 @@ export class Held implements AsyncDisposable {
     this.#ended = reason;
     this.#unsubscribe();
     this.#watchTimer?.cancel();
+    this.#stopThreadWatch?.();
     this.#abort?.abort(this.#reason());
     if (this.#lock === undefined || this.#acquiredAt === undefined) return;
     const duration = elapsedMs(this.context.core.clock, this.#acquiredAt);
@@ -343,21 +349,15 @@ export class Held implements AsyncDisposable {
   }
 
   /** Notices when the key is deleted by an operator or another client, including before this call. */
-  async #watchKey(): Promise<void> {
-    const options = { from: this.acquired.revision + 1n, only: 'delete', signal: this.lossSignal() } as const;
-    try {
-      for await (const event of new Watch(this.context.watchPool, this.key, options)) {
-        if (event.type === 'delete') this.#deletionCause = event.cause;
-        const stillExists =
-          event.type === 'resync' && event.items.some(({ createRevision }) => createRevision === this.token);
-        if (!stillExists && event.type !== 'progress') {
-          const isLeaseEnd = this.#deletionCause === 'expired' || this.#deletionCause === 'revoked';
-          this.#lose(isLeaseEnd ? 'lease' : 'deleted', keyDeletedError());
-        }
-      }
-    } catch {
-      // The watch is not permitted, or the client is closed. The lease still protects the holder.
-    }
+  #watchKey(): Promise<void> {
+    return watchForDeletion(this.context.watchPool, this.acquired, this.lossSignal(), (cause) =>
+      this.#onDeleted(cause),
+    );
+  }
+
+  #onDeleted(cause: DeletionCause | undefined): void {
+    this.#deletionCause = cause;
+    this.#lose(cause === 'expired' || cause === 'revoked' ? 'lease' : 'deleted', keyDeletedError());
   }
 }
 

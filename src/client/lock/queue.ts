@@ -10,6 +10,7 @@ import { onAbort, unlessAborted } from '../abort.ts';
 import type { Timer } from '../clock.ts';
 import type { Core } from '../core.ts';
 import { invalidArgument, LeaseError, withFlags } from '../errors.ts';
+import type { Renewer } from '../lease/renewer.ts';
 import type { WireRange } from '../values.ts';
 import type { WatchStreamPool } from '../watch/stream-pool.ts';
 import { checkIntervalMs } from './blocker-checks.ts';
@@ -34,6 +35,7 @@ import { lostError, type Wait } from './wait.ts';
 
 /** Shared by all locks and elections of a client. */
 export interface QueueContext {
+  readonly renewer: Renewer;
   readonly core: Core;
   readonly watchPool: WatchStreamPool;
   readonly cleanup: Cleanup;

@@ -3,7 +3,9 @@
  * the service: `/_etcd/registry/TOKEN/_config/size` holds the cluster's size, and each member adds `name=peerURL` below
  * `…/TOKEN/members/`. The first ones to register form the cluster.
  */
+
 import { posix } from 'node:path';
+import { shell } from '../../base/shell.ts';
 import type { Client } from '../../client/client.ts';
 import { computeMemberId } from '../../core/raft/confchange/bootstrap.ts';
 import { type InitialMember, parseInitialCluster } from '../config/cluster.ts';
@@ -63,7 +65,9 @@ async function readClusterSize(client: Client, key: string): Promise<number> {
   const text = (await client.get(key))?.text.trim();
   if (text !== undefined && /^[1-9]\d{0,2}$/.test(text)) return Number(text);
   const found = text === undefined ? 'does not exist' : `is ${JSON.stringify(text)}, which is not a valid cluster size`;
-  throw new StartupError(`--discovery-token: ${key} ${found}; set it, for example with: etcdctl put ${key} 3`);
+  throw new StartupError(
+    `--discovery-token: ${key} ${found}; set it, for example with: ${shell`etcdctl put ${key} 3`}`,
+  );
 }
 
 function clusterFullError(token: string, size: number): StartupError {

@@ -5,8 +5,10 @@
  * loses its data it must be removed and added again.
  * Invariants: R13 (no participation after data loss).
  */
+
 import { setTimeout as sleep } from 'node:timers/promises';
 import { baseDataFormat } from '../../base/data-format.ts';
+import { shell } from '../../base/shell.ts';
 import { findJoinStatus } from '../../core/node/join.ts';
 import type { Node } from '../../core/node/node.ts';
 import { decodeMembership } from '../../core/raft/confchange/membership.ts';
@@ -58,7 +60,7 @@ export async function joinCluster(
       const self = findJoinStatus(membership, (each) => isOwnUrl(config, each));
       if (self === undefined) {
         if (performance.now() - startMs < unlistedMsMax) break;
-        const add = `etcdctl member add ${name} --peer-urls=${advertisePeerUrls.join(',')}`;
+        const add = shell`etcdctl member add ${name} --peer-urls=${advertisePeerUrls.join(',')}`;
         throw new StartupError(`--initial-cluster-state: the cluster does not list this member; add it first: ${add}`);
       }
       if (!self.mayStartEmpty) {

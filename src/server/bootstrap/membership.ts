@@ -2,7 +2,9 @@
  * Determines the identity of this member and its peers. At bootstrap it comes from the flags, which must agree on all
  * members. Later it comes from the data directory, and conflicting flags only cause warnings.
  */
+
 import { baseDataFormat } from '../../base/data-format.ts';
+import { shell } from '../../base/shell.ts';
 import { memberName } from '../../core/node/leader/membership-changes.ts';
 import {
   computeMemberId,
@@ -108,7 +110,7 @@ export function checkName(root: string, name: string, { identity, membership, ma
   const names = new Map(membership.members.map((member) => [member.id, memberName(machine, member)]));
   const ownName = names.get(identity.memberId);
   if (!ownName || ownName === name || ![...names.values()].includes(name)) return;
-  const remedy = `use --name=${ownName}, or the --data-dir of ${name}`;
+  const remedy = `use ${shell`--name=${ownName}`}, or the --data-dir of ${name}`;
   throw new StartupError(`--name: ${root} has the data of member ${ownName}, and ${name} is another member; ${remedy}`);
 }
 

@@ -3,7 +3,9 @@
  * different lists never form a cluster. Errors are returned instead of thrown: these flags apply only at the first
  * start, and only the data directory shows whether this is the first start.
  */
+
 import { isIP } from 'node:net';
+import { shell } from '../../base/shell.ts';
 import { ConfigError } from './error.ts';
 import { type ListenUrl, parseUrls, sameUrl, sameUrls, unreachableReason } from './urls.ts';
 import { type FlagValues, splitList } from './values.ts';
@@ -136,7 +138,9 @@ function checkListed(
   if (sameUrls(self.peerUrls, advertised)) return undefined;
   const message = `says ${name} is at ${self.peerUrls.join(',')}, but this member advertises ${advertised.join(',')}`;
   const owner = members.find((member) => sameUrls(member.peerUrls, advertised));
-  if (owner !== undefined) throw new ConfigError(flag, `${message}, which is ${owner.name}; use --name=${owner.name}`);
+  if (owner !== undefined) {
+    throw new ConfigError(flag, `${message}, which is ${owner.name}; use ${shell`--name=${owner.name}`}`);
+  }
   const errorMessage = `${message}; make it and --${advertiseFlag} (or --listen-peer-urls) agree`;
   if (![...self.peerUrls, ...advertised].some(hasHostName)) throw new ConfigError(flag, errorMessage);
   return { listed: self.peerUrls, advertised, errorMessage: `${flagSource}: ${errorMessage}` };

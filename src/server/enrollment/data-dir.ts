@@ -3,9 +3,11 @@
  * enrolls as a newcomer, and creates one (docs/decisions/0073).
  * Invariants: S13 (one cluster per cluster file), S6 (wrong data directories are rejected).
  */
+
 import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { baseDataFormat } from '../../base/data-format.ts';
+import { shell } from '../../base/shell.ts';
 import { type Admission, Newcomer } from '../../core/node/enrollment/newcomer.ts';
 import { emptyLog, initialLog } from '../../core/raft/confchange/bootstrap.ts';
 import {
@@ -87,7 +89,7 @@ export async function enrollUnlessUsable(
 }
 
 export function removedError({ name, clusterFile }: MemberConfig): StartupError {
-  const remedy = `to let it rejoin, run \`leasectl member add ${name} --peer-urls=${clusterFile?.url}\`, and start it again`;
+  const remedy = `to let it rejoin, run \`${shell`leasectl member add ${name} --peer-urls=${clusterFile?.url ?? 'URL'}`}\`, and start it again`;
   return new StartupError(`--name: an operator has removed ${name} from the cluster; ${remedy}`);
 }
 

@@ -1,5 +1,7 @@
 /** Runs a newcomer's rounds until it is admitted, and reports what it waits for. The simulator runs it too. */
+
 import { emptyBytes } from '../../base/bytes.ts';
+import { shell } from '../../base/shell.ts';
 import { type Answer, type Inquiry, isReport } from '../../core/node/enrollment/inquiry.ts';
 import type { Admission, Answers, Newcomer, NewcomerOptions, Wait } from '../../core/node/enrollment/newcomer.ts';
 import type { ClaimRefusal } from '../../core/raft/confchange/claim.ts';
@@ -120,7 +122,7 @@ function describeRefusal(
       const cause = `the cluster file of the leader does not list ${name} at ${url}`;
       const isNew = isReport(leaderAnswer) && leaderAnswer.cluster?.occupant === NO_MEMBER;
       if (!isNew) return `${cause}; if it has moved, give all members the new file`;
-      const add = `leasectl member add ${name} --peer-urls=${url}`;
+      const add = shell`leasectl member add ${name} --peer-urls=${url}`;
       return `${cause}; check --name, and give the running members the new file or run \`${add}\``;
     }
     case 'addressTaken':

@@ -1,5 +1,6 @@
 /** Explains a lease, key, lock or job, for `leasectl why` and the console. The caller supplies the queries. */
 
+import { shell } from '../../base/shell.ts';
 import type { HeldTime, HoldTimesReader } from '../../client/listing/held.ts';
 import { formatIdentity } from '../../client/listing/identity.ts';
 import { parseLockKey, parseSuffix } from '../../proto/lock-key.ts';
@@ -164,7 +165,7 @@ function otherKeyRows(name: string, others: readonly string[]): readonly Row[] {
   const keys = `${oldest}${others.length === 1 ? '' : ` and ${others.length - 1} more`}`;
   return [
     [`${name}/`, `has other keys, for which only Go's mutex and election would wait: ${keys}`],
-    ['  see', `"leasectl locks ${name}/" for the locks among them`],
+    ['  see', `"${shell`leasectl locks ${`${name}/`}`}" for the locks among them`],
   ];
 }
 

@@ -16,6 +16,18 @@ test.each(Object.entries(threadScenarios))('the scenario %s passes', async (_nam
   for (const seed of [1, 2]) await scenario(seed);
 });
 
+test('an unlock aborts the signal in the middle of a block, and no other lock is lost with it', () =>
+  withThreads(1, async ({ client, rival, main, wait }) => {
+    const [unlocked, kept] = [await client.lock('a'), await client.lock('b')];
+    const { signal } = unlocked;
+    main.pause();
+    await rival.unlock('a');
+    await wait(1_000);
+    expect([signal.aborted, unlocked.held(), kept.held()]).toEqual([true, false, true]);
+    expect(signal.reason.code).toBe('not_held');
+    main.resume();
+  }));
+
 test('a revocation aborts the signal in the middle of a block, and no other lease is lost with it', () =>
   withThreads(1, async ({ client, rival, main, wait }) => {
     const [revoked, kept] = [await client.lease({ ttl: '5s' }), await client.lease({ ttl: '5s' })];

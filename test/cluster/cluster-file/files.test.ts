@@ -114,12 +114,15 @@ describe('a member', () => {
   test('S13: loses the right to found with an edit of the list, but not with a change of format', () => {
     const untilMs = (edit) => read(variant(edit), '--name=a').config.clusterFile.foundUntilMs;
     expect(untilMs((text) => `\uFEFF${text.replaceAll('\n', '\r\n')}`)).toBeGreaterThan(Date.now());
+    expect(untilMs((text) => Buffer.from(`\uFEFF${text}`, 'utf16le'))).toBeGreaterThan(Date.now());
     expect(untilMs((text) => text.replace('"db1.example"', '"db9.example"'))).toBe(0);
   });
 
   test.each([
     ['empty', () => '', 'is empty'],
     ['truncated', (text) => text.slice(0, 300), 'is truncated'],
+    ['in base64', (text) => Buffer.from(text).toString('base64'), 'is encoded in base64'],
+    ['with a copied line', (text) => text.replace('"b": ', '"a": '), 'a is listed twice'],
     ['with a stray character', (text) => text.replace('"secrets": [', '"secrets": [x'), 'invalid JSON'],
     [
       'with a damaged secret',

@@ -78,6 +78,9 @@ describe('alerts fire for', { timeout: 180_000, tags: ['linux'] }, () => {
     const cluster = await start({ tls: true, flags: ['--quota-backend-bytes=-1'] });
     const { members } = cluster;
     await expectNoAlerts(members);
+    // A pod without an address is no target, so its series end.
+    await expectAlerts(members.slice(1), { LeaseholdMemberDown: {} }, () => {});
+    await expectAlerts([], { LeaseholdNoLeader: {} }, () => {});
     const memberID = (await retry(() => put(members[0]))).header.member_id;
     const server_id = BigInt(memberID).toString(16);
     const raise = (alarm) =>

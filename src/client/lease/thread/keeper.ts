@@ -2,10 +2,13 @@
  * The side of `maxBlocked` in the worker thread. It renews the owner's leases all the time, so that its connection
  * works when a block begins. It forgets a lease that the owner drops, one whose safe deadline has passed, and all of
  * them when the owner's heartbeats have stopped. The owner's next renewal brings back those that it still holds.
+ * It also watches the keys of the owner's locks.
  * Invariants: F16 (leases are kept during a blocked event loop).
  */
 import type { Clock } from '../../clock.ts';
 import type { LeaseError } from '../../errors.ts';
+import { type HeldKey, watchForDeletion } from '../../watch/deletion.ts';
+import { WatchStreamPool } from '../../watch/stream-pool.ts';
 import type { LeaseContext } from '../lease.ts';
 import type { RenewalPartner, Renewer } from '../renewer.ts';
 import type { LeaseListener, TrackedLease } from '../tracked-lease.ts';
@@ -16,12 +19,18 @@ interface KeptLease {
   readonly listener: LeaseListener;
 }
 
+/** Most locks are released before this, and need no watch. */
+const watchDelayMs = 250;
+
 export class LeaseKeeper implements RenewalPartner {
   readonly #clock: Clock;
   readonly #renewer: Renewer;
   readonly #port: Port<ToWorker, FromWorker>;
   /** By serial. */
   readonly #kept = new Map<number, KeptLease>();
+  readonly #watchPool: WatchStreamPool;
+  /** The functions that end the watches, by serial. */
+  readonly #watches = new Map<number, () => void>();
   #untilMs = Number.NEGATIVE_INFINITY;
   #reportedError: LeaseError | undefined;
 
@@ -29,6 +38,7 @@ export class LeaseKeeper implements RenewalPartner {
     this.#clock = core.clock;
     this.#renewer = renewer;
     this.#port = port;
+    this.#watchPool = new WatchStreamPool(core);
     renewer.partner = this;
     port.listen(() => this.receive());
   }
@@ -36,6 +46,8 @@ export class LeaseKeeper implements RenewalPartner {
   receive(): void {
     for (const message of this.#port.take()) {
       if (message.type === 'drop') this.#drop(message.serial);
+      else if (message.type === 'watch') this.#watch(message.serial, message.held);
+      else if (message.type === 'unwatch') this.#watches.get(message.serial)?.();
       else this.#untilMs = message.untilMs;
       if (message.type === 'keep') this.#keep(message.id, message);
     }
@@ -59,6 +71,20 @@ export class LeaseKeeper implements RenewalPartner {
     };
     const lease = this.#renewer.track(id, listener, { confirmation, timeoutMs: confirmation.ttlMs });
     this.#kept.set(serial, { lease, listener });
+  }
+
+  #watch(serial: number, held: HeldKey): void {
+    const stop = new AbortController();
+    const timer = this.#clock.after(watchDelayMs, () => {
+      void watchForDeletion(this.#watchPool, held, stop.signal, (cause) =>
+        this.#port.send({ type: 'deleted', serial, cause }),
+      );
+    });
+    this.#watches.set(serial, () => {
+      this.#watches.delete(serial);
+      timer.cancel();
+      stop.abort();
+    });
   }
 
   #drop(serial: number): void {

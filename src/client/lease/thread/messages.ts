@@ -1,6 +1,8 @@
 /** The messages between a client's own thread and the worker thread of `maxBlocked` (docs/decisions/0077). */
 import { type MessagePort, receiveMessageOnPort } from 'node:worker_threads';
 import type { Instant } from '../../clock.ts';
+import type { DeletionCause } from '../../watch/causes.ts';
+import type { HeldKey } from '../../watch/deletion.ts';
 
 /** A grant or renewal that a member has acknowledged. */
 export interface Confirmation {
@@ -14,11 +16,14 @@ export interface Confirmation {
 export type ToWorker =
   | ({ readonly type: 'keep'; readonly id: bigint; readonly untilMs: number } & Confirmation)
   | { readonly type: 'drop'; readonly serial: number }
+  | { readonly type: 'watch'; readonly serial: number; readonly held: HeldKey }
+  | { readonly type: 'unwatch'; readonly serial: number }
   | { readonly type: 'heartbeat'; readonly untilMs: number };
 
 export type FromWorker =
   | ({ readonly type: 'renewed' } & Confirmation)
   | { readonly type: 'notFound'; readonly serial: number; readonly reason: 'expired' | 'revoked' }
+  | { readonly type: 'deleted'; readonly serial: number; readonly cause: DeletionCause | undefined }
   | { readonly type: 'failed'; readonly reason: string };
 
 /** One end of the connection. Sending and taking work while either event loop is blocked. */

@@ -3,10 +3,13 @@
  * long, and counts the renewals that members have acknowledged to it. Only this side decides whether a lease is held.
  * Invariants: F16 (leases are kept during a blocked event loop).
  */
+
 import { onAbort } from '../../abort.ts';
 import type { Clock, Instant } from '../../clock.ts';
 import { formatSeconds } from '../../errors.ts';
 import { warn } from '../../warnings.ts';
+import type { DeletionCause } from '../../watch/causes.ts';
+import type { HeldKey } from '../../watch/deletion.ts';
 import type { LeaseContext } from '../lease.ts';
 import type { RenewalPartner, Renewer } from '../renewer.ts';
 import type { LostReason, TrackedLease } from '../tracked-lease.ts';
@@ -40,7 +43,10 @@ export class LeaseOwner implements RenewalPartner {
   readonly #timer: WakeTimer;
   readonly #serials = new Map<TrackedLease, number>();
   readonly #leases = new Map<number, TrackedLease>();
+  /** The listeners of the keys that the worker thread watches, by serial. */
+  readonly #watches = new Map<number, (cause: DeletionCause | undefined) => void>();
   #lastSerial = 0;
+  #lastWatchSerial = 0;
   #failure: Failure | undefined;
 
   constructor({ core, renewer }: LeaseContext, port: Port<FromWorker, ToWorker>, maxBlockedMs: number) {
@@ -57,7 +63,12 @@ export class LeaseOwner implements RenewalPartner {
 
   receive(): void {
     const missing = new Map<TrackedLease, LostReason>();
+    const deleted = new Map<number, DeletionCause | undefined>();
     for (const message of this.#port.take()) {
+      if (message.type === 'deleted') {
+        deleted.set(message.serial, message.cause);
+        continue;
+      }
       if (message.type === 'failed') {
         this.#onFailed(message.reason);
         continue;
@@ -70,6 +81,17 @@ export class LeaseOwner implements RenewalPartner {
     }
     // Their listeners may check other leases, whose renewals must have been counted by then.
     for (const [lease, reason] of missing) this.#renewer.reportNotFound(lease, reason);
+    for (const [serial, cause] of deleted) this.#watches.get(serial)?.(cause);
+  }
+
+  watchKey({ key, token, revision }: HeldKey, onDeleted: (cause: DeletionCause | undefined) => void): () => void {
+    const serial = ++this.#lastWatchSerial;
+    this.#watches.set(serial, onDeleted);
+    // A message would carry the whole buffer of which the key is a view.
+    this.#port.send({ type: 'watch', serial, held: { key: Uint8Array.from(key), token, revision } });
+    return () => {
+      if (this.#watches.delete(serial)) this.#port.send({ type: 'unwatch', serial });
+    };
   }
 
   onConfirmed(lease: TrackedLease, sent: Instant, ttlMs: number): void {

@@ -1,4 +1,4 @@
-/** The program of the worker thread of `maxBlocked`: a second client, which only renews the leases of the first. */
+/** The program of the worker thread of `maxBlocked`: a second client, which renews the leases of the first. */
 import { workerData } from 'node:worker_threads';
 import { Client } from '../../client.ts';
 import { type Clock, systemClock } from '../../clock.ts';

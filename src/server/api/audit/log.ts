@@ -26,7 +26,7 @@ export class AuditLog {
     const fields = Object.entries({ user: caller?.user ?? certificateName ?? '', address: peer, ...object });
     const shortened = fields.map(([name, value]) => [
       name,
-      typeof value === 'string' ? value.slice(0, textLengthMax) : value,
+      typeof value === 'string' && value.length > textLengthMax ? `${value.slice(0, textLengthMax)}…` : value,
     ]);
     this.#log?.info(action, Object.fromEntries(shortened));
   }

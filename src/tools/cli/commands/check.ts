@@ -2,7 +2,9 @@
  * `leasectl check perf` tests write throughput, and `check datascale` measures the memory that keys use. The loads and
  * pass criteria are the same as in etcdctl.
  */
+
 import { randomBytes } from 'node:crypto';
+import { shell } from '../../../base/shell.ts';
 import { type Load, type LoadReport, runLoad } from '../bench/load.ts';
 import type { Command, Context } from '../context.ts';
 import { fetchPage } from '../doctor/fetch-page.ts';
@@ -120,7 +122,7 @@ async function measurePuts(
   const client = await context.client();
   const prefix = values.text('prefix');
   if ((await client.count({ prefix })) > 0) {
-    throw badInput(`prefix "${prefix}" has keys. Delete with 'leasectl del --prefix ${prefix}' first`);
+    throw badInput(`prefix "${prefix}" has keys. Delete with "${shell`leasectl del --prefix ${prefix}`}" first`);
   }
   const value = Buffer.alloc(valueBytes);
   const call = (): Promise<unknown> =>

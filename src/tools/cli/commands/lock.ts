@@ -9,6 +9,7 @@ import { formatHeld, formatParticipant } from '../../../client/listing/format.ts
 import { isRefusal } from '../../../client/refusals.ts';
 import { retryOutages } from '../../../client/retry-outages.ts';
 import type { RangeResponse } from '../../../proto/generated/messages.ts';
+import { parseSuffix } from '../../../proto/lock-key.ts';
 import type { Command, Context } from '../context.ts';
 import { badArgs, Exit, exitCodes, generalError } from '../exit.ts';
 import { parseSeconds, switchFlag, valueFlag } from '../flags.ts';
@@ -60,7 +61,9 @@ lost, and ${exitCodes.lockBusy} if --no-wait or --wait gave up. See docs/develop
     if (['list', 'ls'].includes(name) && argv.length === 0) {
       context.sink.err(`taking the lock named "${name}"; to list locks, run "leasectl locks"\n`);
     }
-    await withLock(context, parseLockRequest(name, context.values), async (holder) => {
+    const request = parseLockRequest(name, context.values);
+    await rejectOwnLock(context, request);
+    await withLock(context, request, async (holder) => {
       const { held } = holder;
       const ownKey = await readKey(context, held.key);
       // The fencing token is the revision that created the lock's key.
@@ -83,6 +86,20 @@ lost, and ${exitCodes.lockBusy} if --no-wait or --wait gave up. See docs/develop
     });
   },
 };
+
+/** A lock is released only after all of its command's descendants have exited, so one that waits for it never ends. */
+async function rejectOwnLock(context: Context, { name, kind, waitMs }: LockRequest): Promise<void> {
+  const { ETCD_LOCK_KEY: key = '', LEASEHOLD_LOCK_TOKEN: token } = context.env;
+  const own = key.startsWith(`${name}/`) ? parseSuffix(key.slice(name.length + 1))?.mode : undefined;
+  if (own === undefined || waitMs !== undefined) return;
+  const capacity = kind === 'exclusive' ? 1 : kind === 'shared' ? Number.POSITIVE_INFINITY : kind;
+  if (capacity > 1 && capacity === own.capacity) return;
+  // The same name is another lock in another cluster or namespace.
+  if (String((await readKey(context, Buffer.from(key))).kvs[0]?.createRevision) !== token) return;
+  throw generalError(
+    `this command already runs under the lock ${JSON.stringify(name)}, and would wait for itself; locks are not reentrant, so remove one of the two`,
+  );
+}
 
 /** Runs `body` once under the lock. Until `--wait` elapses, a waiter that loses its place requeues with a new lease. */
 async function withLock(

@@ -1,5 +1,6 @@
 /** `leasectl member …`: lists and changes the members of the cluster. */
 
+import { shell } from '../../../base/shell.ts';
 import { LeaseError } from '../../../client/errors.ts';
 import { getHeader } from '../../../client/wire/codec.ts';
 import { isPeerUrl } from '../../../core/raft/confchange/changer.ts';
@@ -80,7 +81,9 @@ const add: Command = {
     const peerUrls = parsePeerUrls(context);
     const { members } = await context.call('memberList', {}, 'read');
     if (members.some((member) => member.name === name && member.peerURLs.join() !== peerUrls.join())) {
-      throw generalError(`${name} is a member already; choose another name, or run "leasectl member replace ${name}"`);
+      throw generalError(
+        `${name} is a member already; choose another name, or run "${shell`leasectl member replace ${name}`}"`,
+      );
     }
     await addMember(context, name, peerUrls, context.values.isOn('learner'));
   },
@@ -105,7 +108,9 @@ async function addMember(
           `ETCD_NAME=${JSON.stringify(name)}\nETCD_INITIAL_CLUSTER=${JSON.stringify(initialCluster.join(','))}\n`,
           `ETCD_INITIAL_ADVERTISE_PEER_URLS=${JSON.stringify(peerURLs.join(','))}\nETCD_INITIAL_CLUSTER_STATE="existing"\n`,
         ]
-      : [`Start it with --name=${name} and a cluster file that gives it the peer URL ${peerURLs.join(',')}.\n`];
+      : [
+          `Start it with ${shell`--name=${name}`} and a cluster file that gives it the peer URL ${peerURLs.join(',')}.\n`,
+        ];
   context.output.show({
     type: 'MemberAddResponse',
     message,
@@ -148,7 +153,7 @@ const replace: Command = {
     await context.call('memberRemove', { ID: old.ID }, 'once');
     await addMember(context, old.name, peerURLs, old.isLearner).catch((error: unknown) => {
       if (!(error instanceof LeaseError)) throw error;
-      const remedy = `unless member list shows a new member, run member add ${old.name} --peer-urls=${peerURLs.join()}`;
+      const remedy = `unless member list shows a new member, run ${shell`member add ${old.name} --peer-urls=${peerURLs.join()}`}`;
       throw generalError(`the old member is removed, but adding the new one failed (${formatError(error)}); ${remedy}`);
     });
   },

@@ -1,9 +1,11 @@
 /** `leasectl team …`: gives each team a namespace, and a cluster file that reaches nothing else. */
+
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
+import { shell } from '../../../base/shell.ts';
 import { escapeControls } from '../../../client/listing/escape.ts';
 import { teamOfCertificate } from '../../../client/team.ts';
-import { readClusterFile } from '../../../credentials/cluster-file.ts';
+import { givenTextLabel, readClusterFile } from '../../../credentials/cluster-file.ts';
 import type { FileUse } from '../../../proto/generated/messages.ts';
 import { teamNamePattern, teamNamespace } from '../../../proto/team.ts';
 import type { MemberFile } from '../../../transport/tls/member-file.ts';
@@ -299,7 +301,7 @@ function describeUnrestricted(users: readonly string[], { label }: MemberFile): 
   const others = users.filter((user) => user !== sharedUser).map((user) => escapeControls(user));
   const shared = [
     'The shared client.json still reaches everything. Once every service has a file of its team, and backups use member.json, withdraw it:',
-    `  leasectl --cluster-file=${label} user delete ${sharedUser}`,
+    `  leasectl ${label === givenTextLabel ? '' : shell`--cluster-file=${label} `}user delete ${sharedUser}`,
   ];
   return [
     ...(users.includes(sharedUser) ? shared : []),

@@ -1,4 +1,5 @@
 /** Acquires the kind of lock that the flags of `leasectl lock` select, within their time limit. */
+import { shell } from '../../../base/shell.ts';
 import type { Client, Held, LockOptions } from '../../../client/client.ts';
 import { LeaseError } from '../../../client/errors.ts';
 import { badArgs, Exit, exitCodes } from '../exit.ts';
@@ -45,7 +46,7 @@ export async function acquire(
   const problem = waitMs === 0 ? 'is busy' : `was not acquired within ${waitMs / 1_000}s`;
   throw new Exit(
     exitCodes.lockBusy,
-    `lock ${JSON.stringify(name)} ${problem}; "leasectl why ${name}" shows its holders`,
+    `lock ${JSON.stringify(name)} ${problem}; "${shell`leasectl why ${name}`}" shows its holders`,
   );
 }
 

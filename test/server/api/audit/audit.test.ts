@@ -58,3 +58,9 @@ test('refusals are logged at a bounded rate, and the omitted ones are counted', 
   refuse(1);
   expect(log.lines.reduce((sum, { omittedBefore }) => sum + 1 + omittedBefore, 0)).toBe(1_001);
 });
+
+test('a long name is cut, and marked', () => {
+  const { lines, audit } = createLog();
+  audit.act('unlock', { lock: 'a'.repeat(256), key: 'a'.repeat(257) }, { peer: '10.0.0.1:1' });
+  expect(lines).toMatchObject([{ lock: 'a'.repeat(256), key: `${'a'.repeat(256)}…` }]);
+});

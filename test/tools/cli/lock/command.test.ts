@@ -2,7 +2,7 @@
 import { rmSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { readWindowsTable } from '../../../../src/platform/process-tree-windows.ts';
-import { until, useCluster } from './harness.ts';
+import { leasectlPath, until, useCluster } from './harness.ts';
 
 const host = useCluster();
 const node = (code) => ['--', process.execPath, '-e', code];
@@ -91,4 +91,15 @@ test('a key under the name does not delay the command', async () => {
   const run = host.lock(['invoice', ...node('')]);
   expect(await run.closed).toBe(0);
   expect(run.err).toBe('');
+});
+
+test.each([
+  [[], [], 1, /would wait for itself/],
+  [['--shared'], [], 1, /would wait for itself/],
+  [['--shared'], ['--shared'], 0, /^$/],
+  [[], ['--no-wait'], 75, /is busy; "leasectl why 'own lock'" shows/],
+])('a command under its lock with %j takes it again with %j', { tags: ['slow'] }, async (outer, inner, code, error) => {
+  const nested = [leasectlPath, `--endpoints=${host.cluster.endpoints}`, 'lock', ...inner, 'own lock', ...node('0')];
+  const run = host.lock([...outer, 'own lock', '--', process.execPath, ...nested]);
+  expect([await run.closed, run.err]).toEqual([code, expect.stringMatching(error)]);
 });
