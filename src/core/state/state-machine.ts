@@ -68,6 +68,7 @@ export class StateMachine {
   readonly alarms = new Alarms();
   readonly users = new AuthStore();
   readonly authorizer: Authorizer;
+  readonly teamUsage: TeamUsage;
   readonly scalars = new Scalars();
   readonly #revisions = new Revisions();
   readonly #kv: KvStore;
@@ -89,6 +90,7 @@ export class StateMachine {
   constructor(seed?: number) {
     this.lessor = new Lessor(this.keyTable, seed);
     this.#kv = new KvStore(this.keyTable, this.#revisions, this.lessor, this.scalars, seed);
+    this.teamUsage = this.#kv.teamUsage;
     this.authorizer = new Authorizer(this.users, this.lessor);
     const { lessor, memberAttributes: members, alarms, users, authorizer, scalars } = this;
     this.#parts = { lessor, kv: this.#kv, members, alarms, users, authorizer, scalars, openReads: this.#openReads };
@@ -148,10 +150,6 @@ export class StateMachine {
   /** `sizeBytes` without the history: replaced values, and deleted keys with their tombstones. */
   get liveBytes(): number {
     return this.#kv.liveBytes + this.lessor.sizeBytes + this.users.sizeBytes;
-  }
-
-  get teamUsage(): TeamUsage {
-    return this.#kv.teamUsage;
   }
 
   /** Returns the `stateDigest`. */

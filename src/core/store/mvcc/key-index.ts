@@ -52,6 +52,8 @@ export function covers(interval: Interval, key: ByteString): boolean {
 const readsPerChange = 16;
 /** Page size for full scans. */
 const pageKeys = 512;
+/** This many possible lock keys are examined at once. */
+const newLocksMax = 256;
 
 /** A page of versions in key order, and the unread rest of the interval. */
 export interface Page {
@@ -72,6 +74,8 @@ export class KeyIndex {
   readonly #dead: SlotTree;
   /** The live keys that belong to a lock or an election. */
   readonly #locks: SlotTree;
+  /** Live keys that may belong in `#locks`. Most are deleted before a read needs them, and are never examined. */
+  readonly #newLocks = new Set<KeySlot>();
   /** The keys of locks and elections, by create revision. */
   readonly queues = new QueueCache();
   /** A running count of work, to decide when to yield. Writing a value below 2 KiB adds 1, and a read adds less. */
@@ -119,7 +123,8 @@ export class KeyIndex {
     const slot = previous === undefined ? this.keys.newSlot() : previous.slot;
     const address = this.keys.add(slot, content);
     // From its third version on, only its lease or a deletion changes whether a key is a lock's.
-    if (content.version < 3 || content.lease !== 0n || previous?.hasLease === true) this.#updateLocks(slot, previous);
+    const mayChange = content.version < 3 || content.lease !== 0n || previous?.hasLease === true;
+    if (mayChange) this.#updateLocks(slot, previous, content);
     if (previous !== undefined && wasLive === isLive) return address;
     const key = byteString(content.key);
     if (previous === undefined) this.#lookup.add(slot, hash ?? this.#lookup.hash(content.key));
@@ -130,12 +135,20 @@ export class KeyIndex {
     return address;
   }
 
-  #updateLocks(slot: KeySlot, previous: KeyVersion | undefined): void {
-    const newest = this.keys.newest(slot);
-    const isLock = isLockVersion(newest);
-    if (isLock === (previous !== undefined && isLockVersion(previous))) return;
-    if (isLock) this.#locks.add(newest.key, slot);
-    else this.#locks.delete(newest.key, slot);
+  #updateLocks(slot: KeySlot, previous: KeyVersion | undefined, { version, lease }: VersionContent): void {
+    if (previous !== undefined && !this.#newLocks.delete(slot) && isLockVersion(previous)) {
+      this.#locks.delete(previous.key, slot);
+    }
+    const mayBeLock = version > 1 || (version === 1 && lease !== 0n);
+    if (mayBeLock && this.#newLocks.add(slot).size >= newLocksMax) this.#sortNewLocks();
+  }
+
+  #sortNewLocks(): void {
+    for (const slot of this.#newLocks) {
+      const newest = this.keys.newest(slot);
+      if (isLockVersion(newest)) this.#locks.add(newest.key, slot);
+    }
+    this.#newLocks.clear();
   }
 
   /** Adds the first `count` keys of a loaded batch. Keys must ascend, with slots consecutive from 0. */
@@ -204,6 +217,7 @@ export class KeyIndex {
 
   /** The slots of the interval's lock keys, in order; undefined if there are more than `countMax`. */
   lockSlots({ from, to }: Interval, countMax: number): KeySlot[] | undefined {
+    this.#sortNewLocks();
     const slots: KeySlot[] = [];
     this.#locks.scan(from, to, (slot) => slots.push(slot) <= countMax);
     return slots.length > countMax ? undefined : slots;

@@ -26,6 +26,8 @@ test.each([1, 2, 3, 4])('the index of lock keys follows random writes, seed %i',
   for (let step = 0; step < 200; step++) {
     const key = random.pick(keys);
     fixture.as(undefined, random.chance(0.2) ? del(key) : put(key, '', { lease: random.pick([0n, ...leases]) }));
+    // Some locks end before any read has seen them.
+    if (step % 4 === 1) continue;
     check(fixture.machine, 0);
     check(fixture.machine, random.between(1, fixture.machine.revision));
     if (step % 20 > 0) continue;
