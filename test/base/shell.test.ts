@@ -4,9 +4,9 @@ import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { shell } from '../../src/base/shell.ts';
 
-test('a Unix shell reads every word back unchanged', { tags: ['posix'] }, () => {
+test('a Unix shell reads every word back unchanged', { tags: ['posix'] }, async () => {
   const unit = fc.constantFrom(...'a.\\\\\\ \'"$`;*~#!&|(<=%\né');
-  const words = [...fc.sample(fc.string({ unit, maxLength: 5 }), { numRuns: 2_000, seed: 1 })];
+  const words = await fc.sample(fc.string({ unit, maxLength: 5 }), { numRuns: 2_000, seed: 1 });
   const script = words.map((word) => shell`printf '%s\\0' ${word} --out=${word}/x`).join('\n');
   const printed = execFileSync('sh', { input: script, encoding: 'utf8' }).split('\0');
   expect(printed).toEqual([...words.flatMap((word) => [word, `--out=${word}/x`]), '']);

@@ -1,5 +1,7 @@
 /** `leasectl cert --cluster-file`: writes a client's credentials in the forms that other programs and browsers read. */
+
 import { join } from 'node:path';
+import { shell } from '../../base/shell.ts';
 import { teamOfCertificate } from '../../client/team.ts';
 import type { ClusterFile } from '../../credentials/cluster-file.ts';
 import { teamNamespace } from '../../proto/team.ts';
@@ -48,8 +50,8 @@ export function exportClients({ values, sink }: Context, file: ClusterFile): voi
   const [folder] = folders as [string];
   const lines = [
     `Wrote ${folders.join(', ')}. To connect:`,
-    `  leasectl --cluster-file=${join(folder, 'client.json')} member list`,
-    `  etcdctl --endpoints=${endpoints} --cacert=${folder}/ca.crt --cert=${folder}/client.crt --key=${folder}/client.key member list`,
+    shell`  leasectl --cluster-file=${join(folder, 'client.json')} member list`,
+    shell`  etcdctl --endpoints=${endpoints} --cacert=${folder}/ca.crt --cert=${folder}/client.crt --key=${folder}/client.key member list`,
     `Programs find the members in ${join(folder, 'endpoints')}, and a team's prefix for keys in ${join(folder, 'prefix')}.`,
     `A browser imports ${join(folder, browserFile)}, with the password ${browserPassword}.`,
   ];

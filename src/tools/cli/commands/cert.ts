@@ -1,6 +1,8 @@
 /** `leasectl cert`: creates and renews certificates for members and clients. It does not contact the cluster. */
+
 import { isIP } from 'node:net';
 import { join } from 'node:path';
+import { shell } from '../../../base/shell.ts';
 import { ClusterFileError } from '../../../credentials/cluster-file.ts';
 import { PemError } from '../../../credentials/pem.ts';
 import {
@@ -135,9 +137,11 @@ function nextSteps(
   if (firstClient === undefined) return lines;
   const folder = join(path, firstClient);
   const host = members[0]?.hosts.find((each) => !each.startsWith('*')) ?? 'MEMBER_HOST';
-  const files = `--cacert=${folder}/ca.crt --cert=${folder}/client.crt --key=${folder}/client.key`;
+  const files = shell`--cacert=${folder}/ca.crt --cert=${folder}/client.crt --key=${folder}/client.key`;
   lines.push(`A browser imports ${join(folder, browserFile)}, with the password ${browserPassword}.`);
   lines.push('To connect:');
-  lines.push(`  leasectl --endpoints=https://${host.includes(':') ? `[${host}]` : host}:2379 ${files} member list`);
+  lines.push(
+    `  leasectl ${shell`--endpoints=https://${host.includes(':') ? `[${host}]` : host}:2379`} ${files} member list`,
+  );
   return lines;
 }
