@@ -66,6 +66,7 @@ test.each([
   ['0 0 9 ? * MON-FRI', 'UTC', '2027-01-08T00:00Z', ['2027-01-08T09:00', '2027-01-11T09:00']],
   ['0 0 9 */10 * ?', 'UTC', '2027-01-08T00:00Z', ['2027-01-11T09:00', '2027-01-21T09:00']],
   ['0 9 * * */3', 'UTC', '2027-01-08T00:00Z', ['2027-01-09T09:00', '2027-01-10T09:00']],
+  ['0 9 * * FRI-SUN', 'UTC', '2027-01-09T12:00Z', ['2027-01-10T09:00', '2027-01-15T09:00']],
   ['@monthly', 'utc', '2027-01-08T12:00Z', ['2027-02-01T00:00', '2027-03-01T00:00']],
 ])('%s in %s after %s', (expression, zone, after, expected) => {
   const cron = parse(expression, zone);
@@ -96,6 +97,15 @@ test.each([
   ['Quartz, last Friday', '0 15 10 ? * 6L', ['03-26T10:15', '04-30T10:15'], ['02-27T10:15', '03-27T10:15']],
   ['crontab, first Sunday', '0 3 1-7 * */7', ['03-07T03:00', '04-04T03:00'], ['02-28T03:00', '03-01T03:00']],
   ['crontab, odd Mondays', '0 3 */2 * 1', ['03-01T03:00', '03-15T03:00'], ['03-01T03:00', '03-03T03:00']],
+  ['hours over midnight', '0 22-4 * * *', ['02-27T22:00', '02-27T23:00']],
+  ['hours over midnight, with a step', '0 23-5/3 * * *', ['02-27T05:00', '02-27T23:00']],
+  ['a long weekend', '0 3 * * FRI-MON', ['02-28T03:00', '03-01T03:00']],
+  ['a weekend in numbers', '0 3 * * 6-0', ['02-28T03:00', '03-06T03:00']],
+  ['winter', '0 3 1 nov-feb *', ['11-01T03:00', '12-01T03:00']],
+  ['full names', '0 9 * April Monday-Tuesday', ['04-05T09:00', '04-06T09:00']],
+  ['AWS, a rate', 'rate(5 minutes)', ['02-27T04:05', '02-27T04:10']],
+  ['AWS, a daily rate', 'rate(1 day)', ['02-28T00:00', '03-01T00:00']],
+  ['Go, an interval', '@every 6h', ['02-27T06:00', '02-27T12:00']],
 ])('%s: %s is refused with a spelling that has its times', (_, expression, ...expected) => {
   const spellings = [...refusal(expression).matchAll(/(?:write|or) "(.*?)"/g)].map(([, text]) => parse(text, 'UTC'));
   const times = spellings.map((cron) => {
@@ -109,13 +119,27 @@ test.each([
   ['? ? * * * *', 'has ? outside the day and the weekday'],
   ['0 ? * * *', 'has ? outside the day and the weekday'],
   ['0 10 1 * ? 2027', 'write "0 10 1 * *", and let the job check the year'],
+  ['0 0 9 ? * 6L', 'write "0 0 9 * * FRI#L"'],
+  ['0 0 L-2 * *', 'write "0 0 26-29 * *", and let the job check the date'],
+  ['@every 7m', 'divides a minute, an hour or a day'],
+  ['CRON_TZ=Asia/Tokyo 0 9 * * *', 'write "0 9 * * *", and give "Asia/Tokyo" as timeZone'],
   ['30 2 * * * root /bin/backup', 'it needs five or six fields'],
 ])('%s is refused', (expression, text) => {
   expect(refusal(expression)).toContain(text);
 });
 
-test.each(['BST', 'ist', 'CST', 'EST', 'CET', 'CEST'])('the abbreviation %s is refused', (zone) => {
-  expect(refusal('0 9 * * *', zone)).toMatch(/is an abbreviation.*give a name such as Europe\/London/);
+test.each([
+  ['BST', 'Europe/London'],
+  ['ist', 'Asia/Kolkata'],
+  ['CST', 'America/Chicago'],
+  ['EST', 'America/New_York'],
+  ['PDT', 'America/Los_Angeles'],
+  ['AEST', 'Australia/Sydney'],
+  ['CET', 'Europe/Berlin'],
+  ['CEST', 'Europe/Berlin'],
+  ['WAT', 'Europe/London'],
+])('the abbreviation %s is refused, with %s as an example', (zone, place) => {
+  expect(refusal('0 9 * * *', zone)).toMatch(new RegExp(`is an abbreviation.*give a name such as ${place}`));
 });
 
 test('a stored expression that is now refused keeps the times that it had', () => {

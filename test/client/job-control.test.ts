@@ -208,6 +208,118 @@ test('a misspelled name is not paused, and a job of once has no instance to run 
     await expect(other.job('a').run()).rejects.toThrow('with the time as its occurrence');
   }));
 
+test('run refuses a job of once with cron at once, until an instance has its schedule', () =>
+  scheduled(async ({ start, skipTo, other }) => {
+    const job = other.job('a');
+    await skipTo('01 02:30');
+    await call(other, byCron);
+    const refusal = { code: 'invalid_argument', message: expect.stringContaining('with the time as its occurrence') };
+    await expect(job.run({ force: true })).rejects.toMatchObject(refusal);
+    const { schedule } = await start(nightly);
+    expect(await job.run({ force: true })).toMatchObject({ attempt: 2 });
+    // Release 0.6.0 drops the fields that it does not know.
+    await other.put('once:a%schedule', (await other.get('once:a%schedule')).text.replace(/,"attempts":1/, ''));
+    await skipTo('01 03:00');
+    expect(await job.run({ force: true })).toMatchObject({ attempt: 3 });
+    await schedule.close();
+    await job.unschedule();
+    await expect(job.run()).rejects.toThrow(/it was unscheduled; start an instance with its schedule$/);
+  }));
+
+test('a backfill that succeeds does not hide a failed night, and one that fails is named', () =>
+  scheduled(async ({ start, skipTo, other }) => {
+    const job = other.job('a');
+    let isBroken = true;
+    await start(nightly, () => isBroken && fail());
+    await skipTo('01 02:30');
+    isBroken = false;
+    for (let day = 20; day < 26; day++) await job.run({ at: `2025-12-${day}T02:30:00Z` });
+    expect(await job.show()).toMatchObject({ status: 'failed', failed: at('01 02:30') });
+    await job.run();
+    expect(await job.show()).toMatchObject({ status: 'ok', failed: undefined });
+    isBroken = true;
+    const old = '2025-12-26T02:30:00.000Z';
+    await expect(job.run({ at: old })).rejects.toMatchObject({ code: 'job_failed' });
+    expect(await job.show()).toMatchObject({ status: 'failed', failed: old });
+    await expect(job.run()).rejects.toThrow(`the time that has failed is ${old}`);
+  }));
+
+test('a backfill does not hide a missed night', () =>
+  scheduled(async ({ start, skipTo, other }) => {
+    const job = other.job('a');
+    await (await start(nightly)).schedule.close();
+    await skipTo('01 12:00');
+    await start({ ...nightly, catchUp: 0 });
+    await skipTo('01 12:05');
+    await job.run({ at: '2025-12-20T02:30:00Z' });
+    expect((await job.show()).status).toBe('missed');
+    await job.run();
+    expect((await job.show()).status).toBe('ok');
+  }));
+
+test.each([byCron, { every: '30m' }])('a job with %j refuses a future time, and is backfilled in a pause', (options) =>
+  scheduled(async ({ skipTo, other }) => {
+    await skipTo('01 02:30');
+    await call(other, options);
+    await expect(call(other, { occurrence: at('02 02:30') })).rejects.toThrow('lies in the future');
+    await other.job('a').pause();
+    await skipTo('04 02:30');
+    expect(await call(other, { ...options, retry: true })).toBe('paused');
+    expect(await call(other, { occurrence: '2026-01-04', retry: true })).toBe('paused');
+    expect(await call(other, { occurrence: at('02 02:30'), retry: true })).toBe(1);
+  }),
+);
+
+test('a job that only has names accepts a future time, and its pause holds for times', () =>
+  scheduled(async ({ other }) => {
+    expect(await call(other, { occurrence: at('09 02:30') })).toBe(1);
+    await other.job('a').pause();
+    expect(await call(other, { occurrence: at('01 00:00'), retry: true })).toBe('paused');
+  }));
+
+test('after a change of the expression, run takes the times that the job had before', () =>
+  scheduled(async ({ start, skipTo, runs, other }) => {
+    const job = other.job('a');
+    const old = await start(nightly, () => runs.length === 1 && fail());
+    await skipTo('01 02:30', '02 02:30', '02 12:00');
+    await old.schedule.close();
+    await start({ cron: '0 3 * * *' });
+    await expect(job.run()).rejects.toThrow(`has already succeeded for ${at('02 02:30')}`);
+    await expect(job.run({ at: at('02 03:00') })).rejects.toThrow(/before the expression was changed.*use force$/);
+    await job.run({ at: at('01 02:30') });
+    await job.run({ at: '2025-12-31T02:30:00Z', force: true });
+    await skipTo('03 03:00');
+    await expect(job.run()).rejects.toThrow(`has already succeeded for ${at('03 03:00')}`);
+    expect(runs).toEqual(['01 02:30', '02 02:30', '01 02:30 #2', '31 02:30', '03 03:00']);
+  }));
+
+test('a pause loses its end only on request', () =>
+  scheduled(async ({ start, other }) => {
+    const job = other.job('a');
+    await start(nightly);
+    await job.pause({ for: '2h' });
+    await expect(job.pause()).rejects.toThrow('is already paused until 2026-01-01T02:00');
+    await job.pause({ for: Infinity });
+    await job.pause();
+    expect(await job.show()).toMatchObject({ status: 'paused', pause: { until: undefined } });
+  }));
+
+test.each([
+  [2, 'succeeded', ['30 02:30', '30 02:30 #2']],
+  [1, 'job_failed', ['30 02:30']],
+])('with %i attempts, a requested run that a shutdown stops ends as %s', (attempts, outcome, expected) =>
+  scheduled(async ({ start, wait, runs, other }) => {
+    const untilAborted = ({ signal }) => new Promise((_, reject) => signal.addEventListener('abort', reject));
+    const { schedule } = await start({ ...nightly, attempts }, untilAborted);
+    const requested = other.job('a').run({ at: '2025-12-30T02:30:00Z' });
+    const ended = requested.then(({ result }) => result).catch(({ code }) => code);
+    await wait(2_000);
+    await start({ ...nightly, attempts });
+    await schedule.close({ grace: '1s' });
+    expect([await ended, runs]).toEqual([outcome, expected]);
+  }),
+);
+
 test.each([byCron, { every: '30m' }])('F11: a time that has run by %j does not run again by its name', (options) =>
   scheduled(async ({ skipTo, other }) => {
     const stepMs = 'cron' in options ? 86_400_000 : 1_800_000;
@@ -229,10 +341,13 @@ test.each([byCron, { every: '30m' }])('F11: a time that has run by %j does not r
 test('F14: a time that has run by its name runs neither by once nor by a schedule, and is not overdue', () =>
   scheduled(async ({ start, skipTo, runs, errors, other }) => {
     await (await start(nightly)).schedule.close();
-    for (const day of ['01', '02']) await call(other, { occurrence: `2026-01-${day}T03:30+01:00` });
+    await skipTo('01 02:28');
+    await call(other, { occurrence: '2026-01-01T03:30+01:00' });
     await skipTo('01 02:35');
     expect([await call(other, byCron), (await other.job('a').show()).status]).toEqual(['succeeded', 'ok']);
     await start(nightly);
+    await skipTo('02 02:28');
+    await call(other, { occurrence: '2026-01-02T03:30+01:00' });
     await skipTo('02 02:35');
     expect([runs, errors, (await other.job('a').show()).status]).toEqual([[], [], 'ok']);
   }));

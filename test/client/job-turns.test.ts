@@ -82,3 +82,39 @@ test.each([
     expect(spies.flatMap((spy) => spy.mock.calls).length).toBeLessThan(2 * 25);
   }),
 );
+
+/** Opens six jobs on each of three hosts, and returns the runs as `host job`. They are due every 15 s. */
+async function shareSixJobs({ newHost, wait }, fails) {
+  const runs = [];
+  for (const host of ['bad', 'b', 'c']) {
+    const client = onHost(host, () => newHost().client());
+    for (let n = 0; n < 6; n++) {
+      await client.schedule(`job-${n}`, { cron: '*/15 * * * * *', onError }, () => {
+        runs.push(`${host} ${n}`);
+        return host === 'bad' && fails(n) ? fail() : wait(3_000);
+      });
+    }
+  }
+  return runs;
+}
+
+test('V21: an instance that fails every job at once does not count as idle, and gets its share once it works', () =>
+  scheduled(async (setup) => {
+    let isBroken = true;
+    const runs = await shareSixJobs(setup, () => isBroken);
+    const countBad = (some) => some.filter((run) => run.startsWith('bad')).length;
+    await setup.wait(155_000);
+    expect(runs).toHaveLength(60);
+    expect(countBad(runs)).toBeLessThanOrEqual(4);
+    isBroken = false;
+    await setup.wait(300_000);
+    expect(countBad(runs.slice(-6))).toBe(2);
+  }));
+
+test('V21: an instance that fails one job goes last for it, although its other jobs succeed', () =>
+  scheduled(async (setup) => {
+    const runs = await shareSixJobs(setup, (n) => n < 5);
+    await setup.wait(80_000);
+    const failed = runs.filter((run) => /^bad [0-4]/.test(run));
+    expect([runs.length, failed]).toEqual([30, [...new Set(failed)]]);
+  }));

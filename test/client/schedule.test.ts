@@ -110,10 +110,10 @@ test('attempts count across instances, with delays of 1, 2 and 4 s, and the next
     const seconds = [];
     const job = () => fail(seconds.push(Math.floor(clock.wallMs() / 1_000) % 60));
     await Promise.all([1, 2, 3, 4].map(() => start({ cron: '* * * * *', attempts: 4 }, job)));
-    await wait(120_500 - (clock.wallMs() % 60_000));
+    await wait(122_500 - (clock.wallMs() % 60_000));
     expect(runs).toEqual(['01 00:01', '01 00:01 #2', '01 00:01 #3', '01 00:01 #4', '01 00:02']);
-    // Each instance also waits up to 0.3 s for its turn.
-    expect(seconds).toEqual([0, 1, 3, expect.toBeOneOf([7, 8]), 0]);
+    // Each instance also waits up to 0.3 s for its turn, and for the next time almost 2 s, because all have failed.
+    expect(seconds).toEqual([0, 1, 3, expect.toBeOneOf([7, 8]), 1]);
     expect(errors).toEqual(Array(5).fill('failed: disk full'));
   }));
 
@@ -134,7 +134,7 @@ test.each([
 test('attempts end when the next time is due', () =>
   scheduled(async ({ start, wait, runs }) => {
     await start({ cron: '* * * * *', attempts: Number.POSITIVE_INFINITY }, fail);
-    await wait(121_000);
+    await wait(122_500);
     expect(runs.slice(5, 7)).toEqual(['01 00:01 #6', '01 00:02']);
   }));
 

@@ -8,6 +8,7 @@ import {
   type JobRun,
   type MissedTimes,
   type Pause,
+  parseTimeMs,
   type ScheduleRecord,
   type ScheduleValue,
 } from './jobs.ts';
@@ -21,6 +22,10 @@ export interface JobInfo {
   readonly pauses: readonly Pause[];
   /** It has run by an expression, and an operator has removed its schedule. */
   readonly isRemoved: boolean;
+  /** The latest time that was started, in any way. */
+  readonly latestMs: number | undefined;
+  /** The occurrence of the last run that has ended, if that failed. A backfill leaves a failed later time in place. */
+  readonly failed: string | undefined;
 }
 
 export function toJobInfo(
@@ -32,14 +37,33 @@ export function toJobInfo(
   const { period, lastRun } = record ?? {};
   // Only a period of `every` has the time of its call.
   const ranByCron = period?.calledMs === undefined && period?.startMs === Date.parse(lastRun?.occurrence ?? '');
-  return { namespace, name, runs, schedule: scheduled, pauses, isRemoved: ranByCron && scheduled === undefined };
+  const isRemoved = ranByCron && scheduled === undefined;
+  return { namespace, name, runs, schedule: scheduled, pauses, isRemoved, ...findFailure(record, runs) };
+}
+
+function findFailure(record: JobRecord | undefined, runs: readonly JobRun[]): Pick<JobInfo, 'latestMs' | 'failed'> {
+  const { period, named = [], lastRun } = record ?? {};
+  const times = [
+    ...named.map(({ occurrence, succeeded }) => ({ startMs: parseTimeMs(occurrence) ?? 0, succeeded })),
+    ...(period === undefined ? [] : [period]),
+  ].sort((a, b) => b.startMs - a.startMs || Number(b.succeeded) - Number(a.succeeded));
+  const latestMs = times[0]?.startMs;
+  const runningMs =
+    lastRun?.result === 'running' && lastRun.attempt === 1 ? parseTimeMs(lastRun.occurrence) : undefined;
+  const latest = times.find(({ startMs }) => startMs !== runningMs);
+  const last = runs.find(({ result }) => result !== 'running');
+  if (last === undefined) return { latestMs, failed: undefined };
+  if (latest?.succeeded === false && (parseTimeMs(last.occurrence) ?? latest.startMs) < latest.startMs) {
+    return { latestMs, failed: new Date(latest.startMs).toISOString() };
+  }
+  return { latestMs, failed: last.result === 'succeeded' ? undefined : last.occurrence };
 }
 
 /**
  * - `paused`: an operator has paused it.
  * - `overdue`: a scheduled time has passed, and no instance has started it.
  * - `missed`: it is too late for the latest scheduled time, or a recovery has left its fate unknown.
- * - `failed`: the last run that has ended failed or was lost. A job that always fails therefore keeps this status.
+ * - `failed`: the last run that has ended failed or was lost, or was a backfill after a later time that did.
  */
 export type JobStatus = 'ok' | 'paused' | 'overdue' | 'missed' | 'failed';
 
@@ -58,12 +82,15 @@ export function needsAttention(status: JobStatus): boolean {
   return status !== 'ok' && status !== 'paused';
 }
 
-export function jobStatus({ runs, schedule, pauses, isRemoved }: JobInfo, nowMs: number): JobStatus {
+export function jobStatus(
+  { runs, schedule, pauses, isRemoved, latestMs = 0, failed }: JobInfo,
+  nowMs: number,
+): JobStatus {
   if (activePause(pauses, nowMs) !== undefined) return 'paused';
   if (schedule !== undefined && nowMs > schedule.nextMs + overdueMs) return 'overdue';
-  if (schedule?.missed !== undefined && !isAfterMissed(runs[0], schedule.missed)) return 'missed';
+  if (schedule?.missed !== undefined && latestMs < schedule.missed.toMs) return 'missed';
   const last = runs.find(({ result }) => result !== 'running');
-  if (last === undefined || last.result === 'succeeded' || isRemoved) return 'ok';
+  if (last === undefined || failed === undefined || isRemoved) return 'ok';
   return schedule !== undefined || nowMs < last.startedAt + (last.duration ?? 0) + failureMsMax ? 'failed' : 'ok';
 }
 
@@ -91,12 +118,14 @@ export function jobRow(job: JobInfo, nowMs: number, formatDuration: (ms: number)
   const isExpected = pause === undefined || pause.untilMs !== undefined;
   const formatEarlier = (each: JobRun | MissedTimes): string =>
     'result' in each ? each.result.replace('succeeded', 'ok') : each.isUnknown ? 'unknown' : 'missed';
+  const [status, cells] = [jobStatus(job, nowMs), runCells(last, formatDuration)];
+  const isOtherFailed = status === 'failed' && job.failed !== job.runs[0]?.occurrence;
   return [
     escapeControls(job.namespace + job.name),
-    jobStatus(job, nowMs),
+    status,
     job.schedule === undefined || !isExpected ? '-' : formatTime(job.schedule.nextMs),
     earlier.map(formatEarlier).join(' ') || '-',
-    ...runCells(last, formatDuration),
+    ...(isOtherFailed ? cells.with(-1, `${cells.at(-1)}, but ${formatOccurrence(job.failed)} has failed`) : cells),
   ];
 }
 
@@ -109,12 +138,16 @@ export function runCells(
   if (!('result' in run)) return [formatTime(run.toMs), '-', '-', '-', formatMissed(run)];
   const { occurrence, attempt, result, error, startedAt, duration } = run;
   return [
-    occurrence.replace(/\.000Z$/, 'Z') + (attempt > 1 ? ` (attempt ${attempt})` : ''),
+    formatOccurrence(occurrence) + (attempt > 1 ? ` (attempt ${attempt})` : ''),
     formatTime(startedAt),
     duration === undefined ? '-' : formatDuration(duration),
-    formatIdentity(run),
-    error === undefined ? result : `${result}: ${error}`,
-  ].map((cell) => escapeControls(cell));
+    escapeControls(formatIdentity(run)),
+    escapeControls(error === undefined ? result : `${result}: ${error}`),
+  ];
+}
+
+export function formatOccurrence(occurrence = ''): string {
+  return escapeControls(occurrence.replace(/\.000Z$/, 'Z'));
 }
 
 function formatTime(ms: number): string {

@@ -93,6 +93,10 @@ export interface ScheduleRecord {
   readonly catchUpMs?: number | undefined;
   /** The latest times that were given up. */
   readonly missed?: MissedTimes | undefined;
+  /** The `attempts` of the latest instance of `client.schedule`. Undefined if the job only runs by `once`. */
+  readonly attempts?: number | undefined;
+  /** Earlier times belonged to another expression. */
+  readonly changedMs?: number | undefined;
 }
 
 /** Consecutive times, from the first to the last. */
@@ -135,6 +139,16 @@ const recordSuffix = ':last';
 /** No escaped name contains `%s`. */
 const scheduleSuffix = '%schedule';
 const results: readonly unknown[] = ['running', 'succeeded', 'failed', 'lost'];
+const timePattern = /^(\d{4}-\d\d-(\d\d))[T ]\d\d:\d\d(:\d\d(\.\d{1,3}0*)?)?(Z|[+-]\d\d:?\d\d)$/i;
+
+/** The time that a name in ISO 8601 stands for, if it has an offset. */
+export function parseTimeMs(name: string): number | undefined {
+  const [, date, day] = timePattern.exec(name) ?? [];
+  // `Date` reads 30 February as a day in March.
+  if (date === undefined || new Date(date).getUTCDate() !== Number(day)) return undefined;
+  const timeMs = Date.parse(name);
+  return Number.isNaN(timeMs) ? undefined : timeMs;
+}
 
 /** Slashes are escaped, so that the keys of the job `a/b` are not under the lock of `a`. */
 export function jobLockName(name: string): string {
@@ -242,19 +256,20 @@ export function encodeScheduleValue({ scheduled, pauses, request }: ScheduleValu
 export function decodeScheduleValue(value: Uint8Array): ScheduleValue | undefined {
   try {
     const { client, pauses = [], request, ...fields } = JSON.parse(decodeUtf8(value));
-    const { cron, timeZone, afterMs, zoneOffsetMs, nextMs, catchUpMs, missed } = fields;
+    const { cron, timeZone, afterMs, zoneOffsetMs, nextMs, catchUpMs, missed, attempts, changedMs } = fields;
     const hasExpression =
       [cron, timeZone].every(isText) &&
       (catchUpMs === undefined || catchUpMs >= 0) &&
       Math.abs(zoneOffsetMs ?? 0) < 86_400_000 &&
-      [afterMs, nextMs, ...(missed === undefined ? [] : [missed.fromMs, missed.toMs])].every(isTime);
+      (attempts === undefined || attempts >= 1) &&
+      [afterMs, nextMs, changedMs ?? 0, ...(missed === undefined ? [] : [missed.fromMs, missed.toMs])].every(isTime);
     const isValid =
       client === 'leasehold' &&
       (hasExpression || (cron === undefined && pauses.length > 0)) &&
       pauses.every(isPause) &&
       (request === undefined || (isText(request.occurrence) && [request.attempt, request.untilMs].every(isTime)));
-    const scheduled = hasExpression ? { cron, timeZone, afterMs, zoneOffsetMs, nextMs, catchUpMs, missed } : undefined;
-    return isValid ? { scheduled, pauses, request } : undefined;
+    const scheduled = { cron, timeZone, afterMs, zoneOffsetMs, nextMs, catchUpMs, missed, attempts, changedMs };
+    return isValid ? { scheduled: hasExpression ? scheduled : undefined, pauses, request } : undefined;
   } catch {
     return undefined;
   }

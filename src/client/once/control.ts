@@ -12,18 +12,26 @@ import type { Core } from '../core.ts';
 import { cancelledError, invalidArgument, LeaseError } from '../errors.ts';
 import { formatIdentity, labelLengthMax } from '../listing/identity.ts';
 import { activePause, type JobStatus, jobStatus, toJobInfo } from '../listing/job-status.ts';
-import { clusterTimeMs, type JobRun, type Pause, type RunRequest, type ScheduleValue } from '../listing/jobs.ts';
+import {
+  clusterTimeMs,
+  type JobRun,
+  type Pause,
+  parseTimeMs,
+  type RunRequest,
+  type ScheduleValue,
+} from '../listing/jobs.ts';
 import { retryOutages } from '../retry-outages.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import { type Duration, durationMs } from '../values.ts';
 import { withPosition } from './due.ts';
 import { findStarted, lastAttempt, runsOf, stateOf, storedCron } from './history.ts';
-import { occurrenceAt, parseTimeMs } from './occurrences.ts';
+import { occurrenceAt } from './occurrences.ts';
 import { type JobState, RecordStore } from './record.ts';
+import { stoppedText } from './run.ts';
 
 /** Options of a job's `pause`. */
 export interface PauseOptions extends CallSettings {
-  /** How long the pause lasts; by default until `resume`. */
+  /** How long the pause lasts; by default until `resume`. Only `Infinity` removes the end of a pause in force. */
   readonly for?: Duration | undefined;
   /** Text that `show` returns. Cut to 200 characters. */
   readonly why?: string | undefined;
@@ -42,6 +50,8 @@ export interface RunOptions {
 /** The result of a job's `show`. Times are written like `2027-01-05T01:30:00.000Z`. */
 export interface JobDetails {
   readonly status: JobStatus;
+  /** The occurrence that has failed, if any. It is also set while another status hides `failed`. */
+  readonly failed: string | undefined;
   /** The expression and its zone, unless the job has none. */
   readonly cron: string | undefined;
   readonly timeZone: string | undefined;
@@ -103,7 +113,7 @@ export class JobControl {
     const [pause, missed] = [activePause(state.pauses, nowMs), scheduled?.missed];
     const until = pause?.untilMs === undefined ? undefined : iso(pause.untilMs);
     return {
-      status: jobStatus(toJobInfo({ namespace: '', name: this.#name }, state.record, state), nowMs),
+      ...this.#judge(state),
       cron: scheduled?.cron,
       timeZone: scheduled?.timeZone,
       next: scheduled === undefined || (pause !== undefined && until === undefined) ? undefined : iso(scheduled.nextMs),
@@ -115,10 +125,11 @@ export class JobControl {
 
   /**
    * Lets no further run start, except by `run`. A run in progress goes on. The times within the pause are not made up.
-   * A further call replaces the pause's end. Rejects with `key_not_found` if the cluster does not know the job.
+   * A further call with `for` replaces the end. Rejects with `key_not_found` if the cluster does not know the job.
    */
   async pause(options: PauseOptions = {}): Promise<void> {
-    const forMs = options.for === undefined ? undefined : Math.ceil(durationMs(options.for, 'for'));
+    const length = options.for ?? Number.POSITIVE_INFINITY;
+    const forMs = length === Number.POSITIVE_INFINITY ? undefined : Math.ceil(durationMs(length, 'for'));
     if (forMs === 0 || (forMs ?? 0) > pauseMsMax) {
       throw invalidArgument(
         "the length of a pause must be a duration such as '2h'; omit it for a pause without an end",
@@ -126,6 +137,10 @@ export class JobControl {
     }
     await this.#changePauses('job pause', options, ({ pauses, nowMs }) => {
       const active = activePause(pauses, nowMs);
+      if (options.for === undefined && active?.untilMs !== undefined) {
+        const remedy = 'give a new length or, to remove its end, for: Infinity';
+        throw invalidArgument(`${this.#subject} is already paused until ${iso(active.untilMs)}; ${remedy}`);
+      }
       const [untilMs, why] = [forMs && nowMs + forMs, options.why?.slice(0, labelLengthMax)];
       const pause = { fromMs: active?.fromMs ?? nowMs, untilMs, by: this.#caller, why: why ?? active?.why };
       return [...pauses.filter((each) => each !== active), pause];
@@ -142,6 +157,7 @@ export class JobControl {
 
   /**
    * Has one instance of the job's schedule make one attempt, after any run in progress, and waits for the result.
+   * If the `grace` of a shutdown stops it, another instance repeats it while the time has attempts left.
    * Rejects with `invalid_argument` if the time is refused, with `timeout` if no instance takes it within 15 s, and
    * with `job_failed` if the run fails or is lost; the `cause` is then its `JobRun`.
    */
@@ -152,13 +168,13 @@ export class JobControl {
     const known = stateOf({ name: occurrence }, state);
     if (!force && (known === 'succeeded' || known === 'unknown')) {
       const fact = known === 'succeeded' ? 'has already succeeded' : 'may have run, but its record no longer tells,';
-      throw invalidArgument(`${this.#subject} ${fact} for ${occurrence}; to run it anyway, use force`);
+      const { failed = occurrence } = this.#judge(state);
+      const other = failed === occurrence ? '' : ` (the time that has failed is ${failed})`;
+      throw invalidArgument(`${this.#subject} ${fact} for ${occurrence}${other}; ${forceAdvice}`);
     }
     // Two operators, or one who repeats the command, wait for the same attempt.
     const attempt = lastAttempt({ name: occurrence }, state) + (known === 'running' ? 0 : 1);
-    const wanted = { occurrence, attempt };
-    const started = await this.#request(wanted, signal);
-    return await this.#awaitResult(wanted, started, known === 'succeeded', signal);
+    return await this.#runAttempt({ occurrence, attempt }, known === 'succeeded', signal);
   }
 
   /**
@@ -167,6 +183,12 @@ export class JobControl {
    */
   async unschedule(settings: CallSettings = {}): Promise<boolean> {
     return await this.#store.deleteSchedule(settings, declare('unschedule'));
+  }
+
+  #judge(state: Read): Pick<JobDetails, 'status' | 'failed'> {
+    const info = toJobInfo({ namespace: '', name: this.#name }, state.record, state);
+    const status = jobStatus(info, state.nowMs);
+    return { status, failed: status === 'ok' ? undefined : info.failed };
   }
 
   async #read(settings: CallSettings, occurrence?: string): Promise<Read> {
@@ -197,10 +219,13 @@ export class JobControl {
     }
   }
 
-  #chooseTimeMs({ scheduled, nowMs }: Read, { at, force }: RunOptions): number {
-    if (scheduled === undefined) throw invalidArgument(`${this.#subject} has no schedule; ${onceAdvice}`);
+  #chooseTimeMs(state: Read, { at, force }: RunOptions): number {
+    const { scheduled, record, nowMs } = state;
+    if (scheduled?.attempts === undefined) throw invalidArgument(`${this.#subject} ${describeNoInstance(state)}`);
     const cron = storedCron(scheduled);
-    if (at === undefined) return cron.latest(nowMs);
+    // Before a change, the job has run at other times, so a time of this expression would repeat their work.
+    const [changedMs, startedMs] = [record?.period ? (scheduled.changedMs ?? 0) : 0, record?.period?.startMs ?? 0];
+    if (at === undefined) return cron.latest(nowMs) < changedMs ? startedMs : cron.latest(nowMs);
     const timeMs = typeof at === 'string' ? parseTimeMs(at) : at.getTime();
     if (timeMs === undefined || !(timeMs > 0)) {
       const example = iso(cron.latest(nowMs));
@@ -209,9 +234,16 @@ export class JobControl {
     if (timeMs > nowMs) {
       throw invalidArgument(`${iso(timeMs)} lies in the future; the latest time is ${iso(cron.latest(nowMs))}`);
     }
-    if (force === true || cron.next(timeMs - 1) === timeMs) return timeMs;
+    if (force === true || lastAttempt({ name: iso(timeMs) }, state) > 0) return timeMs;
+    if (timeMs < changedMs) {
+      const fact = `lies before the expression was changed, at ${iso(changedMs)}, and the job may have run at another time`;
+      throw invalidArgument(`${iso(timeMs)} ${fact}; ${forceAdvice}`);
+    }
+    if (cron.next(timeMs - 1) === timeMs) return timeMs;
     const nearest = `the nearest are ${iso(cron.latest(timeMs))} and ${iso(cron.next(timeMs))}`;
-    throw invalidArgument(`${iso(timeMs)} is no time of "${cron.expression}" in ${cron.timeZone}; ${nearest}`);
+    throw invalidArgument(
+      `${iso(timeMs)} is no time of "${cron.expression}" in ${cron.timeZone}; ${nearest}; ${forceAdvice}`,
+    );
   }
 
   /** Keeps the request stored until the attempt has started, and resolves to the read that shows that. */
@@ -231,7 +263,7 @@ export class JobControl {
       if (signal?.aborted === true || clock.monotonicMs() - freeSinceMs > takeMsMax) {
         // If an instance takes the request at this moment, the write fails, and the next read shows the run.
         if (isOwn(state) && !(await this.#store.writeSchedule({ ...state, request: undefined }, state, {}))) return;
-        const message = `no instance has taken ${this.#subject} within ${takeMsMax / 1_000} s; start one with its schedule, or ${onceAdvice}`;
+        const message = `no instance has taken ${this.#subject} within ${takeMsMax / 1_000} s; start one with its schedule`;
         throw signal?.aborted === true ? cancelledError(signal) : new LeaseError('timeout', message);
       }
       if (state.scheduled === undefined || leftMs > (isOwn(state) ? requestMs / 2 : 0)) return;
@@ -242,12 +274,12 @@ export class JobControl {
     return await this.#poll(poll, signal);
   }
 
-  async #awaitResult(
+  async #runAttempt(
     { occurrence, attempt }: Omit<RunRequest, 'untilMs'>,
-    started: Read,
     hadSucceeded: boolean,
     signal: AbortSignal | undefined,
   ): Promise<RequestedRun> {
+    const started = await this.#request({ occurrence, attempt }, signal);
     const findRun = ({ record }: Read): JobRun | undefined =>
       runsOf(record).find((run) => parseTimeMs(run.occurrence) === parseTimeMs(occurrence) && run.attempt === attempt);
     const poll = async (): Promise<Read | undefined> => {
@@ -257,6 +289,9 @@ export class JobControl {
     const state = findRun(started)?.result === 'running' ? await this.#poll(poll, signal) : started;
     const run = findRun(state);
     if (run?.result === 'succeeded') return run;
+    if (run?.error === stoppedText && attempt < (state.scheduled?.attempts ?? 1)) {
+      return await this.#runAttempt({ occurrence, attempt: attempt + 1 }, hadSucceeded, signal);
+    }
     if (run !== undefined) {
       const outcome = run.result === 'lost' ? 'was lost' : 'failed';
       const message = `${this.#subject} ${outcome} for ${occurrence} on ${formatIdentity(run)}: ${run.error ?? 'its process crashed or was cut off'}`;
@@ -286,8 +321,16 @@ export class JobControl {
   }
 }
 
-const onceAdvice = 'run a job of "once" by calling it with the time as its occurrence, and with retry';
+const forceAdvice = 'to run it anyway, use force';
 const iso = (ms: number): string => occurrenceAt(ms).name;
+
+function describeNoInstance({ scheduled, record }: Read): string {
+  const onceAdvice = 'run a job of "once" by calling it with the time as its occurrence, and with retry';
+  if (scheduled !== undefined) return `has no instance of a schedule that takes requests; ${onceAdvice}`;
+  // Only a period of `every` has the time of its call.
+  const ranByCron = record?.period !== undefined && record.period.calledMs === undefined;
+  return `has no schedule${ranByCron ? ': it was unscheduled; start an instance with its schedule' : `; ${onceAdvice}`}`;
+}
 
 function exists({ record, scheduleRevision }: JobState): boolean {
   return record !== undefined || scheduleRevision !== 0n;

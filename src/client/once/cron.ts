@@ -5,7 +5,7 @@
  */
 import { CronPattern, Cron as LocalCron } from 'croner';
 import { invalidArgument } from '../errors.ts';
-import { describeDialect } from './cron-dialects.ts';
+import { describeDialect, placeOf } from './cron-dialects.ts';
 import { TimeZone } from './time-zone.ts';
 
 const mode = '5-or-6-parts';
@@ -23,7 +23,9 @@ export function parseCron(expression: string, timeZone: string, reject: (mistake
   // Intl accepts some abbreviations, and takes BST for Dhaka.
   if (/^(?!GMT|UCT)[a-z]{2,3}T$/i.test(timeZone)) {
     const quoted = JSON.stringify(timeZone);
-    reject(`the time zone ${quoted} is an abbreviation, which places share; give a name such as Europe/London or UTC`);
+    reject(
+      `the time zone ${quoted} is an abbreviation, which places share; give a name such as ${placeOf(timeZone)} or UTC`,
+    );
   }
   return new Cron(expression, timeZone, reject);
 }

@@ -100,9 +100,11 @@ export function withPosition(
   const timed = pauses.filter(({ untilMs }) => untilMs !== undefined);
   const nextMs = cron.next(skipPauses(cron, afterMs, timed, Number.POSITIVE_INFINITY));
   const position = { afterMs, zoneOffsetMs: cron.zone.offsetMs(afterMs), nextMs };
-  return {
-    scheduled: { cron: cron.expression, timeZone: cron.timeZone, ...position, catchUpMs, missed },
-    pauses,
-    request,
-  };
+  const changedMs = scheduled && (hasExpression(scheduled, cron) ? scheduled.changedMs : afterMs);
+  const rest = { catchUpMs, missed, attempts: scheduled?.attempts, changedMs };
+  return { scheduled: { cron: cron.expression, timeZone: cron.timeZone, ...position, ...rest }, pauses, request };
+}
+
+export function withAttempts(value: ScheduleValue, attempts: number): ScheduleValue {
+  return { ...value, scheduled: value.scheduled && { ...value.scheduled, attempts } };
 }

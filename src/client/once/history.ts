@@ -5,9 +5,17 @@
  * Invariants: F11 (an occurrence runs once), F14 (a scheduled time runs once).
  */
 import { invalidArgument } from '../errors.ts';
-import type { JobRecord, JobRun, NamedOccurrence, PastTimes, StartedOccurrence, Timetable } from '../listing/jobs.ts';
+import {
+  type JobRecord,
+  type JobRun,
+  type NamedOccurrence,
+  type PastTimes,
+  parseTimeMs,
+  type StartedOccurrence,
+  type Timetable,
+} from '../listing/jobs.ts';
 import { Cron } from './cron.ts';
-import { identityOf, type Occurrence, parseTimeMs } from './occurrences.ts';
+import { identityOf, type Occurrence } from './occurrences.ts';
 import type { JobState } from './record.ts';
 
 /**

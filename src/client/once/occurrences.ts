@@ -3,7 +3,7 @@
  * is repeated.
  * Invariants: F11 (an occurrence runs once), V16 (no period is skipped).
  */
-import type { PeriodRecord } from '../listing/jobs.ts';
+import { type PeriodRecord, parseTimeMs } from '../listing/jobs.ts';
 
 /** What a call is to run. `startMs` is set for a period or a scheduled time. */
 export interface Occurrence {
@@ -18,7 +18,6 @@ const toleranceMsMax = 300_000;
 const earlyMsMax = 30_000;
 /** The most that a scheduler's call is late when nothing delays it. */
 const punctualMsMax = 2_000;
-const timePattern = /^(\d{4}-\d\d-(\d\d))[T ]\d\d:\d\d(:\d\d(\.\d{1,3}0*)?)?(Z|[+-]\d\d:?\d\d)$/i;
 
 export function toleranceMs(everyMs: number): number {
   return Math.min(toleranceMsMax, everyMs * tolerance);
@@ -31,15 +30,6 @@ export function earlyMsOf(intervalMs: number): number {
 
 export function occurrenceAt(startMs: number): Required<Occurrence> {
   return { name: new Date(startMs).toISOString(), startMs };
-}
-
-/** The time that a name in ISO 8601 stands for, if it has an offset. */
-export function parseTimeMs(name: string): number | undefined {
-  const [, date, day] = timePattern.exec(name) ?? [];
-  // `Date` reads 30 February as a day in March.
-  if (date === undefined || new Date(date).getUTCDate() !== Number(day)) return undefined;
-  const timeMs = Date.parse(name);
-  return Number.isNaN(timeMs) ? undefined : timeMs;
 }
 
 /** The same for all spellings of a time. */

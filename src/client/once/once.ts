@@ -13,7 +13,7 @@ import { invalidArgument, LeaseError, withFlags } from '../errors.ts';
 import { escapeControls } from '../listing/escape.ts';
 import { formatIdentity } from '../listing/identity.ts';
 import { activePause } from '../listing/job-status.ts';
-import { clusterTimeMs, type ScheduleValue } from '../listing/jobs.ts';
+import { clusterTimeMs, parseTimeMs, type ScheduleValue } from '../listing/jobs.ts';
 import { callbackGraceMs } from '../lock/own-lock-waits.ts';
 import { recordRetry } from '../refusals.ts';
 import type { CallSettings } from '../transport/calls.ts';
@@ -29,9 +29,9 @@ import {
   timeOfCall,
   withPosition,
 } from './due.ts';
-import { isRunOf, occurrenceNamed, stateOf } from './history.ts';
+import { isRunOf, occurrenceNamed, stateOf, storedCron } from './history.ts';
 import { JobTime } from './job-time.ts';
-import { type Occurrence, occurrenceAt, periodOf } from './occurrences.ts';
+import { type Occurrence, occurrenceAt, periodOf, toleranceMs } from './occurrences.ts';
 import type { Job, OnceRequest } from './options.ts';
 import { isInPause, skipPauses } from './pauses.ts';
 import { type JobState, RecordStore } from './record.ts';
@@ -51,6 +51,8 @@ const namedTimeoutMs = 3_600_000;
 const unreachedMsMax = 60_000;
 /** The longest that a call takes to record its start, on a healthy cluster. */
 const startMsMax = 2_000;
+/** A job that has started no period for this long no longer runs by `every`. */
+const periodAgeMsMax = 86_400_000;
 
 /** One call of `client.once`. */
 export class OnceCall {
@@ -172,6 +174,7 @@ export class OnceCall {
       if (state !== 'superseded') await this.#passTime(observation, state === 'unknown');
       return this.#skip(state, observation);
     }
+    this.#rejectFutureTime(observation);
     if (this.#isPaused(observation)) return this.#skip('paused', observation);
     if (isLocked) return this.#skip('busy', observation);
     const [time, cron] = [this.#time, schedule instanceof Cron ? schedule : undefined];
@@ -182,9 +185,29 @@ export class OnceCall {
     return started ?? this.#skip('busy', observation);
   }
 
-  /** A late call does not make up a scheduled time within a pause, but a call that names the time does. */
-  #isPaused({ pauses, clocksMs, occurrence }: Observation): boolean {
-    if (activePause(pauses, clusterTimeMs(clocksMs, this.#context.core.clock.wallMs())) !== undefined) return true;
+  /** Whether the call names a time of a job that runs by `cron` or `every` at `atMs`. Its scheduler names none. */
+  #isBackfill({ scheduled, record }: Observation, atMs: number): boolean {
+    const { schedule } = this.#request;
+    if (typeof schedule !== 'string' || parseTimeMs(schedule) === undefined) return false;
+    return scheduled !== undefined || (record?.period?.startMs ?? 0) > atMs - periodAgeMsMax;
+  }
+
+  /** A backfill with a mistyped date would make the job skip that time when it comes. */
+  #rejectFutureTime(observation: Observation): void {
+    const { clocksMs, scheduled, occurrence } = observation;
+    const nowMs = Math.floor(clusterTimeMs(clocksMs, this.#context.core.clock.wallMs()));
+    if (!this.#isBackfill(observation, nowMs)) return;
+    const earlyMs = scheduled ? agreementMsOf(storedCron(scheduled), nowMs) : toleranceMs(Number.POSITIVE_INFINITY);
+    if ((parseTimeMs(occurrence.name) as number) <= nowMs + earlyMs) return;
+    const remedy = `it is now ${occurrenceAt(nowMs).name}; give a past time, or a name that is no time`;
+    throw invalidArgument(`${occurrence.name} lies in the future of ${this.#request.subject}: ${remedy}`);
+  }
+
+  /** A late call does not make up a scheduled time within a pause. A backfill does, even during the pause. */
+  #isPaused(observation: Observation): boolean {
+    const { pauses, clocksMs, occurrence } = observation;
+    const pause = activePause(pauses, clusterTimeMs(clocksMs, this.#context.core.clock.wallMs()));
+    if (pause !== undefined) return !this.#isBackfill(observation, pause.fromMs);
     return this.#request.schedule instanceof Cron && isInPause(occurrence.startMs as number, pauses);
   }
 

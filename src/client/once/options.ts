@@ -52,7 +52,8 @@ export type OnceOptions = OnceSettings &
     | {
         /**
          * Names what is to run once, such as a local date, in up to 100 characters. It is remembered for 400 days. A
-         * time in ISO 8601 with an offset is the same occurrence in any spelling, and as a scheduled time.
+         * time in ISO 8601 with an offset is the same occurrence in any spelling, and as a scheduled time. For a job
+         * that also runs by `cron` or `every`, it must not lie in the future, and runs even during a pause.
          */
         readonly occurrence: string;
         readonly cron?: undefined;
@@ -221,7 +222,9 @@ export function parseScheduleRequest(name: string, options: ScheduleOptions): Sc
   const job = parseJob(name, options, reject);
   const timeoutMs = parseTimeoutMs(options.timeout);
   if (timeoutMs === 0) reject('timeout must be positive');
-  return { ...job, cron: parseCron(cron, timeZone, reject), catchUpMs, attempts, timeoutMs, options };
+  // JSON cannot store Infinity.
+  const rules = { catchUpMs, attempts: Math.min(attempts, Number.MAX_SAFE_INTEGER) };
+  return { ...job, ...rules, cron: parseCron(cron, timeZone, reject), timeoutMs, options };
 }
 
 function parseJob(name: string, options: LockOptions, reject: Reject): Omit<JobRequest, 'options'> {

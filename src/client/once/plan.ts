@@ -6,7 +6,7 @@
 import { activePause, overdueMs } from '../listing/job-status.ts';
 import type { MissedTimes, ScheduleValue } from '../listing/jobs.ts';
 import type { Cron } from './cron.ts';
-import { firstUnmissedMs, hasExpression, missedBetween, withPosition } from './due.ts';
+import { firstUnmissedMs, hasExpression, missedBetween, withAttempts, withPosition } from './due.ts';
 import { lastAttempt, occurrenceNamed } from './history.ts';
 import type { Observation } from './mirror.ts';
 import { type Occurrence, occurrenceAt } from './occurrences.ts';
@@ -112,8 +112,12 @@ function planDue({ state, cron, nowMs, afterMs }: Position, { attempts, catchUpM
 }
 
 /** Keeps the stored schedule current, because the cluster judges by it whether the job is overdue. */
-function planIdle({ state, cron, nowMs, afterMs, wasStored }: Position, { catchUpMs }: Rules, untilMs: number): Plan {
-  const { scheduled } = state;
+function planIdle({ state, cron, nowMs, afterMs, wasStored }: Position, rules: Rules, untilMs: number): Plan {
+  const [{ scheduled }, { attempts, catchUpMs }] = [state, rules];
+  // Release 0.6.0 drops this field, and a job without it refuses an operator's run.
+  if (scheduled !== undefined && scheduled.attempts === undefined) {
+    return { type: 'store', value: withAttempts(state, attempts) };
+  }
   const positionMs = Math.min(nowMs, afterMs);
   const isPaused = activePause(state.pauses, nowMs) !== undefined;
   if (scheduled !== undefined && hasExpression(scheduled, cron)) {

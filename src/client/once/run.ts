@@ -28,6 +28,7 @@ export interface Started {
 
 type FinishedRun = Omit<JobRunMessage, 'name'>;
 
+export const stoppedText = 'the run was stopped, because its schedule was closed';
 const errorLengthMax = 200;
 export const stderrLengthMax = 1_000;
 
@@ -67,12 +68,13 @@ export class StartedRun {
     };
     const [outcome] = await Promise.allSettled([held.withinMaxHold(runJob)]);
     let loss = held.held() ? undefined : lostError(held.signal);
+    const stopped: unknown = stop?.reason;
     held.stopMaxHold();
     const duration = Math.round(elapsedMs(this.#core.clock, start));
     const finished = (): FinishedRun => {
       const result = loss !== undefined ? 'lost' : outcome.status === 'rejected' ? 'failed' : 'succeeded';
       const thrown: unknown = outcome.status === 'rejected' ? outcome.reason : undefined;
-      const error = result === 'succeeded' ? undefined : describeError(loss ?? thrown);
+      const error = result === 'succeeded' ? undefined : describeError(loss ?? stopped ?? thrown);
       return { ...record.lastRun, result, error, ...stderrOf(thrown), duration };
     };
     let problem = await this.#record(finished(), loss === undefined ? guardOf(held) : undefined);

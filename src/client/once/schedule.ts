@@ -17,14 +17,14 @@ import { warn } from '../warnings.ts';
 import type { WatchStreamPool } from '../watch/stream-pool.ts';
 import { readWithTime } from './cluster-time.ts';
 import type { Cron } from './cron.ts';
-import { hasExpression, owingCron, resumeAfterMs, withPosition } from './due.ts';
+import { hasExpression, owingCron, resumeAfterMs, withAttempts, withPosition } from './due.ts';
 import { isRunOf, runsOf } from './history.ts';
 import { JobMirror, type Observation } from './mirror.ts';
 import { occurrenceAt } from './occurrences.ts';
 import type { Job, ScheduleFailure, ScheduleRequest } from './options.ts';
 import { type Position, planNext, type RunPlan, type StorePlan } from './plan.ts';
 import { clockPrecisionMs, RecordStore } from './record.ts';
-import { isInOwnRun, StartedRun } from './run.ts';
+import { isInOwnRun, StartedRun, stoppedText } from './run.ts';
 import { type OnceContext, Starter } from './start.ts';
 import { type Standing, Turn } from './turns.ts';
 
@@ -118,7 +118,7 @@ export class Schedule implements AsyncDisposable {
     const graceMs = grace === Number.POSITIVE_INFINITY ? undefined : durationMs(grace, 'grace');
     this.#stop.abort();
     if (graceMs !== undefined) {
-      const reason = new LeaseError('closed', 'the run was stopped, because its schedule was closed');
+      const reason = new LeaseError('closed', stoppedText);
       const timer = core.clock.after(graceMs, () => this.#stopRun.abort(reason));
       void this.#done?.then(() => timer.cancel());
     }
@@ -131,15 +131,15 @@ export class Schedule implements AsyncDisposable {
 
   /** Leaves a stored expression in place until the times that it owes have run. */
   async #register(signal: AbortSignal): Promise<void> {
-    const { catchUpMs } = this.#request;
+    const { catchUpMs, attempts } = this.#request;
     for (;;) {
       const { state, cron, afterMs } = await this.#read(signal);
-      if (hasExpression(state.scheduled, cron)) return;
-      const isStored = await this.#store.writeSchedule(withPosition(state, cron, afterMs, { catchUpMs }), state, {
-        signal,
-      });
-      if (isStored) {
-        [this.#wasStored, this.#last] = [true, { token: state.record?.lastRun.token, succeeded: true }];
+      const isKnown = hasExpression(state.scheduled, cron);
+      if (isKnown && state.scheduled?.attempts === attempts) return;
+      const value = withAttempts(isKnown ? state : withPosition(state, cron, afterMs, { catchUpMs }), attempts);
+      if (await this.#store.writeSchedule(value, state, { signal })) {
+        this.#wasStored ||= !isKnown;
+        this.#last = { token: state.record?.lastRun.token, succeeded: true };
         return this.#mirror.invalidate();
       }
     }
@@ -252,15 +252,18 @@ export class Schedule implements AsyncDisposable {
     const nextMs = cron.next(nowMs);
     const intervalMs = cron.next(nextMs) - nextMs;
     const isIncumbent = this.#last?.succeeded === true && this.#last.token === state.record?.lastRun.token;
-    if (plan.type === 'store' || isOwnStart) {
-      return { intervalMs, delayMs: 0, isIncumbent: isIncumbent || isOwnStart, failures: 0 };
+    const runs = runsOf(state.record);
+    if (plan.type === 'store' || (isOwnStart && isRunOf(runs[0] as JobRun, plan.occurrence))) {
+      return { intervalMs, delayMs: 0, isIncumbent: isIncumbent || isOwnStart, failures: 0, hasFailedJob: false };
     }
     // After a crash, or with a full disk, another process on the same host is likely to fail as well.
-    const { host } = this.#context.locks.identify({});
+    const { host, pid } = this.#context.locks.identify({});
     const failedHere = (run: JobRun): boolean =>
       run.host === host && run.result !== 'succeeded' && isRunOf(run, plan.occurrence);
-    const failures = this.#failed === plan.occurrence.name ? 2 : Number(runsOf(state.record).some(failedHere));
-    return { intervalMs, delayMs: plan.delayMs, isIncumbent, failures };
+    const failures = this.#failed === plan.occurrence.name ? 2 : Number(runs.some(failedHere));
+    const own = runs.find((run) => run.host === host && (run.pid === pid || run.result === 'lost'));
+    const hasFailedJob = own !== undefined && own.result !== 'succeeded';
+    return { intervalMs, delayMs: plan.delayMs, isIncumbent, failures, hasFailedJob };
   }
 
   /** Resolves to whether it has started the run. */
@@ -268,10 +271,13 @@ export class Schedule implements AsyncDisposable {
     const request = { state, occurrence, attempt, cron, value, offsetMs: this.#offsetMs };
     const started = await this.#starter.start(request, () => ({ signal: this.#stop.signal }));
     if (started === undefined) return false;
-    const run = new StartedRun(this.#context.core, this.#request, this.#store, started);
+    const { core, load } = this.#context;
+    const run = new StartedRun(core, this.#request, this.#store, started);
     const [outcome] = await Promise.allSettled([run.run(this.#job, this.#stopRun.signal)]);
     this.#last = { token: started.held.token, succeeded: outcome.status === 'fulfilled' };
-    if (outcome.status === 'rejected') {
+    if (outcome.status === 'fulfilled') load.failed = undefined;
+    else {
+      load.failed = { count: (load.failed?.count ?? 0) + 1, atMs: core.clock.monotonicMs() };
       this.#failed = occurrence.name;
       this.#report(outcome.reason, { kind: 'failed', occurrence: occurrence.name, attempt });
     }

@@ -9,6 +9,8 @@ import { type Clock, sleep } from '../clock.ts';
 /** The jobs that a client is running or starting. */
 export interface Load {
   count: number;
+  /** The runs of its schedules that have failed since one succeeded, and the monotonic time of the last. */
+  failed?: { readonly count: number; readonly atMs: number } | undefined;
 }
 
 /** What decides an instance's place for one start, besides its load. */
@@ -21,6 +23,8 @@ export interface Standing {
   readonly isIncumbent: boolean;
   /** 1 if the occurrence has failed on its host, and 2 if in this very instance. */
   readonly failures: number;
+  /** Its latest run among the job's last five has failed. */
+  readonly hasFailedJob: boolean;
 }
 
 /** Without failures, every instance has its turn within this time, however busy it is. */
@@ -28,6 +32,10 @@ const roundMsMax = 2_000;
 const roundsPerInterval = 16;
 /** An instance with this load has its turn in the middle of a round. */
 const middleLoad = 6;
+/** An instance that has failed the job counts as this much busier. That puts it at the end of its round. */
+const failedJobLoad = 50;
+/** An instance's failures count for this many of a job's intervals, so that one which works again gets runs again. */
+const failureIntervals = 16;
 /** Among equally busy instances, up to about this many, the first is clearly ahead of the second. */
 const rivals = 400;
 /** A wait that a rising load has extended looks at the load at most this often. */
@@ -42,13 +50,18 @@ export class Turn {
   readonly #roundStartMs: number;
   /** Orders instances with the same load. From 0 to 1, and rarely small. */
   readonly #fraction: number;
+  readonly #addedLoad: number;
+  /** Earlier failures of the instance do not count. */
+  readonly #failuresFromMs: number;
 
-  constructor(clock: Clock, load: Load, { intervalMs, delayMs, isIncumbent, failures }: Standing) {
+  constructor(clock: Clock, load: Load, { intervalMs, delayMs, isIncumbent, failures, hasFailedJob }: Standing) {
     this.#clock = clock;
     this.#load = load;
     this.#roundMs = Math.min(roundMsMax, intervalMs / roundsPerInterval);
     this.#roundStartMs = clock.monotonicMs() + delayMs + failures * this.#roundMs;
     this.#fraction = isIncumbent ? 0 : Math.log1p(clock.random() * (rivals - 1)) / Math.log(rivals);
+    this.#addedLoad = hasFailedJob && failures === 0 ? failedJobLoad : 0;
+    this.#failuresFromMs = clock.monotonicMs() - failureIntervals * intervalMs;
   }
 
   /** Runs `action` in this instance's turn, and counts it as load. Does nothing if `signal` aborts first. */
@@ -65,8 +78,11 @@ export class Turn {
     }
   }
 
+  /** An instance that fails at once would always be the least busy, so its failed runs still count as load. */
   #remainingMs(): number {
-    const rank = this.#load.count + this.#fraction;
+    const { failed } = this.#load;
+    const failedCount = failed !== undefined && failed.atMs > this.#failuresFromMs ? failed.count : 0;
+    const rank = this.#load.count + this.#fraction + failedCount + this.#addedLoad;
     return this.#roundStartMs + (this.#roundMs * rank) / (rank + middleLoad) - this.#clock.monotonicMs();
   }
 }

@@ -5,7 +5,7 @@
 import { inspect } from 'node:util';
 import type { Clock } from '../clock.ts';
 import type { Identity } from '../listing/identity.ts';
-import type { InstanceState } from '../listing/partition-keys.ts';
+import { type InstanceState, latestFailures } from '../listing/partition-keys.ts';
 
 /** A partition is failing after this many consecutive failures. Fewer are not worth a move. */
 const failuresMin = 3;
@@ -26,6 +26,9 @@ export class Health {
   readonly #failures = new Map<number, { readonly times: number; readonly untilMs: number }>();
   #error: string | undefined;
   #avoided = { forMs: 0, untilMs: Number.NEGATIVE_INFINITY };
+  /** The partitions for which it is avoided: they began to fail here, and have failed nowhere else. */
+  readonly #causes = new Set<number>();
+  #isAlone = false;
 
   constructor(clock: Clock, identity: Identity, ttlMs: number) {
     this.#clock = clock;
@@ -46,16 +49,25 @@ export class Health {
     this.#failures.set(partition, { times, untilMs: nowMs + failureMemoryMs });
     this.#error = describe(error);
     // A partition that was failing before it came here says nothing about this instance.
-    if (times > failuresMin || nowMs < this.#avoided.untilMs) return;
+    if (times > failuresMin) return;
+    this.#causes.add(partition);
+    if (nowMs < this.#avoided.untilMs) return;
     const isRelapse = nowMs < this.#avoided.untilMs + avoidedMsMax;
     const forMs = isRelapse ? Math.min(avoidedMsMax, 2 * this.#avoided.forMs) : avoidedMsMin;
     this.#avoided = { forMs, untilMs: nowMs + forMs };
   }
 
+  /** A partition that fails in another instance too says nothing about this one. */
+  observe(others: readonly InstanceState[]): void {
+    this.#isAlone = others.length === 0;
+    if (this.#causes.size > 0) for (const partition of latestFailures(others).keys()) this.#causes.delete(partition);
+  }
+
   state(): InstanceState {
     const nowMs = this.#clock.monotonicMs();
     for (const [partition, { untilMs }] of this.#failures) if (untilMs <= nowMs) this.#failures.delete(partition);
-    const isAvoided = nowMs < this.#avoided.untilMs;
+    if (nowMs >= this.#avoided.untilMs) this.#causes.clear();
+    const isAvoided = this.#causes.size > 0 && !this.#isAlone;
     return {
       ...this.#identity,
       isNew: nowMs < this.newUntilMs,

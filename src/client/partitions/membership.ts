@@ -117,6 +117,7 @@ export class Membership {
       instance.plan = decodePlan(oldest.bytes, instance.request.count) ?? instance.plan;
       this.#onShare(instance.plan.get(ownId) ?? [], latestFailures(members));
     }
+    instance.health.observe(members.toSpliced(ownIndex, 1));
     const nowMs = instance.core.clock.monotonicMs();
     const candidates = instance.newcomers.selectCandidates(members, instance.plan, nowMs);
     const { derive, dueMs } = instance.planner.next(instance.plan, candidates, nowMs);

@@ -86,11 +86,19 @@ function matchPrefix(typed: string, words: readonly string[]): string | undefine
   return typed !== '' && matches.length === 1 ? matches[0] : undefined;
 }
 
+/** Commands that users look for in a family, although they have a name of their own. */
+const namesElsewhere = new Map([
+  ['job list', 'jobs'],
+  ['job ls', 'jobs'],
+  ['job unschedule', 'unschedule'],
+]);
+
 /** `before` is the part of the command's name that precedes the unknown `word`. */
 function unknownCommandError(word: string, words: readonly string[], before = ''): Exit {
   const matches = words.filter((each) => each.startsWith(word));
   const nearest = nearestName(word, words);
-  const suggestion = nearest === undefined ? '' : ` (did you mean "${before}${nearest}"?)`;
+  const meant = namesElsewhere.get(before + word) ?? (nearest && before + nearest);
+  const suggestion = meant === undefined ? '' : ` (did you mean "${meant}"?)`;
   const hint = matches.length > 1 ? ` (${matches.join(' or ')}?)` : suggestion;
   return generalError(`unknown command "${before}${word}" for "leasectl"${hint}\nRun 'leasectl --help' for usage.`);
 }

@@ -122,3 +122,20 @@ test('V20: if every callback fails everywhere, they back off as in one instance'
     expect((runs.flat().length - before) / 16).toBeCloseTo(6, -0.4);
   }),
 );
+
+test.each([
+  [3, 12],
+  [3, 1],
+  [1, 12],
+])('none of %i instances stays avoided for one of %i partitions that fails everywhere', (instances, count) =>
+  simulated(async ({ cluster, client }) => {
+    const work = ({ partition, signal }) => (partition === 0 ? Promise.reject(new Error('bad row')) : aborted(signal));
+    for (let n = 0; n < instances; n++) {
+      await cluster.client().partitions('tenants', { count, ttl, onError() {} }, work);
+    }
+    await cluster.advance('30s');
+    expect(await client.listPartitions()).toMatchObject([
+      { failing: [0], instances: Array(instances).fill({ status: 'ok' }) },
+    ]);
+  }),
+);

@@ -57,13 +57,16 @@ test('the metric counts the problems of each group, with the names that the scra
   const mail = await cluster.until(client.partitions('mail', { count: 6, onError() {} }, failOdd));
   await cluster.until(new Owners().join(client, 'a', { count: 3 }));
   await cluster.until(
-    client.put('partitions:secret/5/instance:1', '{"client":"leasehold","host":"","pid":1,"failures":{"9":3}}'),
+    client.put(
+      'partitions:secret/5/instance:1',
+      '{"client":"leasehold","host":"","pid":1,"avoided":true,"failures":{"9":3}}',
+    ),
   );
   await cluster.advance('11s');
-  expect(await scrape()).toEqual(['shop shöp/mail failing 3', 'shop shöp/mail avoided 1', 'shop  unowned 5']);
+  expect(await scrape()).toEqual(['shop shöp/mail failing 3', 'shop  unowned 5', 'shop  avoided 1']);
   await cluster.until(mail.close());
   await cluster.advance('5s');
-  expect(await scrape()).toEqual(['shop  unowned 5']);
+  expect(await scrape()).toEqual(['shop  unowned 5', 'shop  avoided 1']);
 });
 
 test('only the keys of instances and of partitions below the count are recognized', () => {

@@ -189,13 +189,19 @@ export const onceMutants: readonly Mutant[] = [
     'J32',
     'a new process on the host of a crash keeps its turn',
     ['V21'],
-    edit(schedule, 'run.host === host &&', 'false &&'),
+    edit(schedule, 'run.host === host && run.result !==', 'false && run.result !=='),
   ),
   operationMutant(
     'J33',
     'a busy instance keeps its turn',
     ['V21'],
     edit(turns, 'this.#load.count + this.#fraction', 'this.#fraction'),
+  ),
+  operationMutant(
+    'J41',
+    "an instance that has failed the job's last run keeps its turn",
+    ['V21'],
+    edit(turns, ' + this.#addedLoad;', ';'),
   ),
   operationMutant(
     'J34',

@@ -123,7 +123,7 @@ export const partitionMutants: readonly Mutant[] = [
     'PT18',
     'an instance whose partitions have failed is given others in their place',
     ['V20'],
-    edit(health, 'const isAvoided = nowMs < this.#avoided.untilMs;', 'const isAvoided = false;'),
+    edit(health, 'const isAvoided = this.#causes.size > 0 && !this.#isAlone;', 'const isAvoided = false;'),
   ),
   mutant(
     'PT19',

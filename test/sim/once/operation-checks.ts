@@ -39,6 +39,8 @@ export class OperationChecks {
   readonly pauses: PauseTimes[] = [];
   readonly #times = new Map<number, Time>();
   #last: JobContext | undefined;
+  /** The recorded starts by their token, oldest first. */
+  readonly #recorded = new Map<string, { readonly host: string; readonly result: string }>();
 
   constructor(name: string, attempts: number) {
     this.name = name;
@@ -73,10 +75,20 @@ export class OperationChecks {
     if (isCalm && time.requests === 0 && failedHosts.has(host) && hosts.some((each) => !failedHosts.has(each))) {
       violate('V21', 'has failed there before, and another host was free');
     }
+    const isFirst = isCalm && time.requests === 0 && job.attempt === 1;
+    if (isFirst && this.hasFailedOn(host, job) && hosts.some((each) => !this.hasFailedOn(each, job))) {
+      violate('V21', 'follows a failure of the job there, and another host was free');
+    }
     const run = { job, host };
     time.runs.push(run);
     this.#last = job;
     return run;
+  }
+
+  /** Whether the host's latest run, among the five before this one, has not succeeded. */
+  hasFailedOn(host: string, { token }: JobContext): boolean {
+    const earlier = [...this.#recorded].filter(([each]) => BigInt(each) < token).slice(-5);
+    return (earlier.findLast(([, run]) => run.host === host)?.[1].result ?? 'succeeded') !== 'succeeded';
   }
 
   /** The holder of a lock cannot tell that its process was killed. */
@@ -86,7 +98,14 @@ export class OperationChecks {
 
   /** Takes each value of the record. */
   onRecord(text: string): void {
-    const { occurrence, result } = JSON.parse(text).lastRun;
+    const { lastRun, earlier } = JSON.parse(text);
+    const { occurrence, result } = lastRun;
+    // An instance that resumes its own start replaces it.
+    const replaced = [...this.#recorded.keys()].at(-1);
+    if (replaced !== undefined && ![lastRun, ...earlier].some(({ token }) => token === replaced)) {
+      this.#recorded.delete(replaced);
+    }
+    this.#recorded.set(lastRun.token, lastRun);
     if (result === 'succeeded') this.of(Date.parse(occurrence)).hasSucceeded = true;
   }
 

@@ -23,6 +23,8 @@ interface Instance {
   readonly process: ClientProcess;
   readonly running: Set<{ outcome?: string }>;
   isDead: boolean;
+  /** It has reported a failure since its last success. */
+  hasFailed?: boolean;
 }
 
 class JobFailure extends Error {}
@@ -159,6 +161,7 @@ class Operation {
           this.#failed.reject(error);
           return;
         }
+        if (failure.kind === 'failed') instance.hasFailed = true;
         this.#count(`reported as ${failure.kind}`, `${checks.name} ${failure.occurrence} on ${host}: ${error}`);
         this.#check(() => checks.onError(error, failure));
       };
@@ -176,7 +179,7 @@ class Operation {
     const run = this.#check(() => checks.onStart(job, host, this.#nowMs, hosts, isCalm));
     this.#count(job.attempt > 1 ? 'further attempts' : 'first attempts', `${checks.name} ${job.occurrence} on ${host}`);
     const isPunctual = this.#nowMs < Date.parse(job.occurrence) + 2_000;
-    if (isCalm && isPunctual) this.#check(() => this.#checkLoad(instance));
+    if (isCalm && isPunctual) this.#check(() => this.#checkLoad(instance, checks, job));
     running.add(run);
     const sickness = host === 'sick' ? this.#sickness : 'healthy';
     if (sickness === 'crash loop') this.#crashSoon(instance).catch(this.#failed.reject);
@@ -184,12 +187,15 @@ class Operation {
     running.delete(run);
     const fails = sickness !== 'healthy' || (!this.#isEnding && this.#random.chance(0.1));
     run.outcome = fails ? 'failed' : 'succeeded';
+    instance.hasFailed = fails;
     if (fails) throw new JobFailure('the job failed');
   }
 
   /** Starts that are on their way count as load too, so the loads need not be exactly even. */
-  #checkLoad({ host, running }: Instance): void {
-    const others = [...this.#instances.values()].filter((each) => each.host !== 'sick');
+  #checkLoad({ host, running }: Instance, checks: OperationChecks, job: JobContext): void {
+    const others = [...this.#instances.values()].filter(
+      (each) => each.host !== 'sick' && each.hasFailed !== true && !checks.hasFailedOn(each.host, job),
+    );
     const least = Math.min(...others.map((each) => each.running.size));
     if (running.size > least + 2) {
       throw new Violation('V21', `${host} took a run beside ${running.size} others, although a host had only ${least}`);
@@ -274,7 +280,7 @@ class Operation {
       const forMs = random.pick([undefined, random.between(1_000, 150_000)]);
       const pause = { callMs: this.#nowMs, ackMs: never, resumeMs: never, endMs: never };
       checks.pauses.push(pause);
-      await this.#insist('pauses', checks, () => client.job(checks.name).pause({ for: forMs }));
+      await this.#insist('pauses', checks, () => client.job(checks.name).pause({ for: forMs ?? never }));
       [pause.ackMs, pause.resumeMs] = [this.#nowMs, pause.callMs + (forMs ?? never)];
       pause.endMs = this.#nowMs + (forMs ?? never);
       await wait();

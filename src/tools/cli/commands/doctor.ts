@@ -13,6 +13,7 @@ import {
   type UnreachableMember,
 } from '../doctor/checks.ts';
 import { fetchPage } from '../doctor/fetch-page.ts';
+import { jobFindings } from '../doctor/jobs.ts';
 import { ParsedMetrics } from '../doctor/metrics.ts';
 import { partitionFindings } from '../doctor/partitions.ts';
 import { teamFindings } from '../doctor/teams.ts';
@@ -26,8 +27,8 @@ export const doctor: Command = {
   summary: 'Diagnose the cluster and suggest remedies',
   about: `Queries every member at its advertised client URL. Percentiles are those of the worst member since it started.
 Also names slow or hung disks, broken peer links, pauses of a second or more in the last ten minutes, the heaviest
-clients (with authentication, only to root), teams that fill the quota, and partitions that are unowned or failing.
-Exits with 1 if it finds a problem.`,
+clients (with authentication, only to root), teams that fill the quota, jobs that are overdue, missed or failed,
+and partitions that are unowned or failing. Exits with 1 if it finds a problem.`,
   examples: ['doctor --endpoints 10.0.0.1:2379', 'doctor -w json'],
   prints: 'rows',
   noAbbreviation: true,
@@ -46,6 +47,7 @@ Exits with 1 if it finds a problem.`,
       ...diagnose(members, unreachable, Date.now() / 1_000),
       ...healthFindings(health),
       ...(members.some(({ isLeader }) => isLeader) ? await teamFindings(context) : []),
+      ...(members.some(({ isLeader }) => isLeader) ? await jobFindings(context) : []),
       ...(members.some(({ isLeader }) => isLeader) ? await partitionFindings(context) : []),
     ];
     context.output.rows({

@@ -3,7 +3,7 @@ import { hostname } from 'node:os';
 import { hasCode, LeaseError } from '../../../client/errors.ts';
 import { escapeControls } from '../../../client/listing/escape.ts';
 import { formatIdentity } from '../../../client/listing/identity.ts';
-import { formatMissed, type JobInfo, runCells } from '../../../client/listing/job-status.ts';
+import { formatMissed, formatOccurrence, type JobInfo, runCells } from '../../../client/listing/job-status.ts';
 import type { JobRun } from '../../../client/listing/jobs.ts';
 import { JobControl, type JobDetails } from '../../../client/once/control.ts';
 import { toBytes } from '../../../client/values.ts';
@@ -18,6 +18,8 @@ interface FoundJob {
   readonly control: JobControl;
   /** The name as it was given, for messages. */
   readonly quoted: string;
+  /** It runs by `schedule`, and not only by `once`. */
+  readonly hasInstances: boolean;
 }
 
 const show: Command = {
@@ -29,17 +31,18 @@ const show: Command = {
   flags: [namespaceFlag],
   prints: 'rows',
   async run(context) {
-    const details = await showJob(await findJob(context, 'job show'));
+    const job = await findJob(context, 'job show');
+    const details = await showJob(job);
     const { status, cron = '', timeZone = '', next = '', pause, runs } = details;
     const rows = runs.map((run) => runCells(run, formatDuration));
     context.output.rows({
       simple: () => {
         const [title, ...lines] = alignColumns([runTitles, ...rows], { leftAligned: runTitles.length });
         const history = runs.flatMap((run, index) => [lines[index], ...stderrLines(run)]);
-        const summary = alignColumns(summaryRows(details), { leftAligned: 2 });
+        const summary = alignColumns(summaryRows(details, job), { leftAligned: 2 });
         return [...summary, ...(runs.length > 0 ? ['', title, ...history] : [])].map((line) => `${line}\n`);
       },
-      table: () => formatTable(['FIELD', 'VALUE'], summaryRows(details)) + formatTable(runTitles, rows),
+      table: () => formatTable(['FIELD', 'VALUE'], summaryRows(details, job)) + formatTable(runTitles, rows),
       json: () => ({ ...details, runs: runs.map((run) => ({ ...run })) }),
       fields: (lines) => {
         lines.quoted('Status', status).quoted('Cron', cron).quoted('TimeZone', timeZone).quoted('Next', next);
@@ -62,16 +65,20 @@ const pause: Command = {
 the pause are not made up. See docs/develop/jobs.md.`,
   examples: ['job pause report --for=2h --why=migration', 'job pause report  # until "job resume"'],
   flags: [
-    valueFlag('for', '', 'Length of the pause, such as 2h or 3d; by default until it is resumed'),
+    valueFlag('for', '', 'Length of the pause, such as 2h, 3d or forever; by default until it is resumed'),
     valueFlag('why', '', 'Text that "job show" prints'),
     namespaceFlag,
   ],
   async run(context) {
     const { values } = context;
-    const forMs = values.isGiven('for') ? (parsePeriodMs(values.text('for')) ?? 0) : undefined;
+    const length = values.text('for') === 'forever' ? Number.POSITIVE_INFINITY : parsePeriodMs(values.text('for'));
+    const forMs = values.isGiven('for') ? (length ?? 0) : undefined;
     if (forMs !== undefined && forMs <= 0) throw badArgs('--for must be a positive duration, such as 30m, 2h or 3d');
     const job = await findJob(context, 'job pause');
-    await job.control.pause({ for: forMs, why: values.text('why') || undefined });
+    await job.control.pause({ for: forMs, why: values.text('why') || undefined }).catch((error: unknown) => {
+      if (!hasCode(error, 'invalid_argument')) throw error;
+      throw generalError(escapeControls(error.message.replace(/for: Infinity$/, '--for=forever')));
+    });
     const { pause: stored, runs } = await showJob(job);
     const running = runs[0]?.result === 'running' ? `; the run on ${formatIdentity(runs[0])} goes on` : '';
     context.sink.out(`${job.quoted} is paused until ${shorten(stored?.until) ?? 'it is resumed'}${running}\n`);
@@ -150,11 +157,15 @@ async function findJob(context: Context, command: string, { withSchedule = false
   const [job, other] = inNamespace.length > 0 ? inNamespace : shownAs(name);
   const quoted = escapeControls(JSON.stringify(name));
   if (job === undefined) {
-    throw generalError(`no job named ${quoted} has a schedule${withSchedule ? '' : ' or a run'}; see "leasectl jobs"`);
+    const namespace = escapeControls(context.values.text('namespace'));
+    const lacksSlash = context.values.isGiven('namespace') && /[^/]$/.test(namespace);
+    const hint = lacksSlash ? `did you mean --namespace=${namespace}/?` : 'see "leasectl jobs"';
+    throw generalError(`no job named ${quoted} has a schedule${withSchedule ? '' : ' or a run'}; ${hint}`);
   }
   if (other !== undefined) throw badArgs(`several namespaces have a job that is shown as ${quoted}; give --namespace`);
   const core = { ...(await context.client()).core, namespace: toBytes(job.namespace) };
-  return { control: new JobControl(core, job.name, formatIdentity({ host: hostname(), pid: process.pid })), quoted };
+  const control = new JobControl(core, job.name, formatIdentity({ host: hostname(), pid: process.pid }));
+  return { control, quoted, hasInstances: job.schedule?.attempts !== undefined };
 }
 
 async function showJob({ control, quoted }: FoundJob): Promise<JobDetails> {
@@ -163,11 +174,15 @@ async function showJob({ control, quoted }: FoundJob): Promise<JobDetails> {
   return details;
 }
 
-function summaryRows({ status, cron, timeZone, next, pause, missed }: JobDetails): readonly (readonly string[])[] {
+function summaryRows(details: JobDetails, { hasInstances }: FoundJob): readonly (readonly string[])[] {
+  const { status, failed, cron, timeZone, next, pause, missed } = details;
+  const time = formatOccurrence(failed);
+  const remedy = hasInstances ? `use "job run" with --at=${time}` : `call "once" with --occurrence=${time} --retry`;
   const why = pause?.why === undefined ? '' : `: ${pause.why}`;
   const until = shorten(pause?.until) ?? 'it is resumed';
   const rows = {
     status,
+    failed: failed && `${time}; to repeat it, ${remedy}`,
     paused: pause && `from ${shorten(pause.from)} until ${until}, by ${pause.by}${why}`,
     expression: cron && `${cron} in ${timeZone}`,
     next: shorten(next),

@@ -100,11 +100,13 @@ test("an operator pauses, runs and removes a service's job, and each act leaves 
 
   expect((await ctl('pause', '--for=soon')).err).toContain('--for must be a positive duration');
   expect((await ctl('pause', '--for=2h --why=migration')).out).toMatch(/^"service\/report" is paused until 20.*Z\n$/);
+  expect((await ctl('pause')).err).toMatch(/already paused until .*--for=forever/);
   expect((await rows('jobs service/'))[0][1]).toBe('paused');
   expect(await ctl('run')).toMatchObject({
     code: 1,
     err: expect.stringMatching(/: disk full\n {2}\| write failed\n$/),
   });
+  expect((await ctl('show')).out).toContain(`use "job run" with --at=${year}-01-01T00:00:00Z\n`);
   expect((await ctl('run')).out).toContain(`succeeded for ${year}-01-01T00:00:00Z on `);
   expect(await ctl('run')).toMatchObject({ code: 1, err: expect.stringMatching(/already succeeded.*add --force/) });
   expect([(await ctl('run', '--force')).code, runs]).toEqual([0, 3]);
@@ -115,6 +117,7 @@ test("an operator pauses, runs and removes a service's job, and each act leaves 
   for (const format of ['table', 'fields']) expect((await ctl('show', `-w ${format}`)).out).toContain('disk full');
   expect((await ctl('resume')).out).toBe(`"service/report" is resumed; its next time is ${year + 1}-01-01T00:00:00Z\n`);
   expect((await ctl('resume')).out).toContain('is not paused');
+  expect((await ctl('pause', '--for=forever')).out).toContain('until it is resumed');
   await schedule.close();
   await leasectl('unschedule service/report');
   expect((await ctl('run')).err).toContain('has no schedule');
@@ -132,8 +135,32 @@ test("an operator pauses, runs and removes a service's job, and each act leaves 
       { caller: 'audit', msg: 'job pause', why: 'migration', until: expect.stringMatching(/Z$/) },
       ...[1, 2, 3].map((attempt) => ({ msg: 'job run', occurrence: `${year}-01-01T00:00:00.000Z`, attempt })),
       { msg: 'job resume' },
+      { msg: 'job pause' },
       { msg: 'unschedule' },
     ]);
+});
+
+test('the list, job show and doctor name a failed time that a backfill has followed', async () => {
+  await using night = connect('night/');
+  await night.once('bk', { cron: '@yearly', timeZone: 'UTC' }, () => Promise.reject(new Error('no'))).catch(() => {});
+  await night.once('bk', { occurrence: '2020-01-01T00:00:00Z' }, () => {});
+  const time = `${new Date().getUTCFullYear()}-01-01T00:00:00Z`;
+  const [row] = await rows('jobs night/');
+  expect([row[1], row.at(-1)]).toEqual(['failed', `succeeded, but ${time} has failed`]);
+  expect((await leasectl('job show night/bk')).out).toMatch(
+    new RegExp(`^status +failed\nfailed +${time}; to repeat it, call "once" with --occurrence=${time} --retry\n`),
+  );
+  const finding = JSON.parse((await leasectl('doctor -w json')).out).find(({ check }) => check === 'jobs');
+  expect(finding).toMatchObject({ ok: false, says: expect.stringContaining(`night/bk: failed for ${time}`) });
+  expect((await leasectl('job show bk --namespace=night')).err).toContain('did you mean --namespace=night/?');
+  await night.delete({ prefix: 'once:' });
+});
+
+test.each([
+  ['job list', 'jobs'],
+  ['job unschedule a', 'unschedule'],
+])('%s points to %s', async (line, command) => {
+  expect((await leasectl(line)).err).toContain(`did you mean "${command}"?`);
 });
 
 test('a user sees the jobs that it may read, and no others', async () => {
