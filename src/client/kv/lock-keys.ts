@@ -35,8 +35,9 @@ export function leavesOutLocks<R extends Sparse<WireRange> & RangeOptions>(reque
   return request.withLocks !== true && (request.rangeEnd?.length ?? 0) > 0;
 }
 
-export function isLockKey({ key, lease, version }: Pick<KeyValue, 'key' | 'lease' | 'version'>): boolean {
-  return (lease !== 0n || version > 1n) && parseLockKey(keyText(key), lease, version > 1n) !== undefined;
+/** Data is often named by a random ID and put again. It must stay in ranges, so only the key's own lease counts. */
+export function isLockKey({ key, lease }: Pick<KeyValue, 'key' | 'lease'>): boolean {
+  return lease !== 0n && parseLockKey(keyText(key), lease) !== undefined;
 }
 
 /** etcd leaves the leases out of a response without values. Such a key may be a lock's although it shows no lease. */

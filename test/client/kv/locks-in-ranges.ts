@@ -66,7 +66,7 @@ export const cases: Readonly<Record<string, Case>> = {
 
   'a deletion spares the locks of all clients, unless it asks for them': async (client, other) => {
     const [own, others] = [await client.lock('a'), await other.readLock('a/1')];
-    await other.put((await other.lock('a/2')).key, 'without a lease');
+    await other.lock('a/2');
     for (const remove of deletions) {
       await putAll(client, ['a/0', 'a/1/total']);
       await putAll(client, ['a/z'], '1m');
@@ -77,6 +77,17 @@ export const cases: Readonly<Record<string, Case>> = {
     expect((await client.get(others.key))?.createRevision).toBe(others.token);
     expect((await client.delete(own.key)).deleted).toBe(1);
     expect((await client.delete(all, { withLocks: true })).deleted).toBe(2);
+  },
+
+  'data stays data when it is named like a lease ID and is put again': async (client) => {
+    const data = ['a/9f86d081884c7d65', 'a/9f86d081884c7d65-1'];
+    await using view = await client.view(all);
+    for (const ttl of ['1m', '2m']) await putAll(client, data, ttl);
+    await client.put('a/z', '');
+    for await (const _ of view.has('a/z') ? [] : view.changes()) if (view.has('a/z')) break;
+    expect(namesOf(view.entries())).toEqual([...data, 'a/z']);
+    expect(namesOf((await client.list(all, { keysOnly: true })).items)).toEqual([...data, 'a/z']);
+    expect([await client.count(all), (await client.delete(all)).deleted]).toEqual([3, 3]);
   },
 
   'a deletion spares locks that are taken while it runs': async (client, other) => {

@@ -139,7 +139,7 @@ export class KeyIndex {
     if (previous !== undefined && !this.#newLocks.delete(slot) && isLockVersion(previous)) {
       this.#locks.delete(previous.key, slot);
     }
-    const mayBeLock = version > 1 || (version === 1 && lease !== 0n);
+    const mayBeLock = version > 0 && lease !== 0n;
     if (mayBeLock && this.#newLocks.add(slot).size >= newLocksMax) this.#sortNewLocks();
   }
 
@@ -294,11 +294,9 @@ export function isValidSuccessor(
   return isLater && (next.version === 0 ? version > 0 : next.version === expected);
 }
 
-/** Whether the version is a value of a key that belongs to a lock or an election. */
+/** Whether the version is a value of a key that is named after its lease, as those of locks and elections are. */
 export function isLockVersion(version: KeyVersion): boolean {
-  const isRewritten = version.version > 1;
-  const mayBeLock = isRewritten || (version.version === 1 && version.hasLease);
-  return mayBeLock && parseLockKey(version.key, version.lease, isRewritten) !== undefined;
+  return version.version > 0 && version.hasLease && parseLockKey(version.key, version.lease) !== undefined;
 }
 
 export function sortedByKey(versions: readonly KeyVersion[]): KeyVersion[] {

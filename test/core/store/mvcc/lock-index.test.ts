@@ -17,9 +17,7 @@ test.each([1, 2, 3, 4])('the index of lock keys follows random writes, seed %i',
   let found = 0;
   const check = (machine, revision) => {
     const { kvs } = machine.range(range('b/', 'd', { revision }));
-    const expected = kvs.filter(({ key, lease, version }) =>
-      parseLockKey(String(Buffer.from(key)), lease, version > 1),
-    );
+    const expected = kvs.filter(({ key, lease }) => parseLockKey(String(Buffer.from(key)), lease));
     expect(machine.range(range('b/', 'd', { revision, onlyLockKeys: true })).kvs).toEqual(expected);
     found += expected.length;
   };
