@@ -348,7 +348,7 @@ export class RunningMember {
       for (const timer of this.#timers) clearInterval(timer);
       this.#loop.stop();
       await Promise.all(this.#listeners.map(({ listener }) => listener.close(0)));
-      if (this.#member.isPublished) await this.#updateLockMarkers();
+      await this.#updateLockMarkers();
     }
   }
 
@@ -393,7 +393,8 @@ export class RunningMember {
   }
 
   #updateLockMarkers(): Promise<void> {
-    return this.#lockMarkers.update(this.#node.machine, this.#member.recoveryWait.locksMs);
+    const foundMs = this.#member.isPublished ? 0 : this.#lockMarkers.locksLeftMs();
+    return this.#lockMarkers.update(this.#node.machine, Math.max(this.#member.recoveryWait.locksMs, foundMs));
   }
 
   /** A shortage can last for any time, and a supervisor that gave up waiting would stop a working voter. */
@@ -419,7 +420,10 @@ export class RunningMember {
     const { log, booted, peerPort } = this.#deps;
     const parts = { node: this.#node, member: this.#member, loop: this.#loop, integrity: this.#integrity };
     const listeners = this.#listeners.map(({ listener }) => listener);
-    shutDown({ ...parts, listeners, booted, peers: peerPort.peers, log }, enrollsAgain).then(
+    shutDown(
+      { ...parts, listeners, booted, peers: peerPort.peers, lockMarkers: this.#lockMarkers, log },
+      enrollsAgain,
+    ).then(
       () => this.#result.resolve(enrollsAgain ? 'enrollAgain' : 'stopped'),
       (error: unknown) => {
         log.error('stopping failed', { error });

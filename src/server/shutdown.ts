@@ -12,12 +12,14 @@ import { batchStreamMs } from '../proto/batch-limits.ts';
 import type { BootResources } from '../storage/boot.ts';
 import type { ClientListener } from '../transport/grpc/listener/client-listener.ts';
 import type { Peers } from '../transport/peer/peers.ts';
+import type { LockMarkers } from './bootstrap/lock-markers.ts';
 import type { LocalMember } from './local-member.ts';
 import type { Logger } from './log/logger.ts';
 import type { DiskIntegrity } from './maintenance/disk-integrity.ts';
 import { ShutdownDeadline } from './shutdown-deadline.ts';
 import type { TurnLoop } from './turn-loop.ts';
 
+const catchUpTimeoutMs = 500;
 const transferTimeoutMs = 2_000;
 /** Pending writes fail this long after the start of the shutdown, so that the disk has the rest of the deadline. */
 const writesMsMax = 3_500;
@@ -34,6 +36,7 @@ export interface ShutdownDeps {
   readonly booted: Pick<BootResources, 'repair' | 'storage'>;
   readonly peers: Peers;
   readonly listeners: readonly ClientListener[];
+  readonly lockMarkers: LockMarkers;
   readonly log: Logger;
 }
 
@@ -44,6 +47,7 @@ export async function shutDown(deps: ShutdownDeps, enrollsAgain: boolean): Promi
   await integrity.waitUntilSafeToStop(member);
   const deadline = new ShutdownDeadline(log);
   const writesEndMs = performance.now() + writesMsMax;
+  await deadline.waitFor('the newest entries', applyReleases(deps));
   await deadline.waitFor('the leadership transfer', transferLeadership(deps));
   await deadline.waitFor('client requests', drainRequests(deps, writesEndMs));
   // The last requests and writes may have found damage.
@@ -55,6 +59,16 @@ export async function shutDown(deps: ShutdownDeps, enrollsAgain: boolean): Promi
   await deadline.waitFor('the disk of --data-dir', storageClosed);
   if (enrollsAgain) deadline.cancel();
   log.info('stopped');
+}
+
+/**
+ * A script releases its lock and stops all members at once. A follower that has not applied the release would leave a
+ * marker, and the locks of the next cluster would wait for a TTL. So it catches up first, if it can.
+ */
+async function applyReleases({ node, member, lockMarkers }: ShutdownDeps): Promise<void> {
+  if (!lockMarkers.knowsOfLock || node.raft.role === 'leader') return;
+  const context = { timeoutMs: catchUpTimeoutMs, signal: AbortSignal.timeout(catchUpTimeoutMs) };
+  await member.barrier(context).catch(() => undefined);
 }
 
 async function transferLeadership({ node: { raft }, member, log }: ShutdownDeps): Promise<void> {

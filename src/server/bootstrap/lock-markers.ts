@@ -75,6 +75,11 @@ export class LockMarkers implements Predecessor {
     return Math.max(0, this.#foundUntilMs - Date.now());
   }
 
+  /** Whether a lock may be held, as far as this member has applied the log. */
+  get knowsOfLock(): boolean {
+    return this.#heldTtlMs > 0;
+  }
+
   /** The process may be killed before the next `update`, so a lock is marked as soon as it is applied. */
   onApplied(commands: readonly AppliedCommand[], lessor: Lessor): void {
     if (this.#markers.length === 0) return;
@@ -85,8 +90,8 @@ export class LockMarkers implements Predecessor {
   }
 
   /**
-   * Moves or deletes the markers. Call it only once the state is current: until a wait has begun, they are the only
-   * record of the predecessor's locks. `waitLeftMs` is what is left of that wait. Never rejects.
+   * Moves or deletes the markers. Until a wait has begun, they are the only record of the predecessor's locks. So
+   * `waitLeftMs` is what is left of that wait, and at least `locksLeftMs` until the state is current. Never rejects.
    */
   async update(machine: StateMachine, waitLeftMs: number): Promise<void> {
     if (this.#markers.length === 0) return;

@@ -6,7 +6,7 @@ import { cpSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { buildMemberFlags } from '../../../cluster/launcher/layout.ts';
-import { MemberProcess } from '../../../cluster/launcher/member-process.ts';
+import { MemberProcess, metric } from '../../../cluster/launcher/member-process.ts';
 import { Client } from '../../../src/client/client.ts';
 import { runLeasectl } from '../../tools/cli/run-leasectl.ts';
 import { RestoredCluster } from '../support/restored-cluster.ts';
@@ -137,4 +137,33 @@ test('a local cluster that is deleted waits only for a lock that was still held'
   await third.put('worker/7', 'alive', { ttl: '60s' });
   await third.lock('ledger', () => expect([held.held(), performance.now() > believesUntilMs]).toEqual([false, true]));
   await machine.stop('SIGTERM');
+});
+
+test('a follower that stops before it has applied a release leaves no wait behind', { tags: ['posix'] }, async () => {
+  const cluster = await RestoredCluster.create(3);
+  const members = cluster.layouts.map(
+    (layout) => new MemberProcess(layout, [...buildMemberFlags(layout, cluster.layouts), '--recovery-wait=']),
+  );
+  onTestFinished(async () => {
+    await Promise.all(members.map((member) => member.stop('SIGKILL')));
+    await cluster.remove();
+  });
+  const startEmpty = async () => {
+    for (const { dataDir } of cluster.layouts) rmSync(dataDir, { recursive: true, force: true });
+    for (const member of members) member.start();
+    await Promise.all(members.map((member) => member.ready(60_000)));
+  };
+  await startEmpty();
+  const leads = await Promise.all(members.map((member) => metric(member, 'etcd_server_is_leader')));
+  const [leader, follower] = [members[leads.indexOf(1)], members[leads.indexOf(0)]];
+  await using client = new Client({ endpoints: [leader.endpoint] });
+  await client.lock('ledger', { ttl: '60s' }, async () => {
+    await post(follower, '/v3/kv/range', { key: btoa('ledger') });
+    follower.signal('SIGSTOP');
+  });
+  await client.close();
+  await Promise.all(members.map((member) => member.stop('SIGTERM')));
+
+  await startEmpty();
+  expect((await runLeasectl(['recovery', 'status', `--endpoints=${leader.endpoint}`])).out).toBe('locks do not wait\n');
 });
