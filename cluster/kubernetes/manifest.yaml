@@ -14,7 +14,7 @@ spec:
     matchLabels:
       app.kubernetes.io/name: leasehold
       app.kubernetes.io/instance: "leasehold"
-      leasehold/template: "59748e05c37a"
+      leasehold/template: "0378e52ba714"
 ---
 # A rollout stops the next member even if a drain has just evicted another, so drains wait until it has finished.
 apiVersion: policy/v1
@@ -31,7 +31,7 @@ spec:
       app.kubernetes.io/name: leasehold
       app.kubernetes.io/instance: "leasehold"
     matchExpressions:
-      - {key: leasehold/template, operator: NotIn, values: ["59748e05c37a"]}
+      - {key: leasehold/template, operator: NotIn, values: ["0378e52ba714"]}
 ---
 apiVersion: v1
 kind: ServiceAccount
@@ -145,7 +145,7 @@ spec:
         app.kubernetes.io/instance: leasehold
         app.kubernetes.io/name: leasehold
         leasehold/separate-nodes: required
-        leasehold/template: "59748e05c37a"
+        leasehold/template: "0378e52ba714"
     spec:
       automountServiceAccountToken: false
       serviceAccountName: leasehold-founded

@@ -87,6 +87,7 @@ test('the documented commands create a cluster, replace a disk and restore a bac
   const leaderLost = String.raw`
     echo ---
     leasectl() { timeout 30 node dist/bin/leasectl.js "$@"; }
+    leasectl recovery end >&2
     lease=$(leasectl lease grant 9 | cut -d' ' -f2)
     date +'granted before %T.%3N' >&2
     exec 3< <(leasectl lease keep-alive $lease | while read said; do date +"%T.%3N $said" >&2; echo $said; done)
