@@ -74,7 +74,7 @@ async function commitGaps(server: Writer, txn: Txn, deletions: readonly Deletion
   for (const condition of conditions) {
     const found = await Promise.all(
       deletions.map(async (deletion) => {
-        const locks = await restartIfCompacted(() => findLockKeys(server, deletion));
+        const locks = await restartIfCompacted(() => findLockKeys(server, deletion, 'possible'));
         return { deletion, revision: locks.revision, gaps: toGaps(deletion, locks) };
       }),
     );
@@ -108,7 +108,7 @@ function toGaps({ key, rangeEnd }: WireRange, { keys }: LockKeys): readonly Wire
 function listData(server: Reader, { key, rangeEnd }: WireRange): Promise<readonly WireRange[]> {
   return restartIfCompacted(async () => {
     const keys: WireRange[] = [];
-    for await (const { kvs } of dataPages(server, { key, rangeEnd, keysOnly: true, limit: 10_000n })) {
+    for await (const { kvs } of dataPages(server, { key, rangeEnd, keysOnly: true, limit: 10_000n }, 'possible')) {
       for (const kv of kvs) keys.push({ key: kv.key, rangeEnd: noEnd });
     }
     return keys;

@@ -18,7 +18,7 @@ import { LeaseError } from '../errors.ts';
 import type { CallPlan, CallSettings } from '../transport/calls.ts';
 import { getHeader, type Sparse } from '../wire/codec.ts';
 import { commitAroundLocks, deleteAroundLocks, type Writer } from './around-locks.ts';
-import { dropLockKeys, findLockKeys, isLockKey, leavesOutLocks } from './lock-keys.ts';
+import { dropLockKeys, findLockKeys, isLockKey, leavesOutLocks, needsValue } from './lock-keys.ts';
 import type { RangeOptions } from './operations.ts';
 import { readerOf, restartIfCompacted } from './pages.ts';
 
@@ -100,7 +100,8 @@ export class DataCall {
     } catch (error) {
       // An error would hide that the writes have been applied. The count keeps the locks instead.
       if (this.#plan.kind === 'read' || !(error instanceof LeaseError)) throw error;
-      return { ...response, kvs: response.kvs.filter((kv) => !isLockKey(kv)) };
+      const kvs = response.kvs.filter((kv) => (request.keysOnly === true && needsValue(kv)) || !isLockKey(kv));
+      return { ...response, kvs };
     }
   }
 }

@@ -5,6 +5,7 @@
  */
 import type { KeyValue, RangeRequest, RangeResponse, TxnRequest, TxnResponse } from '../../proto/generated/messages.ts';
 import { leaseOfLockKey, parseLockKey } from '../../proto/lock-key.ts';
+import { decodeIdentity } from '../listing/identity.ts';
 import { concatBytes, type WireRange } from '../values.ts';
 import { getHeader, type Sparse } from '../wire/codec.ts';
 import { keyHas } from './guard.ts';
@@ -22,6 +23,12 @@ export interface LockKeys {
   readonly revision: bigint;
 }
 
+/**
+ * A service that registers as `NAME/LEASE` with its address looks like a candidate of Go's election. A read must show
+ * the service, so it leaves out only `certain` keys. A deletion must not depose a leader, so it spares `possible` ones.
+ */
+export type Certainty = 'certain' | 'possible';
+
 const pageSize = 1_000n;
 const zero = Uint8Array.of(0);
 
@@ -36,8 +43,19 @@ export function leavesOutLocks<R extends Sparse<WireRange> & RangeOptions>(reque
 }
 
 /** Data is often named by a random ID and put again. It must stay in ranges, so only the key's own lease counts. */
-export function isLockKey({ key, lease }: Pick<KeyValue, 'key' | 'lease'>): boolean {
+function isNamedAfterLease({ key, lease }: Pick<KeyValue, 'key' | 'lease'>): boolean {
   return lease !== 0n && parseLockKey(keyText(key), lease) !== undefined;
+}
+
+/** Whether the key is just `NAME/LEASE`, without a mode or a serial. Only its value can show that it is a lock's. */
+export function needsValue(kv: Pick<KeyValue, 'key' | 'lease'>): boolean {
+  return isNamedAfterLease(kv) && /\/-?[0-9a-f]+$/.test(keyText(kv.key));
+}
+
+/** Go's mutex and the Lock service write an empty value. HTTP locks and `leasectl lock` write an identity. */
+export function isLockKey(kv: Pick<KeyValue, 'key' | 'lease' | 'value'>, certainty: Certainty = 'certain'): boolean {
+  if (certainty === 'possible' || !needsValue(kv)) return isNamedAfterLease(kv);
+  return kv.value.length === 0 || decodeIdentity(kv.value).host !== undefined;
 }
 
 /** etcd leaves the leases out of a response without values. Such a key may be a lock's although it shows no lease. */
@@ -46,14 +64,21 @@ function needsLease({ key, lease }: KeyValue): boolean {
 }
 
 /** Reads at the request's `revision`, by default the latest. */
-export async function findLockKeys(reader: Reader, request: Sparse<RangeRequest> & WireRange): Promise<LockKeys> {
+export async function findLockKeys(
+  reader: Reader,
+  request: Sparse<RangeRequest> & WireRange,
+  certainty: Certainty = 'certain',
+): Promise<LockKeys> {
   const { key, rangeEnd, serializable = false } = request;
   const query = { key, rangeEnd, serializable, revision: request.revision ?? 0n, onlyLockKeys: true, limit: pageSize };
   let page = await reader.range({ ...query, keysOnly: true });
   const revision = query.revision || getHeader(page).revision;
-  const toKeys = (kvs: readonly KeyValue[]): Uint8Array[] => kvs.filter(isLockKey).map((kv) => kv.key);
-  // etcd ignores `onlyLockKeys`. A comparison saves reading a large range that has no leases.
-  if (!page.kvs.every(isLockKey) && (page.more || page.kvs.some(needsLease))) {
+  const toKeys = (kvs: readonly KeyValue[]): Uint8Array[] =>
+    kvs.filter((kv) => isLockKey(kv, certainty)).map((kv) => kv.key);
+  if (certainty === 'certain' && page.kvs.some(needsValue)) {
+    page = await reader.range({ ...query, revision });
+  } else if (!page.kvs.every(isNamedAfterLease) && (page.more || page.kvs.some(needsLease))) {
+    // etcd ignores `onlyLockKeys`. A comparison saves reading a large range that has no leases.
     const compare = [{ ...keyHas(key, 'lease', 0n), rangeEnd }];
     const hasNoLeases = page.more && (await reader.txn({ compare })).succeeded;
     if (hasNoLeases) return { keys: toKeys(page.kvs), revision };
@@ -62,7 +87,7 @@ export async function findLockKeys(reader: Reader, request: Sparse<RangeRequest>
   const keys = toKeys(page.kvs);
   for (let last = page.kvs.at(-1); page.more && last !== undefined; last = page.kvs.at(-1)) {
     // A member scans the rest of the range for each page of a long list of locks.
-    const limit = page.kvs.every(isLockKey) ? 10n * pageSize : pageSize;
+    const limit = page.kvs.every(isNamedAfterLease) ? 10n * pageSize : pageSize;
     page = await reader.range({ ...query, key: keyAfter(last.key), revision, limit });
     keys.push(...toKeys(page.kvs));
   }
@@ -79,9 +104,12 @@ export async function dropLockKeys(
   reader: Reader,
   request: Sparse<RangeRequest> & WireRange,
   kvs: readonly KeyValue[],
+  certainty: Certainty = 'certain',
 ): Promise<readonly KeyValue[]> {
-  const others = kvs.filter((kv) => !isLockKey(kv));
   // One lease shows that the server reports them.
-  const isCertain = request.keysOnly !== true || kvs.some(({ lease }) => lease !== 0n) || !others.some(needsLease);
-  return isCertain ? others : withoutKeys(others, (await findLockKeys(reader, request)).keys);
+  const lacksLeases = request.keysOnly === true && kvs.every(({ lease }) => lease === 0n) && kvs.some(needsLease);
+  const lacksValues = request.keysOnly === true && certainty === 'certain' && kvs.some(needsValue);
+  const others = kvs.filter((kv) => (lacksValues && needsValue(kv)) || !isLockKey(kv, certainty));
+  if (!lacksLeases && !lacksValues) return others;
+  return withoutKeys(others, (await findLockKeys(reader, request, certainty)).keys);
 }

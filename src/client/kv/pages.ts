@@ -7,7 +7,7 @@ import { hasCode, invalidArgument } from '../errors.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import { checkNonNegativeInt64, type KeyRange, type WireRange, wireRange } from '../values.ts';
 import { getHeader, type RequestOf, type ResponseOf } from '../wire/codec.ts';
-import { dropLockKeys, keyAfter, leavesOutLocks, type Reader } from './lock-keys.ts';
+import { type Certainty, dropLockKeys, keyAfter, leavesOutLocks, type Reader } from './lock-keys.ts';
 import type { RangeOptions, ReadOptions } from './operations.ts';
 import { decodeOptions, KeyValue } from './results.ts';
 
@@ -74,11 +74,11 @@ export function readerOf({ calls }: Core, settings: CallSettings): Reader {
 }
 
 /** Like `wirePages`, without the keys of locks. */
-export async function* dataPages(reader: Reader, request: PageRequest & WireRange): WirePages {
+export async function* dataPages(reader: Reader, request: PageRequest & WireRange, certainty?: Certainty): WirePages {
   for await (const { kvs, revision } of wirePages(reader, request.key, (key) => ({ ...request, key }))) {
     const [first, last] = [kvs[0], kvs.at(-1)];
     const page = first && last && { ...request, key: first.key, rangeEnd: keyAfter(last.key), revision };
-    yield { kvs: page === undefined ? kvs : await dropLockKeys(reader, page, kvs), revision };
+    yield { kvs: page === undefined ? kvs : await dropLockKeys(reader, page, kvs, certainty), revision };
   }
 }
 

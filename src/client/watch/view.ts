@@ -44,7 +44,8 @@ export class View<T = Uint8Array> implements AsyncDisposable {
   ) {
     const { namespace } = pool.core;
     const isDataOnly = leavesOutLocks({ ...wireRange(range, namespace), withLocks });
-    this.#isLeftOut = ({ key, lease }) => isDataOnly && isLockKey({ key: concatBytes(namespace, key), lease });
+    this.#isLeftOut = ({ key, lease, bytes }) =>
+      isDataOnly && isLockKey({ key: concatBytes(namespace, key), lease, value: bytes });
     for (const kv of initial.items) if (!this.#isLeftOut(kv)) this.#map.set(keyId(kv.key), kv);
     this.#revision = initial.revision;
     this.#watch = new Watch<T>(pool, range, { from: initial.revision + 1n, codec, progress: true });

@@ -40,4 +40,22 @@ describe.each(Object.keys(targets))('%s', { timeout: 120_000 }, (name) => {
     expect(await leasectl('del invoice/ --prefix')).toBe('0\n');
     expect(await leasectl('del invoice/ --prefix --with-locks')).toBe('1\n');
   });
+
+  test('leasectl shows a service that is named after its lease, and says that del has kept it', async () => {
+    const client = connect('');
+    const leasectl = (line) => runLeasectl([`--endpoints=${target.endpoints[0]}`, ...line.split(' ')]);
+    const { id: lease } = await client.session({ ttl: '1m' });
+    const key = `workers/${lease.toString(16)}`;
+    await client.put(key, '10.0.0.7:80', { lease });
+    await client.lock('workers/setup');
+    for (const flag of ['--limit=1', '--stream']) {
+      expect((await leasectl(`get workers/ --prefix --keys-only ${flag}`)).out).toBe(`${key}\n\n`);
+    }
+    expect(await leasectl('del workers/ --prefix')).toMatchObject({
+      out: '0\n',
+      err: 'Kept 2 keys that may belong to a lock or an election; --with-locks deletes such keys.\n',
+    });
+    expect(await leasectl('del workers/ --prefix --with-locks')).toMatchObject({ out: '2\n', err: '' });
+    expect(await leasectl('del workers/ --prefix')).toMatchObject({ out: '0\n', err: '' });
+  });
 });

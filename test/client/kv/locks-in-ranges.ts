@@ -90,6 +90,45 @@ export const cases: Readonly<Record<string, Case>> = {
     expect([await client.count(all), (await client.delete(all)).deleted]).toEqual([3, 3]);
   },
 
+  'reads show a service that is named after its lease, and a deletion spares it': async (client, other) => {
+    const { id: lease } = await other.session({ ttl: '1m' });
+    const id = lease.toString(16);
+    const services = [`a/election/${lease}`, `a/workers/${id}`];
+    const data = [...services, 'a/z'];
+    await using view = await client.view(all);
+    for (const key of services) await other.put(key, '10.0.0.7:80', { lease });
+    await other.put(`a/go-mutex/${id}`, '', { lease });
+    await other.put(`a/http-lock/${id}`, '{"client":"leasehold","host":"10.0.0.7","pid":0}', { lease });
+    await other.election('a/leader').campaign('10.0.0.7:80').next();
+    await client.put('a/z', '');
+    for (const keysOnly of [false, true]) {
+      for (const limit of [0, 1, 2]) {
+        const { items, count } = await client.list(all, { keysOnly, limit });
+        expect([namesOf(items), count]).toEqual([data.slice(0, limit || 3), 3]);
+      }
+      expect(namesOf(await Array.fromAsync(client.scan(all, { keysOnly, pageSize: 2 })))).toEqual(data);
+    }
+    expect([await client.count(all), await client.count({ prefix: 'a/workers/' })]).toEqual([3, 1]);
+    const { responses } = await client
+      .txn()
+      .then((t) => [t.put('b', ''), t.count(all), t.list(all, { keysOnly: true })])
+      .commit();
+    expect([responses[1], namesOf(responses[2].items)]).toEqual([3, data]);
+    for await (const _ of view.has('a/z') ? [] : view.changes()) if (view.has('a/z')) break;
+    await using laterView = await client.view(all);
+    expect([namesOf(view.entries()), namesOf(laterView.entries())]).toEqual([data, data]);
+    let locks = 0;
+    for (const remove of deletions) {
+      // After three races, the call deletes by name.
+      for (const racesMax of [0, 3]) {
+        await client.put('a/z', '');
+        let races = 0;
+        const stop = beforeEachWrite(client, async () => races++ < racesMax && other.lock(`a/${locks++}`));
+        expect(namesOf((await remove(client).finally(stop)).prev)).toEqual(['a/z']);
+      }
+    }
+  },
+
   'a deletion spares locks that are taken while it runs': async (client, other) => {
     let locks = 0;
     for (const remove of deletions) {

@@ -2,11 +2,14 @@
 import type { Client } from '../../../client/client.ts';
 import { LeaseError } from '../../../client/errors.ts';
 import { DataCall } from '../../../client/kv/data-calls.ts';
+import { findLockKeys, leavesOutLocks } from '../../../client/kv/lock-keys.ts';
+import { readerOf } from '../../../client/kv/pages.ts';
 import { streamResponses } from '../../../client/transport/server-stream.ts';
-import type { RequestOf } from '../../../client/wire/codec.ts';
+import type { WireRange } from '../../../client/values.ts';
+import { getHeader, type RequestOf } from '../../../client/wire/codec.ts';
 import { administrative } from '../../../proto/administrative.ts';
 import type { KeyValue, RangeResponse } from '../../../proto/generated/messages.ts';
-import { type Command, requireOneArgument } from '../context.ts';
+import { type Command, type Context, requireOneArgument } from '../context.ts';
 import { badArgs, generalError } from '../exit.ts';
 import { switchFlag, valueFlag } from '../flags.ts';
 import { deleteFlags, deleteRequest, getFlags, getRequest, putFlags, putRequest } from '../kv-requests.ts';
@@ -114,9 +117,26 @@ const del: Command = {
   async run(context) {
     const request = deleteRequest(context.args, context.values);
     const plan = { kind: 'once', metadata: administrative } as const;
-    context.output.show(deleteView(await callOnKeys(context, 'deleteRange', request, plan)));
+    const response = await callOnKeys(context, 'deleteRange', request, plan);
+    context.output.show(deleteView(response));
+    if (leavesOutLocks(request)) await reportKeptKeys(context, request, getHeader(response).revision);
   },
 };
+
+/** The read is cheap even on etcd, because the deletion at `revision` has left little else in the range. */
+async function reportKeptKeys(context: Context, range: WireRange, revision: bigint): Promise<void> {
+  const { core } = await context.client();
+  const request = addNamespace({ ...range, revision }, core.namespace);
+  try {
+    const { keys } = await findLockKeys(readerOf(core, { signal: context.interrupted }), request, 'possible');
+    if (keys.length === 0) return;
+    const kept = keys.length === 1 ? '1 key' : `${keys.length} keys`;
+    context.sink.err(`Kept ${kept} that may belong to a lock or an election; --with-locks deletes such keys.\n`);
+  } catch (error) {
+    // An error would hide that the deletion has been applied.
+    if (!(error instanceof LeaseError)) throw error;
+  }
+}
 
 const compaction: Command = {
   name: 'compaction',
