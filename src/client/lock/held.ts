@@ -357,6 +357,8 @@ export class Held implements AsyncDisposable {
 
   #onDeleted(cause: DeletionCause | undefined): void {
     this.#deletionCause = cause;
+    // After a pause, the deletion may be seen before the lease's timeout, whose error names the cause and the remedy.
+    this.checkForLoss();
     this.#lose(cause === 'expired' || cause === 'revoked' ? 'lease' : 'deleted', keyDeletedError());
   }
 }
