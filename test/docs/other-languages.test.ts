@@ -73,6 +73,17 @@ test.for([
   },
 );
 
+test('the Go program notices an unlock', async ({ skip }) => {
+  if (isMissing('go')) skip('go is not installed');
+  const { folder, asTeam, run } = await startTeam();
+  const file = join(folder, 'sample.go');
+  writeFileSync(file, sampleOf('Go').replace(/\/\/ work here, and stop when (\S+) is closed/, '; <-$1'));
+  const program = run(await buildGo(file));
+  await expect.poll(() => program.output, patiently).toContain('token');
+  expect(asTeam('unlock', 'billing')).toContain('released');
+  expect(await Promise.race([program.exited, sleep(10_000, 'still working')])).toBe(0);
+});
+
 const examples = [
   ['lock.py', 'python3', ['600']],
   ['curl-lock.sh', 'curl', ['sh', '-c', 'echo "locked with token $LEASEHOLD_LOCK_TOKEN"; exec sleep 600']],
