@@ -227,10 +227,11 @@ function jsonPage(value: object, status = 200): Page {
 
 const notFound: Page = { status: 404, type: textType, body: '404 page not found\n' };
 const notAllowed: Page = { status: 405, type: textType, body: 'Method Not Allowed\n', allow: 'GET' };
-/** Error responses under /v3/, as etcd's gateway sends them. */
-const apiPages: Readonly<Record<'notFound' | 'notAllowed', Page>> = {
+/** Error responses under /v3/, as etcd's gateway sends them. `postOnly` is for /v1/, which etcd lacks. */
+const apiPages: Readonly<Record<'notFound' | 'notAllowed' | 'postOnly', Page>> = {
   notFound: errorPage(new RpcError('NotFound', 'Not Found')),
   notAllowed: errorPage(new RpcError('Unimplemented', 'Method Not Allowed')),
+  postOnly: { ...errorPage(new RpcError('Unimplemented', 'Method Not Allowed; use POST')), status: 405, allow: 'POST' },
 };
 
 function errorPage(error: RpcError): Page {

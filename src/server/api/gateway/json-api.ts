@@ -36,7 +36,7 @@ export interface JsonApiOptions extends Pick<Api, 'metrics' | 'onBug'> {
   readonly streamBufferBytesMax: number;
 }
 
-export type RouteMatch = Route | 'notFound' | 'notAllowed';
+export type RouteMatch = Route | 'notFound' | 'notAllowed' | 'postOnly';
 
 const tooLargeText = 'grpc: received message larger than max';
 
@@ -61,7 +61,8 @@ export class JsonApi {
     const current = path.startsWith('/v3beta/') ? path.replace('/v3beta/', '/v3/') : path;
     const route = this.#routes.get(current);
     if (route === undefined) return current.startsWith('/v3/') ? 'notFound' : undefined;
-    return method === 'POST' ? route : 'notAllowed';
+    if (method === 'POST') return route;
+    return current.startsWith('/v1/') ? 'postOnly' : 'notAllowed';
   }
 
   serve(

@@ -79,6 +79,19 @@ test('a waiter that hangs up leaves no key and no lease', async () => {
   await expect.poll(() => [member.state.keyCount, member.state.lessor.count, member.hub.count]).toEqual([1, 1, 0]);
 });
 
+test('a failed renewal suggests a command with the name of the lock', async () => {
+  const { call } = await start();
+  const { id } = await call('acquire', { name: 'café/order 7' });
+  await call('release', { id });
+  expect((await call('renew', { id })).message).toContain("`leasectl why 'café/order 7'`");
+});
+
+test('a method other than POST gets 405', async () => {
+  const { fixture } = await start();
+  const { status, headers } = await httpRequest(fixture.port, '/v1/locks/acquire', '', { method: 'GET' });
+  expect([status, headers.allow]).toEqual([405, 'POST']);
+});
+
 test('a waiter whose key is deleted is told to try again', async () => {
   const { member, post, call, keys } = await start();
   await call('acquire', { name: 'x' });

@@ -6,6 +6,8 @@
  * releases no lock).
  */
 import { splitInt64 } from '../../../../base/binary/protobuf.ts';
+import { asBuffer } from '../../../../base/bytes.ts';
+import { shell } from '../../../../base/shell.ts';
 import type { RevocationRecord } from '../../../../core/node/lease-history.ts';
 import { leaveCommand } from '../../../../core/state/lock/queue.ts';
 import { defaultRange } from '../../../../core/store/mvcc/range.ts';
@@ -26,7 +28,6 @@ const causes: Readonly<Record<RevocationRecord['cause'], string>> = {
   revoked: 'its lease was revoked',
   emptied: 'it was released or unlocked',
 };
-const remedy = '`leasectl why NAME` has the details';
 /** The longest wait for the entry that tells why a lock was lost. */
 const explainMsMax = 500;
 
@@ -90,6 +91,8 @@ async function explainLoss(member: Member, id: LockId, { signal }: CallContext):
   const find = (): RevocationRecord | undefined => member.leaseHistory.findRevocation(id.lease);
   if (find() === undefined) await member.barrier({ timeoutMs: explainMsMax, signal }).catch(() => {});
   const revocation = find();
+  const key = asBuffer(id.key).toString();
+  const remedy = `\`${shell`leasectl why ${key.slice(0, key.lastIndexOf('/'))}`}\` has the details`;
   if (revocation !== undefined) return `${causes[revocation.cause]}; ${remedy}`;
   const isFromBeforeRecovery = id.token <= member.state.scalars.get('recoveryRevision');
   return isFromBeforeRecovery ? 'the cluster was recovered after it was acquired' : `it has ended; ${remedy}`;
