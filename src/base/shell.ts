@@ -15,3 +15,18 @@ export function shell(parts: TemplateStringsArray, ...values: readonly string[])
     return `${text}${isLastArgument && value.startsWith('-') ? '-- ' : ''}${shellWord(value)}${rest}`;
   }, parts[0] ?? '');
 }
+
+interface Suggestion {
+  readonly name?: string | undefined;
+  /** The `--namespace` that the user gave. Without it, the name would mean another key. */
+  readonly namespace?: string | undefined;
+  readonly token?: bigint | string | undefined;
+}
+
+/** Returns a complete command of leasectl, in double quotes. */
+export function suggest(command: string, { name, namespace, token }: Suggestion): string {
+  const flags = Object.entries({ namespace, token }).map(([flag, value]) =>
+    value === undefined ? '' : ` --${flag}=${shellWord(String(value))}`,
+  );
+  return `"leasectl ${command}${flags.join('')}${name === undefined ? '' : shell` ${name}`}"`;
+}

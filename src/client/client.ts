@@ -427,7 +427,8 @@ export class Client extends LeaseClient implements AsyncDisposable {
 
   /**
    * Releases a lock that another process holds, and returns the holders that it released: all, or the one with `token`.
-   * Their signals abort, but the next holder does not wait for them to stop.
+   * Their signals abort, but the next holder does not wait for them to stop. Without `token`, rejects if a holder's key
+   * may be data.
    */
   unlock(name: KeyLike, options: UnlockOptions = {}): Promise<readonly LockHolder[]> {
     const caller = formatIdentity(this.#locks.identify({}));

@@ -55,6 +55,14 @@ export function parseLockKey(key: string, lease: bigint, isRewritten = false): L
 }
 
 /**
+ * Whether a key of a queue is there only because it was put again. A resumed election has such a key, but so does data
+ * such as `session/9f86d081884c7d65` whose TTL was refreshed.
+ */
+export function mayBeData(key: string, lease: bigint): boolean {
+  return parseLockKey(key, lease) === undefined && !key.includes('-', key.lastIndexOf('/'));
+}
+
+/**
  * Whether a key that begins with `NAME/` is in the queue of `NAME`, as opposed to data or the key of a longer name.
  * `key` has a character for each byte.
  */

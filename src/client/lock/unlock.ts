@@ -1,11 +1,15 @@
 /** Implements `client.unlock`, which deletes the keys of a lock's holders. */
 
 import { administrative } from '../../proto/administrative.ts';
+import { mayBeData } from '../../proto/lock-key.ts';
 import { usageError } from '../arguments/check.ts';
 import { Deadline } from '../deadline.ts';
+import { LeaseError } from '../errors.ts';
 import type { LeaseContext } from '../lease/lease.ts';
+import { escapeControls } from '../listing/escape.ts';
 import { encodeIdentity } from '../listing/identity.ts';
 import type { LockHolder } from '../listing/read.ts';
+import { decodeUtf8 } from '../listing/text.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import { concatBytes, type KeyLike, toBytes } from '../values.ts';
 import type { Cleanup } from './cleanup.ts';
@@ -37,8 +41,11 @@ export async function unlock(
   const released: LockHolder[] = [];
   const scanning = { ...options, timeout: deadline.timeoutMs, prefix: queue.key };
   for await (const { holders } of scanLocks(context, scanning, { withoutHeld: true })) {
-    for (const holder of holders) {
-      if (!isDirectlyUnder(queue, holder.key) || (token !== undefined && holder.token !== token)) continue;
+    const own = holders.filter(({ key }) => isDirectlyUnder(queue, key));
+    const doubtful = own.find(({ key, lease }) => mayBeData(decodeUtf8(key), lease));
+    if (token === undefined && doubtful !== undefined) throw mayBeDataError(doubtful);
+    for (const holder of own) {
+      if (token !== undefined && holder.token !== token) continue;
       // The value of an election's key or of another client's lock is not ours to change.
       const { host, pid, label, slot } = holder;
       // The slot stays claimed if the deletion fails.
@@ -49,4 +56,12 @@ export async function unlock(
     }
   }
   return released;
+}
+
+/** `leasectl unlock` reads the holder from the cause, and replaces what follows the last semicolon. */
+function mayBeDataError(holder: LockHolder): LeaseError {
+  const key = escapeControls(JSON.stringify(decodeUtf8(holder.key)));
+  const problem = `the key ${key} blocks the lock, but may be data or a resumed election, so nothing was deleted`;
+  const remedy = `to delete it, call unlock with { token: ${holder.token}n }`;
+  return new LeaseError('invalid_argument', `${problem}; ${remedy}`, { cause: holder });
 }

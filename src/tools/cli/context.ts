@@ -102,6 +102,17 @@ export function requireOneArgument({ args }: Context, message: string): string {
   return text;
 }
 
+/** The `--namespace` that a suggested command must repeat. A team's file supplies its default again. */
+export function givenNamespace({ values }: Context): string | undefined {
+  return values.isGiven('namespace') ? values.text('namespace') : undefined;
+}
+
+/** The rest of a name that begins with the namespace, or else undefined. */
+export function afterNamespace({ values }: Context, name: string): string | undefined {
+  const namespace = values.text('namespace');
+  return namespace !== '' && name.startsWith(namespace) ? name.slice(namespace.length) : undefined;
+}
+
 export function requireNoArguments({ args }: Context, message: string): void {
   if (args.length > 0) throw badArgs(message);
 }

@@ -1,8 +1,10 @@
 /** Runs the queries of `leasectl why` over gRPC. Keys are relative to a namespace. */
 
+import { suggest } from '../../base/shell.ts';
 import type { Timer } from '../../client/clock.ts';
 import type { Core } from '../../client/core.ts';
 import { hasCode, LeaseError } from '../../client/errors.ts';
+import { escapeControls } from '../../client/listing/escape.ts';
 import type { HoldTimesReader } from '../../client/listing/held.ts';
 import { concatBytes, hasPrefix, toBytes, withoutNamespace } from '../../client/values.ts';
 import { WatchStreamPool } from '../../client/watch/stream-pool.ts';
@@ -29,20 +31,34 @@ interface KeyRange {
 const progressIntervalMs = 50;
 const oldestFirst = { sortTarget: SortTarget.CREATE, sortOrder: SortOrder.ASCEND };
 
-export async function openWhySources(context: Context, namespace: string): Promise<Sources<WireReport>> {
+export async function openWhySources(
+  context: Context,
+  namespace: string,
+  givenNamespace?: string,
+): Promise<Sources<WireReport>> {
   const members = await listMemberEndpoints(context);
-  return new WhySources(context, (await context.client()).core, members, namespace);
+  return new WhySources(context, (await context.client()).core, members, namespace, givenNamespace);
 }
 
 class WhySources implements Sources<WireReport> {
+  readonly givenNamespace: string | undefined;
   readonly #context: Context;
   readonly #core: Core;
   readonly #members: readonly MemberEndpoint[];
   readonly #namespace: string;
   /** Set when a read has found no leader, so that later ones do not wait for one again. */
   #isLocal = false;
+  /** The name that was replayed last. */
+  #name: string | undefined;
 
-  constructor(context: Context, core: Core, members: readonly MemberEndpoint[], namespace: string) {
+  constructor(
+    context: Context,
+    core: Core,
+    members: readonly MemberEndpoint[],
+    namespace: string,
+    givenNamespace: string | undefined,
+  ) {
+    this.givenNamespace = givenNamespace;
     this.#context = context;
     this.#core = core;
     this.#members = members;
@@ -58,6 +74,7 @@ class WhySources implements Sources<WireReport> {
   }
 
   async replay(name: string, tracker: HolderTracker): Promise<Replayed> {
+    this.#name = name;
     // The range covers the key itself and its lock queue, because `0` is the character after `/`.
     const range = { key: toBytes(this.#namespace + name), rangeEnd: toBytes(`${this.#namespace}${name}0`) };
     const current = await this.#readRevision(range);
@@ -80,7 +97,8 @@ class WhySources implements Sources<WireReport> {
     } catch (error) {
       if (!(error instanceof LeaseError)) throw error;
       if (error.code === 'permission_denied') {
-        const remedy = '"leasectl locks NAME" shows a lock\'s holder without its lease';
+        const command = suggest('locks', { name: this.#name, namespace: this.givenNamespace });
+        const remedy = `${escapeControls(command)} shows a lock's holder without its lease`;
         throw generalError(`${formatError(error)}; the lease has a key that the user may not read. ${remedy}`);
       }
       const failure = error.code === 'unimplemented' ? 'does not support this query' : 'is not responding';

@@ -1,9 +1,9 @@
 /** Explains a lease, key, lock or job, for `leasectl why` and the console. The caller supplies the queries. */
 
-import { shell } from '../../base/shell.ts';
+import { suggest } from '../../base/shell.ts';
 import type { HeldTime, HoldTimesReader } from '../../client/listing/held.ts';
 import { formatIdentity } from '../../client/listing/identity.ts';
-import { parseLockKey, parseSuffix } from '../../proto/lock-key.ts';
+import { mayBeData, parseLockKey, parseSuffix } from '../../proto/lock-key.ts';
 import { inferCause, type TimeFormatter } from './conclusion.ts';
 import { type Holder, type HolderHistory, HolderTracker, type Waiter } from './holders.ts';
 import { findJobLock, jobRows, type ValueReader } from './job.ts';
@@ -21,6 +21,8 @@ const leaseIdPattern = /^(?:0x)?([0-9a-f]{1,16})$/i;
 
 /** Implemented over gRPC in tools/cli/why-sources.ts, and over the JSON API in tools/console/why.ts. */
 export interface Sources<R extends MemberReport> {
+  /** The `--namespace` for suggested commands. */
+  readonly givenNamespace?: string | undefined;
   /** Milliseconds since 1970. */
   nowMs(): number;
   /** Returns one report per member. */
@@ -119,9 +121,14 @@ async function explainQueue<R extends MemberReport>(
     rows.push(...holderRows({ ...holder, isLocal }, explanation?.timeline, explanation?.rows));
   }
   if (holders.length === 0) rows.push([name, isLocal ? 'no holder' : 'no holder since the last compaction']);
-  rows.push(...modeRows(name, present), ...otherKeyRows(name, others), ...waiterRows(waiting));
-  if (waiting.length > 0) {
-    rows.push(['  if stuck', '"leasectl unlock" releases this lock, and no other of its holder']);
+  const namespace = sources.givenNamespace;
+  const doubts = dataRows(queue, namespace);
+  rows.push(...modeRows(name, present), ...doubts, ...otherKeyRows(name, others, namespace), ...waiterRows(waiting));
+  if (waiting.length > 0 && !present.some((holder) => isDoubtful(name, holder))) {
+    rows.push([
+      '  if stuck',
+      `${suggest('unlock', { name, namespace })} releases this lock, and no other of its holder`,
+    ]);
   }
   return { type: 'key', holders, waiting, isLocal, rows };
 }
@@ -159,13 +166,31 @@ function modeRows(name: string, present: readonly Holder[]): readonly Row[] {
     : [];
 }
 
-function otherKeyRows(name: string, others: readonly string[]): readonly Row[] {
+function isDoubtful(name: string, { key, lease }: Waiter): boolean {
+  return key !== name && mayBeData(key, lease);
+}
+
+/** Names the first key of the queue that may be data. `unlock` can delete it only if it is a holder. */
+function dataRows({ name, present, waiting }: Queue, namespace: string | undefined): readonly Row[] {
+  const doubt = 'but may be data or a resumed election: it is not named after its lease';
+  const holder = present.find((each) => isDoubtful(name, each));
+  if (holder !== undefined) {
+    return [
+      [holder.key, `blocks the lock, ${doubt}`],
+      ['  to delete it', suggest('unlock', { name, namespace, token: holder.token })],
+    ];
+  }
+  const waiter = waiting.find((each) => isDoubtful(name, each));
+  return waiter === undefined ? [] : [[waiter.key, `blocks later requests for the lock, ${doubt}`]];
+}
+
+function otherKeyRows(name: string, others: readonly string[], namespace: string | undefined): readonly Row[] {
   const [oldest] = others;
   if (oldest === undefined) return [];
   const keys = `${oldest}${others.length === 1 ? '' : ` and ${others.length - 1} more`}`;
   return [
     [`${name}/`, `has other keys, for which only Go's mutex and election would wait: ${keys}`],
-    ['  see', `"${shell`leasectl locks ${`${name}/`}`}" for the locks among them`],
+    ['  see', `${suggest('locks', { name: `${name}/`, namespace })} for the locks among them`],
   ];
 }
 

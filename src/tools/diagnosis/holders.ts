@@ -98,6 +98,7 @@ export class HolderTracker {
     const identity = isInQueue ? decodeIdentity(kv.value) : undefined;
     if (isPut && previous?.lease === lease && previous.token === token) {
       previous.identity = identity;
+      if (isInQueue) this.#requeue(key, previous, revision);
       return;
     }
     // One revision may delete a holder and the waiters behind it, which then never held the lock.
@@ -107,8 +108,10 @@ export class HolderTracker {
     // Changing a key's lease does not change its position in the queue.
     if (isPut) {
       const from = previous?.from === undefined ? undefined : revision;
-      this.#live.set(key, { lease, token, identity, from, hasWaited: false });
+      const entry = { lease, token, identity, from, hasWaited: false };
+      this.#live.set(key, entry);
       if (isInQueue && previous === undefined) this.#enqueue(key, lease, kv.modRevision > token);
+      else if (isInQueue) this.#requeue(key, entry, revision);
     } else for (const keys of [this.#live, this.#holders, this.#waiters, this.#others]) keys.delete(key);
     this.#updateHolders(revision);
   }
@@ -125,9 +128,34 @@ export class HolderTracker {
   }
 
   #enqueue(key: string, lease: bigint, isRewritten: boolean): void {
-    const mode = key.lastIndexOf('/') === this.#name.length ? parseLockKey(key, lease, isRewritten) : undefined;
+    const mode = this.#modeOf(key, lease, isRewritten);
     if (mode === undefined) this.#others.add(key);
     else this.#waiters.set(key, mode);
+  }
+
+  #modeOf(key: string, lease: bigint, isRewritten: boolean): LockMode | undefined {
+    return key.lastIndexOf('/') === this.#name.length ? parseLockKey(key, lease, isRewritten) : undefined;
+  }
+
+  /** A key that is put again may leave the queue, or enter it at the position of its create revision. */
+  #requeue(key: string, entry: QueueEntry, revision: bigint): void {
+    const mode = this.#modeOf(key, entry.lease, true);
+    if ((mode === undefined) === this.#others.has(key)) return;
+    for (const keys of [this.#holders, this.#waiters, this.#others]) keys.delete(key);
+    const isYounger = (other: string): boolean => (this.#live.get(other) as QueueEntry).token > entry.token;
+    if (mode === undefined) {
+      entry.from = undefined;
+      this.#others.add(key);
+    } else if (this.#holders.keys().some(isYounger)) {
+      // Those holders do not notice the key, so they remain holders.
+      entry.from = revision;
+      this.#holders.set(key, mode);
+    } else {
+      const behind = [...this.#waiters].filter(([other]) => isYounger(other));
+      for (const [other] of behind) this.#waiters.delete(other);
+      for (const waiter of [[key, mode] as const, ...behind]) this.#waiters.set(...waiter);
+    }
+    this.#updateHolders(revision);
   }
 
   #recordRelease(holder: Holder): void {

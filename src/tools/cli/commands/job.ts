@@ -1,5 +1,6 @@
 /** The commands for one job, wherever it runs: `leasectl job` and `leasectl unschedule`. */
 import { hostname } from 'node:os';
+import { suggest } from '../../../base/shell.ts';
 import { hasCode, LeaseError } from '../../../client/errors.ts';
 import { escapeControls } from '../../../client/listing/escape.ts';
 import { formatIdentity } from '../../../client/listing/identity.ts';
@@ -8,7 +9,7 @@ import type { JobRun } from '../../../client/listing/jobs.ts';
 import { JobControl, type JobDetails } from '../../../client/once/control.ts';
 import { toBytes } from '../../../client/values.ts';
 import { formatDuration } from '../../diagnosis/rows.ts';
-import { type Command, type Context, requireOneArgument } from '../context.ts';
+import { type Command, type Context, givenNamespace, requireOneArgument } from '../context.ts';
 import { badArgs, generalError } from '../exit.ts';
 import { parsePeriodMs, switchFlag, valueFlag } from '../flags.ts';
 import { alignColumns, formatTable } from '../output/table.ts';
@@ -159,7 +160,8 @@ async function findJob(context: Context, command: string, { withSchedule = false
   if (job === undefined) {
     const namespace = escapeControls(context.values.text('namespace'));
     const lacksSlash = context.values.isGiven('namespace') && /[^/]$/.test(namespace);
-    const hint = lacksSlash ? `did you mean --namespace=${namespace}/?` : 'see "leasectl jobs"';
+    const list = escapeControls(suggest('jobs', { namespace: givenNamespace(context) }));
+    const hint = lacksSlash ? `did you mean --namespace=${namespace}/?` : `see ${list}`;
     throw generalError(`no job named ${quoted} has a schedule${withSchedule ? '' : ' or a run'}; ${hint}`);
   }
   if (other !== undefined) throw badArgs(`several namespaces have a job that is shown as ${quoted}; give --namespace`);

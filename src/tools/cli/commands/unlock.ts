@@ -1,8 +1,11 @@
 /** `leasectl unlock` releases a lock that another process holds. */
 
+import { suggest } from '../../../base/shell.ts';
+import type { LockHolder } from '../../../client/client.ts';
+import { hasCode } from '../../../client/errors.ts';
 import { escapeControls } from '../../../client/listing/escape.ts';
 import { formatParticipant } from '../../../client/listing/format.ts';
-import { type Command, requireOneArgument } from '../context.ts';
+import { afterNamespace, type Command, type Context, givenNamespace, requireOneArgument } from '../context.ts';
 import { badArgs, generalError } from '../exit.ts';
 import { valueFlag } from '../flags.ts';
 import { withTextIds } from '../output/go-format.ts';
@@ -13,7 +16,8 @@ export const unlock: Command = {
   usage: '<name>',
   summary: "Release another process's lock",
   about: `Deletes the key of each holder of a lock, semaphore or election, and prints who that was. The next waiter acquires it at
-once, possibly before the old holder has stopped. Exits with 1 if it released nothing. See docs/develop/locks.md.`,
+once, possibly before the old holder has stopped. A key that may be data is deleted only with --token. Exits with 1 if it
+released nothing. See docs/develop/locks.md.`,
   examples: ['unlock invoice/42', 'unlock invoice/42 --token=731  # only the acquisition that "leasectl locks" showed'],
   flags: [
     valueFlag('namespace', '', 'The namespace of the lock'),
@@ -29,12 +33,16 @@ once, possibly before the old holder has stopped. Exits with 1 if it released no
       throw badArgs('--token must be a number from the column TOKEN of "leasectl locks", as in --token=731');
     }
     const client = await context.client();
-    const released = await client.unlock(name, token === undefined ? {} : { token });
+    const released = await client.unlock(name, token === undefined ? {} : { token }).catch((error: unknown) => {
+      if (!hasCode(error, 'invalid_argument') || error.cause === undefined) throw error;
+      const { token: its } = error.cause as LockHolder;
+      const command = escapeControls(suggest('unlock', { name, namespace: givenNamespace(context), token: its }));
+      throw generalError(`${error.message.replace(/;[^;]*$/, '')}; to delete it, run ${command}`);
+    });
     const quoted = escapeControls(JSON.stringify(name));
     if (released.length === 0) {
       const problem = token === undefined ? 'has no holder' : `is not held with the token ${token}`;
-      const hint = /once:.*\//.test(name) ? "; in a job's lock, a slash is written %2F" : '';
-      throw generalError(`lock ${quoted} ${problem}; "leasectl locks" lists the holders${hint}`);
+      throw generalError(`lock ${quoted} ${problem}; ${escapeControls(adviseOnName(context, name, token))}`);
     }
     const rows = released.map((holder) => [name, String(holder.token), formatParticipant(holder)] as const);
     output.rows({
@@ -57,3 +65,11 @@ once, possibly before the old holder has stopped. Exits with 1 if it released no
     }
   },
 };
+
+function adviseOnName(context: Context, name: string, token: string | undefined): string {
+  const namespace = givenNamespace(context);
+  const rest = afterNamespace(context, name);
+  if (rest) return `names omit the namespace, so try ${suggest('unlock', { name: rest, namespace, token })}`;
+  const hint = /once:.*\//.test(name) ? "; in a job's lock, a slash is written %2F" : '';
+  return `${suggest('locks', { namespace })} lists the holders${hint}`;
+}

@@ -6,7 +6,7 @@
 import { escapeControls } from '../../../client/listing/escape.ts';
 import { explain, type LeaseExplanation } from '../../diagnosis/explain.ts';
 import type { Row } from '../../diagnosis/rows.ts';
-import { type Command, type Context, requireOneArgument } from '../context.ts';
+import { afterNamespace, type Command, type Context, givenNamespace, requireOneArgument } from '../context.ts';
 import { generalError } from '../exit.ts';
 import { valueFlag } from '../flags.ts';
 import { hex16, type JsonValue, withTextIds } from '../output/go-format.ts';
@@ -27,13 +27,11 @@ one member's local copy. See docs/operate/troubleshooting.md.`,
   noAbbreviation: true,
   async run(context) {
     const name = requireOneArgument(context, 'why needs a lock, a job, a key or a lease ID as argument');
-    const namespace = context.values.text('namespace');
-    const sources = await openWhySources(context, namespace);
+    const sources = await openWhySources(context, context.values.text('namespace'), givenNamespace(context));
     let result = await explain(name, sources);
     // The name may include the namespace, as those in "leasectl jobs" do.
-    if (result.type === 'nothing' && namespace !== '' && name.startsWith(namespace) && name !== namespace) {
-      result = await explain(name.slice(namespace.length), sources);
-    }
+    const rest = afterNamespace(context, name);
+    if (result.type === 'nothing' && rest) result = await explain(rest, sources);
     if (result.type === 'lease') return show(context, result.rows, toJson(result.explanation));
     if (result.type === 'nothing') {
       show(context, result.rows, { key: name });

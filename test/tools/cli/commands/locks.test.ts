@@ -174,6 +174,54 @@ test('why does not take the holders of longer names for holders or waiters', asy
   for (const shard of shards) await shard.release();
 });
 
+/** The first command in double quotes, without `leasectl`. */
+const suggestion = (text) => /"leasectl ([^"]+)"/.exec(text)?.[1];
+
+test.for(['free', 'held'])(
+  'unlock keeps refreshed data in the queue of a %s lock, unless given its token',
+  async (name) => {
+    await using shop = new Client({ endpoints: host.cluster.endpoints, namespace: 'shop/' });
+    const key = `${name}/9f86d081884c7d65`;
+    await shop.put(key, 'alice', { ttl: '5m' });
+    const held = name === 'held' ? await shop.lock(name) : undefined;
+    await shop.put(key, 'alice', { ttl: '5m' });
+    const refused = await leasectl(`unlock ${name} --namespace=shop/`);
+    expect(refused).toMatchObject({
+      code: 1,
+      out: '',
+      err: expect.stringContaining('may be data or a resumed election'),
+    });
+    await expect(shop.unlock(name)).rejects.toThrow(key);
+    expect((await shop.get(key)).text).toBe('alice');
+    const { out } = await leasectl(`why ${name} --namespace=shop/`);
+    expect(out).toMatch(new RegExp(`^${key} +holds it .*^${key} +blocks the lock, but may be data`, 'ms'));
+    expect(suggestion(out)).toBe(suggestion(refused.err));
+    expect((await leasectl(suggestion(out))).code).toBe(0);
+    expect(await shop.get(key)).toBeUndefined();
+    await held?.release();
+  },
+);
+
+test('why leaves data out of the queue once it has no lease', async () => {
+  for (const options of [{ ttl: '5m' }, { ttl: '5m' }, {}]) {
+    await host.client.put('cart/9f86d081884c7d65', 'x', options);
+  }
+  expect((await leasectl('why cart')).out).not.toMatch(/holds it|blocks/);
+});
+
+test('a suggested command acts in the same namespace', async () => {
+  await using shop = new Client({ endpoints: host.cluster.endpoints, namespace: 'shop/' });
+  await shop.lock('order/1');
+  const follow = async (line, stream) => {
+    const result = await leasectl(`${line} --namespace=shop/`);
+    return (await leasectl(suggestion(result[stream]) ?? 'version')).out;
+  };
+  expect(await follow('why order', 'out')).toMatch(/^order\/1 /m);
+  expect(await follow('unlock order', 'err')).toMatch(/^order\/1 /m);
+  expect(await follow('locks shop/', 'err')).toMatch(/^order\/1 /m);
+  expect(await follow('unlock shop/order/1', 'err')).toContain('released "order/1"');
+});
+
 test('why tells a lock that was lost in an outage from a released one', async () => {
   const dataDir = tempDir('leasehold-why-');
   await using first = await startMember({ dataDir, log });
