@@ -80,7 +80,7 @@ function defineTests({ library, start, reportsCause, missing }: (typeof pairs)[n
     await using third = await ourClient.semaphore('slots', options);
     expect([first.slot, third.slot].sort()).toEqual([0, 1]);
     const waiting = client.semaphore('slots', { limit: 2 }, () => first.held());
-    await expect.poll(() => client.count({ prefix: 'slots/' }, { withLocks: true }), soon).toBe(3);
+    await expect.poll(() => ourClient.count({ prefix: 'slots/' }, { withLocks: true }), soon).toBe(3);
     await first.release();
     expect(await waiting).toBe(false);
   });

@@ -86,8 +86,9 @@ export class LockChecker {
         if (!isReleased || token <= held.token) this.#violations.push(`the waiter for ${name} overtook its holder`);
       })
       .catch((error) => void this.#violations.push(`the wait for ${name} failed: ${error}`));
+    const reader = this.#connect(Client);
     const readQueue = async () =>
-      (await holder.list({ prefix: `${name}/` }, { withLocks: true })).items.map((kv) => kv.createRevision);
+      (await reader.list({ prefix: `${name}/` }, { withLocks: true })).items.map((kv) => kv.createRevision);
     await until(async () => (await readQueue()).length === 2, `the waiter for ${name}`);
     const queue = (await readQueue()).join();
     return async () => {
