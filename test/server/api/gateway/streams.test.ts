@@ -130,7 +130,7 @@ test('/v1/lease/keepalive renews many leases in one request', async () => {
   const { status, body } = await httpRequest(fixture.port, '/v1/lease/keepalive', '{"ids":["5",6]}');
   const result = `{"header":${header(1)},"ids":["5","6"],"ttl_ms":["1500","0"]}`;
   expect([status, body]).toEqual([200, `{"result":${result}}\n`]);
-  expect((await httpRequest(fixture.port, '/v1/lease/keepalive', '', { method: 'GET' })).status).toBe(501);
+  expect((await httpRequest(fixture.port, '/v1/lease/keepalive', '', { method: 'GET' })).status).toBe(405);
   expect((await httpRequest(fixture.port, '/v1/lease/other', '{}')).status).toBe(404);
 });
 
