@@ -170,10 +170,10 @@ describe('IDENTITY', () => {
   test('distinguishes a missing file from a newer format', async () => {
     const path = join(await scratchDirectory(), 'IDENTITY');
     await expect(readIdentity(path)).rejects.toMatchObject({ kind: 'missing', path });
-    await writeFile(path, formatChecksummed('identity', 9, [['release', '4.5.6']]));
+    await writeFile(path, formatChecksummed('identity', 99, [['release', '4.5.6']]));
     await expect(readIdentity(path)).rejects.toMatchObject({ kind: 'format' });
     await expect(readIdentity(path)).rejects.toThrow(
-      /written in data format 9 by leasehold 4\.5\.6, this is \d+\.\d+\.\d+; start the leasehold that wrote it, or restore a backup$/,
+      /written in data format 99 by leasehold 4\.5\.6, this is \d+\.\d+\.\d+; start the leasehold that wrote it, or restore a backup$/,
     );
   });
 });

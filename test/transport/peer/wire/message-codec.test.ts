@@ -46,7 +46,7 @@ test('truncated messages and trailing bytes are rejected', () => {
     const message = anyMessageOfType(prng, type, 1n, 2n);
     // A health report is also valid without its last field.
     const shortest = encodePeerMessage(type === 'health' ? { ...message, appliedTerm: undefined } : message);
-    const bytes = encodePeerMessage(type === 'health' ? { ...message, appliedTerm: 1 } : message);
+    const bytes = encodePeerMessage(type === 'health' ? { ...message, appliedTerm: 1, wallMs: 1 } : message);
     for (let length = 0; length < Math.min(shortest.length, 400); length++) {
       expect(decodePeerMessage(bytes.subarray(0, length), true).ok, `${type} cut at ${length}`).toBe(false);
     }
