@@ -126,11 +126,14 @@ export class JobMirror {
   }
 
   /** Waits until the lock that `state` shows may be free. A holder that crashes writes nothing, but its key ends. */
-  async untilUnlocked(state: JobState): Promise<void> {
+  async untilUnlocked({ state, nowMs }: Observation): Promise<void> {
     const { clock } = this.#pool.core;
+    // The copy may show a run that crashed long ago. A delay would then cost this instance its turn for the next run.
+    const run = state.record?.lastRun;
+    const isNewRun = run?.result === 'running' && nowMs < run.startedAt + lockWatchDelayMs;
     const change = this.#change.signal;
     await this.untilChange(readIntervalMs, async (signal) => {
-      if (state.record?.lastRun.result === 'running') await sleep(clock, lockWatchDelayMs, signal);
+      if (isNewRun) await sleep(clock, lockWatchDelayMs, signal);
       if (signal.aborted) return;
       const options = { from: state.revision + 1n, only: 'delete', signal } as const;
       await using watch = new Watch(this.#pool, { prefix: `${jobLockName(this.#name)}/` }, options);

@@ -174,7 +174,7 @@ export class Schedule implements AsyncDisposable {
   async #step(): Promise<void> {
     const position = this.#observe() ?? (await this.#read(this.#stop.signal));
     const plan = planNext(position, this.#request);
-    if (plan.type === 'locked') return await this.#mirror.untilUnlocked(position.state);
+    if (plan.type === 'locked') return await this.#mirror.untilUnlocked(position);
     if (plan.type === 'idle') {
       [this.#waiting, this.#polls] = [undefined, 0];
       return await this.#mirror.untilChange(plan.untilMs - position.nowMs);

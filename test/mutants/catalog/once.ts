@@ -171,7 +171,7 @@ export const onceMutants: readonly Mutant[] = [
     'J23',
     'no instance notices that the holder of the lock has crashed',
     ['V18'],
-    edit(schedule, 'this.#mirror.untilUnlocked(position.state)', 'this.#mirror.untilChange(Infinity)'),
+    edit(schedule, 'this.#mirror.untilUnlocked(position)', 'this.#mirror.untilChange(Infinity)'),
   ),
   scheduleMutant(
     'J24',
@@ -190,6 +190,7 @@ export const onceMutants: readonly Mutant[] = [
     'a new process on the host of a crash keeps its turn',
     ['V21'],
     edit(schedule, 'run.host === host && run.result !==', 'false && run.result !=='),
+    edit(schedule, "(run.pid === pid || run.result === 'lost')", "run.pid === pid && run.result !== 'lost'"),
   ),
   operationMutant(
     'J33',
