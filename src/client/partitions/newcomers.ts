@@ -44,7 +44,7 @@ export class Newcomers {
       const { seenMs = nowMs, isAccepted = false } = known.get(id) ?? {};
       this.#known.set(id, { seenMs, isAccepted: isAccepted || mayAccept || plan.has(id) });
     }
-    // The oldest writes the plan, so it is alive if that has any effect.
+    // Only the oldest instance writes the plan, which shows that it is alive. So it is accepted even if it is new.
     return members.filter(({ id }, index) => index === 0 || this.#known.get(id)?.isAccepted !== false);
   }
 }
