@@ -53,17 +53,9 @@ const programOptions = {
 
 // Remove the bundles and source maps of earlier builds.
 rmSync(join(dist, 'programs'), { recursive: true, force: true });
-await Promise.all([
-  build({
-    absWorkingDir: root,
-    entryPoints: ['page.ts', 'page.css', 'page.html', 'icon.svg'].map((name) => `src/tools/console/${name}`),
-    outdir: 'dist/console',
-    bundle: true,
-    format: 'esm',
-    target: ['chrome111', 'firefox115', 'safari16.4'],
-    loader: { '.html': 'copy', '.svg': 'copy' },
-    logLevel: 'warning',
-  }),
+const [consoleInputs, toolInputs] = await Promise.all([
+  buildConsole(),
+  buildTools(),
   build({ ...common, bundle: false, entryPoints: ['src/bin/*.ts'], outdir: 'dist/bin' }),
   build({
     ...programOptions,
@@ -75,9 +67,9 @@ await Promise.all([
     },
     plugins: [...programOptions.plugins, clientFromLibrary()],
   }),
-  buildTools(),
   buildLibrary(common),
 ]);
+writeFileSync(join(dist, 'THIRD-PARTY-LICENSES.txt'), embeddedLicenses(root, [...consoleInputs, ...toolInputs]));
 writeFileSync(join(dist, 'bin', 'package.json'), '{ "type": "commonjs" }\n');
 copyFileSync(join(root, 'src/bin/check-node.cjs'), join(dist, 'bin/check-node.cjs'));
 // For cluster/three-nodes/install-package.sh. npm packs no package-lock.json, and a shrinkwrap file would also bind
@@ -97,7 +89,41 @@ async function buildTools() {
     external: ['yaml', 'msgpackr', '@grpc/proto-loader'],
     metafile: true,
   });
-  writeFileSync(join(dist, 'THIRD-PARTY-LICENSES.txt'), embeddedLicenses(root, Object.keys(metafile.inputs)));
+  return Object.keys(metafile.inputs);
+}
+
+/** Like `buildTools`, it returns the source files of its bundles. */
+async function buildConsole() {
+  const { metafile } = await build({
+    absWorkingDir: root,
+    entryPoints: ['page.ts', 'page.css', 'page.html', 'icon.svg'].map((name) => `src/tools/console/${name}`),
+    outdir: 'dist/console',
+    bundle: true,
+    format: 'esm',
+    target: ['chrome122', 'firefox131', 'safari18.4'],
+    loader: { '.html': 'copy', '.svg': 'copy' },
+    logLevel: 'warning',
+    plugins: [onlyUsedClientModules()],
+    metafile: true,
+  });
+  return Object.values(metafile.outputs).flatMap(({ inputs }) => Object.keys(inputs));
+}
+
+/**
+ * The console acts on locks and jobs with the library's own code, whose files also import gRPC and Node's modules. A
+ * browser cannot load those, so a module that the library imports is bundled only if the console reaches its exports.
+ */
+function onlyUsedClientModules() {
+  return {
+    name: 'only used client modules',
+    setup({ onResolve }) {
+      onResolve({ filter: /^(\.|node:|protobufjs)/ }, ({ path, importer, resolveDir }) => {
+        if (!importer.startsWith(join(root, 'src/client'))) return undefined;
+        const isOwn = path.startsWith('.');
+        return { path: isOwn ? join(resolveDir, path) : path, external: !isOwn, sideEffects: false };
+      });
+    },
+  };
 }
 
 /** Replaces a package by an object with its exports, which runs the package on first use. */

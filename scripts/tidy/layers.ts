@@ -31,8 +31,9 @@ const layers: ReadonlyMap<string, Layer> = new Map([
   ['credentials', impure()],
   ['client/listing', impure('proto')],
   ['tools/diagnosis', impure('base', 'proto', 'client/listing')],
-  ['tools/console', impure('proto', 'client/listing', 'tools/diagnosis')],
   ['client', impure('proto', 'credentials', 'client/listing')],
+  // Its actions run the library's code over the JSON API.
+  ['tools/console', impure('base', 'proto', 'client/listing', 'client', 'tools/diagnosis')],
   ['storage', impure('base', 'core/raft', 'core/store', 'core/state', 'storage/format', 'platform')],
   [
     'transport',
@@ -176,7 +177,7 @@ function checkInternalImport(folder: string, layer: Layer, imported: Import): st
   const target = imported.target ?? '';
   if (!target.startsWith('src/')) return `imports ${target}, which is outside src/`;
   const to = layerFolder(target);
-  if (!target.endsWith('.ts')) return `imports ${imported.specifier} without its .ts extension`;
+  if (!/\.tsx?$/.test(target)) return `imports ${imported.specifier} without its .ts extension`;
   if (to === undefined) return `imports ${target}, which is in no layer`;
   if (to === folder || layer.uses.includes(to)) return undefined;
   return `${folder} must not import from ${to} (${target})`;

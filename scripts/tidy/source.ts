@@ -32,7 +32,7 @@ export function readSources(root: string, folders: readonly string[]): readonly 
     const full = join(root, folder);
     if (!existsSync(full)) continue;
     for (const entry of readdirSync(full, { recursive: true, withFileTypes: true })) {
-      if (!entry.isFile() || !entry.name.endsWith('.ts') || entry.parentPath.includes('generated')) continue;
+      if (!entry.isFile() || !/\.tsx?$/.test(entry.name) || entry.parentPath.includes('generated')) continue;
       paths.push(relative(root, join(entry.parentPath, entry.name)).replaceAll('\\', '/'));
     }
   }

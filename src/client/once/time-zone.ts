@@ -12,7 +12,8 @@ export class TimeZone {
   constructor(name: string) {
     const format = new Intl.DateTimeFormat('en', { timeZone: name, timeZoneName: 'longOffset' });
     this.name = format.resolvedOptions().timeZone;
-    this.#format = formats.getOrInsert(this.name, format);
+    this.#format = formats.get(this.name) ?? format;
+    formats.set(this.name, this.#format);
   }
 
   /** How far the zone's clocks are ahead of UTC at this instant. */
