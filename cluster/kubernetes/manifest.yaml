@@ -14,7 +14,7 @@ spec:
     matchLabels:
       app.kubernetes.io/name: leasehold
       app.kubernetes.io/instance: "leasehold"
-      leasehold/template: "0378e52ba714"
+      leasehold/template: "c777c06429e0"
 ---
 # A rollout stops the next member even if a drain has just evicted another, so drains wait until it has finished.
 apiVersion: policy/v1
@@ -31,7 +31,7 @@ spec:
       app.kubernetes.io/name: leasehold
       app.kubernetes.io/instance: "leasehold"
     matchExpressions:
-      - {key: leasehold/template, operator: NotIn, values: ["0378e52ba714"]}
+      - {key: leasehold/template, operator: NotIn, values: ["c777c06429e0"]}
 ---
 apiVersion: v1
 kind: ServiceAccount
@@ -41,7 +41,7 @@ metadata:
     app.kubernetes.io/instance: leasehold
     app.kubernetes.io/name: leasehold
 ---
-# Gets the key member.json.founded once the cluster serves. Like the volumes, it outlasts the release.
+# Gets a key once the cluster serves.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -145,7 +145,7 @@ spec:
         app.kubernetes.io/instance: leasehold
         app.kubernetes.io/name: leasehold
         leasehold/separate-nodes: required
-        leasehold/template: "0378e52ba714"
+        leasehold/template: "c777c06429e0"
     spec:
       automountServiceAccountToken: false
       serviceAccountName: leasehold-founded
@@ -296,7 +296,7 @@ spec:
             - name: cluster-file
               mountPath: /etc/leasehold/keys
               readOnly: true
-        # Ends the cluster file's right to found, and then sleeps. It stays running after any failure, so that the pod stays ready.
+        # Ends the members' right to found a cluster, and then sleeps. It stays running after any failure, so that the pod stays ready.
         - name: mark-founded
           image: "leasehold:0.7.0"
           command: [sh, -c, 'trap "exit 0" TERM; { node --input-type=module --eval "$SCRIPT"; exec sleep infinity; } & wait']
@@ -317,8 +317,8 @@ spec:
               value: /etc/leasehold/api/ca.crt
             - name: SCRIPT
               value: |
-                // Waits until the pod's member serves, and then writes member.json.founded to a ConfigMap, because a Secret's folder is
-                // read-only. Members mount that ConfigMap beside their cluster file, which then founds no second cluster.
+                // Waits until the pod's member serves, and then records that in a ConfigMap, so that members with empty volumes found no
+                // second cluster. They mount it beside their cluster file, whose own folder is read-only, or read a flag from it.
                 import { readFileSync } from 'node:fs';
                 import { setTimeout as sleep } from 'node:timers/promises';
 
@@ -335,9 +335,17 @@ spec:
                   }
                 }
 
-                async function mark() {
+                /** Returns the ConfigMap's data, or undefined if none is needed. */
+                function readMarker() {
+                  if (env.CLUSTER_FILE === undefined) return { 'initial-cluster-state': 'existing' };
                   const { id, epoch, foundUntil } = JSON.parse(readFileSync(env.CLUSTER_FILE, 'utf8')).member;
-                  if (Date.now() >= Date.parse(foundUntil)) return;
+                  if (Date.now() >= Date.parse(foundUntil)) return undefined;
+                  return { 'member.json.founded': `cluster file ${id} has founded its cluster in epoch ${epoch}\n` };
+                }
+
+                async function mark() {
+                  const data = readMarker();
+                  if (data === undefined) return;
                   const host = env.KUBERNETES_SERVICE_HOST.replace(/.*:.*/, '[$&]');
                   const response = await fetch(`https://${host}:${env.KUBERNETES_SERVICE_PORT}${env.CONFIG_MAP_PATH}`, {
                     method: 'PATCH',
@@ -345,9 +353,7 @@ spec:
                       authorization: `Bearer ${readFileSync(env.TOKEN_FILE, 'utf8')}`,
                       'content-type': 'application/merge-patch+json',
                     },
-                    body: JSON.stringify({
-                      data: { 'member.json.founded': `cluster file ${id} has founded its cluster in epoch ${epoch}\n` },
-                    }),
+                    body: JSON.stringify({ data }),
                     signal: AbortSignal.timeout(timeoutMs),
                   });
                   if (!response.ok) throw new Error(await response.text());
@@ -365,7 +371,7 @@ spec:
                     await sleep(timeoutMs);
                   }
                 }
-                process.stdout.write('the cluster file can no longer found a cluster\n');
+                process.stdout.write('members with empty volumes can no longer found a cluster\n');
           resources:
             requests:
               cpu: 10m

@@ -52,6 +52,7 @@ install_cluster_file() {
       LEASEHOLD_DATA_DIR=/var/lib/leasehold/data LEASEHOLD_AUTO_COMPACTION_RETENTION=1h >/etc/leasehold.env
   fi
   install -D -m 644 three-nodes/backup-cluster-file.conf /etc/systemd/system/leasehold-backup.service.d/cluster-file.conf
+  rm -f /etc/systemd/system/leasehold.service.d/existing.conf /etc/leasehold/existing.env
   if [ -e $tls_env ]; then cp $tls_env $tls_env.old; fi
   echo LEASEHOLD_CLUSTER_FILE=/etc/leasehold/member.json >$tls_env
 }
@@ -62,6 +63,7 @@ install_certificates() {
     install_once "$name/tls.env" $tls_env
   fi
   install_once "three-nodes/$name.env" /etc/leasehold.env
+  install -D -m 644 three-nodes/existing.conf /etc/systemd/system/leasehold.service.d/existing.conf
 }
 
 # systemd has a fixed PATH, and the unit hides home directories, where nvm installs Node.

@@ -10,7 +10,7 @@ members: 3
 clusterFile: ""
 
 # Unless clusterFile is set, any of the next four values runs the members with etcd's flags instead of a cluster file.
-# Set this once the cluster is running. A member that has lost its volume then refuses to create a new cluster.
+# Members with empty volumes never found a cluster. Without this, that holds from the time when the cluster first serves.
 existing: false
 # The Secret with the members' certificates, as `leasectl cert` writes them; by default leasehold-members.
 certificates: ""

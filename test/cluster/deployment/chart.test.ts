@@ -115,10 +115,23 @@ test('with a cluster file, each pod gets only its own file, and scaling restarts
 test("members use a cluster file, unless a value asks for etcd's flags", () => {
   expect(render({}).all).toEqual(render({ clusterFile: 'leasehold-keys' }).all);
   for (const values of [{ certificates: 'a' }, { existing: true }, { serverTlsSecret: 'a', peerTlsSecret: 'b' }]) {
-    const { all, member } = render(values);
-    expect(member.spec.volumes.map(({ name }) => name)).toEqual(['certificates']);
-    expect(all.map(({ kind }) => kind)).not.toContain('Role');
+    expect(render(values).member.spec.volumes[0].name).toBe('certificates');
   }
+});
+
+test("with etcd's flags, the pods record the founding, unless the cluster is declared to exist", () => {
+  const stateOf = ({ member }) => member.spec.containers[0].env.find(({ name }) => name.endsWith('CLUSTER_STATE'));
+  const founding = render({ certificates: 'a' });
+  const { configMapKeyRef } = stateOf(founding).valueFrom;
+  expect(configMapKeyRef).toEqual({ name: 'leasehold-founded', key: 'initial-cluster-state', optional: true });
+  expect(founding.member.spec.containers.map(({ name }) => name)).toEqual(['leasehold', 'mark-founded']);
+  // After an uninstall, the marker would keep a new installation from starting.
+  expect(JSON.stringify(founding.all.find(({ kind }) => kind === 'ConfigMap'))).not.toContain('keep');
+
+  const existing = render({ existing: true });
+  expect(stateOf(existing).value).toBe('existing');
+  expect(existing.member.spec.volumes.map(({ name }) => name)).toEqual(['certificates']);
+  expect(existing.all.map(({ kind }) => kind)).not.toContain('Role');
 });
 
 test('each member requires a node of its own, unless separateNodes is preferred', () => {
@@ -139,7 +152,7 @@ test.each(['123', 'true', 'no', '1e3', 'null', 'a: b #c'])('the name %s stays a 
     backup.spec.containers[0].env[0].valueFrom.secretKeyRef.name,
     ...[backup, tls.backup].map(({ spec }) => spec.volumes[1].secret.secretName),
     ...tls.member.spec.volumes[0].projected.sources.map(({ secret }) => secret.name),
-  ]).toEqual(Array(9).fill(name));
+  ]).toEqual(Array(10).fill(name));
 });
 
 test('a release name stays a string', () => {

@@ -158,7 +158,7 @@ test('a cluster with certificates is installed, restored and converted, and then
     scp early/member.json root@10.0.0.1:
     ssh root@10.0.0.1 '! sh three-nodes/install.sh n1'
     echo ---
-    ssh root@10.0.0.1 'stat -c "%U %a" /etc/leasehold/tls/peer.key; tail -n 1 /etc/leasehold.env'`;
+    ssh root@10.0.0.1 'stat -c "%U %a" /etc/leasehold/tls/peer.key; ls /etc/systemd/system/leasehold.service.d'`;
   const converted = `
     echo ---
     node dist/bin/leasectl.js member list >unconverted
@@ -176,7 +176,7 @@ test('a cluster with certificates is installed, restored and converted, and then
     expect(output?.match(/10\.0\.0\.[123]:2379 is healthy/g)).toHaveLength(3);
   }
   expect(stderr).toContain('to convert it, first stop all members');
-  expect(rerunOutput).toBe('root 640\nLEASEHOLD_INITIAL_CLUSTER_STATE=existing\n');
+  expect(rerunOutput).toBe('root 640\nexisting.conf\n');
   expect(restoreOutput).toMatch(/\nOK\nkept\nyes\n$/);
   const settings = ['NAME', 'LISTEN_CLIENT_URLS', 'LISTEN_PEER_URLS', 'DATA_DIR', 'AUTO_COMPACTION_RETENTION'];
   expect(keptOutput).toBe(`${settings.map((name) => `LEASEHOLD_${name}\n`).join('')}kept\nyes\n`);

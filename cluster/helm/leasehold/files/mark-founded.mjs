@@ -1,5 +1,5 @@
-// Waits until the pod's member serves, and then writes member.json.founded to a ConfigMap, because a Secret's folder is
-// read-only. Members mount that ConfigMap beside their cluster file, which then founds no second cluster.
+// Waits until the pod's member serves, and then records that in a ConfigMap, so that members with empty volumes found no
+// second cluster. They mount it beside their cluster file, whose own folder is read-only, or read a flag from it.
 import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 
@@ -16,9 +16,17 @@ async function isServing() {
   }
 }
 
-async function mark() {
+/** Returns the ConfigMap's data, or undefined if none is needed. */
+function readMarker() {
+  if (env.CLUSTER_FILE === undefined) return { 'initial-cluster-state': 'existing' };
   const { id, epoch, foundUntil } = JSON.parse(readFileSync(env.CLUSTER_FILE, 'utf8')).member;
-  if (Date.now() >= Date.parse(foundUntil)) return;
+  if (Date.now() >= Date.parse(foundUntil)) return undefined;
+  return { 'member.json.founded': `cluster file ${id} has founded its cluster in epoch ${epoch}\n` };
+}
+
+async function mark() {
+  const data = readMarker();
+  if (data === undefined) return;
   const host = env.KUBERNETES_SERVICE_HOST.replace(/.*:.*/, '[$&]');
   const response = await fetch(`https://${host}:${env.KUBERNETES_SERVICE_PORT}${env.CONFIG_MAP_PATH}`, {
     method: 'PATCH',
@@ -26,9 +34,7 @@ async function mark() {
       authorization: `Bearer ${readFileSync(env.TOKEN_FILE, 'utf8')}`,
       'content-type': 'application/merge-patch+json',
     },
-    body: JSON.stringify({
-      data: { 'member.json.founded': `cluster file ${id} has founded its cluster in epoch ${epoch}\n` },
-    }),
+    body: JSON.stringify({ data }),
     signal: AbortSignal.timeout(timeoutMs),
   });
   if (!response.ok) throw new Error(await response.text());
@@ -46,4 +52,4 @@ for (; ; await sleep(1_000)) {
     await sleep(timeoutMs);
   }
 }
-process.stdout.write('the cluster file can no longer found a cluster\n');
+process.stdout.write('members with empty volumes can no longer found a cluster\n');

@@ -33,6 +33,11 @@ annotations:
 {{- .Values.clusterFile | default (ternary (printf "%s-keys" .Release.Name) "" (empty $usesFlags)) }}
 {{- end }}
 
+{{/* Is empty if the values already keep empty members from founding a cluster. Otherwise the pods record its founding. */}}
+{{- define "leasehold.marksFounded" -}}
+{{ if or (include "leasehold.clusterFile" .) (not (include "leasehold.isOn" .Values.existing)) }}true{{ end }}
+{{- end }}
+
 {{- define "leasehold.delay" -}}
 {{ if eq (int .Values.members) 1 }}0{{ else }}{{ .Values.AsMap | dig "dnsDelaySeconds" 35 | int }}{{ end }}
 {{- end }}

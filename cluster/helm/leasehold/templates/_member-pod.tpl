@@ -2,8 +2,9 @@
 {{- define "leasehold.memberPod" -}}
 {{- $delay := include "leasehold.delay" . | int -}}
 {{- $clusterFile := include "leasehold.clusterFile" . -}}
+{{- $marksFounded := include "leasehold.marksFounded" . -}}
 automountServiceAccountToken: false
-{{- if $clusterFile }}
+{{- if $marksFounded }}
 serviceAccountName: {{ .Release.Name }}-founded
 {{- end }}
 enableServiceLinks: false
@@ -58,8 +59,14 @@ containers:
         value: https://$(POD_NAME).$(DOMAIN):2379
       - name: LEASEHOLD_LISTEN_PEER_URLS
         value: https://0.0.0.0:2380
-      {{- if include "leasehold.isOn" .Values.existing }}
       - name: LEASEHOLD_INITIAL_CLUSTER_STATE
+      {{- if $marksFounded }}
+        valueFrom:
+          configMapKeyRef:
+            name: {{ .Release.Name }}-founded
+            key: initial-cluster-state
+            optional: true
+      {{- else }}
         value: existing
       {{- end }}
       {{- end }}
@@ -133,8 +140,8 @@ containers:
         mountPath: /etc/leasehold/tls
         readOnly: true
       {{- end }}
-  {{- if $clusterFile }}
-  # Ends the cluster file's right to found, and then sleeps. It stays running after any failure, so that the pod stays ready.
+  {{- if $marksFounded }}
+  # Ends the members' right to found a cluster, and then sleeps. It stays running after any failure, so that the pod stays ready.
   - name: mark-founded
     image: {{ quote .Values.image }}
     command: [sh, -c, 'trap "exit 0" TERM; { node --input-type=module --eval "$SCRIPT"; exec sleep infinity; } & wait']
@@ -145,8 +152,10 @@ containers:
             fieldPath: metadata.namespace
       - name: READY_URL
         value: http://127.0.0.1:2381/readyz?exclude=data_corruption
+      {{- if $clusterFile }}
       - name: CLUSTER_FILE
         value: /etc/leasehold/keys/member.json
+      {{- end }}
       - name: CONFIG_MAP_PATH
         value: /api/v1/namespaces/$(POD_NAMESPACE)/configmaps/{{ .Release.Name }}-founded
       - name: TOKEN_FILE
@@ -164,7 +173,7 @@ containers:
         memory: 256Mi
     {{- include "leasehold.containerSecurity" . | nindent 4 }}
     volumeMounts:
-      {{- include "leasehold.clusterFileMount" . | nindent 6 }}
+      {{- if $clusterFile }}{{ include "leasehold.clusterFileMount" . | nindent 6 }}{{ end }}
       - name: api
         mountPath: /etc/leasehold/api
         readOnly: true
@@ -181,14 +190,6 @@ volumes:
         - configMap:
             name: {{ .Release.Name }}-founded
             optional: true
-  - name: api
-    projected:
-      defaultMode: 0440
-      sources:
-        - serviceAccountToken:
-            path: token
-        - configMap:
-            name: kube-root-ca.crt
   {{- else }}
   - name: certificates
     {{- if or .Values.serverTlsSecret .Values.peerTlsSecret }}
@@ -206,5 +207,15 @@ volumes:
       secretName: {{ .Values.certificates | default "leasehold-members" | quote }}
       defaultMode: 0440
     {{- end }}
+  {{- end }}
+  {{- if $marksFounded }}
+  - name: api
+    projected:
+      defaultMode: 0440
+      sources:
+        - serviceAccountToken:
+            path: token
+        - configMap:
+            name: kube-root-ca.crt
   {{- end }}
 {{- end }}

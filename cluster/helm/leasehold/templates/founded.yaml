@@ -1,12 +1,17 @@
-{{- if include "leasehold.clusterFile" . }}
+{{- if include "leasehold.marksFounded" . }}
 {{- $name := printf "%s-founded" .Release.Name }}
 {{- $metadata := include "leasehold.metadata" (list . "leasehold") | fromYaml -}}
-# Gets the key member.json.founded once the cluster serves. Like the volumes, it outlasts the release.
+# Gets a key once the cluster serves.
 apiVersion: v1
 kind: ConfigMap
 metadata:
   name: {{ $name }}
+  {{- /* A marker names its cluster file, so it may outlast the release. Without a file, it would stop a new installation. */}}
+  {{- if include "leasehold.clusterFile" . }}
   {{- merge (dict "annotations" (dict "helm.sh/resource-policy" "keep")) $metadata | toYaml | nindent 2 }}
+  {{- else }}
+  {{- toYaml $metadata | nindent 2 }}
+  {{- end }}
 ---
 apiVersion: v1
 kind: ServiceAccount

@@ -13,7 +13,9 @@ its quorum. The override names one revision, so that --reuse-values does not car
     {{- end }}
   {{- end }}
   {{- $problems := list }}
-  {{- if and (gt $replicas 0) (ge $members (mul 2 $replicas)) (not (or (include "leasehold.clusterFile" .) (include "leasehold.isOn" .Values.existing))) }}
+  {{- $marker := lookup "v1" "ConfigMap" .Release.Namespace (printf "%s-founded" .Release.Name) | dig "data" "initial-cluster-state" "" }}
+  {{- $mayFound := not (or (include "leasehold.clusterFile" .) (include "leasehold.isOn" .Values.existing) $marker) }}
+  {{- if and (gt $replicas 0) (ge $members (mul 2 $replicas)) $mayFound }}
     {{- $problems = append $problems "the new members could form a cluster of their own. Set existing=true, and add one at a time" }}
   {{- end }}
   {{- $isUpdated := true }}

@@ -25,12 +25,14 @@ await addNode('a');
 const trial = 'certificates=leasehold-members,dnsDelaySeconds=6,separateNodes=preferred';
 await sh(`${documented('certs/members')} helm install leasehold cluster/helm/leasehold --set ${trial}`);
 await rollout();
+const marker = "kubectl get configmap leasehold-founded -o jsonpath='{.data.initial-cluster-state}'";
+await eventually(async () => assert.equal(await sh(marker), 'existing'));
 await leasectl('put kept yes');
 const releaseLock = await holdLock(leasectl);
 
 log('upgrade to the Secrets of cert-manager');
 await applySecrets();
-assert.match(await upgrade('existing=true,serverTlsSecret=server,peerTlsSecret=peer'), /may share a node/);
+assert.match(await upgrade('serverTlsSecret=server,peerTlsSecret=peer'), /may share a node/);
 await rollout();
 
 log('rotate the certificates');

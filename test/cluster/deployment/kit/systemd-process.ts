@@ -39,12 +39,18 @@ await guest.boot();
 await waitUntilActive('multi-user.target');
 await assert.rejects(guest.run('umask 077; sh three-nodes/install-backup.sh'), /leasehold-backup.service failed/);
 assert.deepEqual([await show('leasehold', 'ActiveState'), await show('leasehold', 'NRestarts')], ['activating', '0']);
+await guest.run('test ! -e /etc/leasehold/existing.env');
 
 log('make it a cluster of one, install again, and restart');
 await guest.run(`sed -i 's/,n2=.*//' /etc/leasehold.env; echo LEASEHOLD_ELECTION_TIMEOUT=5000 >>/etc/leasehold.env`);
 assert.match(await guest.run('sh three-nodes/install.sh n1'), /kept .etc.leasehold.env/);
 await guest.run(`systemctl restart leasehold; curl -fsS ${tls} ${url}/put -d '{"key":"aw=="}'`);
-await guest.run('echo LEASEHOLD_INITIAL_CLUSTER_STATE=existing >>/etc/leasehold.env');
+
+log('once it has served, later starts only join');
+await guest.run('systemctl restart leasehold');
+await guest.run(
+  `grep -qzx LEASEHOLD_INITIAL_CLUSTER_STATE=existing /proc/${await show('leasehold', 'MainPID')}/environ`,
+);
 
 log('the timer saves a backup');
 // Emulation is too slow for the default timeouts.
