@@ -11,6 +11,9 @@ export interface TeamUser {
   readonly generation: number;
 }
 
+/** The name in the certificate of the shared `client.json`. */
+export const sharedUser = 'client';
+
 export const teamNamePattern = /^[a-z0-9][a-z0-9_.-]{0,31}$/;
 export const teamNumberMin = 0x7800;
 export const teamsMax = 0x800;

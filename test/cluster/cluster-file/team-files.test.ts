@@ -93,6 +93,25 @@ test('A3: the withdrawn shared file stays withdrawn after a start-over, also in 
   expect(await works('client', 'billing', 'keys/teams/billing')).toEqual([false, false, true]);
 });
 
+test('the first team ends a shared file that has not been used, and the printed commands admit it again', async () => {
+  const { at, run, admin, works, restart } = await start();
+  // The test's own readiness check has used the file.
+  await restart();
+  const output = await admin('team', 'add', 'billing', `--out=${at('billing')}`);
+  const refusal = await runLeasectl([`--cluster-file=${at('keys/client.json')}`, 'get', 'a']);
+  expect(refusal.err).toContain("shared client file is no longer valid; use a team's file");
+  for (const [, command] of output.matchAll(/^ {2}leasectl \S+ (user .*)/gm)) await run(...command.split(' '));
+  expect(await works('keys')).toEqual([true]);
+});
+
+test('the first team keeps the shared file in a cluster with keys, whose members may have forgotten its use', async () => {
+  const { at, admin, works, restart } = await start();
+  await runLeasectl([`--cluster-file=${at('keys/client.json')}`, 'put', 'nightly', 'done']);
+  await restart();
+  await admin('team', 'add', 'billing', `--out=${at('billing')}`);
+  expect(await works('keys')).toEqual([true]);
+});
+
 test('a withdrawal names the member from which a forced start would undo it', async () => {
   const { cluster, at, admin } = await start(['a', 'b', 'c']);
   await admin('team', 'add', 'billing', `--out=${at('v1')}`);

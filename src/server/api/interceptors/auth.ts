@@ -4,7 +4,7 @@
  * them for each service, because clients log in again only when they recognize that form.
  * Invariants: A1 (roles limit access).
  */
-import { parseTeamUser } from '../../../proto/team.ts';
+import { parseTeamUser, sharedUser } from '../../../proto/team.ts';
 import { deliver } from '../../../transport/rpc/framed-messages.ts';
 import {
   type BidiStream,
@@ -25,7 +25,7 @@ import { goErrorText, rpcError, toAuthError, unknownError } from '../wire/errors
 import { wire } from '../wire/messages.ts';
 import { withGuard } from './guards.ts';
 
-type AuthError = 'userEmpty' | 'badAuthToken' | 'permissionDenied' | 'teamWithdrawn';
+type AuthError = 'userEmpty' | 'badAuthToken' | 'permissionDenied' | 'teamWithdrawn' | 'sharedWithdrawn';
 /** `noLeader` and `catchingUp` mean that the member cannot check credentials at the moment. */
 type AuthFailure = AuthError | 'noLeader' | 'catchingUp';
 
@@ -40,6 +40,7 @@ const metricReasons = {
   badAuthToken: 'bad_token',
   permissionDenied: 'not_permitted',
   teamWithdrawn: 'not_permitted',
+  sharedWithdrawn: 'not_permitted',
 } as const;
 
 /** Adds authentication to every method that requires it. */
@@ -172,6 +173,7 @@ export function authenticate(
   if (logins.isTokenAhead(ctx)) return 'catchingUp';
   const caller = logins.identifyCaller(ctx);
   if (caller === 'permissionDenied' && parseTeamUser(certificateName) !== undefined) return 'teamWithdrawn';
+  if (caller === 'permissionDenied' && certificateName === sharedUser) return 'sharedWithdrawn';
   if (typeof caller === 'string') return caller;
   ctx.caller = caller;
   if (caller !== undefined) member.fileUses.record(caller.user, ctx.peer, member.clock.nowMs());

@@ -38,6 +38,7 @@ const authFailureReasons: ReadonlyMap<string, AuthRejectionReason> = new Map([
   [errorText('permissionDenied'), 'not_permitted'],
   [errorText('teamLeaseId'), 'not_permitted'],
   [errorText('teamWithdrawn'), 'not_permitted'],
+  [errorText('sharedWithdrawn'), 'not_permitted'],
 ]);
 
 interface Meter extends RpcMeter {

@@ -109,6 +109,10 @@ const errorsByName = {
     'PermissionDenied',
     "etcdserver: permission denied: this team's file is no longer valid; ask for one from `leasectl team rekey`",
   ],
+  sharedWithdrawn: [
+    'PermissionDenied',
+    "etcdserver: permission denied: the shared client file is no longer valid; use a team's file, or ask to add the user client",
+  ],
   usersChanged: ['Unavailable', 'leasehold: users have changed; open the stream again'],
   badPassword: ['InvalidArgument', 'leasehold: a password has at most 72 bytes, and no zero byte'],
   tooManyUsers: ['ResourceExhausted', 'leasehold: too many users, roles or permissions, or a name is too long'],

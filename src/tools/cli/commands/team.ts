@@ -7,7 +7,7 @@ import { escapeControls } from '../../../client/listing/escape.ts';
 import { teamOfCertificate } from '../../../client/team.ts';
 import { givenTextLabel, readClusterFile } from '../../../credentials/cluster-file.ts';
 import type { FileUse } from '../../../proto/generated/messages.ts';
-import { teamNamePattern, teamNamespace } from '../../../proto/team.ts';
+import { sharedUser, teamNamePattern, teamNamespace } from '../../../proto/team.ts';
 import type { MemberFile } from '../../../transport/tls/member-file.ts';
 import type { FileState } from '../../../transport/tls/team-file-state.ts';
 import { formatDuration } from '../../diagnosis/rows.ts';
@@ -24,7 +24,7 @@ import {
   listUnrestricted,
   nextAccount,
 } from '../team/accounts.ts';
-import { prepareCluster, sharedUser } from '../team/enable.ts';
+import { prepareCluster } from '../team/enable.ts';
 import { issueFile, readFileState, type Target, writeFile } from '../team/files.ts';
 import { findLastUses, type LastUses, readTeamSizes, waitForMembers } from '../team/members.ts';
 import { loadMemberFile } from '../tls.ts';
@@ -52,7 +52,7 @@ Enables authentication if necessary; clients that are running keep their access.
     print(context, [
       ...(hasEnabled ? ['Enabled authentication.'] : []),
       `Wrote ${target.path}. Keep it secret. Its clients use the namespace ${teamNamespace(team)}, and reach nothing else.`,
-      ...describeUnrestricted(await listUnrestricted(context), target.file),
+      ...describeUnrestricted(await listUnrestricted(context), target.file, hasEnabled),
     ]);
   },
 };
@@ -124,7 +124,8 @@ for every team whose file works. After a restore or a start-over none does: name
     if (teams.length === 0 && ended.length > 0) throw generalError(endedNote);
     if (teams.length === 0) return print(context, ['The cluster has no teams. To add earlier ones again, name them.']);
     const targets = new Map(teams.map((team) => [team, { file, path: readReplaceablePath(context, team) }]));
-    if (await prepareCluster(context)) print(context, ['Enabled authentication.']);
+    const hasEnabled = await prepareCluster(context);
+    if (hasEnabled) print(context, ['Enabled authentication.']);
     for (const [team, target] of targets) {
       const last = newest.get(team);
       // Another secret gets another user, so that "team list" shows whether the old file is still in use.
@@ -135,7 +136,7 @@ for every team whose file works. After a restore or a start-over none does: name
     print(context, [
       'Keep each file secret, and give it to its team.',
       ...(ended.length > 0 ? [endedNote] : []),
-      ...describeUnrestricted(await listUnrestricted(context), file),
+      ...describeUnrestricted(await listUnrestricted(context), file, hasEnabled),
     ]);
   },
 };
@@ -297,14 +298,20 @@ function describeUse(use: FileUse | undefined, { absent, recordedMs }: LastUses)
   return use.agoMs > recordedMs ? `${seen}, or later: a member has restarted since` : seen;
 }
 
-function describeUnrestricted(users: readonly string[], { label }: MemberFile): readonly string[] {
+function describeUnrestricted(users: readonly string[], { label }: MemberFile, hasEnabled: boolean): readonly string[] {
   const others = users.filter((user) => user !== sharedUser).map((user) => escapeControls(user));
+  const leasectl = `  leasectl ${label === givenTextLabel ? '' : shell`--cluster-file=${label} `}`;
   const shared = [
     'The shared client.json still reaches everything. Once every service has a file of its team, and backups use member.json, withdraw it:',
-    `  leasectl ${label === givenTextLabel ? '' : shell`--cluster-file=${label} `}user delete ${sharedUser}`,
+    `${leasectl}user delete ${sharedUser}`,
+  ];
+  const unused = [
+    'The shared client.json has not been used, so it no longer works. To let it reach everything again:',
+    `${leasectl}user add ${sharedUser} --no-password`,
+    `${leasectl}user grant-role ${sharedUser} root`,
   ];
   return [
-    ...(users.includes(sharedUser) ? shared : []),
+    ...(users.includes(sharedUser) ? shared : hasEnabled ? unused : []),
     ...(others.length > 0 ? [`These users also reach everything, until you delete them: ${others.join(', ')}.`] : []),
   ];
 }
