@@ -32,12 +32,12 @@ import type { Command, CommandGroup } from './context.ts';
 import { type Exit, generalError } from './exit.ts';
 
 export const groups: readonly CommandGroup[] = [
-  { title: 'Keys', commands: [...keyCommands, txn, watch] },
-  { title: 'Leases', commands: [...leaseCommands, why] },
   {
     title: 'Locks, elections and jobs',
-    commands: [...lockCommands, locks, unlock, once, jobs, ...jobCommands, partitions],
+    commands: [...lockCommands, locks, why, unlock, once, jobs, ...jobCommands, partitions],
   },
+  { title: 'Keys', commands: [...keyCommands, txn, watch] },
+  { title: 'Leases', commands: leaseCommands },
   {
     title: 'The cluster',
     commands: [

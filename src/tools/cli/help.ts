@@ -11,10 +11,11 @@ const firstColumnWidthMax = 30;
 const wrapWidthMin = 20;
 
 const overviewExamples = [
-  'put greeting hello',
-  'get greeting',
-  'lease grant 60  # then: put worker/7 alive --lease=<the ID that it printed>',
-  'watch --prefix worker/',
+  'lock db -- ./backup  # one at a time, on any host',
+  'locks  # who holds what',
+  'jobs  # what ran, and what is overdue',
+  'put worker/7 alive --ttl=60s',
+  'get --prefix worker/',
 ];
 
 /** Lists all commands, with one line per family: the commands that share a first word. */
@@ -31,7 +32,7 @@ export function overviewHelp(groups: readonly CommandGroup[], style: Style): str
   });
   const flags = globalFlags.filter(({ name }) => overviewFlags.includes(name));
   return [
-    `leasectl is a client for leasehold and etcd v3. It accepts etcdctl's commands and flags.\n`,
+    `leasectl manages the locks, jobs and keys of leasehold or etcd v3. It accepts etcdctl's commands and flags.\n`,
     `${usageLine('<command> [flags]', style)}\n`,
     ...sections,
     section('Global flags', flags.map(flagRow), style),
