@@ -95,8 +95,9 @@ const embed = `async function embed() {
 }`;
 const embedTest = `${embed}\ntest('embed', async () => expect(await embed()).toBe('2,true'), 60000);`;
 
-test("the README's embedded member exits by itself, and finds its data in the next run", () => {
-  write('embedded.mjs', /```js\n(import \{ startMember.*?)```/s.exec(readFileSync(join(root, 'README.md'), 'utf8'))[1]);
+test("the manual's embedded member exits by itself, and finds its data in the next run", () => {
+  const page = readFileSync(join(root, 'docs/develop/embedding.md'), 'utf8');
+  write('embedded.mjs', /```js\n(import \{ startMember.*?)```/s.exec(page)[1]);
   expect([node('embedded.mjs'), node('embedded.mjs')]).toEqual(['run 1\n', 'run 2\n']);
 });
 

@@ -71,9 +71,10 @@ test('every page that a message or an alert names exists', () => {
   expectTargetsToExist(files, (file) => read(file).match(/docs\/[\w/-]+\.md(#[\w-]+)?/g));
 });
 
-test('the README lists every page of the manual', () => {
-  const manual = pages.filter((page) => /^docs\/(?!decisions|reference\/client)/.test(page));
-  const listed = linksOf('README.md');
+test('the index of the manual lists every page', () => {
+  const index = 'docs/README.md';
+  const manual = pages.filter((page) => /^docs\/(?!decisions|reference\/client)/.test(page) && page !== index);
+  const listed = linksOf(index);
   expect(manual.filter((page) => !listed.includes(page))).toEqual([]);
 });
 

@@ -134,7 +134,8 @@ async function expectWorkingPackage(project: string): Promise<void> {
 
 describe.skipIf(gitMissing !== undefined)('the quick start', () => {
   test('the commands for leasectl', { timeout }, async () => {
-    const commands = `export LEASECTL_ENDPOINTS=${cluster.endpoints[0]}\n${block('node dist/bin/leasectl.js')}`;
+    const putAndGet = block('node dist/bin/leasectl.js', 'docs/learn/concepts.md');
+    const commands = `export LEASECTL_ENDPOINTS=${cluster.endpoints[0]}\n${putAndGet}`;
     expect(await runShell(commands, clone)).toEqual({ code: 0, output: 'OK\nworker/7\nalive\n' });
   });
 
@@ -155,7 +156,7 @@ describe.skipIf(gitMissing !== undefined)('the quick start', () => {
 
   test('the schedule and the partitions', { timeout }, async () => {
     const file = join(clone, 'job.mjs');
-    const job = block('const job = await client.schedule');
+    const job = block('const job = await client.schedule', 'docs/learn/concepts.md');
     writeFileSync(file, block('import { Client }').replace(/await client\.lock.*?^}\);\n/ms, job));
     const result = await runShell(`LEASEHOLD_ENDPOINTS=${cluster.endpoints[0]} node job.mjs`, clone);
     rmSync(file);
