@@ -1,6 +1,6 @@
 /**
  * Recognizes the keys of locks and elections, which contain the ID of their own lease
- * (docs/develop/locks.md#key-layout). The member, the client and the console must agree on this.
+ * (docs/reference/key-layout.md). The member, the client and the console must agree on this.
  */
 
 export interface LockMode {

@@ -1,4 +1,4 @@
-/** The keys of a job, and the records in them (docs/develop/jobs.md#key-layout). */
+/** The keys of a job, and the records in them (docs/reference/key-layout.md#jobs). */
 
 import { jobKeyPrefix } from '../../proto/coordination-key.ts';
 import { escapeSlashes } from './escape.ts';

@@ -1,4 +1,4 @@
-/** The keys and values of a group of partitions (docs/develop/partitions.md#key-layout), for all who read them. */
+/** The keys and values of a group of partitions (docs/reference/key-layout.md), for all who read them. */
 import { partitionKeyPrefix } from '../../proto/coordination-key.ts';
 import { leaseOfLockKey } from '../../proto/lock-key.ts';
 import { escapeSlashes } from './escape.ts';

@@ -1,5 +1,5 @@
 /**
- * The keys of a group of partitions (docs/develop/partitions.md#key-layout), and the transaction that joins it. All
+ * The keys of a group of partitions (docs/reference/key-layout.md), and the transaction that joins it. All
  * keys contain the count, so one condition keeps an instance out while any instance or lock has another.
  * Invariants: F15 (no partition has two owners).
  */

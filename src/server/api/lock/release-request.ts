@@ -10,7 +10,7 @@ import { type FlatTxnRequest, flatTxnRequest } from '../wire/txn-decode.ts';
 /** Larger requests are not decoded. */
 const requestBytesMax = 64 * 1024;
 /**
- * The end of a lock's key (docs/develop/locks.md#key-layout): `LEASE-SERIAL`, or in `leasectl` a generated lease ID
+ * The end of a lock's key (docs/reference/key-layout.md): `LEASE-SERIAL`, or in `leasectl` a generated lease ID
  * alone, which is long.
  */
 const keyEnd = /[/:](?:-?[0-9a-f]{1,16}-[0-9a-f]{1,16}|[0-9a-f]{8,16})$/;
