@@ -16,17 +16,36 @@ export function shell(parts: TemplateStringsArray, ...values: readonly string[])
   }, parts[0] ?? '');
 }
 
-interface Suggestion {
+export interface Suggestion {
   readonly name?: string | undefined;
   /** The `--namespace` that the user gave. Without it, the name would mean another key. */
   readonly namespace?: string | undefined;
   readonly token?: bigint | string | undefined;
+  /** The flags that lead to the cluster, such as `--endpoints=db1:2379`. Without them, it might act on another one. */
+  readonly connection?: readonly string[] | undefined;
+}
+
+const controls = /[\p{Cc}\p{Bidi_Control}\u2028\u2029]/gu;
+
+/** Messages escape control characters, which would change a name. Bash and zsh restore them inside `$'…'`. */
+function printableWord(word: string): string {
+  if (word.search(controls) < 0) return shellWord(word);
+  const escapeBytes = (character: string): string => encodeURIComponent(character).replaceAll('%', '\\x');
+  return `$'${word.replace(/['\\]/g, '\\$&').replace(controls, escapeBytes)}'`;
+}
+
+/** Returns a complete command of leasectl. */
+export function formatCommand(command: string, { name, namespace, token, connection = [] }: Suggestion): string {
+  const flags = Object.entries({ namespace, token }).flatMap(([flag, value]) =>
+    value === undefined ? [] : [`--${flag}=${value}`],
+  );
+  const quote = (flag: string): string => flag.replace(/(?<==).*/s, printableWord);
+  const words = ['leasectl', ...connection.map(quote), command, ...flags.map(quote)];
+  if (name !== undefined) words.push(...(name.startsWith('-') ? ['--'] : []), printableWord(name));
+  return words.join(' ');
 }
 
 /** Returns a complete command of leasectl, in double quotes. */
-export function suggest(command: string, { name, namespace, token }: Suggestion): string {
-  const flags = Object.entries({ namespace, token }).map(([flag, value]) =>
-    value === undefined ? '' : ` --${flag}=${shellWord(String(value))}`,
-  );
-  return `"leasectl ${command}${flags.join('')}${name === undefined ? '' : shell` ${name}`}"`;
+export function suggest(command: string, suggestion: Suggestion): string {
+  return `"${formatCommand(command, suggestion)}"`;
 }

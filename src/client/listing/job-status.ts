@@ -136,14 +136,19 @@ export function runCells(
 ): readonly string[] {
   if (run === undefined) return ['-', '-', '-', '-', 'not run yet'];
   if (!('result' in run)) return [formatTime(run.toMs), '-', '-', '-', formatMissed(run)];
-  const { occurrence, attempt, result, error, startedAt, duration } = run;
+  const { occurrence, attempt, startedAt, duration } = run;
   return [
     formatOccurrence(occurrence) + (attempt > 1 ? ` (attempt ${attempt})` : ''),
     formatTime(startedAt),
     duration === undefined ? '-' : formatDuration(duration),
     escapeControls(formatIdentity(run)),
-    escapeControls(error === undefined ? result : `${result}: ${error}`),
+    escapeControls(formatResult(run)),
   ];
+}
+
+/** The result with any error, whose lines are joined. */
+export function formatResult({ result, error }: JobRun): string {
+  return error === undefined ? result : `${result}: ${error.trim().replace(/\s*[\r\n\t]\s*/g, ' ')}`;
 }
 
 export function formatOccurrence(occurrence = ''): string {

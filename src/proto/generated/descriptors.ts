@@ -218,9 +218,10 @@ export const protoFiles: readonly { path: string; packageName: string; nested: R
   RenewResponse: {fields:{validMs:{type:"uint32",id:1,protoName:"valid_ms"},ttlMs:{type:"uint32",id:2,protoName:"ttl_ms"}}},
   ReleaseRequest: {fields:{id:{type:"string",id:1}}},
   ReleaseResponse: {fields:{released:{type:"bool",id:1}}},
-  HoldTimesRequest: {fields:{holders:{rule:"repeated",type:"HolderKey",id:1},serializable:{type:"bool",id:2}}},
+  HoldTimesRequest: {fields:{holders:{rule:"repeated",type:"HolderKey",id:1},serializable:{type:"bool",id:2},revisions:{rule:"repeated",type:"int64",id:3}}},
   HolderKey: {fields:{key:{type:"bytes",id:1},token:{type:"int64",id:2}}},
-  HoldTimesResponse: {fields:{header:{type:"etcdserverpb.ResponseHeader",id:1},times:{rule:"repeated",type:"HoldTime",id:2}}},
+  HoldTimesResponse: {fields:{header:{type:"etcdserverpb.ResponseHeader",id:1},times:{rule:"repeated",type:"HoldTime",id:2},commitTimes:{rule:"repeated",type:"CommitTime",id:3,protoName:"commit_times"}}},
+  CommitTime: {fields:{minAgoMs:{type:"int64",id:1,protoName:"min_ago_ms"},maxAgoMs:{type:"int64",id:2,protoName:"max_ago_ms"}}},
   HoldTime: {fields:{isKnown:{type:"bool",id:1,protoName:"is_known"},heldMs:{type:"int64",id:2,protoName:"held_ms"},isLowerBound:{type:"bool",id:3,protoName:"is_lower_bound"}}},
 } },
 { path: 'leasehold/v1/watch.proto', packageName: 'leasehold.v1', nested: {

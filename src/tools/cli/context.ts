@@ -1,4 +1,5 @@
 /** The type of a command, and the context it runs in: arguments, flags, connections and output. */
+import { type Suggestion, suggest } from '../../base/shell.ts';
 import type { Client } from '../../client/client.ts';
 import type { CallPlan, CallSettings } from '../../client/transport/calls.ts';
 import type { CallName } from '../../client/wire/calls.ts';
@@ -102,9 +103,10 @@ export function requireOneArgument({ args }: Context, message: string): string {
   return text;
 }
 
-/** The `--namespace` that a suggested command must repeat. A team's file supplies its default again. */
-export function givenNamespace({ values }: Context): string | undefined {
-  return values.isGiven('namespace') ? values.text('namespace') : undefined;
+/** Returns a quoted command for the same cluster and `--namespace`. A team's file supplies its default again. */
+export function suggestCommand({ values }: Context, command: string, target: Suggestion = {}): string {
+  const namespace = values.isGiven('namespace') ? values.text('namespace') : undefined;
+  return suggest(command, { connection: values.connection, namespace, ...target });
 }
 
 /** The rest of a name that begins with the namespace, or else undefined. */

@@ -1,6 +1,6 @@
 /** Defines the global flags. A value comes from the command line, else from `LEASECTL_*`, else from `ETCDCTL_*`. */
 import { parseBool, parseDurationMs } from '../../base/argv.ts';
-import { clusterFileVariable } from '../../credentials/cluster-file.ts';
+import { clusterFileVariable, isFileContents } from '../../credentials/cluster-file.ts';
 import { checkFlag, type Flag, switchFlag, valueFlag } from './flags.ts';
 import { formats } from './output/output.ts';
 
@@ -51,6 +51,21 @@ const ignoredFlags: readonly Flag[] = [
 /** All flags that every command accepts. */
 export const allGlobalFlags: readonly Flag[] = [...globalFlags, ...ignoredFlags];
 
+/** The flags that choose the cluster and the user, apart from those whose values are secret. */
+const connectionFlagNames: readonly string[] = [
+  'cluster-file',
+  'endpoints',
+  'cacert',
+  'cert',
+  'key',
+  'insecure-skip-tls-verify',
+  'insecure-transport',
+  'user',
+  'discovery-srv',
+  'discovery-srv-name',
+  'insecure-discovery',
+];
+
 /** Values of a command's flags and of the global ones. An empty environment variable counts as unset. */
 export class FlagValues {
   readonly #commandFlags: readonly Flag[];
@@ -86,6 +101,16 @@ export class FlagValues {
   /** Whether the user set the flag, on the command line or, for a global flag, in the environment. */
   isGiven(name: string): boolean {
     return this.#userValue(name) !== undefined;
+  }
+
+  /** The flags that another command in the same shell needs to reach this cluster. It prompts for any password. */
+  get connection(): readonly string[] {
+    return connectionFlagNames.flatMap((name) => {
+      const value = this.#given.get(name);
+      if (value === undefined) return [];
+      if (name === 'cluster-file' && isFileContents(value)) return ['--cluster-file=client.json'];
+      return [`--${name}=${name === 'user' && !this.isGiven('password') ? value.split(':')[0] : value}`];
+    });
   }
 
   #userValue(name: string): string | undefined {

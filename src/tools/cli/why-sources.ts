@@ -1,6 +1,6 @@
 /** Runs the queries of `leasectl why` over gRPC. Keys are relative to a namespace. */
 
-import { suggest } from '../../base/shell.ts';
+import type { Suggestion } from '../../base/shell.ts';
 import type { Timer } from '../../client/clock.ts';
 import type { Core } from '../../client/core.ts';
 import { hasCode, LeaseError } from '../../client/errors.ts';
@@ -8,12 +8,12 @@ import { escapeControls } from '../../client/listing/escape.ts';
 import type { HoldTimesReader } from '../../client/listing/held.ts';
 import { concatBytes, hasPrefix, toBytes, withoutNamespace } from '../../client/values.ts';
 import { WatchStreamPool } from '../../client/watch/stream-pool.ts';
-import { getHeader, type ResponseOf } from '../../client/wire/codec.ts';
+import { getHeader, type RequestOf, type ResponseOf } from '../../client/wire/codec.ts';
 import { SortOrder, SortTarget } from '../../proto/generated/enums.ts';
 import type { Replayed, Sources } from '../diagnosis/explain.ts';
 import type { HolderTracker } from '../diagnosis/holders.ts';
 import type { MemberReport } from '../diagnosis/timeline.ts';
-import { type Context, localRead } from './context.ts';
+import { type Context, localRead, suggestCommand } from './context.ts';
 import { formatError, generalError } from './exit.ts';
 import { listMemberEndpoints, type MemberEndpoint } from './member-endpoints.ts';
 import { isProgress, RawWatcher } from './raw-watcher.ts';
@@ -31,17 +31,12 @@ interface KeyRange {
 const progressIntervalMs = 50;
 const oldestFirst = { sortTarget: SortTarget.CREATE, sortOrder: SortOrder.ASCEND };
 
-export async function openWhySources(
-  context: Context,
-  namespace: string,
-  givenNamespace?: string,
-): Promise<Sources<WireReport>> {
+export async function openWhySources(context: Context, namespace: string): Promise<Sources<WireReport>> {
   const members = await listMemberEndpoints(context);
-  return new WhySources(context, (await context.client()).core, members, namespace, givenNamespace);
+  return new WhySources(context, (await context.client()).core, members, namespace);
 }
 
 class WhySources implements Sources<WireReport> {
-  readonly givenNamespace: string | undefined;
   readonly #context: Context;
   readonly #core: Core;
   readonly #members: readonly MemberEndpoint[];
@@ -51,14 +46,7 @@ class WhySources implements Sources<WireReport> {
   /** The name that was replayed last. */
   #name: string | undefined;
 
-  constructor(
-    context: Context,
-    core: Core,
-    members: readonly MemberEndpoint[],
-    namespace: string,
-    givenNamespace: string | undefined,
-  ) {
-    this.givenNamespace = givenNamespace;
+  constructor(context: Context, core: Core, members: readonly MemberEndpoint[], namespace: string) {
     this.#context = context;
     this.#core = core;
     this.#members = members;
@@ -67,6 +55,10 @@ class WhySources implements Sources<WireReport> {
 
   nowMs(): number {
     return this.#core.clock.wallMs();
+  }
+
+  suggest(command: string, target: Suggestion): string {
+    return suggestCommand(this.#context, command, target);
   }
 
   fetchReports(lease: bigint): Promise<readonly WireReport[]> {
@@ -85,6 +77,7 @@ class WhySources implements Sources<WireReport> {
       isLocal: this.#isLocal,
       readValue: (key) => this.#readValue(key, this.#isLocal ? 0n : revision),
       readHoldTimes: (holders) => this.#readHoldTimes(holders),
+      readCommitTimes: async (revisions) => (await this.#callHoldTimes({ revisions }))?.commitTimes ?? [],
     };
   }
 
@@ -97,7 +90,7 @@ class WhySources implements Sources<WireReport> {
     } catch (error) {
       if (!(error instanceof LeaseError)) throw error;
       if (error.code === 'permission_denied') {
-        const command = suggest('locks', { name: this.#name, namespace: this.givenNamespace });
+        const command = this.suggest('locks', { name: this.#name });
         const remedy = `${escapeControls(command)} shows a lock's holder without its lease`;
         throw generalError(`${formatError(error)}; the lease has a key that the user may not read. ${remedy}`);
       }
@@ -140,12 +133,16 @@ class WhySources implements Sources<WireReport> {
 
   async #readHoldTimes(keys: Parameters<HoldTimesReader>[0]): ReturnType<HoldTimesReader> {
     const holders = keys.map(({ key, token }) => ({ key: concatBytes(toBytes(this.#namespace), key), token }));
-    const request = { holders, serializable: this.#isLocal };
+    return (await this.#callHoldTimes({ holders }))?.times ?? [];
+  }
+
+  async #callHoldTimes(request: RequestOf<'holdTimes'>): Promise<ResponseOf<'holdTimes'> | undefined> {
+    const serializable = this.#isLocal;
     try {
-      return (await this.#context.call('holdTimes', request, this.#isLocal ? localRead : 'read')).times;
+      return await this.#context.call('holdTimes', { ...request, serializable }, serializable ? localRead : 'read');
     } catch (error) {
       // The rest is still of use, and etcd lacks this method.
-      if (error instanceof LeaseError) return [];
+      if (error instanceof LeaseError) return undefined;
       throw error;
     }
   }

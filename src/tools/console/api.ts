@@ -3,7 +3,9 @@
  * under `/v1` are leasehold's own (proto/leasehold/v1): `look` returns the status of every member, and `soonest` the
  * leases that expire next.
  */
-import { credentials, currentOrigin } from './failover.ts';
+import { administrativeKey, type JobAct } from '../../proto/administrative.ts';
+import type { CommitTimesReader } from '../diagnosis/hold-times.ts';
+import { commandFlags, credentials, currentOrigin, isBehindCommand, urlOf } from './failover.ts';
 
 /** A failed request. `status` is the HTTP status, or 0 if there was no response. */
 export class ApiError extends Error {
@@ -83,6 +85,8 @@ export interface ClusterStatus {
   readonly user?: string;
   /** Absent if the user may read all keys. */
   readonly readable?: readonly { readonly key?: string; readonly range_end?: string }[];
+  /** Absent if the cluster never had a recovery. */
+  readonly recovery?: { readonly locks_left_ms?: string; readonly leased_keys_left_ms?: string };
 }
 export interface ExpiringLease {
   readonly id: string;
@@ -102,33 +106,63 @@ export interface ExpiringLeases {
 }
 
 const requestTimeoutMs = 8_000;
+/** Longer than a member's own timeout, whose error says more. */
+const writeTimeoutMs = 15_000;
 const streamTimeoutMs = 30_000;
 let token: string | undefined;
+let user: string | undefined;
 
-const noResponse = (): ApiError => new ApiError(0, 'the member is not responding');
-
-async function post(url: string, requests: readonly object[], timeoutMs: number): Promise<Response> {
-  const headers = token === undefined ? {} : { Authorization: token };
+async function post(url: string, requests: readonly object[], timeoutMs: number, metadata = {}): Promise<Response> {
+  const headers = token === undefined ? metadata : { ...metadata, Authorization: token };
   const body = requests.map((request) => JSON.stringify(request)).join('\n');
   const options = { method: 'POST', body, headers, credentials: credentials(), signal: AbortSignal.timeout(timeoutMs) };
-  const response = await fetch(url, options).catch(() => {
-    throw noResponse();
+  const response = await fetch(url, options).catch((error: Error) => {
+    if (!isBehindCommand()) throw new ApiError(0, 'the member is not responding');
+    const hasEnded = error.name !== 'TimeoutError';
+    throw new ApiError(
+      0,
+      hasEnded ? '"leasectl console" has ended; run it again, and open its new address' : 'no member responds',
+    );
   });
   if (response.ok) return response;
   const { message } = (await response.json().catch(() => ({}))) as { readonly message?: string };
-  // A member's errors have a message. This one is from a proxy that does not reach the member.
-  if (message === undefined && response.status >= 502) throw noResponse();
+  // A member's errors have a message, and never the status 502. These are from a proxy that does not reach the member.
+  if (response.status === 502 || (message === undefined && response.status > 502)) {
+    throw new ApiError(0, message ?? 'the member is not responding');
+  }
   throw new ApiError(response.status, message ?? response.statusText);
 }
 
 /** Sends a unary request. Throws an `ApiError` if it fails. */
 export async function callUnary<T>(path: string, request: object, origin = currentOrigin()): Promise<T> {
-  return (await (await post(`${origin}${path}`, [request], requestTimeoutMs)).json()) as T;
+  return (await (await post(urlOf(origin, path), [request], requestTimeoutMs)).json()) as T;
+}
+
+/**
+ * Sends an operator's write once, marked for the audit log as `act`. If it fails with `isUnavailable`, it may have been
+ * applied.
+ * @public
+ */
+export async function callWrite<T>(path: string, request: object, act: JobAct | 'true' = 'true'): Promise<T> {
+  const metadata = { [`Grpc-Metadata-${administrativeKey}`]: act };
+  return (await (await post(urlOf(currentOrigin(), path), [request], writeTimeoutMs, metadata)).json()) as T;
+}
+
+/**
+ * The flags with which leasectl reaches this cluster as the page's user. `client.json` stands for the user's file.
+ * @public
+ */
+export function connectionFlags(): readonly string[] {
+  const isSecure = location.protocol === 'https:';
+  const flags = commandFlags() ?? [
+    isSecure ? '--cluster-file=client.json' : `--endpoints=${currentOrigin() || location.origin}`,
+  ];
+  return user === undefined ? flags : [...flags.filter((flag) => !flag.startsWith('--user=')), `--user=${user}`];
 }
 
 /** Yields the newline-delimited responses of a streaming RPC. Leaving the loop cancels the stream. */
 export async function* callStream<T>(path: string, requests: readonly object[]): AsyncGenerator<T> {
-  const { body } = await post(`${currentOrigin()}${path}`, requests, streamTimeoutMs);
+  const { body } = await post(urlOf(currentOrigin(), path), requests, streamTimeoutMs);
   if (body === null) return;
   const reader = body.pipeThrough(new TextDecoderStream()).getReader();
   try {
@@ -150,10 +184,12 @@ export async function* callStream<T>(path: string, requests: readonly object[]):
 /** Throws an `ApiError` if the password is wrong. */
 export async function signIn(name: string, password: string): Promise<void> {
   token = (await callUnary<{ readonly token: string }>('/v3/auth/authenticate', { name, password })).token;
+  user = name;
 }
 
 export function signOut(): void {
   token = undefined;
+  user = undefined;
 }
 
 /** Whether the user has signed in with a password. */
@@ -163,10 +199,21 @@ export const fetchStatus = ({ history = false } = {}): Promise<ClusterStatus> =>
   callUnary('/v1/cluster/look', { history });
 /** The members without their reports, from the one that served the page. It needs no user and no quorum. */
 export async function fetchMembers(): Promise<ClusterStatus> {
-  return await (await fetch('/console/members.json', { signal: AbortSignal.timeout(requestTimeoutMs) })).json();
+  const signal = AbortSignal.timeout(requestTimeoutMs);
+  return await (await fetch(urlOf('', '/console/members.json'), { signal })).json();
 }
 /** Whether the lease no longer exists. */
 export const hasEnded = async (ID: string): Promise<boolean> =>
   (await callUnary<{ readonly TTL?: string }>('/v3/lease/timetolive', { ID })).TTL === '-1';
 export const fetchExpiringLeases = (limit: number): Promise<ExpiringLeases> =>
   callUnary('/v1/lease/soonest', { limit });
+/** Reads the member's own records, which needs no leader. @public */
+export const readCommitTimes: CommitTimesReader = async (revisions) => {
+  type Times = { readonly commit_times?: readonly { readonly min_ago_ms?: string; readonly max_ago_ms?: string }[] };
+  const request = { revisions: revisions.map(String), serializable: true };
+  const { commit_times = [] } = await callUnary<Times>('/v1/lock/holdtimes', request).catch((error: unknown): Times => {
+    if (error instanceof ApiError && error.isUnavailable) return {};
+    throw error;
+  });
+  return commit_times.map((time) => ({ minAgoMs: time.min_ago_ms, maxAgoMs: time.max_ago_ms }));
+};

@@ -1,28 +1,32 @@
 /** Explains a lease, key, lock or job, for `leasectl why` and the console. The caller supplies the queries. */
 
-import { suggest } from '../../base/shell.ts';
-import type { HeldTime, HoldTimesReader } from '../../client/listing/held.ts';
+import { type Suggestion, suggest } from '../../base/shell.ts';
 import { formatIdentity } from '../../client/listing/identity.ts';
+import type { JobInfo } from '../../client/listing/job-status.ts';
 import { mayBeData, parseLockKey, parseSuffix } from '../../proto/lock-key.ts';
 import { inferCause, type TimeFormatter } from './conclusion.ts';
+import { addTimes, type TimedHolder, type TimedWaiter, type TimeReaders } from './hold-times.ts';
 import { type Holder, type HolderHistory, HolderTracker, type Waiter } from './holders.ts';
-import { findJobLock, jobRows, type ValueReader } from './job.ts';
-import { formatTimestamp, holderRows, type Row, timelineRows } from './rows.ts';
+import { findJob, jobRows, readJob, type ValueReader } from './job.ts';
+import { formatMoment, formatTimestamp, holderRows, type Row, timelineRows } from './rows.ts';
 import { buildTimeline, type LeaseTimeline, type MemberReport } from './timeline.ts';
 
-/** The number of former holders to show. */
-const pastMax = 3;
+/** The number of former holders that get rows. */
+const pastShownMax = 3;
 /** The number of current holders whose leases are explained. Each requires a request to every member. */
 const explainedMax = 10;
 /** The number of waiters to list. */
-const waitersMax = 10;
+const waitersMax = 100;
 /** A lease ID has up to 16 hexadecimal digits. The client library prints it with `0x`. */
 const leaseIdPattern = /^(?:0x)?([0-9a-f]{1,16})$/i;
 
+type Target = Pick<Suggestion, 'name' | 'token'>;
+type Suggest = (command: string, target: Target) => string;
+
 /** Implemented over gRPC in tools/cli/why-sources.ts, and over the JSON API in tools/console/why.ts. */
 export interface Sources<R extends MemberReport> {
-  /** The `--namespace` for suggested commands. */
-  readonly givenNamespace?: string | undefined;
+  /** Returns a quoted command of leasectl, with the flags that lead to this cluster and namespace. */
+  suggest?(command: string, target: Target): string;
   /** Milliseconds since 1970. */
   nowMs(): number;
   /** Returns one report per member. */
@@ -31,12 +35,11 @@ export interface Sources<R extends MemberReport> {
   replay(name: string, tracker: HolderTracker): Promise<Replayed>;
 }
 
-export interface Replayed {
+export interface Replayed extends TimeReaders {
   /** The member had no leader, so its data may be out of date. */
   readonly isLocal: boolean;
   /** Reads at the revision at which the replay ended. */
   readonly readValue: ValueReader;
-  readonly readHoldTimes: HoldTimesReader;
 }
 
 type Queue = HolderHistory & Replayed & { readonly name: string };
@@ -45,6 +48,8 @@ export interface LeaseExplanation<R extends MemberReport> {
   readonly lease: bigint;
   readonly reports: readonly R[];
   readonly timeline: LeaseTimeline;
+  /** The time to which those in the timeline are relative. */
+  readonly nowMs: number;
   readonly conclusion: string;
   readonly rows: readonly Row[];
 }
@@ -53,37 +58,42 @@ type ExplainResult<R extends MemberReport> = { readonly rows: readonly Row[] } &
   | { readonly type: 'lease'; readonly explanation: LeaseExplanation<R> }
   | {
       readonly type: 'key';
+      /** The lock or key. */
+      readonly name: string;
+      readonly job: JobInfo | undefined;
+      /** Oldest first. */
       readonly holders: readonly {
-        readonly holder: Holder & HeldTime;
+        readonly holder: TimedHolder;
         readonly explanation: LeaseExplanation<R> | undefined;
       }[];
-      readonly waiting: readonly Waiter[];
+      readonly waiting: readonly TimedWaiter[];
       readonly isLocal: boolean;
     }
   | { readonly type: 'nothing' }
 );
 
-/** With `isLock`, the name is never read as a lease ID. */
+/** With `isLock`, the name is never read as a lease ID. `pastMax` limits the former holders in the result. */
 export async function explain<R extends MemberReport>(
   name: string,
   sources: Sources<R>,
-  { isLock = false } = {},
+  { isLock = false, pastMax = pastShownMax } = {},
 ): Promise<ExplainResult<R>> {
   const digits = isLock ? undefined : leaseIdPattern.exec(name)?.[1];
   const asLease = digits === undefined ? undefined : await explainLease(sources, BigInt(`0x${digits}`));
   if (asLease !== undefined && (asLease.timeline.live ?? asLease.timeline.end) !== undefined) {
     return { type: 'lease', explanation: asLease, rows: asLease.rows };
   }
-  const queue = await readQueue(sources, name);
+  const queue = await readQueue(sources, name, pastMax);
   const own = [...queue.past, ...queue.present].filter(({ key }) => key === name);
   if (own.some(({ lease }) => parseLockKey(name, lease) !== undefined)) {
-    const lock = await readQueue(sources, name.slice(0, name.lastIndexOf('/')), name);
+    const lock = await readQueue(sources, name.slice(0, name.lastIndexOf('/')), pastMax, name);
     return await explainQueue(sources, lock, [[name, describePlace(name, lock)]]);
   }
-  if (queue.past.length + queue.present.length + queue.others.length > 0) return await explainQueue(sources, queue);
-  const jobLock = await findJobLock(name, queue.readValue);
-  if (jobLock !== undefined) return await explainQueue(sources, await readQueue(sources, jobLock));
-  if (/[^/]\/$/.test(name)) return await explain(name.slice(0, -1), sources);
+  if (queue.past.length + queue.present.length > 0) return await explainQueue(sources, queue);
+  const job = await findJob(name, queue.readValue);
+  if (job !== undefined) return await explainQueue(sources, await readQueue(sources, job.lock, pastMax));
+  if (queue.others.length > 0) return await explainQueue(sources, queue);
+  if (/[^/]\/$/.test(name)) return await explain(name.slice(0, -1), sources, { pastMax });
   // An unreachable or restarted member may have known this lease, so do not claim that it never existed.
   const partialRows = asLease !== undefined && asLease.timeline.missing.length > 0 ? asLease.rows : [];
   const subjects = `no ${partialRows.length > 0 ? '' : 'such lease, and no '}key of that name`;
@@ -91,7 +101,12 @@ export async function explain<R extends MemberReport>(
   return { type: 'nothing', rows: [...localCopyRows(queue), ...partialRows, [name, notFound]] };
 }
 
-async function readQueue(sources: Sources<MemberReport>, name: string, onlyKey?: string): Promise<Queue> {
+async function readQueue(
+  sources: Sources<MemberReport>,
+  name: string,
+  pastMax: number,
+  onlyKey?: string,
+): Promise<Queue> {
   const tracker = new HolderTracker(name, pastMax, onlyKey);
   const replayed = await sources.replay(name, tracker);
   return { name, ...replayed, ...tracker.history };
@@ -102,46 +117,49 @@ async function explainQueue<R extends MemberReport>(
   queue: Queue,
   heading: readonly Row[] = [],
 ): Promise<ExplainResult<R>> {
-  const { name, past, pastCount, present, waiting, others, isLocal } = queue;
-  const timed = await addHeldTimes([...past, ...present], queue.readHoldTimes);
+  const { name, past, pastCount, present, others, isLocal } = queue;
+  const { holders: timed, waiting } = await addTimes([...past, ...present], queue.waiting, queue, () =>
+    sources.nowMs(),
+  );
+  const firstShown = Math.max(0, past.length - pastShownMax);
   const holders = await Promise.all(
     timed.map(async (holder, index) => {
-      const isExplained = holder.lease !== 0n && index < past.length + explainedMax;
+      const isExplained = holder.lease !== 0n && index >= firstShown && index < past.length + explainedMax;
       return { holder, explanation: isExplained ? await explainLease(sources, holder.lease) : undefined };
     }),
   );
   const tokens = [...present, ...waiting].map(({ token }) => token);
-  const rows = [
-    ...localCopyRows(queue),
-    ...heading,
-    ...(await jobRows(name, tokens, queue.readValue, sources.nowMs())),
-  ];
-  if (pastCount > past.length) rows.push([name, `${pastCount - past.length} earlier holders are not shown`]);
-  for (const { holder, explanation } of holders) {
-    rows.push(...holderRows({ ...holder, isLocal }, explanation?.timeline, explanation?.rows));
+  const job = await readJob(name, queue.readValue, tokens);
+  const nowMs = sources.nowMs();
+  const advise: Suggest = sources.suggest?.bind(sources) ?? suggest;
+  const describe = ({ holder, explanation }: (typeof holders)[number]): readonly Row[] =>
+    holderRows({ ...holder, isLocal }, explanation?.nowMs ?? nowMs, explanation?.timeline, explanation?.rows);
+  const rows = [...localCopyRows(queue), ...heading];
+  if (job !== undefined) {
+    rows.push(...jobRows(job, nowMs, (command) => advise(command, { name: job.info.namespace + job.info.name })));
   }
-  if (holders.length === 0) rows.push([name, isLocal ? 'no holder' : 'no holder since the last compaction']);
-  const namespace = sources.givenNamespace;
-  const doubts = dataRows(queue, namespace);
-  rows.push(...modeRows(name, present), ...doubts, ...otherKeyRows(name, others, namespace), ...waiterRows(waiting));
-  if (waiting.length > 0 && !present.some((holder) => isDoubtful(name, holder))) {
-    rows.push([
-      '  if stuck',
-      `${suggest('unlock', { name, namespace })} releases this lock, and no other of its holder`,
-    ]);
+  rows.push(...modeRows(name, present));
+  for (const each of holders.slice(past.length)) {
+    rows.push(...describe(each), ...unlockRows(name, each.holder, job !== undefined, advise));
   }
-  return { type: 'key', holders, waiting, isLocal, rows };
+  rows.push(...waiterRows(name, waiting, nowMs, advise), ...dataRows(queue, advise));
+  if (present.length === 0 && job === undefined) {
+    rows.push([name, isLocal || past.length > 0 ? 'no holder' : 'no holder since the last compaction']);
+  }
+  const former = holders.slice(firstShown, past.length).reverse();
+  rows.push(...former.flatMap(describe));
+  if (pastCount > former.length) rows.push([name, `${pastCount - former.length} earlier holders are not shown`]);
+  rows.push(...otherKeyRows(name, others, advise));
+  return { type: 'key', name, job: job?.info, holders, waiting, isLocal, rows };
 }
 
-async function addHeldTimes(
-  holders: readonly Holder[],
-  read: HoldTimesReader,
-): Promise<readonly (Holder & HeldTime)[]> {
-  const times = await read(holders.map(({ key, token }) => ({ key: new TextEncoder().encode(key), token })));
-  return holders.map((holder, index) => {
-    const { isKnown = false, heldMs = 0n, isLowerBound = false } = times[index] ?? {};
-    return isKnown ? { ...holder, heldMs: Number(heldMs), isHeldLowerBound: isLowerBound } : holder;
-  });
+/** The token keeps the command from ending the other holders, or a successor if it is run late or twice. */
+function unlockRows(name: string, holder: Holder, isJob: boolean, advise: Suggest): readonly Row[] {
+  if (holder.key === name || isDoubtful(name, holder)) return [];
+  const effect = isJob ? 'ends this run' : 'ends this hold';
+  return [
+    ['  if stuck', `${advise('unlock', { name, token: holder.token })} ${effect}, but does not stop its process`],
+  ];
 }
 
 function localCopyRows({ isLocal }: Replayed): readonly Row[] {
@@ -171,34 +189,37 @@ function isDoubtful(name: string, { key, lease }: Waiter): boolean {
 }
 
 /** Names the first key of the queue that may be data. `unlock` can delete it only if it is a holder. */
-function dataRows({ name, present, waiting }: Queue, namespace: string | undefined): readonly Row[] {
+function dataRows({ name, present, waiting }: Queue, advise: Suggest): readonly Row[] {
   const doubt = 'but may be data or a resumed election: it is not named after its lease';
   const holder = present.find((each) => isDoubtful(name, each));
   if (holder !== undefined) {
     return [
       [holder.key, `blocks the lock, ${doubt}`],
-      ['  to delete it', suggest('unlock', { name, namespace, token: holder.token })],
+      ['  to delete it', advise('unlock', { name, token: holder.token })],
     ];
   }
   const waiter = waiting.find((each) => isDoubtful(name, each));
   return waiter === undefined ? [] : [[waiter.key, `blocks later requests for the lock, ${doubt}`]];
 }
 
-function otherKeyRows(name: string, others: readonly string[], namespace: string | undefined): readonly Row[] {
+function otherKeyRows(name: string, others: readonly string[], advise: Suggest): readonly Row[] {
   const [oldest] = others;
   if (oldest === undefined) return [];
   const keys = `${oldest}${others.length === 1 ? '' : ` and ${others.length - 1} more`}`;
   return [
     [`${name}/`, `has other keys, for which only Go's mutex and election would wait: ${keys}`],
-    ['  see', `${suggest('locks', { name: `${name}/`, namespace })} for the locks among them`],
+    ['  see', `${advise('locks', { name: `${name}/` })} for the locks among them`],
   ];
 }
 
-function waiterRows(waiting: readonly Waiter[]): readonly Row[] {
-  return waiting.slice(0, waitersMax).map(({ key, identity = {} }, index) => {
-    const text = [key, formatIdentity(identity)].filter((part) => part !== '').join(': ');
+function waiterRows(name: string, waiting: readonly TimedWaiter[], nowMs: number, advise: Suggest): readonly Row[] {
+  const rows = waiting.slice(0, waitersMax).map(({ key, identity = {}, enteredAt }, index): Row => {
+    const waiter = [key, formatIdentity(identity)].filter((part) => part !== '').join(': ');
+    const text = enteredAt === undefined ? waiter : `${waiter}, since ${formatMoment(enteredAt, nowMs)}`;
     return index === 0 ? ['  waiting', `${waiting.length}, next ${text}`] : ['  then', text];
   });
+  if (waiting.length <= waitersMax) return rows;
+  return [...rows, ['  then', `${waiting.length - waitersMax} more; ${advise('why -w json', { name })} lists all`]];
 }
 
 async function explainLease<R extends MemberReport>(sources: Sources<R>, lease: bigint): Promise<LeaseExplanation<R>> {
@@ -207,5 +228,5 @@ async function explainLease<R extends MemberReport>(sources: Sources<R>, lease: 
   const formatTime: TimeFormatter = (agoMs) => formatTimestamp(nowMs - agoMs, nowMs);
   const timeline = buildTimeline(reports, nowMs);
   const conclusion = timeline.live === undefined ? inferCause(timeline, formatTime) : '';
-  return { lease, reports, timeline, conclusion, rows: timelineRows(lease, timeline, conclusion, formatTime) };
+  return { lease, reports, timeline, nowMs, conclusion, rows: timelineRows(lease, timeline, conclusion, formatTime) };
 }

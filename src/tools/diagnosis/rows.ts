@@ -1,10 +1,10 @@
 /** Formats lease timelines and lock holders as the rows that `leasectl why` prints. */
 
 import { formatHeld } from '../../client/listing/format.ts';
-import type { HeldTime } from '../../client/listing/held.ts';
 import { formatIdentity } from '../../client/listing/identity.ts';
 import { decodeUtf8 } from '../../client/listing/text.ts';
 import { describeMissing, formatInterval, isRevokedByHolder, type TimeFormatter } from './conclusion.ts';
+import type { Moment, TimedHolder } from './hold-times.ts';
 import type { Holder } from './holders.ts';
 import {
   failoverMs,
@@ -15,6 +15,7 @@ import {
   type LeaseTimeline,
   lengthMs,
   type Renewal,
+  survivalMsMax,
 } from './timeline.ts';
 
 /** A label and its text. Both may contain users' text, which whoever shows them must escape. */
@@ -22,13 +23,23 @@ export type Row = readonly [string, string];
 
 const dayMs = 24 * 60 * 60 * 1_000;
 
-/** Formats a local time of day, with the date if it is at least 12 hours ago. */
+/** Formats a local time of day, with the date if it is at least 12 hours away. */
 export function formatTimestamp(atMs: number, nowMs: number): string {
   const pad = (number: number): string => String(number).padStart(2, '0');
   const at = new Date(atMs);
   const time = [at.getHours(), at.getMinutes(), at.getSeconds()].map(pad).join(':');
   const day = `${at.getFullYear()}-${pad(at.getMonth() + 1)}-${pad(at.getDate())}`;
-  return nowMs - atMs < dayMs / 2 ? time : `${day} ${time}`;
+  return Math.abs(nowMs - atMs) < dayMs / 2 ? time : `${day} ${time}`;
+}
+
+/** Members note the time of the latest revision every second, and keep fewer notes as these age. */
+const exactMsMax = 3_000;
+
+/** Formats a time as exactly as it is known. */
+export function formatMoment({ atMs, errorMs }: Moment, nowMs: number): string {
+  if (errorMs <= exactMsMax) return formatTimestamp(atMs - errorMs / 2, nowMs);
+  const isRough = errorMs > 0.1 * (nowMs - atMs);
+  return isRough ? `before ${formatTimestamp(atMs, nowMs)}` : `about ${formatTimestamp(atMs - errorMs / 2, nowMs)}`;
 }
 
 /** Formats a duration, as in `36 ms`, `8.2 s` or `17 min`. */
@@ -78,44 +89,75 @@ function formatState({ live, end, recordedMs }: LeaseTimeline, formatTime: TimeF
 }
 
 /** `isLocal`: it is from a member's local copy, which may come without history. */
-type ShownHolder = Holder & HeldTime & { readonly isLocal?: boolean };
+type ShownHolder = TimedHolder & { readonly isLocal?: boolean };
 
 /** Describes a current or former holder. The rows of its lease follow if they are relevant. */
 export function holderRows(
   holder: ShownHolder,
-  timeline: LeaseTimeline | undefined,
+  nowMs: number,
+  timeline?: LeaseTimeline,
   leaseRows: readonly Row[] = [],
 ): Row[] {
   const { key, to } = holder;
   const indented = leaseRows.map(([label, text], at): Row => [at === 0 ? `  ${label}` : label, text]);
-  // A holder that gives up may delete its key first. What happened to its lease afterwards may show why.
-  const end = timeline?.end;
-  const { host, lost } = holder.identity ?? {};
-  const mayHaveGivenUp = host === undefined || lost === true;
-  const wasInterrupted = end?.cause === 'expired' || timeline?.outages.some((each) => lengthMs(each) > failoverMs);
-  const isLeaseRelevant = to === undefined || end?.revision === to || (mayHaveGivenUp && wasInterrupted);
   const identity = formatIdentity(holder.identity ?? {});
+  const summary =
+    to === undefined
+      ? describeHold(holder, nowMs)
+      : `${describePeriod(holder, nowMs, timeline)}, ${describeEnd(holder, timeline)}`;
   return [
-    [key, to === undefined ? describeHold(holder) : `${describePeriod(holder)}, ${describeEnd(holder, timeline)}`],
+    [key, summary],
     ...(holder.heldMs === undefined
       ? []
       : [[to === undefined ? '  held for' : '  lasted', formatHeld(holder)] as const]),
-    ...(isLeaseRelevant ? indented : []),
+    ...(timeline !== undefined && isLeaseRelevant(holder, nowMs, timeline) ? indented : []),
     ['  token', String(holder.token)],
     ...(identity === '' ? [] : [['  holder', identity] as const]),
   ];
 }
 
-function describeHold({ lease, from, isLocal }: ShownHolder): string {
-  const since = from === 0n && isLocal === true ? '' : ` since ${formatRevision(from)}`;
-  return `holds it${since}${lease === 0n ? ', without a lease: it never expires' : ''}`;
+/**
+ * A holder that gives up may delete its key first, and what happened to its lease afterwards may show why. Trouble that
+ * began only after the deletion is another incident.
+ */
+function isLeaseRelevant({ to, endedAt, identity = {} }: ShownHolder, nowMs: number, timeline: LeaseTimeline): boolean {
+  const { end, outages } = timeline;
+  if (to === undefined || end?.revision === to) return true;
+  if (identity.host !== undefined && identity.lost !== true) return false;
+  const endedAgoMs = nowMs - (endedAt?.atMs ?? nowMs);
+  const wasInOutage = outages.some((each) => lengthMs(each) > failoverMs && each.fromAgoMs >= endedAgoMs);
+  return wasInOutage || (end?.cause === 'expired' && aliveAgoMs(timeline) + failoverMs >= endedAgoMs);
 }
 
-/** The cluster grants a lock to the next key, even if its client has stopped waiting. Only a holder records a loss. */
-function describePeriod({ from, to, identity, hasWaited }: Holder): string {
-  const period = `from ${formatRevision(from)} to revision ${to}`;
-  const mayNotHaveNoticed = hasWaited && identity?.lost !== true && identity?.maxHoldMs === undefined;
-  return `${mayNotHaveNoticed ? 'was next in line, and could hold it' : 'held it'} ${period}`;
+/** The lease's client was still running at this time. */
+function aliveAgoMs({ renewal, live, end, freezes, outages }: LeaseTimeline): number {
+  if (renewal !== undefined) return renewal.agoMs;
+  const grantedMs = (end ?? live)?.grantedMs ?? Number.POSITIVE_INFINITY;
+  const suspendedMs = [...freezes, ...outages].reduce((sum, each) => sum + lengthMs(each), 0);
+  return (end?.agoMs ?? 0) + survivalMsMax(grantedMs) + suspendedMs;
+}
+
+function describeHold(holder: ShownHolder, nowMs: number): string {
+  const since = holder.from === 0n && holder.isLocal === true ? '' : ` since ${formatGrant(holder, nowMs)}`;
+  return `holds it${since}${holder.lease === 0n ? ', without a lease: it never expires' : ''}`;
+}
+
+function describePeriod(holder: ShownHolder, nowMs: number, timeline: LeaseTimeline | undefined): string {
+  const { to } = holder;
+  const end = timeline?.end;
+  const isLeaseEnd = end !== undefined && end.revision === to && !end.predatesRecords;
+  const endedAt = isLeaseEnd ? { atMs: nowMs - end.agoMs, errorMs: 0 } : holder.endedAt;
+  const until = endedAt === undefined ? `revision ${to}` : formatMoment(endedAt, nowMs);
+  const verb = mayHaveBeenGone(holder, nowMs, timeline) ? 'was next in line, and could hold it' : 'held it';
+  return `${verb} from ${formatGrant(holder, nowMs)} to ${until}`;
+}
+
+/** The cluster grants a lock to the next key, even if its process has died. A later write or renewal rules that out. */
+function mayHaveBeenGone(holder: ShownHolder, nowMs: number, timeline: LeaseTimeline | undefined): boolean {
+  const { hasWaited, grantedAt, cause, identity: { lost, maxHoldMs, unlockedBy } = {} } = holder;
+  if (!hasWaited || lost === true || maxHoldMs !== undefined) return false;
+  if (cause === 'deleted' && unlockedBy === undefined) return false;
+  return timeline === undefined || grantedAt === undefined || nowMs - aliveAgoMs(timeline) <= grantedAt.atMs;
 }
 
 /**
@@ -157,8 +199,9 @@ function hex16(id: bigint): string {
   return id < 0n ? `-${(-id).toString(16).padStart(15, '0')}` : id.toString(16).padStart(16, '0');
 }
 
-function formatRevision(revision: bigint): string {
-  return revision === 0n ? 'before the last compaction' : `revision ${revision}`;
+function formatGrant({ from, grantedAt }: ShownHolder, nowMs: number): string {
+  if (from === 0n) return 'before the last compaction';
+  return grantedAt === undefined ? `revision ${from}` : formatMoment(grantedAt, nowMs);
 }
 
 function formatEnd(end: LeaseEnd, formatTime: TimeFormatter): string {

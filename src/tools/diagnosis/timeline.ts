@@ -123,10 +123,13 @@ export type MissingMember = { readonly name: string } & (
   | { readonly startedAgoMs: number }
 );
 
-/** A new leader may restart the TTL, so a lease can outlive its last renewal by this many TTLs plus `failoverMs`. */
-const survivalTtlsMax = 2.5;
 /** The time allowed for electing a new leader. */
 export const failoverMs = 1_000;
+
+/** How long a lease can outlive its last renewal, given that a new leader may restart the TTL. */
+export function survivalMsMax(ttlMs: number): number {
+  return 2.5 * ttlMs + failoverMs;
+}
 
 /** Times in the result are relative to `nowMs`. */
 export function buildTimeline(reports: readonly MemberReport[], nowMs = 0): LeaseTimeline {
@@ -145,7 +148,7 @@ export function buildTimeline(reports: readonly MemberReport[], nowMs = 0): Leas
   const outages = findOutages(responses, reports.length);
   // The earliest possible time of the last renewal. No lease expires during a freeze or an outage.
   const suspensions = [...freezes, ...outages].sort((a, b) => b.toAgoMs - a.toAgoMs);
-  const earliestAgoMs = rewindLeaseClock(toAgoMs, survivalTtlsMax * grantedMs + failoverMs, suspensions);
+  const earliestAgoMs = rewindLeaseClock(toAgoMs, survivalMsMax(grantedMs), suspensions);
   const renewal = findLastRenewal(received, end === undefined ? Number.POSITIVE_INFINITY : earliestAgoMs);
   const renewedAgoMs = renewal?.agoMs ?? earliestAgoMs;
   // A member also records a renewal that it cannot serve, or that arrives after its client has given up.

@@ -313,7 +313,7 @@ test('a lock passes from its oldest key to the next, a key from lease to lease',
     waiting: [{ key: 'lock/a/4', lease: 4n, token: 9n, identity: {} }],
     others: [],
   });
-  const describeHolder = (cause?: 'expired' | 'deleted') => holderRows({ ...first, cause }, undefined)[0]?.[1];
+  const describeHolder = (cause?: 'expired' | 'deleted') => holderRows({ ...first, cause }, 0)[0]?.[1];
   expect(describeHolder()).toMatch(
     /^held it from revision 2 to revision 8, when it was deleted for an unknown reason$/,
   );

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import type { Client, LockInfo } from '../../../src/client/client.ts';
 import { TestCluster } from '../../../src/testing/test-cluster.ts';
-import { why } from './support/endings.ts';
+import { startCluster, why } from './support/endings.ts';
 
 async function show(cluster: TestCluster, name: string, namespace?: string): Promise<string> {
   return (await why(cluster, name, namespace)).map(([label, text]) => `${label.trim()}: ${text}`).join('\n');
@@ -23,7 +23,9 @@ test('shows how long a lock has been held, who waits, and what a waiter is doing
   const { waiters } = await contend(cluster, cluster.client({ namespace: 'shop/' }));
   const text = await show(cluster, 'invoice/42', 'shop/');
   expect(text).toMatch(/^held for: (>=)?(1?\d|20)s$/m);
-  expect(text).toMatch(/^waiting: 2, next invoice\S+ \S+ pid \d+ \(second\)\nthen: invoice\S+ \S+ pid \d+ \(third\)$/m);
+  expect(text).toMatch(
+    /^waiting: 2, next invoice\S+ \S+ pid \d+ \(second\), since .*\nthen: invoice.*\(third\), since /m,
+  );
   expect(text).toContain('leasectl unlock');
   expect(text).not.toMatch(/shop|local copy/);
   const key = `shop/${Buffer.from(waiters[1]?.key ?? '')}`;
@@ -69,7 +71,7 @@ test('without a quorum, shows the local copy and says so', async () => {
   await cluster.advance('3s');
   const text = await show(cluster, 'invoice/42');
   expect(text).toMatch(/^local copy: .*may be out of date\n\S+ holds it\nheld for: /);
-  expect(text).toMatch(/\(first\)\nwaiting: 2/);
+  expect(text).toMatch(/\(first\)\nif stuck: .*\nwaiting: 2/);
 });
 
 test.each([
@@ -80,13 +82,13 @@ test.each([
   await using cluster = await TestCluster.start({ members: 1 });
   const client = cluster.client({ namespace: 'shop/' });
   const fail = (): never => {
-    throw new Error('no database');
+    throw new Error('no\n  database');
   };
   await cluster.until(client.once('daily/report', { occurrence: 'monday' }, fail).catch(() => {}));
   void client.once('daily/report', { occurrence: 'tuesday' }, () => new Promise(() => {})).catch(() => {});
   await cluster.advance('1s');
   expect(await show(cluster, name, namespace)).toMatch(
-    /^job daily\/report: .*\nrun: tuesday, .*; running\nrun: monday, .*; failed: no database\n/,
+    /^job daily\/report: .*\nstatus: failed for monday; .*\nrun: tuesday, .*; running\nrun: monday, .*; failed: no database\n/,
   );
 });
 
@@ -120,4 +122,81 @@ test("shows a holder's slot", async () => {
   await using cluster = await TestCluster.start();
   const { slot } = await cluster.until(cluster.client().semaphore('ids', { limit: 4, slot: true }));
   expect(await show(cluster, 'ids')).toMatch(new RegExp(`^holder: .*, slot ${slot}$`, 'm'));
+});
+
+/** The time of day of a `Date`, give or take two seconds, as a pattern. */
+function around(atMs: number): string {
+  const times = [-2, -1, 0, 1, 2].map((seconds) => new Date(atMs + seconds * 1_000).toTimeString().slice(0, 8));
+  return `(${times.join('|')})`;
+}
+
+test('lists the holder first and then the former ones, latest first, with their times', async () => {
+  await using cluster = await startCluster(1);
+  const client = cluster.client();
+  const timesMs: number[] = [];
+  for (const label of ['first', 'second', 'third']) {
+    await cluster.advance('10s');
+    const held = await cluster.until(client.lock('a', { label }));
+    timesMs.push(client.core.clock.wallMs());
+    await cluster.advance('10s');
+    if (label !== 'third') await cluster.until(held.release());
+  }
+  const text = await show(cluster, 'a');
+  expect(text.match(/first|second|third/g)).toEqual(['third', 'second', 'first']);
+  const [first = 0, , third = 0] = timesMs;
+  expect(text).toMatch(new RegExp(`holds it since ${around(third)}$`, 'm'));
+  expect(text).toMatch(new RegExp(`held it from ${around(first)} to ${around(first + 10_000)}, `));
+});
+
+test('lists a hundred waiters, and says where the others are', async () => {
+  await using cluster = await TestCluster.start({ members: 1 });
+  const client = cluster.client();
+  for (let count = 0; count < 103; count++) client.lock('a').catch(() => {});
+  await cluster.advance('1s');
+  const text = await show(cluster, 'a');
+  expect(text.match(/^(waiting|then): .*a\/\w+/gm)).toHaveLength(100);
+  expect(text).toContain('then: 2 more; "leasectl why -w json a" lists all');
+});
+
+test('a waiter that took over and worked before it was killed has held the lock', async () => {
+  await using cluster = await startCluster(1);
+  const first = await cluster.until(cluster.client().lock('a'));
+  const successor = cluster.process();
+  void successor.client().lock('a');
+  await cluster.advance('1s');
+  await cluster.until(first.release());
+  await cluster.advance('1m');
+  successor.kill();
+  await cluster.advance('30s');
+  expect(await show(cluster, 'a')).toMatch(/^\S+ held it from .* when its lease expired$/m);
+});
+
+test('the death of a process long after it was unlocked is not given as the cause', async () => {
+  await using cluster = await startCluster(1);
+  const leader = cluster.process();
+  const session = await cluster.until(leader.client().session());
+  await cluster.until(leader.client().put('other', '', { lease: session.id }));
+  await cluster.until(leader.client().put(`lead/${session.id.toString(16)}`, 'me', { lease: session.id }));
+  await cluster.advance('5s');
+  expect(await cluster.until(cluster.client().unlock('lead'))).toHaveLength(1);
+  await cluster.advance('1m');
+  leader.kill();
+  await cluster.advance('30s');
+  const text = await show(cluster, 'lead');
+  expect(text).toContain('when a client deleted its key');
+  expect(text).not.toMatch(/expired|cause/);
+});
+
+test('a job that has not run shows its expression and next time, and later that it is overdue', async () => {
+  await using cluster = await TestCluster.start({ members: 1 });
+  const instance = cluster.process();
+  await cluster.until(instance.client().schedule('sync/new', { cron: '*/5 * * * *' }, () => {}));
+  instance.kill();
+  expect(await show(cluster, 'sync/new')).toMatch(
+    /^job sync\/new: .* has not run yet\nstatus: ok\nexpression: \*\/5 \* \* \* \* in UTC\nnext: at \S+ \(in .*\)$/,
+  );
+  await cluster.advance('7m');
+  expect(await show(cluster, 'sync/new')).toMatch(
+    /overdue: no instance .*"leasectl unschedule sync\/new".*\ndue: at /s,
+  );
 });

@@ -3,9 +3,11 @@
  * origins, and --host-whitelist the host names of plaintext requests.
  */
 import { isIP, type Socket } from 'node:net';
+import { administrativeKey } from '../../../proto/administrative.ts';
 import { clientCommonName } from '../../../transport/tls/common-name.ts';
 import { sameUrl } from '../../config/urls.ts';
 import type { HttpRequest, HttpResponse } from './exchange.ts';
+import { corsHeaders } from './http-call.ts';
 
 export interface HttpAccessRules {
   /** The allowed hosts and origins. Undefined allows any that the following rules do not refuse. */
@@ -87,7 +89,13 @@ function hostOf(authority: string): string {
 /** Firefox sends a client certificate to another member only with credentials, which exclude the origin `*`. */
 function allowCredentials(response: HttpResponse, origin: string): void {
   const send = response.writeHead.bind(response);
-  const allowed = { 'Access-Control-Allow-Origin': origin, 'Access-Control-Allow-Credentials': 'true', Vary: 'Origin' };
+  const allowed = {
+    'Access-Control-Allow-Origin': origin,
+    'Access-Control-Allow-Credentials': 'true',
+    // The console marks its actions for the audit log.
+    'Access-Control-Allow-Headers': `${corsHeaders['Access-Control-Allow-Headers']}, grpc-metadata-${administrativeKey}`,
+    Vary: 'Origin',
+  };
   response.writeHead = (status, headers = {}) => send(status, { ...headers, ...allowed });
 }
 

@@ -104,6 +104,15 @@ export class HoldTimer {
     this.times.add(committed, nowMs);
   }
 
+  commitTime(revision: number): Message<'CommitTime'> {
+    const nowMs = this.#member.clock.nowMs();
+    const maxAgoMs = nowMs - this.times.committedAfterMs(revision);
+    return {
+      minAgoMs: Math.max(0, Math.floor(nowMs - this.times.committedByMs(revision))),
+      maxAgoMs: Number.isFinite(maxAgoMs) ? Math.max(1, Math.ceil(maxAgoMs)) : 0,
+    };
+  }
+
   measure(holder: Holder, hold: Hold): HoldTime {
     const { times } = this;
     const nowMs = this.#member.clock.nowMs();

@@ -1,4 +1,4 @@
-/** leasehold.v1.Lock/HoldTimes: returns how long holders have held their locks. */
+/** leasehold.v1.Lock/HoldTimes: returns how long holders have held their locks, and the times of revisions. */
 import { type ByteString, byteString, toBytes } from '../../../base/bytes.ts';
 import type { Steps } from '../../../base/steps.ts';
 import { holdersPerRequestMax } from '../../../client/listing/held.ts';
@@ -22,7 +22,10 @@ export function holdTimesService({ member, headers, admission }: Api): ServiceMe
       await whenReadable(member, ctx, request.serializable, () => admission.admitLargeRead(ctx));
       const times = await member.scheduler.runSteps('bulk', measureAll(member, holders, ctx), ctx.peer);
       const toMessage = (time: HoldTime | undefined) => ({ isKnown: time !== undefined, ...time });
-      return { header: headers.now(), times: holders.map((holder) => toMessage(times.get(holder))) };
+      const commitTimes = request.revisions
+        .slice(0, holdersPerRequestMax)
+        .map((revision) => member.holdTimer.commitTime(toNumber(revision)));
+      return { header: headers.now(), times: holders.map((holder) => toMessage(times.get(holder))), commitTimes };
     }),
   };
 }

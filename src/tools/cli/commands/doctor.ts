@@ -44,7 +44,7 @@ and partitions that are unowned or failing. Exits with 1 if it finds a problem.`
     const health = endpoints.map(({ id = 0n, name }, i) => ({ id, name, report: reports[i] ?? null }));
     const findings = [
       ...clusterFindings(clusterIds),
-      ...diagnose(members, unreachable, Date.now() / 1_000),
+      ...diagnose(members, unreachable, Date.now() / 1_000, context.values.connection),
       ...healthFindings(health),
       ...(members.some(({ isLeader }) => isLeader) ? await teamFindings(context) : []),
       ...(members.some(({ isLeader }) => isLeader) ? await jobFindings(context) : []),
@@ -85,14 +85,15 @@ async function examineMember(
   if (status.status === 'rejected') {
     // A member that is catching up, or whose history has diverged, rejects logins. Its metrics need none.
     const metrics = page.status === 'fulfilled' ? new ParsedMetrics(page.value.text) : undefined;
-    return { name, error: (status.reason as Error).message, metrics };
+    return { name, endpoint, error: (status.reason as Error).message, metrics };
   }
   if (page.status === 'rejected') return { name, error: (page.reason as Error).message };
   const { version, leader, errors } = status.value;
   const { text, clockAheadMs } = page.value;
-  const isLeader = leader === getHeader(status.value).memberId;
+  const { memberId, revision } = getHeader(status.value);
+  const isLeader = leader === memberId;
   const alarms = errors.flatMap((error) => parseAlarm(error, endpoints) ?? []);
-  return { name, version, isLeader, alarms, metrics: new ParsedMetrics(text), clockAheadMs };
+  return { name, endpoint, revision, version, isLeader, alarms, metrics: new ParsedMetrics(text), clockAheadMs };
 }
 
 /**

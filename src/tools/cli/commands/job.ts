@@ -1,6 +1,5 @@
 /** The commands for one job, wherever it runs: `leasectl job` and `leasectl unschedule`. */
 import { hostname } from 'node:os';
-import { suggest } from '../../../base/shell.ts';
 import { hasCode, LeaseError } from '../../../client/errors.ts';
 import { escapeControls } from '../../../client/listing/escape.ts';
 import { formatIdentity } from '../../../client/listing/identity.ts';
@@ -9,7 +8,7 @@ import type { JobRun } from '../../../client/listing/jobs.ts';
 import { JobControl, type JobDetails } from '../../../client/once/control.ts';
 import { toBytes } from '../../../client/values.ts';
 import { formatDuration } from '../../diagnosis/rows.ts';
-import { type Command, type Context, givenNamespace, requireOneArgument } from '../context.ts';
+import { type Command, type Context, requireOneArgument, suggestCommand } from '../context.ts';
 import { badArgs, generalError } from '../exit.ts';
 import { parsePeriodMs, switchFlag, valueFlag } from '../flags.ts';
 import { alignColumns, formatTable } from '../output/table.ts';
@@ -160,7 +159,7 @@ async function findJob(context: Context, command: string, { withSchedule = false
   if (job === undefined) {
     const namespace = escapeControls(context.values.text('namespace'));
     const lacksSlash = context.values.isGiven('namespace') && /[^/]$/.test(namespace);
-    const list = escapeControls(suggest('jobs', { namespace: givenNamespace(context) }));
+    const list = escapeControls(suggestCommand(context, 'jobs'));
     const hint = lacksSlash ? `did you mean --namespace=${namespace}/?` : `see ${list}`;
     throw generalError(`no job named ${quoted} has a schedule${withSchedule ? '' : ' or a run'}; ${hint}`);
   }

@@ -1,6 +1,5 @@
 /** `leasectl locks` lists the locks, semaphores and elections that are in use. */
 
-import { suggest } from '../../../base/shell.ts';
 import type { LockHolder, LockInfo } from '../../../client/client.ts';
 import { hasCode } from '../../../client/errors.ts';
 import { escapeControls } from '../../../client/listing/escape.ts';
@@ -8,7 +7,7 @@ import { formatHeld, formatParticipants, lockRows } from '../../../client/listin
 import { parsePartitionKey } from '../../../client/listing/partition-keys.ts';
 import { decodeUtf8 } from '../../../client/listing/text.ts';
 import { scanLocks } from '../../../client/lock/scan.ts';
-import { afterNamespace, type Command, type Context, givenNamespace } from '../context.ts';
+import { afterNamespace, type Command, type Context, suggestCommand } from '../context.ts';
 import { badArgs, formatError, generalError } from '../exit.ts';
 import { valueFlag } from '../flags.ts';
 import { readOrUseLocalCopy } from '../local-copy.ts';
@@ -99,7 +98,7 @@ shows one member's local copy. Needs permission to read all keys with the prefix
     }
     const rest = afterNamespace(context, query.prefix);
     if (found.length === 0 && rest !== undefined) {
-      const command = suggest('locks', { name: rest || undefined, namespace: givenNamespace(context) });
+      const command = suggestCommand(context, 'locks', { name: rest || undefined });
       sink.err(`names omit the namespace, so try ${escapeControls(command)}\n`);
     }
     if (more && output.isSimple) sink.err('there are more; raise --limit, or give a longer prefix\n');

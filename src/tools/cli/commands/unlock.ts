@@ -1,11 +1,11 @@
 /** `leasectl unlock` releases a lock that another process holds. */
 
-import { suggest } from '../../../base/shell.ts';
 import type { LockHolder } from '../../../client/client.ts';
 import { hasCode } from '../../../client/errors.ts';
 import { escapeControls } from '../../../client/listing/escape.ts';
 import { formatParticipant } from '../../../client/listing/format.ts';
-import { afterNamespace, type Command, type Context, givenNamespace, requireOneArgument } from '../context.ts';
+import { findJob } from '../../diagnosis/job.ts';
+import { afterNamespace, type Command, type Context, requireOneArgument, suggestCommand } from '../context.ts';
 import { badArgs, generalError } from '../exit.ts';
 import { valueFlag } from '../flags.ts';
 import { withTextIds } from '../output/go-format.ts';
@@ -36,13 +36,13 @@ released nothing. See docs/develop/locks.md.`,
     const released = await client.unlock(name, token === undefined ? {} : { token }).catch((error: unknown) => {
       if (!hasCode(error, 'invalid_argument') || error.cause === undefined) throw error;
       const { token: its } = error.cause as LockHolder;
-      const command = escapeControls(suggest('unlock', { name, namespace: givenNamespace(context), token: its }));
+      const command = escapeControls(suggestCommand(context, 'unlock', { name, token: its }));
       throw generalError(`${error.message.replace(/;[^;]*$/, '')}; to delete it, run ${command}`);
     });
     const quoted = escapeControls(JSON.stringify(name));
     if (released.length === 0) {
       const problem = token === undefined ? 'has no holder' : `is not held with the token ${token}`;
-      throw generalError(`lock ${quoted} ${problem}; ${escapeControls(adviseOnName(context, name, token))}`);
+      throw generalError(`lock ${quoted} ${problem}; ${escapeControls(await adviseOnName(context, name, token))}`);
     }
     const rows = released.map((holder) => [name, String(holder.token), formatParticipant(holder)] as const);
     output.rows({
@@ -58,18 +58,25 @@ released nothing. See docs/develop/locks.md.`,
     });
     for (const { host, label, lease } of released) {
       if (host !== undefined || label !== undefined) continue;
-      const revoke = `leasectl lease revoke ${lease.toString(16)}`;
+      const revoke = suggestCommand(context, 'lease revoke', { name: lease.toString(16), namespace: undefined });
       sink.err(
-        `etcd's clients do not watch their lock's key; to make that holder notice, run "${revoke}", which also ends every other key of that lease\n`,
+        `etcd's clients do not watch their lock's key; to make that holder notice, run ${revoke}, which also ends every other key of that lease\n`,
       );
     }
   },
 };
 
-function adviseOnName(context: Context, name: string, token: string | undefined): string {
-  const namespace = givenNamespace(context);
+async function adviseOnName(context: Context, name: string, token: string | undefined): Promise<string> {
   const rest = afterNamespace(context, name);
-  if (rest) return `names omit the namespace, so try ${suggest('unlock', { name: rest, namespace, token })}`;
+  if (rest) return `names omit the namespace, so try ${suggestCommand(context, 'unlock', { name: rest, token })}`;
+  const client = await context.client();
+  // The user may not be allowed to read a job's keys.
+  const job = await findJob(name, async (key) => (await client.get(key))?.value).catch(() => undefined);
+  const run = job?.record?.lastRun;
+  if (job !== undefined && job.lock !== name && run?.result === 'running') {
+    const command = suggestCommand(context, 'unlock', { name: job.lock, token: token ?? run.token });
+    return `it is a job, whose run ends with ${command}`;
+  }
   const hint = /once:.*\//.test(name) ? "; in a job's lock, a slash is written %2F" : '';
-  return `${suggest('locks', { namespace })} lists the holders${hint}`;
+  return `${suggestCommand(context, 'locks')} lists the holders${hint}`;
 }

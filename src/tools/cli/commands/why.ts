@@ -6,7 +6,7 @@
 import { escapeControls } from '../../../client/listing/escape.ts';
 import { explain, type LeaseExplanation } from '../../diagnosis/explain.ts';
 import type { Row } from '../../diagnosis/rows.ts';
-import { afterNamespace, type Command, type Context, givenNamespace, requireOneArgument } from '../context.ts';
+import { afterNamespace, type Command, type Context, requireOneArgument } from '../context.ts';
 import { generalError } from '../exit.ts';
 import { valueFlag } from '../flags.ts';
 import { hex16, type JsonValue, withTextIds } from '../output/go-format.ts';
@@ -19,15 +19,15 @@ export const why: Command = {
   usage: '<lock, job, key or leaseID>',
   summary: 'Explain why a lease or lock was lost, or show its holder',
   about: `Combines what each member has recorded since its start: ended leases, last renewals, leader changes and freezes.
-For a key, lock or job, lists the most recent holders since the last compaction. Without a quorum, shows the holders in
-one member's local copy. See docs/operate/troubleshooting.md.`,
+For a key, lock or job, lists the holders with the command that ends each, the waiters, and the latest former holders.
+Without a quorum, shows one member's local copy. See docs/operate/troubleshooting.md.`,
   examples: ['why lock/invoice', 'why nightly --namespace=shop/', 'why 694d81417acd4c0a  # as lease list prints it'],
   flags: [valueFlag('namespace', '', 'The namespace of the lock, job or key')],
   prints: 'rows',
   noAbbreviation: true,
   async run(context) {
     const name = requireOneArgument(context, 'why needs a lock, a job, a key or a lease ID as argument');
-    const sources = await openWhySources(context, context.values.text('namespace'), givenNamespace(context));
+    const sources = await openWhySources(context, context.values.text('namespace'));
     let result = await explain(name, sources);
     // The name may include the namespace, as those in "leasectl jobs" do.
     const rest = afterNamespace(context, name);

@@ -1,6 +1,7 @@
 /** Diagnoses a cluster from the status, metrics and health reports of its members. Performs no I/O. */
 
 import { isSupportedPeerRelease, release as ownRelease } from '../../../base/release.ts';
+import { suggest } from '../../../base/shell.ts';
 import type { Messages } from '../../../client/wire/codec.ts';
 import { describeClients, describeProblems } from '../../diagnosis/health.ts';
 import { escapeGo, formatDuration } from '../output/go-format.ts';
@@ -8,6 +9,8 @@ import type { ParsedMetrics } from './metrics.ts';
 
 export interface MemberStatus {
   readonly name: string;
+  readonly endpoint: string;
+  readonly revision: bigint;
   /** The etcd version that the member reports. */
   readonly version: string;
   /** Its leasehold release. etcd reports none. */
@@ -22,6 +25,8 @@ export interface MemberStatus {
 
 export interface UnreachableMember {
   readonly name: string;
+  /** Set if it has `metrics`. */
+  readonly endpoint?: string;
   readonly error: string;
   /** Its metrics, which need no login, if only its status is unavailable. */
   readonly metrics?: ParsedMetrics | undefined;
@@ -48,23 +53,27 @@ const certificateDaysMin = 14;
 const secondsPerDay = 86_400;
 const guide = 'docs/operate/troubleshooting.md';
 
+/** The flags with which a suggested command reaches the cluster. */
+type Connection = readonly string[];
+
 /** Returns one finding for each check that the members supplied data for. */
 export function diagnose(
   members: readonly MemberStatus[],
   unreachable: readonly UnreachableMember[],
   nowSeconds: number,
+  connection: Connection = [],
 ): readonly Finding[] {
   const findings = [
     checkMembers(members, unreachable),
-    checkHistory([...members, ...unreachable]),
+    checkHistory([...members, ...unreachable], connection),
     checkSnapshots(members),
-    checkRecovery(members),
+    checkRecovery(members, connection),
     checkCatchUp([...members, ...unreachable]),
-    checkDiskDamage(members),
+    checkDiskDamage(members, connection),
     checkRewrites(members),
-    ...(members.length === 0 ? [] : [checkAlarms(members), checkVersions(members)]),
+    ...(members.length === 0 ? [] : [checkAlarms(members, connection), checkVersions(members)]),
     checkClocks(members),
-    ...metricChecks.map((check) => checkMetric(members, check)),
+    ...metricChecks.map((check) => checkMetric(members, check, connection)),
     checkCertificates(members, nowSeconds),
   ];
   return findings.filter((found) => found !== undefined);
@@ -87,7 +96,7 @@ interface MetricCheck {
   readonly measure: (metrics: ParsedMetrics) => number | undefined;
   readonly max: number;
   readonly format: (value: number, metrics: ParsedMetrics) => string;
-  readonly fix: string;
+  readonly fix: string | ((worst: MemberStatus, connection: Connection) => string);
 }
 
 const formatP99 = (seconds: number): string =>
@@ -156,7 +165,8 @@ const metricChecks: readonly MetricCheck[] = [
       if (live === undefined) return formatUsage(ratio);
       return `${formatUsage(total)}: ${formatPercent(live)} live data, ${formatPercent(total - live)} history`;
     },
-    fix: 'delete keys, or raise --quota-backend-bytes on all members; if history takes much, compact (leasectl compaction REVISION)',
+    fix: ({ revision }, connection) =>
+      `delete keys, or raise --quota-backend-bytes on all members; if history takes much, discard it with ${suggest('compaction', { name: String(revision), connection })}`,
   },
 ];
 
@@ -208,7 +218,15 @@ function hasDiverged({ metrics }: MemberStatus | UnreachableMember): boolean {
   return metrics?.value('leasehold_history_diverged') === 1;
 }
 
-function checkHistory(members: readonly (MemberStatus | UnreachableMember)[]): Finding | undefined {
+function suggestSnapshot({ name, endpoint }: MemberStatus | UnreachableMember, connection: Connection): string {
+  const others = connection.filter((flag) => !/^--(endpoints|discovery-srv)=/.test(flag));
+  return suggest('snapshot save', { name: `${name}.db`, connection: [...others, `--endpoints=${endpoint}`] });
+}
+
+function checkHistory(
+  members: readonly (MemberStatus | UnreachableMember)[],
+  connection: Connection,
+): Finding | undefined {
   const diverged = members.filter(hasDiverged);
   if (diverged.length === 0) return undefined;
   return {
@@ -217,7 +235,7 @@ function checkHistory(members: readonly (MemberStatus | UnreachableMember)[]): F
     says: diverged
       .map(({ name }) => `the history of ${name} has diverged: it has writes that the leader lacks`)
       .join('; '),
-    fix: `save its data (leasectl snapshot save, or stop it and copy its directory), then replace the member: ${guide}#diverged-history`,
+    fix: `save its data (${diverged.map((member) => suggestSnapshot(member, connection)).join(' and ')}, or stop it and copy its directory), then replace the member: ${guide}#diverged-history`,
   };
 }
 
@@ -233,14 +251,14 @@ function checkSnapshots(members: readonly MemberStatus[]): Finding | undefined {
   };
 }
 
-function checkRecovery(members: readonly MemberStatus[]): Finding | undefined {
+function checkRecovery(members: readonly MemberStatus[], connection: Connection): Finding | undefined {
   const seconds = Math.max(0, ...members.map(({ metrics }) => metrics.value('leasehold_recovery_wait_seconds') ?? 0));
   if (seconds === 0) return undefined;
   return {
     check: 'recovery',
     ok: false,
     says: `locks wait for another ${Math.ceil(seconds)} s, because holders from an earlier cluster may still rely on theirs`,
-    fix: 'wait, or, if no such holder is running: leasectl recovery end',
+    fix: `wait, or, if no such holder is running: ${suggest('recovery end', { connection })}`,
   };
 }
 
@@ -259,14 +277,15 @@ function checkCatchUp(members: readonly (MemberStatus | UnreachableMember)[]): F
   };
 }
 
-function checkDiskDamage(members: readonly MemberStatus[]): Finding | undefined {
+function checkDiskDamage(members: readonly MemberStatus[], connection: Connection): Finding | undefined {
   const damaged = members.filter(({ metrics }) => metrics.value('leasehold_disk_damaged') === 1);
-  if (damaged.length === 0) return undefined;
+  const [first] = damaged;
+  if (first === undefined) return undefined;
   return {
     check: 'disk damage',
     ok: false,
     says: damaged.map(({ name }) => `the data directory of ${name} is damaged`).join('; '),
-    fix: 'do not restart it while it repairs itself; if this lasts, save a snapshot and see leasectl endpoint status for the cause',
+    fix: `do not restart it while it repairs itself; if this lasts, run ${suggestSnapshot(first, connection)}, and see ${suggest('endpoint status --cluster', { connection })} for the cause`,
   };
 }
 
@@ -277,12 +296,12 @@ function checkRewrites(members: readonly MemberStatus[]): Finding | undefined {
   return finding('full disk', false, says, 'free the amount that its log names, or free some space and restart it');
 }
 
-function checkAlarms(members: readonly MemberStatus[]): Finding {
+function checkAlarms(members: readonly MemberStatus[], connection: Connection): Finding {
   // The alarms of a diverged member are not those of the cluster, and cannot be disarmed.
   const raised = [...new Set(members.flatMap((member) => (hasDiverged(member) ? [] : member.alarms)))];
   const isOutOfSpace = raised.some((alarm) => alarm.startsWith('NOSPACE'));
   const page = isOutOfSpace ? 'docs/OPERATING.md#space' : guide;
-  const fix = `see that member's log and ${page}; if the alarm outlasts its cause, run leasectl alarm disarm`;
+  const fix = `see that member's log and ${page}; if the alarm outlasts its cause, run ${suggest('alarm disarm', { connection })}`;
   return finding('alarms', raised.length === 0, raised.join('; ') || 'none', fix);
 }
 
@@ -325,15 +344,16 @@ function checkCertificates(members: readonly MemberStatus[], nowSeconds: number)
 function checkMetric(
   members: readonly MemberStatus[],
   { check, measure, max, format, fix }: MetricCheck,
+  connection: Connection,
 ): Finding | undefined {
-  const values = members.flatMap(({ name, metrics }) => {
-    const value = measure(metrics);
-    return value === undefined || Number.isNaN(value) ? [] : [{ name, value, metrics }];
+  const values = members.flatMap((member) => {
+    const value = measure(member.metrics);
+    return value === undefined || Number.isNaN(value) ? [] : [{ ...member, value }];
   });
   const [worst] = values.sort((a, b) => b.value - a.value);
   if (worst === undefined) return undefined;
   const says = `${format(worst.value, worst.metrics)}${members.length > 1 ? ` (${worst.name})` : ''}`;
-  return finding(check, worst.value <= max, says, fix);
+  return finding(check, worst.value <= max, says, typeof fix === 'string' ? fix : fix(worst, connection));
 }
 
 /** A member with its health report, which only leasehold provides. */

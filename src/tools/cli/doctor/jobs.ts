@@ -1,9 +1,8 @@
 /** The check of the applications' jobs. It reads their keys, so it works with etcd too. */
-import { suggest } from '../../../base/shell.ts';
 import { LeaseError } from '../../../client/errors.ts';
 import { JobScan } from '../../../client/listing/job-scan.ts';
 import { formatOccurrence, type JobInfo, jobStatus, needsAttention } from '../../../client/listing/job-status.ts';
-import type { Context } from '../context.ts';
+import { type Context, suggestCommand } from '../context.ts';
 import { openKeySource } from '../key-source.ts';
 import type { Finding } from './checks.ts';
 
@@ -17,14 +16,14 @@ export async function jobFindings(context: Context): Promise<readonly Finding[]>
   try {
     const scan = new JobScan(await openKeySource(context, false));
     const jobs = await scan.readJobs(await scan.findNamespaces(keysMax), '', keysMax);
-    return jobs.length === 0 ? [] : [judge(jobs, scan)];
+    return jobs.length === 0 ? [] : [judge(context, jobs, scan)];
   } catch (error) {
     if (error instanceof LeaseError) return [];
     throw error;
   }
 }
 
-function judge(jobs: readonly JobInfo[], { nowMs, isComplete }: JobScan): Finding {
+function judge(context: Context, jobs: readonly JobInfo[], { nowMs, isComplete }: JobScan): Finding {
   const problems = jobs.flatMap((job) => {
     const status = jobStatus(job, nowMs);
     const time = status === 'failed' ? ` for ${formatOccurrence(job.failed)}` : '';
@@ -40,6 +39,6 @@ function judge(jobs: readonly JobInfo[], { nowMs, isComplete }: JobScan): Findin
     says: isComplete ? says : `${says} (among the first ${keysMax} keys)`,
     fix: ok
       ? ''
-      : `${suggest('job show', { name: first.namespace + first.name })} has the runs and their errors: ${guide}`,
+      : `${suggestCommand(context, 'job show', { name: first.namespace + first.name })} has the runs and their errors: ${guide}`,
   };
 }

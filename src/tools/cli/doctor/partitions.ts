@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { LeaseError } from '../../../client/errors.ts';
 import { KeyScan } from '../../../client/listing/key-scan.ts';
 import { type PartitionGroup, readPartitionGroups } from '../../../client/listing/partitions.ts';
-import type { Context } from '../context.ts';
+import { type Context, suggestCommand } from '../context.ts';
 import { openKeySource } from '../key-source.ts';
 import type { Finding } from './checks.ts';
 
@@ -20,14 +20,14 @@ export async function partitionFindings(context: Context): Promise<readonly Find
     const read = (): Promise<readonly PartitionGroup[]> => readPartitionGroups(scan, '', undefined, keysMax);
     let groups = await read();
     if (groups.some(({ unowned }) => unowned.length > 0)) groups = await sleep(recheckMs).then(read);
-    return groups.length === 0 ? [] : [judge(groups, scan.isComplete)];
+    return groups.length === 0 ? [] : [judge(context, groups, scan.isComplete)];
   } catch (error) {
     if (error instanceof LeaseError) return [];
     throw error;
   }
 }
 
-function judge(groups: readonly PartitionGroup[], isComplete: boolean): Finding {
+function judge(context: Context, groups: readonly PartitionGroup[], isComplete: boolean): Finding {
   const problems = groups.flatMap(({ namespace, name, count, instances, unowned, failing }) => {
     const avoided = instances.filter(({ status }) => status === 'avoided');
     const parts = [
@@ -46,6 +46,6 @@ function judge(groups: readonly PartitionGroup[], isComplete: boolean): Finding 
     says: isComplete ? says : `${says} (among the first ${keysMax} keys)`,
     fix: ok
       ? ''
-      : 'leasectl partitions shows the instances and their errors: docs/develop/partitions.md#seeing-who-owns-what',
+      : `${suggestCommand(context, 'partitions')} shows the instances and their errors: docs/develop/partitions.md#seeing-who-owns-what`,
   };
 }

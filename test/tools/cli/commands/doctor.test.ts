@@ -32,7 +32,15 @@ tls_certificate_end_timestamp_seconds{file="/a/b \\"c\\".crt"} ${nowSeconds + 90
 `;
 
 function member(name: string, metrics = healthyMetrics, overrides: Partial<MemberStatus> = {}): MemberStatus {
-  const plain = { name, version: '3.7.4', isLeader: name === 'n1', alarms: [], clockAheadMs: -400 };
+  const plain = {
+    name,
+    endpoint: `${name}:2379`,
+    revision: 42n,
+    version: '3.7.4',
+    isLeader: name === 'n1',
+    alarms: [],
+    clockAheadMs: -400,
+  };
   return { ...plain, metrics: new ParsedMetrics(metrics), ...overrides };
 }
 
@@ -129,6 +137,16 @@ test('reports the wait after a recovery', () => {
   const found = diagnose([member('n1', 'leasehold_recovery_wait_seconds 41.5')], [], nowSeconds);
   const says = expect.stringContaining('locks wait for another 42 s');
   expect(found.filter(({ ok }) => !ok)).toMatchObject([{ check: 'recovery', says }]);
+});
+
+test.each([
+  ['leasehold_recovery_wait_seconds 9', '--endpoints=all recovery end'],
+  ['leasehold_history_diverged 1', '--endpoints=n1:2379 snapshot save n1.db'],
+  ['leasehold_disk_damaged 1', '--endpoints=all endpoint status --cluster'],
+  ['etcd_mvcc_db_total_size_in_bytes 9\netcd_server_quota_backend_bytes 10', '--endpoints=all compaction 42'],
+])('the advice for %j is a complete command', (metrics, command) => {
+  const found = diagnose([member('n1', metrics)], [], nowSeconds, ['--user=ann', '--endpoints=all']);
+  expect(found.find(({ ok }) => !ok)?.fix).toContain(`"leasectl --user=ann ${command}"`);
 });
 
 test('reports a member that is waiting for a snapshot', () => {

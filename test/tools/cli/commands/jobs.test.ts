@@ -152,8 +152,8 @@ test('the list, job show and doctor name a failed time that a backfill has follo
   );
   const finding = JSON.parse((await leasectl('doctor -w json')).out).find(({ check }) => check === 'jobs');
   expect(finding).toMatchObject({ ok: false, says: expect.stringContaining(`night/bk: failed for ${time}`) });
-  expect(finding.fix).toMatch(/^"leasectl job show \S*[a-z]" has the runs/);
-  expect((await leasectl('job show none --namespace=night/')).err).toContain('"leasectl jobs --namespace=night/"');
+  expect(finding.fix).toMatch(/^"leasectl --endpoints=\S+ job show \S*[a-z]" has the runs/);
+  expect((await leasectl('job show none --namespace=night/')).err).toContain(' jobs --namespace=night/"');
   expect((await leasectl('job show bk --namespace=night')).err).toContain('did you mean --namespace=night/?');
   await night.delete({ prefix: 'once:' });
 });

@@ -165,7 +165,7 @@ test('why does not take the holders of longer names for holders or waiters', asy
   const shards = await Promise.all([0, 1, 2].map((shard) => host.client.lock(`shard/${shard}`)));
   const read = async (name) => JSON.parse((await leasectl(`why ${name} -w json`)).out);
   expect(await read('shard')).toEqual({ key: 'shard', holders: [], waiting: [], waiters: [] });
-  expect((await leasectl('why shard/')).out).toContain('leasectl locks shard/');
+  expect((await leasectl('why shard/')).out).toContain(' locks shard/"');
   await using held = await host.client.lock('shard');
   expect(await read('shard')).toMatchObject({
     holders: [{ token: Number(held.token), pid: process.pid }],
@@ -195,8 +195,9 @@ test.for(['free', 'held'])(
     expect((await shop.get(key)).text).toBe('alice');
     const { out } = await leasectl(`why ${name} --namespace=shop/`);
     expect(out).toMatch(new RegExp(`^${key} +holds it .*^${key} +blocks the lock, but may be data`, 'ms'));
-    expect(suggestion(out)).toBe(suggestion(refused.err));
-    expect((await leasectl(suggestion(out))).code).toBe(0);
+    const deletion = suggestion(out.slice(out.indexOf('to delete it')));
+    expect(deletion).toBe(suggestion(refused.err));
+    expect((await leasectl(deletion)).code).toBe(0);
     expect(await shop.get(key)).toBeUndefined();
     await held?.release();
   },
@@ -220,6 +221,32 @@ test('a suggested command acts in the same namespace', async () => {
   expect(await follow('unlock order', 'err')).toMatch(/^order\/1 /m);
   expect(await follow('locks shop/', 'err')).toMatch(/^order\/1 /m);
   expect(await follow('unlock shop/order/1', 'err')).toContain('released "order/1"');
+});
+
+test("why's advice reaches the same cluster, and ends only its holder, even if it is repeated", async () => {
+  const permits = [];
+  for (const label of ['a', 'b', 'c']) permits.push(await host.client.semaphore('pool', { limit: 3, label }));
+  const waiter = host.client.semaphore('pool', { limit: 3 });
+  const { out } = await leasectl('why pool');
+  const advice = suggestion(out.slice(out.indexOf('(b)'))).split(' ');
+  expect((await runLeasectl(advice)).out).toContain('(b)');
+  permits.push(await waiter);
+  expect((await runLeasectl(advice)).code).toBe(1);
+  const [{ holders }] = await Array.fromAsync(host.client.scanLocks({ prefix: 'pool' }));
+  expect(holders.map(({ token }) => token)).toEqual(permits.toSpliced(1, 1).map(({ token }) => token));
+});
+
+test.for(['why', 'unlock'])('%s gives the command that ends a hung run, although nobody waits', async (command) => {
+  const started = Promise.withResolvers();
+  const run = host.client.once(`sync/${command}`, { occurrence: 'first' }, ({ signal }) => {
+    started.resolve();
+    return once(signal, 'abort');
+  });
+  const hasFailed = expect(run).rejects.toThrow();
+  await started.promise;
+  const { out, err } = await leasectl(`${command} sync/${command}`);
+  expect((await runLeasectl(suggestion(out + err).split(' '))).code).toBe(0);
+  await hasFailed;
 });
 
 test('why tells a lock that was lost in an outage from a released one', async () => {

@@ -4,10 +4,12 @@
  */
 import { Prng } from '../../../../src/base/prng.ts';
 import type { Client, LockHolder } from '../../../../src/client/client.ts';
+import { sampleIntervalMs } from '../../../../src/server/api/lock/hold-timer.ts';
 import type { ConnectionEnd } from '../../../../src/testing/connection.ts';
 import type { TestMember } from '../../../../src/testing/member.ts';
 import { type ClientProcess, TestCluster } from '../../../../src/testing/test-cluster.ts';
 import { type Context, localRead } from '../../../../src/tools/cli/context.ts';
+import { FlagValues } from '../../../../src/tools/cli/global-flags.ts';
 import { openWhySources } from '../../../../src/tools/cli/why-sources.ts';
 import { explain } from '../../../../src/tools/diagnosis/explain.ts';
 import type { Row } from '../../../../src/tools/diagnosis/rows.ts';
@@ -16,7 +18,8 @@ import type { Row } from '../../../../src/tools/diagnosis/rows.ts';
 export async function why(cluster: TestCluster, name: string, namespace = ''): Promise<readonly Row[]> {
   const process = cluster.process();
   const client = process.client({ timeout: '2s' });
-  const context: Pick<Context, 'client' | 'call' | 'readFrom' | 'endpoints'> = {
+  const context: Pick<Context, 'client' | 'call' | 'readFrom' | 'endpoints' | 'values'> = {
+    values: new FlagValues([], new Map(), {}),
     client: async () => client,
     endpoints: async () => cluster.endpoints,
     call: (method, request, plan) =>
@@ -29,7 +32,7 @@ export async function why(cluster: TestCluster, name: string, namespace = ''): P
   );
 }
 
-/** Starts a cluster whose members ping the clients of expired leases, as real ones do. They have no TCP state. */
+/** Starts a cluster whose members time revisions and ping the clients of expired leases. They have no TCP state. */
 export async function startCluster(seed: number): Promise<TestCluster> {
   let members: readonly TestMember[] = [];
   const cluster = await TestCluster.start({ seed, look: (all) => (members = all) });
@@ -45,7 +48,12 @@ export async function startCluster(seed: number): Promise<TestCluster> {
     for (const { host, local } of members) if (local !== undefined) host.receive(() => local.lostLeases.poll());
     cluster.clock.after(200, poll, 'background');
   };
+  const sample = (): void => {
+    for (const { host, local } of members) if (local !== undefined) host.receive(() => void local.holdTimer.sample());
+    cluster.clock.after(sampleIntervalMs, sample, 'background');
+  };
   poll();
+  sample();
   return cluster;
 }
 
