@@ -1,5 +1,5 @@
 /**
- * The expected outcome of each cell on etcd 3.7, and where leasehold differs on purpose. docs/operate/authentication.md
+ * The expected outcome of each cell on etcd 3.7, and where leasehold differs on purpose. docs/reference/authentication.md
  * gives the reasons.
  */
 import type { TokenType } from './cluster.ts';
