@@ -1,6 +1,6 @@
 /**
- * The expected outcome of each cell on etcd 3.7, and where leasehold differs on purpose. docs/reference/authentication.md
- * gives the reasons.
+ * The expected outcome of each cell on etcd 3.7, and where leasehold differs on purpose.
+ * docs/reference/authentication.md gives the reasons.
  */
 import type { TokenType } from './cluster.ts';
 import type { CallName } from './token-calls.ts';
