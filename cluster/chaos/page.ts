@@ -1,4 +1,5 @@
 /** The self-contained HTML page of a chaos report: its verdict, figures, chart and style. */
+import { pathToFileURL } from 'node:url';
 import { escapeHtml } from './chart.ts';
 
 /** All fields are text, except where noted. */
@@ -8,6 +9,8 @@ export interface Page {
   readonly verdict: string;
   /** Set if the run failed. */
   readonly firstFailure: string | undefined;
+  /** What to change, and the path of a page of the manual. */
+  readonly advice?: { readonly text: string; readonly guide: string | undefined } | undefined;
   readonly notes: readonly string[];
   /** The command that reproduces the run. */
   readonly repeat: string;
@@ -27,6 +30,7 @@ export function renderPage({
   heading,
   verdict,
   firstFailure,
+  advice,
   notes,
   repeat,
   figures,
@@ -46,17 +50,24 @@ export function renderPage({
 <style>${style}</style>
 <h1>${escapeHtml(heading)}</h1>
 ${banner}
+${advice === undefined ? '' : renderAdvice(advice.text, advice.guide)}
 ${notes.map((note) => `<p class="note">${escapeHtml(note)}</p>`).join('\n')}
 <p>Repeat it:</p>
 <pre>${escapeHtml(repeat)}</pre>
 <dl>${figures.map(([label, value]) => `<div><dt>${label}</dt><dd>${escapeHtml(value)}</dd></div>`).join('')}</dl>
 ${renderLegend('Members', memberLegend)}
 ${renderLegend(...legend)}
+${renderLegend('Timeline', { shade: 'during a fault', ...(firstFailure !== undefined && { violation: 'failure' }) })}
 <figure class="wide">${chart(1_100)}</figure>
 <figure class="narrow">${chart(358)}</figure>
 ${details}
 </html>
 `;
+}
+
+function renderAdvice(text: string, guide: string | undefined): string {
+  const link = guide === undefined ? '' : `<br><a href="${escapeHtml(pathToFileURL(guide).href)}">Read the guide</a>`;
+  return `<p class="note advice"><b>What to change:</b> ${escapeHtml(text)}${link}</p>`;
 }
 
 function renderLegend(title: string, entries: Readonly<Record<string, string>>): string {
@@ -101,7 +112,7 @@ svg .end { text-anchor: end; }
 svg .middle { text-anchor: middle; }
 .rule { stroke: var(--line); }
 .fault { fill: var(--fault); }
-.shade { fill: var(--fault); opacity: 0.12; }
+.shade { fill: var(--fault); background: var(--fault); opacity: 0.12; }
 .leads { fill: var(--accent); background: var(--accent); }
 .follows { fill: var(--line); background: var(--line); }
 .leaderless { fill: var(--warn); background: var(--warn); }
@@ -110,6 +121,7 @@ svg .median, svg .most { fill: none; stroke-width: 2; stroke-linecap: round; str
 .median { stroke: var(--accent); background: var(--accent); }
 .most { stroke: var(--fault); background: var(--fault); }
 .violation { stroke: var(--bad); stroke-width: 2; }
+.key i.violation { width: 2px; height: 14px; vertical-align: middle; background: var(--bad); }
 .holds { fill: var(--accent); background: var(--accent); }
 .lost { fill: var(--bad); background: var(--bad); }
 .affected { fill: var(--fault); background: var(--fault); }
@@ -121,7 +133,8 @@ p.note { margin: 0 0 12px; padding: 8px 12px; border-left: 3px solid var(--warn)
 .events .fault { color: var(--fault); font-weight: 600; }
 .events .loss, .events .failure { color: var(--bad); font-weight: 600; }
 .events .failure { background: var(--bad-tint); }
-summary { margin: 8px 0; cursor: pointer; }
+summary { padding: 12px 0; cursor: pointer; }
+a { display: inline-block; padding: 8px 0; color: var(--accent); }
 table { border-collapse: collapse; font-variant-numeric: tabular-nums; }
 th, td { padding: 4px 20px 4px 0; border-bottom: 1px solid var(--line); font-weight: 400; text-align: right; }
 th { text-align: left; }

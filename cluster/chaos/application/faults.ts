@@ -7,7 +7,6 @@ import { whileIsolated, whileKilled, whilePaused, whileSlow } from '../member-fa
 import { nowMs } from '../now.ts';
 import { waitForLeader } from '../roles.ts';
 import { type AimContext, aim, aimAtSuccessor, type Target, type Wanted } from './aim.ts';
-import type { Copy } from './copy.ts';
 import { describeKind, type Kind, type PausePoint } from './kinds.ts';
 import type { Request } from './locks.ts';
 import { describeLock } from './losses.ts';
@@ -18,7 +17,7 @@ export interface FaultContext extends AimContext {
   readonly cluster: ProcessCluster;
   readonly plan: Plan;
   /** Called when the fault begins. A required turn that finds no holder does not call it. */
-  begin(text: string, copy?: Copy): void;
+  begin(text: string, target?: Target): void;
   note(text: string): void;
   warn(text: string): void;
 }
@@ -184,7 +183,7 @@ async function injectIntoHolder({ fault, prng }: Turn, target: Target, context: 
   const who = `${copy.name}, which holds ${lock ?? 'no known lock'}${point ? ` at ${point.place}` : ''},`;
   const pastTtl = `past ${request === undefined ? 'an assumed' : 'its'} TTL of ${formatDuration(ttlMs)}`;
   if (fault === 'kill-holder') {
-    begin(`${who} is killed and started again`, copy);
+    begin(`${who} is killed and started again`, target);
     await copy.stop(0);
     copy.heal();
     await wait(extraMs, stop);
@@ -193,7 +192,7 @@ async function injectIntoHolder({ fault, prng }: Turn, target: Target, context: 
   }
   if (fault === 'delay-holder') {
     const delayMs = Math.round(delayFactor * Math.min(ttlMs, ttlMsMax));
-    begin(`${who} has its requests delayed by ${formatDuration(delayMs)}`, copy);
+    begin(`${who} has its requests delayed by ${formatDuration(delayMs)}`, target);
     copy.resume();
     for (const proxy of copy.proxies) proxy.delay('up', delayMs);
     await wait(delayMs / 2, stop);
@@ -205,7 +204,7 @@ async function injectIntoHolder({ fault, prng }: Turn, target: Target, context: 
     await wait(delayMs, stop);
     return isHit;
   }
-  begin(`${who} is ${fault === 'pause-holder' ? 'paused' : 'cut off from the cluster'} ${pastTtl}`, copy);
+  begin(`${who} is ${fault === 'pause-holder' ? 'paused' : 'cut off from the cluster'} ${pastTtl}`, target);
   if (fault === 'pause-holder' && request !== undefined && point?.needsOverlap === true) {
     return await overlapWithSuccessor({ ...target, request, point }, extraMs, context);
   }

@@ -20,7 +20,7 @@ export interface Subject {
 }
 
 /** A place in the code of a Node.js application where a pause can reveal a missing fence (probe-points.ts). */
-export interface PausePoint extends Pick<ProbedPoint, 'id' | 'place' | 'afterMs'> {
+export interface PausePoint extends Pick<ProbedPoint, 'id' | 'place' | 'mayWrite' | 'order' | 'afterMs'> {
   isRepeated: boolean;
   isHit: boolean;
   /** It needs a second pause, which ends while the next holder is at the same point. */

@@ -25,6 +25,10 @@ export interface ProbedPoint {
   readonly id: string;
   /** The file and line, with those of its callers. */
   readonly place: string;
+  /** False for a call that is known only to read or to wait. */
+  readonly mayWrite: boolean;
+  /** How many other points the hold had reached. */
+  readonly order: number;
   /** How long the hold had lasted. */
   readonly afterMs: number;
   /** One hold has reached it twice, so it is in a loop. */

@@ -13,7 +13,7 @@ import { promiseHooks } from 'node:v8';
 import { attempt, type ProbedPoint } from './probe-files.ts';
 import { TimeBudget } from './time-budget.ts';
 
-export type Point = Pick<ProbedPoint, 'id' | 'place'>;
+export type Point = Pick<ProbedPoint, 'id' | 'place' | 'mayWrite'>;
 
 interface Frame {
   readonly owner: 'application' | 'leasehold' | 'other';
@@ -84,8 +84,18 @@ function findPoint(hook: (...args: never[]) => unknown, mayBeOnTop: boolean): Po
     const end = stack.findIndex(({ owner }, index) => index > top && owner === 'leasehold');
     const own = stack.slice(top, end < 0 ? undefined : end).filter(({ owner }) => owner === 'application');
     const places = [...new Set(own.map(({ place }) => place))].slice(0, 1 + shownCallersMax);
-    return { id: hash('sha1', own.map(({ position }) => position).join()), place: places.join(', called from ') };
+    const id = hash('sha1', own.map(({ position }) => position).join());
+    return { id, place: places.join(', called from '), mayWrite: !isReadOrWait(sites[top - 1]) };
   });
+}
+
+/** Only the functions of Node.js and of the client are known by their names. */
+function isReadOrWait(callee: NodeJS.CallSite | undefined): boolean {
+  if (callee === undefined) return false;
+  const file = callee.getFileName() ?? '';
+  if (file.startsWith('node:timers')) return true;
+  const isKnown = file.startsWith('node:') || frameOf(callee).owner === 'leasehold';
+  return isKnown && /^(get|count|list|scan|read|stat|access)/.test(callee.getFunctionName() ?? '');
 }
 
 /** Whether the code that has called the probe, which is the client, looks like the application's. */

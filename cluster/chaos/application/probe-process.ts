@@ -79,12 +79,14 @@ function findHold(): Hold | undefined {
   return holds.get(scope?.token ?? newTerm ?? 0n);
 }
 
-function reach(hold: Hold, { id, place }: Point): void {
+function reach(hold: Hold, { id, ...call }: Point): void {
   const [past, isRepeated] = [recall(hold, id), hold.points.has(id)];
-  if (hold.points.size < rememberedMax) hold.points.add(id);
+  const order = hold.points.size;
+  if (order < rememberedMax) hold.points.add(id);
   if (past.isRepeated === undefined || (isRepeated && !past.isRepeated)) {
     past.isRepeated = isRepeated;
-    const point: ProbedPoint = { token: String(hold.token), id, place, afterMs: Date.now() - hold.sinceMs, isRepeated };
+    const afterMs = Date.now() - hold.sinceMs;
+    const point: ProbedPoint = { token: String(hold.token), id, ...call, order, afterMs, isRepeated };
     files.write('points', `${hold.token}-${id}-${isRepeated}`, point);
   }
   waitIfWanted(hold, id);

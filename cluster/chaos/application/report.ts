@@ -20,6 +20,8 @@ export function renderText(result: Result): readonly string[] {
     failure === undefined ? verdictOf(result) : `FAILED: ${failure.text}`,
     ...(failure?.output.map((line) => `  | ${line}`) ?? []),
     ...(failure?.afterFault === undefined ? [] : [`  the last fault: ${failure.afterFault}`]),
+    ...(failure?.advice === undefined ? [] : [`  what to change: ${failure.advice.text}`]),
+    ...(failure?.advice?.guide === undefined ? [] : [`  the guide: ${failure.advice.guide}`]),
     ...warnings.map((warning) => `  warning: ${warning}`),
     ...result.kinds
       .slice(0, printedKindsMax)
@@ -49,6 +51,7 @@ export function renderHtml(result: Result): string {
         [`At ${formatClock(failure.atMs)}, ${failure.text}`, ...failure.output, ...lastFault].join('\n'),
         '\n\t',
       ),
+    advice: failure?.advice,
     notes: warnings.map((warning) => escapeControls(warning)),
     repeat,
     figures: figuresOf(result),

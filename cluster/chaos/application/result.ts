@@ -1,5 +1,6 @@
 /** The result of a run, which is also its JSON. Times are in ms since the copies started. */
 import type { Timeline } from '../timeline.ts';
+import type { Advice } from './advice.ts';
 import type { Hold } from './holds.ts';
 import type { JournalEvent } from './journal.ts';
 import type { Kind } from './kinds.ts';
@@ -14,6 +15,8 @@ export interface Failure {
   readonly output: readonly string[];
   /** The `text` of the last fault before it, if there was one. */
   readonly afterFault: string | undefined;
+  /** What to change, if the check has failed after a fault that ended a hold. */
+  readonly advice: Advice | undefined;
 }
 
 export interface Result {

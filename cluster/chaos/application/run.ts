@@ -10,6 +10,7 @@ import type { ProcessCluster } from '../../launcher/cluster.ts';
 import { formatDuration } from '../chart.ts';
 import { describeNotRun } from '../page.ts';
 import { RoleTracker } from '../roles.ts';
+import { type Advice, advise, type Hit } from './advice.ts';
 import { type Exit, RunningCommand } from './command.ts';
 import { Copy, chaosVariables } from './copy.ts';
 import { injectFault, wait, waitUntil } from './faults.ts';
@@ -56,6 +57,7 @@ export class ApplicationRun {
   readonly #ended = new AbortController();
   #failure: Failure | undefined;
   #checksPassed = 0;
+  #lastHit: Hit | undefined;
 
   constructor(options: Options, context: RunContext) {
     const { cluster, probe } = context;
@@ -141,11 +143,13 @@ export class ApplicationRun {
       probe,
       plan: this.#plan,
       stop,
-      begin: (text, copy) => {
+      begin: (text, target) => {
+        const kind = target?.request && this.#observer.kinds.of(target.request.subject);
+        this.#lastHit = { kind, point: target?.point };
         this.#faults.push({
           fault,
           text,
-          copy: copy?.number,
+          copy: target?.copy.number,
           fromMs: journal.elapsedMs,
           toMs: Number.POSITIVE_INFINITY,
         });
@@ -241,9 +245,16 @@ export class ApplicationRun {
   #fail(type: Failure['type'], text: string, output: readonly string[] = []): void {
     if (this.#failure !== undefined) return;
     const afterFault = type === 'notHit' ? undefined : this.#faults.at(-1)?.text;
-    this.#failure = { type, atMs: this.#journal.elapsedMs, text, output, afterFault };
+    const advice = type === 'check' ? this.#advise() : undefined;
+    this.#failure = { type, atMs: this.#journal.elapsedMs, text, output, afterFault, advice };
     this.#journal.add('failure', text);
     this.#ended.abort();
+  }
+
+  #advise(): Advice | undefined {
+    const last = this.#faults.at(-1);
+    const hasLostLock = this.#observer.lostLocks.some(({ fault }) => fault === last?.text);
+    return last && advise(last, hasLostLock, this.#lastHit);
   }
 
   #summarize(): Omit<Result, 'passed' | 'interrupted' | 'holds' | 'members'> {

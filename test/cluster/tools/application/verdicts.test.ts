@@ -3,6 +3,7 @@
  * @module-tag slow
  * @module-tag linux
  */
+import { readFileSync } from 'node:fs';
 import { pathToFileURL } from 'node:url';
 import { chromium } from 'playwright-core';
 import { expect, onTestFinished, test, vi } from 'vitest';
@@ -37,8 +38,17 @@ test('the unfenced ledger loses an update, and the report shows the pause', asyn
   expect(lostLocks).toContainEqual(
     expect.objectContaining({ copy, lock: 'ledger', cause: 'its lease expired', fault: text }),
   );
+  const source = readFileSync('examples/ledger.mjs', 'utf8').split('\n');
+  const write = new RegExp(
+    `Fence the write at \\S*ledger.mjs:${source.findIndex((line) => line.includes('(writes).commit()')) + 1}\\. `,
+  );
+  expect(run.stdout).toMatch(write);
+  expect(readFileSync(/the guide: (.*)/.exec(run.stdout)[1], 'utf8')).toMatch(/^# Fencing tokens/);
 
   const page = await openReport(run.page, skip);
+  expect(await page.locator('.advice').textContent()).toMatch(write);
+  expect(await page.locator('.advice a').getAttribute('href')).toMatch(/^file:.*fencing-tokens\.md$/);
+  expect(await page.locator('.key span:has(.violation)').textContent()).toBe('failure');
   expect(await page.locator('.verdict').textContent()).toContain(`The last fault: copy ${copy}, which holds the lock`);
   expect(await page.locator('.wide rect.holds').count()).toBeGreaterThan(3);
   expect(await page.locator('.wide rect.lost').first().textContent()).toMatch(
