@@ -5,7 +5,7 @@
  */
 import { administrativeKey, type JobAct } from '../../proto/administrative.ts';
 import type { CommitTimesReader } from '../diagnosis/hold-times.ts';
-import { commandFlags, credentials, currentOrigin, isBehindCommand, urlOf } from './failover.ts';
+import { allOrigins, commandFlags, credentials, currentOrigin, isBehindCommand, urlOf } from './failover.ts';
 
 /** A failed request. `status` is the HTTP status, or 0 if there was no response. */
 export class ApiError extends Error {
@@ -187,7 +187,11 @@ export async function signIn(name: string, password: string): Promise<void> {
   user = name;
 }
 
+/** Forgets the token, and has the members invalidate it. Those that the page cannot reach learn it from the others. */
 export function signOut(): void {
+  for (const origin of token === undefined ? [] : allOrigins()) {
+    callUnary('/console/sign-out', {}, origin).catch(() => {});
+  }
   token = undefined;
   user = undefined;
 }

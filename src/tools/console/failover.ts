@@ -27,7 +27,7 @@ export function urlOf(target: string, path: string): string {
   return `/${location.pathname.split('/')[1]}${target === '' ? '' : `/member/${encodeURIComponent(target)}`}${path}`;
 }
 
-/** The origins of all members, including an empty string for the one that served the page. @public */
+/** The origins of all members, including an empty string for the one that served the page. */
 export const allOrigins = (): readonly string[] => ['', ...origins.filter((each) => each !== location.origin)];
 
 /** Call with the client URLs of all members. */

@@ -1,5 +1,5 @@
 /** Identifies callers and issues tokens; shared by all client ports of a member. */
-import { randomBytes } from 'node:crypto';
+import { hash as digest, randomBytes } from 'node:crypto';
 import { emptyBytes } from '../../../base/bytes.ts';
 import { authChange } from '../../../core/store/commands/auth-change.ts';
 import { type Caller, internalCaller } from '../../../core/store/commands/caller.ts';
@@ -10,6 +10,7 @@ import type { Member } from '../member.ts';
 import { rejectionError, rpcError, UnavailableError, unavailableError } from '../wire/errors.ts';
 import { Jwt, type JwtKeys } from './jwt.ts';
 import { Passwords } from './passwords.ts';
+import { TokenActivity, tokenIdBytes } from './token-activity.ts';
 import { type Issuers, Tokens } from './tokens.ts';
 
 /** The values of --auth-token, --auth-token-ttl and --bcrypt-cost. */
@@ -35,6 +36,8 @@ export class Logins {
   readonly syncIntervalMs: number;
   readonly #member: Member;
   readonly #tokens: Tokens;
+  /** When tokens were signed out, by `signedOutId`. */
+  readonly #signedOut: TokenActivity;
   /** Addresses from which a login was attempted. */
   readonly #loginAddresses = new Set<string>();
   /** The hosts of recent callers, by `host:port`. Otherwise each RPC would create and hash a substring. */
@@ -50,6 +53,8 @@ export class Logins {
     this.#member = member;
     this.#tokens = new Tokens(member.header().clusterId, tokenTtlMs, nowMs, issuers);
     this.#jwt = tokenKeys === undefined ? undefined : new Jwt(tokenKeys);
+    // A member that learns of it late may have restarted the token's TTL meanwhile.
+    this.#signedOut = new TokenActivity(2 * Math.max(tokenTtlMs, tokenKeys?.ttlMs ?? 0), nowMs ?? (() => Date.now()));
     this.syncIntervalMs = Math.min(tokenTtlMs / 4, 60_000);
     this.passwords = new Passwords(bcryptCost);
   }
@@ -108,8 +113,15 @@ export class Logins {
   /** Simple tokens stay valid beside JWTs, so that members can switch to JWTs one at a time. */
   #verifyToken(token: string): Caller | 'permissionDenied' | undefined {
     const { users } = this.#member.state;
+    if (!this.#signedOut.isEmpty && this.#signedOut.isActive(signedOutId(token))) return undefined;
     if (this.#jwt === undefined || !isJwt(token)) return this.#tokens.read(users.settings, token);
     return this.#jwt.read(users, token);
+  }
+
+  /** Invalidates the call's token for new calls. Other members learn of it in `syncTokenActivity`. */
+  signOut(ctx: CallContext): void {
+    const token = extractToken(ctx);
+    if (token !== undefined && this.#verifyToken(token) !== undefined) this.#signedOut.recordNow(signedOutId(token));
   }
 
   /**
@@ -128,22 +140,26 @@ export class Logins {
     return () => this.#tokens.refresh(this.#member.state.users.settings, token);
   }
 
-  /** Encodes when each simple token was last used on a stream. Other members fetch it in `syncTokenActivity`. */
-  tokenActivity(): Uint8Array {
-    return this.#tokens.activity.encode();
+  /** Encodes when tokens were last used on a stream, or signed out. Other members fetch it in `syncTokenActivity`. */
+  tokenActivity(): { readonly tokenActivity: Uint8Array; readonly signedOut: Uint8Array } {
+    return { tokenActivity: this.#tokens.activity.encode(), signedOut: this.#signedOut.encode() };
   }
 
-  /** Learns which simple tokens are in use on other members. Skips those that do not respond. */
+  /** Learns which tokens are in use or signed out on other members. Skips those that do not respond. */
   async syncTokenActivity(): Promise<void> {
     const member = this.#member;
     const { activity } = this.#tokens;
-    activity.dropExpired();
-    if (!member.state.users.enabled || this.#jwt !== undefined) return;
+    for (const table of [activity, this.#signedOut]) table.dropExpired();
+    if (!member.state.users.enabled) return;
     const others = member.members().filter(({ id }) => id !== member.header().memberId);
     await Promise.all(
-      others.map(({ id }) =>
-        activity.merge(async () => (await fetchPeerReport(member, id))?.tokenActivity ?? emptyBytes),
-      ),
+      others.flatMap(({ id }) => {
+        const report = fetchPeerReport(member, id);
+        return [
+          activity.merge(async () => (await report)?.tokenActivity ?? emptyBytes),
+          this.#signedOut.merge(async () => (await report)?.signedOut ?? emptyBytes),
+        ];
+      }),
     );
   }
 
@@ -191,6 +207,12 @@ async function barrierThroughElection(member: Member, ctx: CallContext): Promise
       throw code === 'Unavailable' ? new RpcError(code, `${message}; retry the login`) : error;
     }
   }
+}
+
+/** Different texts decode to the same token, so this hashes only what its signature covers. */
+function signedOutId(token: string): string {
+  const signed = isJwt(token) ? token.slice(0, token.lastIndexOf('.')) : Buffer.from(token, 'base64url');
+  return digest('sha256', signed, 'buffer').toString('latin1', 0, tokenIdBytes);
 }
 
 function isJwt(token: string): boolean {

@@ -1,7 +1,7 @@
 /**
  * When simple tokens were last used on a stream, on any member. Members exchange this table so that a client can move
  * its keep-alive stream to another member without logging in again (docs/decisions/0048). It holds token ids, from
- * which no token can be derived.
+ * which no token can be derived. A second table of this kind has the times at which tokens were signed out.
  *
  *     encoded, for each token:   id, 12 bytes · time since the last use, ms u48
  */
@@ -26,6 +26,14 @@ export class TokenActivity {
   record(id: string, usedMs: number): void {
     const knownMs = this.#usedMs.get(id);
     if (knownMs === undefined ? this.#usedMs.size < tokensMax : knownMs < usedMs) this.#usedMs.set(id, usedMs);
+  }
+
+  recordNow(id: string): void {
+    this.record(id, this.#nowMs());
+  }
+
+  get isEmpty(): boolean {
+    return this.#usedMs.size === 0;
   }
 
   isActive(id: string): boolean {

@@ -73,14 +73,14 @@ function describeRecovery({ state, recoveryWait }: Member): Sparse<Message<'Look
 }
 
 /**
- * Encodes this member's report for a peer. It has three fields that clients do not get: `soonest`, the ids of the
- * leases that expire next; `revisionAges`; and `tokenActivity`, which says when auth tokens were last used
+ * Encodes this member's report for a peer. It has fields that clients do not get: `soonest`, the ids of the leases
+ * that expire next; `revisionAges`; and `tokens`, which says when auth tokens were last used or signed out
  * (server/api/auth/token-activity.ts).
  */
 export async function encodeLocalReport(
   member: Member,
   metrics: Metrics,
-  tokenActivity: Uint8Array = emptyBytes,
+  tokens: Partial<Pick<MemberReport, 'tokenActivity' | 'signedOut'>> = {},
   extraErrors: readonly string[] = [],
 ): Promise<Uint8Array> {
   const hasManyLeases = member.status().isLeader && member.state.lessor.count > candidatesMax;
@@ -90,7 +90,7 @@ export async function encodeLocalReport(
   const report = buildReport(member, metrics);
   const errors = [...(report.errors ?? []), ...extraErrors];
   const revisionAges = member.holdTimer.ages();
-  return wire.MemberReport.encode({ ...report, errors, soonest: soonest.map(toInt64), tokenActivity, revisionAges });
+  return wire.MemberReport.encode({ ...report, errors, soonest: soonest.map(toInt64), ...tokens, revisionAges });
 }
 
 function collectReports(member: Member, metrics: Metrics): Promise<readonly Sparse<MemberLook>[]> {
@@ -99,7 +99,7 @@ function collectReports(member: Member, metrics: Metrics): Promise<readonly Spar
     member.members().map(async ({ id, name, clientUrls, isLearner }) => {
       const report = id === memberId ? buildReport(member, metrics) : await fetchPeerReport(member, id);
       // Lease ids and token ids are for members only.
-      const hidden = { soonest: [], tokenActivity: emptyBytes, revisionAges: [] };
+      const hidden = { soonest: [], tokenActivity: emptyBytes, signedOut: emptyBytes, revisionAges: [] };
       const redacted = report === undefined ? {} : { report: { ...report, ...hidden } };
       return { id: toInt64(id), name, clientUrls, isLearner, ...redacted };
     }),

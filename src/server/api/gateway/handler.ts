@@ -123,6 +123,10 @@ async function renderPage(request: HttpRequest, url: URL | undefined, options: G
     return { status: 302, type: textType, body: '', headers: { Location: '/console' } };
   }
   if (section === 'console' && hasConsole === true) {
+    if (subpath === 'sign-out' && request.method === 'POST') {
+      logins.signOut(callContext(request));
+      return jsonPage({});
+    }
     if (!isRead) return notAllowed;
     return subpath === 'members.json' ? membersPage(member) : ((await serveConsoleAsset(subpath)) ?? notFound);
   }

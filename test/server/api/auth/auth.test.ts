@@ -163,6 +163,28 @@ test('renewals keep a simple token valid, on this member and on one that reads i
   expect(look.members.flatMap((each) => each.report?.tokenActivity.length ?? [])).toEqual([0, 0]);
 });
 
+test('a token that was signed out is refused in any spelling, also by a member that reads the report', async () => {
+  const { member, metrics, port } = fixture;
+  const otherLogins = new Logins(member);
+  const other = await Fixture.start({ member, logins: otherLogins });
+  onTestFinished(() => other.stop());
+  const [ended, kept] = [await authenticate('ann'), await authenticate('ann')];
+  const look = async (at: Fixture, token: object) =>
+    (await probeOnce('/leasehold.v1.Cluster/Look', {}, { ...overGrpc(at), ...token })).outcome;
+  await fetch(`http://127.0.0.1:${port}/console/sign-out`, { method: 'POST', headers: { Authorization: ended.token } });
+  const invalid = 'UNAUTHENTICATED: etcdserver: invalid auth token';
+  expect([await look(fixture, ended), await look(fixture, { token: `${ended.token}=` })]).toEqual([invalid, invalid]);
+  const now = vi.spyOn(Date, 'now');
+  now.mockReturnValue(Date.now() + 50_000);
+  expect([await look(other, ended), await look(fixture, kept)]).toEqual(['ok', 'ok']);
+  const report = await encodeLocalReport(member, metrics, logins.tokenActivity());
+  vi.spyOn(member, 'fetchReport').mockImplementation(async (id) => (id === otherMember ? report : undefined));
+  await otherLogins.syncTokenActivity();
+  // The other member has restarted the token's TTL.
+  now.mockReturnValue(Date.now() + 290_000);
+  expect([await look(other, ended), await look(fixture, kept)]).toEqual([invalid, 'ok']);
+});
+
 test.each([
   ['/v3lockpb.Lock/Lock', 'read'],
   ['/v3electionpb.Election/Campaign', 'write'],
