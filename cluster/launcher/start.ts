@@ -217,13 +217,14 @@ function printSummary(summary: ClusterSummary, context: StartContext): void {
       `  ${spec.name}  ${scheme}://${clientTarget(spec)}  ${role}  ${dim(`pid ${pids[i]}  log ${displayPath(spec.logFile)}`)}`,
     );
   }
-  const [first = ''] = specs.map((spec) => `${scheme}://${clientTarget(spec)}`);
-  context.log(`in a browser: ${first}/console`);
-  if (client !== undefined) {
+  if (client === undefined) context.log(`in a browser: http://${targets[0]}/console`);
+  else {
+    const [identity, ca] = [displayPath(client.paths.browser), displayPath(client.paths.ca)];
+    context.log('to open the web console:');
+    context.log(`  ${context.toolCommand} --endpoints=${targets.join(',')}${files} console`);
     context.log(
-      `  import ${displayPath(client.paths.browser)} there first, as your certificate; its password is ${browserPassword}`,
+      dim(`  or import ${identity} (password ${browserPassword}), trust ${ca}, and open ${targets[0]}/console`),
     );
-    context.log(`  and ${displayPath(client.paths.ca)} as an authority, or accept the browser's warning`);
   }
   if (waitSeconds > 0) {
     context.log(

@@ -193,6 +193,8 @@ function nextSteps(action: Action, file: MemberFile, clientPath: string): readon
         deadline,
         'To connect:',
         shell`  leasectl --cluster-file=${clientPath} member list`,
+        'To open the web console:',
+        shell`  leasectl --cluster-file=${clientPath} console`,
         ...risks,
       ];
     case 'update':

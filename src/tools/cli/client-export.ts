@@ -53,7 +53,9 @@ export function exportClients({ values, sink }: Context, file: ClusterFile): voi
     shell`  leasectl --cluster-file=${join(folder, 'client.json')} member list`,
     shell`  etcdctl --endpoints=${endpoints} --cacert=${folder}/ca.crt --cert=${folder}/client.crt --key=${folder}/client.key member list`,
     `Programs find the members in ${join(folder, 'endpoints')}, and a team's prefix for keys in ${join(folder, 'prefix')}.`,
-    `A browser imports ${join(folder, browserFile)}, with the password ${browserPassword}.`,
+    shell`To open the web console: leasectl --cluster-file=${join(folder, 'client.json')} console`,
+    `For the members' own, a browser imports ${join(folder, browserFile)}, with the password ${browserPassword}, and trusts ${join(folder, 'ca.crt')}.`,
+    `Then open ${file.members[0]?.clientUrl}/console.`,
   ];
   sink.out(lines.map((line) => `${line}\n`).join(''));
 }

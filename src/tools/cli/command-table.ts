@@ -4,6 +4,7 @@ import { authCommands } from './commands/auth.ts';
 import { bench } from './commands/bench.ts';
 import { cert } from './commands/cert.ts';
 import { checkCommands } from './commands/check.ts';
+import { webConsole } from './commands/console.ts';
 import { doctor } from './commands/doctor.ts';
 import { endpointCommands } from './commands/endpoint.ts';
 import { jobCommands } from './commands/job.ts';
@@ -41,6 +42,7 @@ export const groups: readonly CommandGroup[] = [
   {
     title: 'The cluster',
     commands: [
+      webConsole,
       top,
       doctor,
       bench,

@@ -138,7 +138,9 @@ function nextSteps(
   const folder = join(path, firstClient);
   const host = members[0]?.hosts.find((each) => !each.startsWith('*')) ?? 'MEMBER_HOST';
   const files = shell`--cacert=${folder}/ca.crt --cert=${folder}/client.crt --key=${folder}/client.key`;
-  lines.push(`A browser imports ${join(folder, browserFile)}, with the password ${browserPassword}.`);
+  lines.push(
+    `A browser imports ${join(folder, browserFile)}, with the password ${browserPassword}, and trusts ${join(folder, 'ca.crt')}.`,
+  );
   lines.push('To connect:');
   lines.push(
     `  leasectl ${shell`--endpoints=https://${host.includes(':') ? `[${host}]` : host}:2379`} ${files} member list`,

@@ -52,6 +52,7 @@ Enables authentication if necessary; clients that are running keep their access.
     print(context, [
       ...(hasEnabled ? ['Enabled authentication.'] : []),
       `Wrote ${target.path}. Keep it secret. Its clients use the namespace ${teamNamespace(team)}, and reach nothing else.`,
+      shell`To open its web console: leasectl --cluster-file=${target.path} console`,
       ...describeUnrestricted(await listUnrestricted(context), target.file, hasEnabled),
     ]);
   },

@@ -1,8 +1,7 @@
 /** Fetches a page from a member's client port, with the TLS settings of the command. */
-import { request as requestPlain } from 'node:http';
-import { request as requestSecure } from 'node:https';
-import { parseEndpoint, socketPath } from '../../../client/transport/endpoint.ts';
-import { loadClientTls, type TlsOptions } from '../../../client/transport/tls.ts';
+import { request as sendRequest } from 'node:http';
+import type { TlsOptions } from '../../../client/transport/tls.ts';
+import { connectToMember, hostHeader } from '../member-socket.ts';
 
 export interface Page {
   readonly text: string;
@@ -20,19 +19,14 @@ export async function fetchPage(
   tls: TlsOptions | undefined,
   timeoutMs: number,
 ): Promise<Page> {
-  const { target, secure } = parseEndpoint(endpoint, tls !== undefined);
-  const socket = socketPath(target);
-  const { secureContext, rejectUnauthorized, serverName } = secure ? loadClientTls(tls) : {};
-  const url = new URL(`http${secure ? 's' : ''}://${socket === undefined ? target : 'localhost'}${path}`);
   const options = {
+    path,
+    headers: { host: hostHeader(endpoint) },
     signal: AbortSignal.timeout(timeoutMs),
-    agent: false as const,
-    ...(socket === undefined ? {} : { socketPath: socket }),
-    ...(secure ? { secureContext, rejectUnauthorized } : {}),
-    ...(serverName === undefined ? {} : { servername: serverName }),
+    createConnection: () => connectToMember(endpoint, tls),
   };
   return await new Promise((resolve, reject) => {
-    const request = (secure ? requestSecure : requestPlain)(url, options, (response) => {
+    const request = sendRequest(options, (response) => {
       const chunks: Buffer[] = [];
       let byteCount = 0;
       response.on('data', (chunk: Buffer) => {

@@ -150,7 +150,7 @@ test('a user sees only the locks that they may read', async () => {
   expect(cells(await leasectl('locks app/ --user=ann:pw', member)).slice(1)).toEqual([
     ['app/job', 'lock', '2', expect.stringMatching(/\ds$/), expect.stringMatching(/^2\d\d s$/), '0', self],
   ]);
-  expect((await leasectl('why app/job --user=ann:pw', member)).err).toMatch(/permission denied.*leasectl locks/);
+  expect((await leasectl('why app/job --user=ann:pw', member)).err).toMatch(/permission denied.*--user=ann locks/);
 });
 
 test('JSON has lease IDs that JavaScript reads exactly', async () => {
