@@ -156,10 +156,11 @@ async function explainQueue<R extends MemberReport>(
 /** The token keeps the command from ending the other holders, or a successor if it is run late or twice. */
 function unlockRows(name: string, holder: Holder, isJob: boolean, advise: Suggest): readonly Row[] {
   if (holder.key === name || isDoubtful(name, holder)) return [];
-  const effect = isJob ? 'ends this run' : 'ends this hold';
-  return [
-    ['  if stuck', `${advise('unlock', { name, token: holder.token })} ${effect}, but does not stop its process`],
-  ];
+  // An instance of a schedule waits for its callback, even after it has lost the lock.
+  const effect = isJob
+    ? 'ends this run, so that other instances go on; restart this one, which starts no run while it hangs'
+    : 'ends this hold, but does not stop its process';
+  return [['  if stuck', `${advise('unlock', { name, token: holder.token })} ${effect}`]];
 }
 
 function localCopyRows({ isLocal }: Replayed): readonly Row[] {

@@ -101,9 +101,10 @@ function describeStatus(job: JobInfo, nowMs: number, suggest: (command: string) 
   }
   if (status === 'missed') return 'missed: its latest time was given up, or may not have run';
   if (status !== 'overdue') return status;
-  return job.runs[0]?.result === 'running'
-    ? 'overdue: its latest run has not ended, and the next one waits for it'
-    : `overdue: no instance has started it; start one or, if the job was removed, run ${suggest('unschedule')}`;
+  const [last] = job.runs;
+  if (last?.result === 'running') return 'overdue: its latest run has not ended, and the next one waits for it';
+  const hung = last?.result === 'lost' ? `, or restart ${formatIdentity(last)} if its lost run still hangs` : '';
+  return `overdue: no instance has started it; start one${hung}. If the job was removed, run ${suggest('unschedule')}`;
 }
 
 function describeRun(run: JobRun, nowMs: number): string {

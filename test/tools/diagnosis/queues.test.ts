@@ -200,3 +200,19 @@ test('a job that has not run shows its expression and next time, and later that 
     /overdue: no instance .*"leasectl unschedule sync\/new".*\ndue: at /s,
   );
 });
+
+test('a job whose only instance still hangs after an unlock names that instance', async () => {
+  await using cluster = await TestCluster.start({ members: 1 });
+  const options = { cron: '* * * * *', onError() {} };
+  await cluster.until(
+    cluster
+      .process()
+      .client()
+      .schedule('hung', options, () => new Promise(() => {})),
+  );
+  await cluster.advance('3m');
+  expect(await show(cluster, 'hung')).toContain('overdue: its latest run has not ended');
+  await cluster.until(cluster.client().unlock('once:hung'));
+  await cluster.advance('3m');
+  expect(await show(cluster, 'hung')).toMatch(/overdue: .* restart \S+ pid \d+ if its lost run still hangs/);
+});

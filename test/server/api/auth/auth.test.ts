@@ -1,5 +1,6 @@
 /** Tests logins and the effect of auth changes on open streams. `permissions.test.ts` covers every method. */
 
+import { createSecretKey } from 'node:crypto';
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { authChange } from '../../../../src/core/store/commands/auth-change.ts';
 import { internalCaller } from '../../../../src/core/store/commands/caller.ts';
@@ -183,6 +184,19 @@ test('a token that was signed out is refused in any spelling, also by a member t
   // The other member has restarted the token's TTL.
   now.mockReturnValue(Date.now() + 290_000);
   expect([await look(other, ended), await look(fixture, kept)]).toEqual([invalid, 'ok']);
+});
+
+test('a JWT that was signed out is refused', async () => {
+  const key = createSecretKey(Buffer.alloc(32, 1));
+  const tokenKeys = { signMethod: 'HS256', signing: key, verifying: key, ttlMs: 60_000 } as const;
+  const jwtLogins = new Logins(fixture.member, { tokenKeys, tokenTtlMs: 1_000, bcryptCost: 4 });
+  const call = (token?: string) =>
+    ({ peer: 'a:1', metadata: { get: () => token }, signal: new AbortController().signal }) as CallContext;
+  const token = await jwtLogins.authenticate('ann', 'pw', call());
+  expect(jwtLogins.identifyCaller(call(token))).toMatchObject({ user: 'ann' });
+  jwtLogins.signOut(call(token));
+  vi.spyOn(Date, 'now').mockReturnValue(Date.now() + 50_000);
+  expect(jwtLogins.identifyCaller(call(token))).toBe('badAuthToken');
 });
 
 test.each([
