@@ -11,6 +11,7 @@ import type { Entry, MemberId } from '../../../../src/core/raft/entry.ts';
 import type { Message, SnapshotHeader } from '../../../../src/core/raft/message.ts';
 import { Raft } from '../../../../src/core/raft/raft.ts';
 import type { Ready } from '../../../../src/core/raft/types.ts';
+import { runScript } from '../../../support/scenario-script.ts';
 import { type FakeBackend, FakeDisk } from './fake-disk.ts';
 
 interface Member {
@@ -27,18 +28,10 @@ interface Member {
   installing: { readonly backend: FakeBackend } | undefined;
 }
 
-/**
- * Runs the lines that begin with `>`, and returns the text with their current output. Comments (`#`) and empty lines
- * are kept.
- */
+/** Returns the scenario with its current output. */
 export function runScenario(text: string): string {
   const scenario = new Scenario();
-  const lines: string[] = [];
-  for (const line of text.split('\n')) {
-    if (line.startsWith('>')) lines.push(line, ...scenario.run(line.slice(1).trim()).map((out) => `    ${out}`));
-    else if (line.startsWith('#') || line === '') lines.push(line);
-  }
-  return lines.join('\n');
+  return runScript(text, (line) => scenario.run(line));
 }
 
 class Scenario {
