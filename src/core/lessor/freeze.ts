@@ -1,7 +1,7 @@
 /**
  * Applies the commands of a freeze, a period requested by an operator during which no lease expires. The state has no
- * clock, so the leader periodically records the remaining duration (`LeaderTasks`). Members restart their countdown
- * only when the stored duration changes, so a freeze that would store the same value is lengthened by 1 ms.
+ * clock, so the leader periodically records the remaining duration (`MaintenanceCommands`). Members restart their
+ * countdown only when the stored duration changes, so a freeze that would store the same value is lengthened by 1 ms.
  * Invariants: L17 (no expiry during a freeze).
  */
 import type { Freeze, FreezeCheckpoint } from '../store/commands/command.ts';

@@ -25,9 +25,7 @@ export const backlogMutants: readonly Mutant[] = [
   {
     id: 'BL3',
     what: 'a clear counts only when it is applied',
-    edits: [
-      edit('src/core/lessor/primary/primary.ts', 'if (leaderState.decisions.hasCommittedClear(slot)) return true;', ''),
-    ],
+    edits: [edit('src/core/lessor/primary/primary.ts', 'if (decisions.hasCommittedClear(slot)) return undefined;', '')],
     caughtBy: ['L19'],
     searches: ['scenario:renewed-during-long-command'],
   },

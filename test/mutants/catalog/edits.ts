@@ -48,11 +48,7 @@ export const noRound = edit(
  * applied.
  */
 export const promotedLate = [
-  edit(
-    leaderTasks,
-    '  #isPromoting = false;\n  readonly observer',
-    '  #isPromoting = false;\n  #wonTerm = 0;\n  #demotedTerm = 0;\n  readonly observer',
-  ),
+  edit(leaderTasks, '  #stampBefore = 0;\n', '  #stampBefore = 0;\n  #wonTerm = 0;\n  #demotedTerm = 0;\n'),
   edit(
     leaderTasks,
     '  syncRole(): readonly QueryKey[] {\n',
@@ -67,9 +63,5 @@ export const promotedLate = [
 
 /** A pending checkpoint does not make a renewal wait. */
 export const ignorePendingCheckpoint = [
-  edit(
-    primary,
-    '!leaderState.decisions.has(slot) && this.#table.remainingMsAt(slot) === 0',
-    'this.#table.remainingMsAt(slot) === 0',
-  ),
+  edit(primary, 'decisions.has(slot) || this.#table.remainingMsAt(slot) > 0', 'this.#table.remainingMsAt(slot) > 0'),
 ];

@@ -52,11 +52,7 @@ export const etcdMutants: readonly Mutant[] = [
         '    this.raft.tick();\n',
         '    this.raft.tick();\n    this.#leaderTasks.activeUntilMs = this.#clock.dueMs + 300;\n',
       ),
-      edit(
-        leaderTasks,
-        '  #isPromoting = false;\n  readonly observer',
-        '  #isPromoting = false;\n  activeUntilMs = 0;\n  readonly observer',
-      ),
+      edit(leaderTasks, '  #stampBefore = 0;\n', '  #stampBefore = 0;\n  activeUntilMs = 0;\n'),
       edit(
         leaderTasks,
         '      this.#passToPrimary(query);\n    }\n',
@@ -159,8 +155,8 @@ export const etcdMutants: readonly Mutant[] = [
       ),
       edit(
         leaderTasks,
-        '  #isPromoting = false;\n  readonly observer',
-        "  #isPromoting = false;\n  readonly #late: ReturnType<Primary<QueryKey>['takeResponses']> = [];\n  readonly observer",
+        '  #stampBefore = 0;\n',
+        "  #stampBefore = 0;\n  readonly #late: ReturnType<Primary<QueryKey>['takeResponses']> = [];\n",
       ),
       edit(
         leaderTasks,
@@ -194,11 +190,7 @@ export const etcdMutants: readonly Mutant[] = [
     what: 'a checkpoint decided before a renewal is applied after it',
     edits: [
       ...ignorePendingCheckpoint,
-      edit(
-        primary,
-        '    leaderState.clears.request(slot);\n    return false;',
-        '    if (leaderState.decisions.has(slot)) return true;\n    leaderState.clears.request(slot);\n    return false;',
-      ),
+      edit(primary, "return 'checkpoint';", "return decisions.has(slot) ? undefined : 'checkpoint';"),
     ],
     caughtBy: ['L6', 'L1'],
     searches: ['scenario:checkpoint-in-flight', 'scenario:model-4', 'primary', 'sim:leases', 'sim:usual'],

@@ -153,11 +153,7 @@ export const expiryMutants: readonly Mutant[] = [
     id: 'M42',
     what: 'a promotion dates deadlines from the beginning of the campaign',
     edits: [
-      edit(
-        leaderTasks,
-        '  #isPromoting = false;\n  readonly observer',
-        '  #isPromoting = false;\n  #campaignMs: number | undefined;\n  readonly observer',
-      ),
+      edit(leaderTasks, '  #stampBefore = 0;\n', '  #stampBefore = 0;\n  #campaignMs: number | undefined;\n'),
       edit(
         leaderTasks,
         '  syncRole(): readonly QueryKey[] {\n',
@@ -275,7 +271,7 @@ export const expiryMutants: readonly Mutant[] = [
   {
     id: 'E5',
     what: 'the TTL of a renewal that waited for an entry counts from its arrival',
-    edits: [edit(primary, 'query.hasWaited === true ? leaseMs : receiptMs', 'receiptMs')],
+    edits: [edit(primary, 'query.hasWaited === true ? leaseMs : query.receiptMs', 'query.receiptMs')],
     caughtBy: ['L12'],
     searches: ['scenario:renewal-outwaits-ttl'],
   },

@@ -179,7 +179,7 @@ export const leaseStateMutants: readonly Mutant[] = [
     what: 'a new leader restarts the freeze',
     edits: [
       edit(
-        'src/core/node/leader/leader-tasks.ts',
+        'src/core/node/leader/maintenance-commands.ts',
         'if (leftMs > 0 && beforeMs - leftMs < freezeCheckpointIntervalMs) return undefined;',
         'if (leftMs > 0) return undefined;',
       ),

@@ -26,11 +26,7 @@ export const modelMutants: readonly Mutant[] = [
         '  has(slot: number',
         '  expires(slot: number): boolean {\n    return this.#codes.get(slot) === CODES.expire;\n  }\n\n  has(slot: number',
       ),
-      edit(
-        primary,
-        'if (!leaderState.decisions.mayClearOrExpire(slot)) return false;',
-        'if (!leaderState.decisions.mayClearOrExpire(slot)) return leaderState.decisions.expires(slot);',
-      ),
+      edit(primary, "return 'decision';", "return decisions.expires(slot) ? undefined : 'decision';"),
     ],
     caughtBy: ['L1', 'L2'],
     searches: ['scenario:model-7', 'sim:leases', 'sim:usual'],
@@ -51,7 +47,7 @@ export const modelMutants: readonly Mutant[] = [
   {
     id: 'C17',
     what: 'a keep-alive is acknowledged while a revoke of its lease is in flight',
-    edits: [edit(primary, 'if (this.#revokes.precedes(id, arrival)) return false;', '')],
+    edits: [edit(primary, "if (this.#revokes.precedes(query.id, query.arrival ?? 0)) return 'revoke';", '')],
     caughtBy: ['L2'],
     searches: ['scenario:model-17', 'sim:leases', 'sim:usual'],
   },

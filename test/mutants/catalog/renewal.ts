@@ -35,8 +35,8 @@ const noRecheckAfterClear = [
   ),
   edit(
     primary,
-    '  #mayRenew(leaderState: LeaderState, slot: number, { id, arrival = 0 }: ReceivedQuery<Key>): boolean {\n',
-    '  #mayRenew(leaderState: LeaderState, slot: number, { id, arrival = 0 }: ReceivedQuery<Key>): boolean {\n    if (this.#permitted.delete(slot)) return true;\n',
+    '): Obstacle | undefined {\n',
+    '): Obstacle | undefined {\n    if (this.#permitted.delete(slot)) return undefined;\n',
   ),
 ];
 
@@ -51,13 +51,7 @@ export const renewalMutants: readonly Mutant[] = [
   {
     id: 'M23',
     what: 'a keep-alive is acknowledged without waiting for its clear (as in etcd)',
-    edits: [
-      edit(
-        primary,
-        '    leaderState.clears.request(slot);\n    return false;',
-        '    leaderState.clears.request(slot);\n    return true;',
-      ),
-    ],
+    edits: [edit(primary, "return 'checkpoint';", 'return undefined;')],
     caughtBy: ['L1', 'L6'],
     searches: ['scenario:cut-at-every-stage', 'scenario:model-5', 'primary', 'sim:leases', 'sim:usual'],
   },
@@ -135,11 +129,7 @@ export const renewalMutants: readonly Mutant[] = [
         '  #dueMs: DueTime = TIME_ZERO;\n',
         '  #dueMs: DueTime = TIME_ZERO;\n  waiting: Set<LeaseId> = new Set();\n',
       ),
-      edit(
-        primary,
-        'if (!leaderState.decisions.mayClearOrExpire(slot)) return false;',
-        'if (!leaderState.decisions.mayClearOrExpire(slot)) return this.waiting.has(id);',
-      ),
+      edit(primary, "return 'decision';", "return this.waiting.has(query.id) ? undefined : 'decision';"),
     ],
     caughtBy: ['L1', 'L2', 'L11'],
     searches: ['scenario:model-8', 'sim:leases', 'sim:usual'],

@@ -1,13 +1,17 @@
 /**
- * The primary lessor, which runs on the leader. It renews leases, expires those that are not renewed, and checkpoints
- * remaining TTLs.
+ * The primary lessor: the part of the leader that keeps a deadline for each lease.
  *
- * It only reads the replicated lease table, and discards its deadlines at demotion. On a follower it only maintains
- * `remainingTtls`, from which a promotion starts. The node supplies the time, confirmed quorum rounds and applied
- * entries, and proposes the commands that `decide` returns.
+ * Deadlines are in memory and nowhere else. A renewal therefore writes nothing, and a follower, which has no deadlines,
+ * never ends a lease by itself. The price is that the next leader knows of no renewal. So the primary acknowledges one
+ * only if no later leader can expire the lease before the promised time (L1).
  *
- * Invariants: L1, L2, L3, L11, L12, L13 (it decides only while promoted, in its own term), L14 (a waiting query delays
- * no other lease), L19.
+ * The primary never changes the replicated lease table. It returns commands from `decide`, and learns of their effect
+ * as every member does, when they are applied. `LeaderTasks` supplies the time and the events of Raft.
+ *
+ * docs/internals/tour.md follows a lease through this file.
+ * Invariants: L1 (no early expiry), L2 (ended leases stay ended), L3 (only confirmed leaders expire leases), L11
+ * (time-to-live responses are bounded), L12 (renewed leases survive leader pauses), L13 (expiry applies only in its
+ * term), L14 (a waiting query delays no other lease), L19 (unrelated entries never delay renewals).
  */
 
 import { assert } from '../../../base/assert.ts';
@@ -77,7 +81,10 @@ interface LeaderState {
   readonly unvisited: { start: number; readonly end: number };
 }
 
-/** A key-bound lease survives the unapplied entries if they leave one of its keys alone. This many keys are checked. */
+/** What a renewal has to wait for: a client's revoke, the primary's own expire or clear, or a checkpoint's removal. */
+type Obstacle = 'revoke' | 'decision' | 'checkpoint';
+
+/** How many keys of a key-bound lease `#needsReadIndex` examines. */
 const keysExaminedMax = 8;
 
 /** One per node. `Key` identifies the caller and is opaque here. */
@@ -87,12 +94,13 @@ export class Primary<Key> {
   readonly #queries = new QueryQueue<Key>();
   readonly #revokes = new PendingRevokes();
   #writes = new PendingWrites();
+  /** Kept on every member, because a promotion starts from it. */
   readonly remainingTtls: RemainingTtls;
   #leaderState: LeaderState | undefined;
   #applied: Index = 0;
   /** The time passed to the last `decide`. */
   #dueMs: DueTime = TIME_ZERO;
-  /** The response to the last renewal, reused for renewals with the same TTL. */
+  /** The response to the last renewal. Most leases have the same TTL, so reusing it saves an allocation. */
   #renewResponse: LeaseResponse & { readonly type: 'alive' } = { type: 'alive', grantedMs: 0, remainingMs: 0 };
   /** The deadlines of the leases that expired since the last `appliedTo`. */
   #expiredDeadlinesMs: LeaseTime[] = [];
@@ -108,11 +116,173 @@ export class Primary<Key> {
     return this.#leaderState?.term;
   }
 
+  // ── renewals and time-to-live queries ──
+
   /**
-   * Makes this member the primary. Each lease continues with the TTL transferred by the previous leader, or else its
-   * checkpoint, or else its full TTL. Call it when the first entry of the leader's own term is applied, not at the
-   * election (L3), and then call `continuePromotion` every turn until it returns true. `before` is the last entry of an
-   * earlier term.
+   * Receives a renewal, which `takeResponses` acknowledges once a quorum has confirmed the leader. The lease could
+   * expire during that wait although its holder was on time. So the deadline moves at once, which promises nothing.
+   */
+  renew(query: ReceivedQuery<Key>): void {
+    this.#queries.push(query);
+    const leaderState = this.#leaderState;
+    if (leaderState === undefined) return;
+    const slot = this.#table.slotOf(query.id);
+    if (slot === NO_SLOT) return;
+    const grantedMs = this.#table.grantedMsAt(slot);
+    this.#observeMargin(leaderState.expiry.deadlineMsOf(slot), query.receiptMs, grantedMs);
+    leaderState.expiry.extend(slot, renewalDeadlineMs(query.receiptMs, grantedMs));
+    leaderState.checkpoints.postpone(slot, query.receiptMs);
+  }
+
+  /** Receives a time-to-live query, which waits for a quorum as a renewal does. */
+  timeToLive(query: ReceivedQuery<Key>): void {
+    this.#queries.push(query);
+  }
+
+  /** Records that a quorum confirmed all tickets up to `upTo` in this term, with read index `index`. */
+  confirmRound(upTo: number, index: Index): void {
+    this.#queries.confirmRound(upTo, index);
+  }
+
+  /** Returns the responses to send now, in order. The caller must have just seen that it still leads in this term. */
+  takeResponses(leaseMs: LeaseTime): AddressedResponse<Key>[] {
+    const leaderState = this.#leaderState;
+    if (leaderState === undefined) return [];
+    const responses: AddressedResponse<Key>[] = [];
+    for (const query of this.#queries.takeReady(this.#applied)) {
+      const response = this.#respondOrHold(leaderState, query, leaseMs);
+      if (response !== undefined) responses.push({ key: query.key, response });
+    }
+    return responses;
+  }
+
+  /**
+   * Returns the response to a query for which a quorum has confirmed the leader. The log may still have an entry that
+   * would make that response wrong. The query then goes back into the queue, and later starts here again.
+   */
+  #respondOrHold(leaderState: LeaderState, query: ReceivedQuery<Key>, leaseMs: LeaseTime): LeaseResponse | undefined {
+    const slot = this.#table.slotOf(query.id);
+    if (!isCaughtUp(query, this.#applied) && this.#needsReadIndex(query, slot)) {
+      this.#queries.defer(query);
+      return undefined;
+    }
+    if (slot === NO_SLOT) return gone;
+    // A promotion sets the deadlines over several turns, and may not have reached this lease.
+    if (slot >= leaderState.unvisited.start && slot < leaderState.unvisited.end) this.#initDeadline(slot, leaseMs);
+    // The responses for one lease keep their order, so nothing overtakes a blocked renewal.
+    if (!this.#queries.isBlocked(slot)) {
+      if (query.kind === 'timeToLive') return this.#reportTimeToLive(leaderState, slot, leaseMs);
+      const obstacle = this.#findObstacle(leaderState, slot, query);
+      if (obstacle === undefined) return this.#acknowledge(leaderState, slot, query, leaseMs);
+      if (obstacle === 'checkpoint') leaderState.clears.request(slot);
+    }
+    this.#queries.block(slot, query);
+    return undefined;
+  }
+
+  /** Returns what could end the lease within the TTL that an acknowledgement would promise, if anything. */
+  #findObstacle({ decisions }: LeaderState, slot: number, query: ReceivedQuery<Key>): Obstacle | undefined {
+    // Followers can apply an entry before the leader does, so a client may know already that this lease has ended (L2).
+    if (this.#revokes.precedes(query.id, query.arrival ?? 0)) return 'revoke';
+    // The table shows a checkpoint until its clear is applied, which can be long after the commit. The commit is
+    // enough, because a successor applies all committed entries before it sets a deadline (L19).
+    if (decisions.hasCommittedClear(slot)) return undefined;
+    // An expire that is on its way cannot be taken back, and a clear may yet be lost with this leader.
+    if (!decisions.mayClearOrExpire(slot)) return 'decision';
+    // Only a checkpoint can be pending now. Whether pending or stored, it tells a successor that less than a TTL is
+    // left, which would be false after this renewal (L6).
+    if (decisions.has(slot) || this.#table.remainingMsAt(slot) > 0) return 'checkpoint';
+    return undefined;
+  }
+
+  /** Acknowledges a renewal that has no obstacle. */
+  #acknowledge(leaderState: LeaderState, slot: number, query: ReceivedQuery<Key>, leaseMs: LeaseTime): LeaseResponse {
+    // A TTL normally counts from the renewal's arrival. But a renewal can wait for an entry for longer than its TTL,
+    // and its client sends the next only after this response, when the lease would be due. So it counts from now (L12).
+    this.#startTtl(leaderState, slot, query.hasWaited === true ? leaseMs : query.receiptMs);
+    const grantedMs = this.#table.grantedMsAt(slot);
+    if (this.#renewResponse.grantedMs !== grantedMs) {
+      this.#renewResponse = { type: 'alive', grantedMs, remainingMs: grantedMs };
+    }
+    return this.#renewResponse;
+  }
+
+  /** Counts the lease's full TTL from `receiptMs`, the time of its grant or renewal. */
+  #startTtl({ expiry, checkpoints }: LeaderState, slot: number, receiptMs: LeaseTime): void {
+    expiry.track(slot, renewalDeadlineMs(receiptMs, this.#table.grantedMsAt(slot)));
+    checkpoints.onRenewed(slot, receiptMs);
+  }
+
+  #reportTimeToLive({ expiry }: LeaderState, slot: number, leaseMs: LeaseTime): LeaseResponse {
+    const remainingMs = timeToLiveMs(expiry.deadlineMsOf(slot), leaseMs);
+    return { type: 'alive', grantedMs: this.#table.grantedMsAt(slot), remainingMs };
+  }
+
+  /**
+   * Whether the query must wait, as a linearizable read does, until all that was committed before it is applied. That
+   * can take seconds behind a large write, so a renewal does it only where `#findObstacle` cannot see the danger (L19).
+   */
+  #needsReadIndex({ kind, id }: ReceivedQuery<Key>, slot: number): boolean {
+    // A lease that is unknown here may be known to its client, from a follower that has applied the grant first.
+    if (kind === 'timeToLive' || slot === NO_SLOT || this.#queries.hasDeferredRenewal(id)) return true;
+    if (!this.#table.isKeyBoundAt(slot)) return false;
+    // This lease ends with its last key, so a put or a delete can end it. It is safe if one key is left alone.
+    return this.#table.newestKeysOf(id, keysExaminedMax).every(({ key }) => this.#writes.mayWrite(key));
+  }
+
+  #observeMargin(deadlineMs: LeaseTime, receiptMs: LeaseTime, grantedMs: number): void {
+    if (deadlineMs !== 0) this.#options.observeMargin?.(Math.max(0, timeToLiveMs(deadlineMs, receiptMs)), grantedMs);
+  }
+
+  // ── expiry and checkpoints ──
+
+  /**
+   * Returns the commands to propose now: clears, then checkpoints, then expires for the deadlines up to `dueMs`. Call
+   * it every turn while promoted. Renewals wait for these commands from now on, so each must be either proposed or
+   * passed to `onProposalDropped`.
+   */
+  decide(leaseMs: LeaseTime, dueMs: DueTime, limits: PrimaryLimits = defaultPrimaryLimits): PrimaryCommand[] {
+    this.#dueMs = dueMs;
+    const { term, checkpoints, expiry, graceEndMs } = this.#requirePromoted();
+    const clears = this.decideClears(limits);
+    // No lease may expire during promotion, because `continuePromotion` may still extend its deadline.
+    if (this.#isPromoting()) return clears;
+    const expiryLimits = dueMs < graceEndMs ? { ...limits, expireCommandsInFlightMax: 0 } : limits;
+    const checkpointCommands = checkpoints.decide(term, leaseMs, dueMs, limits);
+    return clears.concat(checkpointCommands, expiry.findExpiredLeases(term, dueMs, expiryLimits));
+  }
+
+  /**
+   * Continues the search for due leases in a turn without a `decide`. Each call examines a bounded number of leases,
+   * and `decide` runs only between entries. Under a stream of long commands, it alone would fall ever further behind
+   * (L4).
+   */
+  findDueLeases(dueMs: DueTime): void {
+    if (!this.#isPromoting()) this.#leaderState?.expiry.advance(dueMs);
+  }
+
+  /** Like `decide`, but only clears, for which renewals wait. May be called while an entry is applied in part. */
+  decideClears(limits: PrimaryLimits = defaultPrimaryLimits): PrimaryCommand[] {
+    const leaderState = this.#leaderState;
+    return leaderState?.clears.decide(leaderState.term, limits, this.#isBlocked) ?? [];
+  }
+
+  /** Takes back a command of the last `decide` that could not be proposed. Its leases are considered again later. */
+  onProposalDropped(command: Command): void {
+    assert(isPrimaryCommand(command), 'L13: a dropped command must be one that the primary decides');
+    const { expiry, clears, checkpoints } = this.#requirePromoted();
+    if (command.type === 'expire') expiry.onProposalDropped();
+    else if (command.type === 'clear') clears.onProposalDropped();
+    else for (const { id } of command.leases) checkpoints.onProposalDropped(this.#table.slotOf(id), this.#dueMs);
+    this.#removeDecisions(command);
+  }
+
+  // ── changes of leader ──
+
+  /**
+   * Makes this member the primary. A new leader may not have applied all entries of its predecessors, and could take a
+   * cleared checkpoint for a valid one. So call this only when the first entry of its own term is applied (L3), and
+   * then `continuePromotion` every turn until it returns true. `before` is the last entry of an earlier term.
    */
   promote(term: Term, before: LogEnd, leaseMs: LeaseTime, dueMs: DueTime): void {
     assert(this.#leaderState === undefined, 'L3: a primary must be demoted before it is promoted again');
@@ -149,7 +319,10 @@ export class Primary<Key> {
     return unvisited !== undefined && unvisited.start < unvisited.end;
   }
 
-  /** Sets a lease's deadline at promotion, unless a renewal or an earlier call has already set a later deadline. */
+  /**
+   * Gives a lease its first deadline under this leader: from the time that the previous leader has transferred, or else
+   * from its checkpoint, or else from its full TTL. If a renewal has already set a later one, that stays.
+   */
   #initDeadline(slot: number, leaseMs: LeaseTime): void {
     const { expiry, checkpoints } = this.#requirePromoted();
     const transferredMs = this.remainingTtls.transferredDeadlineMs(slot);
@@ -157,9 +330,9 @@ export class Primary<Key> {
     checkpoints.onPromoted(slot, leaseMs, transferredMs);
   }
 
-  /** The deadline of a lease whose TTL was not transferred: from its checkpoint, or else its full TTL. */
   #fallbackDeadlineMs(slot: number, leaseMs: LeaseTime): LeaseTime {
     if (this.#table.remainingMsAt(slot) > 0) return this.remainingTtls.checkpointDeadlineMs(slot);
+    // Renewals leave no record, so the previous leader may have acknowledged one at its last moment (L1).
     return renewalDeadlineMs(addMs(leaseMs, this.#options.graceMs), this.#table.grantedMsAt(slot));
   }
 
@@ -175,18 +348,31 @@ export class Primary<Key> {
     return this.#queries.takeAll().map(({ key }) => key);
   }
 
+  /**
+   * Returns the remaining TTL of every lease, for a leadership transfer. A renewal after this call would be missing
+   * from them, and the successor would expire its lease early. So the caller acknowledges none until another entry is
+   * committed, which makes the successor discard these TTLs (L7).
+   */
+  *exportTtls(leaseMs: LeaseTime): Generator<RemainingTtl> {
+    for (let slot = 0; slot < this.#table.slotCount; slot++) {
+      const deadlineMs = this.#table.isLive(slot) ? this.deadlineMsOf(slot) : TIME_ZERO;
+      if (deadlineMs === 0) continue;
+      const remainingMs = checkpointRemainingMs(deadlineMs, leaseMs, this.#table.grantedMsAt(slot));
+      yield { slot, stamp: this.#table.stampAt(slot), remainingMs };
+    }
+  }
+
+  /** Repeats all checkpoints, because a restarted member cannot deduct the time since it applied them. */
+  repeatCheckpoints(dueMs: DueTime): void {
+    this.#leaderState?.checkpoints.repeatAll(dueMs);
+  }
+
   // ── notifications from the log and the lease table ──
 
   /** Starts the TTL of a new lease. */
   onGranted(slot: number, leaseMs: LeaseTime): void {
     if (this.#leaderState !== undefined) this.#startTtl(this.#leaderState, slot, leaseMs);
     if (this.#queries.waiting > 0) this.#queries.onGranted(this.#table.idAt(slot));
-  }
-
-  /** Counts the lease's full TTL from `receiptMs`, the time of its grant or renewal. */
-  #startTtl({ expiry, checkpoints }: LeaderState, slot: number, receiptMs: LeaseTime): void {
-    expiry.track(slot, renewalDeadlineMs(receiptMs, this.#table.grantedMsAt(slot)));
-    checkpoints.onRenewed(slot, receiptMs);
   }
 
   /** Stops tracking a revoked or expired lease, and unblocks its queries. */
@@ -199,11 +385,6 @@ export class Primary<Key> {
     clears.remove(slot);
     if (deadlineMs !== undefined) this.#expiredDeadlinesMs.push(deadlineMs);
     this.#queries.unblock(slot);
-  }
-
-  /** Returns the lease's deadline, or 0 if this member does not know it. */
-  deadlineMsOf(slot: number): LeaseTime {
-    return this.#leaderState?.expiry.deadlineMsOf(slot) ?? TIME_ZERO;
   }
 
   /** Records when a checkpoint was applied, to deduct the elapsed time at promotion. Call it on every member. */
@@ -271,126 +452,11 @@ export class Primary<Key> {
     if (this.#expiredDeadlinesMs.length > 0) this.#expiredDeadlinesMs = [];
   }
 
-  /**
-   * Returns the remaining TTL of every lease, for a leadership transfer. After sending them, the member must
-   * acknowledge no renewal until it has committed another entry, which invalidates the TTLs. The successor could
-   * otherwise use a TTL from before the renewal (L7).
-   */
-  *exportTtls(leaseMs: LeaseTime): Generator<RemainingTtl> {
-    for (let slot = 0; slot < this.#table.slotCount; slot++) {
-      const deadlineMs = this.#table.isLive(slot) ? this.deadlineMsOf(slot) : TIME_ZERO;
-      if (deadlineMs === 0) continue;
-      const remainingMs = checkpointRemainingMs(deadlineMs, leaseMs, this.#table.grantedMsAt(slot));
-      yield { slot, stamp: this.#table.stampAt(slot), remainingMs };
-    }
-  }
+  // ── status ──
 
-  /** Repeats all checkpoints, because a restarted member cannot deduct the time since it applied them. */
-  repeatCheckpoints(dueMs: DueTime): void {
-    this.#leaderState?.checkpoints.repeatAll(dueMs);
-  }
-
-  // ── renewals and time-to-live queries ──
-
-  /** Queues a time-to-live query. `takeResponses` returns the response once a quorum has confirmed the leader. */
-  timeToLive(query: ReceivedQuery<Key>): void {
-    this.#queries.push(query);
-  }
-
-  /**
-   * Queues a renewal. `takeResponses` acknowledges it once a quorum has confirmed the leader. The deadline is extended
-   * immediately, which is always safe, so that the lease does not expire while the renewal waits.
-   */
-  renew(query: ReceivedQuery<Key>): void {
-    this.#queries.push(query);
-    const leaderState = this.#leaderState;
-    if (leaderState === undefined) return;
-    const slot = this.#table.slotOf(query.id);
-    if (slot === NO_SLOT) return;
-    const deadlineMs = leaderState.expiry.deadlineMsOf(slot);
-    const grantedMs = this.#table.grantedMsAt(slot);
-    if (deadlineMs !== 0) {
-      const remainingMs = Math.max(0, timeToLiveMs(deadlineMs, query.receiptMs));
-      this.#options.observeMargin?.(remainingMs, grantedMs);
-    }
-    leaderState.expiry.extend(slot, renewalDeadlineMs(query.receiptMs, grantedMs));
-    leaderState.checkpoints.postpone(slot, query.receiptMs);
-  }
-
-  /** Records that a quorum confirmed all tickets up to `upTo` in this term, with read index `index`. */
-  confirmRound(upTo: number, index: Index): void {
-    this.#queries.confirmRound(upTo, index);
-  }
-
-  /** Returns the responses to send now, in order. The caller must have just seen that it still leads in this term. */
-  takeResponses(leaseMs: LeaseTime): AddressedResponse<Key>[] {
-    const leaderState = this.#leaderState;
-    if (leaderState === undefined) return [];
-    const responses: AddressedResponse<Key>[] = [];
-    for (const query of this.#queries.takeReady(this.#applied)) {
-      const response = this.#tryRespond(leaderState, query, leaseMs);
-      if (response !== undefined) responses.push({ key: query.key, response });
-    }
-    return responses;
-  }
-
-  /**
-   * Responds to a query unless an unapplied command or a checkpoint could contradict the response
-   * (docs/internals/lease-protocol.md). A quorum has already confirmed the leader after the query was sent. Returns
-   * undefined if the query must wait, in which case all conditions are checked again later.
-   */
-  #tryRespond(leaderState: LeaderState, query: ReceivedQuery<Key>, leaseMs: LeaseTime): LeaseResponse | undefined {
-    const { id, kind, receiptMs } = query;
-    const slot = this.#table.slotOf(id);
-    if (!isCaughtUp(query, this.#applied) && this.#needsReadIndex(query, slot)) {
-      this.#queries.defer(query);
-      return undefined;
-    }
-    if (slot === NO_SLOT) return gone;
-    if (slot >= leaderState.unvisited.start && slot < leaderState.unvisited.end) this.#initDeadline(slot, leaseMs);
-    const grantedMs = this.#table.grantedMsAt(slot);
-    if (kind === 'timeToLive' && !this.#queries.isBlocked(slot)) {
-      return { type: 'alive', grantedMs, remainingMs: timeToLiveMs(leaderState.expiry.deadlineMsOf(slot), leaseMs) };
-    }
-    if (this.#queries.isBlocked(slot) || !this.#mayRenew(leaderState, slot, query)) {
-      this.#queries.block(slot, query);
-      return undefined;
-    }
-    // The wait for an entry may have used up the TTL, and the client may not renew again before it has this response
-    // (L12).
-    return this.#acknowledge(leaderState, slot, query.hasWaited === true ? leaseMs : receiptMs, grantedMs);
-  }
-
-  /**
-   * Acknowledges a renewal for which `#mayRenew` holds. Neither this leader nor a later one expires the lease until its
-   * full TTL has passed since `receiptMs` (L1).
-   */
-  #acknowledge(leaderState: LeaderState, slot: number, receiptMs: LeaseTime, grantedMs: number): LeaseResponse {
-    this.#startTtl(leaderState, slot, receiptMs);
-    if (this.#renewResponse.grantedMs !== grantedMs) {
-      this.#renewResponse = { type: 'alive', grantedMs, remainingMs: grantedMs };
-    }
-    return this.#renewResponse;
-  }
-
-  /** Whether the response may depend on unapplied entries other than those that `#mayRenew` waits for. */
-  #needsReadIndex({ kind, id }: ReceivedQuery<Key>, slot: number): boolean {
-    if (kind === 'timeToLive' || slot === NO_SLOT || this.#queries.hasDeferredRenewal(id)) return true;
-    if (!this.#table.isKeyBoundAt(slot)) return false;
-    return this.#table.newestKeysOf(id, keysExaminedMax).every(({ key }) => this.#writes.mayWrite(key));
-  }
-
-  /**
-   * Whether no pending command revokes or shortens the lease and no checkpoint is in force. Requests a clear if a
-   * checkpoint is the obstacle.
-   */
-  #mayRenew(leaderState: LeaderState, slot: number, { id, arrival = 0 }: ReceivedQuery<Key>): boolean {
-    if (this.#revokes.precedes(id, arrival)) return false;
-    if (leaderState.decisions.hasCommittedClear(slot)) return true;
-    if (!leaderState.decisions.mayClearOrExpire(slot)) return false;
-    if (!leaderState.decisions.has(slot) && this.#table.remainingMsAt(slot) === 0) return true;
-    leaderState.clears.request(slot);
-    return false;
+  /** Returns the lease's deadline, or 0 if this member does not know it. */
+  deadlineMsOf(slot: number): LeaseTime {
+    return this.#leaderState?.expiry.deadlineMsOf(slot) ?? TIME_ZERO;
   }
 
   /** Whether `takeResponses` has left queries for the next turn. */
@@ -412,49 +478,6 @@ export class Primary<Key> {
   /** Returns the next deadline up to `untilMs`, ignoring leases that are already due. The node sets a timer for it. */
   nextDueMs(untilMs: DueTime): number | undefined {
     return this.#leaderState?.expiry.nextDueMs(untilMs);
-  }
-
-  // ── expiry and checkpoints ──
-
-  /**
-   * Returns the commands to propose now: clears, then checkpoints, then expires for deadlines up to `dueMs`, which must
-   * not be in the future. Call it every turn while promoted. Each command must be either proposed or passed to
-   * `onProposalDropped`.
-   */
-  decide(leaseMs: LeaseTime, dueMs: DueTime, limits: PrimaryLimits = defaultPrimaryLimits): PrimaryCommand[] {
-    this.#dueMs = dueMs;
-    const { term, checkpoints, expiry, graceEndMs } = this.#requirePromoted();
-    const clears = this.decideClears(limits);
-    // No lease may expire during promotion, because `continuePromotion` may still extend its deadline.
-    if (this.#isPromoting()) return clears;
-    const expiryLimits = dueMs < graceEndMs ? { ...limits, expireCommandsInFlightMax: 0 } : limits;
-    const checkpointCommands = checkpoints.decide(term, leaseMs, dueMs, limits);
-    return clears.concat(checkpointCommands, expiry.findExpiredLeases(term, dueMs, expiryLimits));
-  }
-
-  /**
-   * Keeps the search for due leases up to date. Call it in the turns without a `decide`: each call does a bounded
-   * amount of work, and a member that applies one long command after another decides too rarely to keep up with many
-   * leases (L4).
-   */
-  findDueLeases(dueMs: DueTime): void {
-    if (!this.#isPromoting()) this.#leaderState?.expiry.advance(dueMs);
-  }
-
-  /** Like `decide`, but only clears, for which renewals wait. May be called while an entry is applied in part. */
-  decideClears(limits: PrimaryLimits = defaultPrimaryLimits): PrimaryCommand[] {
-    const leaderState = this.#leaderState;
-    return leaderState?.clears.decide(leaderState.term, limits, this.#isBlocked) ?? [];
-  }
-
-  /** Takes back a command of the last `decide` that could not be proposed. Its leases are considered again later. */
-  onProposalDropped(command: Command): void {
-    assert(isPrimaryCommand(command), 'L13: a dropped command must be one that the primary decides');
-    const { expiry, clears, checkpoints } = this.#requirePromoted();
-    if (command.type === 'expire') expiry.onProposalDropped();
-    else if (command.type === 'clear') clears.onProposalDropped();
-    else for (const { id } of command.leases) checkpoints.onProposalDropped(this.#table.slotOf(id), this.#dueMs);
-    this.#removeDecisions(command);
   }
 
   stats(): PrimaryStats {

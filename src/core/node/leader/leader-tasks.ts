@@ -1,21 +1,24 @@
 /**
- * Connects the primary lessor to Raft, and collects the commands that the leader proposes on its own. The primary is
- * promoted once the first entry of the leader's term is applied, and demoted as soon as the role or term changes.
- * Invariants: L3 (only confirmed leaders expire leases), L13 (expiry applies only in its term).
+ * Connects the primary lessor, which knows nothing of Raft, to the node. It does four things:
  *
- * Besides the primary's, those commands are sweeps, upgrades of the data format (`raise`), the countdown (`frozen`) of
- * a freeze (L17), and those of `Recovery`.
+ * - It promotes and demotes the primary as leadership changes.
+ * - It passes renewals and time-to-live queries to the primary, each with the round that will confirm the leader.
+ * - It collects the commands that the leader proposes by itself: the primary's, and `MaintenanceCommands`.
+ * - It tells both what has been proposed and applied.
+ *
+ * Every member has one, because a follower must note when it applies each checkpoint, in case it leads next.
+ * Invariants: L3 (only confirmed leaders expire leases), L7 (failover adds bounded lease time), L13 (expiry applies
+ * only in its term), L17 (nothing expires during a freeze).
  */
 
 import { NO_SLOT } from '../../../base/collections/id-table.ts';
-import { extrasDataFormat } from '../../../base/data-format.ts';
 import type { Revocation } from '../../lessor/apply.ts';
 import { isFrozen } from '../../lessor/freeze.ts';
 import type { LessorClock } from '../../lessor/primary/clock.ts';
 import { defaultPrimaryLimits, type PrimaryLimits } from '../../lessor/primary/limits.ts';
 import { type AddressedResponse, isPrimaryCommand, Primary } from '../../lessor/primary/primary.ts';
 import type { ReceivedQuery } from '../../lessor/primary/query-queue.ts';
-import { type ActiveTime, addMs, DISTANT_PAST, type DueTime, TIME_ZERO } from '../../lessor/primary/time.ts';
+import { addMs, type DueTime, TIME_ZERO } from '../../lessor/primary/time.ts';
 import type { Entry, Index, MemberId, Term } from '../../raft/entry.ts';
 import type { Raft } from '../../raft/raft.ts';
 import { mayHoldLostLock } from '../../state/recovery-wait.ts';
@@ -29,7 +32,7 @@ import type { Ports } from '../ports.ts';
 import type { Recovery } from '../recovery.ts';
 import type { HistoryLimit } from '../space/history-limit.ts';
 import { CommitDelay } from './commit-delay.ts';
-import { SweepScheduler } from './sweep-scheduler.ts';
+import { MaintenanceCommands } from './maintenance-commands.ts';
 import { decodeTtls, encodeTtls } from './ttl-transfer.ts';
 
 /** Identifies a query by its sender, which may be this member. */
@@ -37,55 +40,43 @@ export type QueryKey = Origin;
 
 type LeaseClock = Omit<LessorClock, 'advance'>;
 
-/** All lease checkpoints are repeated when a follower rejoins, but at most once in this interval. */
+/** The least time between two repetitions of all checkpoints. */
 const repeatIntervalMs = 1_000;
-/**
- * A renewal of a checkpointed lease waits for two commits, those of the checkpoint and of its clear. Behind a backlog,
- * a lease is therefore checkpointed only if it has this many commit delays left (V13). The margin allows for a backlog
- * that is still growing.
- */
+/** See `#limits`. Two would do for a steady backlog; the rest allows for one that is still growing. */
 const checkpointCommitDelays = 10;
 /** With more leases, transferring TTLs costs more than it saves. Leases without a checkpoint then restart their TTL. */
 const transferredLeasesMax = 100_000;
-/** How often the remaining duration of a freeze is logged. A restarted member may end it late by up to this much. */
-const freezeCheckpointIntervalMs = 10_000;
-/** The delay before a `frozen` or `raise` command is considered again, in case it was lost or not yet possible. */
-const retryMs = 100;
 
 export class LeaderTasks {
   readonly primary: Primary<QueryKey>;
-  readonly #raft: Raft;
-  readonly #options: NodeOptions;
-  readonly #machine: StateMachine;
-  readonly #sweepScheduler: SweepScheduler;
-  readonly #historyLimit: HistoryLimit;
-  readonly #recovery: Recovery;
-  readonly #commitDelay = new CommitDelay();
-  #nextFormatCheckMs: ActiveTime = DISTANT_PAST;
-  #nextFreezeCheckMs = Number.NEGATIVE_INFINITY;
-  /** Queries that have no ticket yet, because they arrived before promotion or since the last turn. */
-  #unticketed: ReceivedQuery<QueryKey>[] = [];
-  readonly #clock: LeaseClock;
-  readonly #leaseHistory: LeaseHistory;
-  /** The last index when TTLs were sent to a successor. No renewal is acknowledged until a later entry commits (L7). */
-  #ttlsSentAt: Index | undefined;
-  /** `Raft.rejoinCount` at the last repeat of checkpoints, or undefined if there was none since the promotion. */
-  #rejoinCount: number | undefined;
-  #nextRepeatMs: DueTime = TIME_ZERO;
-  /**
-   * `Lessor.lastStamp` before the current entry, so leases that the entry grants have a higher stamp. A transaction may
-   * name an existing lease without granting it, and must not restart that lease's TTL (L4).
-   */
-  #stampBefore = 0;
-  /** Whether an entry applied since the last `decide` may allow further commands. */
-  #mayDecide = false;
-  #isPromoting = false;
+  /** Receives the changes to the lease table while an entry is applied. */
   readonly observer: LeaseObserver = {
     onGranted: (slot) => this.primary.onGranted(slot, this.#clock.leaseMs),
     onRevoked: (slot, revocation) => this.#onRevoked(slot, revocation),
     onCheckpointed: (slot) => this.primary.onCheckpointed(slot, this.#clock.leaseMs),
     onCleared: (slot) => this.primary.onCleared(slot),
   };
+  readonly #options: NodeOptions;
+  readonly #raft: Raft;
+  readonly #machine: StateMachine;
+  readonly #clock: LeaseClock;
+  readonly #leaseHistory: LeaseHistory;
+  readonly #recovery: Recovery;
+  readonly #maintenance: MaintenanceCommands;
+  readonly #commitDelay = new CommitDelay();
+  /** Whether the primary has yet to give every lease a deadline. */
+  #isPromoting = false;
+  /** The queries that wait to join a round, because they arrived in this turn or before the promotion. */
+  #unticketed: ReceivedQuery<QueryKey>[] = [];
+  /** The last index of the log when `sendTtls` sent the remaining TTLs to a successor. */
+  #ttlsSentAt: Index | undefined;
+  /** `Raft.rejoinCount` when the checkpoints were last repeated, or undefined if they were not since the promotion. */
+  #rejoinCount: number | undefined;
+  #nextRepeatMs: DueTime = TIME_ZERO;
+  /** `Lessor.lastStamp` before the current entry. The leases that this entry grants have higher stamps. */
+  #stampBefore = 0;
+  /** Whether an entry applied since the last `decide` may allow further commands. */
+  #mayDecide = false;
 
   constructor(
     options: NodeOptions,
@@ -97,18 +88,20 @@ export class LeaderTasks {
     historyLimit: HistoryLimit,
     recovery: Recovery,
   ) {
-    this.#recovery = recovery;
-    this.#historyLimit = historyLimit;
-    this.#clock = clock;
-    this.#leaseHistory = leaseHistory;
-    leaseHistory.onStateLoaded(raft.lastIndex);
     this.#options = options;
     this.#raft = raft;
     this.#machine = machine;
-    this.#sweepScheduler = new SweepScheduler(machine);
+    this.#clock = clock;
+    this.#leaseHistory = leaseHistory;
+    this.#recovery = recovery;
+    this.#maintenance = new MaintenanceCommands(machine, clock, historyLimit, recovery);
     this.primary = new Primary({ ...options, graceMs: electionTimeoutMs / 2 }, machine.lessor, clock.leaseMs);
+    leaseHistory.onStateLoaded(raft.lastIndex);
   }
 
+  // ── promotion and demotion ──
+
+  /** The term in which Raft has this member as its leader, if it does. The promotion comes later. */
   get leaderTerm(): Term | undefined {
     return this.#raft.role === 'leader' ? this.#raft.term : undefined;
   }
@@ -118,91 +111,26 @@ export class LeaderTasks {
   }
 
   /**
-   * Whether no member can have newer alarms: this member is the primary and has applied up to its commit index. Only
-   * then may an alarm reject a command before it is proposed, because elsewhere the alarm may already be disarmed.
-   */
-  get hasLatestState(): boolean {
-    return this.#isPrimary() && this.#machine.appliedIndex === this.#raft.commit;
-  }
-
-  /** Whether work is left over, so that the next turn should follow immediately. */
-  get hasPendingWork(): boolean {
-    return (
-      this.#isPromoting || this.primary.hasPendingWork || (this.primary.hasResponses && !this.#areResponsesPaused())
-    );
-  }
-
-  #areResponsesPaused(): boolean {
-    return this.#ttlsSentAt !== undefined && this.#raft.commit <= this.#ttlsSentAt;
-  }
-
-  /** Schedules a turn before the next tick if the primary or a compaction sweep needs one. */
-  scheduleWake(ports: Pick<Ports, 'wakeIn'>): void {
-    const { nowMs, dueMs } = this.#clock;
-    if (this.primary.hasClearRequests) ports.wakeIn(0);
-    const deadlineMs = this.#isFrozen() ? undefined : this.primary.nextDueMs(addMs(dueMs, this.#options.tickMs));
-    if (deadlineMs !== undefined) ports.wakeIn(Math.max(0, deadlineMs - dueMs));
-    const sweepMs = this.#sweepScheduler.dueInMs(nowMs);
-    if (sweepMs !== undefined) ports.wakeIn(sweepMs);
-  }
-
-  /**
-   * Demotes the primary if leadership was lost, and returns the queries to fail as unavailable. Call it before using
-   * the primary whenever the time or role may have changed.
-   */
-  syncRole(): readonly QueryKey[] {
-    this.#leaseHistory.observe(this.#raft.leader, this.#clock);
-    const unticketed = this.leaderTerm === undefined ? this.#unticketed.splice(0).map(({ key }) => key) : [];
-    if (this.primary.term === undefined || this.#isPrimary()) return unticketed;
-    const waiting = this.primary.demote();
-    this.#historyLimit.reset();
-    this.#isPromoting = false;
-    this.#ttlsSentAt = undefined;
-    return [...waiting, ...unticketed];
-  }
-
-  /**
-   * Call after every entry, to promote at the term's first (L3), or at the one that begins a recovery's wait, which
-   * decides on the deadlines and renewals of the old leases (S16). `termBefore` is the previous entry's term.
+   * Call after every entry. Once a leader has applied one of its own term, it has applied all that its predecessors
+   * have committed, and is promoted (L3). `termBefore` is the previous entry's term.
    */
   finishEntryAndMaybePromote(entry: Entry, termBefore: Term): void {
     this.#stampBefore = this.#machine.lessor.lastStamp;
     if (this.leaderTerm === undefined || entry.term !== this.leaderTerm || this.primary.term === this.leaderTerm) {
       return;
     }
+    // After a loss of history, the stored checkpoints may be outdated, and some leases must not be renewed. The entry
+    // that begins the recovery's wait settles both, so the promotion waits for it (S16).
     if (this.#recovery.isPending(this.#machine)) return;
     const { leaseMs, dueMs } = this.#clock;
     this.primary.promote(entry.term, { index: entry.index - 1, term: termBefore }, leaseMs, dueMs);
     this.#isPromoting = true;
-    // Applying the entries of earlier terms may have taken longer than the TTL of a renewal that arrived in time (L12).
+    // A renewal that arrived in time may have waited for longer than its TTL, while the earlier entries were applied.
+    // Counted from its arrival, the lease would be due at once, so it counts from now (L12).
     for (const query of this.#unticketed) query.receiptMs = leaseMs;
-    // A restarted follower has forgotten when it applied each lease checkpoint, and cannot deduct the elapsed time.
-    // Repeat them all once.
+    // This leader cannot know which followers have restarted under its predecessor, so it repeats the checkpoints once.
     this.#rejoinCount = undefined;
     this.#nextRepeatMs = dueMs;
-  }
-
-  /** Sends every lease's remaining TTL to the transferee, ahead of `timeoutNow`, at most once per last log index. */
-  sendTtls(to: MemberId, ports: Pick<Ports, 'peers'>): void {
-    const { term, lastIndex: index } = this.#raft;
-    const entryTerm = this.#raft.termAt(index);
-    // Sending pauses renewals until a later entry commits. Aborting a transfer appends that entry, so do not send after
-    // the abort.
-    if (this.primary.term !== term || this.#raft.leadTransferee !== to) return;
-    const { lessor } = this.#machine;
-    if (lessor.count > transferredLeasesMax) return;
-    if (this.#isPromoting || this.#ttlsSentAt === index || entryTerm === undefined) return;
-    this.#ttlsSentAt = index;
-    for (const leases of encodeTtls(lessor, [...this.primary.exportTtls(this.#clock.leaseMs)])) {
-      ports.peers.send(to, { type: 'ttlTransfer', from: this.#raft.id, to, term, index, entryTerm, leases });
-    }
-  }
-
-  /** Stores the TTLs sent by the previous leader. They may arrive after this member is elected. */
-  receiveTtls({ index, entryTerm, leases }: TtlTransfer): void {
-    if (this.primary.term !== undefined) return;
-    const ttls = decodeTtls(this.#machine.lessor, leases);
-    this.primary.remainingTtls.receiveTransfer({ index, term: entryTerm }, ttls, this.#clock.leaseMs);
   }
 
   /** Sets the deadlines of the next slice of leases, if any is left. */
@@ -210,19 +138,31 @@ export class LeaderTasks {
     if (this.#isPromoting) this.#isPromoting = !this.primary.continuePromotion(this.#clock.leaseMs);
   }
 
-  /** Receives a query for the primary, from our own clients. */
+  /**
+   * Demotes the primary if leadership was lost, and returns the queries that their senders must try elsewhere. Any
+   * message or tick can end the leadership, so call this before using the primary after one.
+   */
+  syncRole(): readonly QueryKey[] {
+    this.#leaseHistory.observe(this.#raft.leader, this.#clock);
+    const unticketed = this.leaderTerm === undefined ? this.#unticketed.splice(0).map(({ key }) => key) : [];
+    if (this.primary.term === undefined || this.#isPrimary()) return unticketed;
+    const waiting = this.primary.demote();
+    this.#maintenance.onDemoted();
+    this.#isPromoting = false;
+    this.#ttlsSentAt = undefined;
+    return [...waiting, ...unticketed];
+  }
+
+  // ── renewals and time-to-live queries ──
+
+  /** Receives a query of this member's own clients. */
   submitQuery(member: MemberId, boot: number, query: LeaseQuery): void {
     this.#unticketed.push(this.#receive(member, boot, query));
   }
 
-  #receive(member: MemberId, boot: number, { seq, kind, id }: LeaseQuery, readIndex?: Index): ReceivedQuery<QueryKey> {
-    const receiptMs = this.#clock.leaseMs;
-    return { key: { member, boot, seq }, kind, id, receiptMs, ticket: 0, readIndex, arrival: 0, hasWaited: false };
-  }
-
   /**
-   * Queues a follower's queries, which need no round if the two members are a quorum (R12). Responds with `unavailable`
-   * if this member does not lead in their term.
+   * Receives the queries that a follower has forwarded. The message shows that the follower was still in this term
+   * after their clients sent them. If the two members are a quorum, that is all that a round would show (R12).
    */
   receiveQueries({ from, term, boot, queries }: ForwardQueries, ports: Pick<Ports, 'peers'>): void {
     if (this.leaderTerm === term) {
@@ -232,22 +172,23 @@ export class LeaderTasks {
         if (readIndex === undefined) this.#unticketed.push(received);
         else this.#passToPrimary(received);
       }
-      return;
+    } else {
+      const responses = queries.map(({ seq }): PeerResponse => ({ seq, type: 'unavailable' }));
+      ports.peers.send(from, { type: 'forwardReplies', from: this.#raft.id, to: from, term, boot, responses });
     }
-    const responses = queries.map(({ seq }): PeerResponse => ({ seq, type: 'unavailable' }));
-    ports.peers.send(from, { type: 'forwardReplies', from: this.#raft.id, to: from, term, boot, responses });
   }
 
-  /** Whether another turn is needed immediately, for new commands or a round. */
-  get needsTurn(): boolean {
-    return this.#mayDecide || this.needsTicket;
+  #receive(member: MemberId, boot: number, { seq, kind, id }: LeaseQuery, readIndex?: Index): ReceivedQuery<QueryKey> {
+    const receiptMs = this.#clock.leaseMs;
+    return { key: { member, boot, seq }, kind, id, receiptMs, ticket: 0, readIndex, arrival: 0, hasWaited: false };
   }
 
-  /** Whether this member is the primary and has queries without a round. */
+  /** Whether the node should ask Raft for a round, and pass its ticket to `assignTicket`. */
   get needsTicket(): boolean {
     return this.#unticketed.length > 0 && this.#isPrimary();
   }
 
+  /** Passes the waiting queries to the primary, which responds once Raft has confirmed this ticket. */
   assignTicket(ticket: number): void {
     for (const query of this.#unticketed) {
       query.ticket = ticket;
@@ -259,95 +200,117 @@ export class LeaderTasks {
   #passToPrimary(query: ReceivedQuery<QueryKey>): void {
     const { scalars, lessor } = this.#machine;
     if (query.kind === 'timeToLive') this.primary.timeToLive(query);
-    // Its holder gets the response for a lease that does not exist (S16).
+    // A lease from before a loss of history may have a lock of which the cluster knows nothing. Its holder must give
+    // that up, so the renewal names no lease, and gets the response that the lease is gone (S16).
     else if (mayHoldLostLock(scalars, lessor, query.id)) this.primary.renew({ ...query, id: NO_LEASE });
     else this.primary.renew(query);
   }
 
-  #isFrozen(): boolean {
-    return isFrozen(this.#machine.scalars);
+  /** Returns the responses that can be sent now, in order. */
+  takeResponses(): AddressedResponse<QueryKey>[] {
+    if (!this.#isPrimary()) return [];
+    if (this.#areResponsesPaused()) return [];
+    this.primary.commitTo(this.#raft.commit);
+    return this.primary.takeResponses(this.#clock.leaseMs);
+  }
+
+  // ── leadership transfer ──
+
+  /** Sends the remaining TTL of every lease to the successor, so that the transfer adds no time to them (L7). */
+  sendTtls(to: MemberId, ports: Pick<Ports, 'peers'>): void {
+    const { term, lastIndex: index } = this.#raft;
+    const entryTerm = this.#raft.termAt(index);
+    // Raft appends an entry when it gives a transfer up, which ends the pause of the responses. TTLs that were sent
+    // after that would begin a pause that nothing ends.
+    if (this.primary.term !== term || this.#raft.leadTransferee !== to) return;
+    const { lessor } = this.#machine;
+    if (lessor.count > transferredLeasesMax) return;
+    if (this.#isPromoting || this.#ttlsSentAt === index || entryTerm === undefined) return;
+    this.#ttlsSentAt = index;
+    for (const leases of encodeTtls(lessor, [...this.primary.exportTtls(this.#clock.leaseMs)])) {
+      ports.peers.send(to, { type: 'ttlTransfer', from: this.#raft.id, to, term, index, entryTerm, leases });
+    }
   }
 
   /**
-   * Returns the leader's own commands to propose now, which count as in flight from here on. Nothing expires during a
-   * CORRUPT alarm or a freeze.
+   * The TTLs that were sent lack any later renewal, so acknowledging one would let the successor expire its lease
+   * early. A successor uses them only if its log ends where ours did, so the commit of a later entry ends that danger.
    */
+  #areResponsesPaused(): boolean {
+    return this.#ttlsSentAt !== undefined && this.#raft.commit <= this.#ttlsSentAt;
+  }
+
+  /** Stores the TTLs from the previous leader. They may arrive after the election, and count until the promotion. */
+  receiveTtls({ index, entryTerm, leases }: TtlTransfer): void {
+    if (this.primary.term !== undefined) return;
+    const ttls = decodeTtls(this.#machine.lessor, leases);
+    this.primary.remainingTtls.receiveTransfer({ index, term: entryTerm }, ttls, this.#clock.leaseMs);
+  }
+
+  // ── the leader's own commands ──
+
+  /** Returns the commands to propose now. Each must be passed to either `onProposed` or `onProposalDropped`. */
   decide(): Command[] {
     const { term } = this.primary;
     this.#mayDecide = false;
     if (term === undefined || term !== this.leaderTerm) return [];
     const mayExpire = !this.#machine.alarms.has('corrupt') && !this.#isFrozen();
     const limits = mayExpire ? this.#limits() : { ...this.#limits(), expireCommandsInFlightMax: 0 };
-    const { leaseMs, dueMs, nowMs } = this.#clock;
-    if (this.#raft.rejoinCount !== this.#rejoinCount && dueMs >= this.#nextRepeatMs) {
-      this.primary.repeatCheckpoints(dueMs);
-      this.#rejoinCount = this.#raft.rejoinCount;
-      this.#nextRepeatMs = addMs(dueMs, repeatIntervalMs);
-    }
-    const maintenance =
-      this.#checkpointFreeze() ??
-      this.#recovery.decide(this.#machine) ??
-      this.#upgradeFormat(nowMs) ??
-      this.#historyLimit.decide(this.#machine) ??
-      this.#sweepScheduler.decide(term, nowMs);
+    const { leaseMs, dueMs } = this.#clock;
+    this.#repeatCheckpointsIfRejoined(dueMs);
+    const maintenance = this.#maintenance.decide(term);
     const commands = this.primary.decide(leaseMs, dueMs, limits);
     return maintenance === undefined ? commands : [maintenance, ...commands];
   }
 
-  /** The caller to record with a command from `decide`. Only those that clients can send too need one. */
-  callerOf({ type }: Command): Caller | undefined {
-    return type === 'compact' ? this.#machine.authorizer.proposalCaller(internalCaller) : undefined;
-  }
-
-  /** Whether clients' commands must wait until history has been removed. */
-  get awaitsCompaction(): boolean {
-    return this.#historyLimit.isBehind(this.#machine);
-  }
-
+  /**
+   * The renewal of a lease with a new checkpoint waits for two commits, those of the checkpoint and of its clear.
+   * Behind a backlog of writes, a live holder could run out of time meanwhile. So a lease gets a checkpoint only if its
+   * remaining time is much longer than a commit takes (V13).
+   */
   #limits(): PrimaryLimits {
     const delayMs = this.#commitDelay.measureMs(this.#raft, this.#clock.nowMs);
     if (delayMs === 0) return defaultPrimaryLimits;
     return { ...defaultPrimaryLimits, checkpointRemainingMsMin: checkpointCommitDelays * delayMs };
   }
 
-  /** Returns the command, if due, that lowers the stored duration of a freeze to `leftMs`. At 0, the freeze ends. */
-  #checkpointFreeze(): Command | undefined {
-    const beforeMs = this.#machine.scalars.get('frozenMs');
-    if (beforeMs === 0 || this.#clock.hostMs < this.#nextFreezeCheckMs) return undefined;
-    const leftMs = Math.ceil(this.#clock.frozenLeftMs);
-    if (leftMs > 0 && beforeMs - leftMs < freezeCheckpointIntervalMs) return undefined;
-    this.#nextFreezeCheckMs = this.#clock.hostMs + retryMs;
-    return { type: 'frozen', beforeMs, leftMs };
+  /**
+   * A follower that returns after a silence may have restarted, and so forgotten how old its checkpoints are. If it led
+   * next, their leases would gain that time. New checkpoints give it the current values (L7).
+   */
+  #repeatCheckpointsIfRejoined(dueMs: DueTime): void {
+    if (this.#raft.rejoinCount === this.#rejoinCount || dueMs < this.#nextRepeatMs) return;
+    this.primary.repeatCheckpoints(dueMs);
+    this.#rejoinCount = this.#raft.rejoinCount;
+    this.#nextRepeatMs = addMs(dueMs, repeatIntervalMs);
   }
 
-  /** Returns the command, if due, that enables the features of `extrasDataFormat` (docs/decisions/0037). */
-  #upgradeFormat(nowMs: ActiveTime): Command | undefined {
-    if (this.#machine.scalars.get('format') >= extrasDataFormat || nowMs < this.#nextFormatCheckMs) return undefined;
-    this.#nextFormatCheckMs = addMs(nowMs, retryMs);
-    return { type: 'raise', format: extrasDataFormat };
+  #isFrozen(): boolean {
+    return isFrozen(this.#machine.scalars);
+  }
+
+  /** The caller to record with a command from `decide`. Clients can send `compact` too, so applying it checks that. */
+  callerOf({ type }: Command): Caller | undefined {
+    return type === 'compact' ? this.#machine.authorizer.proposalCaller(internalCaller) : undefined;
   }
 
   /** Takes back a command from `decide` that could not be proposed. */
   onProposalDropped(command: Command): void {
-    if (command.type === 'sweep') this.#sweepScheduler.reset();
-    else if (command.type === 'compact') this.#historyLimit.onCommandEnded();
-    else if (isPrimaryCommand(command)) this.primary.onProposalDropped(command);
+    if (isPrimaryCommand(command)) this.primary.onProposalDropped(command);
+    else this.#maintenance.onProposalDropped(command);
   }
 
-  /** Records a command that is part of the last log entry. */
+  // ── notifications from the log ──
+
+  /** Records a command, the leader's or a client's, that is part of the last log entry. */
   onProposed(command: Command): void {
     this.primary.onProposed(command, this.#raft.lastIndex, this.leaderTerm);
   }
 
   /** Handles any applied command. `tookSeveralTurns` is set if it succeeded in an entry that took several turns. */
   onCommandApplied(command: Command, tookSeveralTurns = false): void {
-    // The TTL began in an earlier turn, but the client cannot renew until it gets this response. Restart the TTL.
-    for (const id of tookSeveralTurns ? grantedLeaseIds(command) : []) {
-      const slot = this.#machine.lessor.slotOf(id);
-      if (slot !== NO_SLOT && this.#machine.lessor.stampAt(slot) > this.#stampBefore) this.observer.onGranted(slot);
-    }
-    if (command.type === 'sweep') this.#sweepScheduler.onApplied(command);
-    if (command.type === 'compact') this.#historyLimit.onCommandEnded();
+    if (tookSeveralTurns) this.#restartGrantedTtls(command);
+    this.#maintenance.onCommandApplied(command);
     if (this.primary.term === undefined) return;
     if (command.type === 'revoke') this.primary.onRevokeApplied(command.id);
     else if (isPrimaryCommand(command)) {
@@ -355,6 +318,18 @@ export class LeaderTasks {
       this.#mayDecide = true;
     } else if (command.type === 'compact' || command.type === 'sweep' || command.type === 'skip') {
       this.#mayDecide = true;
+    }
+  }
+
+  /**
+   * A TTL starts when its grant is applied, but the client gets its response only at the end of the entry. A long entry
+   * could use the TTL up before the client can renew, so it starts again then. A transaction may also name a lease that
+   * existed before, which must not gain time (L4).
+   */
+  #restartGrantedTtls(command: Command): void {
+    for (const id of grantedLeaseIds(command)) {
+      const slot = this.#machine.lessor.slotOf(id);
+      if (slot !== NO_SLOT && this.#machine.lessor.stampAt(slot) > this.#stampBefore) this.observer.onGranted(slot);
     }
   }
 
@@ -371,12 +346,41 @@ export class LeaderTasks {
     if (this.primary.term !== undefined) this.primary.appliedTo(index, this.#clock.leaseMs);
   }
 
-  /** Returns the responses that can be sent now, in order. */
-  takeResponses(): AddressedResponse<QueryKey>[] {
-    if (!this.#isPrimary()) return [];
-    if (this.#areResponsesPaused()) return [];
-    this.primary.commitTo(this.#raft.commit);
-    return this.primary.takeResponses(this.#clock.leaseMs);
+  // ── what the node asks in each turn ──
+
+  /**
+   * Whether this member is the primary, and has applied all that it has committed. Otherwise an alarm in its state may
+   * be disarmed already, and must not reject a command before that is proposed.
+   */
+  get hasLatestState(): boolean {
+    return this.#isPrimary() && this.#machine.appliedIndex === this.#raft.commit;
+  }
+
+  /** Whether clients' commands must wait until history has been removed. */
+  get awaitsCompaction(): boolean {
+    return this.#maintenance.awaitsCompaction;
+  }
+
+  /** Whether this turn has reached a limit on its work, so that the next should follow at once. */
+  get hasPendingWork(): boolean {
+    return (
+      this.#isPromoting || this.primary.hasPendingWork || (this.primary.hasResponses && !this.#areResponsesPaused())
+    );
+  }
+
+  /** Whether the entries that this turn has applied allow new commands or a round, which need another turn. */
+  get needsTurn(): boolean {
+    return this.#mayDecide || this.needsTicket;
+  }
+
+  /** Schedules a turn for a clear, a deadline or a sweep that is due before the next tick. */
+  scheduleWake(ports: Pick<Ports, 'wakeIn'>): void {
+    const { dueMs } = this.#clock;
+    if (this.primary.hasClearRequests) ports.wakeIn(0);
+    const deadlineMs = this.#isFrozen() ? undefined : this.primary.nextDueMs(addMs(dueMs, this.#options.tickMs));
+    if (deadlineMs !== undefined) ports.wakeIn(Math.max(0, deadlineMs - dueMs));
+    const sweepMs = this.#maintenance.dueInMs();
+    if (sweepMs !== undefined) ports.wakeIn(sweepMs);
   }
 }
 
