@@ -69,5 +69,7 @@ export function formatOutcome(command: Command, response: ProposalResponse): str
 export function formatRenewal(id: LeaseId, response: ClientLeaseResponse): string {
   if (response.type === 'unavailable') return `unavailable (${response.reason})`;
   const lease = formatLease(id);
-  return response.type === 'gone' ? `${lease} is gone` : `${lease} is renewed for ${formatDuration(response.grantedMs)}`;
+  return response.type === 'gone'
+    ? `${lease} is gone`
+    : `${lease} is renewed for ${formatDuration(response.grantedMs)}`;
 }

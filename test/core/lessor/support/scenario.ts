@@ -33,15 +33,15 @@ export function runScenario(text: string): string {
 class Scenario {
   readonly #world = new World();
   #members: Member[] = [];
+  readonly #untimedLines: string[] = [];
 
-  /** A command that returns lines prints them without a time. */
-  readonly #commands: Record<string, (...args: string[]) => string[] | void> = {
+  readonly #commands: Record<string, (...args: string[]) => void> = {
     /** A new cluster, which m1 leads in term 2. Entries 1 to 3 are its own, so a scenario's first is entry 4. */
     'members NUMBER': (count) => this.#bootstrap(Number(count)),
     'wait TIME': (time) => this.#world.wait(parseMs(time)),
-    state: () => this.#members.map((member) => member.describe()),
-    'show DETAIL': (detail) => void this.#world.details.add(detail as Detail),
-    'hide DETAIL': (detail) => void this.#world.details.delete(detail as Detail),
+    state: () => this.#untimedLines.push(...this.#members.map((member) => member.describe())),
+    'show DETAIL': (detail) => this.#world.details.add(detail as Detail),
+    'hide DETAIL': (detail) => this.#world.details.delete(detail as Detail),
 
     // The requests of clients.
     'grant LEASE TIME via MEMBER': (lease, ttl, via) =>
@@ -81,9 +81,9 @@ class Scenario {
     for (const [usage, command] of Object.entries(this.#commands)) {
       const match = new RegExp(`^${usage.replace(/[A-Z]+/g, (name) => `(${placeholders[name]})`)}$`).exec(line);
       if (match === null) continue;
-      const untimed = command(...match.slice(1)) ?? [];
+      command(...match.slice(1));
       this.#world.settle();
-      return [...untimed, ...this.#world.takeLines()];
+      return [...this.#untimedLines.splice(0), ...this.#world.takeLines()];
     }
     throw new Error(`"${line}" is none of these commands:\n${Object.keys(this.#commands).join('\n')}`);
   }
