@@ -1,6 +1,10 @@
 /**
- * Wires a loaded member together (node, storage, peers and client listeners), and runs it until `shutDown` has stopped
- * it. A disk failure or a bug exits immediately, even during shutdown; the next start replays the WAL.
+ * Assembles a member from what startup has loaded, and runs it until `shutDown` has stopped it. The constructor builds
+ * the parts from the inside out: the node, the tasks that look after its disk, and the API. `run` then starts them in
+ * that order, so that clients reach only a member that can serve them.
+ *
+ * After a disk failure or a bug, a response could promise what the member has not stored. So the process exits at once,
+ * even during a shutdown, and the next start replays the WAL.
  * Invariants: S4 (failed syncs are never acknowledged).
  */
 
@@ -110,110 +114,128 @@ export class RunningMember {
   #hasReportedStart = false;
   #clientUrls: readonly string[] = [];
 
-  constructor(deps: RunningMemberDeps, { machine, entries }: BootState) {
+  constructor(deps: RunningMemberDeps, state: BootState) {
     this.#deps = deps;
     const { config, booted, peerPort, log } = deps;
-    const { clusterId, memberId } = booted.identity;
     const slowRequestLog = new SlowRequestLog(config.slowRequestMs, log.child('grpc'));
     const metrics = new Metrics({ processMetrics: true, slowRequestLog });
-    this.#wasEmpty = machine.revision === 1 && booted.identity.boot === 1;
+    this.#wasEmpty = state.machine.revision === 1 && booted.identity.boot === 1;
+
+    // 1. The node, the loop that calls its turns, and the files that follow what it applies.
     this.#lockMarkers = new LockMarkers(config);
     this.#withdrawals = new Withdrawals(config.clusterFile);
-    const options = buildNodeOptions(config, booted, metrics, {
-      predecessor: this.#lockMarkers,
-      lastWriteMs: deps.lastWriteMs,
-      isCopy: () => deps.isCopy && !this.#member.isPublished,
-    });
+    this.#membershipTracker = new MembershipTracker(booted.membership, booted.storage, log);
     const turnMonitor = new TurnMonitor(config, log.child('pace'));
-    this.#loop = new TurnLoop(options.tickMs, deps.scheduler, this.#fatal, (node, startMs) => {
+    this.#loop = new TurnLoop(tickOptions(config.heartbeatMs).tickMs, deps.scheduler, this.#fatal, (node, startMs) => {
       turnMonitor.recordTurn(node.raft.role === 'leader', startMs);
     });
-    const { storage, hardState, base, needsSnapshot, divergence } = booted;
+    this.#node = this.#createNode(state, metrics);
+
+    // 2. The tasks that look for a shortage of space and for damaged files.
+    this.space = new SpaceMonitor({ storage: booted.storage, log: log.child('space'), node: this.#node, config });
+    this.#integrity = this.#createIntegrity(metrics);
+
+    // 3. The API, which clients reach once `run` has opened the ports.
+    this.#member = this.#createLocalMember(metrics);
+    this.#logins = this.#createLogins();
+    this.#portOptions = this.#createPortOptions(metrics);
+
+    // 4. What operators see of all this.
+    monitorCatchUp(this.#member.catchUp, metrics.registry, log);
+    this.#nodeMetrics = new NodeMetrics(metrics.registry, this.#node, this.#member, turnMonitor, this.space);
+    this.#addMetricSources(metrics);
+    this.#loop.every(lostLeasePollMs, createLostLeaseLog(this.#member, log.child('lease')));
+
+    // 5. The other members come last, because their requests can reach every part.
+    peerPort.start(booted, publishedNames(state), this.#peerPortHost(metrics));
+  }
+
+  // ── assembly ──
+
+  #createNode({ machine, entries }: BootState, metrics: Metrics): Node {
+    const { config, booted, peerPort, log, lastWriteMs, isCopy } = this.#deps;
+    const { storage, hardState, base, needsSnapshot, divergence, membership } = booted;
     if (divergence !== undefined) logDivergedHistory(log.child('peer'), { reason: divergence });
-    const { configuration } = booted.membership;
-    this.#membershipTracker = new MembershipTracker(booted.membership, storage, log);
-    const observe = createApplyObserver(metrics, this.#membershipTracker, log, () => this.#member.isPublished);
-    this.#node = new Node(
-      {
-        ...options,
-        observe: (entry, commands) => {
-          observe(entry, commands);
-          this.#lockMarkers.onApplied(commands, this.#node.machine.lessor);
-          this.#withdrawals.onApplied(commands);
-        },
-      },
-      {
-        machine,
-        raft: { hardState, base, entries, configuration, applied: machine.appliedIndex, needsSnapshot },
-        hasDiverged: divergence !== undefined,
-      },
-      createHostPorts({
-        self: memberId,
-        storage,
-        peers: peerPort.peers,
-        metrics,
-        log: log.child('peer'),
-        enqueue: (input) => this.#node.enqueue(input),
-        recordDivergence: (reason) => this.#recordDivergence(reason),
-        fatal: this.#fatal,
-        repair: booted.repair,
-        loop: this.#loop,
-        measureSpace: () => void this.space.measure(),
-      }),
-    );
-    this.space = new SpaceMonitor({ storage, log: log.child('space'), node: this.#node, config });
-    this.#integrity = new DiskIntegrity({
+    const options = buildNodeOptions(config, booted, metrics, {
+      predecessor: this.#lockMarkers,
+      lastWriteMs,
+      isCopy: () => isCopy && !this.#member.isPublished,
+    });
+    const report = createApplyObserver(metrics, this.#membershipTracker, log, () => this.#member.isPublished);
+    const observe = (entry: Entry, commands: readonly AppliedCommand[]): void => {
+      report(entry, commands);
+      this.#lockMarkers.onApplied(commands, this.#node.machine.lessor);
+      this.#withdrawals.onApplied(commands);
+    };
+    const { configuration } = membership;
+    const raft = { hardState, base, entries, configuration, applied: machine.appliedIndex, needsSnapshot };
+    const ports = createHostPorts({
+      self: booted.identity.memberId,
       storage,
+      peers: peerPort.peers,
+      metrics,
+      log: log.child('peer'),
+      enqueue: (input) => this.#node.enqueue(input),
+      recordDivergence: (reason) => this.#recordDivergence(reason),
+      fatal: this.#fatal,
+      repair: booted.repair,
+      loop: this.#loop,
+      measureSpace: () => void this.space.measure(),
+    });
+    return new Node({ ...options, observe }, { machine, raft, hasDiverged: divergence !== undefined }, ports);
+  }
+
+  #createIntegrity(metrics: Metrics): DiskIntegrity {
+    const { config, booted, lock, peerPort, log } = this.#deps;
+    const integrity = new DiskIntegrity({
+      storage: booted.storage,
       diskRepair: booted.repair,
-      lock: deps.lock,
+      lock,
       node: this.#node,
       peers: peerPort.peers,
       log: log.child('disk'),
       scrubIntervalMs: config.scrubIntervalMs,
     });
-    this.#integrity.registerMetrics(metrics.registry);
-    this.#every(totalsIntervalMs, () => metrics.sampleTotals());
-    metrics.access.observeCertificates(() => deps.credentials.expiryTimesMs());
-    metrics.peers.observe(memberId, () => peerPort.peers.counters());
-    peerPort.peers.onRoundTrip = (member, ms) => metrics.peers.roundTrip(member, ms);
-    peerPort.peers.onPeerRemoved = (member) => metrics.peers.forget(member);
+    integrity.registerMetrics(metrics.registry);
+    return integrity;
+  }
+
+  #createLocalMember(metrics: Metrics): LocalMember {
+    const { config, booted, peerPort, log, scheduler, recentLines } = this.#deps;
     // The backend's component name in the log is "image".
     const maintenanceDeps = { ...booted, integrity: this.#integrity, metrics: metrics.disk, log: log.child('image') };
-    this.#member = new LocalMember(this.#node, {
+    return new LocalMember(this.#node, {
       name: config.name,
-      clusterId,
+      clusterId: booted.identity.clusterId,
       withdrawnUsers: this.#withdrawals.users,
       maxTxnOps: config.txnOpsMax,
       maxRequestBytes: config.requestBytesMax,
       electionTimeoutMs: config.electionMs,
       requestTimeoutMs: config.requestTimeoutMs,
-      scheduler: deps.scheduler,
+      scheduler,
       diskDamage: () => this.#integrity.selfRepair.status,
       maintenance: new BackendMaintenance(this.#node, maintenanceDeps),
       onUnavailable: () => this.#nodeMetrics.proposalsFailed++,
-      recentLines: () => deps.recentLines.lines,
+      recentLines: () => recentLines.lines,
       fetchReport: (id) => peerPort.peers.fetchStatus(id),
     });
-    monitorCatchUp(this.#member.catchUp, metrics.registry, log);
-    this.#nodeMetrics = new NodeMetrics(metrics.registry, this.#node, this.#member, turnMonitor, this.space);
-    metrics.registry.add(
-      new JobMetrics({
-        machine: () => this.#node.machine,
-        clocksMs: () => this.#member.clocksMs(),
-        monotonicMs: () => performance.now(),
-        scheduler: deps.scheduler,
-      }),
-    );
-    metrics.registry.add(new LockMetrics(this.#member));
-    this.#loop.every(lostLeasePollMs, createLostLeaseLog(this.#member, log.child('lease')));
-    this.#logins = new Logins(this.#member, {
+  }
+
+  #createLogins(): Logins {
+    const { config, booted, peerPort, credentials } = this.#deps;
+    const logins = new Logins(this.#member, {
       ...config,
-      tokenKeys: deps.credentials.tokenKeys,
+      tokenKeys: credentials.tokenKeys,
       nowMs: steadyClockMs,
-      issuers: { self: memberId, clockOffsetsMs: () => peerPort.peers.clockOffsetsMs() },
+      issuers: { self: booted.identity.memberId, clockOffsetsMs: () => peerPort.peers.clockOffsetsMs() },
     });
-    this.#every(this.#logins.syncIntervalMs, () => void this.#logins.syncTokenActivity());
-    this.#portOptions = {
+    this.#every(logins.syncIntervalMs, () => void logins.syncTokenActivity());
+    return logins;
+  }
+
+  #createPortOptions(metrics: Metrics): ClientPortOptions {
+    const { config, log } = this.#deps;
+    return {
       member: this.#member,
       metrics,
       log: log.child('client'),
@@ -224,9 +246,28 @@ export class RunningMember {
       progressIntervalMs: config.watchProgressMs,
       logins: this.#logins,
     };
-    peerPort.start(booted, publishedNames({ machine }), this.#peerPortHost(metrics));
   }
 
+  #addMetricSources(metrics: Metrics): void {
+    const { booted, peerPort, credentials, scheduler } = this.#deps;
+    const { peers } = peerPort;
+    this.#every(totalsIntervalMs, () => metrics.sampleTotals());
+    metrics.access.observeCertificates(() => credentials.expiryTimesMs());
+    metrics.peers.observe(booted.identity.memberId, () => peers.counters());
+    peers.onRoundTrip = (member, ms) => metrics.peers.roundTrip(member, ms);
+    peers.onPeerRemoved = (member) => metrics.peers.forget(member);
+    metrics.registry.add(
+      new JobMetrics({
+        machine: () => this.#node.machine,
+        clocksMs: () => this.#member.clocksMs(),
+        monotonicMs: () => performance.now(),
+        scheduler,
+      }),
+    );
+    metrics.registry.add(new LockMetrics(this.#member));
+  }
+
+  /** Returns what the peer port needs to respond to other members, and to act on what they say of this one. */
   #peerPortHost(metrics: Metrics): PeerPortHost {
     const { config, booted, log, peerPort, credentials } = this.#deps;
     const { peers } = peerPort;
@@ -267,17 +308,10 @@ export class RunningMember {
     };
   }
 
-  /** Whether this member leads and serves leases. The barrier shows that a majority still follows it. */
-  async #confirmLeadership(): Promise<boolean> {
-    if (this.#node.primaryTerm === undefined) return false;
-    const timeoutMs = this.#deps.config.electionMs;
-    return await this.#member.barrier({ timeoutMs, signal: AbortSignal.timeout(timeoutMs) }).then(
-      () => this.#node.primaryTerm !== undefined,
-      () => false,
-    );
-  }
-
-  /** A failure does not end the process, because the next one would not know that it must keep its data. */
+  /**
+   * Notes on disk that this member's history has diverged, so that its data is kept after a restart (R17). If that
+   * fails, only this process knows of it, and so must not exit.
+   */
   #recordDivergence(reason: string): void {
     const { config, booted, log } = this.#deps;
     try {
@@ -287,61 +321,41 @@ export class RunningMember {
     }
   }
 
+  // ── starting ──
+
   /** Serves until `signal` is aborted. */
   async run(signal: AbortSignal): Promise<ServingResult> {
     const stop = (): void => this.#beginStop();
     this.#loop.start(this.#node);
     try {
-      const { config, log, peerPort, booted, credentials } = this.#deps;
-      // The node is already running, so yield to it between these slow steps. Their code is not optimized yet, and
-      // `space.measure` may trigger a full garbage collection.
+      const { config, peerPort, booted, credentials } = this.#deps;
+      // 1. Take part in Raft. The next two steps are slow in a new process, and `space.measure` may trigger a full
+      // garbage collection. Together they could delay heartbeats, so the node gets a turn between them.
       this.#listeners.push(...createListeners(config, this.#portOptions, credentials.clientAcceptor));
       await nextIteration();
       await this.space.measure();
       this.#campaignIfSingleVoter();
-      this.#integrity.scrubber.start();
-      this.#every(presencePollMs, () => void this.#integrity.checkPresence());
-      this.#every(this.space.intervalMs, () => void this.space.measure());
-      const { raft } = this.#node;
-      const leaderLog = new LeaderLog({ raft, log, membership: this.#membershipTracker, peers: peerPort.peers });
-      const healthLog = new HealthLog(log.child('health'), this.#member, (id) =>
-        peerPort.peers.counters().some(({ member, incoming }) => member === id && incoming.up),
-      );
-      const { catchUp } = this.#member;
-      this.#loop.every(leaderPollMs, () => {
-        this.#nodeMetrics.recordLeader(raft.leader);
-        leaderLog.poll();
-        healthLog.update(performance.now());
-        catchUp.update();
-      });
-      const isStopping = (): boolean => signal.aborted || this.#isStopping;
+      this.#startMonitors();
+
+      // 2. Keep the client ports closed while this member may have been replaced, or is still being added.
       const { clusterFile } = config;
       if (clusterFile !== undefined) await askIfStillAlone(this.#node, clusterFile, peerPort.peers, signal);
-      await waitUntilAdded(booted, this.#node, isStopping);
+      await waitUntilAdded(booted, this.#node, () => signal.aborted || this.#isStopping);
       if (signal.aborted) stop();
       if (this.#isStopping) return await this.#result.promise;
-      catchUp.begin();
+
+      // 3. Open the ports. Requests are served once the member has caught up with the cluster.
+      this.#member.catchUp.begin();
       void this.#member.holdTimer.sample();
       this.#every(sampleIntervalMs, () => void this.#member.holdTimer.sample());
-      const clientUrls = await this.#listen();
-      this.#clientUrls = clientUrls;
+      this.#clientUrls = await this.#listen();
       if (signal.aborted) stop();
       else signal.addEventListener('abort', stop);
-      const compactor = createAutoCompactor(config.autoCompaction, this.#member, log.child('compaction'));
-      if (compactor !== undefined) this.#every(compactor.intervalMs, () => void compactor.step());
-      const advertisedConfig = { ...config, advertiseClientUrls: clientUrls };
-      const publication = {
-        config: advertisedConfig,
-        self: raft.id,
-        member: this.#member,
-        log,
-        isCopy: this.#deps.isCopy,
-      };
-      this.#every(leaderPollMs, () => this.#reportStartedIfShort());
-      void catchUp
-        .whenCurrent()
-        .then(() => publish(publication, () => this.#isStopping))
-        .then((isPublished) => (isPublished ? this.#onPublished() : undefined));
+      this.#startAutoCompaction();
+
+      // 4. Tell the cluster the client URLs, and the supervisor that the member is ready.
+      this.#every(leaderPollMs, () => this.#reportStartedIfOutOfSpace());
+      void this.#publishWhenCurrent();
       return await this.#result.promise;
     } finally {
       signal.removeEventListener('abort', stop);
@@ -350,6 +364,30 @@ export class RunningMember {
       await Promise.all(this.#listeners.map(({ listener }) => listener.close(0)));
       await this.#updateLockMarkers();
     }
+  }
+
+  #startMonitors(): void {
+    const { log, peerPort } = this.#deps;
+    this.#integrity.scrubber.start();
+    this.#every(presencePollMs, () => void this.#integrity.checkPresence());
+    this.#every(this.space.intervalMs, () => void this.space.measure());
+    const { raft } = this.#node;
+    const leaderLog = new LeaderLog({ raft, log, membership: this.#membershipTracker, peers: peerPort.peers });
+    const healthLog = new HealthLog(log.child('health'), this.#member, (id) =>
+      peerPort.peers.counters().some(({ member, incoming }) => member === id && incoming.up),
+    );
+    this.#loop.every(leaderPollMs, () => {
+      this.#nodeMetrics.recordLeader(raft.leader);
+      leaderLog.poll();
+      healthLog.update(performance.now());
+      this.#member.catchUp.update();
+    });
+  }
+
+  #startAutoCompaction(): void {
+    const { config, log } = this.#deps;
+    const compactor = createAutoCompactor(config.autoCompaction, this.#member, log.child('compaction'));
+    if (compactor !== undefined) this.#every(compactor.intervalMs, () => void compactor.step());
   }
 
   /** A single voter elects itself at the first Raft tick, so there is no reason to wait for that tick. */
@@ -369,7 +407,16 @@ export class RunningMember {
     return clientUrls;
   }
 
-  async #onPublished(): Promise<void> {
+  async #publishWhenCurrent(): Promise<void> {
+    await this.#member.catchUp.whenCurrent();
+    const { log, isCopy } = this.#deps;
+    const config = { ...this.#deps.config, advertiseClientUrls: this.#clientUrls };
+    const publication = { config, self: this.#node.raft.id, member: this.#member, log, isCopy };
+    if (await publish(publication, () => this.#isStopping)) await this.#becomeReady();
+  }
+
+  /** Does what needs a member that is up to date and can write, and then reports that it is ready. */
+  async #becomeReady(): Promise<void> {
     const logRecovery = createRecoveryLog(this.#member, this.#deps.log);
     logRecovery();
     this.#every(markerIntervalMs, logRecovery);
@@ -392,13 +439,17 @@ export class RunningMember {
     this.#reportStarted();
   }
 
+  /** Until the cluster has begun its own wait for a predecessor's locks, the markers must keep that one's time. */
   #updateLockMarkers(): Promise<void> {
     const foundMs = this.#member.isPublished ? 0 : this.#lockMarkers.locksLeftMs();
     return this.#lockMarkers.update(this.#node.machine, Math.max(this.#member.recoveryWait.locksMs, foundMs));
   }
 
-  /** A shortage can last for any time, and a supervisor that gave up waiting would stop a working voter. */
-  #reportStartedIfShort(): void {
+  /**
+   * A member that is out of space cannot catch up, so it may not be ready for hours. A supervisor would give up waiting
+   * and stop it, although it still votes and forwards renewals. So it counts as started.
+   */
+  #reportStartedIfOutOfSpace(): void {
     const { catchUp, isCutOff } = this.#member;
     if (catchUp.phase === 'outOfSpace' && this.#node.raft.leader !== NO_MEMBER && !isCutOff) this.#reportStarted();
   }
@@ -409,9 +460,21 @@ export class RunningMember {
     this.#deps.ready(this.#clientUrls, () => this.#confirmLeadership());
   }
 
+  /** Whether this member leads and serves leases. The barrier shows that a majority still follows it. */
+  async #confirmLeadership(): Promise<boolean> {
+    if (this.#node.primaryTerm === undefined) return false;
+    const timeoutMs = this.#deps.config.electionMs;
+    return await this.#member.barrier({ timeoutMs, signal: AbortSignal.timeout(timeoutMs) }).then(
+      () => this.#node.primaryTerm !== undefined,
+      () => false,
+    );
+  }
+
   #every(periodMs: number, task: () => void): void {
     this.#timers.push(setInterval(task, periodMs));
   }
+
+  // ── stopping ──
 
   /** Starts a graceful shutdown. Idempotent. With `enrollsAgain`, the process does not exit after it. */
   #beginStop({ enrollsAgain } = { enrollsAgain: false }): void {

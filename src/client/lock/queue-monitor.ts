@@ -1,10 +1,16 @@
 /**
- * Tells the waiters of one client in one queue when they are admitted (docs/decisions/0072). Keys are admitted in
- * order, so only the client's oldest waiter determines what is read and watched.
+ * Tells the waiters of one client in one lock's queue when they hold the lock (docs/internals/client.md). Keys are
+ * admitted in order, so only the client's oldest waiter determines what is read and watched.
  *
- * Each round begins with a linearizable read of the front of the queue. If a waiter is near the front, one watch on the
- * whole queue then keeps that list exact, and the deletion of its last blocker admits it with no further call.
- * Otherwise the round watches a few keys some places ahead of it, so that a release does not reach every client.
+ * If every waiting client watched the whole queue, each release would cost an event per client. If each watched only
+ * the key ahead of it, every hand-off would need a further read. So the monitor works in *cycles*. Each begins with a
+ * linearizable read of the front of the queue, and then waits in one of two ways:
+ *
+ * - Near the front, one watch on the whole queue keeps that list exact. The event that removes a waiter's last blocker
+ *   admits it, with no further call.
+ * - Far from the front, it watches a few keys some places ahead. When one is deleted, the next cycle begins.
+ *
+ * Whenever the monitor may have missed something, it ends the cycle, and so reads again.
  * Invariants: F8 (semaphores respect their limit), F9 (lock modes exclude each other), V9 (lock waiters eventually
  * acquire), V14 (unused locks are granted).
  */
@@ -48,8 +54,10 @@ interface MonitorContext {
   readonly blockerChecks: BlockerChecks;
 }
 
-interface Round {
+interface Cycle {
+  /** The client's oldest waiter when the cycle began. */
   readonly oldest: Waiter;
+  /** Ends its read and its watches. */
   readonly stop: AbortController;
   phase: 'reading' | 'near' | 'far';
   /** The revision of its read; 0 until then. */
@@ -59,7 +67,7 @@ interface Round {
 /** The most waiters of the client that one read covers. */
 const listedWaitersMax = 1_024;
 /** The reason is not used, and the default one is expensive to create. */
-const roundEnded = 'the round has ended';
+const cycleEnded = 'the cycle has ended';
 
 /** The monitors of one client. Each exists while it has waiters. */
 export class QueueMonitors {
@@ -97,11 +105,14 @@ export class QueueMonitor {
   #front = new Map<string, KeyValue>();
   /** When `#front` was read, in monotonic ms. */
   #frontReadMs = 0;
-  /** In a far round, the oldest waiter's key and those just ahead of it, oldest first. */
+  /** In a far cycle, the oldest waiter's key and those just ahead of it, oldest first. */
   #nearest: readonly Uint8Array[] = [];
-  /** Extends the list while readers are admitted beyond its end, or each of them would need a read of its own. */
+  /**
+   * How many more keys the next read lists. Any number of readers can hold a lock, so a waiter can be admitted although
+   * its key lies beyond `#front`. Each such waiter would take a cycle of its own, so the list then grows quickly.
+   */
   #extraLength = 0;
-  #round: Round | undefined;
+  #cycle: Cycle | undefined;
   #isRunning = false;
 
   constructor(context: MonitorContext, queue: WireRange, onEmpty: () => void) {
@@ -116,12 +127,17 @@ export class QueueMonitor {
       const id = this.#id(request.key);
       const waiter: Waiter = { ...request, id, resolve, reject, unsubscribe: () => {}, ownWatch: undefined };
       this.#waiters.set(id, waiter);
-      if (!this.#isRunning) void inBackground(() => this.#run());
-      // The round was planned without a key that its read had already seen.
-      else if (waiter.token <= (this.#round?.revision ?? 0n)) this.#endRound();
-      else if (this.#round?.phase === 'far') this.#watchOwnKey(waiter);
+      if (this.#isRunning) this.#joinCycle(waiter);
+      else void inBackground(() => this.#run());
       waiter.unsubscribe = onAbort(signal, () => this.#fail(waiter, signal.reason));
     });
+  }
+
+  #joinCycle(waiter: Waiter): void {
+    // The response that created this key can arrive after a read that has listed it. The key may have been first in
+    // that list, in which case no deletion will follow to wake its waiter. So the queue is read again.
+    if (waiter.token <= (this.#cycle?.revision ?? 0n)) this.#endCycle();
+    else if (this.#cycle?.phase === 'far') this.#watchOwnKey(waiter);
   }
 
   /** Whether the key was among the oldest at the last read, and is not known to be deleted. */
@@ -138,7 +154,7 @@ export class QueueMonitor {
     return { sameMode: older.filter(hasOwnMode), otherMode: older.find((each) => !hasOwnMode(each)) };
   }
 
-  /** Names the holders for a timeout's message, without a call. Only a near round knows that they still hold. */
+  /** Names the holders for a timeout's message, without a call. Only a near cycle knows that they still hold. */
   describeHolders(): string {
     const front = [...this.#front.values()];
     const [first] = front;
@@ -148,65 +164,68 @@ export class QueueMonitor {
     const holders = formatParticipants(
       front.slice(0, end < 0 ? undefined : end).map(({ value, lease }) => ({ ...decodeIdentity(value), lease })),
     );
-    if (this.#round?.phase === 'near') return `it is held by ${holders}`;
+    if (this.#cycle?.phase === 'near') return `it is held by ${holders}`;
     const agoMs = Math.round(this.#context.core.clock.monotonicMs() - this.#frontReadMs);
     return `earlier requests were still in its queue; ${agoMs} ms ago it was held by ${holders}`;
   }
 
+  /** Runs one cycle after another while there are waiters. */
   async #run(): Promise<void> {
     this.#isRunning = true;
-    // Lets the other waiters of the same response join.
+    // One response often creates the keys of many waiters. They all join before the first read, and so share it.
     await undefined;
     while (this.#waiters.size > 0) {
       let oldest = this.#waiters.values().next().value as Waiter;
       for (const waiter of this.#waiters.values()) if (waiter.token < oldest.token) oldest = waiter;
-      const round: Round = { oldest, stop: new AbortController(), phase: 'reading', revision: 0n };
-      this.#round = round;
+      const cycle: Cycle = { oldest, stop: new AbortController(), phase: 'reading', revision: 0n };
+      this.#cycle = cycle;
       try {
-        await this.#runRound(round);
+        await this.#runCycle(cycle);
       } catch (error) {
-        // All waiters need the same permission.
-        if (!round.stop.signal.aborted) for (const waiter of [...this.#waiters.values()]) this.#fail(waiter, error);
+        // Outages are retried, so this error is permanent, such as a missing permission. It would strike every waiter.
+        if (!cycle.stop.signal.aborted) for (const waiter of [...this.#waiters.values()]) this.#fail(waiter, error);
       }
-      this.#endRound();
+      this.#endCycle();
     }
     this.#onEmpty();
   }
 
-  #endRound(): void {
-    this.#round?.stop.abort(roundEnded);
-    this.#round = undefined;
+  #endCycle(): void {
+    this.#cycle?.stop.abort(cycleEnded);
+    this.#cycle = undefined;
   }
 
-  async #runRound(round: Round): Promise<void> {
-    const { oldest } = round;
-    const position = await this.#read(round);
-    if (this.#round !== round) return;
-    const { front, own } = position;
-    round.revision = front.revision;
-    this.#setFront(front);
-    const next = this.#admitAtFront(front.revision);
-    if (next !== undefined) return await this.#followFront(round, next);
-    if (own === undefined) return this.#fail(oldest, keyDeletedError());
-    const blockers = findBlockers(oldest.mode, position);
+  async #runCycle(cycle: Cycle): Promise<void> {
+    const view = await this.#read(cycle);
+    if (this.#cycle !== cycle) return;
+    cycle.revision = view.front.revision;
+    this.#setFront(view.front);
+    const near = this.#admitAtFront(cycle.revision);
+    if (near === undefined) await this.#followOldest(cycle, view);
+    else await this.#followFront(cycle, near);
+  }
+
+  /** No waiter is near the front, so this decides by the keys just ahead of the oldest, which the read has too. */
+  async #followOldest(cycle: Cycle, view: QueueView): Promise<void> {
+    const { oldest } = cycle;
+    if (view.own === undefined) return this.#fail(oldest, keyDeletedError());
+    const blockers = findBlockers(oldest.mode, view);
     if (blockers === undefined) {
-      if (this.#waiters.has(oldest.id)) this.#extraLength = 2 * front.kvs.length;
-      return this.#admit(oldest, own);
+      // It holds the lock. If `#admitAtFront` has not admitted it already, its key lies beyond the list.
+      if (this.#waiters.has(oldest.id)) this.#extraLength = 2 * view.front.kvs.length;
+      return this.#admit(oldest, view.own);
     }
     this.#extraLength = 0;
-    // An older waiter has joined during the read, or this one has left.
+    // If it has left during the read, or an older waiter has joined, these are the wrong keys to watch.
     if (!this.#waiters.has(oldest.id) || [...this.#waiters.values()].some(({ token }) => token < oldest.token)) return;
-    this.#nearest = [
-      ...(position.otherMode ? [position.otherMode] : []),
-      ...position.sameMode.toReversed(),
-      oldest.key,
-    ];
-    await this.#waitForDeletion(round, blockers);
+    this.#nearest = [...(view.otherMode ? [view.otherMode] : []), ...view.sameMode.toReversed(), oldest.key];
+    await this.#waitForDeletion(cycle, blockers);
   }
 
-  async #read({ oldest, stop: { signal } }: Round): Promise<QueueView> {
+  async #read({ oldest, stop: { signal } }: Cycle): Promise<QueueView> {
     const { core } = this.#context;
     const holderCount = Number.isFinite(oldest.mode.capacity) ? oldest.mode.capacity : 1;
+    // The list covers the holders, the places that count as near, and this client's other waiters behind them.
     const length =
       holderCount + nearDistance(oldest.mode) + Math.min(this.#waiters.size, listedWaitersMax) + this.#extraLength;
     const shouldRetry = (error: unknown): error is LeaseError => {
@@ -221,7 +240,7 @@ export class QueueMonitor {
     return view;
   }
 
-  /** Also ends the waits whose keys should be in the list, and are not. */
+  /** Stores the list. A waiter whose key is old enough to be in it, and is not, has lost its key. */
   #setFront({ kvs, completeThrough }: Front): void {
     this.#front = new Map(kvs.map((kv) => [this.#id(kv.key), kv]));
     this.#frontReadMs = this.confirmedMs;
@@ -232,7 +251,10 @@ export class QueueMonitor {
     }
   }
 
-  /** Admits the waiters that hold the lock at `revision`. Returns the next one, if it is near the front. */
+  /**
+   * Admits this client's waiters that hold the lock at `revision`, and returns its next one if that is near the front.
+   * The holders are the first key, and those directly behind it that have its mode, up to the mode's capacity.
+   */
   #admitAtFront(revision: bigint): Waiter | undefined {
     let [holderCount, waitingCount] = [0, 0];
     let holdersTag = '';
@@ -250,18 +272,19 @@ export class QueueMonitor {
     return undefined;
   }
 
-  /** Applies the queue's deletions to `#front`, while a waiter is near the front. */
-  async #followFront(round: Round, next: Waiter): Promise<void> {
-    round.phase = 'near';
+  /** Waits near the front: applies the queue's deletions to `#front`, until no waiter is near or the cycle ends. */
+  async #followFront(cycle: Cycle, next: Waiter): Promise<void> {
+    cycle.phase = 'near';
     this.#extraLength = 0;
-    // The waiter's own key counts too: if it leaves, the next one may be admitted.
+    // The waiter's own key is checked too. If that goes unnoticed, the client's next waiter may never be examined.
     const blockers = [...this.#front.values()].filter((kv) => kv.createRevision <= next.token).map((kv) => kv.key);
-    this.#checkBlockers(round, blockers);
-    const watch = this.#watch({ prefix: this.#stripNamespace(this.#queue.key) }, round.revision, round.stop.signal);
-    // A batch ends with a whole revision. That matters if one revocation deletes a waiter's key and its blocker.
+    this.#checkBlockers(cycle, blockers);
+    const watch = this.#watch({ prefix: this.#stripNamespace(this.#queue.key) }, cycle.revision, cycle.stop.signal);
+    // One revocation can delete a holder's key and then a waiter's. Between those two events, the waiter would seem to
+    // hold the lock. A batch ends with a whole revision, so waiters are admitted only at the end of one.
     for (
       let events = await watch.batch();
-      events !== undefined && this.#round === round;
+      events !== undefined && this.#cycle === cycle;
       events = await watch.batch()
     ) {
       for (const event of events) {
@@ -276,25 +299,29 @@ export class QueueMonitor {
     }
   }
 
-  /** Resolves when one of the blockers may have been deleted. */
-  async #waitForDeletion(round: Round, blockers: readonly Uint8Array[]): Promise<void> {
-    round.phase = 'far';
-    this.#checkBlockers(round, blockers);
+  /** Waits far from the front: resolves when one of the blockers may have been deleted. */
+  async #waitForDeletion(cycle: Cycle, blockers: readonly Uint8Array[]): Promise<void> {
+    cycle.phase = 'far';
+    this.#checkBlockers(cycle, blockers);
     for (const waiter of this.#waiters.values()) this.#watchOwnKey(waiter);
-    const { revision, stop } = round;
+    const { revision, stop } = cycle;
     await Promise.race(blockers.map((key) => this.#watch(this.#stripNamespace(key), revision, stop.signal).batch()));
   }
 
-  /** A silent watch proves nothing, so the round also ends if a periodic read misses one of these keys. */
-  #checkBlockers({ revision, stop }: Round, blockers: readonly Uint8Array[]): void {
+  /**
+   * A watch on a member that lags is silent, as is one whose keys still exist. The waiter could then hold the lock
+   * without knowing it. So these keys are also read periodically, and the cycle ends if one is missing (V14).
+   */
+  #checkBlockers({ revision, stop }: Cycle, blockers: readonly Uint8Array[]): void {
     const { core, blockerChecks } = this.#context;
     const onChecked = (isBlocked: boolean): void => {
       if (isBlocked) this.confirmedMs = core.clock.monotonicMs();
-      else stop.abort(roundEnded);
+      else stop.abort(cycleEnded);
     };
     onAbort(stop.signal, blockerChecks.add({ blockers, revision, onChecked }));
   }
 
+  /** Far from the front, no other watch would tell a waiter that its own key was deleted. */
   #watchOwnKey(waiter: Waiter): void {
     if (waiter.ownWatch !== undefined) return;
     const watch = this.#watch(this.#stripNamespace(waiter.key), waiter.token, undefined);
@@ -318,11 +345,12 @@ export class QueueMonitor {
   }
 
   #fail(waiter: Waiter, error: unknown): void {
-    const round = this.#round;
+    const cycle = this.#cycle;
     if (!this.#remove(waiter)) return;
     waiter.reject(error);
-    // A near round goes on: the deletion of this waiter's key makes it look at the next one.
-    if (this.#waiters.size === 0 || (round?.oldest === waiter && round.phase === 'far')) this.#endRound();
+    // A far cycle watches the blockers of this waiter only, so it must end. A near one will see the deletion of this
+    // waiter's key, and then examine the next.
+    if (this.#waiters.size === 0 || (cycle?.oldest === waiter && cycle.phase === 'far')) this.#endCycle();
   }
 
   #remove(waiter: Waiter): boolean {

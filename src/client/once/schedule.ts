@@ -1,19 +1,22 @@
 /**
- * Implements `client.schedule`. Each instance follows the job's keys (mirror.ts), and derives from them what is to be
- * done (plan.ts). It waits for its turn (turns.ts), reads the keys, and does it if it is still to be done.
+ * Implements `client.schedule`. Many instances of a program run the same schedule, and none of them leads. What is
+ * still to be done is stored in the job's keys, so that any instance can do it. Each repeats these steps (`#step`):
+ *
+ * 1. Look at its copy of the keys, which watches keep up to date (mirror.ts).
+ * 2. Derive from them what the job needs next: a run, a write of its schedule, or nothing yet (plan.ts).
+ * 3. Wait for its turn (turns.ts). If another instance is first, the keys change, which ends the wait.
+ * 4. Read the keys, because the copy may be late, and do the work if it is still needed (`#work`).
+ *
  * Invariants: F14 (a scheduled time runs once), V18 (no scheduled time is lost unnoticed).
  */
-import { inspect } from 'node:util';
 import { onAbort } from '../abort.ts';
 import { pollDelayMs } from '../backoff.ts';
 import { LeaseError } from '../errors.ts';
-import { formatIdentity } from '../listing/identity.ts';
-import { formatMissed, overdueMs } from '../listing/job-status.ts';
-import type { JobRun, MissedTimes } from '../listing/jobs.ts';
+import { overdueMs } from '../listing/job-status.ts';
+import type { JobRun } from '../listing/jobs.ts';
 import { Wait, waitToOpen } from '../lock/wait.ts';
 import { isTransient, recordRetry } from '../refusals.ts';
 import { type Duration, durationMs } from '../values.ts';
-import { warn } from '../warnings.ts';
 import type { WatchStreamPool } from '../watch/stream-pool.ts';
 import { readWithTime } from './cluster-time.ts';
 import type { Cron } from './cron.ts';
@@ -21,10 +24,11 @@ import { hasExpression, owingCron, resumeAfterMs, withAttempts, withPosition } f
 import { isRunOf, runsOf } from './history.ts';
 import { JobMirror, type Observation } from './mirror.ts';
 import { occurrenceAt } from './occurrences.ts';
-import type { Job, ScheduleFailure, ScheduleRequest } from './options.ts';
+import type { Job, ScheduleRequest } from './options.ts';
 import { type Position, planNext, type RunPlan, type StorePlan } from './plan.ts';
 import { clockPrecisionMs, RecordStore } from './record.ts';
 import { isInOwnRun, StartedRun, stoppedText } from './run.ts';
+import { ScheduleReporter } from './schedule-reporter.ts';
 import { type OnceContext, Starter } from './start.ts';
 import { type Standing, Turn } from './turns.ts';
 
@@ -53,11 +57,13 @@ export class Schedule implements AsyncDisposable {
   readonly #job: Job<unknown>;
   readonly #store: RecordStore;
   readonly #starter: Starter;
+  readonly #reporter: ScheduleReporter;
+  /** Ends the schedule, but not a run in progress, which `#stopRun` does. */
   readonly #stop = new AbortController();
   readonly #stopRun = new AbortController();
   readonly #mirror: JobMirror;
   #done: Promise<void> | undefined;
-  /** The expression by which it waits now. */
+  /** The expression by which it waits now: its own, or an earlier one that still has a time to run (see `#locate`). */
   #cron: Cron;
   /** The cluster's time at the first read. */
   #openedMs: number | undefined;
@@ -67,6 +73,7 @@ export class Schedule implements AsyncDisposable {
   #sinceMs: number | undefined;
   /** The latest time whose start it has seen. A cluster that was restored from a backup may have forgotten that. */
   #startedMs = 0;
+  /** The cluster's time minus this machine's. */
   #offsetMs = 0;
   /** The work for which it is waiting. */
   #waiting: { readonly id: string; readonly turn: Turn } | undefined;
@@ -74,8 +81,6 @@ export class Schedule implements AsyncDisposable {
   #last: { readonly token: bigint | undefined; readonly succeeded: boolean } | undefined;
   /** The latest occurrence that has failed here. */
   #failed: string | undefined;
-  /** What it has reported last before a write, which it may have to repeat. */
-  #reported: string | undefined;
   /** The consecutive steps that have failed, or lost a race. */
   #polls = 0;
 
@@ -86,6 +91,7 @@ export class Schedule implements AsyncDisposable {
     this.#cron = request.cron;
     this.#store = new RecordStore(context.core, request.name);
     this.#starter = new Starter(context, request, this.#store);
+    this.#reporter = new ScheduleReporter(request);
     this.#mirror = new JobMirror(context.watchPool, request.name, this.#stop.signal);
   }
 
@@ -129,7 +135,10 @@ export class Schedule implements AsyncDisposable {
     return this.close();
   }
 
-  /** Leaves a stored expression in place until the times that it owes have run. */
+  /**
+   * Stores this instance's expression and `attempts`, unless the cluster has them. An earlier expression may still have
+   * a time to run, which replacing it would lose. It then stays, and a later step replaces it.
+   */
   async #register(signal: AbortSignal): Promise<void> {
     const { catchUpMs, attempts } = this.#request;
     for (;;) {
@@ -145,6 +154,7 @@ export class Schedule implements AsyncDisposable {
     }
   }
 
+  /** Takes steps until the schedule is stopped. A lasting error is reported once, and the step is tried again. */
   async #loop(): Promise<void> {
     const { core } = this.#context;
     const { signal } = this.#stop;
@@ -161,7 +171,7 @@ export class Schedule implements AsyncDisposable {
         if (signal.aborted) break;
         const error = this.#store.explain(this.#request.subject, thrown as Error);
         if (isTransient(error)) recordRetry(core, this.#request.subject, error);
-        else if (!isStuck) this.#report(error, { kind: 'stuck' });
+        else if (!isStuck) this.#reporter.report(error, { kind: 'stuck' });
         isStuck ||= !isTransient(error);
         await this.#mirror.untilChange(isTransient(error) ? pollDelayMs(core.clock, this.#polls++) : stuckMs);
         this.#mirror.invalidate();
@@ -170,29 +180,34 @@ export class Schedule implements AsyncDisposable {
     for (const unsubscribe of unsubscribes) unsubscribe();
   }
 
-  /** Waits for the next thing that the job needs, or does it. */
+  /** Waits for the next thing that the job needs, or does it. A change of the job's keys ends any wait. */
   async #step(): Promise<void> {
-    const position = this.#observe() ?? (await this.#read(this.#stop.signal));
+    const position = this.#locateFromCopy() ?? (await this.#read(this.#stop.signal));
     const plan = planNext(position, this.#request);
     if (plan.type === 'locked') return await this.#mirror.untilUnlocked(position);
     if (plan.type === 'idle') {
       [this.#waiting, this.#polls] = [undefined, 0];
       return await this.#mirror.untilChange(plan.untilMs - position.nowMs);
     }
+    const turn = this.#turnFor(plan, position);
+    const validMs = plan.type === 'run' ? plan.untilMs - position.nowMs : Number.POSITIVE_INFINITY;
+    let hasLostRace = false;
+    const work = async (): Promise<void> => {
+      hasLostRace = !(await this.#work(idOf(plan)));
+    };
+    await this.#mirror.untilChange(validMs, (signal) => turn.take(signal, work));
+    // The winner's write may not have reached the copy yet, and the next step would then try the same work at once.
+    if (hasLostRace) await this.#mirror.untilChange(pollDelayMs(this.#context.core.clock, this.#polls++));
+  }
+
+  /** Any change of the keys begins a new step. The wait for the same work then continues, instead of starting again. */
+  #turnFor(plan: Work, position: Position): Turn {
     const id = idOf(plan);
     if (this.#waiting?.id !== id) {
       const { core, load } = this.#context;
       this.#waiting = { id, turn: new Turn(core.clock, load, this.#standing(plan, position)) };
     }
-    const { turn } = this.#waiting;
-    const validMs = plan.type === 'run' ? plan.untilMs - position.nowMs : Number.POSITIVE_INFINITY;
-    let hasLost = false;
-    await this.#mirror.untilChange(validMs, (signal) =>
-      turn.take(signal, async () => {
-        hasLost = !(await this.#work(id));
-      }),
-    );
-    if (hasLost) await this.#mirror.untilChange(pollDelayMs(this.#context.core.clock, this.#polls++));
+    return this.#waiting.turn;
   }
 
   /** Does the work if a read confirms it. Resolves to false if another instance was quicker to write. */
@@ -213,13 +228,17 @@ export class Schedule implements AsyncDisposable {
     return isDone;
   }
 
-  /** Undefined if the keys must be read. A position in the future needs a read, which checks the clocks. */
-  #observe(): Position | undefined {
+  /**
+   * Returns the position by the copy of the keys, or undefined if they must be read. They must also be if the job seems
+   * to have run a time that is well in the future: some clock is then wrong, and only a read compares the clocks.
+   */
+  #locateFromCopy(): Position | undefined {
     const observation = this.#mirror.observe();
     const position = observation && this.#locate(observation);
     return position && position.afterMs <= position.nowMs + overdueMs ? position : undefined;
   }
 
+  /** Reads the keys and the cluster's time. */
   async #read(signal: AbortSignal): Promise<Position> {
     const { core } = this.#context;
     const { subject } = this.#request;
@@ -234,12 +253,18 @@ export class Schedule implements AsyncDisposable {
     return position;
   }
 
+  /**
+   * Works out which expression applies, and after which time it continues. The keys alone may not say, because they can
+   * be deleted or restored from a backup. So this also notes what the instance has seen, and continues from there.
+   */
   #locate({ state, nowMs }: Observation): Position {
     const own = this.#request.cron;
     this.#openedMs ??= nowMs;
     this.#wasStored ||= hasExpression(state.scheduled, own);
+    // A start far in the future came from a wrong clock. Remembered, it would keep the job from running until then.
     const startedMs = state.record?.period?.startMs ?? 0;
     if (startedMs <= nowMs + overdueMs) this.#startedMs = Math.max(this.#startedMs, startedMs);
+    // After a deploy that changes the expression, the stored one applies until it has run the times that it owes.
     const owing = this.#wasStored ? undefined : owingCron(own, state, Math.min(nowMs, this.#openedMs), nowMs);
     const cron = owing ?? own;
     const sinceMs = Math.min(nowMs, this.#sinceMs ?? this.#openedMs);
@@ -248,11 +273,13 @@ export class Schedule implements AsyncDisposable {
     return { state, nowMs, cron, afterMs, wasStored: this.#wasStored, isOwnStart: this.#starter.isOwnStart(state) };
   }
 
+  /** Returns what decides how long this instance lets the others go first. */
   #standing(plan: Work, { state, cron, nowMs, isOwnStart }: Position): Standing {
     const nextMs = cron.next(nowMs);
     const intervalMs = cron.next(nextMs) - nextMs;
     const isIncumbent = this.#last?.succeeded === true && this.#last.token === state.record?.lastRun.token;
     const runs = runsOf(state.record);
+    // Failures of the job do not count for a write, or for a start that this instance has recorded but not run yet.
     if (plan.type === 'store' || (isOwnStart && isRunOf(runs[0] as JobRun, plan.occurrence))) {
       return { intervalMs, delayMs: 0, isIncumbent: isIncumbent || isOwnStart, failures: 0, hasFailedJob: false };
     }
@@ -261,6 +288,7 @@ export class Schedule implements AsyncDisposable {
     const failedHere = (run: JobRun): boolean =>
       run.host === host && run.result !== 'succeeded' && isRunOf(run, plan.occurrence);
     const failures = this.#failed === plan.occurrence.name ? 2 : Number(runs.some(failedHere));
+    // A process in a crash loop has a new ID each time, so a lost run on this host counts as its own.
     const own = runs.find((run) => run.host === host && (run.pid === pid || run.result === 'lost'));
     const hasFailedJob = own !== undefined && own.result !== 'succeeded';
     return { intervalMs, delayMs: plan.delayMs, isIncumbent, failures, hasFailedJob };
@@ -279,7 +307,7 @@ export class Schedule implements AsyncDisposable {
     else {
       load.failed = { count: (load.failed?.count ?? 0) + 1, atMs: core.clock.monotonicMs() };
       this.#failed = occurrence.name;
-      this.#report(outcome.reason, { kind: 'failed', occurrence: occurrence.name, attempt });
+      this.#reporter.report(outcome.reason, { kind: 'failed', occurrence: occurrence.name, attempt });
     }
     return true;
   }
@@ -292,48 +320,12 @@ export class Schedule implements AsyncDisposable {
     const last = state.record?.lastRun;
     // A run that has recorded a duration has reported its own loss, and so has this instance's last one.
     const isLost = last?.result === 'lost' && last.duration === undefined && last.token !== this.#last?.token;
-    if (plan.type === 'store' && plan.missed !== undefined) this.#reportMissed(plan.missed);
-    else if (plan.type === 'run' && isLost && !isRunOf(last, plan.occurrence)) this.#reportLost(last);
-  }
-
-  #reportMissed(missed: MissedTimes): void {
-    const cause = missed.isUnknown
-      ? 'the cluster was recovered from older data; find out, and use "leasectl job run" if need be'
-      : 'no instance was able to use the cluster, or an earlier run had not ended; to make up such runs, give a longer catchUp';
-    const error = new LeaseError('timeout', `${this.#request.subject} ${formatMissed(missed)}: ${cause}`);
-    this.#reportOnce(error, {
-      kind: missed.isUnknown ? 'unknown' : 'missed',
-      occurrence: occurrenceAt(missed.toMs).name,
-    });
-  }
-
-  #reportLost(run: JobRun): void {
-    const message = `the run on ${formatIdentity(run)} was lost: its process crashed or was cut off, perhaps before the job began`;
-    const error = new LeaseError('lease_lost', message, { mayHaveApplied: true });
-    this.#reportOnce(error, { kind: 'failed', occurrence: run.occurrence, attempt: run.attempt });
-  }
-
-  #reportOnce(error: LeaseError, failure: ScheduleFailure): void {
-    const report = JSON.stringify(failure);
-    if (report !== this.#reported) this.#report(error, failure);
-    this.#reported = report;
-  }
-
-  #report(error: unknown, failure: ScheduleFailure): void {
-    const { subject, attempts, options } = this.#request;
-    const warnOfFailure = (): void => {
-      if (failure.kind === 'failed') {
-        const attempt = `attempt ${failure.attempt} of ${Math.max(attempts, failure.attempt)}`;
-        warn(`${subject} failed for ${failure.occurrence}, ${attempt}`, inspect(error));
-      } else warn((error as Error).message);
-    };
-    Promise.try(options.onError ?? warnOfFailure, error, failure).catch((thrown) => {
-      warnOfFailure();
-      warn(`the onError of ${subject} has thrown`, inspect(thrown));
-    });
+    if (plan.type === 'store' && plan.missed !== undefined) this.#reporter.reportMissed(plan.missed);
+    else if (plan.type === 'run' && isLost && !isRunOf(last, plan.occurrence)) this.#reporter.reportLost(last);
   }
 }
 
+/** Identifies a piece of work across reads. */
 function idOf(plan: Work): string {
   return plan.type === 'run' ? `${plan.occurrence.name} ${plan.attempt}` : 'store';
 }

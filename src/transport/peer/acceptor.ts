@@ -1,14 +1,14 @@
 /**
- * Accepts connections on the peer port. It performs the accepting side of the handshake, limits unauthenticated
- * connections, and reads one message connection per member. A new connection replaces the old one, whose remaining
- * bytes are discarded. A message with the wrong sender or recipient closes its connection.
+ * Accepts connections on the peer port. Anything can connect there, so a dialer earns trust in the steps of
+ * `#handshake`: it must name this cluster, then present its member's secret, and then turn out to be the process that
+ * this member reaches at that member's address.
+ *
+ * The last step *confirms* its boot. A clone of a member has the same secret, but lacks what the original has
+ * acknowledged since the copy. Until its boot is confirmed, a dialer therefore has no effect on Raft, and is not
+ * recorded (docs/decisions/0069-clones.md).
+ *
+ * Each member has one connection for its messages. A new one replaces the old, whose remaining bytes are discarded.
  * Invariants: S6 (wrong data directories are rejected), S9 (unauthenticated peers cause no damage).
- *
- * A boot is *confirmed* once this member has reached that process by dialing it. Until then it is not recorded and its
- * Raft messages are not read, so a clone at another address has no effect (docs/decisions/0069-clones.md).
- *
- * Each side first sends a `Hello`. On the wire, `ask` is a bootstrap probe, `look` a status request, `refusal` a
- * rejection, and `marks` the peer secrets.
  */
 
 import { once } from 'node:events';
@@ -173,6 +173,10 @@ export class Acceptor {
     await Promise.all(closed);
   }
 
+  /**
+   * Connections that never authenticate could use up the limit, and lock the members out. So at the limit, a new one
+   * evicts the oldest that is unauthenticated, if possible from its own host.
+   */
   #onConnection(socket: Socket): void {
     if (this.#closed) return void socket.destroy();
     const channel = new Channel(socket);
@@ -194,114 +198,78 @@ export class Acceptor {
     void this.#handshake(channel, socket).finally(() => clearTimeout(timer));
   }
 
-  /** Nothing after the hello is read until the hello has been validated. */
+  // ── the handshake ──
+
   async #handshake(channel: Channel, socket: Socket): Promise<void> {
-    const frame = await channel.read();
-    if (frame === undefined) {
-      if (channel.receivedBytes > 0) {
-        this.#events.onRejected(channel.address, undefined, newRejection('notAPeer', channel.closeReason ?? 'closed'));
-      }
-      return;
-    }
-    const hello = frame.type === 'hello' ? readHello(frame.body) : newRejection('notAPeer', 'no hello came first');
-    if ('reason' in hello) return this.#reject(channel, undefined, hello);
+    // 1. Read the hello, and nothing after it. A process that is not a member yet has no identity to check.
+    const hello = this.#takeHello(channel, await channel.read());
+    if (hello === undefined) return;
     if (hello.purpose === 'join') return this.#serveJoin(channel);
     if (hello.purpose === 'inquiry') return this.#serveInquiry(channel, socket);
+
+    // 2. Check who it says it is. A dialer over TLS has a certificate of this cluster, so its URL is worth asking even
+    // if it is rejected: it may know of a cluster that this process has yet to find, or of this member's replacement.
     const mayDialBack = socket instanceof TLSSocket && isPeerUrl(hello.url);
     if (mayDialBack) this.#options.onDialed?.(hello.url);
     const rejection =
       checkDialer(hello, this.#context.local) ?? this.#checkCertificate(socket, hello) ?? this.#checkProbe(hello);
     if (rejection?.reason === 'wrongTarget' && mayDialBack) this.#events.onHandshakeFailed(hello);
-    if (rejection?.reason === 'busy') return this.#reject(channel, hello, this.#checkCopy(hello) ?? rejection);
+    if (rejection?.reason === 'busy') return this.#rejectSecondProcess(channel, hello, rejection);
     if (rejection !== undefined) return this.#reject(channel, hello, rejection);
-    // The dialer sends its secrets only after this hello has authenticated us. The hello does not wait for the boot to
-    // be confirmed, or two members that have just started would wait for each other.
+
+    // 3. Prove this member's secret, without which the dialer does not reveal its own. This cannot wait for step 5,
+    // because two members that have just started would each wait to confirm the other.
     this.#sendHello(channel, hello);
+    // A bootstrap probe comes from a member without data, which has no secret yet.
     if (hello.purpose === 'ask') return this.#serveProbe(channel, hello.member);
+
+    // 4. Check the dialer's secret. If it has rejected our hello instead, it closes the connection without a reason.
     const authFailure = await authenticateDialer(channel, hello.member, this.#context);
-    // A dialer that rejects this member's hello closes the connection without a reason.
     if (channel.closeReason !== undefined && isPeerUrl(hello.url)) this.#events.onHandshakeFailed(hello);
     if (authFailure !== undefined) return this.#reject(channel, hello, authFailure);
     if (channel.closeReason !== undefined || this.#closed) return channel.destroy('stopped');
     channel.establish(this.#context.timings);
+
+    // 5. Serve it. Raft traffic first needs a confirmed boot, and outlasts the handshake, so it is not awaited.
     if (hello.purpose === 'messages' || hello.purpose === 'snapshot') return void this.#serveRaft(channel, hello);
     this.#unauthenticated.delete(channel);
-    if (hello.purpose === 'look') return this.#serveStatus(channel);
-    this.#events.onDiskDamage(hello.member);
-    channel.close('received', this.#context.timings.closeMs);
+    return hello.purpose === 'look' ? this.#serveStatus(channel) : this.#serveDamageReport(channel, hello);
+  }
+
+  /** Returns the hello in a connection's first frame. If there is none, it reports the connection as rejected. */
+  #takeHello(channel: Channel, frame: Frame | undefined): Hello | undefined {
+    if (frame === undefined) {
+      // A port check connects and closes without a byte, and is not worth a line in the log.
+      if (channel.receivedBytes === 0) return undefined;
+      this.#events.onRejected(channel.address, undefined, newRejection('notAPeer', channel.closeReason ?? 'closed'));
+      return undefined;
+    }
+    const hello = frame.type === 'hello' ? readHello(frame.body) : newRejection('notAPeer', 'no hello came first');
+    if (!('reason' in hello)) return hello;
+    this.#reject(channel, undefined, hello);
+    return undefined;
   }
 
   /**
-   * Rejects a second process of a member for good, once the first has answered a ping that was sent well after the
-   * second appeared. The second would otherwise take the member's place at its next restart, with old data (S6).
+   * Rejects a process that claims to be a member which is still connected. It may be that member after a restart, whose
+   * old connection has yet to time out, so it is only told to try again (`busy`). But if the old connection keeps
+   * answering pings, the two run side by side, and this one is a clone. It would take the member's place at the next
+   * restart, with outdated data, so it is then rejected for good (S6).
    */
-  #checkCopy(hello: Hello): Rejection | undefined {
+  #rejectSecondProcess(channel: Channel, hello: Hello, busy: Rejection): void {
     const { member } = hello;
     const original = this.#incoming.get(member);
     const duplicates = this.#duplicates.get(member);
-    if (original === undefined || duplicates === undefined || hello.token === 0n) return undefined;
-    // The original may stop before its next regular ping.
-    if (duplicates.add(hello)) original.channel.ping();
-    if (duplicates.overlapMs(hello) < duplicatePings * this.#context.timings.pingMs) return undefined;
-    const cause = `member ${hex(member)} runs at ${original.channel.host}, and a second process has a copy of its data directory`;
-    return newRejection('staleBoot', `${cause}; delete the copy`);
-  }
-
-  /** Reads messages or a snapshot, once the dialer's boot is confirmed and on disk. */
-  async #serveRaft(channel: Channel, hello: Hello): Promise<void> {
-    if (!this.#isConfirmed(hello)) await this.#waitForConfirmation(channel, hello);
-    if (channel.closeReason !== undefined) return;
-    const rejection = await this.#recordBoot(hello);
-    if (rejection !== undefined) return this.#reject(channel, hello, rejection);
-    if (channel.closeReason !== undefined) return;
-    this.#unauthenticated.delete(channel);
-    if (hello.purpose === 'messages') this.#receiveMessages(channel, hello);
-    else await this.#receiveSnapshot(channel, hello);
-  }
-
-  /** Only dialing records a new boot. */
-  #isConfirmed({ member, boot, token }: Hello): boolean {
-    return this.#context.local.compareBoot(member, boot, token) === 'same';
-  }
-
-  /**
-   * Resolves when the boot is confirmed or the connection has ended. That usually takes one handshake, so for one ping
-   * interval the dialer's data stays in the socket, and nothing is lost.
-   */
-  async #waitForConfirmation(channel: Channel, hello: Hello): Promise<void> {
-    const { pingMs, connectMs } = this.#context.timings;
-    const cause = `start ${hello.boot} of member ${hex(hello.member)} has connected, but was not reached at its peer URL`;
-    const remedy = 'if it is a clone, stop it; otherwise check firewalls and routes, or run `leasectl member update`';
-    const text = `${cause}, and is ignored; ${remedy}`;
-    const warning = setInterval(() => this.#events.onStillUnconfirmed(channel.address, hello.member, text), connectMs);
-    const timer = setTimeout(() => {
-      if (hello.purpose === 'messages') this.#receiveHealthReports(channel, hello);
-      else this.#reject(channel, hello, newRejection('busy', text));
-    }, pingMs);
-    await new Promise<void>((resume) => {
-      this.#unconfirmed.set(channel, { hello, resume });
-      void channel.stopped.then(resume);
-      this.#events.onUnconfirmed(hello);
-    });
-    this.#unconfirmed.delete(channel);
-    clearTimeout(timer);
-    clearInterval(warning);
-  }
-
-  /**
-   * Drops the messages of an unconfirmed boot, except for the part of its health reports that reveals a one-way link.
-   * The connection ends once another process turns out to be the member, and the next handshake says why.
-   */
-  #receiveHealthReports(channel: Channel, hello: Hello): void {
-    const { local } = this.#context;
-    channel.consume((frame) => {
-      if (checkDialer(hello, local) !== undefined) return channel.destroy('no longer accepted');
-      const message = readMessage(frame, hello.member, local.self);
-      if (typeof message === 'string') return this.#reject(channel, hello, newRejection('badMessage', message));
-      if (message.type !== 'health') return;
-      const { appliedTerm, space, wallMs, ...linkReport } = message;
-      this.#options.events.onMessage(linkReport);
-    });
+    let rejection = busy;
+    if (original !== undefined && duplicates !== undefined && hello.token !== 0n) {
+      // The original may stop before its next regular ping, and the overlap would then leave no evidence.
+      if (duplicates.add(hello)) original.channel.ping();
+      if (duplicates.overlapMs(hello) >= duplicatePings * this.#context.timings.pingMs) {
+        const cause = `member ${hex(member)} runs at ${original.channel.host}, and a second process has a copy of its data directory`;
+        rejection = newRejection('staleBoot', `${cause}; delete the copy`);
+      }
+    }
+    this.#reject(channel, hello, rejection);
   }
 
   #sendHello(channel: Channel, hello: Hello): void {
@@ -334,10 +302,122 @@ export class Acceptor {
     return newRejection('notReady', `member ${hex(self)} has not read its data yet`);
   }
 
+  // ── confirming a boot ──
+
+  /** Reads messages or a snapshot, once the dialer's boot is confirmed and on disk. */
+  async #serveRaft(channel: Channel, hello: Hello): Promise<void> {
+    if (!this.#isConfirmed(hello)) await this.#waitForConfirmation(channel, hello);
+    if (channel.closeReason !== undefined) return;
+    const rejection = await this.#recordBoot(hello);
+    if (rejection !== undefined) return this.#reject(channel, hello, rejection);
+    if (channel.closeReason !== undefined) return;
+    this.#unauthenticated.delete(channel);
+    if (hello.purpose === 'messages') this.#receiveMessages(channel, hello);
+    else await this.#receiveSnapshot(channel, hello);
+  }
+
+  /** A new boot is recorded only when this member reaches it by dialing, so a recorded boot is a confirmed one. */
+  #isConfirmed({ member, boot, token }: Hello): boolean {
+    return this.#context.local.compareBoot(member, boot, token) === 'same';
+  }
+
+  /**
+   * Has this member dial the dialer's member, and resolves when that confirms the boot or the connection has ended.
+   * That usually takes one handshake, during which the dialer's data stays in the socket, so that nothing is lost. If
+   * it takes longer than a ping interval, messages are dropped from then on, and a snapshot is rejected.
+   */
+  async #waitForConfirmation(channel: Channel, hello: Hello): Promise<void> {
+    const { pingMs, connectMs } = this.#context.timings;
+    const cause = `start ${hello.boot} of member ${hex(hello.member)} has connected, but was not reached at its peer URL`;
+    const remedy = 'if it is a clone, stop it; otherwise check firewalls and routes, or run `leasectl member update`';
+    const text = `${cause}, and is ignored; ${remedy}`;
+    const warning = setInterval(() => this.#events.onStillUnconfirmed(channel.address, hello.member, text), connectMs);
+    const timer = setTimeout(() => {
+      if (hello.purpose === 'messages') this.#receiveHealthReports(channel, hello);
+      else this.#reject(channel, hello, newRejection('busy', text));
+    }, pingMs);
+    await new Promise<void>((resume) => {
+      this.#unconfirmed.set(channel, { hello, resume });
+      void channel.stopped.then(resume);
+      this.#events.onUnconfirmed(hello);
+    });
+    this.#unconfirmed.delete(channel);
+    clearTimeout(timer);
+    clearInterval(warning);
+  }
+
+  /**
+   * Drops the messages of an unconfirmed boot. It may be the real member behind a link that works in one direction
+   * only, which the node can diagnose only from its health reports. So these pass, without what a clone could falsify.
+   * The connection ends once another process turns out to be the member, and the next handshake says why.
+   */
+  #receiveHealthReports(channel: Channel, hello: Hello): void {
+    const { local } = this.#context;
+    channel.consume((frame) => {
+      if (checkDialer(hello, local) !== undefined) return channel.destroy('no longer accepted');
+      const message = readMessage(frame, hello.member, local.self);
+      if (typeof message === 'string') return this.#reject(channel, hello, newRejection('badMessage', message));
+      if (message.type !== 'health') return;
+      const { appliedTerm, space, wallMs, ...linkReport } = message;
+      this.#options.events.onMessage(linkReport);
+    });
+  }
+
   /** Persists the member's boot before reading messages, then validates again: a newer boot may have connected. */
   async #recordBoot(hello: Hello): Promise<Rejection | undefined> {
     return (await recordBoot(this.#context, hello)) ?? checkDialer(hello, this.#context.local);
   }
+
+  // ── Raft's messages and snapshots ──
+
+  #receiveMessages(channel: Channel, hello: Hello): void {
+    this.#replaceIncoming(channel, hello);
+    const { local } = this.#context;
+    channel.consume((frame) => {
+      // The local data format may have been raised beyond what the member supports.
+      const formatMismatch = checkFormat(hello, local);
+      if (formatMismatch !== undefined) return this.#reject(channel, hello, formatMismatch);
+      const message = readMessage(frame, hello.member, local.self);
+      if (typeof message === 'string') this.#reject(channel, hello, newRejection('badMessage', message));
+      else this.#options.events.onMessage(message);
+    });
+  }
+
+  /** Makes this the member's message connection until it ends, and reports both events. */
+  #replaceIncoming(channel: Channel, hello: Hello): void {
+    const { member, boot, token } = hello;
+    const previous = this.#incoming.get(member);
+    this.#incoming.set(member, { boot, token, channel });
+    const known = this.#duplicates.get(member);
+    const duplicates = known !== undefined && isSameBoot(known.original, hello) ? known : new Duplicates(hello);
+    this.#duplicates.set(member, duplicates);
+    channel.onRoundTrip = (ms) => {
+      duplicates.aliveAtMs = performance.now() - ms;
+    };
+    previous?.channel.destroy('replaced by a newer connection');
+    if (previous !== undefined && previous.boot < boot) this.#options.events.onLinkLost(member);
+    this.#events.onLinkUp(hello);
+    // When a rotation ends the trust in this connection's certificate, the dialer is asked to move to a new one first.
+    // A member of 0.6 would close the connection at once instead, and a leader would lose all its links together.
+    if (!hello.release.startsWith('0.6.')) void channel.distrusted.then(() => channel.write('redial', () => {}));
+    void channel.stopped.then(() => {
+      if (this.#context.local.isMember(member)) {
+        this.#earlierBytes.set(member, (this.#earlierBytes.get(member) ?? 0) + channel.receivedBytes);
+      }
+      if (this.#incoming.get(member)?.channel !== channel) return;
+      this.#incoming.delete(member);
+      if (!this.#closed) this.#options.events.onLinkLost(member);
+    });
+  }
+
+  async #receiveSnapshot(channel: Channel, { member }: Hello): Promise<void> {
+    const rejection = await this.#snapshots.run(channel, member);
+    if (rejection === undefined) return this.#respond(channel, 'snapshotTaken', () => {});
+    if (channel.closeReason === undefined) this.#sendRejection(channel, rejection);
+    if (!this.#closed) this.#events.onRejected(channel.address, member, rejection);
+  }
+
+  // ── connections with one request and one response ──
 
   #serveProbe(channel: Channel, member: MemberId): void {
     const response = { knownBoot: this.#context.local.highestBoot(member) };
@@ -347,6 +427,11 @@ export class Acceptor {
   async #serveStatus(channel: Channel): Promise<void> {
     const status = (await this.#options.report?.()) ?? new Uint8Array();
     this.#respond(channel, 'report', (writer) => writer.raw(status));
+  }
+
+  #serveDamageReport(channel: Channel, { member }: Hello): void {
+    this.#events.onDiskDamage(member);
+    channel.close('received', this.#context.timings.closeMs);
   }
 
   /** Sends the cluster id and member list to a newly added member (`join.ts`). */
@@ -373,47 +458,6 @@ export class Acceptor {
     const report = await answerInquiry(inquiry);
     if (report === undefined) channel.destroy('no report');
     else this.#respond(channel, 'inquiryReport', (writer) => writeReport(writer, report));
-  }
-
-  #receiveMessages(channel: Channel, hello: Hello): void {
-    const { member, boot, token } = hello;
-    const previous = this.#incoming.get(member);
-    this.#incoming.set(member, { boot, token, channel });
-    const known = this.#duplicates.get(member);
-    const duplicates = known !== undefined && isSameBoot(known.original, hello) ? known : new Duplicates(hello);
-    this.#duplicates.set(member, duplicates);
-    channel.onRoundTrip = (ms) => {
-      duplicates.aliveAtMs = performance.now() - ms;
-    };
-    previous?.channel.destroy('replaced by a newer connection');
-    if (previous !== undefined && previous.boot < boot) this.#options.events.onLinkLost(member);
-    this.#events.onLinkUp(hello);
-    // A member of 0.6 would close the connection at once, and a leader would lose all its links at the same time.
-    if (!hello.release.startsWith('0.6.')) void channel.distrusted.then(() => channel.write('redial', () => {}));
-    void channel.stopped.then(() => {
-      if (this.#context.local.isMember(member)) {
-        this.#earlierBytes.set(member, (this.#earlierBytes.get(member) ?? 0) + channel.receivedBytes);
-      }
-      if (this.#incoming.get(member)?.channel !== channel) return;
-      this.#incoming.delete(member);
-      if (!this.#closed) this.#options.events.onLinkLost(member);
-    });
-    const { local } = this.#context;
-    channel.consume((frame) => {
-      // The local data format may have been raised beyond what the member supports.
-      const formatMismatch = checkFormat(hello, local);
-      if (formatMismatch !== undefined) return this.#reject(channel, hello, formatMismatch);
-      const message = readMessage(frame, member, local.self);
-      if (typeof message === 'string') this.#reject(channel, hello, newRejection('badMessage', message));
-      else this.#options.events.onMessage(message);
-    });
-  }
-
-  async #receiveSnapshot(channel: Channel, { member }: Hello): Promise<void> {
-    const rejection = await this.#snapshots.run(channel, member);
-    if (rejection === undefined) return this.#respond(channel, 'snapshotTaken', () => {});
-    if (channel.closeReason === undefined) this.#sendRejection(channel, rejection);
-    if (!this.#closed) this.#events.onRejected(channel.address, member, rejection);
   }
 
   #reject(channel: Channel, hello: Hello | undefined, rejection: Rejection): void {

@@ -1,8 +1,19 @@
 /**
- * Serves a keep-alive stream in either `KeepAliveFormat`. A renewal passes admission, authorization and, if it is
- * periodic, `RenewalDelay`, and then goes to the node. docs/internals/architecture.md lists every place where it can
- * wait. Such a wait does not delay other leases. Responses for one lease keep their order, and the responses of one
- * turn are sent together. An unknown or expired lease gets TTL 0, and the stream stays open.
+ * Serves a keep-alive stream: the client sends lease ids, and gets the TTL of each back once the leader has renewed it.
+ * An unknown or expired lease gets TTL 0, and the stream stays open.
+ *
+ * A request passes four stages, which are the sections of `KeepAliveStream`:
+ *
+ * 1. It gets a permit, so that one client cannot take the member from the others.
+ * 2. Each of its leases becomes a `Renewal`, and is authorized.
+ * 3. The renewal goes to the node, at once or after `RenewalDelay`.
+ * 4. The results of one turn are sent together.
+ *
+ * A renewal that waits at some stage delays no other lease, but the responses for one lease keep their order.
+ * docs/internals/lessor.md lists the places where it can wait.
+ *
+ * This is the member's most frequent request, so it allocates as little as it can: the stream is itself the callback
+ * of the transport, the fair queue and the decoder, and a `Renewal` is itself the node's input.
  * Invariants: L2 (ended leases stay ended), L3 (only confirmed leaders expire leases).
  */
 import { int64From } from '../../../base/binary/int64.ts';
@@ -26,7 +37,7 @@ import type { LeaseIdSink } from '../wire/keep-alive-codec.ts';
 import { type LeaseCaller, toLeaseCaller } from './callers.ts';
 import { isPeriodic, type PreviousRenewal, RenewalDelay } from './renewal-delay.ts';
 
-/** A request to renew one lease, and its result. It is also the node's input, which saves CPU time on busy streams. */
+/** A request to renew one lease, and its result. */
 export class Renewal implements LeaseQueryInput {
   readonly type = 'leaseQuery';
   readonly kind = 'keepAlive';
@@ -35,7 +46,10 @@ export class Renewal implements LeaseQueryInput {
   /** The high and low 32 bits of the id. */
   readonly hi: number;
   readonly lo: number;
-  /** Captured before the renewal, so a successful response never has a revision after the lease's revocation. */
+  /**
+   * The lease may end between its renewal and the response. A header from that time would show it alive at a revision
+   * at which it is gone, so the header is taken before the renewal.
+   */
   readonly header: HeaderField;
   readonly permit: SharedPermit;
   readonly #stream: KeepAliveStream;
@@ -85,7 +99,10 @@ interface SharedState extends Api {
   readonly format: KeepAliveFormat;
   readonly pendingMax: number;
   readonly delay: RenewalDelay;
-  /** Scratch state of the request being read. With a thousand streams, per-stream fields would miss the CPU cache. */
+  /**
+   * What `#read` passes to `onLeaseId`. Requests are read one at a time, so one object serves all streams, and stays in
+   * the CPU's cache.
+   */
   readonly request: { header: HeaderField | undefined; isAuthEnabled: boolean; receivedMs: number };
 }
 
@@ -105,6 +122,7 @@ class KeepAliveStream implements Sink, LeaseIdSink, Task {
   /** Copied from `#caller`, because every request reads it. */
   readonly #liveness: LeaseCaller['liveness'];
   readonly #client: Client;
+  /** The last permit, which may cover further requests. */
   #permit: SharedPermit | undefined;
   /** Requests waiting for admission, oldest first. Reading pauses meanwhile, so more than one is rare. */
   #queued: Uint8Array[] | undefined;
@@ -112,16 +130,17 @@ class KeepAliveStream implements Sink, LeaseIdSink, Task {
   #pending = noRenewals;
   /** How many of the pending renewals have a result. */
   #completedCount = 0;
+  /** Set once a renewal has failed, which ends the stream. */
   #unavailableReason: UnavailableReason | undefined;
   #previous: PreviousRenewal | undefined;
   /** The renewal that `RenewalDelay` holds for a few milliseconds, to batch it with those of other streams. */
   #delayed: Renewal | undefined;
-  #flushScheduled = false;
-  #halfClosed = false;
-  #closed = false;
-  /** The send buffer is full. */
-  #blocked = false;
-  #paused = false;
+  #isFlushScheduled = false;
+  /** Whether the client has said that it sends no further request. */
+  #isHalfClosed = false;
+  #isClosed = false;
+  #isSendBufferFull = false;
+  #isPaused = false;
 
   constructor(shared: SharedState, incoming: Incoming, outgoing: Outgoing, ctx: CallContext) {
     this.timeoutMs = shared.member.requestTimeoutMs(ctx);
@@ -136,24 +155,30 @@ class KeepAliveStream implements Sink, LeaseIdSink, Task {
     incoming.listen(this);
   }
 
+  // ── 1. getting a permit ──
+
   message(bytes: Uint8Array): void {
     this.messageIn(bytes, 0, bytes.length);
   }
 
+  /** Receives the request in `bytes[from, to)`. A request that the last permit covers needs none of its own. */
   messageIn(bytes: Uint8Array, from: number, to: number): void {
-    if (this.#closed) return;
+    if (this.#isClosed) return;
     const count = this.#shared.format.countLeases(bytes, from, to);
     this.#client.recordRequest(to - from, count * renewalCostUs);
     if (this.#queued === undefined && this.#permit?.covers(count) === true) this.#read(bytes, from, to);
-    else {
-      this.#queued = [...(this.#queued ?? []), bytes.subarray(from, to)];
-      const costUs = Math.max(count, this.#permit?.nextSize ?? 1) * renewalCostUs;
-      this.#shared.admission.renewals.submit(this.#client.renewals, costUs, this);
-    }
+    else this.#requestPermit(bytes.subarray(from, to), count);
     this.#adjustReading();
   }
 
-  /** Called when the oldest queued request is admitted. */
+  /** The fair queue calls `start` or `timedOut`. A busy stream asks for enough to cover its next requests too. */
+  #requestPermit(request: Uint8Array, leaseCount: number): void {
+    this.#queued = [...(this.#queued ?? []), request];
+    const costUs = Math.max(leaseCount, this.#permit?.nextSize ?? 1) * renewalCostUs;
+    this.#shared.admission.renewals.submit(this.#client.renewals, costUs, this);
+  }
+
+  /** Receives the permit for the oldest queued request, and reads that. */
   start(permit: Permit): void {
     const request = this.#queued?.shift();
     if (this.#queued?.length === 0) this.#queued = undefined;
@@ -161,6 +186,7 @@ class KeepAliveStream implements Sink, LeaseIdSink, Task {
     try {
       if (request !== undefined) this.#read(request, 0, request.length);
     } catch (error) {
+      // The request is invalid. In `messageIn`, the transport would catch this, but the fair queue does not.
       if (!(error instanceof RpcError)) throw error;
       this.#outgoing.fail(error);
     }
@@ -174,17 +200,15 @@ class KeepAliveStream implements Sink, LeaseIdSink, Task {
     this.#outgoing.fail(unavailableError('timedOut'));
   }
 
+  // ── 2. reading and authorizing ──
+
+  /** Has the format call `onLeaseId` for each lease of the request. */
   #read(bytes: Uint8Array, from: number, to: number): void {
     const { headers, member, format, request } = this.#shared;
     request.header = headers.field();
     request.isAuthEnabled = member.state.authorizer.enabled;
     request.receivedMs = this.#liveness?.lastReceivedMs ?? member.clock.nowMs();
     format.read(bytes, from, to, this);
-  }
-
-  end(): void {
-    this.#halfClosed = true;
-    this.#endIfDone();
   }
 
   onLeaseId(hi: number, lo: number): void {
@@ -198,28 +222,12 @@ class KeepAliveStream implements Sink, LeaseIdSink, Task {
     else this.#submit(renewal);
   }
 
-  #submit(renewal: Renewal): void {
-    this.#shared.member.leaseCallers.recordRenewal(renewal.hi, renewal.lo, this.#caller, renewal.receivedMs);
-    // The renewals of a stream reach the node in order.
-    this.#submitDelayed();
-    // Use the current time, because the renewal may have become urgent while it waited for admission.
-    if (this.#pending.length === 1 && isPeriodic(this.#previous, renewal.id, this.#shared.member.clock.nowMs())) {
-      this.#delayed = renewal;
-      this.#shared.delay.add(() => this.#submitDelayed());
-    } else this.#shared.member.renew(renewal);
-  }
-
-  #submitDelayed(): void {
-    if (this.#delayed !== undefined) this.#shared.member.renew(this.#delayed);
-    this.#delayed = undefined;
-  }
-
   /** A user may renew a lease only if it may write all attached keys. The check yields only for thousands of keys. */
   #authorize(renewal: Renewal): void {
     const check = this.#shared.member.state.authorizer.checkLease(this.#ctx.caller, renewal.id, 'write');
     const onChecked = (denial: Denial | undefined): void => {
-      if (this.#closed || denial !== undefined) renewal.permit.finish('failed');
-      if (this.#closed) return;
+      if (this.#isClosed || denial !== undefined) renewal.permit.finish('failed');
+      if (this.#isClosed) return;
       if (denial === undefined) this.#submit(renewal);
       else {
         this.#caller.isRefused = true;
@@ -231,10 +239,32 @@ class KeepAliveStream implements Sink, LeaseIdSink, Task {
     else void this.#shared.member.scheduler.runSteps('request', check, this.#ctx.peer).then(onChecked);
   }
 
-  /** Receives a result during a turn of the node. The responses are sent together after the turn. */
+  // ── 3. passing it to the node ──
+
+  #submit(renewal: Renewal): void {
+    const { member, delay } = this.#shared;
+    member.leaseCallers.recordRenewal(renewal.hi, renewal.lo, this.#caller, renewal.receivedMs);
+    // This renewal must not overtake an earlier one that is being delayed.
+    this.#submitDelayed();
+    // Only a renewal that has time to spare is delayed. It may have used that up while it waited for a permit, so this
+    // judges by the current time, and not by that of its arrival.
+    if (this.#pending.length === 1 && isPeriodic(this.#previous, renewal.id, member.clock.nowMs())) {
+      this.#delayed = renewal;
+      delay.add(() => this.#submitDelayed());
+    } else member.renew(renewal);
+  }
+
+  #submitDelayed(): void {
+    if (this.#delayed !== undefined) this.#shared.member.renew(this.#delayed);
+    this.#delayed = undefined;
+  }
+
+  // ── 4. responding ──
+
+  /** Receives a result during a turn of the node. More may follow in that turn, so it is sent only afterwards. */
   onResponse(renewal: Renewal, reply: ClientLeaseResponse): void {
     renewal.permit.finish(reply.type === 'unavailable' ? 'failed' : 'succeeded');
-    if (this.#closed) return;
+    if (this.#isClosed) return;
     if (reply.type === 'unavailable') this.#unavailableReason ??= reply.reason;
     else {
       renewal.isComplete = true;
@@ -245,31 +275,26 @@ class KeepAliveStream implements Sink, LeaseIdSink, Task {
       }
       this.#completedCount++;
     }
-    if (this.#flushScheduled) return;
-    this.#flushScheduled = true;
+    if (this.#isFlushScheduled) return;
+    this.#isFlushScheduled = true;
     void resolved.then(() => this.#flush());
   }
 
   #flush(): void {
-    this.#flushScheduled = false;
-    if (this.#closed) return;
+    this.#isFlushScheduled = false;
+    if (this.#isClosed) return;
     const renewals = this.#takeCompleted();
-    let isWritable = true;
-    if (renewals.length > 0) {
-      let renewedCount = 0;
-      for (const { wireTtl } of renewals) if (wireTtl > 0) renewedCount++;
-      this.#shared.metrics.leaseRenewed(renewedCount);
-      isWritable = this.#shared.format.send(renewals, this.#outgoing);
-    }
+    const isWritable = renewals.length === 0 || this.#send(renewals);
     if (this.#unavailableReason !== undefined) {
+      // The protocol has no error for one lease, and TTL 0 would tell the client that its lease is gone.
       const isCutOff = this.#unavailableReason === 'timedOut' && this.#shared.member.isCutOff;
       this.#outgoing.fail(isCutOff ? cutOffError(this.#ctx) : unavailableError(this.#unavailableReason));
       return;
     }
-    if (!isWritable && !this.#blocked) {
-      this.#blocked = true;
+    if (!isWritable && !this.#isSendBufferFull) {
+      this.#isSendBufferFull = true;
       this.#outgoing.whenWritable().then(() => {
-        this.#blocked = false;
+        this.#isSendBufferFull = false;
         this.#adjustReading();
       });
     }
@@ -277,50 +302,65 @@ class KeepAliveStream implements Sink, LeaseIdSink, Task {
     this.#endIfDone();
   }
 
-  /** Removes and returns the renewals whose responses can be sent, usually a prefix of `#pending`. */
+  /** Returns false if the send buffer is now full. */
+  #send(renewals: readonly Renewal[]): boolean {
+    let renewedCount = 0;
+    for (const { wireTtl } of renewals) if (wireTtl > 0) renewedCount++;
+    this.#shared.metrics.leaseRenewed(renewedCount);
+    return this.#shared.format.send(renewals, this.#outgoing);
+  }
+
+  /** Removes and returns the renewals whose responses can be sent. Results usually come in order. */
   #takeCompleted(): readonly Renewal[] {
     const pending = this.#pending;
     let front = 0;
     while (front < pending.length && (pending[front] as Renewal).isComplete) front++;
-    this.#completedCount -= front;
-    if (this.#completedCount === 0) {
-      this.#pending = front === pending.length ? noRenewals : pending.slice(front);
-      return front === pending.length ? pending : pending.slice(0, front);
+    if (front < this.#completedCount) return this.#takeCompletedOutOfOrder();
+    this.#completedCount = 0;
+    this.#pending = front === pending.length ? noRenewals : pending.slice(front);
+    return front === pending.length ? pending : pending.slice(0, front);
+  }
+
+  /** Other leases may overtake a renewal that has no result yet, but later renewals of the same lease may not. */
+  #takeCompletedOutOfOrder(): readonly Renewal[] {
+    const ready: Renewal[] = [];
+    const kept: Renewal[] = [];
+    const waitingIds = new Set<LeaseId>();
+    for (const renewal of this.#pending) {
+      if (!renewal.isComplete) waitingIds.add(renewal.id);
+      (waitingIds.has(renewal.id) ? kept : ready).push(renewal);
     }
-    // Other leases may overtake a waiting renewal, but later renewals of the same lease may not.
-    const ready = pending.slice(0, front);
-    const waiting = new Set<bigint>();
-    this.#pending = [];
-    for (let index = front; index < pending.length; index++) {
-      const renewal = pending[index] as Renewal;
-      if (!renewal.isComplete) waiting.add(renewal.id);
-      if (waiting.has(renewal.id)) this.#pending.push(renewal);
-      else {
-        ready.push(renewal);
-        this.#completedCount--;
-      }
-    }
+    this.#pending = kept;
+    this.#completedCount -= ready.length;
     return ready;
   }
 
+  // ── flow control and the end of the stream ──
+
   /** Pauses reading while the client is slow, a request awaits admission, or too many renewals are pending. */
   #adjustReading(): void {
-    if (this.#closed) return;
-    const pause = this.#blocked || this.#queued !== undefined || this.#pending.length >= this.#shared.pendingMax;
-    if (pause === this.#paused) return;
-    this.#paused = pause;
+    if (this.#isClosed) return;
+    const pause =
+      this.#isSendBufferFull || this.#queued !== undefined || this.#pending.length >= this.#shared.pendingMax;
+    if (pause === this.#isPaused) return;
+    this.#isPaused = pause;
     if (pause) this.#incoming.pause();
     else this.#incoming.resume();
   }
 
+  end(): void {
+    this.#isHalfClosed = true;
+    this.#endIfDone();
+  }
+
   /** After the client's half-close, ends the stream with OK once all responses are sent. */
   #endIfDone(): void {
-    if (this.#closed || !this.#halfClosed || this.#pending.length > 0 || this.#queued !== undefined) return;
+    if (this.#isClosed || !this.#isHalfClosed || this.#pending.length > 0 || this.#queued !== undefined) return;
     this.#outgoing.end();
   }
 
   #close(): void {
-    this.#closed = true;
+    this.#isClosed = true;
     this.#queued = undefined;
     this.#pending = noRenewals;
   }
