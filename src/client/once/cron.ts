@@ -68,7 +68,7 @@ export class Cron {
    * and one that they repeat for its first pass. An expression that matches every hour follows the clocks instead.
    */
   next(afterMs: number): number {
-    // Each round searches from `fromMs`, inclusive, to the next change of the clocks, but for at most a day.
+    // Each pass searches from `fromMs`, inclusive, to the next change of the clocks, but for at most a day.
     for (let fromMs = (Math.floor(afterMs / stepMs) + 1) * stepMs; ;) {
       const offsetMs = this.zone.offsetMs(fromMs);
       const timeMs = Math.max(fromMs, this.#firstLocalMs(this.#firstUnseenLocalMs(fromMs, offsetMs)) - offsetMs);

@@ -27,12 +27,12 @@ export interface Standing {
   readonly hasFailedJob: boolean;
 }
 
-/** Without failures, every instance has its turn within this time, however busy it is. */
-const roundMsMax = 2_000;
-const roundsPerInterval = 16;
-/** An instance with this load has its turn in the middle of a round. */
+/** Without failures, every instance has its turn within one *window* of this length, however busy it is. */
+const windowMsMax = 2_000;
+const windowsPerInterval = 16;
+/** An instance with this load has its turn in the middle of a window. */
 const middleLoad = 6;
-/** An instance that has failed the job counts as this much busier. That puts it at the end of its round. */
+/** An instance that has failed the job counts as this much busier. That puts it at the end of its window. */
 const failedJobLoad = 50;
 /** An instance's failures count for this many of a job's intervals, so that one which works again gets runs again. */
 const failureIntervals = 16;
@@ -45,9 +45,9 @@ const recheckMsMin = 50;
 export class Turn {
   readonly #clock: Clock;
   readonly #load: Load;
-  readonly #roundMs: number;
-  /** When the round begins in which this instance has its turn. */
-  readonly #roundStartMs: number;
+  readonly #windowMs: number;
+  /** When the window begins in which this instance has its turn. */
+  readonly #windowStartMs: number;
   /** Orders instances with the same load. From 0 to 1, and rarely small. */
   readonly #fraction: number;
   readonly #addedLoad: number;
@@ -57,8 +57,8 @@ export class Turn {
   constructor(clock: Clock, load: Load, { intervalMs, delayMs, isIncumbent, failures, hasFailedJob }: Standing) {
     this.#clock = clock;
     this.#load = load;
-    this.#roundMs = Math.min(roundMsMax, intervalMs / roundsPerInterval);
-    this.#roundStartMs = clock.monotonicMs() + delayMs + failures * this.#roundMs;
+    this.#windowMs = Math.min(windowMsMax, intervalMs / windowsPerInterval);
+    this.#windowStartMs = clock.monotonicMs() + delayMs + failures * this.#windowMs;
     this.#fraction = isIncumbent ? 0 : Math.log1p(clock.random() * (rivals - 1)) / Math.log(rivals);
     this.#addedLoad = hasFailedJob && failures === 0 ? failedJobLoad : 0;
     this.#failuresFromMs = clock.monotonicMs() - failureIntervals * intervalMs;
@@ -83,6 +83,6 @@ export class Turn {
     const { failed } = this.#load;
     const failedCount = failed !== undefined && failed.atMs > this.#failuresFromMs ? failed.count : 0;
     const rank = this.#load.count + this.#fraction + failedCount + this.#addedLoad;
-    return this.#roundStartMs + (this.#roundMs * rank) / (rank + middleLoad) - this.#clock.monotonicMs();
+    return this.#windowStartMs + (this.#windowMs * rank) / (rank + middleLoad) - this.#clock.monotonicMs();
   }
 }

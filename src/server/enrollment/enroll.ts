@@ -1,4 +1,4 @@
-/** Runs a newcomer's rounds until it is admitted, and reports what it waits for. The simulator runs it too. */
+/** Runs a newcomer's polls until it is admitted, and reports what it waits for. The simulator runs it too. */
 
 import { emptyBytes } from '../../base/bytes.ts';
 import { shell } from '../../base/shell.ts';
@@ -18,7 +18,7 @@ export interface EnrollmentHost {
 }
 
 const retryMs = 300;
-/** The wait before the next round if the last one has made progress. */
+/** The wait before the next poll if the last one has made progress. */
 const progressMs = 20;
 /** Most waits end by themselves within this time. */
 const lastingMs = 10_000;

@@ -21,7 +21,7 @@ import { readRejection } from './handshake/rejection.ts';
 import { ByteReader } from './wire/byte-reader.ts';
 import type { ByteWriter } from './wire/byte-writer.ts';
 
-/** For the connection, and again for the report. A round lasts as long as its slowest address. */
+/** For the connection, and again for the report. A poll lasts as long as its slowest address. */
 const timeoutMs = 3_000;
 const refusals = [undefined, ...claimRefusals];
 

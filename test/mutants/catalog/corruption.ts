@@ -39,7 +39,7 @@ export const corruptionMutants: readonly Mutant[] = [
   {
     id: 'Q4',
     what: 'a leader compares once in its term',
-    edits: [edit(comparison, ' && nowMs - termState.roundStartMs < this.#intervalMs(lastIndex))', ')')],
+    edits: [edit(comparison, ' && nowMs - termState.lastStartMs < this.#intervalMs(lastIndex))', ')')],
     caughtBy: ['D6'],
     searches: ['sim:states'],
   },

@@ -183,7 +183,7 @@ export const onceMutants: readonly Mutant[] = [
     'J31',
     'an instance that has failed keeps its turn',
     ['V21'],
-    edit(turns, ' + failures * this.#roundMs', ''),
+    edit(turns, ' + failures * this.#windowMs', ''),
   ),
   operationMutant(
     'J32',

@@ -79,7 +79,7 @@ export class CorruptionChecker {
     if (this.#suspendReason !== undefined) return;
     this.#checkMemory(machine, nowMs);
     this.#handleDispute(nowMs);
-    const index = this.#comparison.maybeBeginRound(nowMs);
+    const index = this.#comparison.maybeBegin(nowMs);
     if (index === undefined) return;
     const { id: from, term, configuration } = this.#raft;
     for (const to of [...configuration.voters, ...configuration.learners]) {

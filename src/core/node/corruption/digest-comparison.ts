@@ -1,10 +1,9 @@
 /**
  * Compares the members' digests on the leader (D6). The leader periodically picks an index, and every member reports
- * its digest there. This is one *round*, unrelated to Raft's quorum rounds. A member is corrupt if its digest differs
- * from that of a majority of the voters. If no digest has a majority, the dispute is reported and the comparison is
- * repeated. `CorruptionChecker` acts on the results.
+ * its digest there. A member is corrupt if its digest differs from that of a majority of the voters. If no digest has a
+ * majority, the dispute is reported and the comparison is repeated. `CorruptionChecker` acts on the results.
  *
- * There are no false positives: all reports of a round are for the same index and entry term under one leader, and
+ * There are no false positives: all reports of a comparison are for the same index and entry term under one leader, and
  * members that applied the same entries have the same digest (D1).
  * Invariants: D1 (replicas have identical state), D6 (diverged members stop serving).
  */
@@ -16,7 +15,7 @@ import { hasQuorum, isMember } from '../../raft/quorum.ts';
 import type { Raft } from '../../raft/raft.ts';
 
 /**
- * The time from the start of a round until a dispute is reported, or until a round with a mismatch is repeated in case
+ * The time from the start of a comparison until a dispute is reported, or until one with a mismatch is repeated in case
  * its notification was lost.
  */
 export const compareRetryMs = 2_000;
@@ -42,7 +41,7 @@ export interface Dispute {
   readonly digests: ReadonlyMap<MemberId, string>;
 }
 
-interface Round {
+interface Comparison {
   readonly index: Index;
   readonly entryTerm: Term | undefined;
   readonly digests: Map<MemberId, string>;
@@ -56,8 +55,8 @@ interface TermState {
   readonly term: Term;
   /** The time of the first tick as leader of `term`. */
   readonly sinceMs: ActiveTime;
-  /** Start of the last round; undefined before the first. */
-  roundStartMs: ActiveTime | undefined;
+  /** Start of the last comparison; undefined before the first. */
+  lastStartMs: ActiveTime | undefined;
   /** `agreed` if a majority has our digest, `contradicted` if digests differ and ours has no majority, else `open`. */
   ownStatus: 'open' | 'agreed' | 'contradicted';
   /** The members that have reported a different digest since ours became `contradicted`. */
@@ -67,36 +66,36 @@ interface TermState {
 export class DigestComparison {
   readonly #raft: Raft;
   #termState: TermState | undefined;
-  /** The last round of this term. */
-  #round: Round | undefined;
+  /** The last comparison of this term. */
+  #current: Comparison | undefined;
 
   constructor(raft: Raft) {
     this.#raft = raft;
   }
 
   /** Call once a tick. Returns the index to compare at, if a comparison is due. */
-  maybeBeginRound(nowMs: ActiveTime): Index | undefined {
+  maybeBegin(nowMs: ActiveTime): Index | undefined {
     const { role, term, lastIndex, configuration, ownTermCommitted } = this.#raft;
     if (role !== 'leader') {
       this.#termState = undefined;
-      this.#round = undefined;
+      this.#current = undefined;
       return undefined;
     }
     if (this.#termState?.term !== term) {
-      this.#termState = { term, sinceMs: nowMs, roundStartMs: undefined, ownStatus: 'open', dissenters: new Set() };
-      this.#round = undefined;
+      this.#termState = { term, sinceMs: nowMs, lastStartMs: undefined, ownStatus: 'open', dissenters: new Set() };
+      this.#current = undefined;
     }
     const termState = this.#termState;
     if (!ownTermCommitted || configuration.voters.length + configuration.learners.length === 1) return undefined;
-    if (termState.roundStartMs !== undefined && nowMs - termState.roundStartMs < this.#intervalMs(lastIndex)) {
+    if (termState.lastStartMs !== undefined && nowMs - termState.lastStartMs < this.#intervalMs(lastIndex)) {
       return undefined;
     }
-    termState.roundStartMs = nowMs;
+    termState.lastStartMs = nowMs;
     // The dissenting member no longer reports, so it has discarded its state or is down.
-    if (this.#round !== undefined && isUnanimous(this.#round) && termState.ownStatus === 'contradicted') {
+    if (this.#current !== undefined && isUnanimous(this.#current) && termState.ownStatus === 'contradicted') {
       termState.ownStatus = 'open';
     }
-    this.#round = {
+    this.#current = {
       index: lastIndex,
       entryTerm: this.#raft.termAt(lastIndex),
       digests: new Map(),
@@ -108,29 +107,31 @@ export class DigestComparison {
 
   /** Records a member's digest, which may be our own. Returns the newly found mismatches. */
   record(member: MemberId, { index, entryTerm, digest }: DigestReport): readonly Mismatch[] {
-    const round = this.#round;
-    if (round === undefined || round.index !== index || round.entryTerm !== entryTerm) return [];
+    const comparison = this.#current;
+    if (comparison === undefined || comparison.index !== index || comparison.entryTerm !== entryTerm) return [];
     if (!isMember(this.#raft.configuration, member)) return [];
-    round.digests.set(member, digest);
-    const majority = this.#majorityDigest(round);
-    if (this.#termState !== undefined) this.#updateOwnStatus(this.#termState, round, majority);
+    comparison.digests.set(member, digest);
+    const majority = this.#majorityDigest(comparison);
+    if (this.#termState !== undefined) this.#updateOwnStatus(this.#termState, comparison, majority);
     if (majority === undefined) return [];
     const mismatches: Mismatch[] = [];
-    for (const [each, theirs] of round.digests) {
-      if (theirs === majority || round.mismatched.has(each)) continue;
-      round.mismatched.add(each);
+    for (const [each, theirs] of comparison.digests) {
+      if (theirs === majority || comparison.mismatched.has(each)) continue;
+      comparison.mismatched.add(each);
       mismatches.push({ member: each, index, digest: theirs, majority });
     }
     return mismatches;
   }
 
-  /** Returns, once, a round that still has no majority after `compareRetryMs`. Later reports still count. */
+  /** Returns, once, a comparison that still has no majority after `compareRetryMs`. Later reports still count. */
   takeDispute(nowMs: ActiveTime): Dispute | undefined {
-    const round = this.#round;
-    if (round === undefined || nowMs - (this.#termState?.roundStartMs ?? nowMs) < compareRetryMs) return undefined;
-    if (round.disputed || isUnanimous(round) || this.#majorityDigest(round) !== undefined) return undefined;
-    round.disputed = true;
-    return round;
+    const comparison = this.#current;
+    if (comparison === undefined || nowMs - (this.#termState?.lastStartMs ?? nowMs) < compareRetryMs) return undefined;
+    if (comparison.disputed || isUnanimous(comparison) || this.#majorityDigest(comparison) !== undefined) {
+      return undefined;
+    }
+    comparison.disputed = true;
+    return comparison;
   }
 
   /**
@@ -147,21 +148,21 @@ export class DigestComparison {
     return termState.ownStatus === 'agreed' || nowMs - termState.sinceMs >= unverifiedSnapshotDelayMs;
   }
 
-  #updateOwnStatus(termState: TermState, round: Round, majority: string | undefined): void {
-    const own = round.digests.get(this.#raft.id);
+  #updateOwnStatus(termState: TermState, comparison: Comparison, majority: string | undefined): void {
+    const own = comparison.digests.get(this.#raft.id);
     if (majority !== undefined && majority === own) termState.ownStatus = 'agreed';
-    else if (!isUnanimous(round)) {
+    else if (!isUnanimous(comparison)) {
       if (termState.ownStatus !== 'contradicted') termState.dissenters.clear();
       termState.ownStatus = 'contradicted';
       if (own !== undefined) {
-        for (const [member, digest] of round.digests) if (digest !== own) termState.dissenters.add(member);
+        for (const [member, digest] of comparison.digests) if (digest !== own) termState.dissenters.add(member);
       }
     }
   }
 
   /** Whether all dissenters have discarded their state, and the other followers agree, await a snapshot or are down. */
   #hasNoCompetingState({ dissenters }: TermState): boolean {
-    const digests = this.#round?.digests;
+    const digests = this.#current?.digests;
     const own = digests?.get(this.#raft.id);
     if (own === undefined) return false;
     return this.#raft.status().followers.every(({ member, needsSnapshot, stream, isHealthy, isHealthUnknown }) => {
@@ -171,25 +172,27 @@ export class DigestComparison {
   }
 
   /** The digest reported by a majority of the voters, if any. */
-  #majorityDigest({ digests }: Round): string | undefined {
+  #majorityDigest({ digests }: Comparison): string | undefined {
     for (const digest of new Set(digests.values())) {
       if (hasQuorum(this.#raft.configuration, (voter) => digests.get(voter) === digest)) return digest;
     }
     return undefined;
   }
 
-  /** The time between rounds. It is longest if all members reported the same digest for `lastIndex`. */
+  /** The time between comparisons. It is longest if all members reported the same digest for `lastIndex`. */
   #intervalMs(lastIndex: Index): number {
-    const round = this.#round;
-    if (round === undefined) return 0;
-    if (round.mismatched.size > 0) return compareRetryMs;
+    const comparison = this.#current;
+    if (comparison === undefined) return 0;
+    if (comparison.mismatched.size > 0) return compareRetryMs;
     const { voters, learners } = this.#raft.configuration;
     const isSettled =
-      round.index === lastIndex && round.digests.size === voters.length + learners.length && isUnanimous(round);
+      comparison.index === lastIndex &&
+      comparison.digests.size === voters.length + learners.length &&
+      isUnanimous(comparison);
     return isSettled ? digestCompareIdleMs : digestCompareEveryMs;
   }
 }
 
-function isUnanimous({ digests }: Round): boolean {
+function isUnanimous({ digests }: Comparison): boolean {
   return new Set(digests.values()).size < 2;
 }

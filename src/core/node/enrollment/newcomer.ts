@@ -1,5 +1,5 @@
 /**
- * The rules by which a newcomer founds a cluster, joins it or waits (docs/decisions/0073). The host works in rounds: it
+ * The rules by which a newcomer founds a cluster, joins it or waits (docs/decisions/0073). The host works in polls: it
  * sends `inquiry` to each of `urls`, and passes the answers to `decide`.
  * Invariants: S13 (one cluster per cluster file), S14 (only arrivals replace members), R13 (no participation after data
  * loss).
@@ -46,9 +46,9 @@ export type Wait =
 export type Decision =
   | Admission
   | Wait
-  /** Sends `inquiry` to the leader, and then begins the next round. */
+  /** Sends `inquiry` to the leader, and then begins the next poll. */
   | { readonly type: 'claim'; readonly leaderUrl: string; readonly inquiry: Inquiry }
-  /** Begins the next round at once. */
+  /** Begins the next poll at once. */
   | { readonly type: 'repeat' };
 
 /** Answers by URL. */
@@ -71,7 +71,7 @@ export class Newcomer {
   #foundingId: MemberId | undefined;
   /** The founder's process to which `#foundingId` was reported. */
   #askedBy = NO_MEMBER;
-  /** On the founder, while all members are empty: their founding IDs in the last round. */
+  /** On the founder, while all members are empty: their founding IDs in the last poll. */
   #collectedIds: string | undefined;
   /** When members last dialed it, by their URLs. */
   readonly #dialedMs = new Map<string, number>();
@@ -179,7 +179,7 @@ export class Newcomer {
     return { type: 'claim', leaderUrl: leader.url, inquiry: { ...this.inquiry, type: 'claim', replaces: occupant } };
   }
 
-  /** `collectedIds` are those of the previous round. */
+  /** `collectedIds` are those of the previous poll. */
   #found(answers: Answers, collectedIds: string | undefined): Decision {
     const { name, url, listed, hasData, foundUntilMs, wallMs } = this.options;
     const someHaveData = hasData || [...answers.values()].some((each) => isReport(each) && each.state !== 'empty');

@@ -34,23 +34,23 @@ function setup(voters: number, learners: readonly bigint[] = []) {
 
 test('D6: each member that differs from the majority is reported once, including the leader', () => {
   const { comparison, report } = setup(3);
-  expect(comparison.maybeBeginRound(0)).toBe(10);
+  expect(comparison.maybeBegin(0)).toBe(10);
   expect([report(1n, a), report(2n, b), report(3n, b), report(3n, b)]).toEqual([[], [], [1n], []]);
   const five = setup(5);
-  five.comparison.maybeBeginRound(0);
+  five.comparison.maybeBegin(0);
   expect([five.report(5n, c), five.report(1n, a), five.report(2n, a), five.report(4n, b)]).toEqual([[], [], [], []]);
   expect(five.report(3n, a).sort()).toEqual([4n, 5n]);
 });
 
 test('D6: a mismatch requires a majority of voters, to which learners and non-members do not count', () => {
   const two = setup(2);
-  two.comparison.maybeBeginRound(0);
+  two.comparison.maybeBegin(0);
   expect([two.report(1n, a), two.report(2n, b)]).toEqual([[], []]);
   expect(two.comparison.takeDispute(compareRetryMs - 1)).toBeUndefined();
   expect(two.comparison.takeDispute(compareRetryMs)?.digests.size).toBe(2);
   expect(two.comparison.takeDispute(compareRetryMs + 1)).toBeUndefined();
   const { comparison, report } = setup(3, [4n]);
-  comparison.maybeBeginRound(0);
+  comparison.maybeBegin(0);
   // The learner is checked but has no vote. 9 is not a member.
   expect([report(1n, a), report(4n, b), report(9n, b)]).toEqual([[], [], []]);
   expect(report(2n, a)).toEqual([4n]);
@@ -59,47 +59,46 @@ test('D6: a mismatch requires a majority of voters, to which learners and non-me
 
 test('D6: reports for another index, entry term or leader term are ignored', () => {
   const { raft, comparison, report } = setup(3);
-  comparison.maybeBeginRound(0);
+  comparison.maybeBegin(0);
   expect([report(2n, b, 9), report(3n, b, 10, 1), report(2n, b), report(1n, a)]).toEqual([[], [], [], []]);
   raft.term = 4;
-  expect(comparison.maybeBeginRound(1)).toBe(10);
+  expect(comparison.maybeBegin(1)).toBe(10);
   expect([report(3n, b), report(1n, a)]).toEqual([[], []]);
   raft.role = 'follower';
-  expect(comparison.maybeBeginRound(2)).toBeUndefined();
+  expect(comparison.maybeBegin(2)).toBeUndefined();
   expect(report(2n, b)).toEqual([]);
 });
 
 test('digests are compared at the start of a term, often after new entries or missing reports, and rarely when idle', () => {
   const { raft, comparison, report } = setup(3);
   raft.ownTermCommitted = false;
-  expect(comparison.maybeBeginRound(0)).toBeUndefined();
+  expect(comparison.maybeBegin(0)).toBeUndefined();
   raft.ownTermCommitted = true;
-  expect([comparison.maybeBeginRound(100), comparison.maybeBeginRound(200)]).toEqual([10, undefined]);
+  expect([comparison.maybeBegin(100), comparison.maybeBegin(200)]).toEqual([10, undefined]);
   report(1n, a);
   report(2n, a);
   // Member 3 has not reported.
-  expect([
-    comparison.maybeBeginRound(99 + digestCompareEveryMs),
-    comparison.maybeBeginRound(100 + digestCompareEveryMs),
-  ]).toEqual([undefined, 10]);
+  expect([comparison.maybeBegin(99 + digestCompareEveryMs), comparison.maybeBegin(100 + digestCompareEveryMs)]).toEqual(
+    [undefined, 10],
+  );
   for (const member of [1n, 2n, 3n]) report(member, a);
-  expect(comparison.maybeBeginRound(99 + digestCompareEveryMs + digestCompareIdleMs)).toBeUndefined();
+  expect(comparison.maybeBegin(99 + digestCompareEveryMs + digestCompareIdleMs)).toBeUndefined();
   raft.lastIndex = 11;
-  expect(comparison.maybeBeginRound(99 + digestCompareEveryMs + digestCompareIdleMs)).toBe(11);
-  expect(setup(1).comparison.maybeBeginRound(0)).toBeUndefined();
+  expect(comparison.maybeBegin(99 + digestCompareEveryMs + digestCompareIdleMs)).toBe(11);
+  expect(setup(1).comparison.maybeBegin(0)).toBeUndefined();
 });
 
 test('D6: a slow voter can settle a dispute, and a mismatch is soon followed by another round', () => {
   const { comparison, report } = setup(3);
-  comparison.maybeBeginRound(0);
+  comparison.maybeBegin(0);
   expect([report(1n, a), report(2n, b)]).toEqual([[], []]);
   expect(comparison.takeDispute(compareRetryMs)).toBeDefined();
-  expect(comparison.maybeBeginRound(digestCompareEveryMs - 1)).toBeUndefined();
+  expect(comparison.maybeBegin(digestCompareEveryMs - 1)).toBeUndefined();
   expect(report(3n, a)).toEqual([2n]);
-  expect(comparison.maybeBeginRound(digestCompareEveryMs)).toBe(10);
+  expect(comparison.maybeBegin(digestCompareEveryMs)).toBe(10);
   expect([report(1n, a), report(2n, b), report(3n, a)]).toEqual([[], [], [2n]]);
   const retryMs = digestCompareEveryMs + compareRetryMs;
-  expect([comparison.maybeBeginRound(retryMs - 1), comparison.maybeBeginRound(retryMs)]).toEqual([undefined, 10]);
+  expect([comparison.maybeBegin(retryMs - 1), comparison.maybeBegin(retryMs)]).toEqual([undefined, 10]);
 });
 
 const discarded = { needsSnapshot: true, isHealthy: false, stream: 'wanted' } as const;
@@ -115,7 +114,7 @@ test.each([
   ['the dissenter has only fallen behind', false, behind, behind, down],
 ])('D6: in a dispute where %s, a snapshot may be sent: %s', (_, maySend, ...[second, fourth, fifth]) => {
   const { raft, comparison, report } = setup(5);
-  comparison.maybeBeginRound(0);
+  comparison.maybeBegin(0);
   expect([report(2n, b), report(3n, a), report(1n, a)]).toEqual([[], [], []]);
   raft.followers = [second, {}, fourth, fifth].map((each, i) => ({ member: BigInt(i + 2), ...healthy, ...each }));
   expect(comparison.maySendSnapshot(unverifiedSnapshotDelayMs)).toBe(maySend);
@@ -123,9 +122,9 @@ test.each([
 
 test('D6: a dissenter is remembered if it is late in the next round', () => {
   const { raft, comparison, report } = setup(3);
-  comparison.maybeBeginRound(0);
+  comparison.maybeBegin(0);
   expect([report(1n, a), report(2n, b)]).toEqual([[], []]);
-  comparison.maybeBeginRound(digestCompareEveryMs);
+  comparison.maybeBegin(digestCompareEveryMs);
   expect([report(1n, a), report(3n, c)]).toEqual([[], []]);
   raft.followers = [
     { member: 2n, ...healthy, ...down },
@@ -137,7 +136,7 @@ test('D6: a dissenter is remembered if it is late in the next round', () => {
 test('D6: snapshots are allowed after a majority agrees or a timeout without reports, but not while digests differ', () => {
   const { comparison, report } = setup(3);
   expect(comparison.maySendSnapshot(0)).toBe(false);
-  comparison.maybeBeginRound(0);
+  comparison.maybeBegin(0);
   expect([
     comparison.maySendSnapshot(unverifiedSnapshotDelayMs - 1),
     comparison.maySendSnapshot(unverifiedSnapshotDelayMs),
@@ -148,7 +147,7 @@ test('D6: snapshots are allowed after a majority agrees or a timeout without rep
   report(3n, a);
   expect(comparison.maySendSnapshot(unverifiedSnapshotDelayMs)).toBe(true);
   const agreed = setup(3);
-  agreed.comparison.maybeBeginRound(0);
+  agreed.comparison.maybeBegin(0);
   agreed.report(1n, a);
   agreed.report(2n, a);
   expect(agreed.comparison.maySendSnapshot(1)).toBe(true);
