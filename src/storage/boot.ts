@@ -3,7 +3,9 @@
  * counter. A lost backend is rebuilt from the WAL if that begins at index 1, and otherwise from a peer. A damaged WAL
  * or identity, or data from a newer release, fails the start with an error that names the file. A failure before step 5
  * leaves the directory unchanged.
- * Invariants: S2, S3, S6, S7, R13, R11, D5.
+ * Invariants: S2 (corrupt data is never used), S3 (corrupt members are repaired or stop), S6 (wrong data directories
+ * are rejected), S7 (data is kept until durably replaced), R13 (no participation after data loss), R11 (atomic snapshot
+ * installation), D5 (formats are declared before use).
  */
 
 import { randomInt } from 'node:crypto';

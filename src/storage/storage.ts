@@ -1,7 +1,10 @@
 /**
  * The durable state of a member. Requests are served from memory; storage exists so that the member can rebuild that
  * memory after a restart, and so that it keeps its promises to Raft.
- * Invariants: D3, D5, R10, R11, R13, S1, S2, S4, S7, S10.
+ * Invariants: D3 (replay is idempotent), D5 (formats are declared before use), R10 (quorums use the latest
+ * configuration), R11 (atomic snapshot installation), R13 (no participation after data loss), S1 (acknowledged writes
+ * survive power loss), S2 (corrupt data is never used), S4 (failed syncs are never acknowledged), S7 (data is kept
+ * until durably replaced), S10 (safe disk repair from memory).
  *
  * As in etcd, there are two parts:
  * - The write-ahead log (`wal/`) holds Raft's entries and hard state. A write is synced before it is acknowledged (S1).

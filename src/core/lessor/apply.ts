@@ -1,7 +1,8 @@
 /**
  * Applies the lease commands: grant, revoke, expire, checkpoint and clear. The last three come from the primary, and
  * skip any lease whose stamp has changed since they were proposed.
- * Invariants: L2, L5, L6, L8, L10.
+ * Invariants: L2 (ended leases stay ended), L5 (revokes delete keys atomically), L6 (checkpoints never add lease time),
+ * L8 (outdated lease commands are ignored), L10 (unique lease IDs).
  */
 import { assert } from '../../base/assert.ts';
 import { NO_SLOT } from '../../base/collections/id-table.ts';

@@ -27,7 +27,8 @@
  * primary's commands carry the stamp, so a stale command cannot affect a later version.
  *
  * See docs/internals/lease-protocol.md.
- * Invariants: L5, L6, L8, L9, L10.
+ * Invariants: L5 (revokes delete keys atomically), L6 (checkpoints never add lease time), L8 (outdated lease commands
+ * are ignored), L9 (the last put determines the lease), L10 (unique lease IDs).
  */
 import { assert } from '../../base/assert.ts';
 import { toBytes } from '../../base/bytes.ts';

@@ -250,12 +250,13 @@ export class Node {
       if (this.#skips.advance(this.#machine, this.#clock.hostMs, this.#proposer.isLockWaiting)) {
         this.#proposer.propose(leaderTerm, this.#leaderTasks, nowMs);
       }
-      // The leader checks the quota, so it must not learn of a delete after the client does.
+      // A client that frees space through a follower can have its response before the leader has committed the delete.
+      // Near the quota, the leader would then reject its next write for lack of that space. So it commits first.
       if (this.space.isNearQuota) this.raft.requireLeaderCommit();
     }
     this.#proposer.membershipChanges.advance(this.#machine);
-    // Installing a snapshot requires that no WAL write is in flight. Under steady load, that holds only here, before
-    // `takeReady`.
+    // A snapshot can be installed only while no WAL write is in flight. Under steady load, `takeReady` starts the next
+    // write in the turn in which the last one ends, so this is the only moment between the two.
     this.#installer.proceed(this.#machine, this.#backendWriter.writing);
   }
 
@@ -439,7 +440,8 @@ export class Node {
         this.#handleDecoded(this.#decoder.decode(message));
         break;
       case 'forwardQueries':
-        // The sender authorizes its queries, but may have missed that authentication was enabled (A1).
+        // A follower authorizes its queries by its own state. One that gets no entries may have missed that
+        // authentication was enabled, and would let anyone renew a lease. So its queries are dropped (A1).
         if (this.#machine.users.enabled && this.raft.isReplicationPaused(message.from)) break;
         this.#syncLeadership(nowMs);
         this.#leaderTasks.receiveQueries(message, this.#ports);
@@ -495,7 +497,10 @@ export class Node {
     this.#leaseResponder.sendUnavailable(this.#leaderTasks.syncRole(), this.raft.term, nowMs);
   }
 
-  /** Sends the primary's responses, checking role and term immediately before. An entry may be partly applied (L19). */
+  /**
+   * Sends the primary's responses, even while an entry is partly applied (L19). A deposed leader must not acknowledge a
+   * renewal, so the role is checked again immediately before (L3).
+   */
   #respondToLeaseQueries(nowMs: ActiveTime): void {
     this.#syncRole(nowMs);
     this.#leaderTasks.appliedTo(this.#machine.appliedIndex);

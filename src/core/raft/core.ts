@@ -51,13 +51,19 @@ export interface Leadership {
   readonly followers: Map<MemberId, Progress>;
   /** The index of the first entry of this term. No round begins until it is committed (R12). */
   readonly termStart: Index;
-  /** The last entry that the leader must commit first: its term's first, a configuration, or one the node chose. */
+  /**
+   * Followers may not commit by themselves until the leader has committed this entry (`follower-commit.ts`). It is the
+   * first of its term, a configuration, or one of which the node must learn before any client does.
+   */
   leaderCommitIndex: Index;
   /** The highest index announced as durable, up to which a follower may have committed (`follower-commit.ts`). */
   announced: Index;
   /** Ticks since the election. */
   ticks: number;
-  /** The last two samples of the last index, taken every `electionTicks`. A follower with the older one is in sync. */
+  /**
+   * Under load, no follower ever has the newest entry, so that cannot be the test for having caught up. These are the
+   * last index at the two latest multiples of `electionTicks`, and a follower that has reached the older is in sync.
+   */
   syncGoals: readonly [Index, Index];
   heartbeatElapsed: number;
   uncommittedBytes: number;
@@ -160,7 +166,10 @@ export class Core {
   leadership: Leadership | undefined = undefined;
   readonly tickets = new ReadTickets();
 
-  /** Versions of the term and vote: current, written, and synced. #hardDurable <= #hardWritten <= #hardVersion. */
+  /**
+   * A member that restarts must not contradict what it has sent, so a message waits until the term and vote behind it
+   * are on disk (R6). These count the changes of that pair: all, those in a write, and those that are synced.
+   */
   #hardVersion = 0;
   #hardWritten = 0;
   #hardDurable = 0;

@@ -3,7 +3,9 @@
  * §3.6.1, §9.6). A follower with an active leader ignores vote requests (§4.2.3), except during a leadership transfer.
  * A candidate requests and counts votes only once its own vote is durable. A broken connection to the leader starts a
  * pre-vote immediately (docs/decisions/0025).
- * Invariants: R1, R4, R6, R10, V1, V5, V11.
+ * Invariants: R1 (one leader per term), R4 (leaders have all committed entries), R6 (persist before sending),
+ * R10 (quorums use the latest configuration), V1 (a quorum elects a leader), V5 (simultaneous candidates do not block
+ * an election), V11 (quick failover after a broken connection).
  */
 
 import type { Core } from './core.ts';

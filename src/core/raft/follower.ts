@@ -4,7 +4,8 @@
  * dropped and reported (`conflict.ts`).
  *
  * Responses echo `round`, by which the leader confirms reads (`read-index.ts`).
- * Invariants: R3, R5, R6, R7, R9, R17.
+ * Invariants: R3 (log matching), R5 (members apply identical entries), R6 (persist before sending), R7 (committed
+ * entries are durable), R9 (replication never regresses), R17 (conflicting histories are kept apart).
  */
 
 import { findAppendConflict } from './conflict.ts';

@@ -1,7 +1,10 @@
 /**
  * Checks the Raft state at every `takeReady`, also in production. A failure indicates a bug: the process exits and
  * recovers from its log. Only what a single member can observe is checked.
- * Invariants: R1, R3, R6, R7, R8, R9, R10, R11, R15, S1.
+ * Invariants: R1 (one leader per term), R3 (log matching), R6 (persist before sending), R7 (committed entries are
+ * durable), R8 (only entries of the current term are counted), R9 (replication never regresses), R10 (quorums use the
+ * latest configuration), R11 (atomic snapshot installation), R15 (one voter change at a time), S1 (acknowledged writes
+ * survive power loss).
  */
 import { assert } from '../../base/assert.ts';
 import type { Core } from './core.ts';

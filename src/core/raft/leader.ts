@@ -4,7 +4,10 @@
  * itself only up to its last durable entry. Only entries of the current term are committed by counting replicas; older
  * ones are committed with them (Raft thesis §3.6.2).
  *
- * Invariants: R2, R7, R8, R9, R10, R12, R14, R15, R17, V2.
+ * Invariants: R2 (a leader never overwrites its entries), R7 (committed entries are durable), R8 (only entries of the
+ * current term are counted), R9 (replication never regresses), R10 (quorums use the latest configuration), R12 (a
+ * quorum confirms linearizable reads), R14 (no commands during leadership transfer), R15 (one voter change at a time),
+ * R17 (conflicting histories are kept apart), V2 (members converge).
  */
 import { assert } from '../../base/assert.ts';
 import { appendBytesMax, uncommittedBytesMax } from '../../base/limits.ts';
@@ -122,8 +125,8 @@ export function handleAppendReply(core: Core, leadership: Leadership, message: A
   receiveAck(core, message.from, message.round);
   if (!message.accepted) {
     const probeIndex = core.log.findConflictByTerm(message.hintIndex, message.hintTerm);
-    // Resend the last entry that seems to match, unless it is compacted, so that the follower can compare its contents
-    // (R17).
+    // After a loss of data, two different entries can have the same index and term. So the last entry that seems to
+    // match is sent again, unless it is compacted, and the follower compares its contents (R17).
     progress.maybeDecrTo(message.match, probeIndex > core.log.base.index ? probeIndex : probeIndex + 1);
     return;
   }
@@ -159,9 +162,9 @@ export function handleHeartbeatReply(core: Core, leadership: Leadership, message
 }
 
 /**
- * Returns a follower to probing, because the messages in flight were lost with the connection. A probe is repeated at
- * the same index. The match index may still be 0, and starting there would replace the follower's log with a snapshot
- * without ever comparing it (R17).
+ * Returns a follower to probing, because the messages in flight were lost with the connection. Normally that begins
+ * after its match index. But if it was still being probed, that index may be 0, and beginning there would replace its
+ * log with a snapshot without ever comparing it (R17). So that probe is repeated instead.
  */
 export function handleFollowerUnreachable(leadership: Leadership, member: MemberId): void {
   const progress = leadership.followers.get(member);

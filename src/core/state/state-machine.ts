@@ -12,7 +12,10 @@
  *
  * Long operations run in steps, so that a large txn or range does not block heartbeats.
  *
- * Invariants: L2, L5, L6, L8, L10, L13, K2, K6, D1, D3, S2, S5.
+ * Invariants: L2 (ended leases stay ended), L5 (revokes delete keys atomically), L6 (checkpoints never add lease time),
+ * L8 (outdated lease commands are ignored), L10 (unique lease IDs), L13 (expiry applies only in its term), K2 (one
+ * revision per modifying command), K6 (exact reads at retained revisions), D1 (replicas have identical state),
+ * D3 (replay is idempotent), S2 (corrupt data is never used), S5 (growth stops before space runs out).
  */
 
 import { assert } from '../../base/assert.ts';

@@ -1,7 +1,8 @@
 /**
  * Recovers a log from the contents of its segment files. It distinguishes a torn last write from damage, and finds
  * where writing continues. The caller does all I/O.
- * Invariants: S1, S2, S6, R6, R13.
+ * Invariants: S1 (acknowledged writes survive power loss), S2 (corrupt data is never used), S6 (wrong data directories
+ * are rejected), R6 (persist before sending), R13 (no participation after data loss).
  *
  * A group is written to its own pages, and only after the previous group is synced, so only the last group can be torn.
  * An invalid group that is followed by a valid one or by a used segment is damage, as is any inconsistency. An invalid

@@ -1,6 +1,9 @@
 /**
  * The file-based WAL. `WalTail` plans each write's steps (file operations). This class runs them, and manages the open
- * segment files. After a write fails, all later ones fail too. Invariants: S1, S2, S4, S5, R6, R13.
+ * segment files. After a write fails, all later ones fail too.
+ * Invariants: S1 (acknowledged writes survive power loss), S2 (corrupt data is never used), S4 (failed syncs are never
+ * acknowledged), S5 (growth stops before space runs out), R6 (persist before sending), R13 (no participation after data
+ * loss).
  *
  * The spare is the next segment, preallocated in the background so that a rollover costs only two syncs. It also
  * reserves disk space. If it cannot be allocated, `spaceLow` is set and `onSpaceLow` is called, so that the node

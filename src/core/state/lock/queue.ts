@@ -6,7 +6,9 @@
  *
  * Keys join only at the end, so a later owner has a greater token. A former owner's write therefore fails, both in a
  * txn that compares its token and at a resource that has seen a greater one. A wait succeeds only if one state has the
- * waiter's key and no older key. Proclaiming and resigning require the token. Invariants: F1, F2, F3, F4, F5, F10.
+ * waiter's key and no older key. Proclaiming and resigning require the token.
+ * Invariants: F1 (fencing tokens increase), F2 (a guarded write fails once the lock is lost), F3 (one owner per lock),
+ * F4 (stale tokens are rejected), F5 (former election leaders cannot proclaim), F10 (cleanup releases no lock).
  */
 import { assert } from '../../../base/assert.ts';
 import { emptyBytes, toBytes } from '../../../base/bytes.ts';
