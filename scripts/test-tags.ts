@@ -37,6 +37,7 @@ export const replayablePrefixes: readonly string[] = [
   'conformance/lessor.',
   'core/',
   'docs/reference.',
+  'docs/tour.',
   'fuzz/',
   'model/',
   'mutants/',
