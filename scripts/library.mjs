@@ -22,6 +22,12 @@ const entries = {
 };
 
 /**
+ * esbuild's options for the server's code. It loads the packages that parse input from `node_modules`, where
+ * `npm update` can patch them. It embeds prom-client and msgpackr's encoder, which would load 100 files.
+ */
+export const serverPackages = { packages: 'bundle', external: ['@grpc/grpc-js', 'level', 'protobufjs', 'yaml'] };
+
+/**
  * An ES module bundle has no `require`, but gRPC and other CommonJS dependencies need it for Node's built-in modules.
  * esbuild falls back to a global `require`, so this function defines one while the library loads.
  */
@@ -127,6 +133,7 @@ function threadProgramFromFile() {
 function buildTestCluster(options) {
   return build({
     ...options,
+    ...serverPackages,
     entryPoints: [`src/${entries.testing}.ts`],
     // Its only use there is `createRequire`, which also accepts a path.
     define: { 'import.meta.url': '__filename' },

@@ -1,16 +1,16 @@
 /**
- * Bundles the programs into `dist/programs`, because loading hundreds of modules is much slower. The server loads its
- * dependencies from `node_modules`, where `npm update` can patch them. Also builds the console and the library.
+ * Bundles the programs into `dist/programs`, because loading hundreds of modules is much slower. Also builds the
+ * console and the library.
  *
  * The bundles are not minified, so stack traces name functions and point to readable code. In a clone,
  * `node --enable-source-maps` maps them to the sources.
  */
-import { copyFileSync, rmSync, writeFileSync } from 'node:fs';
+import { copyFileSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
-import { buildLibrary } from './library.mjs';
+import { buildLibrary, serverPackages } from './library.mjs';
 import { embeddedLicenses } from './licenses.mjs';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
@@ -45,20 +45,35 @@ const programOptions = {
   define: { 'import.meta.url': 'programUrl' },
   // The banner precedes esbuild's own `use strict` and disables it, so it must repeat the directive.
   banner: { js: `'use strict'; ${urlShim} ${cachedGlobals}` },
-  packages: 'external',
+  metafile: true,
   // With `require`, Node need not start its ES module loader.
   supported: { 'dynamic-import': false },
-  plugins: [loadLazily(lazyPackages)],
+  plugins: [loadLazily(lazyPackages), sharedCodeCache()],
 };
 
 // Remove the bundles and source maps of earlier builds.
 rmSync(join(dist, 'programs'), { recursive: true, force: true });
-const [consoleInputs, toolInputs] = await Promise.all([
+const [consoleInputs, toolInputs, serverInputs] = await Promise.all([
   buildConsole(),
   buildTools(),
+  buildServer(),
   build({ ...common, bundle: false, entryPoints: ['src/bin/*.ts'], outdir: 'dist/bin' }),
-  build({
+  buildLibrary(common),
+]);
+const inputs = [...consoleInputs, ...toolInputs, ...serverInputs];
+writeFileSync(join(dist, 'THIRD-PARTY-LICENSES.txt'), embeddedLicenses(root, inputs));
+for (const name of ['leasehold', 'leasectl']) escapeNonAscii(join(dist, 'programs', `${name}.cjs`));
+writeFileSync(join(dist, 'bin', 'package.json'), '{ "type": "commonjs" }\n');
+copyFileSync(join(root, 'src/bin/check-node.cjs'), join(dist, 'bin/check-node.cjs'));
+// For cluster/three-nodes/install-package.sh. npm packs no package-lock.json, and a shrinkwrap file would also bind
+// users of the library.
+copyFileSync(join(root, 'package-lock.json'), join(dist, 'lockfile.json'));
+
+/** Also builds the small programs that others start. */
+async function buildServer() {
+  const { metafile } = await build({
     ...programOptions,
+    ...serverPackages,
     entryPoints: {
       leasehold: 'src/bin/main/leasehold.ts',
       'lock-supervisor': 'src/tools/cli/lock/supervisor-process.ts',
@@ -66,15 +81,18 @@ const [consoleInputs, toolInputs] = await Promise.all([
       'chaos-probe': 'cluster/chaos/application/probe-process.ts',
     },
     plugins: [...programOptions.plugins, clientFromLibrary()],
-  }),
-  buildLibrary(common),
-]);
-writeFileSync(join(dist, 'THIRD-PARTY-LICENSES.txt'), embeddedLicenses(root, [...consoleInputs, ...toolInputs]));
-writeFileSync(join(dist, 'bin', 'package.json'), '{ "type": "commonjs" }\n');
-copyFileSync(join(root, 'src/bin/check-node.cjs'), join(dist, 'bin/check-node.cjs'));
-// For cluster/three-nodes/install-package.sh. npm packs no package-lock.json, and a shrinkwrap file would also bind
-// users of the library.
-copyFileSync(join(root, 'package-lock.json'), join(dist, 'lockfile.json'));
+  });
+  return Object.keys(metafile.inputs);
+}
+
+/**
+ * V8 keeps a program's text in memory, and needs two bytes for every character if one of them does not fit in a byte.
+ * esbuild leaves such characters in comments and regular expressions.
+ */
+function escapeNonAscii(path) {
+  const toEscape = (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`;
+  writeFileSync(path, readFileSync(path, 'utf8').replace(/[\u0080-\uffff]/g, toEscape));
+}
 
 /**
  * The command-line tools embed their dependencies: loading gRPC file by file adds about 60 % to the CPU time of
@@ -84,10 +102,8 @@ async function buildTools() {
   const { metafile } = await build({
     ...programOptions,
     entryPoints: { leasectl: 'src/bin/main/leasectl.ts', cluster: 'cluster/launcher/program.ts' },
-    packages: 'bundle',
     // grpc-js loads proto-loader only for services that the tools never use.
     external: ['yaml', 'msgpackr', '@grpc/proto-loader'],
-    metafile: true,
   });
   return Object.keys(metafile.inputs);
 }
@@ -143,6 +159,16 @@ function loadLazily(packages) {
           resolveDir: root,
         };
       });
+    },
+  };
+}
+
+/** A program saves its code through the same instance of the module that has loaded it. */
+function sharedCodeCache() {
+  return {
+    name: 'shared code cache',
+    setup({ onResolve }) {
+      onResolve({ filter: /\/code-cache\.ts$/ }, () => ({ path: '../bin/code-cache.js', external: true }));
     },
   };
 }

@@ -107,6 +107,7 @@ if (fullPath !== undefined) {
 
 if (corruptPath !== undefined) {
   // The bundle exports nothing, so append an export. It applies no entry before the event loop runs.
+  process.env.NODE_DISABLE_COMPILE_CACHE = '1';
   const { _compile: compile } = Module.prototype;
   Module.prototype._compile = function (source, file, ...rest) {
     if (!file.endsWith('leasehold.cjs')) return compile.call(this, source, file, ...rest);

@@ -7,11 +7,5 @@ require('./check-node.cjs');
 const namesSecret = /^(user$|--[\w-]*(user|password|token)(=|$))|"client"/;
 if (process.argv.some((word) => namesSecret.test(word))) process.title = 'leasectl';
 
-// Compiling the program takes a third of a short command. The cache is executed, so it lies in the home folder of the
-// account itself, which `sudo -E` does not change.
-try {
-  require('node:module').enableCompileCache(`${require('node:os').userInfo().homedir}/.cache/leasehold`);
-} catch {
-  // The account has no home folder.
-}
-require('../programs/leasectl.cjs');
+const { runWithCodeCache } = require('./code-cache.js');
+if (!runWithCodeCache(require.resolve('../programs/leasectl.cjs'))) require('../programs/leasectl.cjs');

@@ -8,4 +8,5 @@
 require('./check-node.cjs');
 // An empty value would leave a single thread.
 if (!process.env['UV_THREADPOOL_SIZE']) process.env['UV_THREADPOOL_SIZE'] = '8';
-require('../programs/leasehold.cjs');
+const { runWithCodeCache } = require('./code-cache.js');
+if (!runWithCodeCache(require.resolve('../programs/leasehold.cjs'))) require('../programs/leasehold.cjs');

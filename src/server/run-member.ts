@@ -5,6 +5,7 @@
 
 import { addAbortListener } from 'node:events';
 import { setImmediate as nextIteration } from 'node:timers/promises';
+import { requestGc } from '../base/gc.ts';
 import { Scheduler } from '../platform/scheduler.ts';
 import { bootMember } from '../storage/boot.ts';
 import { DataDirError, fileSystemError, isSyscallError } from '../storage/datadir/error.ts';
@@ -34,7 +35,6 @@ import { RecentLines } from './log/recent-lines.ts';
 import { loadCredentials } from './network/credentials.ts';
 import { openPeerPort } from './network/peer-port.ts';
 import { exitImmediately } from './process/exit.ts';
-import { setCompilerFlags, setMemoryFlags } from './process/v8-flags.ts';
 import { RunningMember, type RunningMemberDeps } from './running-member.ts';
 import { StartupError } from './startup-error.ts';
 
@@ -56,7 +56,12 @@ export async function runMember(
   try {
     const scheduler = new Scheduler();
     const credentials = await loadCredentials(config, log.child('tls'), scheduler);
-    const onReady: StartOptions['ready'] = (...args) => void recordServing(config, log).then(() => ready(...args));
+    const onReady: StartOptions['ready'] = (...args) =>
+      void recordServing(config, log).then(() => {
+        ready(...args);
+        // The WAL was read into buffers of 32 MiB or more, which an idle member would keep for half a minute.
+        requestGc();
+      });
     const options = { config, log, recentLines, ready: onReady, credentials, scheduler };
     const result = await startAndServe(options, stop).finally(() => credentials.close());
     return result === 'stopped' ? 0 : 1;
@@ -168,8 +173,6 @@ async function loadMember(
     await booted.storage.close();
     stop.throwIfAborted();
   }
-  setMemoryFlags();
-  setCompilerFlags();
   checkCanParticipate(paths.root, booted);
   checkName(paths.root, config.name, booted);
   const file = options.credentials.currentFile();

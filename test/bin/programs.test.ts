@@ -2,6 +2,7 @@
  * The bundled programs.
  * @module-tag slow
  */
+import { isAscii } from 'node:buffer';
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { cpSync, readFileSync, symlinkSync } from 'node:fs';
@@ -34,20 +35,24 @@ const flagLoggingScript = (program: string, label: string): string => `const set
   };
   require('./dist/bin/${program}.js');`;
 
-test('the server embeds no package, and each package in the tools has its licence', () => {
+test('the server embeds no package that parses input, and each embedded package has its licence', () => {
   const read = (file) => readFileSync(join(root, 'dist', file), 'utf8');
   const embedded = (name) =>
     [...read(`programs/${name}.cjs`).matchAll(/^\/\/ \S*node_modules\/((?:@[^/]+\/)?[^/]+)/gm)].map(
       (match) => match[1],
     );
-  expect(['leasehold', 'lock-supervisor'].flatMap(embedded)).toEqual([]);
+  const promClient = ['prom-client', '@opentelemetry/api', 'tdigest', 'bintrees'];
+  expect(new Set(embedded('leasehold'))).toEqual(new Set([...promClient, 'msgpackr']));
+  expect(embedded('lock-supervisor')).toEqual([]);
   expect(embedded('leasectl')).toContain('protobufjs');
   const licenses = read('THIRD-PARTY-LICENSES.txt');
-  for (const name of new Set(['leasectl', 'cluster'].flatMap(embedded))) expect(licenses).toContain(`===== ${name} `);
+  for (const name of new Set(['leasehold', 'leasectl', 'cluster'].flatMap(embedded))) {
+    expect(licenses).toContain(`===== ${name} `);
+  }
   expect(licenses).toContain(read('../node_modules/protobufjs/LICENSE'));
 });
 
-test("a member sets V8's flags once its state is loaded", async () => {
+test("a member sets V8's flags at the end of its startup", async () => {
   cpSync(join(root, 'dist/programs/leasehold.cjs'), join(programs, 'leasehold.cjs'));
   symlinkSync(join(root, 'node_modules'), join(home, 'node_modules'), 'junction');
   cpSync(join(root, 'package.json'), join(home, 'package.json'));
@@ -63,13 +68,17 @@ test("a member sets V8's flags once its state is loaded", async () => {
   let lines = '';
   for await (const chunk of member.stderr) {
     lines += chunk;
-    if (lines.includes('ready to serve')) break;
+    if (lines.includes('ready to serve') && lines.includes('--no-flush-bytecode')) break;
   }
   member.kill('SIGKILL');
   await exited;
   expect(lines).toContain('ready to serve');
   expect(lines).toContain('loaded --no-flush-bytecode');
   expect(lines).not.toContain('early --');
+});
+
+test.each(['leasehold', 'leasectl'])('%s is ASCII, so that V8 needs one byte for each character', (name) => {
+  expect(isAscii(readFileSync(join(root, `dist/programs/${name}.cjs`)))).toBe(true);
 });
 
 test.each([

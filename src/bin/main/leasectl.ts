@@ -12,6 +12,7 @@ import { isUnderNohup } from '../../platform/hangup.ts';
 import { stopSignals } from '../../platform/process-tree.ts';
 import { exitCodes } from '../../tools/cli/exit.ts';
 import { leasectl } from '../../tools/cli/leasectl.ts';
+import { saveCodeCache } from '../code-cache.ts';
 
 keepPipesBlocking();
 const interrupt = new AbortController();
@@ -31,11 +32,21 @@ let hasReadLines = false;
 const closeGraceMs = 100;
 /** How long output may wait for its reader after an interrupt. */
 const interruptedFlushMs = 1_000;
+/** A longer command saves its compiled code after this time, because V8 later discards code that no longer runs. */
+const startupMsMax = 3_000;
 const ctrlC = '\u0003';
 const backspaceKeys = ['\u007f', '\b'];
 
 async function main(): Promise<void> {
+  let commandName = 'help';
+  let isStarting = true;
+  const endStartup = (use: string): void => {
+    if (isStarting) saveCodeCache(use);
+    isStarting = false;
+  };
+  setTimeout(() => endStartup(commandName), startupMsMax).unref();
   const code = await leasectl(process.argv.slice(2), {
+    onCommand: (name) => (commandName = name),
     env: process.env,
     sink: { out: writeOutput, flush, err: (text) => void process.stderr.write(text) },
     interrupted: interrupt.signal,
@@ -52,6 +63,7 @@ async function main(): Promise<void> {
     flush().then(() => true),
     interrupted.then(() => sleep(interruptedFlushMs, false)),
   ]);
+  if (receivedSignal === undefined) endStartup(code === exitCodes.ok ? commandName : 'error');
   // Only a signal ends a process whose write is blocked.
   if (receivedSignal !== undefined && !isFlushed) {
     process.removeAllListeners(receivedSignal).kill(process.pid, receivedSignal);

@@ -13,10 +13,14 @@ import { runInit } from '../../server/init.ts';
 import { createLogger, type Logger } from '../../server/log/logger.ts';
 import { exitProcess } from '../../server/process/exit.ts';
 import { createNotifier } from '../../server/process/systemd.ts';
-import { setMemoryFlags } from '../../server/process/v8-flags.ts';
+import { setCompilerFlags, setMemoryFlags } from '../../server/process/v8-flags.ts';
 import { runRestore } from '../../server/restore/restore.ts';
 import { runMember } from '../../server/run-member.ts';
 import { openFilesWarning } from '../../transport/socket/open-files.ts';
+import { saveCodeCache } from '../code-cache.ts';
+
+/** A member that is not ready after this time is loading a large state, or waiting for its peers. */
+const startupMsMax = 3_000;
 
 // All files of this process are private to its owner, including LevelDB's.
 process.umask(0o077);
@@ -51,13 +55,26 @@ async function serve(config: MemberConfig): Promise<void> {
   for (const warning of [...config.warnings, limitWarning]) if (warning !== undefined) log.warn(warning);
   const notify = createNotifier(process.env, log);
   stop.signal.addEventListener('abort', () => notify('STOPPING=1'));
+  setTimeout(() => endStartup('waiting'), startupMsMax).unref();
   const code = await runMember(config, log, stop.signal, (clientUrls, confirmLeadership) => {
+    endStartup('ready');
     notify('READY=1');
     notifyApplication?.(clientUrls, confirmLeadership);
   });
   log.flush();
   // Everything is closed and synced. Pending work for disconnected callers would only keep the process alive.
   exitProcess(code);
+}
+
+let isStarting = true;
+
+/** V8's flags are set this late because cached code, ours and that of Node's own modules, needs their defaults. */
+function endStartup(outcome: 'ready' | 'waiting'): void {
+  if (!isStarting) return;
+  isStarting = false;
+  saveCodeCache(outcome);
+  setMemoryFlags();
+  setCompilerFlags();
 }
 
 function fail(message: string, exitCode: number): void {

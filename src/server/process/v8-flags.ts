@@ -1,4 +1,4 @@
-/** Sets V8's flags. Do so late in the startup, because the code cache of Node's built-in modules needs the defaults. */
+/** Sets V8's flags. Do so at the end of the startup, because cached code is valid only with the defaults. */
 import { setFlagsFromString } from 'node:v8';
 
 /** Other flags keep their defaults. Smaller semi-spaces and `--no-parallel-scavenge` do not shorten pauses. */

@@ -34,6 +34,8 @@ export interface Host
   extends Pick<Context, 'env' | 'sink' | 'interrupted' | 'input'>,
     Partial<Pick<Context, 'lines' | 'promptSecret' | 'trapStopSignals' | 'screenSize'>> {
   readonly resolveServers?: ResolveServers;
+  /** Called with the name of the command that is about to run. */
+  readonly onCommand?: (name: string) => void;
   /** Whether stdout and stderr are terminals. */
   readonly terminals?: { readonly out: boolean; readonly err: boolean };
   /** Width of the terminal, if there is one. */
@@ -46,8 +48,12 @@ export async function leasectl(argv: readonly string[], host: Host): Promise<num
   const clients: Client[] = [];
   try {
     const invocation = parseInvocation(argv, styleOf(host));
-    if (typeof invocation === 'string') sink.out(invocation);
-    else await runCommand(invocation.command, createContext(invocation, host, clients));
+    if (typeof invocation === 'string') {
+      sink.out(invocation);
+    } else {
+      host.onCommand?.(invocation.command.name);
+      await runCommand(invocation.command, createContext(invocation, host, clients));
+    }
     return exitCodes.ok;
   } catch (error) {
     if (!(error instanceof Exit || error instanceof LeaseError)) throw error;
