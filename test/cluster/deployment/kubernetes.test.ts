@@ -20,6 +20,37 @@ function documented(text) {
   return block.trimEnd().split('\n').slice(-2).join('\n');
 }
 
+/** Runs the container `mark-founded` of a pod's `spec` beside a member that begins to serve later. */
+async function expectMarkOnceServing({ sh, access }, spec, folder, isMarked) {
+  writeFileSync(join(folder, 'token'), (await sh(`kubectl create token ${spec.serviceAccountName}`)).trim());
+  writeFileSync(join(folder, 'ca.crt'), access.ca);
+  let [status, probes] = [503, 0];
+  const member = createServer((_, response) => response.writeHead(status).end(String(++probes))).listen(0, '127.0.0.1');
+  onTestFinished(() => member.close());
+  await once(member, 'listening');
+  const { command, env } = spec.containers[1];
+  const variables = env.map(({ name, value = '' }) => [
+    name,
+    value
+      .replace(/^\/etc\/leasehold\/\w+/, folder)
+      .replace('$(POD_NAMESPACE)', 'default')
+      .replace(':2381/', `:${member.address().port}/`),
+  ]);
+  const api = { KUBERNETES_SERVICE_HOST: '127.0.0.1', KUBERNETES_SERVICE_PORT: access.port };
+  const container = spawn(command[0], command.slice(1), {
+    env: { PATH: process.env['PATH'], ...api, ...Object.fromEntries(variables) },
+    stdio: ['ignore', 'ignore', 'inherit'],
+    detached: true,
+  });
+  onTestFinished(() => process.kill(-container.pid, 'SIGKILL'));
+  await until(() => probes >= 2);
+  expect(await isMarked()).toBe(false);
+  status = 200;
+  await until(isMarked, 'the marker', 30_000, 500);
+  container.kill('SIGTERM');
+  expect(await once(container, 'exit')).toEqual([0, null]);
+}
+
 test('the chart installs, schedules backups, resizes, and refuses unsafe upgrades', { timeout: 300_000 }, async ({
   skip,
 }) => {
@@ -123,14 +154,13 @@ test('once its member serves, a pod ends the right to found for all later pods',
 }) => {
   const missing = controlPlaneMissing();
   if (missing !== undefined) skip(missing);
-  const { sh, access } = await startControlPlane(onTestFinished);
+  const controlPlane = await startControlPlane(onTestFinished);
+  const { sh } = controlPlane;
   const folder = tempDir();
   const file = (name) => join(folder, name);
   const install = 'leasehold cluster/helm/leasehold --set members=0';
   await sh(`node dist/bin/leasehold.js init --peers=leasehold-0=localhost --out=${folder}; helm install ${install}`);
   const { spec } = JSON.parse(await sh('kubectl get statefulset leasehold -o json')).spec.template;
-  writeFileSync(file('token'), (await sh(`kubectl create token ${spec.serviceAccountName}`)).trim());
-  writeFileSync(file('ca.crt'), access.ca);
   /** Writes the ConfigMap's keys beside the cluster file, as a kubelet does. */
   const isMarked = async () => {
     const { name } = spec.volumes[0].projected.sources[1].configMap;
@@ -139,34 +169,30 @@ test('once its member serves, a pod ends the right to found for all later pods',
     return isMarkedFounded(file('member.json'), JSON.parse(readFileSync(file('member.json'), 'utf8')).member);
   };
 
-  let [status, probes] = [503, 0];
-  const member = createServer((_, response) => response.writeHead(status).end(String(++probes))).listen(0, '127.0.0.1');
-  onTestFinished(() => member.close());
-  await once(member, 'listening');
-  const { command, env } = spec.containers[1];
-  const variables = env.map(({ name, value = '' }) => [
-    name,
-    value
-      .replace(/^\/etc\/leasehold\/\w+/, folder)
-      .replace('$(POD_NAMESPACE)', 'default')
-      .replace(':2381/', `:${member.address().port}/`),
-  ]);
-  const api = { KUBERNETES_SERVICE_HOST: '127.0.0.1', KUBERNETES_SERVICE_PORT: access.port };
-  const container = spawn(command[0], command.slice(1), {
-    env: { PATH: process.env['PATH'], ...api, ...Object.fromEntries(variables) },
-    stdio: ['ignore', 'ignore', 'inherit'],
-    detached: true,
-  });
-  onTestFinished(() => process.kill(-container.pid, 'SIGKILL'));
-  await until(() => probes >= 2);
-  expect(await isMarked()).toBe(false);
-  status = 200;
-  await until(isMarked, 'the marker', 30_000, 500);
-  container.kill('SIGTERM');
-  expect(await once(container, 'exit')).toEqual([0, null]);
+  await expectMarkOnceServing(controlPlane, spec, folder, isMarked);
 
   await sh(`helm upgrade ${install},image=other; helm uninstall leasehold; helm install ${install}`);
   writeFileSync(file('member.json.founded'), '');
   expect(await isMarked()).toBe(true);
   await expect(sh(`kubectl --token=$(cat ${file('token')}) get secrets`)).rejects.toThrow('Forbidden');
+});
+
+test("with etcd's flags, members only join once the cluster has served, until the release is uninstalled", {
+  timeout: 300_000,
+}, async ({ skip }) => {
+  const missing = controlPlaneMissing();
+  if (missing !== undefined) skip(missing);
+  const controlPlane = await startControlPlane(onTestFinished);
+  const { sh } = controlPlane;
+  const install = 'leasehold cluster/helm/leasehold --set members=0,certificates=leasehold-members';
+  await sh(`helm install ${install}`);
+  const { spec } = JSON.parse(await sh('kubectl get statefulset leasehold -o json')).spec.template;
+  const variable = spec.containers[0].env.find(({ name }) => name === 'LEASEHOLD_INITIAL_CLUSTER_STATE');
+  const { name, key } = variable.valueFrom.configMapKeyRef;
+  const isMarked = async () => JSON.parse(await sh(`kubectl get configmap ${name} -o json`)).data?.[key] === 'existing';
+  await expectMarkOnceServing(controlPlane, spec, tempDir(), isMarked);
+  await sh(`helm upgrade ${install},image=other`);
+  expect(await isMarked()).toBe(true);
+  await sh(`helm uninstall leasehold; helm install ${install}`);
+  expect(await isMarked()).toBe(false);
 });
