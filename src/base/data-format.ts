@@ -48,7 +48,10 @@ export const baseDataFormat = 5;
 /** Required for the `bump` command, and for a restored backend. */
 export const bumpDataFormat = 6;
 
-/** Required once an operator has removed a member of a cluster that runs from a cluster file (docs/decisions/0073). */
+/**
+ * Required once an operator has removed a member of a cluster that runs from a cluster file
+ * (docs/internals/enrollment.md).
+ */
 export const removedNamesDataFormat = 7;
 
 /** Required for the commands `skip` and `recover` (docs/decisions/0053), and after `--force-new-cluster`. */

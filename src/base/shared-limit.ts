@@ -1,6 +1,7 @@
 /**
  * A limit that all clients share, such as the number of watchers. Near the limit it rejects heavy clients (those that
- * use much of it) and keeps the rest for light ones. It never revokes what a client has acquired (docs/decisions/0050).
+ * use much of it) and keeps the rest for light ones. It never revokes what a client has acquired
+ * (docs/internals/api.md#fair-admission).
  *
  * Each connection has an account, and accounts are grouped by user or address.
  * Invariants: V6 (pending work is bounded).

@@ -1,4 +1,4 @@
-/** `leasehold init` creates the two cluster files, and changes them later (docs/decisions/0073). */
+/** `leasehold init` creates the two cluster files, and changes them later (docs/internals/enrollment.md). */
 
 import { randomBytes } from 'node:crypto';
 import { existsSync } from 'node:fs';

@@ -33,7 +33,10 @@ export interface DamageReport {
   interruptedRepairs: number;
 }
 
-/** Damage to a running member's table can make LevelDB end the process with these signals (docs/decisions/0008). */
+/**
+ * Damage to a running member's table can make LevelDB end the process with these signals
+ * (docs/internals/storage.md#leveldbs-tables).
+ */
 const tableCrashSignals = ['SIGBUS', 'SIGABRT'];
 export const isTable = (name: string): boolean => name.endsWith('.ldb');
 

@@ -1,6 +1,6 @@
 /**
  * An RPC of `leasehold.v1.Batch/Call`. It carries one batch at a time, and stays open briefly for the next, because
- * starting an RPC costs more than a message does (docs/decisions/0071).
+ * starting an RPC costs more than a message does (docs/internals/client.md#calls).
  */
 import type { Clock, Timer } from '../clock.ts';
 import type { CallFailure } from '../errors.ts';

@@ -1,7 +1,8 @@
 /**
  * Sends the small calls that are made in one iteration of the event loop in a single message of
- * `leasehold.v1.Batch/Call` (docs/decisions/0071). An occasional lone call is sent as an RPC of its own, and so are all
- * calls until the server has shown that it has that service. Each call keeps its own result, timeout and signal.
+ * `leasehold.v1.Batch/Call` (docs/internals/client.md#calls). An occasional lone call is sent as an RPC of its own, and
+ * so are all calls until the server has shown that it has that service. Each call keeps its own result, timeout and
+ * signal.
  */
 
 import { AsyncResource } from 'node:async_hooks';

@@ -26,7 +26,7 @@
  * A *stamp* is a lease's version number, which changes when the id is granted or its checkpoint is cleared. The
  * primary's commands carry the stamp, so a stale command cannot affect a later version.
  *
- * See docs/internals/lease-protocol.md.
+ * See docs/internals/lessor.md.
  * Invariants: L5 (revokes delete keys atomically), L6 (checkpoints never add lease time), L8 (outdated lease commands
  * are ignored), L9 (the last put determines the lease), L10 (unique lease IDs).
  */

@@ -28,7 +28,7 @@ export interface NodeOptions extends Pick<PrimaryOptions, 'observeLag' | 'observ
   readonly limitsHistory?: boolean | undefined;
   /** The maximum number of learners (etcd's --max-learners). Defaults to 1. */
   readonly learnersMax?: number;
-  /** Whether the member runs from a cluster file (docs/decisions/0073). */
+  /** Whether the member runs from a cluster file (docs/internals/enrollment.md). */
   readonly hasClusterFile?: boolean | undefined;
   /** The Unix time, for revisions and jobs. Leases do not depend on it. */
   readonly wallMs?: (() => number) | undefined;

@@ -2,7 +2,7 @@
  * Leader election with pre-vote. A member votes once per term, and only for an up-to-date log (Raft thesis §3.4,
  * §3.6.1, §9.6). A follower with an active leader ignores vote requests (§4.2.3), except during a leadership transfer.
  * A candidate requests and counts votes only once its own vote is durable. A broken connection to the leader starts a
- * pre-vote immediately (docs/decisions/0025).
+ * pre-vote immediately (docs/internals/raft.md#elections).
  * Invariants: R1 (one leader per term), R4 (leaders have all committed entries), R6 (persist before sending),
  * R10 (quorums use the latest configuration), V1 (a quorum elects a leader), V5 (simultaneous candidates do not block
  * an election), V11 (quick failover after a broken connection).

@@ -1,7 +1,7 @@
 /**
- * Tracks whether this member has caught up with the leader (docs/decisions/0058). It may be behind after a start, after
- * it was cut off, and when a snapshot arrives. It has caught up once a read barrier completes in time. `guardCatchUp`
- * delays or refuses requests meanwhile.
+ * Tracks whether this member has caught up with the leader (docs/internals/api.md#catching-up). It may be behind after
+ * a start, after it was cut off, and when a snapshot arrives. It has caught up once a read barrier completes in time.
+ * `guardCatchUp` delays or refuses requests meanwhile.
  * Invariants: K5 (serializable reads return real past states).
  */
 import type { Problem } from '../../core/node/health/health.ts';

@@ -1,4 +1,4 @@
-/** Binds a data directory to its cluster file and its member's name (docs/decisions/0073). */
+/** Binds a data directory to its cluster file and its member's name (docs/internals/enrollment.md). */
 import { type Binding, readBinding, writeBinding } from '../../storage/datadir/enrollment-files.ts';
 import { type DataPaths, memberPaths } from '../../storage/datadir/paths.ts';
 import type { MemberSection } from '../../transport/tls/member-file.ts';

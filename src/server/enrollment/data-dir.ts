@@ -1,6 +1,6 @@
 /**
  * Makes sure that the data directory of a member with a cluster file holds a usable member. If it does not, the process
- * enrolls as a newcomer, and creates one (docs/decisions/0073).
+ * enrolls as a newcomer, and creates one (docs/internals/enrollment.md).
  * Invariants: S13 (one cluster per cluster file), S6 (wrong data directories are rejected).
  */
 

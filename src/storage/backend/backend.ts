@@ -1,7 +1,7 @@
 /**
- * The on-disk backend: a LevelDB database, plus the version files (docs/decisions/0041). Readers see a single ordered
- * sequence of records. Writes and merges are serialized. Invariants: S1 (acknowledged writes survive power loss), S4
- * (the first error is final), D3 (replay is idempotent).
+ * The on-disk backend: a LevelDB database, plus the version files (docs/internals/storage.md#version-files). Readers
+ * see a single ordered sequence of records. Writes and merges are serialized. Invariants: S1 (acknowledged writes
+ * survive power loss), S4 (the first error is final), D3 (replay is idempotent).
  *
  * Every batch passes through `VersionFiles`, even one with only leases. It appends any key versions to files, and
  * commits the other records to LevelDB together with the files' new lengths, so that the batch stays atomic.

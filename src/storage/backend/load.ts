@@ -2,8 +2,8 @@
  * Verifies a backend's tables and loads the state directly from its files (docs/decisions/0040).
  *
  * Key versions are in two places: those from older formats or a restore are in LevelDB's tables, and the rest in
- * append-only files (docs/decisions/0041). In LevelDB's key order, the versions are followed by the catalog of those
- * files, with other records on both sides.
+ * append-only files (docs/internals/storage.md#version-files). In LevelDB's key order, the versions are followed by the
+ * catalog of those files, with other records on both sides.
  */
 
 import { randomInt } from 'node:crypto';

@@ -1,6 +1,6 @@
 /**
- * What a data directory stores for a member with a cluster file (docs/decisions/0073). CLUSTER binds the member to the
- * file, and FOUNDING holds a newcomer's founding ID; both count as absent if they are damaged.
+ * What a data directory stores for a member with a cluster file (docs/internals/enrollment.md). CLUSTER binds the
+ * member to the file, and FOUNDING holds a newcomer's founding ID; both count as absent if they are damaged.
  * Invariants: S13 (one cluster per cluster file).
  */
 import { writeFileSync } from 'node:fs';

@@ -1,7 +1,7 @@
 /**
  * Serves a `ServiceTable` as gRPC on the connections that `ClientListener` accepts, using this project's HTTP/2
- * implementation (docs/decisions/0022). It routes requests, batches writes, and handles keepalive, idle timeouts and
- * shutdown.
+ * implementation (docs/internals/transport.md#http2). It routes requests, batches writes, and handles keepalive, idle
+ * timeouts and shutdown.
  */
 
 import { grpcIdleMsMax, grpcKeepaliveDefaults, grpcPingMsMax, streamsMax } from '../../base/limits.ts';

@@ -1,4 +1,4 @@
-/** Derives the CAs of a cluster file from its secrets, and issues their certificates (docs/decisions/0073). */
+/** Derives the CAs of a cluster file from its secrets, and issues their certificates (docs/internals/enrollment.md). */
 import { createECDH, createHash, createPrivateKey, hkdfSync, type KeyObject, X509Certificate } from 'node:crypto';
 import type { ClientCredentials } from '../../credentials/cluster-file.ts';
 import { authorityForKey, type CertificateRequest, type KeyPair, newCertificate } from './authority.ts';

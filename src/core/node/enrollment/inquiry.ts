@@ -1,6 +1,6 @@
 /**
- * What a newcomer asks the processes at the listed addresses, and what they report (docs/decisions/0073). A *newcomer*
- * is a process with a cluster file and no usable data.
+ * What a newcomer asks the processes at the listed addresses, and what they report (docs/internals/enrollment.md). A
+ * *newcomer* is a process with a cluster file and no usable data.
  */
 import type { Claim, ClaimRefusal } from '../../raft/confchange/claim.ts';
 import type { MemberId } from '../../raft/entry.ts';

@@ -1,6 +1,6 @@
 /**
- * The rules by which a newcomer founds a cluster, joins it or waits (docs/decisions/0073). The host works in polls: it
- * sends `inquiry` to each of `urls`, and passes the answers to `decide`.
+ * The rules by which a newcomer founds a cluster, joins it or waits (docs/internals/enrollment.md). The host works in
+ * polls: it sends `inquiry` to each of `urls`, and passes the answers to `decide`.
  * Invariants: S13 (one cluster per cluster file), S14 (only arrivals replace members), R13 (no participation after data
  * loss).
  */

@@ -1,6 +1,7 @@
 /**
- * Delays proposals briefly so that they share a log entry (docs/decisions/0026). Clients that get responses in the same
- * turn send their next commands microseconds apart, and each separate entry costs every member an fsync and a wake-up.
+ * Delays proposals briefly so that they share a log entry (docs/internals/node.md#commands-share-an-entry). Clients
+ * that get responses in the same turn send their next commands microseconds apart, and each separate entry costs every
+ * member an fsync and a wake-up.
  *
  * After responding, the leader therefore waits up to 1 ms for as many commands as it just completed or had queued, up
  * to a limit. It waits only if the expected commands arrived in most of the recent waits. A single client never waits,

@@ -1,6 +1,6 @@
 /**
- * Decides on a newcomer's claim to a name in a cluster that runs from a cluster file (docs/decisions/0073). One
- * membership change removes the name's occupant, if it has one, and adds the newcomer as a learner.
+ * Decides on a newcomer's claim to a name in a cluster that runs from a cluster file (docs/internals/enrollment.md).
+ * One membership change removes the name's occupant, if it has one, and adds the newcomer as a learner.
  * Invariants: R15 (one voter change at a time), S14 (only arrivals replace members).
  */
 import { type MemberId, NO_MEMBER } from '../entry.ts';

@@ -1,7 +1,7 @@
 /**
  * Decides which versions a compaction removes, and when. The `compact` command only advances the compacted revision.
  * `sweep` commands then walk the history in small batches and remove obsolete versions. Because sweeps go through the
- * log, all members have the same state after every entry, and no entry takes long (docs/decisions/0013).
+ * log, all members have the same state after every entry, and no entry takes long (docs/internals/node.md#compaction).
  *
  * As in etcd, each key retains its value at the compacted revision and all later versions. The compacted revision also
  * retains its tombstones, so a watch that starts there misses nothing.

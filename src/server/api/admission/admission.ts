@@ -1,7 +1,7 @@
 /**
  * A member's admission state, shared by its client ports: the fair queues, the shared limits and the active clients
- * (docs/decisions/0050). Every `sampleIntervalMs`, it reports the heaviest clients to the metrics, resets all activity
- * counters and forgets idle clients.
+ * (docs/internals/api.md#fair-admission). Every `sampleIntervalMs`, it reports the heaviest clients to the metrics,
+ * resets all activity counters and forgets idle clients.
  */
 import { lockWaitersMax, pendingRequestBytesMax, waitingRequestsMax, watchersMax } from '../../../base/limits.ts';
 import { SharedLimit } from '../../../base/shared-limit.ts';

@@ -1,7 +1,7 @@
 /**
- * Bounds the work in flight and shares it fairly (docs/decisions/0050). Tasks beyond that bound (the window) wait in
- * one FIFO queue per connection, and the queues are served by deficit round robin. A connection with little in flight
- * bypasses the window, so it never waits for a heavy one.
+ * Bounds the work in flight and shares it fairly (docs/internals/api.md#fair-admission). Tasks beyond that bound (the
+ * window) wait in one FIFO queue per connection, and the queues are served by deficit round robin. A connection with
+ * little in flight bypasses the window, so it never waits for a heavy one.
  * Invariants: V3 (every call ends), V6 (pending work is bounded).
  */
 import { type Linked, LinkedQueue } from '../../../base/collections/linked-queue.ts';

@@ -1,6 +1,6 @@
 /**
  * Admission control for keep-alives. Taking a permit costs about as much as a renewal, so a busy stream shares one
- * among many renewals (docs/decisions/0050).
+ * among many renewals (docs/internals/api.md#fair-admission).
  */
 import type { TaskOutcome } from '../call-context.ts';
 import { renewalCostUs } from './costs.ts';

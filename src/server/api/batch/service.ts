@@ -1,6 +1,6 @@
 /**
- * `leasehold.v1.Batch`, which carries many small calls in one RPC (docs/decisions/0071). Each call passes through all
- * interceptors by itself, so the batch needs no authentication and decides nothing.
+ * `leasehold.v1.Batch`, which carries many small calls in one RPC (docs/internals/client.md#calls). Each call passes
+ * through all interceptors by itself, so the batch needs no authentication and decides nothing.
  * Invariants: V6 (pending work is bounded).
  */
 import { batchBytesMax, batchCallsMax } from '../../../proto/batch-limits.ts';

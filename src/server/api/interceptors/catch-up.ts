@@ -1,8 +1,8 @@
 /**
  * Keeps clients away from a member that is catching up (`CatchUp`), without costing them a request
- * (docs/decisions/0058). New gRPC connections become ready late, so that load balancers choose other members. An RPC
- * that arrives anyway is refused in a way that its client retries, and its connection is shut down, so that the retry
- * goes elsewhere.
+ * (docs/internals/api.md#catching-up). New gRPC connections become ready late, so that load balancers choose other
+ * members. An RPC that arrives anyway is refused in a way that its client retries, and its connection is shut down, so
+ * that the retry goes elsewhere.
  * Invariants: K5 (serializable reads return real past states), V6 (pending work is bounded), V14 (unused locks are
  * granted).
  */

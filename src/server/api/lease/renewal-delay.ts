@@ -1,6 +1,7 @@
 /**
- * Delays periodic renewals briefly, so that those of many clients share one quorum round (docs/decisions/0054). A
- * renewal is delayed before the node sees it, which is equivalent to network latency.
+ * Delays periodic renewals briefly, so that those of many clients share one quorum round
+ * (docs/internals/lessor.md#periodic-renewals-share-a-round). A renewal is delayed before the node sees it, which is
+ * equivalent to network latency.
  */
 import type { LeaseId } from '../../../core/store/commands/command.ts';
 import type { HostClock } from '../host-clock.ts';

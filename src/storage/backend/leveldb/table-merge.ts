@@ -1,7 +1,7 @@
 /**
  * Reads records directly from LevelDB's tables, because its iterator allocates two buffers per record and keeps the
  * tables memory-mapped. The newest entry of each key wins. Records that are only in LevelDB's log are not seen. See
- * docs/decisions/0008.
+ * docs/internals/storage.md#leveldbs-tables.
  */
 
 import { join } from 'node:path';

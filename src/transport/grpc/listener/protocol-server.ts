@@ -1,6 +1,6 @@
 /**
  * The interface between `ClientListener`, which manages sockets and deadlines, and the HTTP/1.1 and HTTP/2 servers
- * (docs/decisions/0017).
+ * (docs/internals/transport.md#the-listener).
  *
  * `Http1Server` and `GrpcServer` implement `ProtocolServer`.
  */

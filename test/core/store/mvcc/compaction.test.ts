@@ -1,4 +1,4 @@
-/** Compaction and sweeps. Where applicable, the expected results are those of etcd 3.4.23 (decision 0013). */
+/** Compaction and sweeps. Where applicable, the expected results are those of etcd 3.4.23. */
 import { beforeEach, describe, expect, it } from 'vitest';
 import { sweepBytesMax, sweepChangesMax } from '../../../../src/base/limits.ts';
 import { Prng } from '../../../../src/base/prng.ts';

@@ -1,7 +1,7 @@
 /**
  * Sends the same random writes, compactions and historical reads to leasehold and a real etcd, and compares the
  * responses. After each compaction it also compares watches that start around it. Unlike etcd 3.4, leasehold keeps a
- * deletion at exactly the compacted revision (decision 0013). Requires `etcd`; configured by SEED and DIFF_COUNT.
+ * deletion at exactly the compacted revision. Requires `etcd`; configured by SEED and DIFF_COUNT.
  * @module-tag slow
  */
 import * as grpc from '@grpc/grpc-js';

@@ -1,7 +1,7 @@
 /**
  * The allocator for key versions, which it appends to blocks. A version is identified by a uint32 address made of a
  * block number and an offset. Versions are freed individually, but memory is reclaimed by block: when most of a block
- * is free, its remaining versions move to another (docs/decisions/0036).
+ * is free, its remaining versions move to another (docs/internals/node.md#keys-in-memory).
  * Invariants: K6 (exact reads at retained revisions), S5 (growth stops before space runs out).
  */
 
